@@ -1,4 +1,4 @@
-"""Runs the program that `ORC_BIN` names as a cluster of one node."""
+"""Runs the program that `ORC_BIN` names as a node."""
 
 from __future__ import annotations
 
@@ -42,18 +42,22 @@ def free_ports(count):
 
 
 class RealNode:
-    """With `access`, `settings` has the authority and an administrator's token for a client."""
+    """With `access`, `settings` has the authority and an administrator's token for a client.
 
-    def __init__(self, folder, *, access=False):
+    The node founds a cluster, unless it is told to `join` another node.
+    """
+
+    def __init__(self, folder, *, access=False, number=1, join=None):
         self._program = os.environ.get("ORC_BIN") or pytest.fail("set ORC_BIN to the path of the `orc` program")
         self._folder, self._access = folder, access
         self._environment = {"ORC_CONTEXT": "none", "PATH": os.environ["PATH"]}
         self._port, self._peer_port = free_ports(2)
+        self._role = [f"--node-id={number}", f"--join=127.0.0.1:{join._peer_port}" if join else "--bootstrap"]
         self.url = f"{'https' if access else 'http'}://127.0.0.1:{self._port}"
         self.settings = {"nodes": self.url}
 
     def __enter__(self):
-        command = [self._program, "server", "--node-id=1", "--bootstrap", f"--data-dir={self._folder / 'data'}"]
+        command = [self._program, "server", *self._role, f"--data-dir={self._folder / 'data'}"]
         command += [f"--listen=127.0.0.1:{self._port}", f"--peer-listen=127.0.0.1:{self._peer_port}"]
         command += [f"--set={name}={value}" for name, value in SETTINGS.items()]
         command += ["--access=on"] if self._access else []

@@ -231,7 +231,7 @@ def test_an_unauthorized_worker_gives_up_only_for_a_problem(cluster):
 def test_a_redirect_is_not_followed(cluster, mock):
     other = mock(answer())
     redirecting = mock(answer(b"", 307, location=other.url.replace("http", "ws")))
-    session = cluster.start(nodes=[redirecting.url, cluster.url], token="secret")
+    session = cluster.start(nodes=[redirecting.url, cluster.url], token="secret", follow_leader=False)
     assert (session.headers["authorization"], len(redirecting.requests), other.requests) == ("Bearer secret", 1, [])
 
 

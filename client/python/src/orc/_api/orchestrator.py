@@ -44,6 +44,7 @@ class Client(Api[Mode]):
         timeout: Duration = 30,
         attempt_timeout: Duration = 5,
         encoder: Encoder = encode_json,
+        follow_leader: bool = True,
     ) -> None:
         """Creates a client. It connects at its first call.
 
@@ -55,8 +56,9 @@ class Client(Api[Mode]):
             timeout: The time limit of a call with all its retries.
             attempt_timeout: How long a node may be silent before the next one is tried.
             encoder: Writes the bodies of requests as JSON.
+            follow_leader: With several addresses, calls go to the leader.
         """
-        cluster = Nodes(nodes, token, token_file, ca)
+        cluster = Nodes(nodes, token, token_file, ca, follow_leader=follow_leader)
         driver = self._driver(cluster.tls)
         super().__init__(Connection(cluster, driver, encoder, seconds(timeout), seconds(attempt_timeout)))
         self.runs: Runs[Mode] = Runs(self._connection)

@@ -18,6 +18,7 @@ from .. import __version__
 from .._errors import OrcError, UsageError, from_response
 from .._values import Encoder, json_bytes
 from .drivers import BlockingDriver, Driver, Response
+from .leader import LeaderFinder
 from .nodes import PAUSE_MAX, Node, Nodes
 
 CONNECT_TIMEOUT = 1.0
@@ -64,7 +65,7 @@ class Connection:
         self.blocks = isinstance(driver, BlockingDriver)
         self._timeout = timeout
         self._attempt_timeout = attempt_timeout
-        self._preferred = 0
+        self._finder = LeaderFinder(nodes) if nodes.follows_leader else None
         # The highest log index of a write. A node applies it before it answers a read of this client.
         self._index_seen = 0
         self._index_lock = threading.Lock()
@@ -89,10 +90,10 @@ class Connection:
         return decode((await self.send(call)).body)
 
     async def send(self, call: Call, position: int | None = None) -> Answer:
-        """Returns the first successful answer. The first try goes to the node that answered last."""
+        """Returns the first successful answer. The first try goes to the preferred node."""
         target, headers, body = self._prepare(call)
         deadline = time.monotonic() + self._timeout + call.wait
-        position = self._preferred if position is None else position
+        position = self.nodes.preferred if position is None else position
         failure_count, untrusted_count, had_no_effect = 0, 0, True
         error: OrcError | None = None
         while True:
@@ -110,8 +111,14 @@ class Connection:
                 error.retryable = self._has_answer or untrusted_count < len(self.nodes)
             else:
                 self._has_answer = True
-                if 200 <= response.status < 300:
-                    self._record_success(call, response, position)
+                is_success = 200 <= response.status < 300
+                # A call that was in flight during a search must not undo it.
+                if is_success and (failure_count or not self._finder):
+                    self.nodes.preferred = position % len(self.nodes)
+                if self._finder:
+                    self._finder.notice(response.headers)
+                if is_success:
+                    self._record_write(call, response)
                     return Answer(response, content, position)
                 if response.status == 401 and self.nodes.renew_token(token):
                     continue
@@ -174,8 +181,7 @@ class Connection:
             return response, b""
         return response, await _read_body(response, deadline)
 
-    def _record_success(self, call: Call, response: Response, position: int) -> None:
-        self._preferred = position % len(self.nodes)
+    def _record_write(self, call: Call, response: Response) -> None:
         if call.method != "GET":
             with self._index_lock:
                 self._index_seen = max(self._index_seen, _number(response, "orc-index") or 0)

@@ -33,6 +33,8 @@ class Nodes:
         token: str | None,
         token_file: str | os.PathLike[str] | None,
         ca: str | os.PathLike[str] | None,
+        *,
+        follow_leader: bool = True,
     ) -> None:
         if addresses is None:
             addresses = os.environ.get("ORC_ADDR", "").strip(", ") or DEFAULT_ADDRESS
@@ -41,6 +43,9 @@ class Nodes:
         if not self.addresses:
             raise UsageError("the list of nodes is empty: give at least one address")
         self._nodes = [Node.parse(address) for address in self.addresses]
+        self.follows_leader = follow_leader and len(self._nodes) > 1
+        # The position of the node that a call tries first.
+        self.preferred = 0
         self.ca = os.fspath(ca or os.environ.get("ORC_CA", ""))
         # Loading the system's authorities takes tens of milliseconds. A context without them trusts no server.
         uses_tls = any(node.uses_tls for node in self._nodes)

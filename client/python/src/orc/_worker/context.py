@@ -104,4 +104,11 @@ class Context:
     def _client_settings(self) -> dict[str, Any]:
         if self._nodes is None:
             return {"token": self.credential}
-        return {"nodes": self._nodes.addresses, "ca": self._nodes.ca, "token": self.credential or self._nodes.token}
+        nodes = self._nodes
+        return {
+            # With the leader first, the client of each attempt needs no search of its own.
+            "nodes": nodes.addresses[nodes.preferred :] + nodes.addresses[: nodes.preferred],
+            "ca": nodes.ca,
+            "token": self.credential or nodes.token,
+            "follow_leader": nodes.follows_leader,
+        }

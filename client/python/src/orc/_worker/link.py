@@ -6,9 +6,11 @@ import asyncio
 import contextlib
 import json
 import logging
+import time
 from collections import deque
 from collections.abc import Iterator
 from typing import Any
+from urllib.parse import urlencode
 
 from websockets.asyncio.client import ClientConnection, connect
 from websockets.exceptions import ConnectionClosed, InvalidStatus, WebSocketException
@@ -21,6 +23,9 @@ from .outbox import Outbox, encode
 OPEN_TIMEOUT = 4.0
 CLOSE_TIMEOUT = 1.0
 PONG_TIMEOUT_MIN = 2.0
+# A node that has been silent for this long will hardly confirm a close.
+FROZEN_AFTER = 1.5
+FROZEN_CLOSE_TIMEOUT = 0.05
 FRAME_BYTES_MAX = 64 << 20
 
 # At the level DEBUG, `websockets` logs the header with the token, and parts of frames with credentials and secrets.
@@ -35,15 +40,21 @@ class Link:
         self._socket = socket
         self._received: deque[dict[str, Any]] = deque()
         self._writers: list[asyncio.Task[None]] = []
+        self._outbox: Outbox | None = None
+        self._is_leaving = False
+        self._ping_wanted = asyncio.Event()
+        self._heard_at = time.monotonic()
 
     @classmethod
-    async def open(cls, nodes: Nodes, node: Node, component: str) -> Link:
+    async def open(cls, nodes: Nodes, node: Node, component: str, last_session: str | None) -> Link:
         """Connects to a node. The error is retryable unless no node will accept this worker."""
-        token = nodes.token
+        token, target = nodes.token, path("/api/v1/components/{}/connect", component)
+        if nodes.follows_leader:
+            target += "?" + urlencode({"follow": "leader", **({"resume": last_session} if last_session else {})})
         try:
             return cls(
                 await _DirectConnect(
-                    "ws" + node.url.removeprefix("http") + path("/api/v1/components/{}/connect", component),
+                    "ws" + node.url.removeprefix("http") + target,
                     additional_headers=nodes.authorization(node),
                     user_agent_header=f"orc-python/{__version__}",
                     ssl=nodes.tls if node.uses_tls else None,
@@ -63,6 +74,15 @@ class Link:
         except (OSError, EOFError, asyncio.TimeoutError, WebSocketException) as cause:
             raise broken(f"{node.url} cannot be reached: {str(cause) or 'timed out'}") from cause
 
+    @property
+    def silence(self) -> float:
+        """The seconds since the last message or pong."""
+        return time.monotonic() - self._heard_at
+
+    def ping(self) -> None:
+        """Asks for a pong, which ends the `silence`."""
+        self._ping_wanted.set()
+
     async def send(self, frame: bytes) -> None:
         """Sends a frame. Only `receive` reports a broken connection, because a `bye` may still be unread."""
         with contextlib.suppress(ConnectionClosed):
@@ -75,6 +95,7 @@ class Link:
                 frame = await self._socket.recv(decode=False)
             except ConnectionClosed as cause:
                 raise broken("the connection broke") from cause
+            self._heard_at = time.monotonic()
             for line in filter(bytes.strip, frame.split(b"\n")):
                 try:
                     self._received.append({**json.loads(line)})
@@ -93,11 +114,22 @@ class Link:
 
     def start_writing(self, outbox: Outbox, heartbeat_interval: float) -> None:
         """Sends the outbox and the heartbeats of the session, until the link is closed."""
+        self._outbox = outbox
         self._writers = [
             asyncio.create_task(self._write(outbox)),
             asyncio.create_task(self._beat(outbox, heartbeat_interval / 3)),
             asyncio.create_task(self._probe(heartbeat_interval / 3)),
+            asyncio.create_task(self._ping_on_request()),
         ]
+
+    async def leave(self) -> None:
+        """Sends what is waiting, and closes the socket. `receive` then reports the end."""
+        assert self._outbox, "only a session that has begun is left"
+        self._is_leaving = True
+        self._outbox.flush()
+        with self.time_limit(FROZEN_CLOSE_TIMEOUT if self.silence > FROZEN_AFTER else CLOSE_TIMEOUT):
+            await self._writers[0]
+            await self._socket.close()
 
     async def close(self, *, cleanly: bool) -> None:
         """After a clean close, the cluster does not wait for this worker to come back."""
@@ -111,8 +143,10 @@ class Link:
             self._socket.transport.abort()
 
     async def _write(self, outbox: Outbox) -> None:
-        while True:
-            for frame in await outbox.frames():
+        is_last = False
+        while not is_last:
+            frames, is_last = await outbox.frames(), self._is_leaving
+            for frame in frames:
                 await self.send(frame)
 
     async def _beat(self, outbox: Outbox, interval: float) -> None:
@@ -127,6 +161,13 @@ class Link:
                 await asyncio.sleep(interval)
                 with self.time_limit(max(interval / 2, PONG_TIMEOUT_MIN)):
                     await (await self._socket.ping())
+
+    async def _ping_on_request(self) -> None:
+        with contextlib.suppress(ConnectionClosed):
+            while await self._ping_wanted.wait():
+                await (await self._socket.ping())
+                self._ping_wanted.clear()
+                self._heard_at = time.monotonic()
 
 
 class _DirectConnect(connect):

@@ -47,6 +47,10 @@ class Outbox:
         """Discards the messages that were meant for the previous session. Log lines stay."""
         self._messages.clear()
 
+    def flush(self) -> None:
+        """Makes `frames` return without waiting for a batch."""
+        self._is_due.set()
+
     def log(self, attempt: AttemptId, stream: str, text: str) -> None:
         """Buffers a line. If the buffer is full, a thread waits briefly. After that, the line is dropped."""
         line = _log_line(stream, text)

@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 import asyncio
-import itertools
 import time
 from collections.abc import Mapping
 from typing import Any
 
-from .._core.nodes import Node, logger
+from .._core.leader import Probe
+from .._core.nodes import logger
 from .._errors import OrcError, from_problem
 from .attempts import Attempts
+from .leader_watch import LeaderWatch, WatchedSession, find_leader
 from .link import Link, broken
 from .messages import DurableMessages, Messages
 from .outbox import Outbox, encode
@@ -25,6 +26,8 @@ SESSION_MIN = 1.0
 # An election is shorter than this, and deserves no warning.
 OUTAGE_WARNING_FIRST = 3.0
 OUTAGE_WARNING_INTERVAL = 60.0
+# After a failed move to the leader, a node that is ready is not left for this long.
+MOVE_PAUSE = 30.0
 
 
 class Runtime:
@@ -41,6 +44,10 @@ class Runtime:
         self._messages = Messages(settings.messages, self._runner, self._outbox)
         self._durable = DurableMessages(self._messages, self._outbox)
         self._session_began: float | None = None
+        self._last_session: str | None = None
+        # The watch of the last session. Its `destination` is the leader for which that session was left.
+        self._leader_watch: LeaderWatch | None = None
+        self._stay_until = 0.0
         # The time of the cluster minus the monotonic clock. Deadlines then hold even if the wall clock is wrong.
         self._clock_offset = 0.0
 
@@ -60,15 +67,20 @@ class Runtime:
 
     async def _hold_sessions(self) -> None:
         nodes, failure_count, warn_at = self._settings.nodes, 0, time.monotonic() + OUTAGE_WARNING_FIRST
-        for position in itertools.count():
+        position = await self._leader_or(0)
+        while True:
             try:
-                await self._session(nodes[position])
+                await self._session(position % len(nodes))
                 return
             except OrcError as error:
                 if not error.retryable:
                     raise
                 self.last_failure = error
             began, self._session_began, now = self._session_began, None, time.monotonic()
+            if began is not None and (leader := self._destination):
+                logger.info("worker %s moves to the leader %s", self._settings.id, leader.name)
+                position, failure_count, warn_at = leader.position, 0, now + OUTAGE_WARNING_FIRST
+                continue
             if began is not None and now - began > SESSION_MIN:
                 failure_count, warn_at = 0, now + OUTAGE_WARNING_FIRST
             else:
@@ -77,10 +89,22 @@ class Runtime:
                 warn_at = now + OUTAGE_WARNING_INTERVAL
                 logger.warning("the worker has no session and keeps trying: %s", self.last_failure)
             await asyncio.sleep(nodes.pause(failure_count))
+            position = position + 1 if began is None else await self._leader_or(position + 1)
 
-    async def _session(self, node: Node) -> None:
+    async def _leader_or(self, position: int) -> int:
+        if not self._settings.nodes.follows_leader:
+            return position
+        leader, _ = await find_leader(self._settings.nodes)
+        return leader.position if leader else position
+
+    @property
+    def _destination(self) -> Probe | None:
+        return self._leader_watch.destination if self._leader_watch else None
+
+    async def _session(self, position: int) -> None:
         """Returns if the node has drained the worker. Any other end is an error."""
-        link, comes_back = await Link.open(self._settings.nodes, node, self._settings.id), False
+        nodes = self._settings.nodes
+        link, comes_back = await Link.open(nodes, nodes[position], self._settings.id, self._last_session), False
         try:
             await link.send(encode("hello", **self._settings.hello, held=self._attempts.references()))
             with link.time_limit(WELCOME_TIMEOUT):
@@ -88,6 +112,8 @@ class Runtime:
                     pass
             if message["type"] == "welcome":
                 self._begin_session(link, message)
+                if nodes.follows_leader:
+                    self._follow_leader(link, position, message)
                 while (message := await link.receive()).get("type") != "bye":
                     try:
                         self._handle(message)
@@ -98,6 +124,8 @@ class Runtime:
             comes_back = error.retryable
             raise
         finally:
+            if self._leader_watch:
+                self._leader_watch.stop()
             await link.close(cleanly=not comes_back)
 
     def _begin_session(self, link: Link, welcome: Mapping[str, Any]) -> None:
@@ -112,6 +140,17 @@ class Runtime:
         link.start_writing(self._outbox, welcome["heartbeatInterval"] / 1000)
         if not self.connected.done():
             self.connected.set_result(None)
+
+    def _follow_leader(self, link: Link, position: int, welcome: Mapping[str, Any]) -> None:
+        def prefers_to_stay() -> bool:
+            # A move fails the requests that are being handled.
+            return self.stop_requested.is_set() or bool(self._settings.messages)
+
+        node, self._last_session = welcome.get("node"), welcome.get("session")
+        if self._destination and self._destination.name != node:
+            self._stay_until = time.monotonic() + MOVE_PAUSE
+        session = WatchedSession(link, position, node, prefers_to_stay, self._stay_until)
+        self._leader_watch = LeaderWatch(self._settings.nodes, session)
 
     def _handle(self, message: Mapping[str, Any]) -> None:
         kind = message.get("type")
@@ -130,6 +169,8 @@ class Runtime:
             self._durable.receive(message)
         elif kind == "settled":
             self._durable.settle(message)
+        elif kind == "not_leader" and self._leader_watch:
+            self._leader_watch.on_not_leader()
 
     def _time_until(self, cluster_ms: int) -> float:
         return cluster_ms / 1000 - self._clock_offset - time.monotonic()

@@ -55,6 +55,7 @@ class Worker:
         cancel_grace: Duration = 5,
         drain_timeout: Duration = 30,
         encoder: Encoder = encode_json,
+        follow_leader: bool = True,
     ) -> None:
         """Checks the arguments, without connecting.
 
@@ -72,6 +73,7 @@ class Worker:
             cancel_grace: How long the failure of a stopped attempt waits for its handler to end.
             drain_timeout: How long attempts may continue after `stop()` or a signal.
             encoder: Writes outputs and replies as JSON.
+            follow_leader: With several addresses, the worker connects to the leader, and moves to the next one.
         """
         actions, types = _by_name(tasks, Task, "task"), _by_name(messages, MessageHandler, "message")
         slots = (os.cpu_count() or 1) if slots is None else slots
@@ -94,7 +96,7 @@ class Worker:
         }
         self._settings = Settings(
             id=self.id,
-            nodes=Nodes(nodes, token, token_file, ca),
+            nodes=Nodes(nodes, token, token_file, ca, follow_leader=follow_leader),
             tasks=actions,
             messages=types,
             slots=slots,
