@@ -6,7 +6,7 @@ use std::time::Duration;
 use criterion::Criterion;
 
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 pub fn criterion() -> Criterion {
     let (warm_up, measurement) = (Duration::from_millis(500), Duration::from_millis(1_500));
