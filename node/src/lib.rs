@@ -22,7 +22,7 @@ pub fn run_command_line() -> ExitCode {
     let cli::Cli { global, command } = cli::parse();
     global.color.apply();
     let format = global.output;
-    let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
+    let runtime = match runtime() {
         Ok(runtime) => runtime,
         Err(error) => {
             cli::Failure::Unexpected(format!("cannot start the async runtime: {error}")).print(format);
@@ -38,4 +38,15 @@ pub fn run_command_line() -> ExitCode {
             failure.exit_code()
         }
     }
+}
+
+/// Leaves one processor to the threads of consensus and storage, or to a worker's programs. On a machine with two
+/// processors, a second thread would mostly be woken in vain. Tokio's own variable overrides the number.
+fn runtime() -> std::io::Result<tokio::runtime::Runtime> {
+    let mut builder = tokio::runtime::Builder::new_multi_thread();
+    if std::env::var_os("TOKIO_WORKER_THREADS").is_none() {
+        let processors = std::thread::available_parallelism().map_or(1, usize::from);
+        builder.worker_threads((processors - 1).max(1));
+    }
+    builder.enable_all().build()
 }

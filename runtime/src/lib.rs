@@ -2,6 +2,7 @@
 //! thread and use the simulated network of `turmoil`. Other crates use the same interface in both modes.
 
 mod background_thread;
+mod dedicated;
 pub mod fail_point;
 pub mod net;
 mod permissions;
@@ -12,6 +13,7 @@ pub mod tls;
 mod uptime;
 
 pub use background_thread::BackgroundThread;
+pub use dedicated::DedicatedRuntime;
 pub use fail_point::fail_point;
 pub use permissions::exclude_other_users;
 pub use proc::proc_bytes;

@@ -19,8 +19,8 @@ use std::{future::Future, net::SocketAddr, path::Path, sync::Arc, time::Duration
 use orc_actors::{Handles, Options, Orchestrator, ReplyListener};
 use orc_domain::{AccessMode, ClusterConfig};
 use orc_raft::identity::Identity;
-use orc_raft::replica::{Limits, Mode, Replica, ReplicaOptions, Timings};
-use orc_runtime::net::TcpListener;
+use orc_raft::replica::{Limits, Mode, Replica, ReplicaOptions, StartFailure, Timings};
+use orc_runtime::{DedicatedRuntime, net::TcpListener};
 use tokio::{
     sync::watch,
     task::JoinHandle,
@@ -55,6 +55,23 @@ const READY_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Runs a node until `shutdown` completes, then stops it gracefully.
 pub async fn run(
+    config: ServerConfig,
+    secrets: Secrets,
+    shutdown: impl Future<Output = ()> + Send,
+) -> Result<(), ServerError> {
+    // On its own thread, consensus needs few wake-ups, and a busy gateway cannot delay its heartbeats.
+    let consensus = DedicatedRuntime::start("orc-raft").map_err(consensus_failed)?;
+    let ended = Box::pin(run_with(&consensus, config, secrets, shutdown)).await;
+    consensus.stop().await;
+    ended
+}
+
+fn consensus_failed(error: impl std::error::Error) -> ServerError {
+    ServerError::Replica(StartFailure::Raft(error.to_string()))
+}
+
+async fn run_with(
+    consensus: &DedicatedRuntime,
     mut config: ServerConfig,
     secrets: Secrets,
     shutdown: impl Future<Output = ()> + Send,
@@ -91,7 +108,7 @@ pub async fn run(
     let mut options = replica_options(&config, http_addr.clone(), room.clone());
     (options.trust, options.founds_with_access) = (trust, pending_mode == Some(AccessMode::On));
     let replica = tokio::select! {
-        started = Replica::start(options) => started.map_err(ServerError::Replica)?,
+        started = consensus.run(Replica::start(options)) => started.map_err(consensus_failed)?.map_err(ServerError::Replica)?,
         never = answer_probes(&encryption) => match never {},
         full = &mut disk_full => return Err(full),
         () = &mut shutdown => return Ok(()),
