@@ -311,9 +311,9 @@ const SEGMENT: &AsciiSet =
 /// Replaces the first parameter (`{...}`) of a template with the percent-encoded `value`.
 #[must_use]
 pub fn fill(template: &str, value: &str) -> String {
-    let encoded = utf8_percent_encode(value, SEGMENT).to_string();
+    let encoded = Cow::from(utf8_percent_encode(value, SEGMENT));
     match (template.find('{'), template.find('}')) {
-        (Some(open), Some(close)) => format!("{}{encoded}{}", &template[..open], &template[close + 1..]),
+        (Some(open), Some(close)) => [&template[..open], &encoded, &template[close + 1..]].concat(),
         _ => template.to_owned(),
     }
 }

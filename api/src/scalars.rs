@@ -16,11 +16,31 @@ pub struct Timestamp(
 );
 
 impl fmt::Display for Timestamp {
+    // An answer can hold many times, and `write!` with seven padded numbers is several times slower.
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (year, month, day) = civil_from_days(self.0 / DAY_MS);
         let ms = self.0 % DAY_MS;
         let (hour, minute, second) = (ms / 3_600_000, ms / 60_000 % 60, ms / 1000 % 60);
-        write!(formatter, "{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{:03}Z", ms % 1000)
+        let mut text = *b"0000-00-00T00:00:00.000Z";
+        let fields = [
+            (0..4, year),
+            (5..7, month),
+            (8..10, day),
+            (11..13, hour),
+            (14..16, minute),
+            (17..19, second),
+            (20..23, ms),
+        ];
+        for (places, mut number) in fields {
+            for digit in text[places].iter_mut().rev() {
+                *digit += (number % 10) as u8;
+                number /= 10;
+            }
+        }
+        if year > 9999 {
+            write!(formatter, "{}", year / 10_000)?;
+        }
+        formatter.write_str(std::str::from_utf8(&text).expect("digits are ASCII"))
     }
 }
 
@@ -46,15 +66,15 @@ impl std::str::FromStr for Timestamp {
         if civil_from_days(days) != (year, month, day) {
             return Err("this month has no such day");
         }
-        let ms: u64 =
-            format!("{fraction:0<3}").get(..3).and_then(|digits| digits.parse().ok()).ok_or(WRONG)?;
+        let ms =
+            fraction.bytes().chain(*b"000").take(3).fold(0, |ms, digit| ms * 10 + u64::from(digit - b'0'));
         Ok(Self(days * DAY_MS + hour * 3_600_000 + minute * 60_000 + second * 1000 + ms))
     }
 }
 
 fn numbers(text: &str, separator: char) -> Option<[u64; 3]> {
-    let numbers: Option<Vec<u64>> = text.split(separator).map(|part| part.parse().ok()).collect();
-    numbers?.try_into().ok()
+    let mut parts = text.splitn(3, separator).map(|part| part.parse().ok());
+    Some([parts.next()??, parts.next()??, parts.next()??])
 }
 
 /// Converts days since 1970 to (year, month, day). The algorithm splits the calendar into eras of 400 years.
@@ -315,6 +335,9 @@ mod tests {
             assert_eq!(text.parse(), Ok(Timestamp(ms)));
         }
         assert_eq!("1970-01-01T00:00:01Z".parse(), Ok(Timestamp(1000)));
+        assert_eq!("1970-01-01T00:00:00.25Z".parse(), Ok(Timestamp(250)));
+        assert_eq!("1970-01-01T00:00:00.123987Z".parse(), Ok(Timestamp(123)));
+        assert_eq!(Timestamp(253_402_300_800_000).to_string(), "10000-01-01T00:00:00.000Z");
         for wrong in
             ["", "1970-01-01", "1970-13-01T00:00:00Z", "1970-01-01T00:00:00.é1Z", "1970-01-01T00:00:00+01:00"]
         {
