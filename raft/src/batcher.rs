@@ -1,31 +1,20 @@
-//! Implements group commit. While one log entry is being synced, new proposals are collected for the next
-//! entry. The queue is bounded and ordered, and every submission gets exactly one answer.
+//! The one queue between a caller and the log. While a log entry is being synced, new proposals wait here
+//! and share the next entry. The queue is bounded and ordered, and every job gets exactly one answer.
 
-mod record;
+pub(crate) mod record;
 
-use std::{
-    sync::{
-        Arc,
-        atomic::{AtomicUsize, Ordering},
-    },
-    time::Duration,
-};
+use std::{collections::VecDeque, time::Duration};
 
 use bytes::Bytes;
 use orc_domain::{Outcome, Unavailable};
+use parking_lot::Mutex;
 use tokio::{
-    sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch},
+    sync::{Notify, oneshot},
     time::Instant,
 };
 
-use self::record::{Caller, InFlight, answer, answer_all, propose};
-use crate::{
-    clock::Clock,
-    replica::Leadership,
-    types::{Batch, Raft},
-};
-
-const RETRY_AFTER: Duration = Duration::from_millis(250);
+/// How long a caller is advised to wait after an `Overloaded` error.
+pub(crate) const RETRY_AFTER: Duration = Duration::from_millis(250);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BatchLimits {
@@ -60,83 +49,159 @@ impl Default for BatchLimits {
 /// The outcomes of a job's proposals, or a single error that applies to the whole job.
 pub type JobResult = Result<Vec<Outcome>, Unavailable>;
 
-/// Tracks the queued proposals and the log entries in flight.
-#[derive(Default)]
-struct Load {
-    waiting: AtomicUsize,
-    waiting_bytes: AtomicUsize,
-    records: AtomicUsize,
-}
-
-impl Load {
-    fn wait(&self, count: usize, bytes: usize) -> (usize, usize) {
-        let waiting = self.waiting.fetch_add(count, Ordering::Relaxed) + count;
-        (waiting, self.waiting_bytes.fetch_add(bytes, Ordering::Relaxed) + bytes)
-    }
-
-    fn leave(&self, job: &Job) {
-        self.waiting.fetch_sub(job.proposals.len(), Ordering::Relaxed);
-        self.waiting_bytes.fetch_sub(job.bytes, Ordering::Relaxed);
-    }
-
-    fn give(&self, job: Job, why: Unavailable) {
-        self.leave(&job);
-        let _ = job.reply.send(Err(why));
-    }
+/// The node whose caller has submitted a job.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Origin {
+    Local,
+    /// Another node has forwarded the job. Only that node may send it to a different leader.
+    Peer,
 }
 
 /// Encoded proposals that must go into the same log entry.
-struct Job {
-    proposals: Vec<Bytes>,
+pub(crate) struct Job {
+    pub proposals: Vec<Bytes>,
+    pub origin: Origin,
+    pub queued_at: Instant,
     bytes: usize,
-    until: Instant,
     reply: oneshot::Sender<JobResult>,
 }
 
-/// Queues proposals for the log while this node is the leader. Clones share the queue.
-#[derive(Clone)]
+impl Job {
+    pub(crate) fn answer(self, result: JobResult) {
+        // Sending fails if the caller has stopped waiting, which is harmless.
+        let _ = self.reply.send(result);
+    }
+}
+
+/// Queues proposals until they can be appended to the log or forwarded to the leader.
 pub struct Batcher {
-    queue: mpsc::Sender<Job>,
-    load: Arc<Load>,
-    limits: Arc<BatchLimits>,
+    pub(crate) limits: BatchLimits,
+    waiting: Mutex<Waiting>,
+    arrived: Notify,
+}
+
+#[derive(Default)]
+struct Waiting {
+    jobs: VecDeque<Job>,
+    proposals: usize,
+    bytes: usize,
+    is_closed: bool,
+}
+
+impl Waiting {
+    fn count(&mut self, job: &Job) {
+        self.proposals += job.proposals.len();
+        self.bytes += job.bytes;
+    }
+
+    fn pop_if(&mut self, is_wanted: impl FnOnce(&Job) -> bool) -> Option<Job> {
+        let job = self.jobs.pop_front_if(|job| is_wanted(job))?;
+        self.proposals -= job.proposals.len();
+        self.bytes -= job.bytes;
+        Some(job)
+    }
 }
 
 impl Batcher {
-    /// Returns the batcher and the future that processes its queue.
-    pub fn new(
-        raft: Raft,
-        leadership: watch::Receiver<Leadership>,
-        limits: BatchLimits,
-        clock: Arc<Clock>,
-    ) -> (Batcher, impl Future<Output = ()> + Send) {
-        let (queue, jobs) = mpsc::channel(limits.waiting_max.max(1));
-        let limits = Arc::new(limits);
-        let load = Arc::new(Load::default());
-        let batcher = Batcher { queue, load: load.clone(), limits: limits.clone() };
-        let slots = Arc::new(Semaphore::new(limits.in_flight_max));
-        let packer =
-            Packer { raft, leadership, limits, load, jobs, held: None, slots, term: 0, clock, busy: false };
-        (batcher, packer.run())
+    pub fn new(limits: BatchLimits) -> Batcher {
+        Batcher { limits, waiting: Mutex::default(), arrived: Notify::new() }
     }
 
     /// Queues proposals in call order, without waiting. The proposals must fit into one log entry; see
     /// [`split`].
-    pub fn submit(&self, proposals: Vec<Bytes>) -> oneshot::Receiver<JobResult> {
+    pub(crate) fn push(&self, proposals: Vec<Bytes>, origin: Origin) -> oneshot::Receiver<JobResult> {
         let (reply, answer) = oneshot::channel();
         let bytes = proposals.iter().map(Bytes::len).sum();
-        let job = Job { proposals, bytes, until: Instant::now() + self.limits.deadline, reply };
-        let (waiting, waiting_bytes) = self.load.wait(job.proposals.len(), bytes);
-        if waiting > self.limits.waiting_max || waiting_bytes > self.limits.waiting_bytes_max {
-            self.load.give(job, Unavailable::Overloaded { retry_after: RETRY_AFTER });
-        } else if let Err(refused) = self.queue.try_send(job) {
-            self.load.give(refused.into_inner(), Unavailable::Overloaded { retry_after: RETRY_AFTER });
+        let job = Job { proposals, origin, queued_at: Instant::now(), bytes, reply };
+        let mut waiting = self.waiting.lock();
+        if waiting.is_closed {
+            job.answer(Err(Unavailable::ShuttingDown));
+        } else if waiting.proposals + job.proposals.len() > self.limits.waiting_max
+            || waiting.bytes + bytes > self.limits.waiting_bytes_max
+        {
+            job.answer(Err(Unavailable::Overloaded { retry_after: RETRY_AFTER }));
+        } else {
+            waiting.count(&job);
+            waiting.jobs.push_back(job);
+            drop(waiting);
+            self.arrived.notify_one();
         }
         answer
     }
 
-    /// Whether the queue is empty and no log entry is in flight.
-    pub fn is_idle(&self) -> bool {
-        self.load.waiting.load(Ordering::Relaxed) == 0 && self.load.records.load(Ordering::Relaxed) == 0
+    /// Returns jobs to the front of the queue, after a node has refused them without any effect.
+    pub(crate) fn put_back(&self, jobs: Vec<Job>) {
+        let mut waiting = self.waiting.lock();
+        for job in jobs.into_iter().rev() {
+            waiting.count(&job);
+            waiting.jobs.push_front(job);
+        }
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.waiting.lock().jobs.is_empty()
+    }
+
+    /// Waits until the queue holds a job. Only one task may wait.
+    pub(crate) async fn filled(&self) {
+        while self.is_empty() {
+            self.arrived.notified().await;
+        }
+    }
+
+    /// Takes the oldest jobs that fit into one log entry. Jobs whose callers have stopped waiting are dropped.
+    pub(crate) fn take(&self) -> Vec<Job> {
+        let mut waiting = self.waiting.lock();
+        let mut jobs = Vec::with_capacity(waiting.jobs.len().min(self.limits.proposals_max));
+        let (mut count, mut bytes) = (0, 0);
+        while let Some(job) = waiting.pop_if(|job| {
+            let fits = count + job.proposals.len() <= self.limits.proposals_max
+                && bytes + job.bytes <= self.limits.bytes_max;
+            fits || jobs.is_empty()
+        }) {
+            if !job.reply.is_closed() {
+                count += job.proposals.len();
+                bytes += job.bytes;
+                jobs.push(job);
+            }
+        }
+        jobs
+    }
+
+    /// Rejects each queued job for which `verdict` gives a reason.
+    pub(crate) fn reject(&self, verdict: impl Fn(&Job) -> Option<Unavailable>) {
+        let mut waiting = self.waiting.lock();
+        (waiting.proposals, waiting.bytes) = (0, 0);
+        for job in std::mem::take(&mut waiting.jobs) {
+            match verdict(&job) {
+                Some(why) => job.answer(Err(why)),
+                None => {
+                    waiting.count(&job);
+                    waiting.jobs.push_back(job);
+                }
+            }
+        }
+    }
+
+    pub(crate) fn is_closed(&self) -> bool {
+        self.waiting.lock().is_closed
+    }
+
+    /// Rejects all queued and future jobs.
+    pub(crate) fn close(&self) {
+        self.waiting.lock().is_closed = true;
+        self.reject(|job| Some(job.origin.stopped()));
+    }
+}
+
+impl Origin {
+    /// The answer of a stopping node. Peers are told that it is not the leader, so that they look for its
+    /// successor.
+    pub(crate) fn stopped(self) -> Unavailable {
+        match self {
+            Origin::Local => Unavailable::ShuttingDown,
+            Origin::Peer => Unavailable::NoLeader,
+        }
     }
 }
 
@@ -157,124 +222,27 @@ pub fn split(proposals: Vec<Bytes>, limits: &BatchLimits) -> Vec<Vec<Bytes>> {
     jobs
 }
 
-struct Packer {
-    raft: Raft,
-    leadership: watch::Receiver<Leadership>,
-    limits: Arc<BatchLimits>,
-    load: Arc<Load>,
-    jobs: mpsc::Receiver<Job>,
-    /// The job that did not fit into the last log entry.
-    held: Option<Job>,
-    /// Limits the number of in-flight log entries in `term`. Entries from an earlier term do not count,
-    /// because they may never be answered.
-    slots: Arc<Semaphore>,
-    term: u64,
-    clock: Arc<Clock>,
-    /// Whether the last log entry had more than one proposal.
-    busy: bool,
-}
-
-impl Packer {
-    async fn run(mut self) {
-        while let Some(first) = self.next().await {
-            match self.slot().await {
-                Some(slot) => {
-                    if self.busy {
-                        // Yield, so that other callers can add their proposals to this log entry. The fixed
-                        // cost of an entry is higher than the cost of its content.
-                        tokio::task::yield_now().await;
-                    }
-                    let jobs = self.gather(first);
-                    self.propose(jobs, slot).await;
-                }
-                None => self.load.give(first, Unavailable::NoLeader),
-            }
-        }
-    }
-
-    async fn next(&mut self) -> Option<Job> {
-        match self.held.take() {
-            Some(job) => Some(job),
-            None => self.jobs.recv().await,
-        }
-    }
-
-    /// Waits until another log entry may be proposed. Returns `None` if this node is not the leader.
-    async fn slot(&mut self) -> Option<OwnedSemaphorePermit> {
-        loop {
-            let Leadership { is_leader, term, .. } = *self.leadership.borrow_and_update();
-            if !is_leader {
-                return None;
-            }
-            if term != self.term {
-                self.term = term;
-                self.slots = Arc::new(Semaphore::new(self.limits.in_flight_max));
-            }
-            tokio::select! {
-                slot = self.slots.clone().acquire_owned() => return slot.ok(),
-                changed = self.leadership.changed() => changed.ok()?,
-            }
-        }
-    }
-
-    /// Collects the jobs for the next log entry: `first`, followed by as many queued jobs as fit.
-    fn gather(&mut self, first: Job) -> Vec<Job> {
-        let (mut count, mut bytes) = (first.proposals.len(), first.bytes);
-        let mut jobs = vec![first];
-        while let Ok(job) = self.jobs.try_recv() {
-            count += job.proposals.len();
-            bytes += job.bytes;
-            if count > self.limits.proposals_max || bytes > self.limits.bytes_max {
-                self.held = Some(job);
-                break;
-            }
-            jobs.push(job);
-        }
-        jobs
-    }
-
-    async fn propose(&mut self, jobs: Vec<Job>, slot: OwnedSemaphorePermit) {
-        // Count the entry before its jobs leave the queue, so that the batcher does not look idle in between.
-        let record = InFlight::new(slot, self.load.clone());
-        let now = Instant::now();
-        let mut proposals = Vec::with_capacity(self.limits.proposals_max);
-        let mut callers = Vec::with_capacity(jobs.len());
-        for mut job in jobs {
-            if job.until <= now {
-                self.load.give(job, Unavailable::Overloaded { retry_after: RETRY_AFTER });
-                continue;
-            }
-            self.load.leave(&job);
-            callers.push(Caller { count: job.proposals.len(), reply: job.reply });
-            proposals.append(&mut job.proposals);
-        }
-        if proposals.is_empty() {
-            return;
-        }
-        self.busy = proposals.len() > 1;
-        match Batch::pack(self.clock.now(), &proposals) {
-            Ok(batch) => {
-                let verdict = propose(&self.raft, batch).await;
-                tokio::spawn(answer(callers, verdict, self.limits.deadline, record));
-            }
-            Err(error) => {
-                tracing::error!(%error, "a batch of proposals exceeds the limits of a log entry");
-                answer_all(callers, Err(Unavailable::Overloaded { retry_after: RETRY_AFTER }));
-            }
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    fn small() -> BatchLimits {
+        BatchLimits { proposals_max: 3, bytes_max: 10, waiting_max: 5, ..BatchLimits::default() }
+    }
+
+    fn push(batcher: &Batcher, size: usize) -> oneshot::Receiver<JobResult> {
+        batcher.push(vec![Bytes::from(vec![0; size])], Origin::Local)
+    }
+
+    fn sizes(jobs: &[Job]) -> Vec<usize> {
+        jobs.iter().map(|job| job.bytes).collect()
+    }
+
     #[test]
     fn proposals_are_split_by_number_and_size() {
-        let limits = BatchLimits { proposals_max: 3, bytes_max: 10, ..BatchLimits::default() };
         let check = |sizes: &[usize], expected: &[&[usize]]| {
             let proposals = sizes.iter().map(|size| Bytes::from(vec![0; *size])).collect();
-            let jobs = split(proposals, &limits);
+            let jobs = split(proposals, &small());
             let found: Vec<Vec<usize>> =
                 jobs.iter().map(|job| job.iter().map(Bytes::len).collect()).collect();
             assert_eq!(found, expected);
@@ -284,5 +252,44 @@ mod tests {
         check(&[6, 4, 1], &[&[6, 4], &[1]]);
         check(&[20, 1], &[&[20], &[1]]);
         check(&[1, 20], &[&[1], &[20]]);
+    }
+
+    #[test]
+    fn a_log_entry_takes_the_oldest_jobs_that_fit() {
+        let batcher = Batcher::new(small());
+        let _waiting = [1, 2, 3, 4, 20].map(|size| push(&batcher, size));
+        assert_eq!([(); 4].map(|()| sizes(&batcher.take())), [vec![1, 2, 3], vec![4], vec![20], vec![]]);
+    }
+
+    #[test]
+    fn a_job_whose_caller_has_left_is_not_proposed() {
+        let batcher = Batcher::new(small());
+        let [_first, gone, _last] = [1, 2, 3].map(|size| push(&batcher, size));
+        drop(gone);
+        assert_eq!(sizes(&batcher.take()), [1, 3]);
+    }
+
+    #[test]
+    fn refused_jobs_stay_ahead_of_later_ones() {
+        let batcher = Batcher::new(small());
+        let _early = [1, 2].map(|size| push(&batcher, size));
+        let refused = batcher.take();
+        let _late = push(&batcher, 3);
+        batcher.put_back(refused);
+        assert_eq!(sizes(&batcher.take()), [1, 2, 3]);
+    }
+
+    #[test]
+    fn a_full_queue_rejects_jobs_until_it_has_room() {
+        let batcher = Batcher::new(small());
+        let [mut oldest, .., mut refused] = [1, 2, 2, 2, 2, 2].map(|size| push(&batcher, size));
+        assert_eq!(refused.try_recv(), Ok(Err(Unavailable::Overloaded { retry_after: RETRY_AFTER })));
+        batcher.reject(|job| (job.bytes == 1).then_some(Unavailable::NoLeader));
+        assert_eq!(oldest.try_recv(), Ok(Err(Unavailable::NoLeader)));
+        let mut admitted = push(&batcher, 2);
+        assert!(admitted.try_recv().is_err(), "the job waits");
+        batcher.close();
+        assert_eq!(admitted.try_recv(), Ok(Err(Unavailable::ShuttingDown)));
+        assert_eq!(push(&batcher, 2).try_recv(), Ok(Err(Unavailable::ShuttingDown)));
     }
 }

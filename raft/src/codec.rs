@@ -235,7 +235,7 @@ fn decode_body<T: DeserializeOwned>(body: &[u8]) -> Result<T, Why> {
 
 /// Encodes a message between nodes, which has no envelope.
 pub fn encode_message<T: Serialize>(value: &T) -> Vec<u8> {
-    let mut out = Vec::with_capacity(128);
+    let mut out = Vec::with_capacity(512);
     encode_body(value, &mut out);
     out
 }

@@ -4,6 +4,7 @@
 use std::{
     convert::Infallible,
     future::{Future, poll_fn},
+    sync::Arc,
     time::Duration,
 };
 
@@ -19,10 +20,11 @@ use openraft::{
 
 use orc_runtime::blocking;
 use parking_lot::Mutex;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use uuid::Uuid;
 
 use crate::{
+    batcher::Batcher,
     error::{self, FatalHandler},
     gate::Gate,
     log::LogStore,
@@ -41,31 +43,21 @@ const BACK_OFF: Duration = Duration::from_millis(100);
 const OFFER_PAUSE: Duration = Duration::from_secs(1);
 /// How long to wait for a response, even if the connection is alive.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long a follower's acknowledgement of entries may stand in for its answer to a commit notice.
+const ACKNOWLEDGEMENT_AGE_MAX: Duration = Duration::from_millis(10);
 
 type CallFailed = RPCError<u64, Member, RaftError<u64>>;
 type Appended = Result<AppendEntriesResponse<u64>, CallFailed>;
 
 pub struct Network {
-    peers: Peers,
-    gate: Gate,
-    log: LogStore,
-    fatal: FatalHandler,
-    promises: Promises,
-    heartbeat: Duration,
-}
-
-impl Network {
-    /// `fatal` is called if this node's own snapshot is damaged.
-    pub fn new(
-        peers: Peers,
-        gate: Gate,
-        log: LogStore,
-        fatal: FatalHandler,
-        promises: Promises,
-        heartbeat: Duration,
-    ) -> Network {
-        Network { peers, gate, log, fatal, promises, heartbeat }
-    }
+    pub peers: Peers,
+    pub gate: Gate,
+    pub log: LogStore,
+    pub batcher: Arc<Batcher>,
+    /// Called if this node's own snapshot is damaged.
+    pub fatal: FatalHandler,
+    pub promises: Promises,
+    pub heartbeat: Duration,
 }
 
 impl RaftNetworkFactory<TypeConfig> for Network {
@@ -79,10 +71,12 @@ impl RaftNetworkFactory<TypeConfig> for Network {
             peers: self.peers.clone(),
             gate: self.gate.clone(),
             log: self.log.clone(),
+            batcher: self.batcher.clone(),
             fatal: self.fatal.clone(),
             promises: self.promises.clone(),
             heartbeat: self.heartbeat,
             sent: None,
+            acknowledged: None,
             was_declined: false,
         }
     }
@@ -95,10 +89,12 @@ pub struct Route {
     peers: Peers,
     gate: Gate,
     log: LogStore,
+    batcher: Arc<Batcher>,
     fatal: FatalHandler,
     promises: Promises,
     heartbeat: Duration,
     sent: Option<Sent>,
+    acknowledged: Option<Acknowledged>,
     /// Whether the node declined the last snapshot.
     was_declined: bool,
 }
@@ -112,6 +108,13 @@ struct Sent {
     last: LogId,
     /// The mutex is never contended. It makes [`Route`] `Sync`.
     answer: Mutex<BoxFuture<Appended>>,
+}
+
+/// The last entry that the follower has acknowledged over this route.
+struct Acknowledged {
+    vote: Vote,
+    last: LogId,
+    at: Instant,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -153,6 +156,16 @@ impl Route {
             return Err(Unreachable::new(&HeldBack::SteppedDown));
         }
         Ok(())
+    }
+
+    /// Whether an empty append can be left out. openraft sends one after each commit, and the next entry would
+    /// wait for its answer. If proposals are queued, that entry follows at once and carries the commit index.
+    /// A linearizable read is not affected, because its proof uses a new route, which has no acknowledgement.
+    fn can_omit(&mut self, notice: &AppendRequest) -> bool {
+        let is_recent = self.acknowledged.take().is_some_and(|Acknowledged { vote, last, at }| {
+            (vote, Some(last)) == (notice.vote, notice.prev_log_id) && at.elapsed() < ACKNOWLEDGEMENT_AGE_MAX
+        });
+        is_recent && !self.batcher.is_empty()
     }
 
     /// Sends heartbeats during a snapshot transfer, because openraft does not. Returns if the receiver has a
@@ -252,6 +265,9 @@ impl RaftNetwork<TypeConfig> for Route {
             return Err(Unreachable::new(&HeldBack::LogChanged).into());
         }
         let (vote, after, leader_commit) = (rpc.vote, rpc.prev_log_id, rpc.leader_commit);
+        if rpc.entries.is_empty() && self.can_omit(&rpc) {
+            return Ok(AppendEntriesResponse::Success);
+        }
         // Always send a heartbeat as a new request. Linearizable reads use heartbeats to prove that this node
         // is still the leader, and the response to an earlier append cannot prove that.
         let Some(last) = rpc.entries.last().map(|entry| entry.log_id) else {
@@ -288,7 +304,10 @@ impl RaftNetwork<TypeConfig> for Route {
             AppendEntriesResponse::Success if reached < Some(last) => {
                 Ok(AppendEntriesResponse::PartialSuccess(reached))
             }
-            AppendEntriesResponse::Success => Ok(response),
+            AppendEntriesResponse::Success => {
+                self.acknowledged = Some(Acknowledged { vote, last, at: Instant::now() });
+                Ok(response)
+            }
             no => {
                 self.sent = None; // the pending response would refer to an outdated log
                 Ok(no)
@@ -345,10 +364,7 @@ impl RaftNetwork<TypeConfig> for Route {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::{
-        Arc,
-        atomic::{AtomicUsize, Ordering},
-    };
+    use std::sync::atomic::{AtomicUsize, Ordering};
 
     use openraft::storage::{RaftLogStorage, RaftLogStorageExt};
     use tokio::{net::TcpListener, sync::Semaphore};
@@ -402,14 +418,15 @@ mod tests {
         let slow = Arc::new(Slow { taken: AtomicUsize::new(0), answers: Arc::new(Semaphore::new(0)) });
         let server = Server::start(listener, local(2), Default::default(), slow.clone());
         let fatal: FatalHandler = Arc::new(|fatal| panic!("{fatal}"));
-        let mut network = Network::new(
-            Peers::new(local(1), Default::default()),
-            Gate::new(),
+        let mut network = Network {
+            peers: Peers::new(local(1), Default::default()),
+            gate: Gate::new(),
             log,
+            batcher: Arc::new(Batcher::new(Default::default())),
             fatal,
-            Promises::default(),
-            BACK_OFF,
-        );
+            promises: Promises::default(),
+            heartbeat: BACK_OFF,
+        };
         (network.new_client(2, &member).await, slow, server)
     }
 
@@ -430,6 +447,26 @@ mod tests {
         log.save_vote(&Vote::new_committed(2, 3)).await.unwrap();
         assert!(!is_sent(id(1)).await);
         assert_eq!(slow.taken.load(Ordering::Relaxed), 1);
+    }
+
+    #[tokio::test]
+    async fn a_commit_notice_is_omitted_only_if_another_entry_follows_an_acknowledgement() {
+        let folder = tempfile::tempdir().unwrap();
+        let (mut route, _slow, _server) = route(folder.path()).await;
+        let vote = Vote::new_committed(1, 1);
+        let notice =
+            AppendRequest { vote, prev_log_id: Some(id(1)), entries: vec![], leader_commit: Some(id(1)) };
+        let omits = |route: &mut Route, last, at| {
+            route.acknowledged = Some(Acknowledged { vote, last, at });
+            route.can_omit(&notice)
+        };
+        let fresh = Instant::now() + RESPONSE_TIMEOUT;
+        assert!(!omits(&mut route, id(1), fresh), "no proposal is queued");
+        let _queued = route.batcher.push(vec![Default::default()], crate::batcher::Origin::Local);
+        assert!(omits(&mut route, id(1), fresh));
+        assert!(!route.can_omit(&notice), "an acknowledgement counts once, and a new route has none");
+        assert!(!omits(&mut route, id(0), fresh), "another entry was acknowledged");
+        assert!(!omits(&mut route, id(1), Instant::now() - ACKNOWLEDGEMENT_AGE_MAX));
     }
 
     #[tokio::test]

@@ -1,52 +1,16 @@
-//! Proposes one log entry to openraft, and sends the outcomes to the callers.
-
-use std::{
-    sync::{Arc, atomic::Ordering},
-    time::Duration,
-};
+//! Proposes one log entry to openraft, and waits for the outcomes of its proposals.
 
 use openraft::raft::ClientWriteResult;
 use orc_domain::{Outcome, Unavailable};
-use tokio::{
-    sync::{
-        OwnedSemaphorePermit,
-        oneshot::{self, error::TryRecvError},
-    },
-    time::timeout,
-};
+use tokio::sync::oneshot::{self, error::TryRecvError};
 
-use super::{JobResult, Load};
+use super::JobResult;
 use crate::types::{Batch, Raft, TypeConfig};
-
-/// While this guard exists, a log entry counts as in flight.
-pub(super) struct InFlight {
-    _slot: OwnedSemaphorePermit,
-    load: Arc<Load>,
-}
-
-impl InFlight {
-    pub(super) fn new(slot: OwnedSemaphorePermit, load: Arc<Load>) -> InFlight {
-        load.records.fetch_add(1, Ordering::Relaxed);
-        InFlight { _slot: slot, load }
-    }
-}
-
-impl Drop for InFlight {
-    fn drop(&mut self) {
-        self.load.records.fetch_sub(1, Ordering::Relaxed);
-    }
-}
-
-/// A caller that waits for the outcomes of `count` proposals.
-pub(super) struct Caller {
-    pub count: usize,
-    pub reply: oneshot::Sender<JobResult>,
-}
 
 type Applied = oneshot::Receiver<ClientWriteResult<TypeConfig>>;
 
 /// The status of a log entry right after openraft has processed the proposal.
-pub(super) enum Verdict {
+pub(crate) enum Verdict {
     Refused,
     Appended(Applied),
     /// The log entry was already applied by the time its status was checked.
@@ -70,7 +34,7 @@ impl Verdict {
 /// Proposes a log entry to openraft. Once the entry is in the log, it may be applied even if openraft returns
 /// an error. Even if a new leader truncates an entry on this node, the entry may survive on another node and
 /// be committed there.
-pub(super) async fn propose(raft: &Raft, batch: Batch) -> oneshot::Receiver<Verdict> {
+pub(crate) async fn propose(raft: &Raft, batch: Batch) -> oneshot::Receiver<Verdict> {
     let (sender, verdict) = oneshot::channel();
     let vote = raft.server_metrics().borrow().vote;
     let Ok(applied) = raft.client_write_ff(batch).await else {
@@ -85,58 +49,28 @@ pub(super) async fn propose(raft: &Raft, batch: Batch) -> oneshot::Receiver<Verd
     verdict
 }
 
-pub(super) async fn answer(
-    callers: Vec<Caller>,
-    verdict: oneshot::Receiver<Verdict>,
-    deadline: Duration,
-    record: InFlight,
-) {
-    let result = timeout(deadline, async {
-        match verdict.await {
-            Ok(Verdict::Refused) => Err(Unavailable::NoLeader),
-            Ok(Verdict::Applied(outcomes)) => Ok(outcomes),
-            Ok(Verdict::Appended(applied)) => match applied.await {
-                Ok(Ok(response)) => Ok(response.data.0),
-                Ok(Err(_)) | Err(_) => Err(Unavailable::Unknown),
-            },
-            Err(_) => Err(Unavailable::Unknown),
-        }
-    });
-    let result = result.await.unwrap_or(Err(Unavailable::Unknown));
-    drop(record);
-    answer_all(callers, result);
-}
-
-pub(super) fn answer_all(callers: Vec<Caller>, result: JobResult) {
-    let count: usize = callers.iter().map(|caller| caller.count).sum();
-    match result {
-        Ok(outcomes) => {
-            assert_eq!(outcomes.len(), count, "the store gives one outcome for each proposal");
-            let mut outcomes = outcomes.into_iter();
-            for Caller { count, reply } in callers {
-                let _ = reply.send(Ok(outcomes.by_ref().take(count).collect()));
-            }
-        }
-        Err(why) => {
-            for Caller { reply, .. } in callers {
-                let _ = reply.send(Err(why.clone()));
-            }
-        }
+/// Waits until the proposed entry is applied. `NoLeader` means that the entry is certainly not in the log.
+pub(crate) async fn outcomes(verdict: oneshot::Receiver<Verdict>) -> JobResult {
+    match verdict.await {
+        Ok(Verdict::Refused) => Err(Unavailable::NoLeader),
+        Ok(Verdict::Applied(outcomes)) => Ok(outcomes),
+        Ok(Verdict::Appended(applied)) => match applied.await {
+            Ok(Ok(response)) => Ok(response.data.0),
+            Ok(Err(_)) | Err(_) => Err(Unavailable::Unknown),
+        },
+        Err(_) => Err(Unavailable::Unknown),
     }
 }
 
 #[cfg(test)]
 mod tests {
     use openraft::{error::ForwardToLeader, raft::ClientWriteResponse};
-    use tokio::sync::Semaphore;
 
     use super::*;
     use crate::types::{BatchOutcome, LeaderId, LogId};
 
     #[tokio::test]
     async fn an_entry_that_is_applied_at_once_is_answered() {
-        let load = Arc::new(Load::default());
-        let slot = Arc::new(Semaphore::new(1)).acquire_owned().await.expect("the semaphore is open");
         let (sender, verdict) = oneshot::channel();
         let (core, applied) = oneshot::channel();
         let log_id = LogId::new(LeaderId::new(1, 1), 7);
@@ -145,10 +79,7 @@ mod tests {
             core.send(Ok(answered)).is_ok()
                 && sender.send(Verdict::of(applied, false).expect("it runs")).is_ok()
         );
-        let (reply, received) = oneshot::channel();
-        let callers = vec![Caller { count: 0, reply }];
-        answer(callers, verdict, Duration::from_secs(10), InFlight::new(slot, load)).await;
-        assert_eq!(received.await, Ok(Ok(Vec::new())));
+        assert_eq!(outcomes(verdict).await, Ok(Vec::new()));
     }
 
     #[test]

@@ -4,7 +4,7 @@ use std::{
     collections::BTreeMap,
     sync::{
         Arc,
-        atomic::{AtomicBool, Ordering},
+        atomic::{AtomicBool, AtomicUsize, Ordering},
     },
     time::Duration,
 };
@@ -19,7 +19,7 @@ use uuid::Uuid;
 
 use super::{DiskRoom, Exclusion, Leadership, Timings};
 use crate::{
-    batcher::{BatchLimits, Batcher},
+    batcher::Batcher,
     clock::Clock,
     election::Elections,
     gate::Gate,
@@ -49,7 +49,9 @@ pub(super) struct Core {
     pub gate: Gate,
     pub elections: Elections,
     pub members: Members,
-    pub batcher: Batcher,
+    pub batcher: Arc<Batcher>,
+    /// The number of log entries that this node has proposed and whose outcomes are pending.
+    pub entries_in_flight: AtomicUsize,
     /// Provides the timestamps of log entries.
     pub clock: Arc<Clock>,
     pub leadership: watch::Receiver<Leadership>,
@@ -58,7 +60,6 @@ pub(super) struct Core {
     pub log: LogStore,
     pub reader: StateReader,
     pub timings: Timings,
-    pub batch: BatchLimits,
     pub started: Instant,
     pub stopping: AtomicBool,
     /// Whether this node is handing over its leadership. During the handover, the node accepts no requests as
@@ -96,7 +97,7 @@ impl Core {
         let Leadership { leader, is_leader, .. } = *self.leadership.borrow();
         match leader {
             _ if self.gate.is_closed() => LeaderRoute::Nowhere,
-            _ if is_leader && self.handing_off.load(Ordering::Relaxed) => LeaderRoute::Nowhere,
+            _ if is_leader && self.handing_off.load(Ordering::SeqCst) => LeaderRoute::Nowhere,
             _ if is_leader => LeaderRoute::Here,
             Some(leader) if leader != self.node => LeaderRoute::To(leader.0),
             Some(_) | None => LeaderRoute::Nowhere,
@@ -152,6 +153,7 @@ impl Core {
     }
 
     pub(super) async fn wait_applied(&self, index: u64, time_limit: Duration) -> Result<(), Unavailable> {
+        let _prompt = self.reader.apply_promptly();
         let mut applied = self.reader.applied();
         let reached = applied.wait_for(|applied| applied.map_or(0, |id| id.index) >= index);
         match tokio::time::timeout(time_limit, reached).await {

@@ -84,10 +84,11 @@ pub(super) async fn shutdown(inner: &Arc<Inner>) {
 /// If no majority has responded for this long, the node stops waiting for pending proposals.
 const QUORUM_SILENCE_MAX: Duration = Duration::from_secs(1);
 
-/// Waits until all pending proposals are answered, up to a time limit.
+/// Waits until the log entries of this node are answered, up to a time limit.
 async fn wait_until_idle(core: &Core) {
     let until = Instant::now() + IDLE_TIMEOUT;
-    while Instant::now() < until && !core.batcher.is_idle() && !core.lacks_majority(QUORUM_SILENCE_MAX) {
+    let is_idle = || core.entries_in_flight.load(Ordering::SeqCst) == 0;
+    while Instant::now() < until && !is_idle() && !core.lacks_majority(QUORUM_SILENCE_MAX) {
         sleep(POLL_INTERVAL).await;
     }
 }
@@ -107,7 +108,7 @@ pub(super) async fn transfer(core: &Core, to: Option<u64>) -> Result<NodeId, Tra
         // its successor.
         sleep(core.elections.lease_left().await).await;
     }
-    core.handing_off.store(true, Ordering::Relaxed);
+    core.handing_off.store(true, Ordering::SeqCst);
     let handing_off = HandoverGuard(core);
     wait_until_idle(core).await;
     caught_up(core, successor).await?;

@@ -1,6 +1,7 @@
 //! [`Replica`] is the main interface of this crate. It starts, operates and stops one node of the cluster.
 
 mod core;
+mod dispatch;
 mod exclusion;
 mod handover;
 mod join;
@@ -122,7 +123,17 @@ impl Replica {
     /// Submits the proposals in order, and returns one result for each. Proposals from separate calls are
     /// applied in call order, as long as the leader stays the same.
     pub fn submit(&self, proposals: Vec<Proposal>) -> BoxFuture<Vec<Result<Outcome, Unavailable>>> {
-        submit::submit(self.inner.core.clone(), proposals)
+        submit::submit(&self.inner.core, &proposals)
+    }
+
+    /// Like [`Replica::submit`], for one proposal.
+    pub fn propose(&self, proposal: &Proposal) -> BoxFuture<Result<Outcome, Unavailable>> {
+        submit::propose(&self.inner.core, proposal)
+    }
+
+    /// Whether the task that sends queued proposals to the log is running.
+    pub fn accepts_proposals(&self) -> bool {
+        !self.inner.core.batcher.is_closed()
     }
 
     /// Waits until local reads see every write that any node acknowledged before this call. Returns the read

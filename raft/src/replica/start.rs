@@ -4,7 +4,7 @@ use std::{
     collections::BTreeMap,
     sync::{
         Arc,
-        atomic::{AtomicBool, Ordering},
+        atomic::{AtomicBool, AtomicUsize, Ordering},
     },
     time::Duration,
 };
@@ -22,6 +22,7 @@ use uuid::Uuid;
 use super::{
     BackgroundTasks, Inner, Leadership, Mode, Replica, ReplicaOptions, StartFailure,
     core::{Core, LeaderRoute},
+    dispatch::Dispatcher,
     exclusion::{Checks, check_marker},
     join, keys,
     leadership::{Observer, TIME_REQUEST_TIMEOUT},
@@ -54,6 +55,8 @@ use crate::{
 const SNAPSHOT_DELAY_FACTOR: u64 = 32;
 /// Once the log reaches this size, snapshots are no longer delayed, so that the disk does not fill up.
 const SNAPSHOT_DELAY_LOG_BYTES_MAX: u64 = 4 << 30;
+/// How long a busy follower may wait for further entries to apply together with a committed one.
+const APPLY_DELAY_MAX: Duration = Duration::from_millis(20);
 const CATCH_UP_PAUSE: Duration = Duration::from_millis(100);
 
 pub(super) async fn start(options: ReplicaOptions) -> Result<Replica, StartFailure> {
@@ -82,16 +85,22 @@ async fn assemble(options: &ReplicaOptions, security: Security) -> Result<Replic
     let me = Member { peer_addr, http_addr: options.http_addr.clone(), incarnation };
 
     let (peers, gate, promises) = (Peers::new(local, security.clone()), Gate::new(), Promises::default());
-    let (log, fatal, heartbeat) = (opened.log.clone(), options.fatal.clone(), options.timings.heartbeat);
-    let network = Network::new(peers.clone(), gate.clone(), log.clone(), fatal, promises.clone(), heartbeat);
+    let log = opened.log.clone();
+    let batcher = Arc::new(Batcher::new(options.limits.batch.clone()));
+    let network = Network {
+        peers: peers.clone(),
+        gate: gate.clone(),
+        log: log.clone(),
+        batcher: batcher.clone(),
+        fatal: options.fatal.clone(),
+        promises: promises.clone(),
+        heartbeat: options.timings.heartbeat,
+    };
     let raft = Raft::new(node_id, config, network, opened.log, opened.machine).await;
     let raft = raft.map_err(|error| StartFailure::Raft(error.to_string()))?;
     let mut tasks = JoinSet::new();
     let (observed, leadership) = watch::channel(Leadership::default());
     let clock = Arc::new(Clock::new(opened.reader.clone()));
-    let (batcher, packing) =
-        Batcher::new(raft.clone(), leadership.clone(), options.limits.batch.clone(), clock.clone());
-    tasks.spawn(packing);
     let core = Arc::new(Core {
         node: options.node,
         me,
@@ -101,13 +110,13 @@ async fn assemble(options: &ReplicaOptions, security: Security) -> Result<Replic
         gate: gate.clone(),
         elections: Elections::new(raft.clone(), log.clone(), peers.clone(), gate.clone(), options.timings),
         batcher,
+        entries_in_flight: AtomicUsize::new(0),
         clock: clock.clone(),
         leadership,
         leading_since: Mutex::default(),
         log,
         reader: opened.reader,
         timings: options.timings,
-        batch: options.limits.batch.clone(),
         started: Instant::now(),
         stopping: AtomicBool::new(false),
         handing_off: AtomicBool::new(false),
@@ -126,6 +135,7 @@ async fn assemble(options: &ReplicaOptions, security: Security) -> Result<Replic
     let leader_silent = core.elections.leader_silent();
     let observer = Observer { raft, log, gate, peers, clock, applied, leader_silent, leadership: observed };
     tasks.spawn(observer.run());
+    tasks.spawn(Dispatcher::new(core.clone()).run());
     let (service, barrier) = spawn_shared_reads(&core, &mut tasks);
     let server = Server::start(listener, local, security, Arc::new(PeerService(service.clone())));
     tasks.spawn(service.clone().discard_abandoned(ABANDONED_AFTER));
@@ -274,6 +284,7 @@ async fn catch_up(core: Arc<Core>) {
         sleep(CATCH_UP_PAUSE).await;
     }
     core.caught_up.store(true, Ordering::Relaxed);
+    core.reader.apply_in_groups(APPLY_DELAY_MAX.min(core.timings.heartbeat / 2));
     loop {
         sleep(CLOCK_READ_INTERVAL).await;
         if core.clock.known().is_none() {

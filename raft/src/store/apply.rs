@@ -1,13 +1,14 @@
 //! The thread that owns the state. It applies log entries in order and publishes the results, and never waits
 //! for a reader.
 
-use std::sync::Arc;
+use std::{ops::ControlFlow, sync::Arc};
 
-use orc_domain::{Applied, Effect, Entry, Outcome, Recorded, State};
+use orc_domain::{Applied, Effect, Entry, State};
 use orc_runtime::{BackgroundThread, simulation};
 use tokio::sync::{mpsc, oneshot};
 
 use super::{
+    deferred::Deferred,
     disk::StateDisk,
     encoder::{Changes, Encoder},
     guard::PanicGuard,
@@ -15,25 +16,15 @@ use super::{
     published::Published,
 };
 use crate::{
-    codec::{Gone, Unpacked},
-    error::{FatalHandler, ReadError},
-    types::{BatchOutcome, LogId, Membership, StoredMembership},
+    codec::{Corrupt, Gone, Unpacked},
+    error::{Fatal, FatalHandler, ReadError},
+    types::{BatchOutcome, LogEntry, LogId, Payload, StoredMembership},
 };
 
 /// The capacity of the job queue. Callers wait when the queue is full.
 pub(super) const JOBS_MAX: usize = 256;
-
-/// A decoded log entry.
-pub struct Record {
-    pub id: LogId,
-    pub content: Content,
-}
-
-pub enum Content {
-    Blank,
-    Batch(Unpacked),
-    Membership(Membership),
-}
+/// A group of entries is published when it has this many events. They must fit into a subscriber's queue.
+const GROUP_EVENTS_MAX: usize = orc_runtime::bound(2_048, 16);
 
 /// The log position of the state.
 #[derive(Debug, Clone, Default)]
@@ -57,7 +48,9 @@ impl AppliedPosition {
 pub type Inspection = Box<dyn FnOnce(&State) + Send>;
 
 pub enum Job {
-    Apply(Vec<Record>, oneshot::Sender<Vec<BatchOutcome>>),
+    Apply(Vec<LogEntry>, oneshot::Sender<Vec<BatchOutcome>>),
+    /// Do nothing but apply the deferred entries, which happens before every job.
+    ApplyDeferred,
     Inspect(Inspection),
     ReportPosition(oneshot::Sender<AppliedPosition>),
     /// Return the changes made since they were last taken.
@@ -66,82 +59,96 @@ pub enum Job {
     Replace(Arc<StateDisk>, oneshot::Sender<Result<Encoder, ReadError>>),
 }
 
-/// The results of one log entry.
-pub(super) struct ApplyResult {
-    pub outcomes: Vec<Outcome>,
-    pub new_events: Vec<Arc<Recorded>>,
-    pub effects: Vec<Effect>,
-}
-
-/// Applies the proposals of a log entry to a state.
-pub(super) fn apply_entry(state: &mut State, id: LogId, content: Content) -> ApplyResult {
-    let known = state.journal.events.len();
-    let (mut outcomes, mut effects) = (Vec::new(), Vec::new());
-    if let Content::Batch(Unpacked { proposed_at, proposals }) = content {
-        outcomes.reserve_exact(proposals.len());
-        for proposal in proposals {
-            let entry = Entry { rev: id.index, proposed_at, proposal };
-            let Applied { outcome, effects: new } = orc_domain::apply(state, &entry);
-            effects.extend(new);
-            outcomes.push(outcome);
-        }
-    }
-    ApplyResult { outcomes, new_events: state.journal.events[known..].to_vec(), effects }
+/// Applies the proposals of a log entry to a state, and adds their effects to `effects`. An unknown command is an
+/// error. Skipping the command would be unsafe, because other nodes may apply it.
+pub(super) fn apply_entry(
+    state: &mut State,
+    entry: &LogEntry,
+    effects: &mut Vec<Effect>,
+) -> Result<BatchOutcome, Corrupt> {
+    let Payload::Normal(batch) = &entry.payload else { return Ok(BatchOutcome::default()) };
+    let Unpacked { proposed_at, proposals } = batch.unpack()?;
+    let outcomes = proposals.into_iter().map(|proposal| {
+        let entry = Entry { rev: entry.log_id.index, proposed_at, proposal };
+        let Applied { outcome, effects: new } = orc_domain::apply(state, &entry);
+        effects.extend(new);
+        outcome
+    });
+    Ok(BatchOutcome(outcomes.collect()))
 }
 
 pub struct Applier {
     pub state: State,
     pub applied_position: AppliedPosition,
+    pub deferred: Arc<Deferred>,
     pub published: Arc<Published>,
     pub fatal: FatalHandler,
 }
 
 impl Applier {
     /// The thread ends when every sender is dropped.
-    pub fn start(self) -> std::io::Result<(mpsc::Sender<Job>, BackgroundThread)> {
-        let (jobs, waiting) = mpsc::channel(JOBS_MAX);
-        let thread = BackgroundThread::start("orc-apply", self.run(waiting))?;
-        Ok((jobs, thread))
+    pub fn start(self, jobs: mpsc::Receiver<Job>) -> std::io::Result<BackgroundThread> {
+        BackgroundThread::start("orc-apply", self.run(jobs))
     }
 
-    async fn run(mut self, mut waiting: mpsc::Receiver<Job>) {
+    async fn run(mut self, mut jobs: mpsc::Receiver<Job>) {
         let _guard = PanicGuard::new("apply", self.fatal.clone());
-        // Callers may have stopped waiting, so failed sends are ignored.
-        while let Some(job) = waiting.recv().await {
-            match job {
-                Job::Apply(records, answer) => {
-                    let outcomes = records.into_iter().map(|record| self.apply(record)).collect();
-                    let _ = answer.send(outcomes);
-                }
-                Job::Inspect(inspection) => inspection(&self.state),
-                Job::ReportPosition(answer) => {
-                    let _ = answer.send(self.applied_position.clone());
-                }
-                Job::TakeChanges(answer) => {
-                    let _ = answer.send(Changes::take(&mut self.state, self.applied_position.clone()));
-                }
-                Job::Replace(disk, done) => {
-                    let replaced = self.replace(&disk);
-                    let has_state = replaced.is_ok();
-                    let _ = done.send(replaced);
-                    if !has_state {
-                        return;
-                    }
-                }
+        while let Some(job) = jobs.recv().await {
+            match self.handle(job) {
+                Ok(ControlFlow::Continue(())) => {}
+                Ok(ControlFlow::Break(())) => return,
+                Err(error) => return (self.fatal)(&Fatal::Corrupt(error)),
             }
         }
     }
 
-    fn apply(&mut self, record: Record) -> BatchOutcome {
-        let Record { id, content } = record;
-        if let Content::Membership(membership) = &content {
-            self.applied_position.change(StoredMembership::new(Some(id), membership.clone()));
+    /// Callers may have stopped waiting, so failed sends are ignored.
+    fn handle(&mut self, job: Job) -> Result<ControlFlow<()>, Corrupt> {
+        let deferred = self.deferred.take();
+        self.apply(&deferred)?;
+        match job {
+            Job::Apply(entries, answer) => {
+                let _ = answer.send(self.apply(&entries)?);
+            }
+            Job::ApplyDeferred => {}
+            Job::Inspect(inspection) => inspection(&self.state),
+            Job::ReportPosition(answer) => {
+                let _ = answer.send(self.applied_position.clone());
+            }
+            Job::TakeChanges(answer) => {
+                let _ = answer.send(Changes::take(&mut self.state, self.applied_position.clone()));
+            }
+            Job::Replace(disk, done) => {
+                let replaced = self.replace(&disk);
+                let has_state = replaced.is_ok();
+                let _ = done.send(replaced);
+                if !has_state {
+                    return Ok(ControlFlow::Break(()));
+                }
+            }
         }
-        let ApplyResult { outcomes, new_events, effects } = apply_entry(&mut self.state, id, content);
-        self.applied_position.applied = Some(id);
-        simulation::applied(id.index, (id.leader_id.term, id.leader_id.node_id));
-        self.published.publish(&mut self.state, id, &new_events, effects);
-        BatchOutcome(outcomes)
+        Ok(ControlFlow::Continue(()))
+    }
+
+    /// Applies entries, and publishes their results once for each group of entries.
+    fn apply(&mut self, entries: &[LogEntry]) -> Result<Vec<BatchOutcome>, Corrupt> {
+        let mut outcomes = Vec::with_capacity(entries.len());
+        let (mut events_before, mut effects) = (self.state.journal.events.len(), Vec::new());
+        for entry in entries {
+            let id = entry.log_id;
+            if let Payload::Membership(membership) = &entry.payload {
+                self.applied_position.change(StoredMembership::new(Some(id), membership.clone()));
+            }
+            outcomes.push(apply_entry(&mut self.state, entry, &mut effects)?);
+            self.applied_position.applied = Some(id);
+            simulation::applied(id.index, (id.leader_id.term, id.leader_id.node_id));
+            let events = self.state.journal.events.len();
+            if outcomes.len() == entries.len() || events - events_before >= GROUP_EVENTS_MAX {
+                self.published.publish(&mut self.state, id, events_before, std::mem::take(&mut effects));
+                events_before = events;
+            }
+        }
+        Ok(outcomes)
     }
 
     /// Replaces the state with the one on disk. Loading happens on the apply thread, so no job can see the

@@ -12,6 +12,7 @@ use tokio::sync::{broadcast, oneshot, watch};
 use super::{
     Core,
     apply::{AppliedPosition, Job},
+    deferred::PromptApply,
     enqueue,
     flusher::{FlusherHandle, Request},
     published::{Effects, Events},
@@ -20,16 +21,26 @@ use super::{
 use crate::{clock::TimeEstimate, codec::Position, error::ReadError, ticker::Ticks, types::LogId};
 
 impl StateReader {
-    /// Subscribes to future effects, with one message per log entry. A receiver that lags or gets an empty
+    /// Subscribes to future effects, with one message per group of log entries. A receiver that lags or gets an empty
     /// message has missed effects, and must read the state.
     pub fn effects(&self) -> broadcast::Receiver<Effects> {
         self.core.published.effects.subscribe()
     }
 
-    /// Subscribes to future events, with one message per log entry. A receiver that lags can catch up with
+    /// Subscribes to future events, with one message per group of log entries. A receiver that lags can catch up with
     /// [`StateReader::events_since`].
     pub fn events(&self) -> broadcast::Receiver<Events> {
         self.core.published.events.subscribe()
+    }
+
+    /// Lets this node apply the entries of other leaders in groups, each at most `delay` after its commit.
+    pub fn apply_in_groups(&self, delay: Duration) {
+        self.core.deferred.set_delay(delay);
+    }
+
+    /// Suspends [`StateReader::apply_in_groups`] while a caller waits for changes of the state.
+    pub fn apply_promptly(&self) -> PromptApply {
+        self.core.deferred.prompt()
     }
 
     /// The access rows. Drop the result quickly, because it blocks their next change.

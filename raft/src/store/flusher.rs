@@ -14,6 +14,7 @@ use tokio::{
 
 use super::{
     apply::Job,
+    deferred::Deferred,
     disk::{Head, StateDisk},
     encoder::{Changes, Encoder},
     enqueue,
@@ -49,6 +50,7 @@ pub struct Flusher {
     pub encoder: Encoder,
     /// The queue of the apply thread.
     pub jobs: mpsc::Sender<Job>,
+    pub deferred: Arc<Deferred>,
     pub published: Arc<Published>,
     pub fatal: FatalHandler,
     /// The maximum delay before a change is written.
@@ -122,7 +124,8 @@ impl Flusher {
     }
 
     async fn flush(&mut self) -> Result<(), Stop> {
-        if *self.published.applied.borrow() == self.encoder.position().applied() {
+        let applied = *self.published.applied.borrow();
+        if applied == self.encoder.position().applied() && !self.deferred.is_ahead_of(applied) {
             return Ok(());
         }
         let changes = self.take().await?;

@@ -1,4 +1,4 @@
-//! openraft's state machine: decodes log entries, passes them to the apply thread, and builds and installs
+//! openraft's state machine: passes log entries to the apply thread, and builds and installs
 //! snapshots.
 
 use std::sync::{Arc, atomic::Ordering};
@@ -8,16 +8,15 @@ use tokio::sync::oneshot;
 
 use super::{
     Core,
-    apply::{Content, Job, Record},
+    apply::Job,
     files::remove_folder,
     flusher::{FlusherHandle, Request},
     snapshot::Snapshots,
 };
 use crate::{
-    codec::Corrupt,
     error::{Fatal, FatalHandler, SnapshotError},
     types::{
-        BatchOutcome, LogEntry, LogId, Payload, Snapshot, SnapshotFolder, SnapshotMeta, StorageError,
+        BatchOutcome, LogEntry, LogId, Snapshot, SnapshotFolder, SnapshotMeta, StorageError,
         StoredMembership, TypeConfig,
     },
 };
@@ -47,7 +46,11 @@ impl StateMachine {
     }
 
     async fn install(&self, meta: &SnapshotMeta, folder: SnapshotFolder) -> Result<(), SnapshotError> {
-        let applied = *self.core.published.applied.borrow();
+        let mut applied = *self.core.published.applied.borrow();
+        if self.core.deferred.is_ahead_of(applied) {
+            // Deferred entries must not be published once readers can see the snapshot's database.
+            applied = self.ask(Job::ReportPosition).await.map_err(|_| SnapshotError::Stopped)?.applied;
+        }
         let (snapshots, meta) = (self.snapshots.clone(), meta.clone());
         let installed = blocking(move || snapshots.install(&meta, &folder.path, applied)).await?;
         let old = self.core.disk.read().path.clone();
@@ -78,17 +81,17 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         I: IntoIterator<Item = LogEntry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
-        let records: Result<Vec<Record>, _> = entries.into_iter().map(record).collect();
-        let records = records.map_err(|(id, error)| {
-            let answer = StorageIOError::apply(id, AnyError::new(&error));
-            (self.fatal)(&Fatal::Corrupt(error));
-            answer
-        })?;
+        let entries: Vec<LogEntry> = entries.into_iter().collect();
         if self.core.published.waiting.load(Ordering::Relaxed) > WAITING_MAX {
             let flusher = FlusherHandle::new(self.core.clone());
             flusher.request(Request::Flush).await.ok_or_else(stopped)?;
         }
-        self.ask(|answer| Job::Apply(records, answer)).await
+        let count = entries.len();
+        match self.core.deferred.keep(entries) {
+            // No caller on this node waits for the outcomes of deferred entries.
+            Ok(()) => Ok(vec![BatchOutcome::default(); count]),
+            Err(entries) => self.ask(|answer| Job::Apply(entries, answer)).await,
+        }
     }
 
     async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
@@ -132,18 +135,6 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
     async fn build_snapshot(&mut self) -> Result<Snapshot, StorageError> {
         self.build().await.map_err(|error| failed(&self.fatal, error))
     }
-}
-
-/// Decodes a log entry. An unknown command stops the node. Skipping the command would be unsafe, because
-/// other nodes may apply it.
-pub(super) fn record(entry: LogEntry) -> Result<Record, (LogId, Corrupt)> {
-    let LogEntry { log_id: id, payload } = entry;
-    let content = match payload {
-        Payload::Blank => Content::Blank,
-        Payload::Membership(membership) => Content::Membership(membership),
-        Payload::Normal(batch) => Content::Batch(batch.unpack().map_err(|error| (id, error))?),
-    };
-    Ok(Record { id, content })
 }
 
 async fn blocking<T: Send + 'static>(

@@ -4,6 +4,7 @@
 mod apply;
 mod audit;
 mod copy;
+mod deferred;
 mod disk;
 mod encoder;
 mod events;
@@ -43,6 +44,7 @@ use crate::error::{FatalHandler, ReadError};
 
 pub use self::{
     audit::{AuditPage, AuditQuery},
+    deferred::PromptApply,
     events::{EventPage, EventsError},
     files::{create_folder, replace as replace_file, sync_folder},
     flusher::FlusherHandle,
@@ -70,6 +72,7 @@ pub const GROUP: &str = "group-0";
 struct Core {
     published: Arc<published::Published>,
     disk: Arc<RwLock<Arc<disk::StateDisk>>>,
+    deferred: Arc<deferred::Deferred>,
     jobs: Option<mpsc::Sender<apply::Job>>,
     requests: Option<mpsc::Sender<flusher::Request>>,
     /// Limits the number of copies of the database.

@@ -9,13 +9,14 @@ use std::{
 };
 
 use parking_lot::RwLock;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, mpsc};
 use uuid::Uuid;
 
 use super::{
     Core, GROUP, StateMachine, StateReader,
-    apply::Applier,
+    apply::{Applier, JOBS_MAX},
     copy::COPIES_MAX,
+    deferred::Deferred,
     disk::StateDisk,
     files::{create_folder, file_names, start_error},
     flusher::{Flusher, FlusherHandle},
@@ -53,7 +54,7 @@ impl OpenOptions {
             fatal: exit_when_fatal(),
             flush_interval: Duration::from_millis(100),
             event_retention: EventRetention::default(),
-            log_cache_bytes: 64 << 20,
+            log_cache_bytes: 8 << 20,
         }
     }
 }
@@ -164,13 +165,21 @@ fn start(disk: StateDisk, loaded: Loaded, options: &OpenOptions) -> std::io::Res
     let applied_position = encoder.applied_position();
     let published = Arc::new(Published::new(&state, applied_position.applied, encoder.events_first()));
     let disk = Arc::new(RwLock::new(Arc::new(disk)));
-    let applier =
-        Applier { state, applied_position, published: published.clone(), fatal: options.fatal.clone() };
-    let (jobs, apply_thread) = applier.start()?;
+    let (jobs, waiting) = mpsc::channel(JOBS_MAX);
+    let deferred = Arc::new(Deferred::new(options.node_id, jobs.downgrade()));
+    let applier = Applier {
+        state,
+        applied_position,
+        deferred: deferred.clone(),
+        published: published.clone(),
+        fatal: options.fatal.clone(),
+    };
+    let apply_thread = applier.start(waiting)?;
     let flusher = Flusher {
         disk: disk.clone(),
         encoder,
         jobs: jobs.clone(),
+        deferred: deferred.clone(),
         published: published.clone(),
         fatal: options.fatal.clone(),
         interval: options.flush_interval,
@@ -180,6 +189,7 @@ fn start(disk: StateDisk, loaded: Loaded, options: &OpenOptions) -> std::io::Res
     Ok(Core {
         published,
         disk,
+        deferred,
         jobs: Some(jobs),
         requests: Some(requests),
         copies: Arc::new(Semaphore::new(COPIES_MAX)),

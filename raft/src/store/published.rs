@@ -16,10 +16,10 @@ use tokio::sync::{broadcast, watch};
 use super::{events::Ring, view::View};
 use crate::{clock::TimeEstimate, ticker::Ticker, types::LogId};
 
-/// The effects of one log entry, in order. An empty list means that a snapshot was installed and earlier
+/// The effects of one or more whole log entries, in order. An empty list means that a snapshot was installed and earlier
 /// effects were missed.
 pub type Effects = Arc<[Effect]>;
-/// The events of one log entry, in order. An empty list means that a snapshot was installed and earlier
+/// The events of one or more whole log entries, in order. An empty list means that a snapshot was installed and earlier
 /// events were missed.
 pub type Events = Arc<[Arc<Recorded>]>;
 
@@ -89,18 +89,19 @@ impl Published {
         published
     }
 
-    /// Publishes the results of one log entry. Rows are published first, so that the receiver of an effect
+    /// Publishes the results of the entries up to `applied`. Rows are published first, so that the receiver of an effect
     /// can read them.
     pub(super) fn publish(
         &self,
         state: &mut State,
         applied: LogId,
-        new_events: &[Arc<Recorded>],
+        events_before: usize,
         effects: Vec<Effect>,
     ) {
         self.newest.store(applied.index, Ordering::Release);
         self.refresh_access(state);
         self.view.refresh(state);
+        let new_events = &state.journal.events[events_before..];
         if !new_events.is_empty() {
             self.ring.write().push(new_events);
             if self.events.receiver_count() > 0 {

@@ -37,6 +37,8 @@ fn base(recovery: DBRecoveryMode, cache_bytes: usize) -> Options {
 /// accepts an incomplete last write that was never acknowledged.
 pub fn log_options() -> Options {
     let mut options = base(DBRecoveryMode::TolerateCorruptedTailRecords, 8 << 20);
+    // The newest entries are read from their own cache, so a large memtable would only hold a second copy.
+    options.set_write_buffer_size(8 << 20);
     options.set_track_and_verify_wals_in_manifest(true);
     options
 }
@@ -44,7 +46,11 @@ pub fn log_options() -> Options {
 /// The options for the state database. This database can safely lose its latest writes in a power cut,
 /// because it stores its log position and the log is replayed from there.
 pub fn state_options() -> Options {
-    base(DBRecoveryMode::PointInTime, 64 << 20)
+    let mut options = base(DBRecoveryMode::PointInTime, 64 << 20);
+    // Archiving a row first looks for an older one, which almost never exists.
+    options.set_memtable_prefix_bloom_ratio(0.02);
+    options.set_memtable_whole_key_filtering(true);
+    options
 }
 
 /// In a simulation, waits until RocksDB's background threads are idle. Otherwise, thread timing would affect
