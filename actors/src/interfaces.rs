@@ -12,9 +12,9 @@ use orc_domain::{
 use orc_workflow::expression::WorkflowCall;
 use tokio::sync::{broadcast, watch};
 
-/// The effects of one log entry, in order.
+/// The effects of one or more log entries, in order.
 pub type Effects = Arc<[Effect]>;
-/// The events of one log entry, in order.
+/// The events of one or more log entries, in order.
 pub type Events = Arc<[Arc<Recorded>]>;
 
 /// This node's view of the cluster's leadership.
@@ -27,12 +27,16 @@ pub struct Leadership {
 }
 
 /// One node's view of the replicated state, as used by its actors. Reads are local. All methods complete
-/// immediately, except those that return a future, such as `submit`.
+/// immediately, except those that return a future, such as `propose`.
 pub trait ReplicatedState: Send + Sync + 'static {
     fn node(&self) -> NodeId;
-    /// Submits the proposals in order and returns one answer for each. Only the [`Proposer`](crate::Proposer)
-    /// calls this method.
-    fn submit(&self, proposals: Vec<Proposal>) -> BoxFuture<'static, Vec<Result<Outcome, Unavailable>>>;
+    /// Queues a proposal for the log before it returns. Only [`ProposerHandle`](crate::ProposerHandle) calls
+    /// this method.
+    fn propose(&self, proposal: Proposal) -> BoxFuture<'static, Result<Outcome, Unavailable>>;
+    /// Whether queued proposals are still being sent to the log.
+    fn accepts_proposals(&self) -> bool;
+    /// Waits until this node has applied the log entry at `rev`.
+    fn wait_applied(&self, rev: u64) -> BoxFuture<'static, Result<(), Unavailable>>;
     /// Subscribes to new effects. A receiver that falls behind misses effects, and must recover them with
     /// [`ReplicatedState::outstanding`].
     fn effects(&self) -> broadcast::Receiver<Effects>;

@@ -18,9 +18,9 @@ mod task_scheduler;
 mod workflow_manager;
 
 pub use component_coordinator::{
-    Cancel, ComponentCoordinator, ConnectError, CoordinatorHandle, Delivery, Goodbye, Heartbeats, Message,
-    MessageError, MessageId, Order, Outgoing, Polled, RemoteError, Reply, SessionHandle, SessionLink,
-    WeakCoordinator,
+    Cancel, ComponentCoordinator, Connect, ConnectError, CoordinatorHandle, Delivery, Goodbye, Heartbeats,
+    Message, MessageError, MessageId, Order, Outgoing, Polled, RemoteError, Reply, SessionHandle,
+    SessionLink, WeakCoordinator,
 };
 pub use gauges::Totals;
 pub use interfaces::{Effects, Events, Leadership, Peers, ReplicatedState};
@@ -29,7 +29,7 @@ pub use orchestrator::{
     ActorHealth, Handles, HealthHandle, HealthReport, NodeStatus, Orchestrator, StartError,
     SystemOrchestrator,
 };
-pub use proposer::{Proposer, ProposerHandle};
+pub use proposer::ProposerHandle;
 pub use state_manager::{Cut, Filter, StateManager, StateManagerHandle, SubscribeError, Subscription};
 pub use supervision::NoAnswer;
 pub use task_scheduler::TaskScheduler;

@@ -9,10 +9,9 @@ use tokio::runtime::Handle;
 pub struct Options {
     /// The multi-threaded runtime for all work except the actors' message handlers.
     pub runtime: Handle,
-    /// The maximum number of queued proposals. Further proposals fail with `Overloaded`.
+    /// The maximum number of unanswered proposals. Further proposals fail with `Overloaded`. The leader's queue
+    /// is larger, so it still has room for the proposals of other nodes.
     pub proposals_waiting_max: usize,
-    /// The maximum number of concurrent calls of [`ReplicatedState::submit`](crate::ReplicatedState::submit).
-    pub submits_in_flight_max: usize,
     /// A proposal that is not answered within this time fails with `Unknown`.
     pub proposal_deadline: Duration,
     /// The maximum number of sessions on this node.
@@ -70,8 +69,7 @@ impl Options {
     pub fn new(runtime: Handle) -> Self {
         Options {
             runtime,
-            proposals_waiting_max: 4096,
-            submits_in_flight_max: 8,
+            proposals_waiting_max: 6_144,
             proposal_deadline: Duration::from_secs(10),
             sessions_max: 10_000,
             poll_orders_max: 1024,

@@ -38,6 +38,11 @@ pub const TRACEPARENT: &str = "traceparent";
 /// The data that tracing systems have attached to the trace of [`TRACEPARENT`].
 pub const TRACESTATE: &str = "tracestate";
 
+/// With the value [`RETURN_MINIMAL`], a call that waits for a run gets the ended run without its steps.
+pub const PREFER: &str = "prefer";
+/// The preference for a short answer (RFC 7240).
+pub const RETURN_MINIMAL: &str = "return=minimal";
+
 /// The media type of most bodies.
 pub const JSON: &str = "application/json";
 /// The media type of a [`super::Problem`].

@@ -129,6 +129,10 @@ tagged_messages! {
     }
 }
 
+/// The `type` of the message with which a node reports that it is not the leader. The message has no fields, and
+/// is read as [`NodeMessage::Unknown`]. Only sessions that were opened with `follow=leader` receive it.
+pub const NOT_LEADER: &str = "not_leader";
+
 /// Writes messages into one frame, one message per line.
 pub fn encode_frame<'a, M: Serialize + 'a>(messages: impl IntoIterator<Item = &'a M>) -> String {
     let mut frame = Vec::new();

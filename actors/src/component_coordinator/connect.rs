@@ -7,7 +7,7 @@ use std::{
 };
 
 use orc_domain::{
-    Answer, Command, ComponentId, HeldAttempt, Outcome, Rejection, SessionEnd, SessionId, Unavailable,
+    Answer, Command, ComponentId, Effect, HeldAttempt, Outcome, Rejection, SessionEnd, SessionId, Unavailable,
 };
 use tokio::{sync::mpsc, time::timeout};
 use uuid::Uuid;
@@ -25,6 +25,8 @@ const DECIDED_WITHIN: Duration = Duration::from_secs(10);
 /// The timeout of a whole connect request. A component retries after 5 s, and this timeout must be shorter.
 /// Otherwise the original request could finish late and replace the session that the retry created.
 const CONNECT_WITHIN: Duration = Duration::from_secs(4);
+/// The part of [`CONNECT_WITHIN`] that a resumed session may spend on finding its attempts.
+const SCAN_TIMEOUT: Duration = Duration::from_millis(2_500);
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ConnectError {
@@ -33,6 +35,20 @@ pub enum ConnectError {
     /// The component can try again, at this node or another.
     #[error(transparent)]
     Unavailable(#[from] Unavailable),
+}
+
+/// A component's request for a session.
+pub struct Connect {
+    pub component: ComponentId,
+    /// The command that registers the component. It may name its caller.
+    pub register: Command,
+    /// The attempts that the component still works on.
+    pub held: Vec<HeldAttempt>,
+    /// The previous session of the same process. If it is still the component's latest session, the attempts
+    /// that are missing from `held` never arrived. They are then delivered again instead of being lost.
+    pub resumes: Option<SessionId>,
+    /// A session with more queued orders is disconnected.
+    pub orders_max: usize,
 }
 
 /// The session of a connected component. Dropping the handle marks the session as lost. The component can
@@ -122,23 +138,80 @@ impl Drop for SessionHandle {
 }
 
 impl SessionRegistry {
-    pub(super) async fn connect(
-        self: &Arc<Self>,
-        component: ComponentId,
-        register: Command,
-        held: Vec<HeldAttempt>,
-        orders_max: usize,
-    ) -> Result<SessionHandle, ConnectError> {
+    pub(super) async fn connect(self: &Arc<Self>, request: Connect) -> Result<SessionHandle, ConnectError> {
+        let Connect { component, register, mut held, resumes, orders_max } = request;
         let connected = async {
-            let handle = self.open(component, Kind::Stream, orders_max).await?;
+            let handle = self.open(component.clone(), Kind::Stream, orders_max).await?;
             for attempt in &held {
                 handle.link.session.record_delivery(attempt.task, attempt.token);
             }
             handle.link.session.claimed.lock().clone_from(&held);
             self.decided(register).await?;
+            if let Some(previous) = resumes {
+                let assigned = self.take_over(&component, previous).await?;
+                let missed: Vec<_> = assigned.into_iter().filter(|attempt| !held.contains(attempt)).collect();
+                held.extend(missed);
+                if held.is_empty() && self.is_draining(&component, previous) {
+                    return self.finish_drain(handle, previous).await;
+                }
+            }
             self.connect_session(handle, held).await
         };
         timeout(CONNECT_WITHIN, connected).await.map_err(|_| Unavailable::Unknown)?
+    }
+
+    /// Ends the session `previous` and returns its attempts, unless the component has had another session since.
+    /// The session must end first, because it could otherwise receive further attempts.
+    async fn take_over(
+        &self,
+        component: &ComponentId,
+        previous: SessionId,
+    ) -> Result<Vec<HeldAttempt>, ConnectError> {
+        let end =
+            Command::EndSession { component: component.clone(), session: previous, end: SessionEnd::Lost };
+        let rev = self.decided(end).await?;
+        self.state.wait_applied(rev).await?;
+        let latest = self.state.component(component).and_then(|row| Some(row.session.as_ref()?.id));
+        if latest != Some(previous) {
+            return Ok(Vec::new());
+        }
+        // If the state is so large that the scan comes late, losing these attempts is better than losing all.
+        let assigned = timeout(SCAN_TIMEOUT, self.assigned_to(component)).await;
+        Ok(assigned.unwrap_or(Ok(Vec::new()))?)
+    }
+
+    fn is_draining(&self, component: &ComponentId, session: SessionId) -> bool {
+        let row = self.state.component(component);
+        row.is_some_and(|row| row.draining && row.session.as_ref().is_some_and(|latest| latest.id == session))
+    }
+
+    /// Says goodbye to a drained component that has moved here. A new session would cancel its drain.
+    async fn finish_drain(
+        &self,
+        handle: SessionHandle,
+        previous: SessionId,
+    ) -> Result<SessionHandle, ConnectError> {
+        let component = handle.link.component().clone();
+        self.decided(Command::EndSession { component, session: previous, end: SessionEnd::Closed }).await?;
+        self.dismiss(&handle.link.session, Goodbye::Drained);
+        Ok(handle)
+    }
+
+    /// The attempts that this node's state assigns to a component.
+    pub(super) async fn assigned_to(&self, component: &ComponentId) -> Result<Vec<HeldAttempt>, Unavailable> {
+        let effects = self.rescan().await?;
+        let attempts = effects.iter().filter_map(|effect| match effect {
+            Effect::DeliverTask { component: of, task, token }
+            | Effect::CancelAttempt { component: of, task, token, .. } => {
+                (of == component).then_some(HeldAttempt { task: *task, token: *token })
+            }
+            Effect::DeliverMessages { .. }
+            | Effect::Evaluate { .. }
+            | Effect::CloseSession { .. }
+            | Effect::SendMessage { .. }
+            | Effect::PlanSchedule { .. } => None,
+        });
+        Ok(attempts.collect())
     }
 
     /// Creates a local session for a registered component. The local session must exist before it is added to
@@ -182,11 +255,13 @@ impl SessionRegistry {
         Ok(handle)
     }
 
-    pub(super) async fn decided(&self, command: Command) -> Result<(), ConnectError> {
+    /// Proposes a command until the cluster accepts it, and returns the index of its log entry.
+    pub(super) async fn decided(&self, command: Command) -> Result<u64, ConnectError> {
         let decided = self.proposer.decide(command, || !self.is_closing());
         let outcome = timeout(DECIDED_WITHIN, decided).await.map_err(|_| Unavailable::Unknown)?;
-        outcome.ok_or(Unavailable::ShuttingDown)?.result?;
-        Ok(())
+        let Outcome { rev, result, .. } = outcome.ok_or(Unavailable::ShuttingDown)?;
+        result?;
+        Ok(rev)
     }
 
     /// Restores a session whose connection is still open. The cluster ended the session because this node was

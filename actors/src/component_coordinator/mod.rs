@@ -23,7 +23,7 @@ use orc_domain::{
     Command, ComponentId, HeldAttempt, Json, Outcome, RegisterComponent, SessionEnd, SessionId, Unavailable,
 };
 
-pub use connect::{ConnectError, SessionHandle, SessionLink};
+pub use connect::{Connect, ConnectError, SessionHandle, SessionLink};
 pub use heartbeats::Heartbeats;
 pub use messages::{MessageError, Outgoing, RemoteError, Reply};
 pub use order::{Cancel, Delivery, Goodbye, Message, MessageId, Order};
@@ -73,18 +73,13 @@ impl CoordinatorHandle {
         held: Vec<HeldAttempt>,
         orders_max: usize,
     ) -> Result<SessionHandle, ConnectError> {
-        self.connect_with(info.id.clone(), Command::RegisterComponent(Box::new(info)), held, orders_max).await
+        let (component, register) = (info.id.clone(), Command::RegisterComponent(Box::new(info)));
+        self.connect_with(Connect { component, register, held, resumes: None, orders_max }).await
     }
 
-    /// Like [`CoordinatorHandle::connect`], with a registration command that may name its caller.
-    pub async fn connect_with(
-        &self,
-        component: ComponentId,
-        register: Command,
-        held: Vec<HeldAttempt>,
-        orders_max: usize,
-    ) -> Result<SessionHandle, ConnectError> {
-        self.registry.connect(component, register, held, orders_max).await
+    /// Like [`CoordinatorHandle::connect`], with all options.
+    pub async fn connect_with(&self, request: Connect) -> Result<SessionHandle, ConnectError> {
+        self.registry.connect(request).await
     }
 
     /// Returns the queued orders of a polling component, with at most `max` tasks. If the queue is empty,

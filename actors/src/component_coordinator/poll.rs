@@ -9,8 +9,7 @@ use std::{
 };
 
 use orc_domain::{
-    Command, ComponentId, Effect, HeldAttempt, NodeId, Outcome, QueuedMessage, Rejection, SessionEnd,
-    Unavailable,
+    Command, ComponentId, HeldAttempt, NodeId, Outcome, QueuedMessage, Rejection, SessionEnd, Unavailable,
 };
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
@@ -257,22 +256,11 @@ impl SessionRegistry {
         component: &ComponentId,
     ) -> Result<SessionHandle, ConnectError> {
         let handle = self.open(component.clone(), Kind::Poll, self.options.poll_orders_max).await?;
-        let effects = self.rescan().await?;
-        let held = effects.iter().filter_map(|effect| match effect {
-            Effect::DeliverTask { component: of, task, token }
-            | Effect::CancelAttempt { component: of, task, token, .. } => {
-                (of == component).then_some(HeldAttempt { task: *task, token: *token })
-            }
-            Effect::DeliverMessages { .. }
-            | Effect::Evaluate { .. }
-            | Effect::CloseSession { .. }
-            | Effect::SendMessage { .. }
-            | Effect::PlanSchedule { .. } => None,
-        });
+        let held = self.assigned_to(component).await?;
         // The new session keeps the component's running attempts, but does not mark them as delivered. The
         // component may not have received them in its previous session, so they are delivered again with the
         // same tokens.
-        self.connect_session(handle, held.collect()).await
+        self.connect_session(handle, held).await
     }
 
     /// Records a heartbeat of a polling component, or of one of its attempts.

@@ -74,9 +74,12 @@ impl HealthHandle {
         HealthHandle { actor, sources: Arc::new(sources), started: Instant::now() }
     }
 
-    /// Pings every actor. An error means that the actors' thread is stuck.
+    /// Pings every actor, and checks that proposals still reach the log. An error means that the actors' thread
+    /// is stuck.
     pub async fn check(&self) -> Result<HealthReport, NoAnswer> {
-        let report = self.actor.send(Check, Duration::from_secs(10)).await?;
+        let mut report = self.actor.send(Check, Duration::from_secs(10)).await?;
+        let answered_after = self.sources.state.accepts_proposals().then_some(Duration::ZERO);
+        report.actors.push(ActorHealth { name: "Proposer", answered_after, restarts: 0 });
         Ok(HealthReport { heartbeats: self.sources.coordinator.heartbeats(), ..report })
     }
 

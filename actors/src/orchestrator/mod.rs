@@ -16,7 +16,7 @@ use crate::{
     component_coordinator::{ComponentCoordinator, CoordinatorHandle, SessionRegistry},
     gauges::Gauges,
     interfaces::{Leadership, Peers, ReplicatedState},
-    proposer::{Proposer, ProposerHandle, proposer},
+    proposer::ProposerHandle,
     state_manager::{StateManager, StateManagerHandle},
     supervision::{ActorRef, SupervisedActor, every, with_address, with_leadership},
     task_scheduler::TaskScheduler,
@@ -76,7 +76,7 @@ impl Orchestrator {
         options: Options,
     ) -> Result<Handles, StartError> {
         let gauges = Arc::new(Gauges::default());
-        let (propose, submits) = proposer(state.clone(), &options);
+        let propose = ProposerHandle::new(state.clone(), &options);
         let registry =
             Arc::new(SessionRegistry::new(state.clone(), peers, propose.clone(), &options, gauges.clone()));
         let coordinator = CoordinatorHandle::new(registry.clone());
@@ -102,7 +102,6 @@ impl Orchestrator {
                     with_leadership("ComponentCoordinator", move || {
                         ComponentCoordinator::new(registry.clone())
                     }),
-                    with_address("Proposer", ActorRef::new(), move || Proposer::new(submits.clone())),
                     state_manager(subscriptions, state.clone(), &options, gauges.clone()),
                 ],
             ];

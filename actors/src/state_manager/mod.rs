@@ -66,13 +66,22 @@ pub struct StateManager {
     options: Options,
     gauges: Arc<Gauges>,
     subscribers: Vec<Subscriber>,
-    /// The sequence number of the last event.
+    /// The stream of events. It exists only while there are subscribers, so events do not wake the actor in vain.
+    stream: Option<SpawnHandle>,
+    /// The sequence number of the last event in the stream, or 0.
     seen: u64,
 }
 
 impl StateManager {
     pub(crate) fn new(state: Arc<dyn ReplicatedState>, options: &Options, gauges: Arc<Gauges>) -> Self {
-        StateManager { state, options: options.clone(), gauges, subscribers: Vec::new(), seen: 0 }
+        StateManager {
+            state,
+            options: options.clone(),
+            gauges,
+            subscribers: Vec::new(),
+            stream: None,
+            seen: 0,
+        }
     }
 
     fn deliver(&mut self, event: &Arc<Recorded>) {
@@ -107,19 +116,19 @@ impl StateManager {
 
 impl Actor for StateManager {
     type Context = Context<Self>;
-
-    fn started(&mut self, ctx: &mut Self::Context) {
-        ctx.add_stream(following(self.state.events()));
-    }
 }
 
 impl StreamHandler<Followed<Events>> for StateManager {
-    fn handle(&mut self, received: Followed<Events>, _: &mut Self::Context) {
+    fn handle(&mut self, received: Followed<Events>, ctx: &mut Self::Context) {
         match received {
             Followed::Next(events) => events.iter().for_each(|event| self.deliver(event)),
             // End the subscriptions now. The gap would also be detected when the next event arrives, but that
             // could take a long time.
             Followed::Missed => self.cut_all("events were missed"),
+        }
+        self.subscribers.retain(Subscriber::is_open);
+        if let Some(stream) = self.stream.take_if(|_| self.subscribers.is_empty()) {
+            ctx.cancel_future(stream);
         }
     }
 
@@ -131,11 +140,15 @@ impl StreamHandler<Followed<Events>> for StateManager {
 impl Handler<Subscribe> for StateManager {
     type Result = Result<Subscription, SubscribeError>;
 
-    fn handle(&mut self, Subscribe(filter): Subscribe, _: &mut Self::Context) -> Self::Result {
+    fn handle(&mut self, Subscribe(filter): Subscribe, ctx: &mut Self::Context) -> Self::Result {
         self.subscribers.retain(Subscriber::is_open);
         let limit = self.options.subscriptions_max;
         if self.subscribers.len() >= limit {
             return Err(SubscribeError::TooMany { limit });
+        }
+        if self.stream.is_none() {
+            self.seen = 0;
+            self.stream = Some(ctx.add_stream(following(self.state.events())));
         }
         let (subscriber, subscription) =
             subscription::pair(filter, self.seen, self.options.subscriber_events_max);

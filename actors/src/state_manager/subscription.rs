@@ -41,8 +41,8 @@ impl Filter {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("the subscription was cut after event {resume_after}")]
 pub struct Cut {
-    /// Every matching event up to this sequence number was delivered. The number is 0 if there has been no
-    /// event since the node started.
+    /// Every matching event up to this sequence number was delivered. The number can be 0 if there has
+    /// been no event since the subscription began.
     pub resume_after: u64,
 }
 
@@ -60,8 +60,8 @@ impl Subscription {
         self.events.recv().await.ok_or_else(|| Cut { resume_after: self.examined() })
     }
 
-    /// Every matching event up to this sequence number was delivered or is queued. The number is 0 if there
-    /// has been no event since the node started.
+    /// Every matching event up to this sequence number was delivered or is queued. The number can be 0 if
+    /// there has been no event since the subscription began.
     pub fn examined(&self) -> u64 {
         self.examined.load(Ordering::Acquire)
     }

@@ -17,7 +17,6 @@ async fn proposals_reach_the_log_in_the_order_of_the_calls() {
     let cluster = Cluster::of(1);
     cluster.world.held.send_replace(true);
     let proposer = cluster.node(1).proposer.clone();
-    // These proposals far exceed one `submit` batch, so several calls are in flight.
     let calls: Vec<_> = (0..2000)
         .map(|value| {
             let proposer = proposer.clone();
@@ -37,14 +36,12 @@ async fn proposals_reach_the_log_in_the_order_of_the_calls() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn proposals_beyond_the_limit_are_rejected() {
-    let few = Options { proposals_waiting_max: 4, submits_in_flight_max: 1, ..options() };
+    let few = Options { proposals_waiting_max: 4, ..options() };
     let cluster = Cluster::over(World::new(64), 1, few);
     until(|| cluster.world.count(|command| matches!(command, Command::EndNodeSessions { .. })) == 1).await;
     cluster.accept(set("k", 0)).await; // what came before is answered, too
     cluster.world.held.send_replace(true);
     let proposer = cluster.node(1).proposer.clone();
-    // Only one `submit` call may be in flight. This proposal reaches that limit, so later proposals must wait
-    // in the queue.
     let first = tokio::spawn({
         let proposer = proposer.clone();
         async move { proposer.propose(set("first", 1)).await }
@@ -56,7 +53,7 @@ async fn proposals_beyond_the_limit_are_rejected() {
             tokio::spawn(async move { proposer.propose(set("k", value)).await })
         })
         .collect();
-    until(|| calls.iter().filter(|call| call.is_finished()).count() >= 96).await;
+    until(|| calls.iter().filter(|call| call.is_finished()).count() >= 97).await;
     cluster.world.held.send_replace(false);
     assert!(first.await.expect("no panic").is_ok());
     let (mut decided, mut refused) = (0, 0);
@@ -70,7 +67,7 @@ async fn proposals_beyond_the_limit_are_rejected() {
             Err(other) => panic!("{other}"),
         }
     }
-    assert!(decided <= 4 && refused >= 96, "{decided} decided, {refused} refused");
+    assert!(decided <= 3 && refused >= 97, "{decided} decided, {refused} refused");
     cluster.accept(set("k", 1)).await;
     cluster.shutdown().await;
 }

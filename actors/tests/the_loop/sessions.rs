@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use orc_actors::{Goodbye, Order};
+use orc_actors::{Connect, Goodbye, Order, SessionHandle};
 use orc_domain::{
     ClusterConfig, Command, Component, ComponentStatus, Effect, Event, HeldAttempt, NodeId, Rejection,
     SessionEnd, SessionId, State, TaskStatus, Token,
@@ -46,6 +46,54 @@ async fn an_attempt_not_reported_as_held_is_retried() {
     assert!(again == task && second > token);
     assert_eq!(cluster.complete(task, token, "1").await, Err(Rejection::StaleAttempt { task, token }));
     cluster.complete(task, second, "1").await.expect("the new attempt counts");
+    cluster.shutdown().await;
+}
+
+async fn resume(cluster: &Cluster, previous: SessionId, held: Vec<HeldAttempt>) -> SessionHandle {
+    let register = Command::RegisterComponent(Box::new(component("ann", 4)));
+    let request =
+        Connect { component: component_id("ann"), register, held, resumes: Some(previous), orders_max: 64 };
+    cluster.node(2).coordinator.connect_with(request).await.expect("the component connects")
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_resumed_session_gets_only_the_attempts_that_never_arrived() {
+    let cluster = Cluster::of(2);
+    let mut old = cluster.connect(1, "ann", Vec::new()).await;
+    cluster.accept(single_task("1").1).await;
+    let (task, token) = next_task(&mut old).await;
+    cluster.accept(single_task("2").1).await;
+    let missed = next_task(&mut old).await;
+    let mut new = resume(&cluster, old.link().id(), vec![HeldAttempt { task, token }]).await;
+    assert_eq!(next_task(&mut new).await, missed, "the attempt keeps its token");
+    let (later, create) = single_task("3");
+    cluster.accept(create).await;
+    assert_eq!(next_task(&mut new).await.0, later, "the held attempt is not delivered again");
+    cluster.complete(task, token, "1").await.expect("the held attempt was kept");
+    cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_move_does_not_cancel_a_drain() {
+    let no_checks = orc_actors::Options { session_check_interval: Duration::from_secs(3_600), ..options() };
+    let cluster = Cluster::over(World::new(64), 2, no_checks);
+    let old = cluster.connect(1, "ann", Vec::new()).await;
+    cluster.accept(Command::DrainComponent { component: component_id("ann"), within: None }).await;
+    let mut new = resume(&cluster, old.link().id(), Vec::new()).await;
+    assert_eq!(next(&mut new).await, Some(Order::Bye(Goodbye::Drained)));
+    assert!(cluster.world.read(|state| ann(state).session.is_none()));
+    cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_attempts_of_another_process_are_not_resumed() {
+    let cluster = Cluster::of(2);
+    let first = cluster.connect(1, "ann", Vec::new()).await.link().id();
+    let mut other = cluster.connect(1, "ann", Vec::new()).await;
+    cluster.accept(single_task("1").1).await;
+    let (task, token) = next_task(&mut other).await;
+    let (again, newer) = next_task(&mut resume(&cluster, first, Vec::new()).await).await;
+    assert!(again == task && newer > token, "the other process may have started the attempt");
     cluster.shutdown().await;
 }
 

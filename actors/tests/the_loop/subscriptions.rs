@@ -74,3 +74,20 @@ async fn a_slow_subscription_ends_with_the_position_to_resume_from() {
     cluster.shutdown().await;
     assert!(matches!(quick.next().await, Err(Cut { .. })), "a shutdown ends subscriptions");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn events_are_received_only_while_there_are_subscribers() {
+    let cluster = Cluster::of(1);
+    let receivers = || cluster.world.event_receivers();
+    for version in [1, 3] {
+        let watch = cluster.node(1).state_manager.watch("k".parse().expect("a pattern"));
+        let mut watch = watch.await.expect("the subscription is accepted");
+        assert_eq!(receivers(), 1);
+        cluster.accept(set("k", version)).await;
+        assert_eq!(next(&mut watch).await, Ok(format!("k@{version}")), "events before the watch are no gap");
+        drop(watch);
+        cluster.accept(set("k", version + 1)).await;
+        until(|| receivers() == 0).await;
+    }
+    cluster.shutdown().await;
+}

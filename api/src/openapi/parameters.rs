@@ -70,6 +70,7 @@ pub enum Shared {
     Range,
     Traceparent,
     Tracestate,
+    Prefer,
 }
 
 impl Shared {
@@ -113,6 +114,9 @@ impl Shared {
                 ("traceparent", text, "The new run continues this W3C trace. An invalid value is ignored.")
             }
             Self::Tracestate => ("tracestate", text, "Is passed on with `traceparent`, up to 512 bytes."),
+            Self::Prefer => {
+                ("Prefer", text, "With `return=minimal`, a run that has ended comes without its steps.")
+            }
         };
         let place = if matches!(self, Self::Consistency) { "query" } else { "header" };
         json!({"name": name, "in": place, "schema": schema, "description": description})

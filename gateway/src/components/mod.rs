@@ -2,6 +2,7 @@
 
 pub mod attempts;
 pub mod durable;
+mod following;
 mod frames;
 mod load;
 pub mod message_view;

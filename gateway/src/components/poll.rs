@@ -37,6 +37,7 @@ pub async fn poll(gateway: Arc<Gateway>, call: Call) -> Answered {
     // expires.
     let wait_max = gateway.cluster.config().component_timeout / 2;
     let wait = body.wait.map_or(WAIT, Duration::from).min(wait_max);
+    let _prompt = gateway.cluster.apply_promptly();
     let coordinator = gateway.actors()?.coordinator.clone();
     let draining = gateway.draining();
     let polled = tokio::select! {

@@ -9,28 +9,24 @@ use futures::{
     future::pending,
     stream::{Peekable, SplitSink},
 };
-use orc_actors::{ConnectError, Goodbye, Order, SessionHandle, SessionLink};
+use orc_actors::{Connect, ConnectError, Goodbye, Order, SessionHandle, SessionLink};
 use orc_api::{
     self,
     session::{AttemptRef, Bye, ByeReason, ComponentMessage, Hello, NodeMessage, Welcome, encode_frame},
     setup::{WithSetup, WithVars},
 };
 use orc_domain::{
-    AccessRejection, BadId, Command, ComponentId, HeldAttempt, RegisterComponent, Rejection, Token,
-    Unavailable,
+    AccessRejection, BadId, Command, ComponentId, HeldAttempt, RegisterComponent, Rejection, SessionId,
+    Token, Unavailable,
 };
 use orc_workflow::surrogates;
 use tokio::{sync::mpsc, time::timeout};
-use warp::{
-    Reply as _,
-    http::header,
-    ws::{Message, WebSocket, Ws},
-};
 
 use crate::{
     Gateway,
     access::Caller,
     components::{
+        following::{Following, report_leadership},
         frames::messages,
         messages::component_reply,
         orders::{cancel_order, durable_order, message_order},
@@ -41,7 +37,8 @@ use crate::{
         call::Call,
         listen::Slot,
         problem::Refusal,
-        reply::{Answered, Reply},
+        reply::Answered,
+        websocket::{self, Message, Upgrade, WebSocket},
     },
     logs::store::LogIntake,
 };
@@ -68,21 +65,9 @@ const UNAUTHORIZED: &str = "unauthorized";
 pub async fn connect(gateway: Arc<Gateway>, call: Call) -> Answered {
     let id = call.component_id()?;
     gateway.actors()?;
-    let upgrade = upgrade_of(call.upgrade, "scripts use POST /components/{id}/poll")?;
-    let (caller, slot) = (call.caller, call.slot);
-    let upgrade = upgrade.max_frame_size(FRAME_MAX).max_message_size(FRAME_MAX);
-    let response = upgrade.on_upgrade(move |socket| serve(gateway, caller, id, socket, slot));
-    Ok(Reply::ready(response.into_response()))
-}
-
-/// Returns the WebSocket upgrade of a call. Fails if the call did not request an upgrade. The error then
-/// includes the hint in `otherwise`, which suggests an alternative.
-pub fn upgrade_of(upgrade: Option<Ws>, otherwise: &str) -> Result<Ws, Refusal> {
-    let missing = || {
-        let refusal = Refusal::bad_request("this is a WebSocket: ask for an upgrade").status(426);
-        refusal.header(header::UPGRADE, "websocket").hint(otherwise)
-    };
-    upgrade.ok_or_else(missing)
+    let upgrade = Upgrade::required(call.upgrade, "scripts use POST /components/{id}/poll")?;
+    let (caller, slot, following) = (call.caller, call.slot, Following::of(&call.query));
+    Ok(upgrade.accept(FRAME_MAX, move |socket| serve(gateway, caller, id, following, socket, slot)))
 }
 
 type Outgoing = WithSetup<NodeMessage>;
@@ -94,9 +79,11 @@ async fn serve(
     gateway: Arc<Gateway>,
     caller: Caller,
     id: ComponentId,
+    following: Following,
     socket: WebSocket,
     slot: Option<Arc<Slot>>,
 ) {
+    let _prompt = gateway.cluster.apply_promptly();
     let (sink, frames) = socket.split();
     let mut frames = frames.peekable();
     let mut writer = Writer { sink };
@@ -112,7 +99,8 @@ async fn serve(
     };
     // Stop opening the session if the component disconnects. The component may have reconnected to another
     // node, and a new session here would replace its session there.
-    let session = match unless_disconnected(&mut frames, open(&gateway, &caller, &id, hello)).await {
+    let opened = open(&gateway, &caller, &id, hello, following.resumes);
+    let session = match unless_disconnected(&mut frames, opened).await {
         Some(Ok(session)) => session,
         Some(Err(bye)) => return writer.end_with(*bye).await,
         None => return,
@@ -123,6 +111,7 @@ async fn serve(
     }
     let (answers, answered) = mpsc::channel(ANSWERS_MAX);
     let results = Results::new(gateway.clone(), caller.clone(), id, answers.clone());
+    let reports = report_leadership(&gateway, answers.clone());
     let mut reader = Reader { link, results, answers, logs: LogIntake::new(gateway.clone(), caller.clone()) };
     let read = async {
         for message in first {
@@ -138,6 +127,7 @@ async fn serve(
     tokio::select! {
         broken = read => if broken.is_err() { writer.bye(ByeReason::Protocol).await },
         () = writer.run(&gateway, session, answered) => {}
+        () = reports, if following.follows_leader => {}
         () = gateway.access_ended(&caller) => writer.bye(UNAUTHORIZED.into()).await,
     }
     drop(slot);
@@ -147,16 +137,16 @@ async fn serve(
 struct Broken;
 
 async fn next_text(
-    frames: &mut (impl StreamExt<Item = Result<Message, warp::Error>> + Unpin),
+    frames: &mut (impl StreamExt<Item = Result<Message, websocket::Error>> + Unpin),
 ) -> Option<String> {
     loop {
         let message = frames.next().await?.ok()?;
         if message.is_close() {
             return None;
         }
-        // warp answers pings itself. The protocol has no binary frames, so they are ignored.
+        // The socket answers pings itself. The protocol has no binary frames, so they are ignored.
         if message.is_text() {
-            return Some(surrogates::replace_lone(message.to_str().ok()?).into_owned());
+            return Some(surrogates::replace_lone(message.to_text().ok()?).into_owned());
         }
     }
 }
@@ -164,7 +154,7 @@ async fn next_text(
 /// Returns the result of `work`, or `None` if the connection ends first. The function leaves text messages
 /// unread for the caller, so it cannot detect a disconnect that follows a text message.
 async fn unless_disconnected<T>(
-    frames: &mut Peekable<impl Stream<Item = Result<Message, warp::Error>> + Unpin>,
+    frames: &mut Peekable<impl Stream<Item = Result<Message, websocket::Error>> + Unpin>,
     work: impl Future<Output = T>,
 ) -> Option<T> {
     let gone = async {
@@ -191,6 +181,7 @@ async fn open(
     caller: &Caller,
     id: &ComponentId,
     hello: Hello,
+    resumes: Option<SessionId>,
 ) -> Result<SessionHandle, Box<Outgoing>> {
     let held = held(&hello.held).map_err(|Broken| bye(ByeReason::Protocol))?;
     let info = registration_from_hello(id.clone(), hello).map_err(|refusal| {
@@ -205,7 +196,8 @@ async fn open(
         Err(_) => return Err(bye(ByeReason::Shutdown).into()),
     };
     let register = gateway.attributed(caller, Command::RegisterComponent(Box::new(info)));
-    coordinator.connect_with(id.clone(), register, held, orders_max).await.map_err(|error| {
+    let request = Connect { component: id.clone(), register, held, resumes, orders_max };
+    coordinator.connect_with(request).await.map_err(|error| {
         tracing::info!(component = %id, %error, "a component could not connect");
         Box::new(match error {
             ConnectError::Rejected(Rejection::Access(AccessRejection::CallerEnded)) => {
@@ -458,10 +450,10 @@ mod tests {
     #[tokio::test]
     async fn a_disconnected_component_gets_no_session() {
         let incoming = |messages: Vec<Message>| stream::iter(messages.into_iter().map(Ok)).peekable();
-        let ping = || Message::ping(Vec::new());
+        let ping = || Message::Ping(Default::default());
         assert_eq!(unless_disconnected(&mut incoming(vec![ping()]), pending::<()>()).await, None);
         assert_eq!(
-            unless_disconnected(&mut incoming(vec![ping(), Message::close()]), pending::<()>()).await,
+            unless_disconnected(&mut incoming(vec![ping(), Message::Close(None)]), pending::<()>()).await,
             None
         );
         let mut eager = incoming(vec![Message::text("more")]);

@@ -161,6 +161,7 @@ enum CatchUp {
 
 impl Feed {
     async fn run(mut self, opening: String) {
+        let _prompt = self.gateway.cluster.apply_promptly();
         let draining = self.gateway.draining();
         tokio::select! {
             StreamEnd = self.follow(opening) => {}

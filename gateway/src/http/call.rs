@@ -22,7 +22,7 @@ use warp::http::{HeaderMap, Method, header};
 
 use crate::{
     access::Caller,
-    http::{body::Body, json, listen::Slot, problem::Refusal},
+    http::{body::Body, json, listen::Slot, problem::Refusal, websocket::Upgrade},
 };
 use orc_workflow::text;
 
@@ -40,7 +40,7 @@ pub struct Call {
     /// The body of an upload, which the handler reads itself. The mutex only makes a call `Sync`.
     pub unread: parking_lot::Mutex<Option<Body>>,
     /// Present if the client asked to upgrade the connection to a WebSocket.
-    pub upgrade: Option<warp::ws::Ws>,
+    pub upgrade: Option<Upgrade>,
     /// Counts the request's connection against the connection limits. A WebSocket handler keeps this value,
     /// so that the connection is still counted after the upgrade.
     pub slot: Option<Arc<Slot>>,
@@ -217,6 +217,15 @@ impl Call {
                 Err(Refusal::bad_request(detail))
             }
         }
+    }
+
+    /// Whether the caller has sent `Prefer: return=minimal`.
+    pub fn prefers_minimal(&self) -> bool {
+        let values =
+            self.headers.get_all(headers::PREFER).into_iter().filter_map(|value| value.to_str().ok());
+        values
+            .flat_map(|value| value.split(','))
+            .any(|wish| wish.trim().eq_ignore_ascii_case(headers::RETURN_MINIMAL))
     }
 
     /// The log index that this node must have applied before it answers.

@@ -11,23 +11,20 @@ use futures::{
 };
 use orc_api::calls::{CALLS_MAX, CallHead, CancelCall, Headers, MESSAGE_MAX, split};
 use tokio::time::{Instant, sleep_until, timeout};
-use warp::{
-    Reply as _,
-    http::{HeaderMap, HeaderName, HeaderValue, Method, header},
-    ws::{Message, WebSocket},
-};
+use tokio_tungstenite::tungstenite::protocol::{CloseFrame, frame::coding::CloseCode};
+use warp::http::{HeaderMap, HeaderName, HeaderValue, Method, header};
 
 use crate::{
     Gateway,
     access::Caller,
-    components::session::upgrade_of,
     http::{
         body::Body,
         budget::ANSWER_SHARE_MAX,
         call::Call,
         dispatch::Arrived,
         listen::Slot,
-        reply::{Answered, Reply},
+        reply::Answered,
+        websocket::{self, Message, Upgrade, WebSocket},
     },
 };
 
@@ -44,18 +41,14 @@ const REFUSALS_MAX: usize = 1_024;
 /// The node closes a channel that has been idle for this long. Clients use a shorter timeout, so they
 /// normally close it first.
 const IDLE_MAX: Duration = Duration::from_secs(120);
-/// The close code for a channel whose credential has ended.
-const POLICY_VIOLATION: u16 = 1008;
-/// How long the node waits for the client to confirm that code.
+/// How long the node waits for the client to confirm that its credential has ended.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Upgrades the connection to a channel for calls.
 pub async fn connect(gateway: Arc<Gateway>, call: Call) -> Answered {
-    let upgrade = upgrade_of(call.upgrade, "calls can be made one by one, too")?;
+    let upgrade = Upgrade::required(call.upgrade, "calls can be made one by one, too")?;
     let (slot, caller) = (call.slot, call.caller);
-    let upgrade = upgrade.max_frame_size(MESSAGE_MAX).max_message_size(MESSAGE_MAX);
-    let response = upgrade.on_upgrade(move |socket| serve(gateway, socket, slot, caller));
-    Ok(Reply::ready(response.into_response()))
+    Ok(upgrade.accept(MESSAGE_MAX, move |socket| serve(gateway, socket, slot, caller)))
 }
 
 /// The client disconnected, stalled, or violated the protocol.
@@ -115,12 +108,12 @@ async fn serve(gateway: Arc<Gateway>, socket: WebSocket, slot: Option<Arc<Slot>>
         let served = tokio::select! {
             message = next(&mut messages), if open && in_flight.len() < CALLS_MAX + REFUSALS_MAX => match message {
                 Some(message) if message.is_text() => {
-                    in_flight.cancel(message.as_bytes());
+                    in_flight.cancel(&message.into_data());
                     Ok(())
                 }
                 Some(message) => {
                     let admitted = in_flight.len() < CALLS_MAX;
-                    begin(&gateway, &caller, &message.into_bytes(), slot.as_ref(), admitted)
+                    begin(&gateway, &caller, &message.into_data(), slot.as_ref(), admitted)
                         .map(|(id, call)| in_flight.push(id, call))
                 }
                 None => Err(Gone),
@@ -147,8 +140,8 @@ async fn serve(gateway: Arc<Gateway>, socket: WebSocket, slot: Option<Arc<Slot>>
     if allowed.is_empty() {
         // This frame tells the client that its unanswered calls were not executed. Closing a socket with
         // unread calls would reset the connection, and the frame could be lost.
-        let _ =
-            timeout(WRITE_TIMEOUT, sink.send(Message::close_with(POLICY_VIOLATION, "unauthorized"))).await;
+        let frame = CloseFrame { code: CloseCode::Policy, reason: "unauthorized".into() };
+        let _ = timeout(WRITE_TIMEOUT, sink.send(Message::Close(Some(frame)))).await;
         let _ = timeout(CLOSE_TIMEOUT, async { while next(&mut messages).await.is_some() {} }).await;
     }
     // If the close frame cannot be written, the client has disconnected already.
@@ -161,7 +154,7 @@ async fn next(messages: &mut SplitStream<WebSocket>) -> Option<Message> {
         if message.is_close() {
             return None;
         }
-        // warp answers pings itself.
+        // The socket answers pings itself.
         if message.is_binary() || message.is_text() {
             return Some(message);
         }
@@ -235,7 +228,7 @@ async fn send_answers<C: Future<Output = (u64, Bytes)>>(
 
 async fn write_within(
     limit: Duration,
-    write: impl Future<Output = Result<(), warp::Error>>,
+    write: impl Future<Output = Result<(), websocket::Error>>,
 ) -> Result<(), Gone> {
     timeout(limit, write).await.map_err(|_| Gone)?.map_err(|_| Gone)
 }

@@ -32,6 +32,7 @@ use crate::{
         reply::{Answered, Reply},
         routes::{Endpoint, Found},
         sse,
+        websocket::Upgrade,
     },
 };
 
@@ -44,7 +45,7 @@ pub struct Arrived {
     pub query: String,
     pub headers: HeaderMap,
     /// Present if the client asked to upgrade the connection to a WebSocket.
-    pub upgrade: Option<warp::ws::Ws>,
+    pub upgrade: Option<Upgrade>,
     /// Counts the request's connection against the connection limits.
     pub slot: Option<Arc<Slot>>,
     /// Whether this request is within the limit on concurrent calls. If not, the request is refused, and its
@@ -70,6 +71,8 @@ impl Gateway {
         let request_id = request_id(&arrived.headers);
         let page = self.allowed_page(&arrived.headers, arrived.remote());
         let is_event_source = arrived.method == Method::GET && sse::is_event_source(&arrived.headers);
+        let is_crowded =
+            arrived.path == paths::READYZ && arrived.slot.as_ref().is_some_and(|slot| slot.is_crowded());
         let mut reply = self.clone().reply(arrived, &request_id, None, page.as_ref()).await;
         if is_event_source && matches!(reply.status_code(), 429 | 503) {
             reply = sse::retry_later();
@@ -77,6 +80,10 @@ impl Gateway {
         let index = reply.index();
         let mut response = reply.into_response();
         self.common_headers(response.headers_mut(), index);
+        if is_crowded {
+            // Libraries find the leader by this header. They must not fill the leader's last connections.
+            response.headers_mut().remove(headers::ORC_LEADER);
+        }
         if let Ok(value) = HeaderValue::from_str(&request_id) {
             response.headers_mut().insert(HeaderName::from_static(headers::REQUEST_ID), value);
         }
@@ -90,7 +97,8 @@ impl Gateway {
         let (request_id, path) = (request_id(&arrived.headers), arrived.path.clone());
         let reply = self.clone().reply(arrived, &request_id, Some(channel), None).await;
         let index = reply.index().unwrap_or_else(|| self.cluster.newest());
-        let refusal = match reply.to_message(id, index) {
+        let leader = self.cluster.leadership().leader.filter(|leader| *leader != self.cluster.node());
+        let refusal = match reply.to_message(id, index, leader) {
             Some(message) if is_read && message.len() > CHANNEL_ANSWER_MAX => {
                 Refusal::new(codes::PAYLOAD_TOO_LARGE, "the answer is too long for a channel")
             }
@@ -98,7 +106,7 @@ impl Gateway {
             None => Refusal::bad_request("a channel carries no streams"),
         };
         let reply = refused(refusal.hint("ask for it by plain HTTP"), path, request_id.to_string());
-        reply.to_message(id, index).expect("an error answer is not a stream")
+        reply.to_message(id, index, leader).expect("an error answer is not a stream")
     }
 
     /// Executes a request and returns the reply. A refusal becomes a reply, too.

@@ -12,6 +12,7 @@ use crate::{
         body::{Body, BodyStream},
         dispatch::Arrived,
         listen::Slot,
+        websocket::Upgrade,
     },
 };
 
@@ -19,7 +20,7 @@ pub fn everything(
     gateway: Arc<Gateway>,
 ) -> impl Filter<Extract = (Response,), Error = Rejection> + Clone + Send + Sync + 'static {
     let query = warp::query::raw().or(warp::any().map(String::new)).unify();
-    let upgrade = warp::ws().map(Some).or(warp::any().map(|| None)).unify();
+    let upgrade = Upgrade::filter().map(Some).or(warp::any().map(|| None)).unify();
     warp::any()
         .and(warp::method())
         .and(warp::path::full())

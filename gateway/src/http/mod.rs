@@ -26,4 +26,5 @@ pub mod slots;
 pub mod sse;
 pub mod starting;
 pub mod stream_buffer;
+pub mod websocket;
 pub mod write_timeout;

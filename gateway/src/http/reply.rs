@@ -8,6 +8,7 @@ use orc_api::{
     calls::{AnswerHead, Headers, join},
     headers,
 };
+use orc_domain::NodeId;
 use serde::Serialize;
 use warp::{
     Reply as _,
@@ -135,9 +136,12 @@ impl Reply {
         self.status.as_u16()
     }
 
-    /// Converts the answer to a message of a call channel. Returns `None` for streams and upgrades.
-    pub fn to_message(&self, id: u64, index: u64) -> Option<Bytes> {
-        let mut own: Headers<'_> = vec![(headers::ORC_INDEX.into(), index.to_string().into())];
+    /// Converts the answer to a message of a call channel. `leader` is set if another node leads. Returns `None`
+    /// for streams and upgrades.
+    pub fn to_message(&self, id: u64, index: u64, leader: Option<NodeId>) -> Option<Bytes> {
+        let mut own: Headers<'_> = Vec::with_capacity(2 + self.headers.len());
+        own.push((headers::ORC_INDEX.into(), index.to_string().into()));
+        own.extend(leader.map(|leader| (headers::ORC_LEADER.into(), leader.to_string().into())));
         let bytes: &[u8] = match &self.body {
             Body::Bytes { media_type, bytes } => {
                 if *media_type != headers::JSON {

@@ -94,6 +94,13 @@ impl Slot {
         self.over_limit.load(Ordering::Relaxed)
     }
 
+    /// Whether more than half of the connections are in use that the node, or this client, may have.
+    pub fn is_crowded(&self) -> bool {
+        let table = self.slots.table.lock();
+        let client = table.open.get(&self.id).and_then(|entry| entry.client);
+        table.open.len() > self.slots.total_max / 2 || table.count(client) > self.slots.per_client_max / 2
+    }
+
     pub fn mark_over_limit(&self) {
         self.over_limit.store(true, Ordering::Relaxed);
     }
@@ -265,6 +272,18 @@ mod tests {
         assert!(slots.take(client(1)).is_some());
         let table = slots.table.lock();
         assert!(table.open.is_empty() && table.counts.is_empty() && table.idle.is_empty());
+    }
+
+    #[test]
+    fn a_node_is_crowded_above_half_of_either_limit() {
+        let slots = Slots::new(8, 4);
+        let take = |number| slots.take(client(number)).expect("a slot is free");
+        let (first, _second) = (take(1), take(1));
+        assert!(!first.is_crowded());
+        let (_third, other) = (take(1), take(2));
+        assert!(first.is_crowded() && !other.is_crowded(), "one client has three of its four connections");
+        let _fifth = take(3);
+        assert!(other.is_crowded());
     }
 
     #[test]

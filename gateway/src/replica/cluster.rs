@@ -13,7 +13,7 @@ use orc_domain::{
 use orc_raft::{
     error::ReadError,
     replica::{Leadership, Replica},
-    store::{EventPage, Events, EventsError, Found, KeyDifference, Keys, Query, StateReader},
+    store::{EventPage, Events, EventsError, Found, KeyDifference, Keys, PromptApply, Query, StateReader},
     types::LogId,
 };
 use tokio::sync::{broadcast, watch};
@@ -85,6 +85,11 @@ impl Cluster {
             return Ok(());
         }
         self.replica.wait_applied(rev, APPLY_TIMEOUT).await
+    }
+
+    /// A busy follower applies log entries in groups. It applies each entry at once while this guard exists.
+    pub fn apply_promptly(&self) -> PromptApply {
+        self.reader().apply_promptly()
     }
 
     /// The outcome of an earlier, identical call with this idempotency key.
@@ -302,7 +307,7 @@ impl Cluster {
 }
 
 impl Cluster {
-    /// Subscribes to new events. Each message holds the events of one log entry.
+    /// Subscribes to new events. Each message holds the events of whole log entries.
     pub fn events(&self) -> broadcast::Receiver<Events> {
         self.reader().events()
     }

@@ -226,12 +226,17 @@ impl Gateway {
         id: RunId,
         deadline: Instant,
     ) -> Result<RunReport, Refusal> {
+        let _prompt = self.cluster.apply_promptly();
         let mut draining = std::pin::pin!(self.draining());
         loop {
             let woken = self.waiters.listen(Subject::Run(id));
             let run = self.run(id).await?;
             if run.status.is_terminal() {
-                return self.report(&run).await;
+                return if call.prefers_minimal() {
+                    self.outcome(&run).await
+                } else {
+                    self.report(&run).await
+                };
             }
             let waits = async {
                 tokio::select! {

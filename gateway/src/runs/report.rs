@@ -55,6 +55,22 @@ impl Gateway {
         Ok(report)
     }
 
+    /// Like [`Gateway::report`] for a run that has ended, but without its steps and details.
+    pub async fn outcome(&self, run: &Run) -> Result<RunReport, Refusal> {
+        let (definition, parent) =
+            (self.cluster.find_definition(run.definition).await?, self.parent_of(run).await?);
+        let details = RunDetails {
+            run,
+            definition: definition.as_deref(),
+            task: &|_| None,
+            wait_context: None,
+            now: self.cluster.now(),
+            parent: parent.as_ref().map(|(run, definition)| (&**run, definition.as_deref())),
+            blocks: &BTreeMap::new(),
+        };
+        Ok(RunReport::new(details.view_with(Vec::new()), None))
+    }
+
     fn read_report<'a>(
         &'a self,
         run: &'a Run,

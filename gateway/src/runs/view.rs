@@ -36,8 +36,11 @@ pub struct RunDetails<'a> {
 
 impl RunDetails<'_> {
     pub fn view(&self) -> RunView {
+        self.view_with(self.steps())
+    }
+
+    pub fn view_with(&self, steps: Vec<StepView>) -> RunView {
         let run = self.run;
-        let steps = self.steps();
         let waits: Vec<Option<WaitingFor>> = steps.iter().map(|step| step.waiting_for.clone()).collect();
         let working = steps
             .iter()

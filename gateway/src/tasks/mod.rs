@@ -46,6 +46,7 @@ pub async fn wait(gateway: Arc<Gateway>, call: Call) -> Answered {
     if gateway.cluster.find_task(id).await?.is_none() {
         gateway.await_consistency(&call).await?;
     }
+    let _prompt = gateway.cluster.apply_promptly();
     let mut draining = std::pin::pin!(gateway.draining());
     loop {
         let woken = gateway.waiters.listen(Subject::Task(id));

@@ -147,7 +147,7 @@ impl<'g> Follower<'g> {
         }
     }
 
-    /// Handles the events of one log entry.
+    /// Handles the events of whole log entries.
     async fn on_events(&mut self, events: &[Arc<Recorded>]) -> Result<(), Stop> {
         let (Some(first), Some(last)) = (events.first(), events.last()) else {
             return self.catch_up().await;

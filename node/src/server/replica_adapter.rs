@@ -115,8 +115,17 @@ impl ReplicatedState for ReplicaAdapter {
         self.replica.node()
     }
 
-    fn submit(&self, proposals: Vec<Proposal>) -> BoxFuture<'static, Vec<Result<Outcome, Unavailable>>> {
-        self.replica.submit(proposals)
+    fn propose(&self, proposal: Proposal) -> BoxFuture<'static, Result<Outcome, Unavailable>> {
+        self.replica.propose(&proposal)
+    }
+
+    fn accepts_proposals(&self) -> bool {
+        self.replica.accepts_proposals()
+    }
+
+    fn wait_applied(&self, rev: u64) -> BoxFuture<'static, Result<(), Unavailable>> {
+        let cluster = self.cluster.clone();
+        Box::pin(async move { cluster.wait_applied(rev).await })
     }
 
     fn effects(&self) -> broadcast::Receiver<Effects> {

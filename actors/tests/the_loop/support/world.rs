@@ -144,6 +144,10 @@ impl World {
         self.history.lock().clone()
     }
 
+    pub(crate) fn event_receivers(&self) -> usize {
+        self.events.receiver_count()
+    }
+
     /// The number of matching commands.
     pub(crate) fn count(&self, is_one: impl Fn(&Command) -> bool) -> usize {
         self.commands.lock().iter().filter(|command| is_one(command)).count()
@@ -184,17 +188,25 @@ impl ReplicatedState for View {
         self.node
     }
 
-    fn submit(&self, proposals: Vec<Proposal>) -> BoxFuture<'static, Vec<Result<Outcome, Unavailable>>> {
+    fn propose(&self, proposal: Proposal) -> BoxFuture<'static, Result<Outcome, Unavailable>> {
         let world = self.world.clone();
         Box::pin(async move {
             if world.leadership.lock().leader.is_none() {
-                return proposals.iter().map(|_| Err(Unavailable::NoLeader)).collect();
+                return Err(Unavailable::NoLeader);
             }
-            let outcomes = proposals.into_iter().map(|proposal| Ok(world.apply(proposal))).collect();
+            let outcome = world.apply(proposal);
             let mut held = world.held.subscribe();
             held.wait_for(|held| !held).await.expect("the test world is running");
-            outcomes
+            Ok(outcome)
         })
+    }
+
+    fn accepts_proposals(&self) -> bool {
+        true
+    }
+
+    fn wait_applied(&self, _rev: u64) -> BoxFuture<'static, Result<(), Unavailable>> {
+        Box::pin(async { Ok(()) })
     }
 
     fn effects(&self) -> broadcast::Receiver<Effects> {

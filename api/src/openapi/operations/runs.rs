@@ -24,6 +24,7 @@ fn start_and_read() -> Vec<Operation> {
             .query::<StartQuery>()
             .adds_data()
             .continues_trace()
+            .takes(Shared::Prefer)
             .body::<StartRun>(r#"{"workflow": "release", "inputs": {"version": "1.4.0"}}"#)
             .answers::<LinkedRun>(201, "The new run. With `wait`, the body is the whole run.")
             .or(headers::JSON, of::<RunReport>)
@@ -40,6 +41,7 @@ fn start_and_read() -> Vec<Operation> {
         get(RUN_WAIT, "waitForRun", "Wait for a run")
             .query::<WaitQuery>()
             .takes(Shared::MinIndex)
+            .takes(Shared::Prefer)
             .example_query("timeout=500")
             .ok::<RunReport>("The run, as soon as it has ended or when the time is over."),
         delete(RUN, "deleteRun", "Delete a run")

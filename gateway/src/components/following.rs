@@ -1,0 +1,59 @@
+//! Helps a component to keep its session at the leader. See decision 042.
+
+use orc_api::session::{NOT_LEADER, NodeMessage};
+use orc_domain::SessionId;
+use tokio::sync::mpsc;
+
+use crate::Gateway;
+
+/// The parameters of `GET /components/{id}/connect`.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Following {
+    /// Whether the component wants to know when this node is not the leader.
+    pub follows_leader: bool,
+    /// The previous session of the same process.
+    pub resumes: Option<SessionId>,
+}
+
+impl Following {
+    /// Unknown parameters are ignored, like all unknown fields of the worker protocol.
+    pub fn of(query: &str) -> Following {
+        let value = |name| query.split('&').find_map(|pair| pair.strip_prefix(name));
+        Following {
+            follows_leader: value("follow=") == Some("leader"),
+            resumes: value("resume=").and_then(|id| id.parse().ok()).map(SessionId),
+        }
+    }
+}
+
+/// Sends `not_leader` now and after each change of the leadership, unless this node leads. Never returns.
+pub async fn report_leadership(gateway: &Gateway, messages: mpsc::Sender<NodeMessage>) {
+    let mut leadership = gateway.cluster.replica().leadership();
+    loop {
+        let leads = leadership.borrow_and_update().leader == Some(gateway.cluster.node());
+        if !leads {
+            // Sending fails only if the session has ended.
+            let _ = messages.send(NodeMessage::Unknown(NOT_LEADER.to_owned())).await;
+        }
+        if leadership.changed().await.is_err() {
+            return std::future::pending().await;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use uuid::Uuid;
+
+    use super::*;
+
+    #[test]
+    fn unknown_and_malformed_parameters_are_ignored() {
+        let session = Uuid::from_u128(7);
+        let both = Following { follows_leader: true, resumes: Some(SessionId(session)) };
+        assert_eq!(Following::of(&format!("x=1&follow=leader&resume={session}")), both);
+        for query in ["", "follow=other&resume=7", "unfollow=leader"] {
+            assert_eq!(Following::of(query), Following::default(), "{query}");
+        }
+    }
+}
