@@ -5,7 +5,7 @@ use orc_integrations::{Error, brokers, git_hosts, linear, mcp};
 
 use crate::{
     Failure, Global, NodeError,
-    connect::{client, retrying_client},
+    connect::{builder, client},
     stop_requested,
 };
 
@@ -21,7 +21,7 @@ pub enum BridgeCommand {
 
 pub(super) async fn run(global: &Global, command: BridgeCommand) -> Result<(), Failure> {
     // The client keeps retrying, because a bridge may start before the cluster does.
-    let (client, stop) = (retrying_client(global)?, stop_requested());
+    let (client, stop) = (builder(global)?.build()?, stop_requested());
     Ok(match command {
         BridgeCommand::GitHost(command) => git_hosts::run(client, command, stop).await,
         BridgeCommand::Linear(command) => linear::run(client, command, stop).await,

@@ -22,12 +22,8 @@ pub(super) fn client_with_token(global: &Global, token: &str) -> Result<Client, 
     Ok(builder(global)?.token(token).give_up_when_refused().build()?)
 }
 
-/// Creates a client that retries connecting. Use it for programs that may start before the cluster does.
-pub(super) fn retrying_client(global: &Global) -> Result<Client, Failure> {
-    Ok(builder(global)?.build()?)
-}
-
-fn builder(global: &Global) -> Result<ClientBuilder, Failure> {
+/// The client of this builder retries connecting. Use it for programs that may start before the cluster does.
+pub(super) fn builder(global: &Global) -> Result<ClientBuilder, Failure> {
     let target = Target::select(global)?;
     Ok(with_time_limits(global, target.credentials.nodes(target.addresses)))
 }

@@ -10,7 +10,7 @@ use clap::Args;
 use orc_client::{Client, Worker};
 use orc_executors::{Agents, ContainerEngine, Workdir, Workspaces};
 
-use crate::{Failure, Global, args::values, connect::retrying_client, output::note, stop_requested};
+use crate::{Failure, Global, args::values, connect, output::note, stop_requested};
 
 /// The value of `--allow` that lets scripts run in containers.
 const CONTAINER: &str = "container";
@@ -70,12 +70,15 @@ pub struct WorkerArgs {
     /// Time allowed for active tasks to finish after SIGTERM
     #[arg(long, value_name = "DURATION", value_parser = values::duration, default_value = "30s")]
     drain_timeout: std::time::Duration,
+    /// Stays with the first node of --addr that answers, instead of moving to the leader
+    #[arg(long, env = "ORC_WORKER_NO_FOLLOW_LEADER", value_parser = clap::builder::FalseyValueParser::new())]
+    no_follow_leader: bool,
 }
 
 pub(super) async fn run(global: &Global, args: WorkerArgs) -> Result<(), Failure> {
     supervise_if_first_process().await?;
     // The client keeps retrying, because the worker may start before the cluster does.
-    let client = retrying_client(global)?;
+    let client = connect::builder(global)?.follow_leader(!args.no_follow_leader).build()?;
     let mut worker = Worker::new(client.clone()).labels(args.label).drain_timeout(args.drain_timeout);
     if let Some(slots) = args.slots {
         worker = worker.slots(slots);

@@ -19,6 +19,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 use tokio_tungstenite::tungstenite::{Message, protocol::frame::coding::CloseCode};
 
 use crate::http::read_problem;
+use crate::leader::LeaderSearch;
 use crate::progress::Progress;
 use crate::socket::{Endpoint, OpenError, Socket};
 use crate::wire::calls::{AnswerHead, CallHead, CancelCall, Headers, join, split};
@@ -55,6 +56,8 @@ pub(crate) struct Answer {
     pub(crate) status: u16,
     pub(crate) index: Option<u64>,
     pub(crate) retry_after: Option<Duration>,
+    /// The name of the leader, if a follower has answered.
+    pub(crate) leader: Option<String>,
     pub(crate) body: Bytes,
 }
 
@@ -110,10 +113,18 @@ impl Drop for AnswerWait<'_> {
     }
 }
 
+/// The place of a channel's node in the client's search for the leader.
+#[derive(Clone, Debug)]
+struct Place {
+    leader: Arc<LeaderSearch>,
+    position: usize,
+}
+
 /// The channel to one node.
 #[derive(Debug)]
 pub(crate) struct Channel {
     endpoint: Endpoint,
+    place: Place,
     progress: Progress,
     /// Signals that the caller of a long poll has stopped waiting.
     abandoned: Arc<Notify>,
@@ -124,9 +135,10 @@ pub(crate) struct Channel {
 }
 
 impl Channel {
-    pub(crate) fn new(endpoint: Endpoint) -> Self {
+    pub(crate) fn new(endpoint: Endpoint, leader: Arc<LeaderSearch>, position: usize) -> Self {
         Self {
             endpoint,
+            place: Place { leader, position },
             progress: Progress::default(),
             abandoned: Arc::default(),
             driver: Mutex::default(),
@@ -167,6 +179,7 @@ impl Channel {
                 let (queue, waiting) = mpsc::channel(QUEUED_CALLS_MAX);
                 tokio::spawn(drive(
                     self.endpoint.clone(),
+                    self.place.clone(),
                     self.progress.clone(),
                     self.abandoned.clone(),
                     waiting,
@@ -179,6 +192,7 @@ impl Channel {
 
 async fn drive(
     endpoint: Endpoint,
+    place: Place,
     progress: Progress,
     abandoned: Arc<Notify>,
     mut waiting: mpsc::Receiver<QueuedCall>,
@@ -186,7 +200,9 @@ async fn drive(
     while let Some(first) = waiting.recv().await {
         match endpoint.open(paths::CALLS, &progress).await {
             Ok(socket) => {
-                OpenChannel::new(socket, progress.clone()).run(first, &mut waiting, &abandoned).await;
+                OpenChannel::new(socket, place.clone(), progress.clone())
+                    .run(first, &mut waiting, &abandoned)
+                    .await;
             }
             Err(error) => {
                 let why = classify_open_error(&error);
@@ -255,17 +271,19 @@ struct OpenChannel {
     sink: SplitSink<Socket, Message>,
     answers: JoinHandle<()>,
     shared: Arc<Shared>,
+    place: Place,
     next_id: u64,
     last_write: Instant,
+    unanswered_pings: u32,
 }
 
 impl OpenChannel {
-    fn new(socket: Socket, progress: Progress) -> Self {
+    fn new(socket: Socket, place: Place, progress: Progress) -> Self {
         let (sink, stream) = socket.split();
         let shared = Shared { pending: Mutex::default(), is_unauthorized: AtomicBool::new(false), progress };
         let shared = Arc::new(shared);
         let answers = tokio::spawn(read_answers(stream, shared.clone()));
-        Self { sink, answers, shared, next_id: 0, last_write: Instant::now() }
+        Self { sink, answers, shared, place, next_id: 0, last_write: Instant::now(), unanswered_pings: 0 }
     }
 
     async fn run(mut self, first: QueuedCall, waiting: &mut mpsc::Receiver<QueuedCall>, abandoned: &Notify) {
@@ -349,13 +367,18 @@ impl OpenChannel {
     async fn check_connection(&mut self) -> Option<()> {
         self.remove_abandoned().await?;
         if self.shared.pending.lock().is_empty() {
+            self.unanswered_pings = 0;
             return (self.last_write.elapsed() < IDLE_MAX).then_some(());
         }
         let quiet = self.shared.progress.silence();
-        if quiet > SILENCE_MAX {
+        if quiet <= PING_AFTER {
+            self.unanswered_pings = 0;
+        }
+        if quiet > SILENCE_MAX || self.place.leader.note_silence(self.place.position, self.unanswered_pings) {
             return None;
         }
         if quiet > PING_AFTER {
+            self.unanswered_pings += 1;
             timeout(WRITE_TIMEOUT, self.sink.send(Message::Ping(Bytes::new()))).await.ok()?.ok()?;
         }
         Some(())
@@ -392,13 +415,18 @@ async fn read_answers(mut stream: SplitStream<Socket>, shared: Arc<Shared>) {
         if let Some(PendingCall { reply, .. }) = call {
             let index = number(&headers, headers::ORC_INDEX);
             let retry_after = number(&headers, headers::RETRY_AFTER).map(Duration::from_secs);
-            let _ = reply.send(Ok(Answer { status, index, retry_after, body }));
+            let leader = header(&headers, headers::ORC_LEADER).map(str::to_owned);
+            let _ = reply.send(Ok(Answer { status, index, retry_after, leader, body }));
         }
     }
 }
 
 fn number(headers: &Headers<'_>, name: &str) -> Option<u64> {
-    headers.iter().find(|(known, _)| known == name)?.1.parse().ok()
+    header(headers, name)?.parse().ok()
+}
+
+fn header<'a>(headers: &'a Headers<'_>, name: &str) -> Option<&'a str> {
+    Some(&headers.iter().find(|(known, _)| known == name)?.1)
 }
 
 #[cfg(test)]
@@ -421,7 +449,9 @@ mod tests {
             answered
         });
         let call = waiting.recv().await.expect("a call is queued");
-        OpenChannel::new(socket, Progress::default()).run(call, &mut waiting, &Notify::new()).await;
+        let client = crate::Client::builder().nodes(["127.0.0.1:1"]).build().expect("an address");
+        let place = Place { leader: client.leader().clone(), position: 0 };
+        OpenChannel::new(socket, place, Progress::default()).run(call, &mut waiting, &Notify::new()).await;
         assert!(matches!(first.await, Ok(Err(NoAnswer::Lost))));
         assert!(matches!(last.await, Ok(Err(NoAnswer::Unreachable { .. }))));
     }

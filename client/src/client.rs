@@ -3,13 +3,14 @@
 use std::ffi::{OsStr, OsString};
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use crate::channel::Channel;
 use crate::contexts::{Context, Contexts};
 use crate::credential::{Credential, Token, TokenSource, withhold_reason};
 use crate::http::Call;
+use crate::leader::LeaderSearch;
 use crate::socket::Endpoint;
 #[cfg(feature = "tls")]
 use crate::tls::is_untrusted;
@@ -27,8 +28,8 @@ const PROBE_BYTES_MAX: usize = 16 << 10;
 /// The default address of a node.
 const DEFAULT_ADDRESS: &str = "http://127.0.0.1:7420";
 
-/// A client of a cluster. It is cheap to clone. A call goes to the node that answered most recently, and
-/// fails over to the other nodes.
+/// A client of a cluster. It is cheap to clone. Calls go to the leader once the client has found it among
+/// its addresses, and fail over to the other nodes.
 ///
 /// ```no_run
 /// # async fn example() -> Result<(), orc_client::Error> {
@@ -56,8 +57,7 @@ struct Inner {
     nodes: Vec<String>,
     /// One channel per node. Empty if the client uses only plain HTTP requests.
     channels: Vec<Channel>,
-    /// The index of the node that answered most recently.
-    preferred: AtomicUsize,
+    leader: Arc<LeaderSearch>,
     /// The highest log index that any write has returned. A node waits until it has applied this index before
     /// it answers a read. The client therefore sees its own writes.
     index_seen: AtomicU64,
@@ -81,6 +81,7 @@ pub struct ClientBuilder {
     token: Option<TokenSource>,
     context: Option<Context>,
     plain_http: bool,
+    follows_leader: bool,
     retries: bool,
     fails_when_refused: bool,
 }
@@ -176,6 +177,14 @@ impl ClientBuilder {
         self
     }
 
+    /// Sets whether calls and workers go to the leader if the client has its address (default true). With
+    /// `false`, they use the first address, and another one only after a failure.
+    #[must_use]
+    pub fn follow_leader(mut self, follows: bool) -> Self {
+        self.follows_leader = follows;
+        self
+    }
+
     /// Disables retries, so every failure is returned immediately. Use this if the caller sheds load or has
     /// its own retry logic.
     #[must_use]
@@ -228,7 +237,7 @@ impl ClientBuilder {
             .build()
             .map_err(|error| Error::Usage(format!("no HTTP client could be made: {error}")))?;
         let (timeout, attempt_timeout) = (self.timeout, self.attempt_timeout);
-        let (preferred, index_seen) = (AtomicUsize::new(0), AtomicU64::new(0));
+        let leader = LeaderSearch::new(http.clone(), &nodes, self.follows_leader);
         let endpoint = |node: &String| Endpoint {
             base: node.clone(),
             credential: credential.clone().filter(|_| withhold_reason(node).is_none()),
@@ -236,8 +245,10 @@ impl ClientBuilder {
             tls: tls.clone(),
         };
         let endpoints: Vec<Endpoint> = nodes.iter().map(endpoint).collect();
-        let channels =
-            if self.plain_http { Vec::new() } else { endpoints.iter().cloned().map(Channel::new).collect() };
+        let channel = |(position, endpoint): (usize, &Endpoint)| {
+            Channel::new(endpoint.clone(), leader.clone(), position)
+        };
+        let channels = endpoints.iter().enumerate().filter(|_| !self.plain_http).map(channel).collect();
         let inner = Inner {
             http,
             ca,
@@ -245,8 +256,8 @@ impl ClientBuilder {
             endpoints,
             nodes,
             channels,
-            preferred,
-            index_seen,
+            leader,
+            index_seen: AtomicU64::new(0),
             timeout,
             attempt_timeout,
             transfer_timeout: self.transfer_timeout.max(timeout),
@@ -345,6 +356,7 @@ impl Client {
             token: None,
             context: None,
             plain_http: false,
+            follows_leader: true,
             retries: true,
             fails_when_refused: false,
         }
@@ -491,7 +503,7 @@ impl Client {
             endpoints,
             nodes: self.inner.nodes.clone(),
             channels: Vec::new(),
-            preferred: self.preferred().into(),
+            leader: self.inner.leader.clone(),
             index_seen: self.index_seen().into(),
             answered: true.into(),
             ..*self.inner
@@ -540,9 +552,13 @@ impl Client {
         self.inner.answered.store(true, Ordering::Relaxed);
     }
 
-    /// The index of the node that answered most recently.
+    pub(crate) fn leader(&self) -> &Arc<LeaderSearch> {
+        &self.inner.leader
+    }
+
+    /// The position of the node to try first.
     pub(crate) fn preferred(&self) -> usize {
-        self.inner.preferred.load(Ordering::Relaxed)
+        self.inner.leader.preferred()
     }
 
     /// Returns the address of the node at `position`. The position wraps around after the last node.
@@ -557,7 +573,7 @@ impl Client {
     }
 
     pub(crate) fn prefer(&self, position: usize) {
-        self.inner.preferred.store(position % self.inner.nodes.len(), Ordering::Relaxed);
+        self.inner.leader.prefer(position % self.inner.nodes.len());
     }
 
     pub(crate) fn index_seen(&self) -> u64 {

@@ -17,6 +17,7 @@ use crate::backoff;
 use crate::channel::{Answer, NoAnswer, Request};
 use crate::credential::{Credential, withhold_reason};
 use crate::error::{TransportError, is_retryable};
+use crate::leader::other_leader;
 use crate::wire::{self, Problem, headers};
 use crate::{Client, Error, socket};
 
@@ -213,7 +214,10 @@ impl Client {
             let remaining = deadline.saturating_duration_since(Instant::now());
             let failure = match self.attempt(position, call, remaining).await {
                 Ok(body) => {
-                    self.prefer(position);
+                    // A call that did not fail over must not undo a search that has ended in the meantime.
+                    if attempts > 0 {
+                        self.prefer(position);
+                    }
                     return Ok(body);
                 }
                 Err(failure) => failure,
@@ -256,7 +260,10 @@ impl Client {
                 .map_err(|error| Failure::Transport { is_refused: error.is_refused(), error })?,
         };
         self.record_answer();
-        let Answer { status, index, retry_after, body } = answer;
+        let Answer { status, index, retry_after, leader, body } = answer;
+        if let Some(leader) = leader {
+            self.leader().note_follower(&leader);
+        }
         if !(200..300).contains(&status) {
             let mut problem = Box::new(read_problem(status, &body));
             if status == 401
@@ -370,7 +377,8 @@ impl Client {
         let number = |name| number(response.headers(), name);
         let (index, retry_after) = (number(headers::ORC_INDEX), number(headers::RETRY_AFTER));
         let retry_after = retry_after.map(Duration::from_secs);
-        Ok(Answer { status: response.status().as_u16(), index, retry_after, body: body.into() })
+        let leader = other_leader(response.headers());
+        Ok(Answer { status: response.status().as_u16(), index, retry_after, leader, body: body.into() })
     }
 
     /// Returns a reqwest timeout error, because callers detect timeouts with `is_timeout`. The client runs

@@ -20,6 +20,7 @@ mod error;
 mod events;
 mod feed;
 mod http;
+mod leader;
 mod logs;
 mod progress;
 mod runs;

@@ -16,7 +16,7 @@ use crate::wire::trace::TraceContext;
 use crate::wire::{
     self, ChildView, Explanation, ItemView, ItemsQuery, LogPage, LogsQuery, Page, PageQuery, Priority, Raw,
     Reason, RerunRun, RetryRun, RunChanged, RunGraph, RunReport, RunStarted, RunStatus, RunSummary, RunView,
-    RunsQuery, StartQuery, StartRun, StepView, paths,
+    RunsQuery, StartQuery, StartRun, StepView, headers, paths,
 };
 use crate::{Client, Error};
 
@@ -217,7 +217,12 @@ impl Start {
     /// Starts the run and waits for it to end: `orc.runs().start(workflow).wait().timeout(limit).await?`. If
     /// the run ends within 20 s, a single request both starts the run and returns its result.
     pub fn wait(self) -> RunWait {
-        RunWait { client: self.client.clone(), target: WaitTarget::Start(Box::new(self)), timeout: None }
+        RunWait {
+            client: self.client.clone(),
+            target: WaitTarget::Start(Box::new(self)),
+            timeout: None,
+            has_steps: true,
+        }
     }
 
     fn call(self) -> Result<Call, Error> {
@@ -296,7 +301,12 @@ impl RunHandle {
 
     /// Waits for the run to end: `run.wait().timeout(limit).await?`.
     pub fn wait(&self) -> RunWait {
-        RunWait { client: self.client.clone(), target: WaitTarget::Run(self.id.clone()), timeout: None }
+        RunWait {
+            client: self.client.clone(),
+            target: WaitTarget::Run(self.id.clone()),
+            timeout: None,
+            has_steps: true,
+        }
     }
 
     /// Cancels the run. Active attempts are given time to stop, and the workflow's handlers (such as
@@ -448,6 +458,7 @@ pub struct RunWait {
     client: Client,
     target: WaitTarget,
     timeout: Option<Duration>,
+    has_steps: bool,
 }
 
 #[derive(Debug)]
@@ -465,6 +476,13 @@ impl RunWait {
         self.timeout = Some(timeout);
         self
     }
+
+    /// Asks for a result without [steps](RunResult::steps), which is much shorter. Status, outputs and error are
+    /// complete.
+    pub fn without_steps(mut self) -> Self {
+        self.has_steps = false;
+        self
+    }
 }
 
 impl IntoFuture for RunWait {
@@ -474,22 +492,26 @@ impl IntoFuture for RunWait {
     fn into_future(self) -> Self::IntoFuture {
         Box::pin(async move {
             let begun = Instant::now();
+            let shaped = |call: Call| match self.has_steps {
+                true => call,
+                false => call.header(headers::PREFER, headers::RETURN_MINIMAL),
+            };
             let id = match self.target {
                 WaitTarget::Run(id) => id,
                 WaitTarget::Start(start) => {
                     let wait = self.timeout.map_or(LONG_POLL_MAX, |timeout| timeout.min(LONG_POLL_MAX));
                     let query = StartQuery { wait: Some(millis(wait)) };
                     let view: RunView =
-                        self.client.call(start.call()?.query(&query).server_wait(wait)).await?;
+                        self.client.call(shaped(start.call()?).query(&query).server_wait(wait)).await?;
                     if view.status.is_terminal() {
                         return Ok(RunResult { view });
                     }
                     view.id
                 }
             };
-            let path = paths::fill(paths::RUN_WAIT, &id);
+            let poll = shaped(Call::get(paths::fill(paths::RUN_WAIT, &id)));
             let ended = |view: &RunView| view.status.is_terminal();
-            wait_until(&self.client, &path, begun, self.timeout, ended).await.map(|view| RunResult { view })
+            wait_until(&self.client, poll, begun, self.timeout, ended).await.map(|view| RunResult { view })
         })
     }
 }

@@ -19,6 +19,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const UPGRADE_TIMEOUT: Duration = Duration::from_secs(3);
 /// The maximum size of a message from a node, in bytes. The outputs of a single run can take up 64 MiB.
 const MESSAGE_MAX: usize = 256 << 20;
+/// The buffer is filled with zeros before each read. The default of 128 KiB would flush the processor's cache.
+const READ_BUFFER_BYTES: usize = 16 << 10;
 
 /// A connection with or without TLS.
 pub(crate) trait Transport: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -127,8 +129,10 @@ impl Endpoint {
         // Proxies route by the `Host` header. Omit the port if it is the default, as plain HTTP requests do.
         let port = url.port().map(|port| format!(":{port}")).unwrap_or_default();
         let target = format!("{scheme}://{host}{port}{}{path}", url.path().trim_end_matches('/'));
-        let config =
-            WebSocketConfig::default().max_frame_size(Some(MESSAGE_MAX)).max_message_size(Some(MESSAGE_MAX));
+        let config = WebSocketConfig::default()
+            .read_buffer_size(READ_BUFFER_BYTES)
+            .max_frame_size(Some(MESSAGE_MAX))
+            .max_message_size(Some(MESSAGE_MAX));
         let mut request = target.into_client_request().map_err(|error| OpenError::Socket(Box::new(error)))?;
         request.headers_mut().extend(authorization.map(|value| (AUTHORIZATION, value)));
         match client_async_with_config(request, stream, Some(config)).await {

@@ -16,11 +16,11 @@ pub(crate) fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// Polls `path` until the answer satisfies `ended` or the timeout expires. The timeout is measured from
+/// Repeats the call `poll` until the answer satisfies `ended` or the timeout expires. The timeout is measured from
 /// `begun`.
 pub(crate) async fn wait_until<T: DeserializeOwned>(
     client: &Client,
-    path: &str,
+    poll: Call,
     begun: Instant,
     timeout: Option<Duration>,
     ended: impl Fn(&T) -> bool,
@@ -31,7 +31,7 @@ pub(crate) async fn wait_until<T: DeserializeOwned>(
             .map_or(LONG_POLL_MAX, |timeout| timeout.saturating_sub(begun.elapsed()).min(LONG_POLL_MAX));
         let query = WaitQuery { timeout: Some(millis(remaining)) };
         let sent_at = Instant::now();
-        let view: T = client.call(Call::get(path).query(&query).server_wait(remaining)).await?;
+        let view: T = client.call(poll.clone().query(&query).server_wait(remaining)).await?;
         attempts += 1;
         match timeout {
             _ if ended(&view) => return Ok(view),

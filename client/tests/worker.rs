@@ -32,7 +32,8 @@ struct Fixture {
 /// Starts a worker with the addresses of two fake nodes and accepts its first session.
 async fn fixture() -> (Fixture, FakeSession) {
     let (node, other) = (FakeNode::start().await, FakeNode::start().await);
-    let client = Client::builder().nodes([&node.url, &other.url]).build().expect("two nodes");
+    let client =
+        Client::builder().nodes([&node.url, &other.url]).follow_leader(false).build().expect("two nodes");
     let [gate, begun, dropped] = [0; 3].map(|permits| Arc::new(Semaphore::new(permits)));
     let (opened, begins, there, gone) =
         (Arc::clone(&gate), Arc::clone(&begun), Arc::clone(&begun), Arc::clone(&dropped));

@@ -335,7 +335,8 @@ impl Cluster {
         CHECKS_LEAKS && self.machines.is_none()
     }
 
-    /// Starts a worker process with the actions `echo`, `sleep` and `run`.
+    /// Starts a worker process with the actions `echo`, `sleep` and `run`. Every second worker does not follow
+    /// the leader, so that faults also hit sessions at followers.
     pub fn start_worker(&mut self, name: &str, slots: u32) -> Result<()> {
         let program = self.members.first().and_then(|member| member.program.clone());
         let mut command = Command::new(program.map_or_else(binary, Ok)?);
@@ -343,6 +344,7 @@ impl Cluster {
         if self.sends_mark() {
             command.env("ORC_TOKEN", leaks::token());
         }
+        command.env("ORC_WORKER_NO_FOLLOW_LEADER", (self.workers.len() % 2 == 1).to_string());
         login::configure_worker(&mut command, &self.places());
         self.workers.push(Process::run(self.folder.path(), name, &mut command)?);
         Ok(())

@@ -57,6 +57,11 @@ impl MessageHandlers {
         self.handlers.insert(kind, handler);
     }
 
+    /// Whether the program has added a handler.
+    pub(super) fn has_own(&self) -> bool {
+        self.handlers.len() > 1
+    }
+
     /// Whether a message is being handled.
     pub(super) fn is_busy(&self) -> bool {
         self.slots.available_permits() < HANDLING_MAX

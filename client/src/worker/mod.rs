@@ -4,6 +4,7 @@
 
 mod attempt;
 mod durable;
+mod follow;
 mod handler;
 mod held;
 mod link;

@@ -7,27 +7,30 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::{mpsc, watch};
-use tokio::time::{Instant, MissedTickBehavior, interval, sleep, sleep_until};
+use tokio::time::{Instant, Interval, MissedTickBehavior, interval, sleep, sleep_until, timeout};
 
 use super::durable::Durable;
+use super::follow::{self, Follow};
 use super::handler::{TaskCtx, TaskError};
 use super::held::HeldAttempts;
-use super::link::{Link, LinkError};
+use super::link::{Link, LinkError, Outgoing};
 use super::logs::Logs;
 use super::outage::Outage;
 use super::time::ClusterTime;
 use super::{Worker, WorkerError, attempt};
-use crate::backoff;
 use crate::wire::paths;
 use crate::wire::session::{
-    AttemptRef, Bye, ByeReason, CancelOrder, ComponentMessage, Drain, Heartbeat, NodeMessage, Reply,
-    TaskOrder, encode_frame,
+    AttemptRef, Bye, ByeReason, CancelOrder, ComponentMessage, Drain, Heartbeat, NOT_LEADER, NodeMessage,
+    Reply, TaskOrder, encode_frame,
 };
 use crate::wire::setup::{Setup, TaskCredential, WithSetup, WithVars};
 use crate::wire::trace::TraceContext;
+use crate::{backoff, leader};
 
 /// How long a drained worker waits for the node's `bye` message.
 const BYE_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a worker that moves waits for its old node to take the last messages.
+const LEAVE_TIMEOUT: Duration = Duration::from_millis(500);
 /// A session that ends sooner than this counts as a failed connection attempt. If a node keeps closing
 /// sessions, the worker therefore backs off and avoids a busy loop.
 pub(super) const SESSION_MIN: Duration = Duration::from_secs(1);
@@ -50,6 +53,8 @@ struct AttemptResult {
 /// The reason why a session ended.
 enum SessionEnd {
     Broken,
+    /// The worker moves to the leader, which has this position among the addresses.
+    Moved(usize),
     Drained,
     Superseded,
     DrainTimeout,
@@ -69,6 +74,11 @@ pub(super) struct Runtime {
     connected: watch::Sender<bool>,
     /// The time by which active attempts must finish. This deadline is set when the worker is asked to stop.
     drain_until: Option<Instant>,
+    /// The id of the latest session, whose attempts the next session takes over.
+    resumes: Option<String>,
+    /// The earliest time of a move away from a node that is ready.
+    moves_after: Instant,
+    follow: Follow,
 }
 
 impl Runtime {
@@ -79,6 +89,7 @@ impl Runtime {
         let (held, durable) = (HeldAttempts::default(), Durable::new(worker.messages.clone()));
         let (time, connected) = (ClusterTime::new(None), watch::Sender::new(false));
         Self {
+            follow: Follow::new(worker.client.leader().clone(), 0),
             worker,
             held,
             ended,
@@ -90,6 +101,8 @@ impl Runtime {
             time,
             connected,
             drain_until: None,
+            resumes: None,
+            moves_after: Instant::now(),
         }
     }
 
@@ -106,7 +119,7 @@ impl Runtime {
     pub(super) async fn run(mut self, mut shutdown: Shutdown<'_>) -> Result<(), WorkerError> {
         let nodes = u32::try_from(self.worker.client.nodes().len()).unwrap_or(u32::MAX);
         let (mut position, mut failures) = (self.worker.client.preferred(), 0_u32);
-        let mut outage = Outage::begin();
+        let (mut outage, mut is_moving) = (Outage::begin(), false);
         loop {
             while let Ok(ended) = self.ended.1.try_recv() {
                 self.held.end(&ended.task_id, ended.token, ended.line);
@@ -116,14 +129,20 @@ impl Runtime {
             }
             // Back off each time the worker has tried all nodes without success.
             let rounds = (failures > 0 && failures.is_multiple_of(nodes)).then_some(failures / nodes);
+            let drain_until = self.drain_until;
             let opened = tokio::select! {
-                opened = self.open(position, rounds) => opened,
-                () = shutdown.as_mut(), if self.drain_until.is_none() => {
+                opened = self.open(&mut position, rounds, failures == 0 && !is_moving) => opened,
+                () = shutdown.as_mut(), if drain_until.is_none() => {
                     self.drain_until = Some(Instant::now() + self.worker.drain_timeout);
                     continue;
                 }
-                () = until(self.drain_until) => return Err(WorkerError::DrainTimeout { held: self.held.len() }),
+                () = until(drain_until) => return Err(WorkerError::DrainTimeout { held: self.held.len() }),
             };
+            // Behind load balancers, the search and the session can reach different nodes at one address.
+            let is_at_leader = |session: &Session| self.worker.client.leader().has_found(&session.node);
+            if std::mem::take(&mut is_moving) && !opened.as_ref().is_ok_and(is_at_leader) {
+                self.moves_after = Instant::now() + leader::PAUSE_MAX;
+            }
             match opened {
                 Ok(session) => {
                     let begun = Instant::now();
@@ -132,9 +151,14 @@ impl Runtime {
                         (self.worker.on_connected)(self.worker.client.node(position));
                     }
                     self.time = session.time;
+                    self.follow = Follow::new(self.worker.client.leader().clone(), position % nodes as usize);
                     match self.session(session, shutdown.as_mut()).await {
                         SessionEnd::Broken if begun.elapsed() > SESSION_MIN => failures = 0,
                         SessionEnd::Broken => failures = failures.saturating_add(1),
+                        SessionEnd::Moved(to) => {
+                            (position, failures, outage, is_moving) = (to, 0, Outage::begin(), true);
+                            continue;
+                        }
                         SessionEnd::Drained => return Ok(()),
                         SessionEnd::Superseded => return Err(WorkerError::Superseded),
                         SessionEnd::DrainTimeout => {
@@ -161,36 +185,49 @@ impl Runtime {
     }
 
     /// Opens a session with the node at `position`. If `rounds` is set, the worker backs off first. `rounds`
-    /// counts how often it has tried all nodes without success.
-    async fn open(&self, position: usize, rounds: Option<u32>) -> Result<Session, LinkError> {
+    /// counts how often it has tried all nodes without success. With `searches`, the leader replaces `position`.
+    async fn open(
+        &mut self,
+        position: &mut usize,
+        rounds: Option<u32>,
+        searches: bool,
+    ) -> Result<Session, LinkError> {
         if let Some(rounds) = rounds {
             sleep(backoff::pause(rounds - 1)).await;
         }
-        let path = paths::fill(paths::COMPONENT_CONNECT, &self.worker.id);
+        let mut path = paths::fill(paths::COMPONENT_CONNECT, &self.worker.id);
+        let leader = self.worker.client.leader();
+        if leader.is_active() {
+            if searches && let Some(found) = leader.find().await {
+                *position = found;
+            }
+            path.push_str("?follow=leader");
+            path.extend(self.resumes.iter().flat_map(|session| ["&resume=", session]));
+        }
         let hello = encode_frame([&ComponentMessage::Hello(self.worker.hello(self.held.refs()))]);
-        let (link, welcome, first) = Link::open(&self.worker.client.endpoint(position), &path, hello).await?;
+        let (link, welcome, first) =
+            Link::open(&self.worker.client.endpoint(*position), &path, hello).await?;
         tracing::info!(component = %welcome.component_id, node = %welcome.node, held = self.held.len(), "session open");
+        let is_plain = |id: &String| id.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
+        self.resumes = Some(welcome.session).filter(is_plain);
         let heartbeat_interval =
             Duration::from_millis(welcome.heartbeat_interval / 3).max(Duration::from_millis(10));
-        Ok(Session { link, heartbeat_interval, time: ClusterTime::new(welcome.time), first })
+        Ok(Session {
+            link,
+            node: welcome.node,
+            heartbeat_interval,
+            time: ClusterTime::new(welcome.time),
+            first,
+        })
     }
 
     async fn session(&mut self, session: Session, mut shutdown: Shutdown<'_>) -> SessionEnd {
         let Session { link: Link { mut incoming, outgoing }, heartbeat_interval, first, .. } = session;
-        self.outbox.clear();
-        self.logs.lost();
-        self.held.make_results_due();
-        self.durable.begin_session();
-        if self.drain_until.is_some() {
-            self.enqueue(&Drain {}.into());
+        if let Some(end) = self.begin_session(first) {
+            return end;
         }
-        for message in first {
-            if let Some(end) = self.handle_message(message) {
-                return end;
-            }
-        }
-        let mut heartbeat = interval(heartbeat_interval);
-        heartbeat.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let (mut heartbeat, mut silence_check) = (every(heartbeat_interval), every(follow::TICK));
+        let follows_leader = self.worker.client.leader().is_active();
         let mut bye_due = None;
         loop {
             self.fill_outbox();
@@ -206,17 +243,7 @@ impl Runtime {
                         }
                     }
                 }
-                Some(ended) = self.ended.1.recv() => {
-                    self.held.end(&ended.task_id, ended.token, ended.line);
-                    // Attempts that started together often end together. Yield to let the other attempts
-                    // finish, so that their results can be sent in the same frame.
-                    if self.held.len() > 1 {
-                        tokio::task::yield_now().await;
-                    }
-                    while let Ok(ended) = self.ended.1.try_recv() {
-                        self.held.end(&ended.task_id, ended.token, ended.line);
-                    }
-                }
+                Some(ended) = self.ended.1.recv() => self.collect_results(ended).await,
                 Some(reply) = self.replies.1.recv() => self.enqueue(&reply.into()),
                 acks = self.durable.next() => acks.iter().for_each(|message| self.enqueue(message)),
                 () = self.logs.due(), if self.outbox.is_empty() => {}
@@ -232,6 +259,11 @@ impl Runtime {
                     outgoing.ping();
                     self.enqueue(&Heartbeat::default().into());
                 }
+                _ = silence_check.tick(), if follows_leader => self.check_silence(incoming.silence(), &outgoing),
+                target = self.follow.target() => if let Some(position) = target {
+                    self.leave(&outgoing).await;
+                    return SessionEnd::Moved(position);
+                },
                 Some(attempt) = self.heartbeats.1.recv() => self.send_heartbeats(attempt),
                 () = until(self.held.next_due()) => {}
                 () = shutdown.as_mut(), if self.drain_until.is_none() => {
@@ -244,6 +276,57 @@ impl Runtime {
                 }
                 () = until(self.drain_until) => return SessionEnd::DrainTimeout,
             }
+        }
+    }
+
+    /// Prepares for a new session, and handles the messages that came with its `welcome`.
+    fn begin_session(&mut self, first: Vec<WithSetup<NodeMessage>>) -> Option<SessionEnd> {
+        self.outbox.clear();
+        self.logs.lost();
+        self.held.make_results_due();
+        self.durable.begin_session();
+        if self.drain_until.is_some() {
+            self.enqueue(&Drain {}.into());
+        }
+        first.into_iter().find_map(|message| self.handle_message(message))
+    }
+
+    /// Attempts that started together often end together. This method yields to let the other attempts finish,
+    /// so that their results can be sent in the same frame.
+    async fn collect_results(&mut self, first: AttemptResult) {
+        self.held.end(&first.task_id, first.token, first.line);
+        if self.held.len() > 1 {
+            tokio::task::yield_now().await;
+        }
+        while let Ok(ended) = self.ended.1.try_recv() {
+            self.held.end(&ended.task_id, ended.token, ended.line);
+        }
+    }
+
+    /// All workers wait while their leader is frozen, so its silence is checked more often than heartbeats are.
+    fn check_silence(&mut self, silence: Duration, outgoing: &Outgoing) {
+        if self.follow.check_silence(silence, outgoing) {
+            self.search_leader();
+        }
+    }
+
+    /// A move would fail the requests that are on their way to a message handler, and gains a draining worker
+    /// nothing. Such workers leave only a node that is not ready.
+    fn search_leader(&mut self) {
+        let stays = self.drain_until.is_some() || self.worker.messages.has_own();
+        self.follow.search((!stays).then_some(self.moves_after));
+    }
+
+    /// Writes the waiting log lines, which no later session repeats, and closes the connection.
+    async fn leave(&mut self, outgoing: &Outgoing) {
+        tracing::info!("the worker moves to the leader");
+        self.outbox.extend(self.logs.take());
+        let written = async {
+            while !self.outbox.is_empty() && outgoing.write(&mut self.outbox).await.is_some() {}
+            outgoing.close().await;
+        };
+        if timeout(LEAVE_TIMEOUT, written).await.is_ok() {
+            self.logs.written();
         }
     }
 
@@ -311,6 +394,7 @@ impl Runtime {
                     ByeReason::Shutdown | ByeReason::Protocol | ByeReason::Unknown(_) => SessionEnd::Broken,
                 });
             }
+            NodeMessage::Unknown(kind) if kind == NOT_LEADER => self.search_leader(),
             NodeMessage::Welcome(_) | NodeMessage::Unknown(_) => {}
         }
         None
@@ -355,13 +439,19 @@ impl Runtime {
     }
 }
 
-/// An open session. It holds the socket, the heartbeat interval, the cluster time, and the messages that
-/// arrived together with `welcome`.
+/// An open session. `first` holds the messages that arrived together with `welcome`.
 struct Session {
     link: Link,
+    node: String,
     heartbeat_interval: Duration,
     time: ClusterTime,
     first: Vec<WithSetup<NodeMessage>>,
+}
+
+fn every(period: Duration) -> Interval {
+    let mut ticks = interval(period);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    ticks
 }
 
 async fn until(at: Option<Instant>) {

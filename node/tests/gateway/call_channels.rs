@@ -157,6 +157,23 @@ async fn a_run_can_be_started_and_waited_for_in_one_call() {
 }
 
 #[tokio::test]
+async fn a_result_without_steps_differs_in_nothing_else() {
+    let node = shared().await;
+    let definition = json!({"name": "brief", "steps": [{"name": "a", "type": "delay", "delay": 1}]});
+    for client in [Client::builder(), Client::builder().plain_http()] {
+        let runs = client.nodes([&node.base]).build().expect("an address").runs();
+        let started =
+            runs.start(Workflow::definition(&definition)).wait().without_steps().await.expect("it ends");
+        let run = runs.handle(&started.view().id);
+        let mut whole = json!(run.wait().await.expect("it has ended").view());
+        assert_eq!(whole["steps"].as_array().map(Vec::len), Some(1));
+        whole["steps"] = json!([]);
+        assert_eq!(json!(started.view()), whole);
+        assert_eq!(json!(run.wait().without_steps().await.expect("it has ended").view()), whole);
+    }
+}
+
+#[tokio::test]
 async fn a_dropped_poll_takes_no_tasks() {
     let node = shared().await;
     node.put("/components/drops", r#"{"capabilities": ["drops"], "slots": 1}"#).await;
