@@ -28,7 +28,7 @@ fn a_bench_starts_a_cluster_measures_it_and_clears_it_up() -> Result<()> {
     for field in ["rate", "p50Ms", "p90Ms", "p99Ms", "startMs", "formedMs"] {
         ensure!(report[field].as_f64().is_some_and(|figure| figure > 0.0), "no {field}: {report}");
     }
-    for field in ["runs", "rssMiB", "idleMiB"] {
+    for field in ["runs", "rssMiB", "idleMiB", "cpuUs"] {
         ensure!(report[field].as_array().is_some_and(|list| list.len() == 1), "no {field}: {report}");
     }
     ensure!(!folder.exists(), "{} is still there", folder.display());

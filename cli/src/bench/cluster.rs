@@ -173,10 +173,16 @@ impl TemporaryCluster {
         self.ready().await.map(|_| ())
     }
 
+    /// The process ids of the running nodes.
+    pub(super) fn pids(&self) -> Vec<u32> {
+        self.nodes.iter().filter_map(|node| node.process.as_ref()?.id()).collect()
+    }
+
     /// Resident memory of each running node in MiB.
     pub(super) fn memory(&self) -> Vec<f64> {
-        let pids = self.nodes.iter().filter_map(|node| node.process.as_ref()?.id());
-        pids.filter_map(|pid| resident_mib(&std::fs::read_to_string(format!("/proc/{pid}/status")).ok()?))
+        self.pids()
+            .into_iter()
+            .filter_map(|pid| resident_mib(&std::fs::read_to_string(format!("/proc/{pid}/status")).ok()?))
             .collect()
     }
 

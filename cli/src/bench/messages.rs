@@ -1,6 +1,6 @@
-//! Workload W4: sends a message through one node to a component that is connected to another node, and waits
-//! for the reply. Messages and replies are 100 bytes long. The senders and the components run inside the
-//! benchmark process.
+//! Workload W4: sends a message to a component, and waits for the reply. Messages and replies are 100 bytes
+//! long. The senders and the components run inside the benchmark process. They start at different nodes, and
+//! then follow the leader.
 
 use orc_client::{
     Worker,

@@ -8,6 +8,7 @@ mod environment;
 mod fairness;
 mod load;
 mod messages;
+mod processor_time;
 mod progress;
 mod recorder;
 mod report;
@@ -195,20 +196,38 @@ async fn measure(environment: &mut Environment, options: &Options) -> Result<Rep
         progress.stage("writing the keys");
         state::fill(environment).await?;
     }
-    let mut rounds = Vec::new();
+    let (mut rounds, mut cpu_us) = (Vec::new(), Vec::new());
     for round in 1..=options.repeat {
         if round > 1 {
             environment.restart_killed_nodes().await?;
         }
         progress.stage(&format!("{} · {round} of {}", options.work.name(), options.repeat));
         let length = options.warm_up + options.length;
-        rounds.push(progress.during(length, one_round(environment, options)).await?);
+        let (result, used) = progress.during(length, timed_round(environment, options)).await?;
+        rounds.push(result);
+        cpu_us.push(used);
     }
     progress.finish();
     let temporary = environment
         .is_temporary()
-        .then(|| report::ClusterStats::new(options, environment.memory(), idle, started));
+        .then(|| report::ClusterStats::new(options, environment.memory(), idle, started).with_cpu(&cpu_us));
     Ok(report(options, &rounds, temporary))
+}
+
+/// Also returns each node's processor time for one operation, in microseconds. Only loads with a fixed window
+/// and a steady cluster have this figure.
+async fn timed_round(
+    environment: &mut Environment,
+    options: &Options,
+) -> Result<(RoundResult, Vec<f64>), BenchError> {
+    if !matches!(options.work, Workload::Runs { .. } | Workload::State(StateOp::Put | StateOp::Get)) {
+        return Ok((one_round(environment, options).await?, Vec::new()));
+    }
+    let pids = environment.temporary().map(|cluster| cluster.pids()).unwrap_or_default();
+    let used = async { Ok(processor_time::per_second(&pids, options).await) };
+    let (result, used) = tokio::try_join!(one_round(environment, options), used)?;
+    let each = used.iter().filter(|_| result.rate > 0.0).map(|micros| micros / result.rate).collect();
+    Ok((result, each))
 }
 
 async fn one_round(environment: &mut Environment, options: &Options) -> Result<RoundResult, BenchError> {

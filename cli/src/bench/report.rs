@@ -54,6 +54,9 @@ pub struct ClusterStats {
     idle_mib: Vec<f64>,
     start_ms: f64,
     formed_ms: f64,
+    /// Each node's processor time for one operation, in microseconds. The first node is usually the leader.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    cpu_us: Vec<f64>,
 }
 
 impl ClusterStats {
@@ -66,7 +69,15 @@ impl ClusterStats {
     ) -> ClusterStats {
         let millis = |time: Duration| rounded(time.as_secs_f64() * 1e3);
         let (start_ms, formed_ms) = (millis(started.first_write), millis(started.formed));
-        ClusterStats { nodes: options.nodes, rss_mib, idle_mib, start_ms, formed_ms }
+        ClusterStats { nodes: options.nodes, rss_mib, idle_mib, start_ms, formed_ms, cpu_us: Vec::new() }
+    }
+
+    /// Adds the median of each node's processor times in the rounds.
+    pub(super) fn with_cpu(self, rounds: &[Vec<f64>]) -> ClusterStats {
+        let nodes = rounds.iter().map(Vec::len).min().unwrap_or(0);
+        let of_node =
+            |node: usize| rounded(median(&rounds.iter().map(|round| round[node]).collect::<Vec<f64>>()));
+        ClusterStats { cpu_us: (0..nodes).map(of_node).collect(), ..self }
     }
 }
 
@@ -137,6 +148,12 @@ impl Report {
                 list(&cluster.idle_mib),
                 list(&cluster.rss_mib)
             ));
+            if !cluster.cpu_us.is_empty() {
+                notes.push(format!(
+                    "processor time of each node in µs for one operation: {}",
+                    list(&cluster.cpu_us)
+                ));
+            }
         }
         if self.runs.len() > 1 {
             notes.push(format!("medians of {} rounds, rates {}", self.runs.len(), list(&self.runs)));

@@ -35,7 +35,8 @@ pub(super) async fn measure(
 }
 
 async fn one_run(client: &Client, workflow: &Raw) -> Result<(), Error> {
-    let run = client.runs().start(Workflow::definition(workflow)).wait().timeout(BENCH_RUN_TIMEOUT).await?;
+    let ended = client.runs().start(Workflow::definition(workflow)).wait().without_steps();
+    let run = ended.timeout(BENCH_RUN_TIMEOUT).await?;
     run.output::<IgnoredAny>().map(|_| ())
 }
 

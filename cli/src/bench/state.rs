@@ -107,7 +107,7 @@ pub(super) async fn measure_watch(
     rate: u32,
 ) -> Result<RoundResult, BenchError> {
     let writer = environment.clients()[0].clone();
-    let reader = environment.client_from(1).build()?;
+    let reader = environment.client_from(1).follow_leader(false).build()?;
     let mut changes = reader.state().watch("bench.watched.*").await?;
     let recorder = Recorder::starting(options);
     let begun = Instant::now();
