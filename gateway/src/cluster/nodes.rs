@@ -89,7 +89,11 @@ pub async fn remove(gateway: Arc<Gateway>, call: Call) -> Answered {
     let id = node_id(&call.param("id")?)?;
     gateway.note(&call, "cluster.remove", &id.to_string()).await?;
     gateway.cluster.replica().remove(id).await?;
-    Ok(Reply::json(&gateway.membership().await))
+    // This node may not have the new membership yet. If it is the removed node, it may never get it.
+    let (mut membership, removed) = (gateway.membership().await, id.to_string());
+    membership.voters.retain(|node| *node != removed);
+    membership.learners.retain(|node| *node != removed);
+    Ok(Reply::json(&membership))
 }
 
 /// `POST /cluster/transfer-leadership`: answers when the new leader is elected.
