@@ -1,9 +1,17 @@
 //! Reads request bodies within limits: size, encoding, idle time and total time.
 
-use std::{pin::Pin, sync::Arc, time::Duration};
+use std::{
+    pin::Pin,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    task::Poll,
+    time::Duration,
+};
 
 use bytes::{Bytes, BytesMut};
-use futures::{Stream, StreamExt};
+use futures::{Stream, StreamExt, stream};
 use orc_api::{codes, paths};
 use tokio::time::{Instant, timeout, timeout_at};
 use warp::http::{HeaderMap, header};
@@ -27,6 +35,31 @@ impl Body {
             paths::TASK_ARTIFACTS | paths::TASK_CACHES => (Body::Whole(Bytes::new()), Some(self)),
             _ => (self, None),
         }
+    }
+
+    /// Returns the same body, and a value that tells whether the body has been read to its end.
+    pub fn tracked(self, headers: &HeaderMap) -> (Body, Remainder) {
+        match self {
+            Body::Stream(body) if is_announced(headers) => {
+                let is_read = Arc::new(AtomicBool::new(false));
+                let remainder = Remainder(Some(is_read.clone()));
+                let end = stream::poll_fn(move |_| {
+                    is_read.store(true, Ordering::Relaxed);
+                    Poll::Ready(None)
+                });
+                (Body::Stream(Box::pin(body.chain(end))), remainder)
+            }
+            body => (body, Remainder(None)),
+        }
+    }
+}
+
+/// The unread part of a request body. A connection cannot carry another request behind such a part.
+pub struct Remainder(Option<Arc<AtomicBool>>);
+
+impl Remainder {
+    pub fn is_empty(&self) -> bool {
+        self.0.as_ref().is_none_or(|is_read| is_read.load(Ordering::Relaxed))
     }
 }
 
@@ -64,7 +97,10 @@ impl BodyLimits {
         body: Body,
         budget: &Arc<Budget>,
     ) -> Result<(Bytes, Share), Refusal> {
-        refuse_encoding(headers)?;
+        if let Err(refusal) = refuse_encoding(headers) {
+            self.discard(body).await;
+            return Err(refusal);
+        }
         let mut body = match body {
             Body::Stream(body) => body,
             Body::Whole(body) if body.len() > self.length_max => return Err(self.too_large()),
@@ -73,7 +109,7 @@ impl BodyLimits {
                 return Ok((body, share));
             }
         };
-        if !headers.contains_key(header::CONTENT_LENGTH) && !headers.contains_key(header::TRANSFER_ENCODING) {
+        if !is_announced(headers) {
             return Ok((Bytes::new(), budget.nothing()));
         }
         let announced = header_number(headers).unwrap_or(0);
@@ -111,7 +147,7 @@ impl BodyLimits {
         }
     }
 
-    /// Drops the body of a call that was not admitted, without holding it in memory.
+    /// Drops the body of a refused request, without holding it in memory.
     pub async fn discard(&self, body: Body) {
         if let Body::Stream(mut body) = body {
             self.drain(&mut body).await;
@@ -155,6 +191,11 @@ fn refuse_encoding(headers: &HeaderMap) -> Result<(), Refusal> {
     }
 }
 
+/// Whether the headers of a request announce a body.
+fn is_announced(headers: &HeaderMap) -> bool {
+    headers.contains_key(header::CONTENT_LENGTH) || headers.contains_key(header::TRANSFER_ENCODING)
+}
+
 /// The value of `Content-Length`.
 pub fn header_number(headers: &HeaderMap) -> Option<usize> {
     headers.get(header::CONTENT_LENGTH)?.to_str().ok()?.parse().ok()
@@ -163,7 +204,6 @@ pub fn header_number(headers: &HeaderMap) -> Option<usize> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use futures::stream;
 
     fn limits() -> BodyLimits {
         let (idle_max, total_max) = (Duration::from_millis(20), Duration::from_millis(200));

@@ -2,6 +2,7 @@
 //! headers and metrics. Every request gets an answer, even if its handler panics.
 
 use std::{
+    ops::ControlFlow::{Break, Continue},
     panic::AssertUnwindSafe,
     sync::Arc,
     time::{Duration, Instant},
@@ -67,7 +68,9 @@ const UNMATCHED: &str = "unmatched";
 const CHANNEL_ANSWER_MAX: usize = 16 << 20;
 
 impl Gateway {
-    pub async fn answer(self: Arc<Self>, arrived: Arrived) -> Response {
+    pub async fn answer(self: Arc<Self>, mut arrived: Arrived) -> Response {
+        let remainder;
+        (arrived.body, remainder) = arrived.body.tracked(&arrived.headers);
         let request_id = request_id(&arrived.headers);
         let page = self.allowed_page(&arrived.headers, arrived.remote());
         let is_event_source = arrived.method == Method::GET && sse::is_event_source(&arrived.headers);
@@ -83,6 +86,10 @@ impl Gateway {
         if is_crowded {
             // Libraries find the leader by this header. They must not fill the leader's last connections.
             response.headers_mut().remove(headers::ORC_LEADER);
+        }
+        if !remainder.is_empty() && response.status() != StatusCode::SWITCHING_PROTOCOLS {
+            // hyper would close the connection without notice, and the client's next request would fail.
+            response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
         }
         if let Ok(value) = HeaderValue::from_str(&request_id) {
             response.headers_mut().insert(HeaderName::from_static(headers::REQUEST_ID), value);
@@ -123,20 +130,26 @@ impl Gateway {
         let label = found.template().unwrap_or(UNMATCHED);
         let is_over_limit = arrived.slot.as_ref().is_some_and(|slot| slot.is_over_limit())
             && ![paths::HEALTHZ, paths::READYZ].contains(&label);
-        let answered = match (self.guard.check(label, &method, &arrived.headers, page), found) {
-            (Err(refusal), _) => Err(refusal),
-            (Ok(Some(preflight)), _) => Ok(preflight),
-            (Ok(None), _) if is_over_limit => Err(too_many_connections()),
+        let routed = match (self.guard.check(label, &method, &arrived.headers, page), found) {
+            (Err(refusal), _) => Break(Err(refusal)),
+            (Ok(Some(preflight)), _) => Break(Ok(preflight)),
+            (Ok(None), _) if is_over_limit => Break(Err(too_many_connections())),
             (Ok(None), Found::Handler { endpoint, params, .. }) => {
                 let limits = if label == paths::HOOK { self.limits.for_hooks() } else { self.limits };
-                let prepared = Prepared { route: label, endpoint, limits, params, request_id, channel };
-                self.clone().handle(prepared, arrived).await
+                Continue(Prepared { route: label, endpoint, limits, params, request_id, channel })
             }
-            (Ok(None), Found::WrongMethod { allow, .. }) => Err(wrong_method(&method, &path, &allow)),
+            (Ok(None), Found::WrongMethod { allow, .. }) => Break(Err(wrong_method(&method, &path, &allow))),
             (Ok(None), Found::Nothing) if dashboard::is_visit_of_root(&method, &path, &arrived.headers) => {
-                Ok(self.redirect_to_dashboard(&arrived.headers, arrived.remote()))
+                Break(Ok(self.redirect_to_dashboard(&arrived.headers, arrived.remote())))
             }
-            (Ok(None), Found::Nothing) => Err(unknown_path(&path)),
+            (Ok(None), Found::Nothing) => Break(Err(unknown_path(&path))),
+        };
+        let answered = match routed {
+            Continue(prepared) => self.clone().handle(prepared, arrived).await,
+            Break(answered) => {
+                Box::pin(self.limits.discard(arrived.body)).await;
+                answered
+            }
         };
         let reply = answered.unwrap_or_else(|refusal| refused(refusal, path, request_id.to_string()));
         self.metrics.http(label, &method, reply.status_code(), started.elapsed());

@@ -147,7 +147,9 @@ impl Connection {
             service.call(request).map_ok(move |mut response: Response| {
                 if response.status() == StatusCode::SWITCHING_PROTOCOLS {
                     pending.upgrade();
-                } else if let Some(value) = keep_alive {
+                } else if let Some(value) = keep_alive
+                    && !response.headers().contains_key(header::CONNECTION)
+                {
                     response.headers_mut().insert(HeaderName::from_static("keep-alive"), value);
                 }
                 // This closure owns `pending`, so the connection stays busy until hyper has consumed the

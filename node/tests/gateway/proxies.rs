@@ -48,6 +48,38 @@ async fn a_pooled_connection_outlives_the_header_timeout() {
 }
 
 #[tokio::test]
+async fn a_request_with_a_refused_body_leaves_its_connection_usable() {
+    let process = with(&[]).await;
+    let mut pooled = connect(&process.client()).await;
+    for (line, header, status) in [
+        ("PATCH /api/v1/tasks", "", "405"),
+        ("POST /api/v1/nothing", "", "404"),
+        ("POST /api/v1/tasks", "Content-Encoding: gzip\r\n", "415"),
+        ("POST /api/v1/tasks", "Origin: http://other.example\r\n", "403"),
+    ] {
+        // hyper itself skips only the part of a body that it has buffered.
+        let body = " ".repeat(500_000);
+        let headers = format!("Content-Type: application/json\r\nContent-Length: {}\r\n{header}", body.len());
+        let request = format!("{line} HTTP/1.1\r\nHost: localhost\r\n{headers}\r\n{body}");
+        pooled.write_all(request.as_bytes()).await.expect("the node reads the body");
+        let head = read_until(&mut pooled, "\r\n\r\n").await;
+        assert_eq!(&head[9..12], status, "{line}");
+        let length = head.lines().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
+        pooled.read_exact(&mut vec![0; length.expect("a length")]).await.expect("a whole answer");
+        assert_eq!(ask(&mut pooled, SHORT, "").await, 200, "after {line}");
+    }
+}
+
+#[tokio::test]
+async fn an_answer_before_the_end_of_the_body_announces_the_close() {
+    let process = with(&[]).await;
+    let request = "PATCH /api/v1/tasks HTTP/1.1\r\nHost: localhost\r\nContent-Length: 9\r\n\r\n{";
+    let answer = answered(&process.client(), request).await;
+    assert!(answer.starts_with("HTTP/1.1 405") && answer.contains("connection: close"), "{answer}");
+    assert!(!answer.contains("keep-alive"), "{answer}");
+}
+
+#[tokio::test]
 async fn the_idle_timeout_cuts_no_answer() {
     let process = with(&["limits.idle-timeout=1s", "limits.header-timeout=60s"]).await;
     let node = process.client();
