@@ -15,11 +15,12 @@ use reqwest::Method;
 use reqwest::header::{CONTENT_TYPE, HeaderMap};
 use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::task::JoinHandle;
-use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
+use tokio::time::{Instant, timeout};
 use tokio_tungstenite::tungstenite::{Message, protocol::frame::coding::CloseCode};
 
 use crate::http::read_problem;
 use crate::leader::LeaderSearch;
+use crate::ping::{CHECK_EVERY, Pings, every};
 use crate::progress::Progress;
 use crate::socket::{Endpoint, OpenError, Socket};
 use crate::wire::calls::{AnswerHead, CallHead, CancelCall, Headers, join, split};
@@ -29,9 +30,6 @@ use crate::wire::{Problem, headers, paths};
 const QUEUED_CALLS_MAX: usize = 1_024;
 /// The maximum number of calls that are written together.
 const CALLS_PER_WRITE_MAX: usize = 256;
-const TICK: Duration = Duration::from_millis(500);
-/// A ping is sent if calls are pending and the node has sent nothing for this long.
-const PING_AFTER: Duration = Duration::from_secs(1);
 /// The connection is considered lost if the node has sent nothing for this long, not even a pong.
 const SILENCE_MAX: Duration = Duration::from_millis(3_500);
 /// How long a write may take before the connection is considered lost.
@@ -274,7 +272,7 @@ struct OpenChannel {
     place: Place,
     next_id: u64,
     last_write: Instant,
-    unanswered_pings: u32,
+    pings: Pings,
 }
 
 impl OpenChannel {
@@ -283,13 +281,12 @@ impl OpenChannel {
         let shared = Shared { pending: Mutex::default(), is_unauthorized: AtomicBool::new(false), progress };
         let shared = Arc::new(shared);
         let answers = tokio::spawn(read_answers(stream, shared.clone()));
-        Self { sink, answers, shared, place, next_id: 0, last_write: Instant::now(), unanswered_pings: 0 }
+        Self { sink, answers, shared, place, next_id: 0, last_write: Instant::now(), pings: Pings::default() }
     }
 
     async fn run(mut self, first: QueuedCall, waiting: &mut mpsc::Receiver<QueuedCall>, abandoned: &Notify) {
         let mut batch = vec![first];
-        let mut tick = interval(TICK);
-        tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut tick = every(CHECK_EVERY);
         loop {
             if !batch.is_empty() && self.write(&mut batch, waiting).await.is_none() {
                 break;
@@ -367,21 +364,15 @@ impl OpenChannel {
     async fn check_connection(&mut self) -> Option<()> {
         self.remove_abandoned().await?;
         if self.shared.pending.lock().is_empty() {
-            self.unanswered_pings = 0;
+            self.pings = Pings::default();
             return (self.last_write.elapsed() < IDLE_MAX).then_some(());
         }
         let quiet = self.shared.progress.silence();
-        if quiet <= PING_AFTER {
-            self.unanswered_pings = 0;
-        }
-        if quiet > SILENCE_MAX || self.place.leader.note_silence(self.place.position, self.unanswered_pings) {
+        let Some(unanswered) = self.pings.due(quiet) else { return Some(()) };
+        if quiet > SILENCE_MAX || self.place.leader.note_silence(self.place.position, unanswered) {
             return None;
         }
-        if quiet > PING_AFTER {
-            self.unanswered_pings += 1;
-            timeout(WRITE_TIMEOUT, self.sink.send(Message::Ping(Bytes::new()))).await.ok()?.ok()?;
-        }
-        Some(())
+        timeout(WRITE_TIMEOUT, self.sink.send(Message::Ping(Bytes::new()))).await.ok()?.ok()
     }
 }
 

@@ -22,6 +22,7 @@ mod feed;
 mod http;
 mod leader;
 mod logs;
+mod ping;
 mod progress;
 mod runs;
 mod schedules;

@@ -9,13 +9,10 @@ use tokio::time::{Instant, sleep};
 
 use super::link::Outgoing;
 use crate::leader::{LeaderSearch, PAUSE_MAX};
+use crate::ping::Pings;
 
 /// The first pause between two searches of a session.
 const PAUSE_MIN: Duration = Duration::from_millis(250);
-/// After this silence, the worker pings its node.
-const PING_AFTER: Duration = Duration::from_secs(1);
-/// How often the worker checks for silence. A ping must be answered by the next check.
-pub(super) const TICK: Duration = Duration::from_millis(500);
 
 /// The search for the leader during one session.
 pub(super) struct Follow {
@@ -23,21 +20,19 @@ pub(super) struct Follow {
     /// The position of the session's node.
     own: usize,
     search: Option<BoxFuture<'static, Option<usize>>>,
-    has_pinged: bool,
+    pings: Pings,
 }
 
 impl Follow {
     pub(super) fn new(leader: Arc<LeaderSearch>, own: usize) -> Self {
-        Self { leader, own, search: None, has_pinged: false }
+        Self { leader, own, search: None, pings: Pings::default() }
     }
 
     /// Pings a quiet node. Returns whether to search, because the node has not answered the previous ping.
     pub(super) fn check_silence(&mut self, silence: Duration, outgoing: &Outgoing) -> bool {
-        let had_pinged = std::mem::replace(&mut self.has_pinged, silence > PING_AFTER);
-        if self.has_pinged {
-            outgoing.ping();
-        }
-        had_pinged && self.has_pinged && self.search.is_none()
+        let Some(unanswered) = self.pings.due(silence) else { return false };
+        outgoing.ping();
+        unanswered > 0 && self.search.is_none()
     }
 
     /// Searches until a leader is found. While its own node is ready, the worker does not move before

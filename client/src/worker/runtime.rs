@@ -7,10 +7,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::{mpsc, watch};
-use tokio::time::{Instant, Interval, MissedTickBehavior, interval, sleep, sleep_until, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::durable::Durable;
-use super::follow::{self, Follow};
+use super::follow::Follow;
 use super::handler::{TaskCtx, TaskError};
 use super::held::HeldAttempts;
 use super::link::{Link, LinkError, Outgoing};
@@ -18,6 +18,7 @@ use super::logs::Logs;
 use super::outage::Outage;
 use super::time::ClusterTime;
 use super::{Worker, WorkerError, attempt};
+use crate::ping::{CHECK_EVERY, every};
 use crate::wire::paths;
 use crate::wire::session::{
     AttemptRef, Bye, ByeReason, CancelOrder, ComponentMessage, Drain, Heartbeat, NOT_LEADER, NodeMessage,
@@ -226,7 +227,7 @@ impl Runtime {
         if let Some(end) = self.begin_session(first) {
             return end;
         }
-        let (mut heartbeat, mut silence_check) = (every(heartbeat_interval), every(follow::TICK));
+        let (mut heartbeat, mut silence_check) = (every(heartbeat_interval), every(CHECK_EVERY));
         let follows_leader = self.worker.client.leader().is_active();
         let mut bye_due = None;
         loop {
@@ -446,12 +447,6 @@ struct Session {
     heartbeat_interval: Duration,
     time: ClusterTime,
     first: Vec<WithSetup<NodeMessage>>,
-}
-
-fn every(period: Duration) -> Interval {
-    let mut ticks = interval(period);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    ticks
 }
 
 async fn until(at: Option<Instant>) {

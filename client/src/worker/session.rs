@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::link::{Link, LinkError};
 use super::outage::Outage;
@@ -15,6 +15,7 @@ use super::runtime::{SESSION_MIN, SILENCE_MIN};
 use super::time::ClusterTime;
 use super::{Worker, WorkerError};
 use crate::backoff;
+use crate::ping::every;
 use crate::wire::paths;
 use crate::wire::session::{ByeReason, ComponentMessage, Heartbeat, NodeMessage, Welcome, encode_frame};
 
@@ -133,8 +134,7 @@ impl Connection {
         mut unread: VecDeque<NodeMessage>,
     ) -> Option<Result<(), WorkerError>> {
         let period = Duration::from_millis(welcome.heartbeat_interval / 3).max(Duration::from_millis(10));
-        let mut heartbeat = interval(period);
-        heartbeat.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut heartbeat = every(period);
         let mut unwritten = VecDeque::<Arc<str>>::new();
         unread.push_front(welcome.into());
         loop {
