@@ -130,6 +130,7 @@ impl Follower {
         if let Err(over) = self.send(sse::RETRY.to_owned()).await {
             return over;
         }
+        let _prompt = self.gateway.cluster.apply_promptly();
         loop {
             // Subscribe to the end of the run or task before checking its status. Otherwise, an end right
             // after the check would be missed.
