@@ -50,7 +50,8 @@ pub(super) struct Core {
     pub elections: Elections,
     pub members: Members,
     pub batcher: Arc<Batcher>,
-    /// The number of log entries that this node has proposed and whose outcomes are pending.
+    /// The number of log entries that this node has proposed and whose outcomes are pending. Unlike the
+    /// dispatcher's own count, this one leaves out forwarded requests and outlasts a change of the leader.
     pub entries_in_flight: AtomicUsize,
     /// Provides the timestamps of log entries.
     pub clock: Arc<Clock>,

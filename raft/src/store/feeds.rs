@@ -21,14 +21,14 @@ use super::{
 use crate::{clock::TimeEstimate, codec::Position, error::ReadError, ticker::Ticks, types::LogId};
 
 impl StateReader {
-    /// Subscribes to future effects, with one message per group of log entries. A receiver that lags or gets an empty
-    /// message has missed effects, and must read the state.
+    /// Subscribes to future effects, with one message per group of log entries. A receiver that lags or gets
+    /// an empty message has missed effects, and must read the state.
     pub fn effects(&self) -> broadcast::Receiver<Effects> {
         self.core.published.effects.subscribe()
     }
 
-    /// Subscribes to future events, with one message per group of log entries. A receiver that lags can catch up with
-    /// [`StateReader::events_since`].
+    /// Subscribes to future events, with one message per group of log entries. A receiver that lags can catch
+    /// up with [`StateReader::events_since`].
     pub fn events(&self) -> broadcast::Receiver<Events> {
         self.core.published.events.subscribe()
     }

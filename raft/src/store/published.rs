@@ -16,11 +16,11 @@ use tokio::sync::{broadcast, watch};
 use super::{events::Ring, view::View};
 use crate::{clock::TimeEstimate, ticker::Ticker, types::LogId};
 
-/// The effects of one or more whole log entries, in order. An empty list means that a snapshot was installed and earlier
-/// effects were missed.
+/// The effects of one or more whole log entries, in order. An empty list means that a snapshot was installed
+/// and earlier effects were missed.
 pub type Effects = Arc<[Effect]>;
-/// The events of one or more whole log entries, in order. An empty list means that a snapshot was installed and earlier
-/// events were missed.
+/// The events of one or more whole log entries, in order. An empty list means that a snapshot was installed
+/// and earlier events were missed.
 pub type Events = Arc<[Arc<Recorded>]>;
 
 /// The number of log entries by which a receiver may lag before it misses effects or events.
@@ -89,8 +89,8 @@ impl Published {
         published
     }
 
-    /// Publishes the results of the entries up to `applied`. Rows are published first, so that the receiver of an effect
-    /// can read them.
+    /// Publishes the results of the entries up to `applied`. Rows are published first, so that the receiver
+    /// of an effect can read them.
     pub(super) fn publish(
         &self,
         state: &mut State,
