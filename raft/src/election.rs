@@ -46,9 +46,23 @@ struct View {
     leads: bool,
     /// Whether the candidate that received this node's vote has won the election.
     follows: bool,
+    /// The node that received this node's vote.
+    voted_for: Option<u64>,
     /// The time since this node last started an election or heard from a leader or candidate.
     silence: Duration,
     membership: Arc<EffectiveMembership<u64, Member>>,
+}
+
+impl View {
+    /// Returns the leader, and the silence after which the node `me` replaces that leader if it has crashed.
+    /// The voters take turns in the order of their ids, so they do not split the vote. The first voter waits
+    /// a little longer than the lease, because the leases of the others may have begun later.
+    fn turn_after_crash(&self, me: u64, timings: &Timings) -> Option<(u64, Duration)> {
+        let leader = self.voted_for.filter(|_| self.follows)?;
+        let successors = self.membership.voter_ids().filter(|voter| *voter != leader);
+        let (_, place) = successors.zip(0..).find(|(voter, _)| *voter == me)?;
+        Some((leader, timings.election_min + POLL_INTERVAL + place * timings.heartbeat))
+    }
 }
 
 /// The election timeout. A new random timeout is chosen after every message from a leader or candidate, so
@@ -68,7 +82,7 @@ impl Timer {
     }
 
     /// The time until this node may start an election. `spread` is a random number between 0 and 1. `urged`
-    /// means that a node with a shorter log has asked for a pre-vote.
+    /// means that the leader has crashed, or that a node with a shorter log has asked for a pre-vote.
     fn wait(&mut self, view: &View, spread: f64, urged: bool) -> Duration {
         let lease = self.lease(view);
         if view.silence < lease {
@@ -109,8 +123,8 @@ pub struct Elections {
     gate: Gate,
     timings: Timings,
     started: Instant,
-    /// Notified when a candidate with a shorter log asks for a pre-vote. This node has a better chance to
-    /// win, so it starts its own election early.
+    /// Starts this node's election early. Notified when the leader has crashed, or when a candidate with a
+    /// shorter log asks for a pre-vote, since this node then has a better chance to win.
     stand_soon: Arc<Notify>,
     election_backoff: Arc<Mutex<ElectionBackoff>>,
     leader_silent: watch::Sender<bool>,
@@ -181,6 +195,13 @@ impl Elections {
 
     /// Starts an election whenever there is no leader. Runs until Raft stops.
     pub async fn run(self) {
+        tokio::select! {
+            () = self.run_timer() => {}
+            () = self.watch_for_crash() => {}
+        }
+    }
+
+    async fn run_timer(&self) {
         let mut timer = Timer { timings: self.timings, timeout: self.timings.election_max };
         let mut wait = Duration::ZERO;
         loop {
@@ -222,6 +243,22 @@ impl Elections {
         }
     }
 
+    /// Skips the random part of the timeout if the silent leader accepts no connection. A leader that is only
+    /// slow gets the whole timeout.
+    async fn watch_for_crash(&self) {
+        while let Some(view) = self.view().await {
+            let mut wait = self.timings.election_min;
+            if let Some((leader, turn)) = view.turn_after_crash(self.peers.local().node, &self.timings) {
+                if view.silence < turn {
+                    wait = turn - view.silence;
+                } else if self.peers.is_unreachable(leader, self.timings.heartbeat).await {
+                    self.stand_soon.notify_one();
+                }
+            }
+            sleep(wait).await;
+        }
+    }
+
     /// Whether a majority would vote for this node.
     async fn wins_pre_vote(&self, view: &View) -> bool {
         let membership = view.membership.membership();
@@ -253,6 +290,7 @@ impl Elections {
             let view = View {
                 leads: state.server_state == ServerState::Leader,
                 follows: state.vote_ref().committed,
+                voted_for: state.vote_ref().leader_id().voted_for(),
                 silence: last_contact.elapsed(),
                 membership: state.membership_state.effective().clone(),
             };
@@ -277,7 +315,13 @@ mod tests {
     fn view(follows: bool, silence: u64) -> View {
         let membership = Membership::new(vec![BTreeSet::from([1, 2, 3])], ());
         let membership = Arc::new(EffectiveMembership::new(None, membership));
-        View { leads: false, follows, silence: Duration::from_millis(silence), membership }
+        View {
+            leads: false,
+            follows,
+            voted_for: Some(2),
+            silence: Duration::from_millis(silence),
+            membership,
+        }
     }
 
     fn timer() -> Timer {
@@ -315,6 +359,16 @@ mod tests {
         assert_eq!(millis(timer.wait(&view(true, 400), 1.0, true)), 100);
         assert_eq!(millis(timer.wait(&view(true, 500), 1.0, true)), 0);
         assert_eq!(millis(timer.wait(&view(true, 500), 1.0, false)), 500);
+    }
+
+    #[test]
+    fn voters_take_turns_to_replace_a_crashed_leader() {
+        let turn = |follows, me| {
+            let turn = view(follows, 0).turn_after_crash(me, &timer().timings);
+            turn.map(|(leader, silence)| (leader, millis(silence)))
+        };
+        assert_eq!([1, 2, 3, 4].map(|me| turn(true, me)), [Some((2, 520)), None, Some((2, 620)), None]);
+        assert_eq!(turn(false, 1), None, "a candidate is not a leader");
     }
 
     #[test]

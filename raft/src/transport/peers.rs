@@ -206,6 +206,12 @@ impl Peers {
         matches!(timeout(time_limit, answer.body).await, Ok(Ok(Ok(_))))
     }
 
+    /// Whether connecting to a node fails within the time limit, as it does once the node's process has ended.
+    pub async fn is_unreachable(&self, node: u64, time_limit: Duration) -> bool {
+        let Ok(answer) = self.queue(node, Class::Raft, Kind::Ping, Bytes::new()) else { return false };
+        matches!(timeout(time_limit, answer.body).await, Ok(Ok(Err(CallError::Unreachable { .. }))))
+    }
+
     /// How long ago a node last sent anything; `None` if it never did.
     pub fn silent_for(&self, node: u64) -> Option<Duration> {
         let last_received = self.inner.peers.read().get(&node)?.target.last_received.load(Ordering::Relaxed);

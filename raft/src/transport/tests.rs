@@ -98,6 +98,18 @@ async fn answers_find_their_requests_in_any_order() {
 }
 
 #[tokio::test]
+async fn only_a_node_that_accepts_no_connection_is_unreachable() {
+    let (_server, peers, _) = served_by(Arc::default()).await;
+    assert!(!peers.is_unreachable(THEM, TIMEOUT).await);
+    let paused = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    peers.set_address(THEM, &paused.local_addr().unwrap().to_string());
+    assert!(!peers.is_unreachable(THEM, Duration::from_millis(100)).await);
+    let closed = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
+    peers.set_address(THEM, &closed.to_string());
+    assert!(peers.is_unreachable(THEM, TIMEOUT).await);
+}
+
+#[tokio::test]
 async fn an_oversized_answer_does_not_fail_other_requests() {
     let gate = Arc::new(Semaphore::new(0));
     let service = Arc::new(Echo { gate: Some(gate.clone()), ..Echo::default() });
