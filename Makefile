@@ -223,17 +223,20 @@ SEEDS ?= 64
 FROM ?= 1
 
 # With PATCHED=1 the simulation contains the planted bugs. They stay inactive unless --bug names one.
+# With FAST=1 it is optimized, which pays off after a few hundred seeds.
+SIMULATOR = $(TARGET_DIR)/$(if $(FAST),fast,debug)/orc-simulation
 define build-simulation
 $(if $(PATCHED),tests/mutants/plant.sh $(MUTANTS))
-cargo build --locked --manifest-path $(if $(PATCHED),$(MUTANTS)/source/)$(SIMULATION)/Cargo.toml --target-dir $(TARGET_DIR)
+cargo build --locked --manifest-path $(if $(PATCHED),$(MUTANTS)/source/)$(SIMULATION)/Cargo.toml --target-dir $(TARGET_DIR) \
+  $(if $(FAST),--profile fast)
 endef
 
-sim: setup ## simulated clusters under faults, checked: SEED=7 for one, SEEDS=1000 FROM=1000 for many, ARGS="--faults Power,Isolate"
+sim: setup ## simulated clusters under faults, checked: SEED=7 for one, SEEDS=1000 FAST=1 for many, ARGS="--faults Power,Isolate"
 	$(build-simulation)
-	timeout 7200 $(TARGET_DIR)/debug/orc-simulation $(if $(SEED),--seed $(SEED) --keep,--seeds $(SEEDS) --from $(FROM)) \
+	timeout 7200 $(SIMULATOR) $(if $(SEED),--seed $(SEED) --keep,--seeds $(SEEDS) --from $(FROM)) \
 	  --out $(TARGET_DIR)/simulation $(ARGS)
 
 mutants: PATCHED = 1
 mutants: setup ## whether the simulation finds sixteen planted bugs, each within SEEDS=64, about 15 minutes
 	$(build-simulation)
-	timeout 7200 $(TARGET_DIR)/debug/orc-simulation --mutants $(SEEDS) --from $(FROM) --out $(TARGET_DIR)/simulation $(ARGS)
+	timeout 7200 $(SIMULATOR) --mutants $(SEEDS) --from $(FROM) --out $(TARGET_DIR)/simulation $(ARGS)
