@@ -18,6 +18,8 @@ use tokio::{
 };
 
 use crate::{
+    gate::Gate,
+    reads::prove_leadership,
     replica::Leadership,
     store::StateReader,
     ticker,
@@ -96,12 +98,13 @@ pub struct Members {
     raft: Raft,
     peers: Peers,
     reader: StateReader,
+    gate: Gate,
     change_lock: Arc<Mutex<()>>,
 }
 
 impl Members {
-    pub fn new(raft: Raft, peers: Peers, reader: StateReader) -> Members {
-        Members { raft, peers, reader, change_lock: Arc::default() }
+    pub fn new(raft: Raft, peers: Peers, reader: StateReader, gate: Gate) -> Members {
+        Members { raft, peers, reader, gate, change_lock: Arc::default() }
     }
 
     /// Looks up a node in the latest membership, which may be uncommitted.
@@ -204,7 +207,7 @@ impl Members {
         let metrics = self.raft.metrics().borrow().clone();
         let membership = metrics.membership_config.membership();
         if membership.get_node(&node).is_none() {
-            return Err(MembershipError::NotAMember { node });
+            return Err(self.confirm_absence(node).await);
         }
         if membership.voter_ids().any(|voter| voter == node) {
             return Ok(());
@@ -219,7 +222,7 @@ impl Members {
     async fn remove(&self, node: u64) -> Result<(), MembershipError> {
         let membership = self.raft.server_metrics().borrow().membership_config.clone();
         if membership.membership().get_node(&node).is_none() {
-            return Err(MembershipError::NotAMember { node });
+            return Err(self.confirm_absence(node).await);
         }
         let voters: BTreeSet<u64> = membership.voter_ids().collect();
         if voters == BTreeSet::from([node]) {
@@ -239,6 +242,18 @@ impl Members {
             self.apply(ChangeMembers::RemoveVoters(BTreeSet::from([node])), false).await
         } else {
             self.apply(ChangeMembers::RemoveNodes(BTreeSet::from([node])), false).await
+        }
+    }
+
+    /// Returns the error for a node that is missing from the local membership. `NotAMember` lets an operator
+    /// switch that node off, so it must not come from a deposed leader or from an uncommitted removal.
+    async fn confirm_absence(&self, node: u64) -> MembershipError {
+        if prove_leadership(&self.raft, &self.gate).await.is_err() {
+            MembershipError::NotLeader
+        } else if self.wait_until_removed(node, CATCH_UP_TIMEOUT).await {
+            MembershipError::NotAMember { node }
+        } else {
+            MembershipError::Busy
         }
     }
 

@@ -104,7 +104,7 @@ async fn assemble(options: &ReplicaOptions, security: Security) -> Result<Replic
     let core = Arc::new(Core {
         node: options.node,
         me,
-        members: Members::new(raft.clone(), peers.clone(), opened.reader.clone()),
+        members: Members::new(raft.clone(), peers.clone(), opened.reader.clone(), gate.clone()),
         raft: raft.clone(),
         peers: peers.clone(),
         gate: gate.clone(),

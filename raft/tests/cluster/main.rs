@@ -260,6 +260,17 @@ async fn a_follower_confirms_the_removal_of_the_leader() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_without_a_majority_does_not_deny_that_a_node_is_a_member() {
+    let mut cluster = Cluster::of(3).await;
+    let leader = cluster.leader().await;
+    for place in (0..3).filter(|place| *place != leader) {
+        cluster.places[place].kill();
+    }
+    // The others could have elected a new leader, which admitted this node.
+    assert_eq!(cluster.places[leader].node().remove(NodeId(4)).await, Err(MembershipError::NotLeader));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_emptied_folder_cannot_come_back() {
     let mut cluster = Cluster::of(3).await;
     let follower = cluster.follower().await;
