@@ -6,7 +6,7 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := help
 .PHONY: help setup demo dev test check fix bench bench-growth bench-bursts bench-peers coverage docker-demo chaos chaos-smoke campaigns power-cuts leader-kills sim mutants \
   rolling-restarts rolling-upgrade limits fail-points chaos-pipelines chaos-mutants fuzz interop \
-  bench-libraries test-programs lint-python contract libraries test-js test-python conformance test-packages \
+  bench-libraries test-programs lint-python contract libraries test-js test-python conformance test-packages test-kubernetes \
   dashboard lint-dashboard test-dashboard bench-dashboard
 
 # The simulation is a workspace of its own: it builds our crates with a simulated network, which no other program may get.
@@ -73,7 +73,8 @@ check: setup lint-python ## what CI runs first: format, lints, docs, tests
 lint-python: ## Ruff and mypy on the Python code of tests, tools and examples
 	$(IN_PYTHON_ENV) ruff check --no-cache tests examples/app benches/libraries tools/bench_artifacts.py tools/bench_libraries.py
 	$(IN_PYTHON_ENV) mypy --strict --cache-dir=/dev/null tests/manual/*.py tests/stored/*.py examples/app/src
-	$(IN_PYTHON_ENV) mypy --strict --cache-dir=/dev/null --follow-imports=silent tools/bench_artifacts.py
+	$(IN_PYTHON_ENV) mypy --strict --cache-dir=/dev/null --follow-imports=silent tools/bench_artifacts.py \
+	  tests/kubernetes/{manifests,pods}.py
 	$(IN_PYTHON_ENV) MYPYPATH=tests/manual mypy --strict --cache-dir=/dev/null --follow-imports=silent \
 	  tools/bench_libraries.py benches/libraries/*.py \
 	  $$(ls tests/{conformance,conformance/drivers,contract,packages}/*.py | grep -v '/test_\|/conftest')
@@ -101,6 +102,9 @@ conformance: test-programs ## the scenarios that the Rust, JavaScript and Python
 
 test-packages: test-programs ## installs each library in an empty folder and runs its quick start
 	$(WITH_ORC) $(IN_PYTHON_ENV) ORC_PACKAGES_TARGET=$(abspath $(TARGET_DIR))/packages timeout 30m pytest --quiet tests/packages
+
+test-kubernetes: test-programs ## the manifests against the published schemas, and their pods in namespaces (root)
+	$(WITH_ORC) $(IN_PYTHON_ENV) timeout 10m pytest --quiet tests/kubernetes
 
 NPM_UI := npm --prefix ui
 

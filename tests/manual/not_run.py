@@ -174,6 +174,9 @@ NOT_RUN = {
         NotRun("useradd|systemctl", "needs root and systemd", None),
         NotRun("docker compose|make docker-demo", "needs Docker and builds an image"),
     ],
+    "docs/operations/kubernetes.md": [
+        NotRun("docker |kubectl ", "needs Kubernetes; tests/kubernetes runs the pods without it"),
+    ],
     "docs/reference/commands.md": [NotRun("orc ", "is a usage line that a test of `orc-cli` generates", None)],
 }
 

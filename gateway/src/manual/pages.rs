@@ -133,6 +133,7 @@ pub static PAGES: &[(&str, &str)] = pages![
     "operations/clocks.md",
     "operations/deploy.md",
     "operations/disk-and-memory.md",
+    "operations/kubernetes.md",
     "operations/lost-node.md",
     "operations/monitoring.md",
     "operations/proxies.md",

@@ -1,0 +1,60 @@
+# The pods start as soon as the Secret `orc-worker` exists.
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: orc-worker
+spec:
+  replicas: 2
+  selector:
+    matchLabels: &labels
+      app.kubernetes.io/name: orc
+      app.kubernetes.io/component: worker
+  template:
+    metadata:
+      labels: *labels
+    spec:
+      enableServiceLinks: false
+      # Scripts of workflows run in this pod.
+      automountServiceAccountToken: false
+      # A worker waits up to 30 s for its tasks.
+      terminationGracePeriodSeconds: 40
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 10001
+        runAsGroup: 10001
+        fsGroup: 10001
+        seccompProfile: { type: RuntimeDefault }
+      containers:
+        - name: worker
+          image: orc
+          command:
+            - sh
+            - -euc
+            - |
+              . /run/secrets/orc/worker.env
+              export ORC_ADDR=$NODES
+              exec orc "$@"
+            - orc
+          args: [worker, --slots, "4", --allow, "echo,sleep,run,http"]
+          workingDir: /var/lib/orc
+          env:
+            # With the address of each node, a worker can follow the leader.
+            - name: NODES
+              value: https://orc-0.orc-nodes:7420,https://orc-1.orc-nodes:7420,https://orc-2.orc-nodes:7420
+            - { name: HOME, value: /var/lib/orc }
+          resources:
+            requests: { cpu: "1", memory: 1Gi }
+            limits: { memory: 1Gi }
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: { drop: [ALL] }
+          volumeMounts:
+            - { name: home, mountPath: /var/lib/orc }
+            - { name: tmp, mountPath: /tmp }
+            - { name: token, mountPath: /run/secrets/orc, readOnly: true }
+      volumes:
+        - { name: home, emptyDir: {} }
+        - { name: tmp, emptyDir: {} }
+        - name: token
+          secret: { secretName: orc-worker, defaultMode: 0440 }

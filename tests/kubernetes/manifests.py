@@ -1,0 +1,20 @@
+"""Reads the manifests in deploy/kubernetes."""
+
+from pathlib import Path
+from typing import Any
+
+import yaml
+
+FOLDER = Path(__file__).resolve().parents[2] / "deploy/kubernetes"
+
+Manifest = dict[str, Any]
+
+KUSTOMIZATION: Manifest = yaml.safe_load((FOLDER / "kustomization.yaml").read_text())
+MANIFESTS: list[Manifest] = [
+    manifest for name in KUSTOMIZATION["resources"] for manifest in yaml.safe_load_all((FOLDER / name).read_text())
+]
+
+
+def find(kind: str, name: str) -> Manifest:
+    [found] = [one for one in MANIFESTS if (one["kind"], one["metadata"]["name"]) == (kind, name)]
+    return found

@@ -1,0 +1,100 @@
+"""Follows docs/operations/kubernetes.md with real nodes. `pods.py` stands in for Kubernetes."""
+
+import json
+import os
+import subprocess
+import time
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack
+from pathlib import Path
+
+import pytest
+
+from pods import TIMEOUT_SECONDS, Cluster, Pod
+
+CAN_ISOLATE = subprocess.run(["unshare", "--net", "--mount", "true"], capture_output=True, check=False).returncode == 0
+pytestmark = pytest.mark.skipif(not CAN_ISOLATE, reason="the pods need root and namespaces")
+
+
+@pytest.fixture
+def cluster(tmp_path: Path) -> Iterator[Cluster]:
+    """A founded cluster in which the key `kept` is stored."""
+    with ExitStack() as cleanup:
+        cluster = Cluster(Path(os.environ["ORC_BIN"]).resolve(), tmp_path, cleanup)
+        key = tmp_path / "cluster.pem"
+        subprocess.run([cluster.orc, "cluster", "key", "new", key], timeout=TIMEOUT_SECONDS, check=True)
+        cluster.secrets["orc-cluster-key"] = {"cluster.pem": key.read_text()}
+        cluster.config_maps["orc-founding"] = {"founding": "true"}
+        for pod in reversed(cluster.nodes):
+            pod.start()
+        wait_until_ready(cluster.nodes)
+        wait_until("three voters exist", lambda: voters(cluster.nodes[0]) == ["node-1", "node-2", "node-3"])
+        del cluster.config_maps["orc-founding"]
+        orc(cluster.nodes[0], "state set kept 7")
+        yield cluster
+
+
+def test_a_worker_executes_a_script_with_the_token_of_its_secret(cluster: Cluster) -> None:
+    token = orc(cluster.nodes[0], "token create workers --role worker --export")
+    cluster.secrets["orc-worker"] = {"worker.env": token}
+    cluster.worker.start()
+    (cluster.nodes[0].folder / "data/id.yaml").write_text("name: Id\nsteps: [{ id: id, run: echo user $(id -u) }]\n")
+    orc(cluster.nodes[0], "run id.yaml --watch")
+    assert "user 10001" in orc(cluster.nodes[0], "logs @last")
+    assert cluster.worker.stop() == 0
+
+
+def test_the_certificates_cover_the_name_of_the_service(cluster: Cluster) -> None:
+    pod = cluster.nodes[0]
+    (pod.folder / "data/ann.env").write_text(orc(pod, "token create ann --role viewer --export"))
+    for host in ("orc", "orc.orc.svc"):
+        done = pod.execute(f"sh -c '. ./ann.env; ORC_ADDR=https://{host}:7420 orc whoami'")
+        assert "ann" in done.stdout, done.stderr
+
+
+def test_a_lone_node_is_alive_after_an_outage_and_gets_ready_with_the_others(cluster: Cluster) -> None:
+    for pod in cluster.nodes:
+        pod.kill()
+    first, *others = cluster.nodes
+    first.start()
+    wait_until("the node has started", lambda: first.passes("startupProbe"))
+    assert first.passes("livenessProbe")
+    assert not first.passes("readinessProbe")
+    for pod in others:
+        pod.start()
+    wait_until_ready(cluster.nodes)
+    assert json.loads(orc(first, "state get kept -o json"))["value"] == 7
+
+
+def test_the_first_pod_joins_under_a_new_id_after_losing_its_volume(cluster: Cluster) -> None:
+    first, second, _ = cluster.nodes
+    assert first.stop() == 0
+    first.delete_volumes()
+    first.start()
+    wait_until_ready([first])
+    orc(second, "cluster remove node-1 --yes")
+    new = "node-" + first.execute("cat node-id").stdout.strip()
+    wait_until("the new node votes", lambda: voters(second) == sorted([new, "node-2", "node-3"]))
+    assert json.loads(orc(first, "state get kept -o json"))["value"] == 7
+
+
+def orc(pod: Pod, arguments: str) -> str:
+    done = pod.execute(f"orc --local data {arguments}")
+    assert done.returncode == 0, f"{done.stderr}\n{pod.log.read_text()}"
+    return done.stdout
+
+
+def voters(pod: Pod) -> list[str]:
+    nodes = json.loads(orc(pod, "cluster status -o json"))["nodes"]
+    return sorted(node["id"] for node in nodes if node["role"] != "learner")
+
+
+def wait_until_ready(pods: list[Pod]) -> None:
+    wait_until("the pods are ready", lambda: all(pod.passes("readinessProbe") for pod in pods))
+
+
+def wait_until(what: str, holds: Callable[[], bool]) -> None:
+    deadline = time.monotonic() + TIMEOUT_SECONDS
+    while not holds():
+        assert time.monotonic() < deadline, f"timed out waiting until {what}; the pods' logs are in the test's folder"
+        time.sleep(0.2)
