@@ -46,7 +46,8 @@ export async function relay(t, target) {
   const server = createTcpServer((incoming) => {
     if (!state.isOpen) return incoming.destroy();
     const outgoing = connect(new URL(target).port, '127.0.0.1');
-    outgoing.on('data', (bytes) => bytes.includes('text/event-stream') && streams.push(outgoing));
+    // A stream counts from its first line. If it stalled after its headers, the client would soon replace it.
+    outgoing.on('data', (bytes) => bytes.includes('\nretry: ') && streams.push(outgoing));
     for (const [from, to] of [
       [incoming, outgoing],
       [outgoing, incoming],
