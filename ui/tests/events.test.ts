@@ -91,7 +91,8 @@ test('a jump shows an event with its details, which a reload keeps and a button 
 
 test('a flood of events leaves only the newest in the list', async () => {
   const page = await dashboard.open('events?types=task.*');
-  await page.getByText('Following').waitFor();
+  // The page loads only the last 200 of the events that are recorded before its list appears.
+  await page.locator('.events-list .card').waitFor();
   const tasks = Array.from({ length: 550 }, () => ({ name: 'flood', action: 'unoffered' }));
   for (let round = 0; round < 4; round++) await dashboard.call('POST', '/tasks', tasks);
   const [newest] = await stored('types=task.*&sort=-seq&limit=1');
