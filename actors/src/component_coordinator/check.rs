@@ -140,7 +140,7 @@ impl SessionRegistry {
                     && is_here
                     && row.draining
                     && delivered.is_empty()
-                    && !self.has_durable(session)
+                    && !self.has_durable(&session.component, session.id)
                     && !self.has_pending_request(session) =>
             {
                 self.close_if_drained(session);
@@ -155,10 +155,10 @@ impl SessionRegistry {
     }
 
     /// Whether a durable message is assigned to this session.
-    fn has_durable(&self, session: &Session) -> bool {
-        let first = self.state.messages(&session.component, 1);
+    pub(super) fn has_durable(&self, component: &ComponentId, session: SessionId) -> bool {
+        let first = self.state.messages(component, 1);
         let delivery = first.first().and_then(|message| message.delivery.as_ref());
-        delivery.is_some_and(|delivery| delivery.session == session.id)
+        delivery.is_some_and(|delivery| delivery.session == session)
     }
 
     /// Closes the session of a drained component, unless a task still has to be delivered to the component.

@@ -151,7 +151,8 @@ impl SessionRegistry {
                 let assigned = self.take_over(&component, previous).await?;
                 let missed: Vec<_> = assigned.into_iter().filter(|attempt| !held.contains(attempt)).collect();
                 held.extend(missed);
-                if held.is_empty() && self.is_draining(&component, previous) {
+                let is_idle = held.is_empty() && !self.has_durable(&component, previous);
+                if is_idle && self.is_draining(&component, previous) {
                     return self.finish_drain(handle, previous).await;
                 }
             }

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use orc_actors::{Connect, Goodbye, Order, SessionHandle};
 use orc_domain::{
-    ClusterConfig, Command, Component, ComponentStatus, Effect, Event, HeldAttempt, NodeId, Rejection,
-    SessionEnd, SessionId, State, TaskStatus, Token,
+    ClusterConfig, Command, Component, ComponentStatus, Effect, Event, HeldAttempt, MessageCommand,
+    MessageId, NewMessage, NodeId, Rejection, SessionEnd, SessionId, State, TaskStatus, Token,
 };
 use uuid::Uuid;
 
@@ -82,6 +82,21 @@ async fn a_move_does_not_cancel_a_drain() {
     let mut new = resume(&cluster, old.link().id(), Vec::new()).await;
     assert_eq!(next(&mut new).await, Some(Order::Bye(Goodbye::Drained)));
     assert!(cluster.world.read(|state| ann(state).session.is_none()));
+    cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_draining_component_that_handles_a_durable_message_gets_a_new_session() {
+    let cluster = Cluster::of(2);
+    let mut old = cluster.connect(1, "ann", Vec::new()).await;
+    let (id, component) = (MessageId(Uuid::from_u128(1)), component_id("ann"));
+    let message = NewMessage { id, component, kind: "note".into(), payload: "1".into() };
+    cluster.accept(Command::Message(MessageCommand::Send(vec![message]))).await;
+    assert!(matches!(next(&mut old).await, Some(Order::Durable(_))));
+    cluster.accept(Command::DrainComponent { component: component_id("ann"), within: None }).await;
+    let new = resume(&cluster, old.link().id(), Vec::new()).await;
+    let session = cluster.world.read(|state| ann(state).session.as_ref().map(|session| session.id));
+    assert_eq!(session, Some(new.link().id()));
     cluster.shutdown().await;
 }
 
