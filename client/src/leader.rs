@@ -74,12 +74,14 @@ impl LeaderSearch {
         {
             found = answer;
         }
-        let position = found.as_ref().map(|(position, _)| *position);
-        self.searches.lock().found = found;
-        position.inspect(|position| self.prefer(*position))
+        // A failed search keeps the last result, on which a moving worker may still rely.
+        let (position, name) = found?;
+        self.searches.lock().found = Some((position, name));
+        self.prefer(position);
+        Some(position)
     }
 
-    /// Whether the latest search has found the node with this name.
+    /// Whether the latest successful search has found the node with this name.
     pub(crate) fn has_found(&self, node: &str) -> bool {
         self.searches.lock().found.as_ref().is_some_and(|(_, name)| name == node)
     }

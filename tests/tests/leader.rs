@@ -15,7 +15,8 @@ use orc_tests::{Cluster, Options};
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
-const WITHIN: Duration = Duration::from_secs(30);
+/// After a failed move, a worker stays at its node for 30 s.
+const WITHIN: Duration = Duration::from_secs(60);
 
 /// A client that has the leader's address last.
 async fn followers_first(cluster: &Cluster) -> Result<ClientBuilder> {
@@ -81,7 +82,10 @@ async fn a_busy_worker_follows_the_leader_without_losing_an_attempt() -> Result<
     let cluster = Cluster::start("moves", 3, Options::default()).await?;
     let (client, started) = (followers_first(&cluster).await?.build()?, Arc::new(AtomicU32::new(0)));
     let worker = start_worker(client.clone(), "w", started.clone()).await?;
-    ensure!(is_connected_to(&client, "w", cluster.leader().await?).await?);
+    until("the worker is at the leader", async || {
+        is_connected_to(&client, "w", cluster.leader().await?).await
+    })
+    .await?;
     let completed = AtomicU32::new(0);
     let moves = async {
         for _ in 0..3 {
