@@ -7,6 +7,7 @@ use bytes::Bytes;
 use orc_domain::{ArtifactId, NodeId};
 use orc_raft::transport::message::Bulk;
 use serde::{Deserialize, Serialize};
+use tokio::{runtime::Handle, task::JoinSet};
 
 use super::{disk::Disk, error::CopyError, upkeep};
 use crate::Gateway;
@@ -46,15 +47,21 @@ enum Request {
 pub(super) fn listen(gateway: &Arc<Gateway>) {
     // The gateway owns the replica, so a strong reference would form a cycle.
     let weak = Arc::downgrade(gateway);
+    let runtime = Handle::current();
     gateway.cluster.replica().set_bulk_handler(Arc::new(move |Bulk { head, data }| {
-        let gateway = weak.upgrade();
+        let (gateway, runtime) = (weak.upgrade(), runtime.clone());
         Box::pin(async move {
             let result = match (gateway, serde_json::from_slice(&head)) {
                 (Some(gateway), Ok(Request::Disk(id, operation))) => {
                     execute(&gateway, id, operation, data).await
                 }
                 (Some(gateway), Ok(Request::Repair(id, absent))) => {
-                    repair(&gateway, gateway.cluster.node(), id, absent).await.map(|()| Bytes::new())
+                    // A repair hashes a whole file, which must not delay the consensus thread.
+                    let mut task = JoinSet::new();
+                    let node = gateway.cluster.node();
+                    task.spawn_on(async move { repair(&gateway, node, id, absent).await }, &runtime);
+                    let repaired = task.join_next().await.and_then(Result::ok);
+                    repaired.unwrap_or(Err(CopyError::Unreachable)).map(|()| Bytes::new())
                 }
                 (None, _) | (_, Err(_)) => Err(CopyError::Unreachable),
             };
