@@ -40,9 +40,9 @@ def test_a_call_ends_at_its_deadline_if_no_node_answers(scenario):
 
 def test_a_call_leaves_a_frozen_node(scenario, trio):
     leader, follower, _ = scenario.together(lambda: leader_first(trio))
-    client = scenario.connect([follower.url, leader.url])
+    client = scenario.connect([leader.url, follower.url])
     assert client.call("set", key=scenario.name, value=1) == {"version": 1}
-    scenario.together(follower.pause)
+    scenario.together(leader.pause)
     assert client.call("set", key=scenario.name, value=2) == {"version": 2}
 
 

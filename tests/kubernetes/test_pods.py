@@ -85,8 +85,10 @@ def orc(pod: Pod, arguments: str) -> str:
 
 
 def voters(pod: Pod) -> list[str]:
-    nodes = json.loads(orc(pod, "cluster status -o json"))["nodes"]
-    return sorted(node["id"] for node in nodes if node["role"] != "learner")
+    """Returns the voters that are up, or none if the node does not answer."""
+    done = pod.execute("orc --local data cluster status -o json")
+    nodes = json.loads(done.stdout)["nodes"] if done.returncode == 0 else []
+    return sorted(node["id"] for node in nodes if node["role"] in ("leader", "follower"))
 
 
 def wait_until_ready(pods: list[Pod]) -> None:

@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Page } from 'playwright-core';
 import { expect, onTestFinished, test } from 'vitest';
+import { eventually } from '../../client/js/tests/support/waiting.js';
 import { expectAccessible } from './support/checks';
 import { PHONE, useDashboard } from './support/dashboard';
 
@@ -20,7 +21,7 @@ test('the page names the node that answers, and shows the members, the checks an
   await page.getByText(/as seen by node-2, \d+ s ago/).waitFor();
   await page.getByText('With 3 of 3 voters up, the cluster can lose 1 more node.').waitFor();
   await card(page, leader.id).locator('[data-status=leader]').waitFor();
-  expect(await card(page, 'node-3').innerText()).toMatch(/Term\s+\d.*Disk\s+\d.*Round trip\s+\d/s);
+  await expect.poll(() => card(page, 'node-3').innerText()).toMatch(/Term\s+\d.*Disk\s+\d.*Round trip\s+\d/s);
   await expectAccessible(page, 'cluster');
 
   await page.getByRole('link', { name: 'Health checks' }).click();
@@ -49,10 +50,12 @@ test('a snapshot is taken from a phone', async () => {
   const page = await dashboard.open('cluster', { ...PHONE, node: dashboard.cluster.nodes.get('node-1').url });
   await card(page, 'node-1').waitFor();
   await expectAccessible(page, 'cluster-phone');
-  const { applied } = (await status()).nodes[0];
+  // A node that answers late is shown as down, without these fields.
+  const first = async () => (await status()).nodes[0];
+  const applied = await eventually(async () => (await first()).applied);
   await page.getByTestId('take-snapshot').click();
   await page.getByText('has a snapshot up to log entry').waitFor();
-  expect((await status()).nodes[0].snapshot).toBeGreaterThanOrEqual(applied);
+  await expect.poll(async () => (await first()).snapshot).toBeGreaterThanOrEqual(applied);
 });
 
 test('the page works without a majority, and recovers with the cluster', async () => {
