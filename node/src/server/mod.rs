@@ -12,6 +12,7 @@ mod file_limit;
 mod keys;
 mod replica_adapter;
 mod retention;
+mod service_manager;
 mod snapshots;
 
 use std::{future::Future, net::SocketAddr, path::Path, sync::Arc, time::Duration};
@@ -129,7 +130,8 @@ async fn run_with(
         Ok(())
     };
     let ended = tokio::select! {
-        Err(error) = ready => Err(error),
+        Err(error) = service_manager::report_start(ready) => Err(error),
+        never = service_manager::answer_watchdog(consensus) => match never {},
         full = disk_full => Err(full),
         why = excluded => Err(ServerError::Excluded(why)),
         () = &mut shutdown => Ok(()),
@@ -380,6 +382,7 @@ impl Node {
     async fn stop(self) {
         let Node { gateway, handles, http, background_tasks, .. } = self;
         info!("shutting down");
+        service_manager::report_stop();
         gateway.enter(Phase::Draining);
         handles.shutdown().await;
         gateway.enter(Phase::Closed);
