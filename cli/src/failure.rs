@@ -42,6 +42,9 @@ pub enum Failure {
     /// A watched run or task did not complete. The result has been printed already.
     #[error("not completed")]
     NotCompleted,
+    /// `orc doctor` found a problem, which has been printed already.
+    #[error("a check failed")]
+    ChecksFailed,
     /// `--timeout` expired.
     #[error("no result within {0:?}")]
     Timeout(Duration),
@@ -72,7 +75,7 @@ pub enum Failure {
 /// The exit codes of all commands. The codes of `orc server` are defined in the `node` package.
 pub(super) const EXIT_CODES: [(&str, &str); 16] = [
     ("0", "success"),
-    ("1", "an unexpected error, or `orc healthcheck` found a node that is not ready"),
+    ("1", "an unexpected error, or `orc healthcheck` or `orc doctor` found a problem"),
     ("2", "the command line or the configuration is invalid"),
     ("3", "the run or task that the command waited for did not complete"),
     ("4", "not allowed"),
@@ -140,7 +143,7 @@ impl Failure {
             Failure::Node(error) => error.exit_code,
             Failure::Advised(failure, _) | Failure::Logged(failure) => return failure.exit_code(),
             Failure::StdoutClosed => 0,
-            Failure::NotReady(_) | Failure::Worker(_) | Failure::Unexpected(_) => 1,
+            Failure::ChecksFailed | Failure::NotReady(_) | Failure::Worker(_) | Failure::Unexpected(_) => 1,
         })
     }
 
@@ -149,6 +152,7 @@ impl Failure {
         match self {
             Failure::Definition
             | Failure::NotCompleted
+            | Failure::ChecksFailed
             | Failure::Interrupted
             | Failure::Logged(_)
             | Failure::StdoutClosed => {}

@@ -48,6 +48,14 @@ fn client(global: &Global) -> Result<Client, Failure> {
     Ok(builder.build()?)
 }
 
+/// Describes why a node did not answer a probe.
+pub(super) fn reason_of(error: &TransportError) -> String {
+    match error {
+        TransportError::Http(error) if error.is_timeout() => "no answer in time".to_owned(),
+        error => root_cause(error),
+    }
+}
+
 fn root_cause(error: &(dyn std::error::Error + 'static)) -> String {
     error.source().map_or_else(|| error.to_string(), root_cause)
 }

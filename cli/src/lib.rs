@@ -15,12 +15,14 @@ mod confirm;
 mod connect;
 mod context;
 mod dev;
+mod doctor;
 mod event;
 mod failure;
 mod healthcheck;
 pub mod logging;
 mod login;
 mod logs;
+mod man;
 mod node;
 mod output;
 mod private_file;
@@ -130,6 +132,7 @@ pub struct Global {
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// Starts a cluster on this machine, in the foreground
+    #[command(alias = "d")]
     Dev(dev::command::DevArgs),
     /// Runs one node of a cluster
     #[command(alias = "se")]
@@ -171,12 +174,15 @@ pub enum Command {
     Bridge(bridge::BridgeCommand),
     /// Lets an AI agent use the cluster through the Model Context Protocol
     #[cfg(feature = "integrations")]
+    #[command(alias = "m")]
     Mcp(orc_integrations::mcp::Args),
     /// Reads and writes state keys
     #[command(subcommand)]
     State(state::StateCommand),
     /// Shows a short overview of the system
     Status(status::StatusArgs),
+    /// Checks connections, members, clocks, disks, versions and access, and names a fix for each problem
+    Doctor(doctor::DoctorArgs),
     /// Opens the dashboard in a browser, and prints its address
     Ui(ui::UiArgs),
     /// Shows and changes the cluster
@@ -223,6 +229,13 @@ pub enum Command {
         /// The shell
         shell: clap_complete::Shell,
     },
+    /// Writes a manual page for each command
+    #[command(after_help = "Example:\n  orc man ~/.local/share/man/man1")]
+    Man {
+        /// The folder for the pages, which is created if needed
+        #[arg(value_name = "DIR")]
+        folder: std::path::PathBuf,
+    },
     /// Lists the options that all commands share, and the exit codes
     #[command(after_help = "Example:\n  orc options")]
     Options,
@@ -256,6 +269,7 @@ pub async fn dispatch(
         Command::Mcp(args) => bridge::serve_mcp(&global, args).await,
         Command::State(command) => state::run(&global, &out, command).await,
         Command::Status(args) => status::run(&global, &out, args).await,
+        Command::Doctor(args) => doctor::run(&global, &out, &args).await,
         Command::Ui(args) => ui::run(&global, &out, args).await,
         Command::Cluster(command) => cluster::run(&global, &out, node, command).await,
         Command::Access(command) => access::run(&global, &out, command).await,
@@ -270,6 +284,7 @@ pub async fn dispatch(
         Command::Server(args) => node.serve(global.verbose, &args).await,
         Command::Bench(args) => bench::command::run(&global, &out, *args).await,
         Command::Completions { shell } => completions(shell),
+        Command::Man { folder } => man::run(&folder),
         Command::Login(args) => login::login(&global, &out, args).await,
         Command::Logout => login::logout(&global, &out),
         Command::Whoami => login::whoami(&global, &out).await,

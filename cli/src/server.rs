@@ -70,6 +70,10 @@ pub struct ServerArgs {
     /// Sets any setting of the configuration file
     #[arg(long, value_name = "KEY=VALUE")]
     pub set: Vec<String>,
+    /// Checks the given settings and prints them as a commented configuration file, instead of starting the
+    /// node
+    #[arg(long)]
+    pub print_config: bool,
     /// Stops when stdin is closed, so that the node exits with its parent process
     #[arg(long, hide = true)]
     pub exit_with_stdin: bool,

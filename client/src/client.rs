@@ -4,7 +4,7 @@ use std::ffi::{OsStr, OsString};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use crate::channel::Channel;
 use crate::contexts::{Context, Contexts};
@@ -456,6 +456,18 @@ impl Client {
         }
         body.truncate(PROBE_BYTES_MAX);
         Ok((response.status().as_u16(), crate::http::without_html(&body)))
+    }
+
+    /// Reads the wall clock of the first node, in whole seconds, from the `Date` header of a probe. A proxy may
+    /// replace or remove that header.
+    ///
+    /// # Errors
+    /// Returns the reason if the node does not answer.
+    pub async fn wall_clock(&self) -> Result<Option<SystemTime>, crate::TransportError> {
+        let request = self.http().get(format!("{}{}", self.node(0), paths::HEALTHZ));
+        let response = self.send_http(0, request.timeout(self.timeout())).await?;
+        let date = response.headers().get(reqwest::header::DATE).and_then(|date| date.to_str().ok());
+        Ok(date.and_then(|date| httpdate::parse_http_date(date).ok()))
     }
 
     /// The addresses of the nodes, with their scheme and without a slash at the end.

@@ -6,8 +6,8 @@ use serde_json::Value;
 
 use crate::http::Call;
 use crate::wire::{
-    AddNode, ClusterStatus, LeadershipTransferred, Membership, RulesRaised, SnapshotMade, TransferLeadership,
-    paths,
+    AddNode, ClusterStatus, LeadershipTransferred, Membership, NodeReport, Page, RulesRaised, SnapshotMade,
+    TransferLeadership, paths,
 };
 use crate::{Client, Download, Error};
 
@@ -29,6 +29,15 @@ impl Cluster {
     /// Returns an [`Error`] if the call fails.
     pub async fn status(&self) -> Result<ClusterStatus, Error> {
         self.client.call(Call::get(paths::CLUSTER)).await
+    }
+
+    /// Lists the members with their disk space, as the responding node finds them.
+    ///
+    /// # Errors
+    /// Returns an [`Error`] if the call fails.
+    pub async fn nodes(&self) -> Result<Vec<NodeReport>, Error> {
+        let page: Page<NodeReport> = self.client.call(Call::get(paths::CLUSTER_NODES)).await?;
+        Ok(page.items)
     }
 
     /// Adds a node as a learner.

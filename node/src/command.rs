@@ -5,7 +5,7 @@ use std::path::Path;
 
 use futures::future::BoxFuture;
 use orc_cli::{
-    BackupSummary, Failure, NodeError, NodeProcess, RestoreArgs, RestoredFolder, ServerArgs,
+    BackupSummary, Failure, NodeError, NodeProcess, Out, RestoreArgs, RestoredFolder, ServerArgs,
     logging::{self, LogFormat},
     note, stop_requested,
 };
@@ -17,7 +17,7 @@ use orc_workflow::text;
 use serde_json::Value;
 
 use crate::{
-    config::{ConfigErrors, Layer, Layers, ServerConfig},
+    config::{self, ConfigErrors, Layer, Layers, ServerConfig},
     server,
 };
 
@@ -48,30 +48,9 @@ fn backup_failure(error: BackupError) -> Failure {
     Failure::Node(NodeError { subject: "BACKUP", exit_code, error: Box::new(error) })
 }
 
+/// A syntax error quotes its line of the file, which can hold a credential.
 fn config_failure(errors: ConfigErrors) -> Failure {
-    Failure::Config(errors.0.into_iter().map(without_credentials).collect())
-}
-
-/// A syntax error quotes its line of the file, which can hold an invitation, a password, or headers with a key.
-fn without_credentials(mut text: String) -> String {
-    let found: Vec<_> = orc_api::credential::find(&text).collect();
-    for range in found.into_iter().rev() {
-        text.replace_range(range, "***");
-    }
-    text.lines().map(without_password).collect::<Vec<_>>().join("\n")
-}
-
-fn without_password(line: &str) -> String {
-    let user_info = line.split_once("://").and_then(|(scheme, rest)| Some((scheme, rest.rsplit_once('@')?)));
-    let line = match user_info {
-        Some((scheme, (user, host))) if user.contains(':') => format!("{scheme}://***@{host}"),
-        Some(_) | None => line.to_owned(),
-    };
-    let before_secret = |name| Some(line.find(name)? + str::len(name));
-    match ["password=", "headers=", "headers ="].into_iter().filter_map(before_secret).min() {
-        Some(end) => format!("{}***", &line[..end]),
-        None => line,
-    }
+    Failure::Config(errors.0.into_iter().map(config::without_credentials).collect())
 }
 
 fn summary(manifest: &BackupManifest) -> BackupSummary {
@@ -87,6 +66,9 @@ fn summary(manifest: &BackupManifest) -> BackupSummary {
 
 async fn run(verbose: u8, args: &ServerArgs) -> Result<(), Failure> {
     let layers = layers(args).map_err(config_failure)?;
+    if args.print_config {
+        return Out::raw(config::commented_file(&layers).map_err(config_failure)?.as_bytes());
+    }
     let format = layers.log_format();
     logging::start("info", verbose, format);
     let ended = run_with(&layers, args).await;

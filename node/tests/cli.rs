@@ -233,3 +233,30 @@ fn completions_are_written_for_every_shell() {
         assert!(stdout(&check(&["completions", shell], 0, "")).contains("healthcheck"), "{shell}");
     }
 }
+
+#[test]
+fn a_configuration_is_printed_with_the_given_settings() {
+    let output = orc_with(&["server", "--print-config", "--node-id", "3"], "", &[("ORC_ACCESS", "on")]);
+    let printed = stdout(&output);
+    let settings: Vec<&str> =
+        printed.lines().filter(|line| !line.is_empty() && !line.starts_with('#')).collect();
+    assert_eq!((output.status.code(), settings), (Some(0), vec!["node-id = 3", "access = \"on\""]));
+    assert!(check(&["server", "--print-config", "--listen", "here"], 2, "`here`").stdout.is_empty());
+}
+
+#[test]
+fn every_command_gets_a_manual_page() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let pages = folder.path().join("man1");
+    check(&["man", pages.to_str().expect("the path is UTF-8")], 0, "");
+    let page =
+        |name: &str| std::fs::read_to_string(pages.join(name)).expect("the page exists").replace("\\-", "-");
+    assert!(page("orc.1").contains("--no-headers") && page("orc.1").contains("orc-server(1)"));
+    let list = page("orc-runs-list.1");
+    assert!(
+        list.contains("--workflow") && list.contains("Examples:") && !list.contains("--no-headers"),
+        "{list}"
+    );
+    assert!(!pages.join("orc-help.1").exists());
+    check(&["man", "/dev/null/man1"], 2, "/dev/null/man1");
+}

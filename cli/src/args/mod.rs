@@ -160,9 +160,15 @@ mod tests {
 
     #[test]
     fn newer_commands_do_not_make_abbreviations_ambiguous() {
-        for (short, full) in
-            [("t", "task"), ("ac", "action"), ("se", "server"), ("l", "logs"), ("lo", "logs")]
-        {
+        for (short, full) in [
+            ("t", "task"),
+            ("ac", "action"),
+            ("se", "server"),
+            ("l", "logs"),
+            ("lo", "logs"),
+            ("d", "dev"),
+            ("m", "mcp"),
+        ] {
             assert_eq!(help(&format!("orc {short} -h")), help(&format!("orc {full} -h")));
         }
     }

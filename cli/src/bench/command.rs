@@ -38,6 +38,9 @@ pub struct BenchArgs {
     /// measured from each operation's scheduled start
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     rate: Option<u32>,
+    /// With --rate: retries calls as an ordinary client does, for example while nodes restart
+    #[arg(long, requires = "rate")]
+    retry: bool,
     /// Number of measurements; the result shows the medians
     #[arg(long, default_value_t = 1, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1_000))]
     repeat: u16,
@@ -160,6 +163,7 @@ fn options(args: BenchArgs, addresses: Vec<String>, progress: bool) -> Result<Op
         length: Duration::from_secs(args.seconds.into()),
         warm_up: args.warm_up,
         rate,
+        retries: args.retry || rate.is_none(),
         repeat: usize::from(args.repeat),
         workers: args.workers.unwrap_or(2),
         slots: args.slots.unwrap_or(256),
@@ -285,6 +289,7 @@ mod tests {
             ("w3 --workers 1", &[], "--workers is for w1 and w2"),
             ("w2 --rate 200 --slots 1", &[], "no --slots"),
             ("w2 --rate 200 --tasks 5", &[], "cannot be used with"),
+            ("w1 --retry", &[], "--rate"),
             ("w5 --rate 5", &[], "closed loop"),
             ("w5 --seconds 5", &[], "is killed after 5.0s of 5 s"),
             ("w5 --nodes 1", &[], "do not survive"),

@@ -91,9 +91,7 @@ impl Environment {
         };
         let client = |index| {
             let builder = self.client_from(index);
-            // In a fixed-rate benchmark, rejected requests are counted but not retried, because retries would
-            // add load.
-            if options.rate.is_some() { builder.without_retries() } else { builder }.build()
+            if options.retries { builder } else { builder.without_retries() }.build()
         };
         self.clients = (0..self.urls.len()).map(client).collect::<Result<_, _>>()?;
         if !matches!(options.work, Workload::Runs { .. } | Workload::Tasks { .. }) {

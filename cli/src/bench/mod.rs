@@ -54,6 +54,8 @@ pub struct Options {
     pub warm_up: Duration,
     /// The fixed number of operations to start per second. `None` selects a closed loop.
     pub rate: Option<u32>,
+    /// At a fixed rate, calls are not retried by default, because retries would add load.
+    pub retries: bool,
     /// Number of rounds.
     pub repeat: usize,
     /// The number of worker processes to start. With 0, the benchmark uses workers that are already

@@ -307,7 +307,7 @@ impl Out {
     }
 
     /// Prints bytes unchanged.
-    pub(crate) fn raw(bytes: &[u8]) -> Result<(), Failure> {
+    pub fn raw(bytes: &[u8]) -> Result<(), Failure> {
         written(std::io::stdout().lock().write_all(bytes))
     }
 

@@ -48,9 +48,8 @@ pub(crate) fn status_style(status: &str) -> StatusStyle {
         "completed" | "connected" | "leader" | "follower" | "ok" => (("✓", "+"), Color::Green),
         "failed" | "timed_out" | "down" | "error" => (("✕", "x"), Color::Red),
         "running" | "evaluating" => (("◔", "*"), Color::Blue),
-        "retrying" | "draining" | "cancelling" | "lost" | "candidate" | "degraded" | "no worker" => {
-            (("▲", "!"), Color::Yellow)
-        }
+        "retrying" | "draining" | "cancelling" | "lost" | "candidate" | "degraded" | "no worker"
+        | "warning" => (("▲", "!"), Color::Yellow),
         "gated" => (("◇", "-"), Color::Yellow),
         "paused" | "waiting" => (("‖", "="), Color::Yellow),
         "skipped" | "cancelled" | "disconnected" => (("○", "o"), Color::Grey),

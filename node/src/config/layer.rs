@@ -185,6 +185,11 @@ impl Layers {
         self.0.iter().rev().find_map(|layer| layer.values.get(key))
     }
 
+    /// Returns the effective value of each setting that any layer has.
+    pub(super) fn merged(&self) -> BTreeMap<&str, &Value> {
+        self.0.iter().flat_map(|layer| &layer.values).map(|(key, (value, _))| (key.as_str(), value)).collect()
+    }
+
     /// Returns the log format, even if other settings are invalid.
     pub fn log_format(&self) -> LogFormat {
         match self.get("log.format") {

@@ -2,6 +2,7 @@
 
 mod access;
 mod layer;
+mod masking;
 #[cfg(feature = "integrations")]
 mod otlp;
 #[cfg(feature = "integrations")]
@@ -9,9 +10,12 @@ mod postgres;
 mod preset;
 mod reader;
 mod server;
+mod template;
 
 pub use access::{AccessConfig, CertificateFiles, HttpTls, Invitation};
 pub use layer::{Layer, Layers};
+pub(crate) use masking::without_credentials;
 pub use orc_gateway::settings::{ConfigErrors, Secrets};
 pub use preset::Preset;
 pub use server::{Limits, ServerConfig, Start};
+pub(crate) use template::commented_file;

@@ -1,0 +1,454 @@
+//! The checks of `orc doctor`. Each one turns the collected facts into findings.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use indicatif::HumanBytes;
+use orc_client::wire::{AccessMode, HealthState, NodeRole};
+use serde::Serialize;
+
+use super::{Facts, Member};
+use crate::args::values::{counted, rough};
+
+/// Nodes adopt wall clocks after an outage only if the clocks agree within this time.
+const CLOCK_DIFFERENCE_MAX_MS: i64 = 2_000;
+/// Half of the default `raft.election-min`.
+const ROUND_TRIP_MAX_MS: f64 = 250.0;
+/// By default, a node refuses new work below a tenth of its disk, or this amount if that is less.
+const LOW_DISK_BYTES_MAX: u64 = 5 << 30;
+/// Health checks of a node that other findings cover for all members.
+const COVERED_HEALTH_CHECKS: [&str; 2] = ["leader", "nodes"];
+const FIX_OF_DISK: &str = "enlarge the disk, or keep less history (docs/operations/disk-and-memory.md)";
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Severity {
+    Ok,
+    Warning,
+    Error,
+}
+
+impl Severity {
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Severity::Ok => "ok",
+            Severity::Warning => "warning",
+            Severity::Error => "error",
+        }
+    }
+}
+
+#[derive(Debug, Serialize)]
+pub(super) struct Finding {
+    pub(super) name: &'static str,
+    pub(super) status: Severity,
+    pub(super) message: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) fix: Option<String>,
+}
+
+/// The problems that one check has found.
+#[derive(Default)]
+struct Problems(Vec<(Severity, String, String)>);
+
+impl Problems {
+    fn warn(&mut self, message: impl Into<String>, fix: impl Into<String>) {
+        self.0.push((Severity::Warning, message.into(), fix.into()));
+    }
+
+    fn fail(&mut self, message: impl Into<String>, fix: impl Into<String>) {
+        self.0.push((Severity::Error, message.into(), fix.into()));
+    }
+}
+
+/// A check adds its problems, and returns the message to show if there are none.
+type Check = fn(&Facts, &mut Problems) -> String;
+
+const CHECKS: [(&str, Check); 8] = [
+    ("connection", connection),
+    ("members", members),
+    ("leader", leader),
+    ("clocks", clocks),
+    ("disk", disk),
+    ("health", health),
+    ("versions", versions),
+    ("access", access),
+];
+
+pub(super) fn all(facts: &Facts) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for (name, check) in CHECKS {
+        let mut problems = Problems::default();
+        let message = check(facts, &mut problems);
+        if problems.0.is_empty() {
+            findings.push(Finding { name, status: Severity::Ok, message, fix: None });
+        }
+        let finding = |(status, message, fix)| Finding { name, status, message, fix: Some(fix) };
+        findings.extend(problems.0.into_iter().map(finding));
+    }
+    findings
+}
+
+impl Member {
+    fn id(&self) -> &str {
+        &self.report.node.id
+    }
+
+    fn is_down(&self) -> bool {
+        self.report.node.role == NodeRole::Down
+    }
+
+    fn is_learner(&self) -> bool {
+        !self.report.voter
+    }
+}
+
+fn connection(facts: &Facts, problems: &mut Problems) -> String {
+    let is_member =
+        |address: &str| facts.members.iter().any(|one| address.ends_with(&one.report.node.http_addr));
+    for (address, reason) in facts.dead_addresses.iter().filter(|(address, _)| !is_member(address)) {
+        problems
+            .warn(format!("{address}: {reason}"), "correct this address in --addr, ORC_ADDR or the context");
+    }
+    for member in facts.members.iter().filter(|member| !member.is_down()) {
+        if let Err(reason) = &member.probe {
+            problems.warn(
+                format!(
+                    "this machine cannot reach {} at {}: {reason}",
+                    member.id(),
+                    member.report.node.http_addr
+                ),
+                "open that port, or correct the node's `advertise`; behind a proxy, run orc doctor on a node",
+            );
+        }
+    }
+    let reached = facts.members.iter().filter(|member| member.probe.is_ok()).count();
+    format!("this machine reaches {reached} of {}", counted(facts.members.len(), "node", "nodes"))
+}
+
+fn members(facts: &Facts, problems: &mut Problems) -> String {
+    let seen_by = &facts.cluster.seen_by;
+    for member in &facts.members {
+        let (id, peer) = (member.id(), &member.report.node.peer_addr);
+        match (member.is_down(), &member.probe) {
+            (true, Ok(_)) => problems.fail(
+                format!("{id} runs, but {seen_by} cannot reach it at {peer}"),
+                format!("open that port between the nodes, and read the log of {id}"),
+            ),
+            (true, Err(_)) => problems.fail(
+                format!("{id} is down"),
+                format!("start {id}; if its data is lost, replace it (docs/operations/lost-node.md)"),
+            ),
+            (false, _) if member.is_learner() => problems.warn(
+                format!("{id} is a learner and has no vote"),
+                "wait until it has caught up: orc cluster status -w",
+            ),
+            (false, _) => {}
+        }
+        if let Some(time) = member.report.round_trip_ms.filter(|time| *time > ROUND_TRIP_MAX_MS) {
+            problems.warn(
+                format!("a request from {seen_by} to {id} took {time:.0} ms"),
+                "if this persists, raise raft.election-min and raft.election-max on all nodes",
+            );
+        }
+    }
+    let voters = facts.members.iter().filter(|member| !member.is_learner()).count();
+    match voters {
+        0..=2 => problems.warn(
+            format!("a cluster of {} stops if one node fails", counted(voters, "voter", "voters")),
+            "run three or five nodes: orc cluster add",
+        ),
+        even if even % 2 == 0 => problems.warn(
+            format!("{even} voters survive no more failures than {}", even - 1),
+            "add or remove one node",
+        ),
+        _ => {}
+    }
+    format!("{voters} voters are up; the cluster can lose {}", voters.saturating_sub(1) / 2)
+}
+
+fn leader(facts: &Facts, problems: &mut Problems) -> String {
+    let Some(leader) = &facts.cluster.leader else {
+        problems.fail(
+            format!("{} has no leader, so the cluster accepts no work", facts.cluster.seen_by),
+            "start and connect a majority of the voters, or recover without them (docs/operations/lost-node.md)",
+        );
+        return String::new();
+    };
+    format!("{leader} leads in term {}", facts.cluster.term)
+}
+
+fn clocks(facts: &Facts, problems: &mut Problems) -> String {
+    let offset = |member: &Member| member.probe.as_ref().ok()?.clock_ahead_ms;
+    let offsets: Vec<(i64, &str)> =
+        facts.members.iter().filter_map(|member| Some((offset(member)?, member.id()))).collect();
+    let (Some((behind, slowest)), Some((ahead, fastest))) = (offsets.iter().min(), offsets.iter().max())
+    else {
+        problems.warn("no node's clock could be read", "run orc doctor on a node");
+        return String::new();
+    };
+    let time = |millis: i64| rough(Duration::from_millis(millis.unsigned_abs()));
+    if ahead - behind > CLOCK_DIFFERENCE_MAX_MS {
+        problems.warn(
+            format!("the clock of {fastest} is {} ahead of that of {slowest}", time(ahead - behind)),
+            "synchronize the clocks of all nodes, for example with chrony (docs/operations/clocks.md)",
+        );
+    } else if ahead.abs() > CLOCK_DIFFERENCE_MAX_MS {
+        let direction = if *ahead > 0 { "behind" } else { "ahead of" };
+        problems.warn(
+            format!("the clock of this machine is {} {direction} the nodes", time(*ahead)),
+            "synchronize the clocks of this machine and of the nodes, for example with chrony",
+        );
+    }
+    format!("this machine and {} agree within 2 s", counted(offsets.len(), "node", "nodes"))
+}
+
+fn disk(facts: &Facts, problems: &mut Problems) -> String {
+    let space = |member: &Member| member.report.disk_free_bytes.zip(member.report.disk_total_bytes);
+    let disks: Vec<((u64, u64), &str)> =
+        facts.members.iter().filter_map(|member| Some((space(member)?, member.id()))).collect();
+    for ((free, total), id) in &disks {
+        if *free < 2 * (total / 10).min(LOW_DISK_BYTES_MAX) {
+            problems.warn(
+                format!("{id} has only {} of {} free", HumanBytes(*free), HumanBytes(*total)),
+                FIX_OF_DISK,
+            );
+        }
+    }
+    match disks.iter().min() {
+        Some(((free, _), id)) => format!("the fullest disk, that of {id}, has {} free", HumanBytes(*free)),
+        None => "no node reports the size of its disk".to_owned(),
+    }
+}
+
+fn health(facts: &Facts, problems: &mut Problems) -> String {
+    let seen_by = &facts.cluster.seen_by;
+    let failed = facts.health.iter().filter(|check| check.status != HealthState::Ok);
+    for check in failed.filter(|check| !COVERED_HEALTH_CHECKS.contains(&check.name.as_str())) {
+        let message = format!("{seen_by} fails its check {}: {}", check.name, check.message);
+        problems.fail(message, fix_of_health_check(&check.name));
+    }
+    for member in &facts.members {
+        if member.probe.as_ref().is_ok_and(|probe| !probe.is_ready) {
+            problems.fail(
+                format!("{} is not ready", member.id()),
+                "orc --local DIR healthcheck on that node prints the reason",
+            );
+        }
+    }
+    format!("the reachable nodes are ready, and {seen_by} passes its checks")
+}
+
+fn fix_of_health_check(name: &str) -> &'static str {
+    match name {
+        "diskSpace" => FIX_OF_DISK,
+        "diskLatency" => "move the data folder to a faster disk, or raise the election timeouts",
+        "memory" => "add memory, or reduce the live work (docs/operations/sizing.md)",
+        "applyLag" => "reduce the load, or give the node more processor time",
+        "tls" => "replace the files of tls.cert and tls.key",
+        "postgres" => "check the database and postgres.url",
+        "heartbeats" => "check the network between this node and its workers",
+        _ => "read the node's log, and restart the node if the check keeps failing",
+    }
+}
+
+fn versions(facts: &Facts, problems: &mut Problems) -> String {
+    let own = env!("CARGO_PKG_VERSION");
+    let mut by_version: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for member in &facts.members {
+        if let Some(version) = &member.report.node.version {
+            by_version.entry(version).or_default().push(member.id());
+        }
+    }
+    let (rules, known) = (facts.cluster.rules, facts.cluster.rules_known);
+    let listed: Vec<String> =
+        by_version.iter().map(|(version, ids)| format!("{version} on {}", ids.join(", "))).collect();
+    if by_version.len() > 1 {
+        problems.warn(
+            format!("the nodes run different versions: {}", listed.join("; ")),
+            "finish the upgrade, one node at a time (docs/operations/upgrade.md)",
+        );
+    } else if rules < known {
+        problems.warn(
+            format!("the cluster uses rules of version {rules}, but version {known} is available"),
+            "when you no longer need the way back to the old program: orc cluster upgrade",
+        );
+    }
+    if let Some(version) = by_version.keys().next_back().filter(|_| !by_version.contains_key(own)) {
+        problems.warn(
+            format!("this program has version {own}, and the nodes have {version}"),
+            format!("install orc {version} on this machine"),
+        );
+    }
+    format!("the nodes and this program have version {own}, with rules of version {rules}")
+}
+
+fn access(facts: &Facts, problems: &mut Problems) -> String {
+    match facts.access {
+        Some(AccessMode::On) => return "callers need a token".to_owned(),
+        Some(_) => {}
+        None => {
+            problems.warn("the access mode cannot be read without a leader", "run orc doctor again later");
+            return String::new();
+        }
+    }
+    let is_loopback = |address: &str| {
+        address.starts_with("localhost:")
+            || address.parse::<std::net::SocketAddr>().is_ok_and(|address| address.ip().is_loopback())
+    };
+    let addresses =
+        facts.members.iter().flat_map(|one| [&one.report.node.http_addr, &one.report.node.peer_addr]);
+    let fix = "switch access on (docs/operations/secure-a-cluster.md)";
+    match addresses.into_iter().find(|address| !is_loopback(address)) {
+        Some(address) => problems.fail(format!("every program that reaches {address} can run commands"), fix),
+        None => problems.warn("every program on the nodes' machine can run commands", fix),
+    }
+    String::new()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::doctor::Probe;
+
+    fn from<T: serde::de::DeserializeOwned>(value: Value) -> T {
+        serde_json::from_value(value).expect("the document is valid")
+    }
+
+    fn member(number: u8) -> Member {
+        let report = json!({
+            "id": format!("node-{number}"), "role": if number == 1 { "leader" } else { "follower" },
+            "httpAddr": format!("10.0.0.{number}:7420"), "peerAddr": format!("10.0.0.{number}:7520"),
+            "voter": true, "version": env!("CARGO_PKG_VERSION"), "diskFreeBytes": 11_u64 << 30, "diskTotalBytes": 1_u64 << 40,
+        });
+        Member { report: from(report), probe: Ok(Probe { is_ready: true, clock_ahead_ms: Some(400) }) }
+    }
+
+    /// Changes the facts of a healthy cluster, and compares the beginnings of the problems.
+    #[track_caller]
+    fn check(change: impl FnOnce(&mut Facts), expected: &[&str]) {
+        let mut facts = Facts {
+            cluster: from(json!({"leader": "node-1", "seenBy": "node-1", "rules": 4, "rulesKnown": 4})),
+            members: (1..=3).map(member).collect(),
+            dead_addresses: Vec::new(),
+            health: Vec::new(),
+            access: Some(AccessMode::On),
+        };
+        change(&mut facts);
+        let problems = all(&facts).into_iter().filter(|finding| finding.status != Severity::Ok);
+        let found: Vec<String> =
+            problems.map(|one| format!("{} {}: {}", one.status.name(), one.name, one.message)).collect();
+        let is_match =
+            found.len() == expected.len() && found.iter().zip(expected).all(|(a, b)| a.starts_with(b));
+        assert!(is_match, "{found:#?}");
+    }
+
+    fn stop(member: &mut Member) {
+        (member.report.node.role, member.probe) = (NodeRole::Down, Err("refused".to_owned()));
+    }
+
+    fn set_clock(member: &mut Member, ahead_ms: i64) {
+        member.probe = Ok(Probe { is_ready: true, clock_ahead_ms: Some(ahead_ms) });
+    }
+
+    #[test]
+    fn a_healthy_cluster_has_no_problem() {
+        check(|_| {}, &[]);
+    }
+
+    #[test]
+    fn a_stopped_node_is_distinguished_from_a_closed_port() {
+        let stopped = |facts: &mut Facts| {
+            stop(&mut facts.members[2]);
+            facts.dead_addresses.push(("https://10.0.0.3:7420".to_owned(), "refused".to_owned()));
+        };
+        check(stopped, &["error members: node-3 is down"]);
+        check(
+            |facts| facts.members[2].report.node.role = NodeRole::Down,
+            &["error members: node-3 runs, but node-1 cannot reach it at 10.0.0.3:7520"],
+        );
+        check(
+            |facts| facts.members[2].probe = Err("refused".to_owned()),
+            &["warning connection: this machine cannot reach node-3 at 10.0.0.3:7420: refused"],
+        );
+        check(
+            |facts| facts.dead_addresses.push(("https://typo:7420".to_owned(), "unknown".to_owned())),
+            &["warning connection: https://typo:7420: unknown"],
+        );
+    }
+
+    #[test]
+    fn a_cluster_without_a_majority_has_no_leader() {
+        let lose_majority = |facts: &mut Facts| {
+            facts.members[1..].iter_mut().for_each(stop);
+            (facts.cluster.leader, facts.access) = (None, None);
+        };
+        check(
+            lose_majority,
+            &["error members: node-2", "error members: node-3", "error leader", "warning access"],
+        );
+    }
+
+    #[test]
+    fn too_few_or_an_even_number_of_voters_is_a_warning() {
+        check(|facts| facts.members.truncate(1), &["warning members: a cluster of 1 voter stops"]);
+        check(|facts| facts.members.push(member(4)), &["warning members: 4 voters survive no more"]);
+        check(|facts| facts.members.extend([member(4), member(5)]), &[]);
+    }
+
+    #[test]
+    fn a_wrong_clock_is_attributed_to_a_node_or_to_this_machine() {
+        check(|facts| set_clock(&mut facts.members[1], -1_500), &[]);
+        check(
+            |facts| set_clock(&mut facts.members[1], 300_400),
+            &["warning clocks: the clock of node-2 is 5m ahead of that of node-1"],
+        );
+        check(
+            |facts| facts.members.iter_mut().for_each(|member| set_clock(member, -60_000)),
+            &["warning clocks: the clock of this machine is 1m ahead of the nodes"],
+        );
+    }
+
+    #[test]
+    fn a_disk_is_reported_before_its_node_refuses_work() {
+        check(
+            |facts| facts.members[1].report.disk_free_bytes = Some(9 << 30),
+            &["warning disk: node-2 has only 9.00 GiB of 1.00 TiB free"],
+        );
+    }
+
+    #[test]
+    fn failed_health_checks_and_unready_nodes_are_errors() {
+        let failed = |name| from(json!({"name": name, "status": "unhealthy", "message": "too much"}));
+        check(
+            |facts| facts.health = vec![failed("memory"), failed("nodes")],
+            &["error health: node-1 fails its check memory: too much"],
+        );
+        check(
+            |facts| facts.members[1].probe = Ok(Probe { is_ready: false, clock_ahead_ms: Some(0) }),
+            &["error health: node-2 is not ready"],
+        );
+    }
+
+    #[test]
+    fn an_unfinished_upgrade_is_a_warning() {
+        let set = |member: &mut Member| member.report.node.version = Some("9.0.0".to_owned());
+        check(|facts| set(&mut facts.members[2]), &["warning versions: the nodes run different versions"]);
+        check(
+            |facts| facts.members.iter_mut().for_each(set),
+            &["warning versions: this program has version"],
+        );
+        check(|facts| facts.cluster.rules = 3, &["warning versions: the cluster uses rules of version 3"]);
+    }
+
+    #[test]
+    fn open_access_is_an_error_if_other_machines_can_reach_the_nodes() {
+        for mode in [AccessMode::Open, AccessMode::Observe] {
+            check(
+                |facts| facts.access = Some(mode),
+                &["error access: every program that reaches 10.0.0.1:7420"],
+            );
+        }
+    }
+}

@@ -1,0 +1,154 @@
+//! `orc doctor`: collects facts about a cluster, and prints each problem with its fix.
+
+mod checks;
+
+use std::time::{Duration, SystemTime};
+
+use clap::Args;
+use futures::future::join_all;
+use orc_client::{
+    Client, ClientBuilder,
+    wire::{
+        AccessMode, ClusterNode, ClusterStatus, HealthCheck, NodeReport, NodeRole, StatusWithAccess, paths,
+    },
+};
+use serde::Serialize;
+
+use crate::{
+    Failure, Global, Out,
+    connect::{self, Target, with_timeout},
+    healthcheck::reason_of,
+    output::style,
+};
+use checks::{Finding, Severity};
+
+const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
+
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:\n  orc doctor\n  orc --local /var/lib/orc doctor --strict -o json")]
+pub struct DoctorArgs {
+    /// Also exits with 1 if there are only warnings
+    #[arg(long)]
+    strict: bool,
+}
+
+/// The input of the checks.
+struct Facts {
+    cluster: ClusterStatus,
+    members: Vec<Member>,
+    /// The addresses that the user gave and that do not answer, each with the reason.
+    dead_addresses: Vec<(String, String)>,
+    /// The latest health checks of the responding node.
+    health: Vec<HealthCheck>,
+    /// Unknown without a leader.
+    access: Option<AccessMode>,
+}
+
+struct Member {
+    report: NodeReport,
+    /// The result of calling the member from this machine, at the address that it advertises.
+    probe: Result<Probe, String>,
+}
+
+struct Probe {
+    is_ready: bool,
+    /// How far the node's wall clock is ahead of this machine's. It may be off by half a second.
+    clock_ahead_ms: Option<i64>,
+}
+
+#[derive(Serialize)]
+struct Diagnosis {
+    status: Severity,
+    checks: Vec<Finding>,
+}
+
+pub(super) async fn run(global: &Global, out: &Out, args: &DoctorArgs) -> Result<(), Failure> {
+    let checks = checks::all(&with_timeout(global, collect(global)).await?);
+    let status = checks.iter().map(|finding| finding.status).max().unwrap_or(Severity::Ok);
+    let diagnosis = Diagnosis { status, checks };
+    Failure::ignoring_closed_stdout(out.item(&diagnosis, status.name(), || text(&diagnosis.checks)))?;
+    match status {
+        Severity::Ok => Ok(()),
+        Severity::Warning if !args.strict => Ok(()),
+        Severity::Warning | Severity::Error => Err(Failure::ChecksFailed),
+    }
+}
+
+async fn collect(global: &Global) -> Result<Facts, Failure> {
+    // All calls should describe one node's view, so the client does not move to the leader in between.
+    let client = connect::builder(global)?.follow_leader(false).give_up_when_refused().build()?;
+    let mut cluster = client.cluster().status().await?;
+    let whole = match cluster.leader {
+        Some(_) => status_if_led(&client).await?,
+        None => None,
+    };
+    // A node that has lost its majority can still name the last leader.
+    cluster.leader = cluster.leader.filter(|_| whole.is_some());
+    let reports = match client.cluster().nodes().await {
+        Ok(reports) => reports,
+        // An earlier release does not have this route.
+        Err(error) if error.problem().is_some_and(|problem| matches!(problem.status, 404 | 405)) => {
+            cluster.nodes.iter().map(without_details).collect()
+        }
+        Err(error) => return Err(error.into()),
+    };
+    // Probes need no token, and nodes answer them over plain HTTP even if they have a certificate.
+    let anonymous = Target::select(global)?.credentials.without_token().timeout(PROBE_TIMEOUT);
+    let members = reports.into_iter().map(|report| async {
+        let probe =
+            probe(Client::builder().without_token().timeout(PROBE_TIMEOUT), &report.node.http_addr).await;
+        Member { report, probe }
+    });
+    let given = client
+        .nodes()
+        .iter()
+        .map(|address| async { Some((address.clone(), probe(anonymous.clone(), address).await.err()?)) });
+    let (members, given) = tokio::join!(join_all(members), join_all(given));
+    Ok(Facts {
+        cluster,
+        members,
+        dead_addresses: given.into_iter().flatten().collect(),
+        access: whole.as_ref().map(|whole| whole.access.clone().unwrap_or_default()),
+        health: whole.map(|whole| whole.status.health.checks).unwrap_or_default(),
+    })
+}
+
+/// Returns `None` if no leader confirms the read.
+async fn status_if_led(client: &Client) -> Result<Option<StatusWithAccess>, Failure> {
+    match client.status_with_access().await {
+        Ok(whole) => Ok(Some(whole)),
+        Err(error) if error.problem().is_some_and(|problem| problem.status == 503) => Ok(None),
+        Err(error) => Err(error.into()),
+    }
+}
+
+fn without_details(node: &ClusterNode) -> NodeReport {
+    let mut report = NodeReport::from(node.clone());
+    report.voter = node.role != NodeRole::Learner;
+    report
+}
+
+async fn probe(builder: ClientBuilder, address: &str) -> Result<Probe, String> {
+    let client = builder.nodes([address]).build().map_err(|error| error.to_string())?;
+    let (status, _) = client.probe(paths::READYZ).await.map_err(|error| reason_of(&error))?;
+    let sent = SystemTime::now();
+    let date = client.wall_clock().await.map_err(|error| reason_of(&error))?;
+    let local = sent + sent.elapsed().unwrap_or_default() / 2;
+    // The node's time is rounded down to whole seconds.
+    let clock_ahead_ms = date.map(|date| millis_between(local, date + Duration::from_millis(500)));
+    Ok(Probe { is_ready: status == 200, clock_ahead_ms })
+}
+
+fn millis_between(earlier: SystemTime, later: SystemTime) -> i64 {
+    let millis = |time: Duration| i64::try_from(time.as_millis()).unwrap_or(i64::MAX);
+    later.duration_since(earlier).map_or_else(|behind| -millis(behind.duration()), millis)
+}
+
+fn text(findings: &[Finding]) -> String {
+    let line = |finding: &Finding| {
+        let symbol = style::status_style(finding.status.name()).glyph();
+        let fix = finding.fix.as_ref().map(|fix| format!("\n{:14}fix: {fix}", "")).unwrap_or_default();
+        format!("{symbol} {:<11} {}{fix}", finding.name, finding.message)
+    };
+    findings.iter().map(line).collect::<Vec<_>>().join("\n")
+}

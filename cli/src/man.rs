@@ -1,0 +1,32 @@
+//! `orc man`: writes a manual page for each command.
+
+use std::{fs, path::Path};
+
+use clap::{Command, CommandFactory};
+use clap_mangen::Man;
+
+use crate::{Cli, Failure};
+
+pub(super) fn run(folder: &Path) -> Result<(), Failure> {
+    // Only the page of `orc` itself lists the global options.
+    let root = Cli::command().disable_help_subcommand(true);
+    let mut hidden = root.clone().mut_args(|arg| if arg.is_global_set() { arg.hide(true) } else { arg });
+    hidden.build();
+    fs::create_dir_all(folder)
+        .and_then(|()| write_page(root, folder))
+        .and_then(|()| write_subcommands(&hidden, folder))
+        .map_err(|error| Failure::file(folder, &error))
+}
+
+fn write_subcommands(parent: &Command, folder: &Path) -> std::io::Result<()> {
+    for command in parent.get_subcommands().filter(|command| !command.is_hide_set()) {
+        write_page(command.clone(), folder)?;
+        write_subcommands(command, folder)?;
+    }
+    Ok(())
+}
+
+fn write_page(command: Command, folder: &Path) -> std::io::Result<()> {
+    let source = concat!("orc ", env!("CARGO_PKG_VERSION"));
+    Man::new(command).source(source).manual("orc Manual").generate_to(folder).map(drop)
+}
