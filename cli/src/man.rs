@@ -3,7 +3,10 @@
 use std::{fs, path::Path};
 
 use clap::{Command, CommandFactory};
-use clap_mangen::Man;
+use clap_mangen::{
+    Man,
+    roff::{Roff, roman},
+};
 
 use crate::{Cli, Failure};
 
@@ -27,6 +30,19 @@ fn write_subcommands(parent: &Command, folder: &Path) -> std::io::Result<()> {
 }
 
 fn write_page(command: Command, folder: &Path) -> std::io::Result<()> {
+    let examples = command.get_after_help().map(ToString::to_string);
     let source = concat!("orc ", env!("CARGO_PKG_VERSION"));
-    Man::new(command).source(source).manual("orc Manual").generate_to(folder).map(drop)
+    let man = Man::new(command.after_help(None::<&str>)).source(source).manual("orc Manual");
+    let mut page = Vec::new();
+    man.render(&mut page)?;
+    if let Some(examples) = examples {
+        // Without filling, an example stays on one line and can be copied.
+        let mut section = Roff::new();
+        section.control("SH", ["EXAMPLES"]).control("nf", []);
+        for line in examples.lines().filter(|line| !line.starts_with("Example")) {
+            section.text([roman(line.trim_start())]);
+        }
+        section.control("fi", []).to_writer(&mut page)?;
+    }
+    fs::write(folder.join(man.get_filename()), page)
 }

@@ -67,7 +67,9 @@ fn summary(manifest: &BackupManifest) -> BackupSummary {
 async fn run(verbose: u8, args: &ServerArgs) -> Result<(), Failure> {
     let layers = layers(args).map_err(config_failure)?;
     if args.print_config {
-        return Out::raw(config::commented_file(&layers).map_err(config_failure)?.as_bytes());
+        let file = config::commented_file(&layers).map_err(config_failure)?;
+        file.notes.iter().for_each(|text| note(&format!("note: {text}")));
+        return Out::raw(file.text.as_bytes());
     }
     let format = layers.log_format();
     logging::start("info", verbose, format);

@@ -254,7 +254,9 @@ fn every_command_gets_a_manual_page() {
     assert!(page("orc.1").contains("--no-headers") && page("orc.1").contains("orc-server(1)"));
     let list = page("orc-runs-list.1");
     assert!(
-        list.contains("--workflow") && list.contains("Examples:") && !list.contains("--no-headers"),
+        list.contains("--workflow")
+            && list.contains(".SH EXAMPLES\n.nf\norc runs")
+            && !list.contains("--no-headers"),
         "{list}"
     );
     assert!(!pages.join("orc-help.1").exists());

@@ -17,7 +17,7 @@ const ROUND_TRIP_MAX_MS: f64 = 250.0;
 const LOW_DISK_BYTES_MAX: u64 = 5 << 30;
 /// Health checks of a node that other findings cover for all members.
 const COVERED_HEALTH_CHECKS: [&str; 2] = ["leader", "nodes"];
-const FIX_OF_DISK: &str = "enlarge the disk, or keep less history (docs/operations/disk-and-memory.md)";
+const FIX_OF_DISK: &str = "enlarge the disk, or keep less history";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
@@ -47,16 +47,22 @@ pub(super) struct Finding {
 }
 
 /// The problems that one check has found.
-#[derive(Default)]
-struct Problems(Vec<(Severity, String, String)>);
+struct Problems {
+    check: &'static str,
+    found: Vec<Finding>,
+}
 
 impl Problems {
     fn warn(&mut self, message: impl Into<String>, fix: impl Into<String>) {
-        self.0.push((Severity::Warning, message.into(), fix.into()));
+        self.add(Severity::Warning, message.into(), fix.into());
     }
 
     fn fail(&mut self, message: impl Into<String>, fix: impl Into<String>) {
-        self.0.push((Severity::Error, message.into(), fix.into()));
+        self.add(Severity::Error, message.into(), fix.into());
+    }
+
+    fn add(&mut self, status: Severity, message: String, fix: String) {
+        self.found.push(Finding { name: self.check, status, message, fix: Some(fix) });
     }
 }
 
@@ -77,15 +83,21 @@ const CHECKS: [(&str, Check); 8] = [
 pub(super) fn all(facts: &Facts) -> Vec<Finding> {
     let mut findings = Vec::new();
     for (name, check) in CHECKS {
-        let mut problems = Problems::default();
+        let mut problems = Problems { check: name, found: Vec::new() };
         let message = check(facts, &mut problems);
-        if problems.0.is_empty() {
+        if problems.found.is_empty() {
             findings.push(Finding { name, status: Severity::Ok, message, fix: None });
         }
-        let finding = |(status, message, fix)| Finding { name, status, message, fix: Some(fix) };
-        findings.extend(problems.0.into_iter().map(finding));
+        findings.extend(problems.found);
     }
     findings
+}
+
+impl Facts {
+    /// Adds the address of a page of the manual to a fix.
+    fn with_page(&self, fix: &str, page: &str) -> String {
+        format!("{fix}; see {}/docs/operations/{page}", self.node_url)
+    }
 }
 
 impl Member {
@@ -95,6 +107,10 @@ impl Member {
 
     fn is_down(&self) -> bool {
         self.report.node.role == NodeRole::Down
+    }
+
+    fn is_ready(&self) -> bool {
+        self.probe.as_ref().is_ok_and(|probe| probe.is_ready)
     }
 
     fn is_learner(&self) -> bool {
@@ -121,8 +137,7 @@ fn connection(facts: &Facts, problems: &mut Problems) -> String {
             );
         }
     }
-    let reached = facts.members.iter().filter(|member| member.probe.is_ok()).count();
-    format!("this machine reaches {reached} of {}", counted(facts.members.len(), "node", "nodes"))
+    "this machine reaches every node that is up".to_owned()
 }
 
 fn members(facts: &Facts, problems: &mut Problems) -> String {
@@ -132,11 +147,13 @@ fn members(facts: &Facts, problems: &mut Problems) -> String {
         match (member.is_down(), &member.probe) {
             (true, Ok(_)) => problems.fail(
                 format!("{id} runs, but {seen_by} cannot reach it at {peer}"),
-                format!("open that port between the nodes, and read the log of {id}"),
+                format!(
+                    "read the log of {id}; unless it is still starting, open that port between the nodes"
+                ),
             ),
             (true, Err(_)) => problems.fail(
                 format!("{id} is down"),
-                format!("start {id}; if its data is lost, replace it (docs/operations/lost-node.md)"),
+                facts.with_page(&format!("start {id}; if its data is lost, replace it"), "lost-node"),
             ),
             (false, _) if member.is_learner() => problems.warn(
                 format!("{id} is a learner and has no vote"),
@@ -167,14 +184,22 @@ fn members(facts: &Facts, problems: &mut Problems) -> String {
 }
 
 fn leader(facts: &Facts, problems: &mut Problems) -> String {
-    let Some(leader) = &facts.cluster.leader else {
-        problems.fail(
-            format!("{} has no leader, so the cluster accepts no work", facts.cluster.seen_by),
-            "start and connect a majority of the voters, or recover without them (docs/operations/lost-node.md)",
-        );
-        return String::new();
-    };
-    format!("{leader} leads in term {}", facts.cluster.term)
+    if let Some(leader) = &facts.cluster.leader {
+        return format!("{leader} leads in term {}", facts.cluster.term);
+    }
+    let seen_by = &facts.cluster.seen_by;
+    // Only a node with a leader is ready.
+    match facts.members.iter().find(|member| member.id() != seen_by && member.is_ready()) {
+        Some(ready) => problems.fail(
+            format!("{seen_by} has no leader, but {} has one", ready.id()),
+            format!("check the network between {seen_by} and the other nodes"),
+        ),
+        None => problems.fail(
+            format!("{seen_by} has no leader and accepts no work"),
+            facts.with_page("start and connect a majority of the voters", "lost-node"),
+        ),
+    }
+    String::new()
 }
 
 fn clocks(facts: &Facts, problems: &mut Problems) -> String {
@@ -190,7 +215,7 @@ fn clocks(facts: &Facts, problems: &mut Problems) -> String {
     if ahead - behind > CLOCK_DIFFERENCE_MAX_MS {
         problems.warn(
             format!("the clock of {fastest} is {} ahead of that of {slowest}", time(ahead - behind)),
-            "synchronize the clocks of all nodes, for example with chrony (docs/operations/clocks.md)",
+            facts.with_page("synchronize the clocks of all nodes, for example with chrony", "clocks"),
         );
     } else if ahead.abs() > CLOCK_DIFFERENCE_MAX_MS {
         let direction = if *ahead > 0 { "behind" } else { "ahead of" };
@@ -203,19 +228,22 @@ fn clocks(facts: &Facts, problems: &mut Problems) -> String {
 }
 
 fn disk(facts: &Facts, problems: &mut Problems) -> String {
-    let space = |member: &Member| member.report.disk_free_bytes.zip(member.report.disk_total_bytes);
+    // A size of zero is unknown.
+    let space = |member: &Member| {
+        member.report.disk_free_bytes.zip(member.report.disk_total_bytes.filter(|total| *total > 0))
+    };
     let disks: Vec<((u64, u64), &str)> =
         facts.members.iter().filter_map(|member| Some((space(member)?, member.id()))).collect();
     for ((free, total), id) in &disks {
         if *free < 2 * (total / 10).min(LOW_DISK_BYTES_MAX) {
             problems.warn(
                 format!("{id} has only {} of {} free", HumanBytes(*free), HumanBytes(*total)),
-                FIX_OF_DISK,
+                facts.with_page(FIX_OF_DISK, "disk-and-memory"),
             );
         }
     }
     match disks.iter().min() {
-        Some(((free, _), id)) => format!("the fullest disk, that of {id}, has {} free", HumanBytes(*free)),
+        Some(((free, _), id)) => format!("{id} has the least free space, {}", HumanBytes(*free)),
         None => "no node reports the size of its disk".to_owned(),
     }
 }
@@ -228,7 +256,7 @@ fn health(facts: &Facts, problems: &mut Problems) -> String {
         problems.fail(message, fix_of_health_check(&check.name));
     }
     for member in &facts.members {
-        if member.probe.as_ref().is_ok_and(|probe| !probe.is_ready) {
+        if member.probe.is_ok() && !member.is_ready() {
             problems.fail(
                 format!("{} is not ready", member.id()),
                 "orc --local DIR healthcheck on that node prints the reason",
@@ -242,7 +270,7 @@ fn fix_of_health_check(name: &str) -> &'static str {
     match name {
         "diskSpace" => FIX_OF_DISK,
         "diskLatency" => "move the data folder to a faster disk, or raise the election timeouts",
-        "memory" => "add memory, or reduce the live work (docs/operations/sizing.md)",
+        "memory" => "add memory, or reduce the live work",
         "applyLag" => "reduce the load, or give the node more processor time",
         "tls" => "replace the files of tls.cert and tls.key",
         "postgres" => "check the database and postgres.url",
@@ -265,7 +293,7 @@ fn versions(facts: &Facts, problems: &mut Problems) -> String {
     if by_version.len() > 1 {
         problems.warn(
             format!("the nodes run different versions: {}", listed.join("; ")),
-            "finish the upgrade, one node at a time (docs/operations/upgrade.md)",
+            facts.with_page("finish the upgrade, one node at a time", "upgrade"),
         );
     } else if rules < known {
         problems.warn(
@@ -297,7 +325,7 @@ fn access(facts: &Facts, problems: &mut Problems) -> String {
     };
     let addresses =
         facts.members.iter().flat_map(|one| [&one.report.node.http_addr, &one.report.node.peer_addr]);
-    let fix = "switch access on (docs/operations/secure-a-cluster.md)";
+    let fix = facts.with_page("switch access on", "secure-a-cluster");
     match addresses.into_iter().find(|address| !is_loopback(address)) {
         Some(address) => problems.fail(format!("every program that reaches {address} can run commands"), fix),
         None => problems.warn("every program on the nodes' machine can run commands", fix),
@@ -325,16 +353,21 @@ mod tests {
         Member { report: from(report), probe: Ok(Probe { is_ready: true, clock_ahead_ms: Some(400) }) }
     }
 
-    /// Changes the facts of a healthy cluster, and compares the beginnings of the problems.
-    #[track_caller]
-    fn check(change: impl FnOnce(&mut Facts), expected: &[&str]) {
-        let mut facts = Facts {
+    fn healthy() -> Facts {
+        Facts {
             cluster: from(json!({"leader": "node-1", "seenBy": "node-1", "rules": 4, "rulesKnown": 4})),
+            node_url: "https://10.0.0.1:7420".to_owned(),
             members: (1..=3).map(member).collect(),
             dead_addresses: Vec::new(),
             health: Vec::new(),
             access: Some(AccessMode::On),
-        };
+        }
+    }
+
+    /// Changes the facts of a healthy cluster, and compares the beginnings of the problems.
+    #[track_caller]
+    fn check(change: impl FnOnce(&mut Facts), expected: &[&str]) {
+        let mut facts = healthy();
         change(&mut facts);
         let problems = all(&facts).into_iter().filter(|finding| finding.status != Severity::Ok);
         let found: Vec<String> =
@@ -386,7 +419,20 @@ mod tests {
         };
         check(
             lose_majority,
-            &["error members: node-2", "error members: node-3", "error leader", "warning access"],
+            &[
+                "error members: node-2",
+                "error members: node-3",
+                "error leader: node-1 has no leader and",
+                "warning access",
+            ],
+        );
+    }
+
+    #[test]
+    fn a_node_that_is_cut_off_does_not_speak_for_the_cluster() {
+        check(
+            |facts| facts.cluster.leader = None,
+            &["error leader: node-1 has no leader, but node-2 has one"],
         );
     }
 
@@ -412,6 +458,12 @@ mod tests {
 
     #[test]
     fn a_disk_is_reported_before_its_node_refuses_work() {
+        let mut facts = healthy();
+        (facts.members[0].report.disk_free_bytes, facts.members[0].report.disk_total_bytes) =
+            (Some(0), Some(0));
+        assert!(
+            all(&facts).iter().any(|finding| finding.message == "node-2 has the least free space, 11.00 GiB")
+        );
         check(
             |facts| facts.members[1].report.disk_free_bytes = Some(9 << 30),
             &["warning disk: node-2 has only 9.00 GiB of 1.00 TiB free"],

@@ -9,7 +9,8 @@ use futures::future::join_all;
 use orc_client::{
     Client, ClientBuilder,
     wire::{
-        AccessMode, ClusterNode, ClusterStatus, HealthCheck, NodeReport, NodeRole, StatusWithAccess, paths,
+        AccessMode, ClusterNode, ClusterStatus, HealthCheck, NodeReport, NodeRole, StatusWithAccess, codes,
+        paths,
     },
 };
 use serde::Serialize;
@@ -35,6 +36,8 @@ pub struct DoctorArgs {
 /// The input of the checks.
 struct Facts {
     cluster: ClusterStatus,
+    /// An address at which this machine can read the manual.
+    node_url: String,
     members: Vec<Member>,
     /// The addresses that the user gave and that do not answer, each with the reason.
     dead_addresses: Vec<(String, String)>,
@@ -77,13 +80,13 @@ pub(super) async fn run(global: &Global, out: &Out, args: &DoctorArgs) -> Result
 async fn collect(global: &Global) -> Result<Facts, Failure> {
     // All calls should describe one node's view, so the client does not move to the leader in between.
     let client = connect::builder(global)?.follow_leader(false).give_up_when_refused().build()?;
-    let mut cluster = client.cluster().status().await?;
-    let whole = match cluster.leader {
-        Some(_) => status_if_led(&client).await?,
+    let mut cluster = client.cluster().status().await.map_err(|error| first_failure(global, error))?;
+    let system = match cluster.leader {
+        Some(_) => confirmed_status(&client).await?,
         None => None,
     };
     // A node that has lost its majority can still name the last leader.
-    cluster.leader = cluster.leader.filter(|_| whole.is_some());
+    cluster.leader = cluster.leader.filter(|_| system.is_some());
     let reports = match client.cluster().nodes().await {
         Ok(reports) => reports,
         // An earlier release does not have this route.
@@ -104,20 +107,33 @@ async fn collect(global: &Global) -> Result<Facts, Failure> {
         .iter()
         .map(|address| async { Some((address.clone(), probe(anonymous.clone(), address).await.err()?)) });
     let (members, given) = tokio::join!(join_all(members), join_all(given));
+    let answering = given.iter().position(Option::is_none).unwrap_or_default();
     Ok(Facts {
         cluster,
+        node_url: client.nodes()[answering].clone(),
         members,
         dead_addresses: given.into_iter().flatten().collect(),
-        access: whole.as_ref().map(|whole| whole.access.clone().unwrap_or_default()),
-        health: whole.map(|whole| whole.status.health.checks).unwrap_or_default(),
+        access: system.as_ref().map(|system| system.access.clone().unwrap_or_default()),
+        health: system.map(|system| system.status.health.checks).unwrap_or_default(),
     })
 }
 
+/// The usual advice for an unreachable node suggests `orc dev`, which is wrong on a node's machine.
+fn first_failure(global: &Global, error: orc_client::Error) -> Failure {
+    match &global.local {
+        Some(folder) if error.problem().is_none() => {
+            Failure::NotReady(format!("the node of {} does not answer", folder.display()))
+                .advise("start it; for a service, `systemctl status orc` shows why it has stopped".to_owned())
+        }
+        Some(_) | None => error.into(),
+    }
+}
+
 /// Returns `None` if no leader confirms the read.
-async fn status_if_led(client: &Client) -> Result<Option<StatusWithAccess>, Failure> {
+async fn confirmed_status(client: &Client) -> Result<Option<StatusWithAccess>, Failure> {
     match client.status_with_access().await {
-        Ok(whole) => Ok(Some(whole)),
-        Err(error) if error.problem().is_some_and(|problem| problem.status == 503) => Ok(None),
+        Ok(system) => Ok(Some(system)),
+        Err(error) if error.is_retryable() && error.code() != codes::OVERLOADED => Ok(None),
         Err(error) => Err(error.into()),
     }
 }

@@ -6,10 +6,18 @@ use super::{ConfigErrors, Layer, Layers, ServerConfig, without_credentials};
 
 const TEMPLATE: &str = include_str!("template.toml");
 
-/// Returns a configuration file with the settings of `layers`. Settings that contain a credential are masked and
-/// commented out. Required settings may be missing, but all others must be valid.
-pub fn commented_file(layers: &Layers) -> Result<String, ConfigErrors> {
+/// A configuration file, and notes on the settings that it lacks.
+#[derive(Debug, Default)]
+pub struct CommentedFile {
+    pub text: String,
+    pub notes: Vec<String>,
+}
+
+/// Returns a configuration file with the settings of `layers`. Required settings may be missing, but all others
+/// must be valid.
+pub fn commented_file(layers: &Layers) -> Result<CommentedFile, ConfigErrors> {
     validate(layers)?;
+    let mut file = CommentedFile::default();
     let mut given = layers.merged();
     // TOML cannot have both the value `tls` and the table. Beside `tls = "off"`, the table has no effect.
     if given.get("tls").is_some_and(|tls| *tls == "off") {
@@ -17,17 +25,40 @@ pub fn commented_file(layers: &Layers) -> Result<String, ConfigErrors> {
     } else {
         given.remove("tls");
     }
-    let mut lines = Vec::new();
+    if given.remove("bootstrap").is_some_and(|is_on| *is_on == true) {
+        let why = "it would create a second cluster on a new disk; pass it for the first start only";
+        file.notes.push(format!("bootstrap is left out, because {why}"));
+    }
+    let missing = ["node-id", "data-dir"].into_iter().filter(|key| !given.contains_key(key));
+    file.notes.extend(missing.map(|key| format!("{key} is not set, and a node needs it")));
     for line in TEMPLATE.lines() {
         match setting_of(line).and_then(|key| given.remove_entry(key)) {
-            Some((key, value)) => lines.push(assignment(key, value)?),
-            None => lines.push(line.to_owned()),
+            Some((key, value)) => file.add_setting(key, value)?,
+            None => file.add_line(line),
         }
     }
-    for (key, value) in given {
-        lines.push(assignment(key, value)?);
+    given.into_iter().try_for_each(|(key, value)| file.add_setting(key, value))?;
+    Ok(file)
+}
+
+impl CommentedFile {
+    /// A setting that contains a credential is masked and commented out.
+    fn add_setting(&mut self, key: &str, value: &Value) -> Result<(), ConfigErrors> {
+        let line = assignment(key, value)?;
+        let masked = without_credentials(line.clone());
+        if masked == line {
+            self.add_line(&line);
+        } else {
+            self.add_line(&format!("#{}", masked.replace('\n', " ")));
+            self.notes
+                .push(format!("{key} is commented out, because it may hold a credential: set it by hand"));
+        }
+        Ok(())
     }
-    Ok(lines.join("\n") + "\n")
+
+    fn add_line(&mut self, line: &str) {
+        self.text.extend([line, "\n"]);
+    }
 }
 
 fn validate(layers: &Layers) -> Result<(), ConfigErrors> {
@@ -49,9 +80,7 @@ fn assignment(key: &str, value: &Value) -> Result<String, ConfigErrors> {
         number.map_or_else(|| toml::Value::try_from(value), |number| Ok(toml::Value::Integer(number)));
     let value =
         value.map_err(|error| ConfigErrors(vec![format!("{key}: TOML cannot hold this value: {error}")]))?;
-    let line = format!("{key} = {value}");
-    let masked = without_credentials(line.clone());
-    Ok(if masked == line { line } else { format!("#{}   # credential not shown", masked.replace('\n', " ")) })
+    Ok(format!("{key} = {value}"))
 }
 
 #[cfg(test)]
@@ -108,20 +137,23 @@ mod tests {
             "cluster.maxConcurrentTasks=7",
             "cluster.state.maxVersions=3",
         ]);
-        let printed = commented_file(&given).expect("the settings are valid");
+        let printed = commented_file(&given).expect("the settings are valid").text;
         assert_eq!(config(&file(&printed)), config(&given));
-        assert_eq!(commented_file(&file(&printed)).expect("the file is valid"), printed);
+        assert_eq!(commented_file(&file(&printed)).expect("the file is valid").text, printed);
     }
 
     #[test]
-    fn credentials_are_not_printed() {
-        let given = flags(&["postgres.url=postgres://orc:hunter2@db/orc", "otlp.headers=key=hunter2"]);
-        let printed = commented_file(&given).expect("the settings are valid");
-        assert!(
-            !printed.contains("hunter2") && printed.contains("#postgres.url = \"postgres://***@db"),
-            "{printed}"
-        );
-        assert!(file(&printed).merged().is_empty());
+    fn credentials_and_bootstrap_are_left_out_with_a_note() {
+        let given = flags(&[
+            "postgres.url=postgres://orc:hunter2@db/orc",
+            "otlp.headers=key=hunter2",
+            "bootstrap=true",
+        ]);
+        let CommentedFile { text, notes } = commented_file(&given).expect("the settings are valid");
+        assert!(!text.contains("hunter2") && text.contains("#postgres.url = \"postgres://***@db"), "{text}");
+        assert!(file(&text).merged().is_empty());
+        let subjects: Vec<&str> = notes.iter().filter_map(|note| note.split(' ').next()).collect();
+        assert_eq!(subjects, ["bootstrap", "node-id", "data-dir", "otlp.headers", "postgres.url"]);
     }
 
     #[test]
