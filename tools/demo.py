@@ -19,6 +19,7 @@ from pathlib import Path
 from urllib.error import HTTPError
 from urllib.request import Request, urlopen
 
+from build import BuildFailed, build
 from machine import free_ports, resident_mib
 
 ROOT = Path(__file__).resolve().parent.parent
@@ -114,7 +115,7 @@ def main():
     folder = Path(tempfile.mkdtemp(prefix="orc-demo-"))
     cluster = None
     try:
-        binary = arguments.binary or build(summary)
+        binary = arguments.binary or build_program(summary)
         cluster = Cluster(binary, folder)
         show(cluster, summary)
     except (Failed, OSError) as reason:
@@ -358,15 +359,15 @@ def call(method, url, body=None, headers=None, timeout=3):
 # Processes, waiting and output.
 
 
-def build(summary):
-    say("building orc (the first build takes minutes)")
+def build_program(summary):
+    say("building orc, which takes minutes the first time")
     began = time.monotonic()
-    if subprocess.run(["cargo", "build", "--release", "-p", "orc-node", "--bin", "orc"], cwd=ROOT).returncode != 0:
-        raise Failed("the build failed")
-    metadata = ["cargo", "metadata", "--no-deps", "--format-version", "1"]
-    target = json.loads(subprocess.run(metadata, cwd=ROOT, check=True, capture_output=True).stdout)["target_directory"]
-    summary.append(("build", f"{time.monotonic() - began:.0f} s", "release"))
-    return os.path.join(target, "release", "orc")
+    try:
+        binary = build(say)
+    except (BuildFailed, subprocess.CalledProcessError):
+        raise Failed("the build failed") from None
+    summary.append(("build", f"{time.monotonic() - began:.0f} s", "for development; `make test` reuses it"))
+    return binary
 
 
 def start_run(cluster, *arguments):

@@ -5,7 +5,7 @@ import socket
 from pathlib import Path
 
 
-def free_ports(count):
+def free_ports(count: int) -> list[int]:
     """Returns free ports. All sockets stay bound until the end, which keeps the ports distinct."""
     sockets = [socket.socket() for _ in range(count)]
     for one in sockets:
@@ -16,7 +16,7 @@ def free_ports(count):
     return ports
 
 
-def resident_mib(pid):
+def resident_mib(pid: int) -> float:
     """Returns the resident memory of a process in MiB, or zero if the process has exited."""
     try:
         fields = Path(f"/proc/{pid}/statm").read_text().split()

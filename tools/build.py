@@ -1,0 +1,109 @@
+"""Builds `orc` for the demo, and shows the progress with an estimate.
+
+The build has the profile and the features of `make test`, so the two commands compile each dependency once.
+"""
+
+import json
+import os
+import subprocess
+import threading
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parent.parent
+# With an example among the targets, cargo selects the features that the tests of the workspace need.
+BUILD = ["cargo", "build", "--locked", "--workspace", "--bin", "orc", "--example", "basic_usage"]
+REPORT_EVERY_S = 15
+# The rough processor time of each part of a first build.
+ROCKSDB_S = 480
+OWN_PACKAGE_S = 30
+OTHER_PACKAGE_S = 2
+
+
+class BuildFailed(Exception):
+    """The output of the failed command has been printed already."""
+
+
+class Progress:
+    """Estimates the remaining time from the share of the work that is done."""
+
+    def __init__(self, packages: set[str]) -> None:
+        self.left, self.total_count = set(packages), len(packages)
+        self.began, self.done_s = time.monotonic(), 0
+
+    def record(self, package: str, was_cached: bool) -> None:
+        if package in self.left:
+            self.left.remove(package)
+            self.done_s += 0 if was_cached else cost_s(package)
+
+    def describe(self) -> str:
+        left_s = sum(map(cost_s, self.left.copy()))
+        # The speed of this machine is unknown at first.
+        pace = (time.monotonic() - self.began) / self.done_s if self.done_s >= 60 else 1 / processors()
+        return (
+            f"compiled {self.total_count - len(self.left)} of {self.total_count} packages; {time_left(left_s * pace)}"
+        )
+
+
+def build(say: Callable[[str], None]) -> str:
+    """Returns the path of the program."""
+    due = time.monotonic() + ROCKSDB_S / processors()
+    with reporting(lambda: say(f"building RocksDB, the first of two parts; {time_left(due - time.monotonic())}")):
+        if subprocess.run([ROOT / "tools/rocksdb.sh"], check=False).returncode != 0:
+            raise BuildFailed
+    progress, program = Progress(packages_of_program()), None
+    command = [*BUILD, "--quiet", "--message-format", "json-render-diagnostics"]
+    with (
+        reporting(lambda: say(progress.describe())),
+        subprocess.Popen(command, cwd=ROOT, stdout=subprocess.PIPE, text=True) as cargo,
+    ):
+        assert cargo.stdout
+        for message in map(json.loads, cargo.stdout):
+            if message["reason"] == "compiler-artifact" and message["target"]["kind"] != ["custom-build"]:
+                progress.record(package_name(message["package_id"]), message["fresh"])
+                if message["target"]["name"] == "orc":
+                    program = message["executable"]
+    if cargo.returncode != 0 or not program:
+        raise BuildFailed
+    return str(program)
+
+
+def packages_of_program() -> set[str]:
+    command = ["cargo", "tree", "--locked", "-p", "orc-node", "--edges", "normal,build", "--prefix", "none"]
+    tree = subprocess.run(command, cwd=ROOT, check=True, stdout=subprocess.PIPE, text=True).stdout
+    return {line.split()[0] for line in tree.splitlines()}
+
+
+def package_name(package_id: str) -> str:
+    """An id is `SOURCE#NAME@VERSION`, or `SOURCE#VERSION` if the source ends with the name."""
+    source, _, rest = package_id.rpartition("#")
+    return rest.partition("@")[0] if "@" in rest else source.rpartition("/")[2]
+
+
+def cost_s(package: str) -> int:
+    return OWN_PACKAGE_S if package.startswith("orc-") else OTHER_PACKAGE_S
+
+
+def processors() -> int:
+    return len(os.sched_getaffinity(0))
+
+
+def time_left(seconds: float) -> str:
+    return f"about {round(seconds / 60)} min left" if seconds >= 60 else "nearly done"
+
+
+@contextmanager
+def reporting(report: Callable[[], None]) -> Iterator[None]:
+    ended = threading.Event()
+
+    def repeat() -> None:
+        while not ended.wait(REPORT_EVERY_S):
+            report()
+
+    threading.Thread(target=repeat, daemon=True).start()
+    try:
+        yield
+    finally:
+        ended.set()
