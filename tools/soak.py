@@ -1,0 +1,199 @@
+"""make soak: runs a cluster with access on at a share of its peak, and restarts its nodes in turn.
+
+Prints the latency, the failed calls, and each node's processor time, memory and disk. Exits with 1 if a call fails.
+"""
+
+import argparse
+import json
+import os
+import shlex
+import signal
+import subprocess
+import sys
+import tempfile
+import time
+from contextlib import ExitStack, suppress
+from pathlib import Path
+from typing import Any
+
+from machine import free_ports, resident_mib
+
+SAMPLE_EVERY_S = 5
+REPORT_EVERY_S = 60
+TIMEOUT_S = 120
+PEAK_SECONDS, PEAK_ROUNDS, PEAK_IN_FLIGHT = 10, 3, 256
+
+
+class Node:
+    def __init__(self, cluster: "Cluster", number: int, http: int, peer: int) -> None:
+        self.cluster, self.number = cluster, number
+        self.address, self.peer = f"127.0.0.1:{http}", f"127.0.0.1:{peer}"
+        self.data = cluster.folder / f"node-{number}"
+        self.process: subprocess.Popen[bytes] | None = None
+        self.earlier_processor_s = self.memory_max_mib = self.disk_max_mib = 0.0
+
+    def start(self) -> None:
+        """Returns when the node is ready."""
+        first = self.cluster.nodes[0]
+        command = [
+            *[self.cluster.binary, "server", "--node-id", str(self.number), "--data-dir", str(self.data)],
+            *["--listen", self.address, "--peer-listen", self.peer, "--access", "on"],
+            *["--cluster-key", str(self.cluster.key), *(["--bootstrap"] if self is first else ["--join", first.peer])],
+        ]
+        with self.data.with_suffix(".log").open("ab") as log:
+            self.process = subprocess.Popen(command, stdout=log, stderr=log, env=self.cluster.environment)
+        deadline = time.monotonic() + TIMEOUT_S
+        while self.cluster.orc("healthcheck", "--addr", self.address, check=False).returncode != 0:
+            if self.process.poll() is not None or time.monotonic() > deadline:
+                sys.exit(f"node-{self.number} did not become ready:\n{self.log_tail()}")
+            time.sleep(0.2)
+
+    def restart(self) -> None:
+        assert self.process
+        self.earlier_processor_s = self.processor_s()
+        self.process.terminate()
+        if self.process.wait(TIMEOUT_S) != 0:
+            sys.exit(f"node-{self.number} did not stop cleanly:\n{self.log_tail()}")
+        self.start()
+
+    def kill(self) -> None:
+        if self.process:
+            self.process.kill()
+            self.process.wait()
+
+    def sample(self) -> tuple[float, float]:
+        """Returns the memory and the disk space in MiB."""
+        assert self.process
+        if self.process.poll() is not None:
+            sys.exit(f"node-{self.number} exited unexpectedly:\n{self.log_tail()}")
+        memory, disk = resident_mib(self.process.pid), disk_mib(self.data)
+        self.memory_max_mib, self.disk_max_mib = max(self.memory_max_mib, memory), max(self.disk_max_mib, disk)
+        return memory, disk
+
+    def processor_s(self) -> float:
+        assert self.process
+        fields = Path(f"/proc/{self.process.pid}/stat").read_text().rpartition(")")[2].split()
+        return self.earlier_processor_s + (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+
+    def log_tail(self) -> str:
+        return "\n".join(self.data.with_suffix(".log").read_text(errors="replace").splitlines()[-15:])
+
+
+class Cluster:
+    def __init__(self, binary: str, size: int, cleanup: ExitStack) -> None:
+        self.binary, self.cleanup = binary, cleanup
+        self.folder = Path(cleanup.enter_context(tempfile.TemporaryDirectory(prefix="orc-soak-")))
+        self.key = self.folder / "cluster.pem"
+        self.environment = {name: value for name, value in os.environ.items() if not name.startswith("ORC_")}
+        self.environment["ORC_CONTEXT"] = "none"
+        self.orc("cluster", "key", "new", str(self.key))
+        ports = free_ports(2 * size)
+        self.nodes = [Node(self, index + 1, ports[index], ports[size + index]) for index in range(size)]
+        for node in self.nodes:
+            cleanup.callback(node.kill)
+            node.start()
+        exports = self.orc("--local", str(self.nodes[0].data), "token", "create", "soak", "--role", "admin", "--export")
+        self.environment |= dict(word.split("=", 1) for word in shlex.split(exports.stdout) if "=" in word)
+        self.environment["ORC_ADDR"] = ",".join(f"https://{node.address}" for node in self.nodes)
+
+    def orc(self, *arguments: str, check: bool = True) -> subprocess.CompletedProcess[str]:
+        command = [self.binary, *arguments]
+        done = subprocess.run(
+            command, env=self.environment, capture_output=True, text=True, timeout=TIMEOUT_S, check=False
+        )
+        if check and done.returncode != 0:
+            sys.exit(f"{shlex.join(command)} failed:\n{done.stderr}")
+        return done
+
+    def start_load(self, *flags: str) -> subprocess.Popen[str]:
+        command = [self.binary, "bench", "w1", "--quiet", "-o", "json", *flags]
+        load = subprocess.Popen(command, env=self.environment, stdout=subprocess.PIPE, text=True)
+        self.cleanup.callback(load.wait, TIMEOUT_S)
+        self.cleanup.callback(load.terminate)
+        return load
+
+
+def main() -> int:
+    arguments = parse_arguments()
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
+    rate = arguments.rate or round(measure_peak(arguments) * arguments.percent / 100)
+    print(f"{arguments.nodes} nodes, {rate} runs/s for {arguments.minutes:g} min", flush=True)
+    with ExitStack() as cleanup:
+        cluster, seconds = Cluster(arguments.binary, arguments.nodes, cleanup), round(arguments.minutes * 60)
+        load = cluster.start_load("--rate", str(rate), "--retry", "--seconds", str(seconds))
+        restart_count = watch(cluster, load, seconds, arguments.restart_every)
+        report = report_of(load)
+        failed = report["errors"] + report["refused"]
+        print(f"\n{report['rate']:.0f} runs/s; p50 {report['p50Ms']} ms, p99 {report['p99Ms']} ms")
+        print(f"{restart_count} restarts, {failed} failed calls {report.get('firstError', '')}")
+        print("node  processors  memory MiB (most)  disk MiB (most)")
+        for node in cluster.nodes:
+            memory, disk = node.sample()
+            used = node.processor_s() / seconds
+            print(f"{node.number:>4}  {used:>10.2f}  {memory:>10.0f} ({node.memory_max_mib:>4.0f})", end="")
+            print(f"  {disk:>8.0f} ({node.disk_max_mib:>4.0f})")
+    return 1 if failed else 0
+
+
+def measure_peak(arguments: argparse.Namespace) -> float:
+    """Uses a cluster of its own, so that the data of this load is not counted."""
+    print(f"measuring the peak for {PEAK_ROUNDS * PEAK_SECONDS} s", flush=True)
+    with ExitStack() as cleanup:
+        flags = ["--in-flight", str(PEAK_IN_FLIGHT), "--seconds", str(PEAK_SECONDS), "--repeat", str(PEAK_ROUNDS)]
+        peak: float = report_of(Cluster(arguments.binary, arguments.nodes, cleanup).start_load(*flags))["rate"]
+    print(f"the peak is {peak:.0f} runs/s", flush=True)
+    return peak
+
+
+def watch(cluster: Cluster, load: subprocess.Popen[str], seconds: int, restart_every_s: int) -> int:
+    """Samples and restarts the nodes until the load ends. Returns the number of restarts."""
+    began, restart_count, report_count = time.monotonic(), 0, 0
+    while load.poll() is None:
+        time.sleep(SAMPLE_EVERY_S)
+        elapsed = time.monotonic() - began
+        if elapsed > seconds + 5 * TIMEOUT_S:
+            sys.exit("the load did not end")
+        memory, disk = map(max, zip(*(node.sample() for node in cluster.nodes), strict=True))
+        if elapsed >= (report_count + 1) * REPORT_EVERY_S:
+            report_count += 1
+            print(f"{elapsed / 60:4.0f} min  largest node: {memory:.0f} MiB memory, {disk:.0f} MiB disk", flush=True)
+        # The restarts fall in the middle of their intervals, so the last one is also under load.
+        if restart_every_s and (restart_count + 0.5) * restart_every_s <= elapsed < seconds:
+            node, stopped = cluster.nodes[restart_count % len(cluster.nodes)], time.monotonic()
+            node.restart()
+            restart_count += 1
+            print(f"{'':10}node-{node.number} restarted, ready after {time.monotonic() - stopped:.1f} s", flush=True)
+    return restart_count
+
+
+def report_of(load: subprocess.Popen[str]) -> Any:
+    output, _ = load.communicate(timeout=5 * TIMEOUT_S)
+    if load.returncode != 0:
+        sys.exit(f"orc bench exited with {load.returncode}")
+    return json.loads(output)
+
+
+def disk_mib(folder: Path) -> float:
+    """Counts a file once, even if snapshots have further links to it."""
+    blocks = {}
+    for parent, _, names in os.walk(folder):
+        for name in names:
+            with suppress(FileNotFoundError):
+                found = os.stat(os.path.join(parent, name))
+                blocks[found.st_ino] = found.st_blocks
+    return sum(blocks.values()) * 512 / 2**20
+
+
+def parse_arguments() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--binary", required=True, help="the orc program")
+    parser.add_argument("--nodes", type=int, default=5)
+    parser.add_argument("--minutes", type=float, default=60)
+    parser.add_argument("--percent", type=float, default=70, help="the load, as a share of the measured peak")
+    parser.add_argument("--rate", type=int, help="runs per second, instead of a share of the peak")
+    parser.add_argument("--restart-every", type=int, default=300, metavar="SECONDS", help="0 restarts no node")
+    return parser.parse_args()
+
+
+if __name__ == "__main__":
+    sys.exit(main())
