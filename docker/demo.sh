@@ -8,7 +8,6 @@ cd "$(dirname "$0")/.."
 project=orc-demo
 export ORC_IMAGE=orc:demo
 export ORC_PORT_1="${ORC_PORT_1:-17420}" ORC_PORT_2="${ORC_PORT_2:-17421}" ORC_PORT_3="${ORC_PORT_3:-17422}"
-base=orc-base:bookworm
 addresses="https://127.0.0.1:$ORC_PORT_1,https://127.0.0.1:$ORC_PORT_2,https://127.0.0.1:$ORC_PORT_3"
 
 fail() { echo "docker-demo FAILED: $*" >&2; exit 1; }
@@ -42,27 +41,9 @@ build_image() {
     docker build -f docker/Dockerfile -t "$ORC_IMAGE" . || fail "the image did not build from source"
     return
   fi
-  if ! docker image inspect "$base" >/dev/null 2>&1; then
-    if docker pull -q debian:bookworm-slim >/dev/null 2>&1; then
-      docker tag debian:bookworm-slim "$base"
-    else
-      command -v debootstrap >/dev/null || fail "no registry is reachable and debootstrap is missing: apt-get install debootstrap"
-      say "no registry is reachable: building the base image with debootstrap"
-      debootstrap --variant=minbase --include=ca-certificates,tzdata bookworm "$work/base-root" \
-        >"$work/debootstrap.log" 2>&1 \
-        || { tail -n 20 "$work/debootstrap.log" >&2; fail "debootstrap"; }
-      rm -rf "$work/base-root/var/cache/apt/archives" "$work/base-root/var/lib/apt/lists"
-      tar -C "$work/base-root" --numeric-owner -c . | docker import - "$base" >/dev/null
-      rm -rf "$work/base-root"
-    fi
-  fi
   tools/rocksdb.sh
   cargo build --release -p orc-node --bin orc
-  mkdir -p "$work/context"
-  install -m 755 docker/healthcheck.sh "$work/context"
-  strip --strip-debug "${CARGO_TARGET_DIR:-target}/release/orc" -o "$work/context/orc"
-  docker build -q -f docker/Dockerfile.host --build-arg "RUNTIME_IMAGE=$base" -t "$ORC_IMAGE" "$work/context" >/dev/null \
-    || docker build -f docker/Dockerfile.host --build-arg "RUNTIME_IMAGE=$base" -t "$ORC_IMAGE" "$work/context"
+  docker/image.sh "${CARGO_TARGET_DIR:-target}/release/orc" "$ORC_IMAGE"
 }
 
 # wait_for SECONDS WHAT COMMAND...: retries the command until it succeeds or the time is up.

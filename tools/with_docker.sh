@@ -16,9 +16,7 @@ if ! { [ "$(id -u)" = 0 ] && hash dockerd containerd docker debootstrap ip && un
   exit $status
 fi
 
-cache="${ORC_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/orc-build}"
-suite=$(. /etc/os-release && echo "$VERSION_CODENAME")
-image="$cache/image-$suite-$(uname -m).tar"
+image=$("$(dirname "$0")/debian_root.sh")
 folder=$(mktemp -d -t orc-docker-XXXXXX)
 chmod 711 "$folder" # Tests run workers as an ordinary user in the group of the socket.
 engine=
@@ -42,17 +40,6 @@ fail() {
   echo "error: $1" >&2
   exit 1
 }
-
-if [ ! -f "$image" ]; then
-  # shellcheck disable=SC2016 # apt replaces the field.
-  mirror=$(apt-get indextargets --no-release-info --format '$(REPO_URI)' "Release: $suite" "Component: main" | sed -n 1p)
-  [ -n "$mirror" ] || fail "apt has no source for $suite, so the image cannot be built"
-  echo "building $image once, which takes a minute or two" >&2
-  unshare --mount debootstrap --variant=minbase "$suite" "$folder/root" "$mirror" >"$folder/log" 2>&1 || fail "debootstrap failed"
-  mkdir -p "$cache"
-  tar -C "$folder/root" --exclude=./var/{cache/apt,lib/apt/lists} --exclude=./usr/share/{doc,locale,man} -cf "$image.$$" .
-  mv "$image.$$" "$image"
-fi
 
 unset DOCKER_CONTEXT DOCKER_TLS_VERIFY
 export DOCKER_HOST="unix://$folder/socket" DOCKER_CONFIG="$folder/client" ORC_TEST_IMAGE=localhost/orc-test:latest
