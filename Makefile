@@ -7,7 +7,7 @@ SHELL := /bin/bash
 .PHONY: help setup demo dev test check fix bench bench-growth bench-bursts bench-peers coverage docker-demo chaos chaos-smoke campaigns power-cuts leader-kills sim mutants \
   rolling-restarts rolling-upgrade limits fail-points chaos-pipelines chaos-mutants fuzz interop \
   bench-libraries test-programs lint-python contract libraries test-js test-python conformance test-packages test-kubernetes \
-  dashboard lint-dashboard test-dashboard bench-dashboard
+  dashboard lint-dashboard test-dashboard bench-dashboard packages test-install soak
 
 # The simulation is a workspace of its own: it builds our crates with a simulated network, which no other program may get.
 SIMULATION := tests/simulation
@@ -31,7 +31,7 @@ help: ## list the targets
 setup: ## build RocksDB once (cached), install libclang and g++ where they are missing
 	@tools/rocksdb.sh
 
-demo: setup ## three nodes, a real workflow, the leader killed: shown and measured
+demo: ## three nodes, a real workflow, the leader killed: shown and measured
 	@$(PYTHON) tools/demo.py
 
 dev: setup ## a cluster of NODES=3 on this machine, in the foreground
@@ -71,12 +71,13 @@ check: setup lint-python ## what CI runs first: format, lints, docs, tests
 	@echo "make check: format, lints, docs and tests are in order"
 
 lint-python: ## Ruff and mypy on the Python code of tests, tools and examples
-	$(IN_PYTHON_ENV) ruff check --no-cache tests examples/app benches/libraries tools/bench_artifacts.py tools/bench_libraries.py
+	$(IN_PYTHON_ENV) ruff check --no-cache tests examples/app benches/libraries tools/bench_artifacts.py tools/bench_libraries.py \
+	  tools/{build,soak}.py packaging
 	$(IN_PYTHON_ENV) mypy --strict --cache-dir=/dev/null tests/manual/*.py tests/stored/*.py examples/app/src
 	$(IN_PYTHON_ENV) mypy --strict --cache-dir=/dev/null --follow-imports=silent tools/bench_artifacts.py \
-	  tests/kubernetes/{manifests,pods}.py
+	  tests/kubernetes/{manifests,pods}.py tools/{build,soak}.py packaging/licenses.py
 	$(IN_PYTHON_ENV) MYPYPATH=tests/manual mypy --strict --cache-dir=/dev/null --follow-imports=silent \
-	  tools/bench_libraries.py benches/libraries/*.py \
+	  tools/bench_libraries.py benches/libraries/*.py tests/install/systems.py \
 	  $$(ls tests/{conformance,conformance/drivers,contract,packages}/*.py | grep -v '/test_\|/conftest')
 
 test-programs: $(if $(ORC_BIN),,setup)
@@ -105,6 +106,16 @@ test-packages: test-programs ## installs each library in an empty folder and run
 
 test-kubernetes: test-programs ## the manifests against the published schemas, and their pods in namespaces (root)
 	$(WITH_ORC) $(IN_PYTHON_ENV) timeout 10m pytest --quiet tests/kubernetes
+
+packages: ## a .deb, a portable .tar.gz and an image, in target/dist; ONLY="deb tarball image" selects
+	packaging/build.sh $(TARGET_DIR)/dist $(ONLY)
+
+# ORC_BIN=path packs that program, and ONLY leaves packages out. BEFORE=path adds an upgrade from another version.
+test-install: ## builds the packages, then installs and uses each on a clean Debian; root
+	rm -rf $(TARGET_DIR)/dist
+	packaging/build.sh $(TARGET_DIR)/dist $(ONLY)
+	export ORC_PACKAGES=$(abspath $(TARGET_DIR))/dist ORC_BIN_BEFORE=$(abspath $(BEFORE)); \
+	  $(IN_PYTHON_ENV) tools/with_docker.sh timeout 20m pytest --quiet --capture=no -rs tests/install
 
 NPM_UI := npm --prefix ui
 
@@ -222,6 +233,10 @@ MINUTES ?= 30
 limits: setup ## MINUTES=30 at every limit at once; fails above 1 GiB a node, p99 above 5 times that without, or if work is lost
 	cargo build --release --bin orc --bin limits
 	timeout $$(($(MINUTES) + 30))m $(TARGET_DIR)/release/limits --minutes $(MINUTES)
+
+soak: setup ## five nodes for an hour at 70 % of their peak, one restarted every five minutes; ARGS="--rate 100 --minutes 5"
+	cargo build --release -p orc-node --bin orc
+	@$(PYTHON) tools/soak.py --binary $(TARGET_DIR)/release/orc $(ARGS)
 
 SEEDS ?= 64
 FROM ?= 1

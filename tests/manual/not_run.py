@@ -1,6 +1,5 @@
 """The examples that this test cannot run, each with the reason and with a weaker check."""
 
-import configparser
 import json
 import re
 import shlex
@@ -65,12 +64,6 @@ def check_cargo(arguments: list[str]) -> None:
             declared = [target["name"] for manifest in manifests.values() for target in manifest.get(kind, [])]
             found = [path.stem for folder in manifests for path in (ROOT / folder / subfolder).glob("*")]
             require(name in declared + found, f"there is no {kind} target `{name}`")
-
-
-def check_unit(session: Session, text: str) -> None:
-    unit = configparser.ConfigParser()
-    unit.read_string(text)
-    check_orc(session, shlex.split(unit["Service"]["ExecStart"])[1:])
 
 
 def check_mcp_settings(session: Session, text: str) -> None:
@@ -170,9 +163,12 @@ NOT_RUN = {
     "docs/libraries/rust.md": [NotRun("use |cargo ", "installs or compiles, and is run by tests/packages", None)],
     "docs/operations/clocks.md": [NotRun("WARN", "needs a wrong wall clock", check_clock_warning)],
     "docs/operations/deploy.md": [
-        NotRun("# /etc/systemd", "needs systemd", check_unit),
-        NotRun("useradd|systemctl", "needs root and systemd", None),
-        NotRun("docker compose|make docker-demo", "needs Docker and builds an image"),
+        NotRun("systemctl", "needs root and systemd", None),
+    ],
+    "docs/operations/docker.md": [NotRun(".", "needs Docker; tests/install and `make docker-demo` run it")],
+    "docs/operations/install.md": [NotRun(".", "needs root and a package; tests/install runs it")],
+    "docs/operations/upgrade.md": [
+        NotRun("apt-get|systemctl|cp |mkdir|mv ", "needs root and a package; tests/install runs it"),
     ],
     "docs/operations/kubernetes.md": [
         NotRun("docker |kubectl ", "needs Kubernetes; tests/kubernetes runs the pods without it"),

@@ -274,9 +274,8 @@ def deploy(session: Session) -> None:
     start_three_machines(session)
     session.follow(before="orc cluster status")
     session.run("""echo "oauth2-bearer = $ORC_TOKEN" >> "$HOME/.curlrc" """)
-    session.follow(before="runuser")
+    session.follow(before="until orc healthcheck")
     session.run(". ./ann.env && ORC_ADDR=$NODES")
-    bootstrap = session.take("runuser").partition(" -- ")[2]
 
     # This replaces `systemctl restart orc` on the second machine.
     session.background[1].stop()
@@ -289,15 +288,17 @@ def deploy(session: Session) -> None:
     session.follow(before="orc cluster remove")
     session.start(printed.replace("DIR", "/var/lib/orc") + " --invite " + invitation(session, "orc cluster invite"))
     session.wait_for_voters(4)
-    session.follow()
-
-    # The configuration file creates a cluster too, here as the current user.
-    for process in session.background:
-        process.kill()
-    shutil.rmtree(session.sandbox.root / "machine-1")
-    session.start(bootstrap)
-    session.run("ORC_LOCAL=/var/lib/orc")
     session.run_inline("orc cluster config")
+    session.follow()
+    # The removed node exits by itself.
+    session.background[0].kill()
+
+
+@page("docs/operations/disaster.md")
+def disaster(session: Session) -> None:
+    session.start_node(1, "--bootstrap")
+    session.sandbox.allow("rm")
+    session.run("orc cluster backup newest.backup")
 
 
 @page("docs/operations/lost-node.md")

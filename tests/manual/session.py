@@ -14,7 +14,7 @@ SECRETS = {"GITHUB_HOOK": "hook-secret", "DEPLOY_TOKEN": "deploy-secret"}
 # Commands that run until Ctrl-C. The session leaves them running and continues.
 LONG_RUNNING = re.compile(r"orc (dev|server|worker|event tail|state watch)\b")
 # Read-only commands whose output may lag behind the previous command. They are repeated until it matches.
-POLLED = re.compile(r"orc (status|cluster status|approval list|task dead list)\b")
+POLLED = re.compile(r"orc (status|doctor|cluster status|approval list|task dead list)\b")
 
 
 class Session:
