@@ -112,7 +112,7 @@ API_PAGES = [name for name in page_names() if name.startswith("docs/api/") and n
 NOT_RUN = {
     **{name: [API_CALL] for name in API_PAGES},
     "README.md": [
-        NotRun("make demo|cargo build", "builds the program"),
+        NotRun("make demo", "builds the program"),
         NotRun("make test", "runs this test"),
         NotRun("Every step succeeded", "is the output of `make demo`", check_demo_summary),
     ],
