@@ -9,7 +9,7 @@ import pytest
 from systems import TIMEOUT_SECONDS, Machine, execute, follow, until
 
 BEFORE = os.environ.get("ORC_BIN_BEFORE", "")
-pytestmark = [pytest.mark.package("*.deb"), pytest.mark.skipif(not BEFORE, reason="BEFORE names no earlier program")]
+pytestmark = [pytest.mark.package("*.deb"), pytest.mark.skipif(not BEFORE, reason="BEFORE is not set")]
 
 SECTION = "### From a unit of your own"
 FORWARD, BACK = slice(4), slice(4, None)

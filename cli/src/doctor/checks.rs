@@ -338,7 +338,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::doctor::Probe;
+    use crate::doctor::{Probe, with_voters};
 
     fn from<T: serde::de::DeserializeOwned>(value: Value) -> T {
         serde_json::from_value(value).expect("the document is valid")
@@ -441,6 +441,13 @@ mod tests {
         check(|facts| facts.members.truncate(1), &["warning members: a cluster of 1 voter stops"]);
         check(|facts| facts.members.push(member(4)), &["warning members: 4 voters survive no more"]);
         check(|facts| facts.members.extend([member(4), member(5)]), &[]);
+    }
+
+    #[test]
+    fn the_voters_of_an_older_release_are_not_taken_for_learners() {
+        let reports = ["leader", "down", "learner"].map(|role| from(json!({"id": "node-1", "role": role})));
+        let voters: Vec<bool> = with_voters(reports.to_vec()).iter().map(|report| report.voter).collect();
+        assert_eq!(voters, [true, true, false]);
     }
 
     #[test]

@@ -8,10 +8,7 @@ use clap::Args;
 use futures::future::join_all;
 use orc_client::{
     Client, ClientBuilder,
-    wire::{
-        AccessMode, ClusterNode, ClusterStatus, HealthCheck, NodeReport, NodeRole, StatusWithAccess, codes,
-        paths,
-    },
+    wire::{AccessMode, ClusterStatus, HealthCheck, NodeReport, NodeRole, StatusWithAccess, codes, paths},
 };
 use serde::Serialize;
 
@@ -87,14 +84,7 @@ async fn collect(global: &Global) -> Result<Facts, Failure> {
     };
     // A node that has lost its majority can still name the last leader.
     cluster.leader = cluster.leader.filter(|_| system.is_some());
-    let reports = match client.cluster().nodes().await {
-        Ok(reports) => reports,
-        // An earlier release does not have this route.
-        Err(error) if error.problem().is_some_and(|problem| matches!(problem.status, 404 | 405)) => {
-            cluster.nodes.iter().map(without_details).collect()
-        }
-        Err(error) => return Err(error.into()),
-    };
+    let reports = with_voters(client.cluster().nodes().await?);
     // Probes need no token, and nodes answer them over plain HTTP even if they have a certificate.
     let anonymous = Target::select(global)?.credentials.without_token().timeout(PROBE_TIMEOUT);
     let members = reports.into_iter().map(|report| async {
@@ -138,10 +128,12 @@ async fn confirmed_status(client: &Client) -> Result<Option<StatusWithAccess>, F
     }
 }
 
-fn without_details(node: &ClusterNode) -> NodeReport {
-    let mut report = NodeReport::from(node.clone());
-    report.voter = node.role != NodeRole::Learner;
-    report
+/// An older release does not say which nodes are voters, so their roles decide.
+fn with_voters(mut reports: Vec<NodeReport>) -> Vec<NodeReport> {
+    if !reports.iter().any(|report| report.voter) {
+        reports.iter_mut().for_each(|report| report.voter = report.node.role != NodeRole::Learner);
+    }
+    reports
 }
 
 async fn probe(builder: ClientBuilder, address: &str) -> Result<Probe, String> {
