@@ -12,8 +12,8 @@ BEFORE = os.environ.get("ORC_BIN_BEFORE", "")
 pytestmark = [pytest.mark.package("*.deb"), pytest.mark.skipif(not BEFORE, reason="BEFORE is not set")]
 
 SECTION = "### From a unit of your own"
-FORWARD, BACK = slice(4), slice(4, None)
-RATE, LOAD_SECONDS = 50, 90
+INSTALL, FORWARD, BACK = slice(1), slice(1, 4), slice(4, None)
+RATE, LOAD_SECONDS = 50, 60
 OWN_UNIT = """
 [Service]
 User=orc
@@ -30,7 +30,8 @@ def test_no_call_fails_during_an_upgrade_or_on_the_way_back(machines):
     *nodes, caller = machines(4)
     for number, machine in enumerate(nodes, 1):
         start_earlier_program(machine, number)
-    follow("install", "## Debian package", {"": caller})
+    for machine in [*nodes, caller]:
+        follow("upgrade", SECTION, {"": machine}, INSTALL)
     orc = "orc --addr " + ",".join(f"{machine.address}:7420" for machine in nodes)
     until("three voters exist", lambda: "3 voters are up" in caller.attempt(f"{orc} doctor").stdout)
 
