@@ -6,6 +6,7 @@ A test is skipped if its package is missing. ORC_BIN_BEFORE names the program of
 """
 
 import os
+import subprocess
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 
@@ -13,6 +14,8 @@ import pytest
 
 from pages import ROOT
 from systems import IMAGE, NETWORK, PACKAGES, Machine, execute
+
+DEBOOTSTRAP_TIMEOUT_SECONDS = 600
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -29,8 +32,9 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 
 @pytest.fixture(scope="session")
 def debian() -> None:
-    root = execute(str(ROOT / "tools/debian_root.sh"), "ca-certificates", "tzdata", "systemd", "systemd-sysv")
-    execute("docker", "import", root.splitlines()[-1], IMAGE)
+    build = [ROOT / "tools/debian_root.sh", "ca-certificates", "tzdata", "systemd", "systemd-sysv"]
+    root = subprocess.run(build, stdout=subprocess.PIPE, text=True, timeout=DEBOOTSTRAP_TIMEOUT_SECONDS, check=True)
+    execute("docker", "import", root.stdout.strip(), IMAGE)
     execute("docker", "network", "create", "--subnet", "10.0.0.0/24", "--gateway", "10.0.0.254", NETWORK)
 
 
