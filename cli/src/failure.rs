@@ -22,6 +22,9 @@ pub enum Failure {
     /// A request to the cluster failed.
     #[error(transparent)]
     Call(#[from] Error),
+    /// The node that `--local` names cannot be reached.
+    #[error(transparent)]
+    LocalNodeDown(Error),
     /// Invalid command line.
     #[error("{0}")]
     Usage(String),
@@ -72,6 +75,9 @@ pub enum Failure {
     Unexpected(String),
 }
 
+pub(super) const START_LOCAL_NODE: &str =
+    "start the node; for a service, `systemctl status orc` shows why it has stopped";
+
 /// The exit codes of all commands. The codes of `orc server` are defined in the `node` package.
 pub(super) const EXIT_CODES: [(&str, &str); 16] = [
     ("0", "success"),
@@ -99,6 +105,18 @@ impl Failure {
     /// Adds advice to the error.
     pub(super) fn advise(self, advice: String) -> Failure {
         Failure::Advised(Box::new(self), advice)
+    }
+
+    /// Replaces the usual advice for an unreachable node, `orc dev`, which is wrong on a node's machine.
+    pub(super) fn on_local_node(self) -> Failure {
+        match self {
+            Failure::Call(error @ Error::Unreachable { .. })
+                if error.problem().is_none() && !orc_client::tls::is_untrusted(&error) =>
+            {
+                Failure::LocalNodeDown(error)
+            }
+            other => other,
+        }
     }
 
     /// Logs the error instead of printing it, because plain text on stderr would corrupt a JSON log.
@@ -130,7 +148,7 @@ impl Failure {
 
     pub fn exit_code(&self) -> ExitCode {
         ExitCode::from(match self {
-            Failure::Call(error) => code_of(error),
+            Failure::Call(error) | Failure::LocalNodeDown(error) => code_of(error),
             Failure::Usage(_) | Failure::Config(_) => 2,
             Failure::Untrusted(_) => 4,
             Failure::Worker(WorkerError::Refused(problem)) if matches!(problem.status, 401 | 403) => 4,
@@ -157,6 +175,10 @@ impl Failure {
             | Failure::Logged(_)
             | Failure::StdoutClosed => {}
             Failure::Call(error) => print_call_error(error, format),
+            Failure::LocalNodeDown(error) => {
+                headline(error.code(), &with_sources(error));
+                hint(START_LOCAL_NODE);
+            }
             Failure::Advised(failure, advice) => {
                 failure.print(format);
                 if !matches!(format, Format::Json | Format::Jsonl) {

@@ -252,7 +252,7 @@ pub async fn dispatch(
         logging::start("warn", global.verbose, LogFormat::Text);
     }
     let out = Out::new(&global);
-    match command {
+    let done = match command {
         Command::Run(args) => runs::start::run(&global, &out, *args).await,
         Command::Runs(command) => runs::run(&global, &out, command).await,
         Command::Logs(args) => logs::run(&global, &out, args).await,
@@ -291,7 +291,8 @@ pub async fn dispatch(
         Command::Context(command) => context::run(&out, command),
         Command::Options => args::options(&out),
         Command::Version => version(&out),
-    }
+    };
+    if global.local.is_some() { done.map_err(Failure::on_local_node) } else { done }
 }
 
 fn completions(shell: clap_complete::Shell) -> Result<(), Failure> {

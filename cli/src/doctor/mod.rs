@@ -15,6 +15,7 @@ use serde::Serialize;
 use crate::{
     Failure, Global, Out,
     connect::{self, Target, with_timeout},
+    failure::START_LOCAL_NODE,
     healthcheck::reason_of,
     output::style,
 };
@@ -108,12 +109,12 @@ async fn collect(global: &Global) -> Result<Facts, Failure> {
     })
 }
 
-/// The usual advice for an unreachable node suggests `orc dev`, which is wrong on a node's machine.
+/// On a node's machine, a stopped node is a failed check.
 fn first_failure(global: &Global, error: orc_client::Error) -> Failure {
     match &global.local {
         Some(folder) if error.problem().is_none() => {
             Failure::NotReady(format!("the node of {} does not answer", folder.display()))
-                .advise("start it; for a service, `systemctl status orc` shows why it has stopped".to_owned())
+                .advise(START_LOCAL_NODE.to_owned())
         }
         Some(_) | None => error.into(),
     }
