@@ -8,12 +8,12 @@ use clap_mangen::{
     roff::{Roff, roman},
 };
 
-use crate::{Cli, Failure};
+use crate::{Cli, Failure, args::hide_global_options};
 
 pub(super) fn run(folder: &Path) -> Result<(), Failure> {
     // Only the page of `orc` itself lists the global options.
     let root = Cli::command().disable_help_subcommand(true);
-    let mut hidden = root.clone().mut_args(|arg| if arg.is_global_set() { arg.hide(true) } else { arg });
+    let mut hidden = hide_global_options(root.clone());
     hidden.build();
     fs::create_dir_all(folder)
         .and_then(|()| write_page(root, folder))

@@ -63,12 +63,11 @@ fn read(words: &[OsString]) -> Result<Cli, clap::Error> {
 /// Builds the command tree and hides the global options from the help.
 fn command() -> Command {
     let output = std::env::var("ORC_OUTPUT").ok();
-    let command =
-        with_variables(Cli::command(), output.as_deref()).mut_args(|arg| match arg.is_global_set() {
-            true => arg.hide(true),
-            false => arg,
-        });
-    with_shared_help(command)
+    with_shared_help(hide_global_options(with_variables(Cli::command(), output.as_deref())))
+}
+
+pub(crate) fn hide_global_options(command: Command) -> Command {
+    command.mut_args(|arg| if arg.is_global_set() { arg.hide(true) } else { arg })
 }
 
 fn with_shared_help(command: Command) -> Command {
