@@ -119,11 +119,14 @@ impl Member {
 }
 
 fn connection(facts: &Facts, problems: &mut Problems) -> String {
-    let is_member =
-        |address: &str| facts.members.iter().any(|one| address.ends_with(&one.report.node.http_addr));
-    for (address, reason) in facts.dead_addresses.iter().filter(|(address, _)| !is_member(address)) {
-        problems
-            .warn(format!("{address}: {reason}"), "correct this address in --addr, ORC_ADDR or the context");
+    for (address, reason) in &facts.dead_addresses {
+        let fix = match facts.members.iter().find(|one| address.ends_with(&one.report.node.http_addr)) {
+            // Another line reports this member.
+            Some(member) if member.is_down() || member.probe.is_err() => continue,
+            Some(_) => "the node answers over plain HTTP: check its certificate, and ORC_CA or the context",
+            None => "correct this address in --addr, ORC_ADDR or the context",
+        };
+        problems.warn(format!("{address}: {reason}"), fix);
     }
     for member in facts.members.iter().filter(|member| !member.is_down()) {
         if let Err(reason) = &member.probe {
@@ -408,6 +411,14 @@ mod tests {
         check(
             |facts| facts.dead_addresses.push(("https://typo:7420".to_owned(), "unknown".to_owned())),
             &["warning connection: https://typo:7420: unknown"],
+        );
+    }
+
+    #[test]
+    fn a_bad_certificate_of_a_running_node_is_reported() {
+        check(
+            |facts| facts.dead_addresses.push(("https://10.0.0.2:7420".to_owned(), "expired".to_owned())),
+            &["warning connection: https://10.0.0.2:7420: expired"],
         );
     }
 
