@@ -34,14 +34,15 @@ where
     let Some(rate) = options.rate else {
         return closed_loop(options.in_flight, recorder, operation).await;
     };
-    let ended = recorder.clone();
+    let (ended, retries) = (recorder.clone(), options.retries);
     let recorded = move |number: u64, intended: Instant| {
         let index = usize::try_from(number).unwrap_or_default();
         let (recorder, work) = (ended.clone(), operation(index, number));
         async move {
             let result = work.await;
             match result.as_ref().err().and_then(Error::problem) {
-                Some(problem) if problem.executed == Some(false) => recorder.refused(intended),
+                // After retries, a refusal describes only the last try.
+                Some(problem) if !retries && problem.executed == Some(false) => recorder.refused(intended),
                 _ => recorder.ended(intended, &result),
             }
         }

@@ -101,6 +101,8 @@ impl Recorder {
             p50_ms: at(0.5),
             p90_ms: at(0.9),
             p99_ms: at(0.99),
+            p999_ms: at(0.999),
+            max_ms: at(1.0),
             errors: samples.errors,
             first_error: samples.first_error.clone(),
             refused: samples.refusals.len(),
@@ -135,6 +137,18 @@ mod tests {
             assert!((found - expected).abs() < 1.0, "{found} is not about {expected}");
         }
         assert!((measured.rate - 1.0).abs() < 1e-9 && measured.errors == 0);
+    }
+
+    #[test]
+    fn a_stall_that_the_p99_misses_shows_in_the_higher_figures() {
+        let now = Instant::now();
+        let recorder = recorder(now, Duration::from_secs(100));
+        for milliseconds in [vec![1; 9_980], vec![500; 19], vec![3_000]].concat() {
+            recorder.within(now, now + Duration::from_millis(milliseconds), |samples| &mut samples.latencies);
+        }
+        let measured = recorder.measured().expect("some operations were recorded");
+        let figures = [measured.p99_ms, measured.p999_ms, measured.max_ms];
+        assert_eq!(figures.map(|ms| (ms / 100.0).round() as u32), [0, 5, 30], "{measured:?}");
     }
 
     #[test]

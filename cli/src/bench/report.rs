@@ -17,6 +17,9 @@ pub struct RoundResult {
     pub p90_ms: f64,
     /// 99th percentile of the latency.
     pub p99_ms: f64,
+    /// 99.9th percentile of the latency.
+    pub p999_ms: f64,
+    pub max_ms: f64,
     /// Failed operations, including those during the warm-up.
     pub errors: u64,
     pub first_error: Option<String>,
@@ -99,6 +102,10 @@ pub struct Report {
     pub p90_ms: f64,
     /// 99th percentile of the latency.
     pub p99_ms: f64,
+    /// 99.9th percentile of the latency.
+    pub p999_ms: f64,
+    /// The highest latency in any round.
+    pub max_ms: f64,
     /// Failed operations in all rounds.
     pub errors: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -176,6 +183,8 @@ pub(super) fn report(options: &Options, rounds: &[RoundResult], cluster: Option<
         p50_ms: median_of(|round| round.p50_ms),
         p90_ms: median_of(|round| round.p90_ms),
         p99_ms: median_of(|round| round.p99_ms),
+        p999_ms: median_of(|round| round.p999_ms),
+        max_ms: rounded(rounds.iter().map(|round| round.max_ms).fold(0.0, f64::max)),
         errors: rounds.iter().map(|round| round.errors).sum(),
         first_error: rounds.iter().find_map(|round| round.first_error.clone()),
         op: options.work.state_op(),
@@ -247,6 +256,8 @@ mod tests {
             p50_ms: 1.0,
             p90_ms: 1.0,
             p99_ms: 1.0,
+            p999_ms: 1.0,
+            max_ms: 1.0,
             errors: 0,
             first_error: None,
             refused: 0,
