@@ -236,7 +236,7 @@ limits: setup ## MINUTES=30 at every limit at once; fails above 1 GiB a node, p9
 
 soak: setup ## five nodes for an hour at 70 % of their peak, one restarted every five minutes; ARGS="--rate 100 --minutes 5"
 	cargo build --release -p orc-node --bin orc
-	@$(PYTHON) tools/soak.py --binary $(TARGET_DIR)/release/orc $(ARGS)
+	@$(PYTHON) tools/soak.py --binary $(TARGET_DIR)/release/orc --logs $(TARGET_DIR)/soak $(ARGS)
 
 SEEDS ?= 64
 FROM ?= 1

@@ -16,7 +16,7 @@ from http.client import HTTPConnection
 from pathlib import Path
 from statistics import median
 
-from machine import free_ports, resident_mib
+from machine import disk_mib, free_ports, resident_mib
 from peers import install
 from peers.processes import Failed, Processes, call
 
@@ -205,7 +205,7 @@ def ended_row(orc, count, arguments):
         processes.wait_for("node-1 to accept a write", lambda: cluster.write(0), 30)
         old = fill(cluster, count)
         row = {"ended": cluster.ended(), "MiB after load": cluster.memory_mib()}
-        row["data MiB"] = data_mib(cluster.folder(1))
+        row["data MiB"] = disk_mib(cluster.folder(1))
         say("lists, restarts")
         row |= {name: cluster.median_ms(f"/api/v1/runs?limit=50{query}") for name, query in PAGES.items()}
         found = cluster.call("GET", "/api/v1/runs?limit=50&label=growth:rare")
@@ -268,18 +268,6 @@ def join_ms(cluster):
     cluster.processes.wait_for("a cluster of one", lambda: cluster.voters() == ["node-1"], 30)
     cluster.stop(2)
     return took
-
-
-def data_mib(folder):
-    """Returns the disk usage of a folder. Hard-linked files, which snapshots use, count once."""
-    sizes = {}
-    for path in folder.rglob("*"):
-        try:
-            found = path.lstat()
-        except FileNotFoundError:
-            continue  # a compaction has just deleted the file
-        sizes[found.st_ino] = 512 * found.st_blocks
-    return sum(sizes.values()) / 2**20
 
 
 # Requests and output.

@@ -1,7 +1,8 @@
-"""Finds free ports and measures the memory use of processes."""
+"""Finds free ports and measures the memory of processes and the disk space of folders."""
 
 import os
 import socket
+from contextlib import suppress
 from pathlib import Path
 
 
@@ -23,3 +24,14 @@ def resident_mib(pid: int) -> float:
     except OSError:
         return 0.0
     return int(fields[1]) * os.sysconf("SC_PAGE_SIZE") / 2**20
+
+
+def disk_mib(folder: Path) -> float:
+    """Counts a file once, even if snapshots have further links to it."""
+    blocks = {}
+    for parent, _, names in os.walk(folder):
+        for name in names:
+            with suppress(FileNotFoundError):
+                found = os.stat(os.path.join(parent, name))
+                blocks[found.st_ino] = found.st_blocks
+    return sum(blocks.values()) * 512 / 2**20

@@ -1,26 +1,29 @@
-"""make soak: runs a cluster with access on at a share of its peak, and restarts its nodes in turn.
+"""make soak: runs a cluster with access on at a share of its peak, and restarts the leader and a follower in turn.
 
-Prints the latency, the failed calls, and each node's processor time, memory and disk. Exits with 1 if a call fails.
+Prints the latency, the failed calls, and each node's processor time, memory and disk. Exits with 1 if a call fails or
+if the cluster does not keep up with the load.
 """
 
 import argparse
 import json
 import os
 import shlex
+import shutil
 import signal
 import subprocess
 import sys
 import tempfile
 import time
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
 
-from machine import free_ports, resident_mib
+from machine import disk_mib, free_ports, resident_mib
 
 SAMPLE_EVERY_S = 5
 REPORT_EVERY_S = 60
 TIMEOUT_S = 120
+RATE_SHARE_MIN = 0.99
 PEAK_SECONDS, PEAK_ROUNDS, PEAK_IN_FLIGHT = 10, 3, 256
 
 
@@ -30,7 +33,7 @@ class Node:
         self.address, self.peer = f"127.0.0.1:{http}", f"127.0.0.1:{peer}"
         self.data = cluster.folder / f"node-{number}"
         self.process: subprocess.Popen[bytes] | None = None
-        self.earlier_processor_s = self.memory_max_mib = self.disk_max_mib = 0.0
+        self.started_at = self.earlier_processor_s = self.memory_max_mib = self.disk_max_mib = 0.0
 
     def start(self) -> None:
         """Returns when the node is ready."""
@@ -42,7 +45,8 @@ class Node:
         ]
         with self.data.with_suffix(".log").open("ab") as log:
             self.process = subprocess.Popen(command, stdout=log, stderr=log, env=self.cluster.environment)
-        deadline = time.monotonic() + TIMEOUT_S
+        self.started_at = time.monotonic()
+        deadline = self.started_at + TIMEOUT_S
         while self.cluster.orc("healthcheck", "--addr", self.address, check=False).returncode != 0:
             if self.process.poll() is not None or time.monotonic() > deadline:
                 sys.exit(f"node-{self.number} did not become ready:\n{self.log_tail()}")
@@ -80,9 +84,11 @@ class Node:
 
 
 class Cluster:
-    def __init__(self, binary: str, size: int, cleanup: ExitStack) -> None:
+    def __init__(self, binary: str, size: int, cleanup: ExitStack, logs: Path | None = None) -> None:
         self.binary, self.cleanup = binary, cleanup
         self.folder = Path(cleanup.enter_context(tempfile.TemporaryDirectory(prefix="orc-soak-")))
+        if logs:
+            cleanup.callback(self.copy_logs, logs)
         self.key = self.folder / "cluster.pem"
         self.environment = {name: value for name, value in os.environ.items() if not name.startswith("ORC_")}
         self.environment["ORC_CONTEXT"] = "none"
@@ -96,6 +102,12 @@ class Cluster:
         self.environment |= dict(word.split("=", 1) for word in shlex.split(exports.stdout) if "=" in word)
         self.environment["ORC_ADDR"] = ",".join(f"https://{node.address}" for node in self.nodes)
 
+    def copy_logs(self, target: Path) -> None:
+        target.mkdir(parents=True, exist_ok=True)
+        for log in self.folder.glob("*.log"):
+            shutil.copy(log, target)
+        print(f"the nodes' logs are in {target}")
+
     def orc(self, *arguments: str, check: bool = True) -> subprocess.CompletedProcess[str]:
         command = [self.binary, *arguments]
         done = subprocess.run(
@@ -104,6 +116,14 @@ class Cluster:
         if check and done.returncode != 0:
             sys.exit(f"{shlex.join(command)} failed:\n{done.stderr}")
         return done
+
+    def leader(self) -> Node:
+        deadline = time.monotonic() + TIMEOUT_S
+        while not (name := json.loads(self.orc("cluster", "status", "-o", "json").stdout).get("leader")):
+            if time.monotonic() > deadline:
+                sys.exit("the cluster has no leader")
+            time.sleep(0.2)
+        return next(node for node in self.nodes if name == f"node-{node.number}")
 
     def start_load(self, *flags: str) -> subprocess.Popen[str]:
         command = [self.binary, "bench", "w1", "--quiet", "-o", "json", *flags]
@@ -119,12 +139,14 @@ def main() -> int:
     rate = arguments.rate or round(measure_peak(arguments) * arguments.percent / 100)
     print(f"{arguments.nodes} nodes, {rate} runs/s for {arguments.minutes:g} min", flush=True)
     with ExitStack() as cleanup:
-        cluster, seconds = Cluster(arguments.binary, arguments.nodes, cleanup), round(arguments.minutes * 60)
+        cluster = Cluster(arguments.binary, arguments.nodes, cleanup, arguments.logs)
+        seconds = round(arguments.minutes * 60)
         load = cluster.start_load("--rate", str(rate), "--retry", "--seconds", str(seconds))
         restart_count = watch(cluster, load, seconds, arguments.restart_every)
         report = report_of(load)
         failed = report["errors"] + report["refused"]
-        print(f"\n{report['rate']:.0f} runs/s; p50 {report['p50Ms']} ms, p99 {report['p99Ms']} ms")
+        latencies = {"p50": "p50Ms", "p99": "p99Ms", "p99.9": "p999Ms", "longest": "maxMs"}
+        print(f"\n{report['rate']:.0f} runs/s;", ", ".join(f"{name} {report[key]} ms" for name, key in latencies.items()))
         print(f"{restart_count} restarts, {failed} failed calls {report.get('firstError', '')}")
         print("node  processors  memory MiB (most)  disk MiB (most)")
         for node in cluster.nodes:
@@ -132,6 +154,8 @@ def main() -> int:
             used = node.processor_s() / seconds
             print(f"{node.number:>4}  {used:>10.2f}  {memory:>10.0f} ({node.memory_max_mib:>4.0f})", end="")
             print(f"  {disk:>8.0f} ({node.disk_max_mib:>4.0f})")
+        if report["rate"] < RATE_SHARE_MIN * rate:
+            sys.exit(f"the cluster did not keep up with {rate} runs/s")
     return 1 if failed else 0
 
 
@@ -159,11 +183,19 @@ def watch(cluster: Cluster, load: subprocess.Popen[str], seconds: int, restart_e
             print(f"{elapsed / 60:4.0f} min  largest node: {memory:.0f} MiB memory, {disk:.0f} MiB disk", flush=True)
         # The restarts fall in the middle of their intervals, so the last one is also under load.
         if restart_every_s and (restart_count + 0.5) * restart_every_s <= elapsed < seconds:
-            node, stopped = cluster.nodes[restart_count % len(cluster.nodes)], time.monotonic()
-            node.restart()
+            restart_one(cluster, is_leaders_turn=restart_count % 2 == 0)
             restart_count += 1
-            print(f"{'':10}node-{node.number} restarted, ready after {time.monotonic() - stopped:.1f} s", flush=True)
     return restart_count
+
+
+def restart_one(cluster: Cluster, is_leaders_turn: bool) -> None:
+    """Of the followers, restarts the one that has run longest."""
+    leader = cluster.leader()
+    node = leader if is_leaders_turn else min(cluster.nodes, key=lambda one: (one is leader, one.started_at))
+    stopped = time.monotonic()
+    node.restart()
+    role = "leader" if node is leader else "follower"
+    print(f"{'':10}node-{node.number} ({role}) restarted, ready after {time.monotonic() - stopped:.1f} s", flush=True)
 
 
 def report_of(load: subprocess.Popen[str]) -> Any:
@@ -173,20 +205,10 @@ def report_of(load: subprocess.Popen[str]) -> Any:
     return json.loads(output)
 
 
-def disk_mib(folder: Path) -> float:
-    """Counts a file once, even if snapshots have further links to it."""
-    blocks = {}
-    for parent, _, names in os.walk(folder):
-        for name in names:
-            with suppress(FileNotFoundError):
-                found = os.stat(os.path.join(parent, name))
-                blocks[found.st_ino] = found.st_blocks
-    return sum(blocks.values()) * 512 / 2**20
-
-
 def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--binary", required=True, help="the orc program")
+    parser.add_argument("--logs", type=Path, metavar="FOLDER", help="keeps the nodes' logs there")
     parser.add_argument("--nodes", type=int, default=5)
     parser.add_argument("--minutes", type=float, default=60)
     parser.add_argument("--percent", type=float, default=70, help="the load, as a share of the measured peak")
