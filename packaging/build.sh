@@ -53,7 +53,8 @@ install_files() {
   install -m 644 LICENSE "$share/doc/orc/copyright"
   install -m 644 docs/operations/install.md "$share/doc/orc"
   install -D -m 644 -t "$share/doc/orc/examples" examples/*.yaml
-  python3 packaging/licenses.py | gzip --best --no-name >"$share/doc/orc/third-party-licenses.gz"
+  [ -e "$work/licenses.gz" ] || python3 packaging/licenses.py | gzip --best --no-name >"$work/licenses.gz"
+  install -m 644 "$work/licenses.gz" "$share/doc/orc/third-party-licenses.gz"
 }
 
 deb() {
