@@ -73,6 +73,7 @@ spec:
             - { name: ORC_JOIN, value: "orc-0.orc-nodes:7520,orc-1.orc-nodes:7520,orc-2.orc-nodes:7520" }
             - { name: ORC_TLS_NAMES, value: "$(POD_NAME).orc-nodes,orc,orc.$(NAMESPACE).svc" }
             - { name: ORC_ACCESS, value: "on" }
+            - { name: ORC_PRESET, value: production }
             - { name: ORC_CLUSTER_KEY, value: /run/secrets/orc/cluster.pem }
             - { name: ORC_LOG_FORMAT, value: json }
           ports:

@@ -10,9 +10,8 @@ FOLDER = Path(__file__).resolve().parents[2] / "deploy/kubernetes"
 Manifest = dict[str, Any]
 
 KUSTOMIZATION: Manifest = yaml.safe_load((FOLDER / "kustomization.yaml").read_text())
-MANIFESTS: list[Manifest] = [
-    manifest for name in KUSTOMIZATION["resources"] for manifest in yaml.safe_load_all((FOLDER / name).read_text())
-]
+FILES = [*KUSTOMIZATION["resources"], "restore.yaml"]
+MANIFESTS: list[Manifest] = [one for name in FILES for one in yaml.safe_load_all((FOLDER / name).read_text())]
 
 
 def find(kind: str, name: str) -> Manifest:

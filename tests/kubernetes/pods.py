@@ -68,7 +68,7 @@ class Pod:
         fields = {"metadata.name": self.name, "metadata.namespace": NAMESPACE}
         # A nearly full disk of the test machine must not stop a node.
         variables = {"PATH": "/run/bin:/usr/bin:/bin", "ORC_DISK_LOW_PERCENT": "0", "ORC_DISK_FULL_PERCENT": "0"}
-        for variable in self.container["env"]:
+        for variable in self.container.get("env", []):
             match variable:
                 case {"value": value}:
                     variables[variable["name"]] = expand(value, variables)

@@ -2,6 +2,8 @@
 
 import json
 import os
+import re
+import shlex
 import subprocess
 import time
 from collections.abc import Callable, Iterator
@@ -10,8 +12,10 @@ from pathlib import Path
 
 import pytest
 
+from manifests import find
 from pods import TIMEOUT_SECONDS, Cluster, Pod
 
+PAGE = Path(__file__).resolve().parents[2] / "docs/operations/kubernetes.md"
 CAN_ISOLATE = subprocess.run(["unshare", "--net", "--mount", "true"], capture_output=True, check=False).returncode == 0
 pytestmark = pytest.mark.skipif(not CAN_ISOLATE, reason="the pods need root and namespaces")
 
@@ -76,6 +80,26 @@ def test_the_first_pod_joins_under_a_new_id_after_losing_its_volume(cluster: Clu
     new = "node-" + first.execute("cat node-id").stdout.strip()
     wait_until("the new node votes", lambda: voters(second) == sorted([new, "node-2", "node-3"]))
     assert json.loads(orc(first, "state get kept -o json"))["value"] == 7
+
+
+def test_a_backup_is_restored_after_all_volumes_are_lost(cluster: Cluster) -> None:
+    first = cluster.nodes[0]
+    orc(first, "cluster backup orc.backup")
+    backup = (first.folder / "data/orc.backup").read_bytes()
+    for pod in cluster.nodes:
+        pod.kill()
+        pod.delete_volumes()
+
+    # A pod with the name of the first node gets that node's volume.
+    restoring = Pod(cluster, first.name, find("Job", "orc-restore"), first.network_pid)
+    [command] = re.findall(r"exec -i job/orc-restore -- (.*) < orc.backup", PAGE.read_text())
+    subprocess.run(restoring.inside(shlex.split(command)), input=backup, timeout=TIMEOUT_SECONDS, check=True)
+
+    for pod in reversed(cluster.nodes):
+        pod.start()
+    wait_until_ready(cluster.nodes)
+    wait_until("three voters exist", lambda: len(voters(first)) == 3)
+    assert json.loads(orc(cluster.nodes[2], "state get kept -o json"))["value"] == 7
 
 
 def orc(pod: Pod, arguments: str) -> str:
