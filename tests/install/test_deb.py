@@ -32,11 +32,17 @@ def test_one_machine_from_installation_to_purge(machines):
     assert "completed" in machine.run(f"grep -x '# mine' /etc/orc/orc.toml && {ORC} runs list")
 
     machine.run(f"{ORC} state set marker saved && {ORC} cluster backup orc.backup && {ORC} state set marker later")
+    machine.run("cp /var/lib/orc/cluster.pem .")
     follow("install", "## Restore a backup", {"": machine})
     assert "saved" in machine.run(f"{ORC} state get marker")
 
+    machine.run("systemctl stop orc")
+    stopped = machine.attempt(f"{ORC} runs list")
+    assert stopped.returncode == 7
+    assert "systemctl status orc" in stopped.stdout
+
     # Without its data, the node does not create a second cluster.
-    machine.run("systemctl stop orc && mv /var/lib/orc /var/lib/saved")
+    machine.run("mv /var/lib/orc /var/lib/saved")
     assert not machine.succeeds("systemctl start orc")
     assert machine.unit("ActiveState") == "failed"
     machine.run("rm -r /var/lib/orc && mv /var/lib/saved /var/lib/orc && systemctl start orc")
@@ -90,3 +96,16 @@ def test_three_machines_form_a_cluster_and_start_one_by_one_after_an_outage(mach
     for machine in others:
         machine.run("systemctl start orc")
     until("the first node runs", lambda: first.unit("StatusText") == "running")
+
+
+def test_a_backup_is_restored_on_a_new_machine(machines):
+    old, new = machines(2)
+    for machine in (old, new):
+        follow("install", "## Debian package", {"": machine})
+    follow("install", "## One machine", {"": old}, slice(2))
+    old.run(f"{ORC} state set marker saved && {ORC} cluster backup /tmp/orc.backup")
+    for path in ("/tmp/orc.backup", "/var/lib/orc/cluster.pem"):
+        new.run(f"echo {old.run(f'base64 --wrap 0 {path}')} | base64 --decode > $(basename {path})")
+    follow("install", "## Restore a backup", {"": new})
+    assert "saved" in new.run(f"{ORC} state get marker")
+    assert new.unit("UnitFileState") == "enabled"

@@ -52,6 +52,7 @@ def test_no_call_fails_during_an_upgrade_or_on_the_way_back(machines):
         assert failed == 0 and report["rate"] > 0.9 * RATE, report
         assert name in caller.run(f"{orc} state get last-step")
 
+    assert not nodes[0].succeeds("grep ^bootstrap /etc/orc/orc.toml")
     pid = nodes[0].unit("MainPID")
     nodes[0].run("apt-get purge -y orc")
     assert (nodes[0].unit("MainPID"), nodes[0].unit("UnitFileState")) == (pid, "enabled")

@@ -168,7 +168,7 @@ NOT_RUN = {
     "docs/operations/docker.md": [NotRun(".", "needs Docker; tests/install and `make docker-demo` run it")],
     "docs/operations/install.md": [NotRun(".", "needs root and a package; tests/install runs it")],
     "docs/operations/upgrade.md": [
-        NotRun("apt-get|systemctl|cp |mkdir|mv ", "needs root and a package; tests/install runs it"),
+        NotRun("apt-get|systemctl|/usr/bin/orc |mkdir|mv ", "needs root and a package; tests/install runs it"),
     ],
     "docs/operations/kubernetes.md": [
         NotRun("docker |kubectl ", "needs Kubernetes; tests/kubernetes runs the pods without it"),
