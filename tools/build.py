@@ -5,6 +5,7 @@ The build has the profile and the features of `make test`, so the two commands c
 
 import json
 import os
+import shutil
 import subprocess
 import threading
 import time
@@ -16,10 +17,12 @@ ROOT = Path(__file__).resolve().parent.parent
 # With an example among the targets, cargo selects the features that the tests of the workspace need.
 BUILD = ["cargo", "build", "--locked", "--workspace", "--bin", "orc", "--example", "basic_usage"]
 REPORT_EVERY_S = 15
-# The rough processor time of each part of a first build.
-ROCKSDB_S = 480
-OWN_PACKAGE_S = 30
-OTHER_PACKAGE_S = 2
+# The processor time of each part of a first build, on the machine of docs/benchmarks.md.
+ROCKSDB_S = 700
+OWN_PACKAGE_S = 45
+OTHER_PACKAGE_S = 2.5
+# Small packages come first. The measured speed therefore counts fully only after well over this much work.
+SETTLING_S = 600
 
 
 class BuildFailed(Exception):
@@ -31,7 +34,7 @@ class Progress:
 
     def __init__(self, packages: set[str]) -> None:
         self.left, self.total_count = set(packages), len(packages)
-        self.began, self.done_s = time.monotonic(), 0
+        self.began, self.done_s = time.monotonic(), 0.0
 
     def record(self, package: str, was_cached: bool) -> None:
         if package in self.left:
@@ -40,8 +43,7 @@ class Progress:
 
     def describe(self) -> str:
         left_s = sum(map(cost_s, self.left.copy()))
-        # The speed of this machine is unknown at first.
-        pace = (time.monotonic() - self.began) / self.done_s if self.done_s >= 60 else 1 / processors()
+        pace = (time.monotonic() - self.began + SETTLING_S / processors()) / (self.done_s + SETTLING_S)
         return (
             f"compiled {self.total_count - len(self.left)} of {self.total_count} packages; {time_left(left_s * pace)}"
         )
@@ -49,11 +51,12 @@ class Progress:
 
 def build(say: Callable[[str], None]) -> str:
     """Returns the path of the program."""
-    due = time.monotonic() + ROCKSDB_S / processors()
-    with reporting(lambda: say(f"building RocksDB, the first of two parts; {time_left(due - time.monotonic())}")):
-        if subprocess.run([ROOT / "tools/rocksdb.sh"], check=False).returncode != 0:
-            raise BuildFailed
-    progress, program = Progress(packages_of_program()), None
+    if not shutil.which("cargo"):
+        say("cargo is missing: install Rust 1.95 or newer, for example with rustup")
+        raise BuildFailed
+    packages = packages_of_program()
+    build_rocksdb(say, afterwards_s=sum(map(cost_s, packages)) / processors())
+    progress, program = Progress(packages), None
     command = [*BUILD, "--quiet", "--message-format", "json-render-diagnostics"]
     with (
         reporting(lambda: say(progress.describe())),
@@ -70,6 +73,17 @@ def build(say: Callable[[str], None]) -> str:
     return str(program)
 
 
+def build_rocksdb(say: Callable[[str], None], afterwards_s: float) -> None:
+    due = time.monotonic() + ROCKSDB_S / processors()
+
+    def report() -> None:
+        say(f"building RocksDB, the first of two parts; {time_left(max(due - time.monotonic(), 0) + afterwards_s)}")
+
+    with reporting(report):
+        if subprocess.run([ROOT / "tools/rocksdb.sh"], check=False).returncode != 0:
+            raise BuildFailed
+
+
 def packages_of_program() -> set[str]:
     command = ["cargo", "tree", "--locked", "-p", "orc-node", "--edges", "normal,build", "--prefix", "none"]
     tree = subprocess.run(command, cwd=ROOT, check=True, stdout=subprocess.PIPE, text=True).stdout
@@ -82,7 +96,7 @@ def package_name(package_id: str) -> str:
     return rest.partition("@")[0] if "@" in rest else source.rpartition("/")[2]
 
 
-def cost_s(package: str) -> int:
+def cost_s(package: str) -> float:
     return OWN_PACKAGE_S if package.startswith("orc-") else OTHER_PACKAGE_S
 
 
