@@ -24,7 +24,10 @@ SAMPLE_EVERY_S = 5
 REPORT_EVERY_S = 60
 TIMEOUT_S = 120
 RATE_SHARE_MIN = 0.99
-PEAK_SECONDS, PEAK_ROUNDS, PEAK_IN_FLIGHT = 10, 3, 256
+# The default of `workflow.maxEndedRuns`. From then on, a node deletes as many runs as it stores.
+HISTORY_RUNS = 1_000_000
+PEAK_SECONDS = 180
+PEAK_IN_FLIGHT = 256
 
 
 class Node:
@@ -84,7 +87,7 @@ class Node:
 
 
 class Cluster:
-    def __init__(self, binary: str, size: int, cleanup: ExitStack, logs: Path | None = None) -> None:
+    def __init__(self, binary: str, size: int, cleanup: ExitStack, logs: Path | None) -> None:
         self.binary, self.cleanup = binary, cleanup
         self.folder = Path(cleanup.enter_context(tempfile.TemporaryDirectory(prefix="orc-soak-")))
         if logs:
@@ -136,11 +139,12 @@ class Cluster:
 def main() -> int:
     arguments = parse_arguments()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
-    rate = arguments.rate or round(measure_peak(arguments) * arguments.percent / 100)
-    print(f"{arguments.nodes} nodes, {rate} runs/s for {arguments.minutes:g} min", flush=True)
     with ExitStack() as cleanup:
         cluster = Cluster(arguments.binary, arguments.nodes, cleanup, arguments.logs)
+        rate = arguments.rate or round(measure_peak(cluster) * arguments.percent / 100)
+        print(f"{arguments.nodes} nodes, {rate} runs/s for {arguments.minutes:g} min", flush=True)
         seconds = round(arguments.minutes * 60)
+        processor_before_s = [node.processor_s() for node in cluster.nodes]
         load = cluster.start_load("--rate", str(rate), "--retry", "--seconds", str(seconds))
         restart_count = watch(cluster, load, seconds, arguments.restart_every)
         report = report_of(load)
@@ -149,9 +153,9 @@ def main() -> int:
         print(f"\n{report['rate']:.0f} runs/s;", ", ".join(f"{name} {report[key]} ms" for name, key in latencies.items()))
         print(f"{restart_count} restarts, {failed} failed calls {report.get('firstError', '')}")
         print("node  processors  memory MiB (most)  disk MiB (most)")
-        for node in cluster.nodes:
+        for node, before_s in zip(cluster.nodes, processor_before_s, strict=True):
             memory, disk = node.sample()
-            used = node.processor_s() / seconds
+            used = (node.processor_s() - before_s) / seconds
             print(f"{node.number:>4}  {used:>10.2f}  {memory:>10.0f} ({node.memory_max_mib:>4.0f})", end="")
             print(f"  {disk:>8.0f} ({node.disk_max_mib:>4.0f})")
         if report["rate"] < RATE_SHARE_MIN * rate:
@@ -159,14 +163,21 @@ def main() -> int:
     return 1 if failed else 0
 
 
-def measure_peak(arguments: argparse.Namespace) -> float:
-    """Uses a cluster of its own, so that the data of this load is not counted."""
-    print(f"measuring the peak for {PEAK_ROUNDS * PEAK_SECONDS} s", flush=True)
-    with ExitStack() as cleanup:
-        flags = ["--in-flight", str(PEAK_IN_FLIGHT), "--seconds", str(PEAK_SECONDS), "--repeat", str(PEAK_ROUNDS)]
-        peak: float = report_of(Cluster(arguments.binary, arguments.nodes, cleanup).start_load(*flags))["rate"]
+def measure_peak(cluster: Cluster) -> float:
+    """Fills the history first. A new cluster is faster, because it has little to compact and nothing to delete."""
+    run_count = 0.0
+    while run_count < HISTORY_RUNS:
+        rate = highest_rate(cluster, REPORT_EVERY_S)
+        run_count += rate * REPORT_EVERY_S
+        print(f"filling the history: {run_count:,.0f} of {HISTORY_RUNS:,} runs, at {rate:.0f} runs/s", flush=True)
+    print(f"measuring the peak for {PEAK_SECONDS} s", flush=True)
+    peak = highest_rate(cluster, PEAK_SECONDS)
     print(f"the peak is {peak:.0f} runs/s", flush=True)
     return peak
+
+
+def highest_rate(cluster: Cluster, seconds: int) -> float:
+    return float(report_of(cluster.start_load("--in-flight", str(PEAK_IN_FLIGHT), "--seconds", str(seconds)))["rate"])
 
 
 def watch(cluster: Cluster, load: subprocess.Popen[str], seconds: int, restart_every_s: int) -> int:
@@ -212,7 +223,7 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--nodes", type=int, default=5)
     parser.add_argument("--minutes", type=float, default=60)
     parser.add_argument("--percent", type=float, default=70, help="the load, as a share of the measured peak")
-    parser.add_argument("--rate", type=int, help="runs per second, instead of a share of the peak")
+    parser.add_argument("--rate", type=int, help="runs per second on a new cluster, instead of a share of the peak")
     parser.add_argument("--restart-every", type=int, default=300, metavar="SECONDS", help="0 restarts no node")
     return parser.parse_args()
 
