@@ -12,19 +12,24 @@ pub enum LogFormat {
     Json,
 }
 
+/// Libraries whose errors are expected or reported elsewhere.
+const NOISY: [&str; 6] = [
+    "openraft=error",
+    // An unreachable peer is logged on every heartbeat, although the node reports it once.
+    "openraft::replication=off",
+    "openraft::core=off",
+    // A caller that stops waiting for `/readyz` causes an error here. Real failures are logged in `raft_inner`.
+    "openraft::raft=off",
+    "openraft::raft::raft_inner=error",
+    // The client reports rejected certificates itself.
+    "rustls_platform_verifier=off",
+];
+
 /// Initializes logging. The level `default` applies unless `-v` or an environment variable overrides it.
 pub fn start(default: &str, verbose: u8, format: LogFormat) {
     let wanted = ["ORC_LOG", "RUST_LOG"]
         .iter()
         .find_map(|name| std::env::var(name).ok().filter(|text| !text.is_empty()));
-    // Silence two noisy libraries. `openraft` would log an unreachable peer on every heartbeat, although the
-    // node already reports the peer once. `rustls_platform_verifier` would log rejected certificates, which
-    // the client already reports.
-    let quiet = |level: &str| {
-        format!(
-            "{level},openraft=error,openraft::replication=off,openraft::core=off,rustls_platform_verifier=off"
-        )
-    };
     let directives = match verbose {
         0 => quiet(default),
         1 => quiet("info"),
@@ -53,4 +58,24 @@ pub fn start(default: &str, verbose: u8, format: LogFormat) {
             builder.json().flatten_event(true).try_init().ok()
         }
     };
+}
+
+fn quiet(level: &str) -> String {
+    format!("{level},{}", NOISY.join(","))
+}
+
+#[cfg(test)]
+mod tests {
+    use tracing::{Level, event_enabled};
+
+    use super::*;
+
+    #[test]
+    fn an_abandoned_probe_is_not_logged_but_a_failure_of_raft_is() {
+        let subscriber = tracing_subscriber::fmt().with_env_filter(quiet("info")).finish();
+        tracing::subscriber::with_default(subscriber, || {
+            assert!(!event_enabled!(target: "openraft::raft", Level::ERROR));
+            assert!(event_enabled!(target: "openraft::raft::raft_inner", Level::ERROR));
+        });
+    }
 }
