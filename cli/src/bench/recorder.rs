@@ -148,7 +148,7 @@ mod tests {
         }
         let measured = recorder.measured().expect("some operations were recorded");
         let figures = [measured.p99_ms, measured.p999_ms, measured.max_ms];
-        assert_eq!(figures.map(|ms| (ms / 100.0).round() as u32), [0, 5, 30], "{measured:?}");
+        assert_eq!(figures.map(|ms| format!("{:.1}", ms / 1e3)), ["0.0", "0.5", "3.0"]);
     }
 
     #[test]
