@@ -6,17 +6,18 @@ import shlex
 import tomllib
 from collections.abc import Callable
 from dataclasses import dataclass
-from itertools import pairwise
+from itertools import groupby, pairwise
 from pathlib import Path
 
 from pages import ROOT, page_names, require
 from session import Session
 
+SEPARATORS = {"&&", "&", "|", "<", ">", "--"}
+
 
 def check_command(session: Session, text: str) -> None:
     """Checks the `orc`, `make`, `cargo` and `docker` commands of a shell line without executing them."""
-    for part in re.split(r" (?:&&|&|\||>|--) ", re.sub(r"\s+# .*", "", text)):
-        program, *arguments = shlex.split(part)
+    for program, *arguments in split_commands(text):
         if program == "orc":
             check_orc(session, arguments)
         elif program == "make":
@@ -24,9 +25,15 @@ def check_command(session: Session, text: str) -> None:
         elif program == "cargo":
             check_cargo(arguments)
         elif program == "docker" and "-f" in arguments:
-            require((ROOT / arguments[arguments.index("-f") + 1]).exists(), f"`{part}`: no such file")
+            require((ROOT / arguments[arguments.index("-f") + 1]).exists(), f"`{text}`: no such file")
         elif program.startswith("target/"):
             check_cargo(["--bin", Path(program).name])
+
+
+def split_commands(text: str) -> list[list[str]]:
+    """Returns the words of each command in a shell line. An operator inside quotes is part of its word."""
+    words = shlex.split(re.sub(r"\s+# .*", "", text))
+    return [list(command) for is_operator, command in groupby(words, SEPARATORS.__contains__) if not is_operator]
 
 
 def check_orc(session: Session, arguments: list[str]) -> None:
