@@ -53,6 +53,8 @@ use replica_adapter::ReplicaAdapter;
 const DRAIN_WITHIN: Duration = Duration::from_secs(5);
 /// How often to check whether the node is ready.
 const READY_POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// How long a new node may delay its first line to learn the cluster's access mode.
+const ANNOUNCE_WITHIN: Duration = Duration::from_secs(5);
 
 /// Runs a node until `shutdown` completes, then stops it gracefully.
 pub async fn run(
@@ -123,7 +125,7 @@ async fn run_with(
     let mut node = Node::start(&config, secrets, parts)?;
     let url = format!("{}://{http_addr}", if encryption.is_offered() { "https" } else { "http" });
     let ready = async {
-        node.announce(&config, bound, &url).await?;
+        node.announce(&config, is_first_start, bound, &url).await?;
         node.become_ready(&config, is_first_start, pending_mode).await?;
         banner::show_dashboard(&config, &node.gateway.links.dashboard());
         banner::describe_access(&config, &node.gateway.cluster, &url);
@@ -333,18 +335,30 @@ impl Node {
     async fn announce(
         &mut self,
         config: &ServerConfig,
+        is_first_start: bool,
         bound: SocketAddr,
         url: &str,
     ) -> Result<(), ServerError> {
         let cluster = &self.gateway.cluster;
         let local_key = LocalKey::new(config, bound, url.to_owned(), self.gateway.create_local_key());
         self.background_tasks.push(tokio::spawn(local_key.publish(cluster.replica().trust()).await?));
+        let offers_https = url.starts_with("https:");
+        let expects_access = config.access.mode == AccessMode::On || config.access.invite.is_some();
+        if offers_https && is_first_start && !expects_access {
+            timeout(ANNOUNCE_WITHIN, self.catch_up()).await.ok();
+        }
         // Scripts read this line, so a key alone does not change the scheme of an open cluster.
-        let is_secured = [config.access.mode, cluster.access_mode()].contains(&AccessMode::On)
-            || config.access.invite.is_some();
-        let scheme = if is_secured && url.starts_with("https:") { "https" } else { "http" };
+        let is_secured = expects_access || cluster.access_mode() == AccessMode::On;
+        let scheme = if is_secured && offers_https { "https" } else { "http" };
         banner::announce(config, cluster.replica(), &format!("{scheme}://{bound}"));
         Ok(())
+    }
+
+    async fn catch_up(&self) {
+        while let Err(reason) = self.gateway.cluster.replica().ready() {
+            tracing::trace!(%reason, "not ready yet");
+            sleep(READY_POLL_INTERVAL).await;
+        }
     }
 
     /// Waits until the node has caught up, and then starts accepting requests. A new cluster is set up before
@@ -355,11 +369,7 @@ impl Node {
         is_first_start: bool,
         pending_mode: Option<AccessMode>,
     ) -> Result<(), ServerError> {
-        let replica = self.gateway.cluster.replica();
-        while let Err(reason) = replica.ready() {
-            tracing::trace!(%reason, "not ready yet");
-            sleep(READY_POLL_INTERVAL).await;
-        }
+        self.catch_up().await;
         if config.start == Start::Bootstrap {
             bootstrap::set_up(&self.gateway.cluster, &self.handles.proposer, config, is_first_start).await?;
         }

@@ -94,6 +94,26 @@ async fn a_founder_uses_the_operators_key_without_copying_it() {
 }
 
 #[tokio::test]
+async fn a_node_that_joins_with_only_the_key_announces_the_clusters_scheme() {
+    for (access, beginning) in [("--access=on", "node-2: https://"), ("--access=observe", "node-2: http://")]
+    {
+        let folder = tempfile::tempdir().expect("a folder");
+        let (data, key, output) = ["data", "key.pem", "output"].map(|name| folder.path().join(name)).into();
+        ClusterKey::generate().create(&key).expect("a file");
+        let key_flag = format!("--cluster-key={}", key.display());
+        let _founder = node::start(server(&data, &["--bootstrap", access, &key_flag])).await;
+        let cluster = local_client(&data).read("/cluster").await.ok(200);
+        let mut joiner = node::server(2, Some(&folder.path().join("joiner")));
+        joiner.args([&key_flag, "--join", cluster["nodes"][0]["peerAddr"].as_str().expect("an address")]);
+        let child = joiner.stdout(fs::File::create(&output).expect("a file")).spawn().expect("a process");
+        let _joiner = Node { address: String::new(), child, _stdin: None };
+        let first_line = || Some(fs::read_to_string(&output).ok()?.split_once('\n')?.0.to_owned());
+        let line = until(|| async { first_line() }).await;
+        assert!(line.starts_with(beginning), "{access}: {line}");
+    }
+}
+
+#[tokio::test]
 async fn an_invited_node_restarts_with_its_used_invitation() {
     let cluster = Secured::start(1).await;
     let invitation =
