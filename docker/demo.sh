@@ -2,11 +2,11 @@
 # make docker-demo: starts three nodes in containers, completes a run, then kills and restarts the leader.
 # Exits with status 0 only if every step succeeds.
 # By default, the binary is built on the host. If no registry is reachable, debootstrap builds the base image.
+# ORC_IMAGE names an existing image and skips the build.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 project=orc-demo
-export ORC_IMAGE=orc:demo
 export ORC_PORT_1="${ORC_PORT_1:-17420}" ORC_PORT_2="${ORC_PORT_2:-17421}" ORC_PORT_3="${ORC_PORT_3:-17422}"
 addresses="https://127.0.0.1:$ORC_PORT_1,https://127.0.0.1:$ORC_PORT_2,https://127.0.0.1:$ORC_PORT_3"
 
@@ -81,8 +81,11 @@ run_workflow() {
   timeout 60 docker exec "${containers[$node]}" orc --local data run /tmp/workflow.yaml --watch
 }
 
-build_image
-say "image $ORC_IMAGE is built"
+if [ -z "${ORC_IMAGE:-}" ]; then
+  export ORC_IMAGE=orc:demo
+  build_image
+  say "image $ORC_IMAGE is built"
+fi
 up=yes
 "${compose[@]}" up -d --no-build >"$work/up.log" 2>&1 || { cat "$work/up.log" >&2; fail "compose up"; }
 declare -A containers

@@ -2,7 +2,7 @@
 # Usage: tools/with_docker.sh COMMAND...
 # Runs COMMAND with a private Docker Engine, then removes the engine and its data. COMMAND finds the engine in
 # DOCKER_HOST, and a minimal Debian image in ORC_TEST_IMAGE. The engine has its own network namespace, so it
-# cannot change this machine's firewall or reach a registry.
+# cannot change this machine's firewall or reach a registry. Published ports are in that namespace, ORC_TEST_NETWORK.
 # If this machine cannot run an engine, COMMAND runs without one, and the tests with containers are left out.
 set -euo pipefail
 [ $# -gt 0 ] || { echo "usage: $0 COMMAND..." >&2; exit 2; }
@@ -50,6 +50,7 @@ unshare --net --mount --pid --fork --kill-child --mount-proc \
   dockerd --host "$DOCKER_HOST" --config-file "$folder/daemon.json" --data-root "$folder/data" \
   --exec-opt native.cgroupdriver=cgroupfs >"$folder/log" 2>&1 </dev/null &
 engine=$!
+export ORC_TEST_NETWORK=/proc/$engine/ns/net
 deadline=$((SECONDS + 60))
 until timeout 10 docker version >/dev/null 2>&1; do
   { kill -0 "$engine" 2>/dev/null && [ $SECONDS -lt $deadline ]; } || fail "dockerd did not start"

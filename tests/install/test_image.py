@@ -1,5 +1,6 @@
-"""The container image, alone and with the compose file for three machines."""
+"""The container image, alone and with the two compose files."""
 
+import os
 import shlex
 import shutil
 import time
@@ -54,3 +55,10 @@ def test_the_compose_file_forms_a_cluster_of_three(tmp_path):
     finally:
         for folder in folders.values():
             folder.run("docker compose down --volumes --timeout 1 || true")
+
+
+def test_the_docker_demo_survives_the_loss_of_its_leader():
+    loaded = follow("docker", "# Docker", {"": Folder(PACKAGES)}, slice(1))
+    image = loaded.split()[-1]
+    beside_the_engine = ["nsenter", f"--net={os.environ['ORC_TEST_NETWORK']}"]
+    assert "docker-demo passed" in execute(*beside_the_engine, "env", f"ORC_IMAGE={image}", f"{ROOT}/docker/demo.sh")

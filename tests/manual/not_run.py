@@ -172,7 +172,7 @@ NOT_RUN = {
     "docs/operations/deploy.md": [
         NotRun("systemctl", "needs root and systemd", None),
     ],
-    "docs/operations/docker.md": [NotRun(".", "needs Docker; tests/install and `make docker-demo` run it")],
+    "docs/operations/docker.md": [NotRun(".", "needs Docker; tests/install runs it")],
     "docs/operations/install.md": [NotRun(".", "needs root and a package; tests/install runs it")],
     "docs/operations/upgrade.md": [
         NotRun("apt-get|systemctl|/usr/bin/orc |mkdir|mv ", "needs root and a package; tests/install runs it"),
