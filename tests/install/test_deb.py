@@ -40,6 +40,7 @@ def test_one_machine_from_installation_to_purge(machines):
     stopped = machine.attempt(f"{ORC} runs list")
     assert stopped.returncode == 7
     assert "systemctl status orc" in stopped.stdout
+    assert machine.attempt(f"{ORC} doctor").returncode == 1
 
     # Without its data, the node does not create a second cluster.
     machine.run("mv /var/lib/orc /var/lib/saved")
