@@ -14,9 +14,10 @@ import subprocess
 import sys
 import tempfile
 import time
+from collections.abc import Callable
 from contextlib import ExitStack
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar
 
 from machine import disk_mib, free_ports, resident_mib
 
@@ -26,8 +27,11 @@ TIMEOUT_S = 120
 RATE_SHARE_MIN = 0.99
 # The default of `workflow.maxEndedRuns`. From then on, a node deletes as many runs as it stores.
 HISTORY_RUNS = 1_000_000
+FILL_MINUTES_MAX = 120
 PEAK_SECONDS = 180
 PEAK_IN_FLIGHT = 256
+
+T = TypeVar("T")
 
 
 class Node:
@@ -49,11 +53,18 @@ class Node:
         with self.data.with_suffix(".log").open("ab") as log:
             self.process = subprocess.Popen(command, stdout=log, stderr=log, env=self.cluster.environment)
         self.started_at = time.monotonic()
-        deadline = self.started_at + TIMEOUT_S
-        while self.cluster.orc("healthcheck", "--addr", self.address, check=False).returncode != 0:
-            if self.process.poll() is not None or time.monotonic() > deadline:
-                sys.exit(f"node-{self.number} did not become ready:\n{self.log_tail()}")
-            time.sleep(0.2)
+        if not wait_for(self.is_ready):
+            sys.exit(f"node-{self.number} did not become ready:\n{self.log_tail()}")
+
+    def is_ready(self) -> bool:
+        self.running_pid()
+        return self.cluster.orc("healthcheck", "--addr", self.address, check=False).returncode == 0
+
+    def running_pid(self) -> int:
+        """Ends the test if the node has exited."""
+        if not self.process or self.process.poll() is not None:
+            sys.exit(f"node-{self.number} exited unexpectedly:\n{self.log_tail()}")
+        return self.process.pid
 
     def restart(self) -> None:
         assert self.process
@@ -70,16 +81,12 @@ class Node:
 
     def sample(self) -> tuple[float, float]:
         """Returns the memory and the disk space in MiB."""
-        assert self.process
-        if self.process.poll() is not None:
-            sys.exit(f"node-{self.number} exited unexpectedly:\n{self.log_tail()}")
-        memory, disk = resident_mib(self.process.pid), disk_mib(self.data)
+        memory, disk = resident_mib(self.running_pid()), disk_mib(self.data)
         self.memory_max_mib, self.disk_max_mib = max(self.memory_max_mib, memory), max(self.disk_max_mib, disk)
         return memory, disk
 
     def processor_s(self) -> float:
-        assert self.process
-        fields = Path(f"/proc/{self.process.pid}/stat").read_text().rpartition(")")[2].split()
+        fields = Path(f"/proc/{self.running_pid()}/stat").read_text().rpartition(")")[2].split()
         return self.earlier_processor_s + (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
     def log_tail(self) -> str:
@@ -121,11 +128,9 @@ class Cluster:
         return done
 
     def leader(self) -> Node:
-        deadline = time.monotonic() + TIMEOUT_S
-        while not (name := json.loads(self.orc("cluster", "status", "-o", "json").stdout).get("leader")):
-            if time.monotonic() > deadline:
-                sys.exit("the cluster has no leader")
-            time.sleep(0.2)
+        name = wait_for(lambda: json.loads(self.orc("cluster", "status", "-o", "json").stdout).get("leader"))
+        if not name:
+            sys.exit("the cluster has no leader")
         return next(node for node in self.nodes if name == f"node-{node.number}")
 
     def start_load(self, *flags: str) -> subprocess.Popen[str]:
@@ -165,8 +170,10 @@ def main() -> int:
 
 def measure_peak(cluster: Cluster) -> float:
     """Fills the history first. A new cluster is faster, because it has little to compact and nothing to delete."""
-    run_count = 0.0
+    run_count, deadline = 0.0, time.monotonic() + 60 * FILL_MINUTES_MAX
     while run_count < HISTORY_RUNS:
+        if time.monotonic() > deadline:
+            sys.exit(f"the history is not full after {FILL_MINUTES_MAX} min; --rate tests without a full history")
         rate = highest_rate(cluster, REPORT_EVERY_S)
         run_count += rate * REPORT_EVERY_S
         print(f"filling the history: {run_count:,.0f} of {HISTORY_RUNS:,} runs, at {rate:.0f} runs/s", flush=True)
@@ -214,6 +221,14 @@ def report_of(load: subprocess.Popen[str]) -> Any:
     if load.returncode != 0:
         sys.exit(f"orc bench exited with {load.returncode}")
     return json.loads(output)
+
+
+def wait_for(probe: Callable[[], T]) -> T:
+    """Returns the first true result, or the last result when the time is up."""
+    deadline = time.monotonic() + TIMEOUT_S
+    while not (result := probe()) and time.monotonic() < deadline:
+        time.sleep(0.2)
+    return result
 
 
 def parse_arguments() -> argparse.Namespace:
