@@ -10,6 +10,9 @@ use crate::{
     state::AnswerRecord,
 };
 
+/// The weight of the smallest record.
+const RECORD_BYTES: usize = 128;
+
 /// The stored answers, indexed by idempotency key. The oldest are removed first.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Answers {
@@ -23,6 +26,8 @@ pub(crate) struct Answers {
 impl Answers {
     pub(crate) const BYTES_MAX: usize = 128 * 1024 * 1024;
     pub(crate) const KEPT_FOR: Duration = Duration::from_secs(24 * 3600);
+    /// One record more than fits, because `expire` runs before each `insert`.
+    const COUNT_MAX: usize = Self::BYTES_MAX / RECORD_BYTES + 1;
 
     pub(crate) fn get(&self, key: &IdempotencyKey) -> Option<&AnswerRecord> {
         let place = self.by_key.get(key)? - self.first;
@@ -32,7 +37,16 @@ impl Answers {
     pub(crate) fn insert(&mut self, record: AnswerRecord) {
         self.bytes += weight(&record);
         self.by_key.insert(record.idempotency.key, self.first + self.by_age.len() as u64);
+        self.reserve();
         self.by_age.push_back(record);
+    }
+
+    /// A ring buffer touches all of its capacity in time, so doubling past `COUNT_MAX` would double the memory.
+    fn reserve(&mut self) {
+        let count = self.by_age.len();
+        if count == self.by_age.capacity() && 2 * count + 1 >= Self::COUNT_MAX {
+            self.by_age.reserve_exact(Self::COUNT_MAX.saturating_sub(count));
+        }
     }
 
     /// Removes expired answers, and evicts the oldest answers until the total size is within the limit.
@@ -59,9 +73,8 @@ impl Answers {
 /// are evicted, so all nodes must agree on it. The formula must not depend on `size_of`, and changing it
 /// requires a new version of the rules.
 fn weight(record: &AnswerRecord) -> usize {
-    const RECORD: usize = 128;
     const TASK: usize = 32;
-    RECORD
+    RECORD_BYTES
         + match &record.answer {
             Answer::Done
             | Answer::Run { .. }
@@ -96,6 +109,17 @@ mod tests {
         let shared = (size_of::<IdempotencyKey>() + size_of::<u64>()) * 3 / 2;
         let takes = size_of::<AnswerRecord>() + shared;
         assert!(takes <= weight(&record(1, Answer::Done)), "{takes} bytes");
+    }
+
+    #[test]
+    fn memory_stays_within_the_limit_after_a_million_answers() {
+        let mut answers = Answers::default();
+        for number in 0..Answers::COUNT_MAX as u64 + 10 {
+            answers.expire(Timestamp(number));
+            answers.insert(record(number, Answer::Done));
+        }
+        let takes = answers.by_age.capacity() * size_of::<AnswerRecord>();
+        assert!(takes <= Answers::BYTES_MAX, "{} MiB", takes >> 20);
     }
 
     #[test]
