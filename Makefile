@@ -4,7 +4,7 @@
 SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
-.PHONY: help setup demo dev test check fix bench bench-growth bench-bursts bench-peers coverage docker-demo chaos chaos-smoke campaigns power-cuts leader-kills sim mutants \
+.PHONY: help setup demo dev test check fix bench bench-growth bench-bursts bench-peers coverage docker-demo chaos chaos-smoke campaigns power-cuts leader-kills simulator sim mutants \
   rolling-restarts rolling-upgrade limits fail-points chaos-pipelines chaos-mutants fuzz interop \
   bench-libraries test-programs lint-python contract libraries test-js test-python conformance test-packages test-kubernetes \
   dashboard lint-dashboard test-dashboard bench-dashboard packages test-install soak
@@ -244,18 +244,16 @@ FROM ?= 1
 # With PATCHED=1 the simulation contains the planted bugs. They stay inactive unless --bug names one.
 # With FAST=1 it is optimized. A seed takes a third less time, which makes up for the longer build after about 500 seeds.
 SIMULATOR = $(TARGET_DIR)/$(if $(FAST),fast,debug)/orc-simulation
-define build-simulation
-$(if $(PATCHED),tests/mutants/plant.sh $(MUTANTS))
-cargo build --locked --manifest-path $(if $(PATCHED),$(MUTANTS)/source/)$(SIMULATION)/Cargo.toml --target-dir $(TARGET_DIR) \
-  $(if $(FAST),--profile fast)
-endef
 
-sim: setup ## simulated clusters under faults, checked: SEED=7 for one, SEEDS=1000 FAST=1 for many, ARGS="--faults Power,Isolate"
-	$(build-simulation)
+simulator: setup
+	$(if $(PATCHED),tests/mutants/plant.sh $(MUTANTS))
+	cargo build --locked --manifest-path $(if $(PATCHED),$(MUTANTS)/source/)$(SIMULATION)/Cargo.toml --target-dir $(TARGET_DIR) \
+	  $(if $(FAST),--profile fast)
+
+sim: simulator ## simulated clusters under faults, checked: SEED=7 for one, SEEDS=1000 FAST=1 for many, ARGS="--faults Power,Isolate"
 	timeout 7200 $(SIMULATOR) $(if $(SEED),--seed $(SEED) --keep,--seeds $(SEEDS) --from $(FROM)) \
 	  --out $(TARGET_DIR)/simulation $(ARGS)
 
 mutants: PATCHED = 1
-mutants: setup ## whether the simulation finds sixteen planted bugs, each within SEEDS=64, about 15 minutes
-	$(build-simulation)
+mutants: simulator ## whether the simulation finds sixteen planted bugs, each within SEEDS=64, about 15 minutes
 	timeout 7200 $(SIMULATOR) --mutants $(SEEDS) --from $(FROM) --out $(TARGET_DIR)/simulation $(ARGS)
