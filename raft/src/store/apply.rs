@@ -1,7 +1,7 @@
 //! The thread that owns the state. It applies log entries in order and publishes the results, and never waits
 //! for a reader.
 
-use std::{ops::ControlFlow, sync::Arc};
+use std::sync::Arc;
 
 use orc_domain::{Applied, Effect, Entry, State};
 use orc_runtime::{BackgroundThread, simulation};
@@ -77,6 +77,9 @@ pub(super) fn apply_entry(
     Ok(BatchOutcome(outcomes.collect()))
 }
 
+/// The thread must end, because it has no valid state.
+struct Stop;
+
 pub struct Applier {
     pub state: State,
     pub applied_position: AppliedPosition,
@@ -94,16 +97,14 @@ impl Applier {
     async fn run(mut self, mut jobs: mpsc::Receiver<Job>) {
         let _guard = PanicGuard::new("apply", self.fatal.clone());
         while let Some(job) = jobs.recv().await {
-            match self.handle(job) {
-                Ok(ControlFlow::Continue(())) => {}
-                Ok(ControlFlow::Break(())) => return,
-                Err(error) => return (self.fatal)(&Fatal::Corrupt(error)),
+            if let Err(Stop) = self.handle(job) {
+                return;
             }
         }
     }
 
     /// Callers may have stopped waiting, so failed sends are ignored.
-    fn handle(&mut self, job: Job) -> Result<ControlFlow<()>, Corrupt> {
+    fn handle(&mut self, job: Job) -> Result<(), Stop> {
         let deferred = self.deferred.take();
         self.apply(&deferred)?;
         match job {
@@ -123,15 +124,15 @@ impl Applier {
                 let has_state = replaced.is_ok();
                 let _ = done.send(replaced);
                 if !has_state {
-                    return Ok(ControlFlow::Break(()));
+                    return Err(Stop);
                 }
             }
         }
-        Ok(ControlFlow::Continue(()))
+        Ok(())
     }
 
     /// Applies entries, and publishes their results once for each group of entries.
-    fn apply(&mut self, entries: &[LogEntry]) -> Result<Vec<BatchOutcome>, Corrupt> {
+    fn apply(&mut self, entries: &[LogEntry]) -> Result<Vec<BatchOutcome>, Stop> {
         let mut outcomes = Vec::with_capacity(entries.len());
         let (mut events_before, mut effects) = (self.state.journal.events.len(), Vec::new());
         for entry in entries {
@@ -139,7 +140,8 @@ impl Applier {
             if let Payload::Membership(membership) = &entry.payload {
                 self.applied_position.change(StoredMembership::new(Some(id), membership.clone()));
             }
-            outcomes.push(apply_entry(&mut self.state, entry, &mut effects)?);
+            let outcome = apply_entry(&mut self.state, entry, &mut effects);
+            outcomes.push(outcome.map_err(|error| self.corrupt(error))?);
             self.applied_position.applied = Some(id);
             simulation::applied(id.index, (id.leader_id.term, id.leader_id.node_id));
             let events = self.state.journal.events.len();
@@ -149,6 +151,12 @@ impl Applier {
             }
         }
         Ok(outcomes)
+    }
+
+    /// Reports the cause while the job's caller still waits. Otherwise, the node could stop with a vaguer error.
+    fn corrupt(&self, error: Corrupt) -> Stop {
+        (self.fatal)(&Fatal::Corrupt(error));
+        Stop
     }
 
     /// Replaces the state with the one on disk. Loading happens on the apply thread, so no job can see the

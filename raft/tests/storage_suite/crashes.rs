@@ -347,7 +347,11 @@ async fn holes_and_unknown_commands_are_fatal() {
     let fatal_errors = Arc::new(Mutex::new(Vec::new()));
     let mut options = options(1);
     let recorder = fatal_errors.clone();
-    options.fatal = Arc::new(move |fatal| recorder.lock().push(fatal.to_string()));
+    options.fatal = Arc::new(move |fatal| {
+        #[expect(clippy::disallowed_methods, reason = "a slow handler exposes an error that overtakes it")]
+        std::thread::sleep(std::time::Duration::from_millis(50));
+        recorder.lock().push(fatal.to_string());
+    });
     let mut node = Node::open_with(folder.path(), options).await.unwrap();
     node.log.blocking_append([entry(40, &[])]).await.unwrap_err();
     let unknown = Batch::from_bytes(vec![1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 1, 250].into());
