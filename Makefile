@@ -254,6 +254,7 @@ sim: simulator ## simulated clusters under faults, checked: SEED=7 for one, SEED
 	timeout 7200 $(SIMULATOR) $(if $(SEED),--seed $(SEED) --keep,--seeds $(SEEDS) --from $(FROM)) \
 	  --out $(TARGET_DIR)/simulation $(ARGS)
 
-mutants: PATCHED = 1
-mutants: simulator ## whether the simulation finds sixteen planted bugs, each within SEEDS=64, about 15 minutes
+# As a prerequisite, `simulator` would be built only once for `make sim mutants`, and without the planted bugs.
+mutants: ## whether the simulation finds sixteen planted bugs, each within SEEDS=64, about 15 minutes
+	@$(MAKE) --no-print-directory simulator PATCHED=1
 	timeout 7200 $(SIMULATOR) --mutants $(SEEDS) --from $(FROM) --out $(TARGET_DIR)/simulation $(ARGS)
