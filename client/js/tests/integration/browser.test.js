@@ -7,13 +7,16 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { json } from 'node:stream/consumers';
 import { describe, it } from 'node:test';
-import { build } from 'esbuild';
 import { Cluster } from '../support/cluster.js';
 import { fakeNode, hangUp, listen } from '../support/servers.js';
 import { BOUNDED, PACKAGE } from '../support/waiting.js';
 
 const PAGE = '/tests/support/page.js';
-const skip = spawnSync('chromium', ['--version']).error ? 'chromium is not installed' : false;
+const { build } = await import('esbuild').catch(() => ({}));
+const skip =
+  (spawnSync('chromium', ['--version']).error && 'chromium is not installed') ||
+  (!build && 'esbuild is not installed (npm ci)');
+if (skip && process.env.CI === 'true') assert.fail(`${skip}, and CI must not skip tests`);
 
 /** Serves a page that runs `script`, and the sources. The server emits what the page reports. */
 function pageServer(script) {
