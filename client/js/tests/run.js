@@ -1,9 +1,10 @@
 // Runs the tests in the given folders and files, or all. Versions of Node disagree on what a folder means to
-// `node --test`, so this script names the files.
+// `node --test`, so this script names the files. Paths are relative to the package or to the working directory.
 
 import { spawnSync } from 'node:child_process';
-import { readdirSync, statSync } from 'node:fs';
-import { join } from 'node:path';
+import { existsSync, readdirSync, statSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { PACKAGE } from './support/waiting.js';
 
 function testFiles(path) {
   if (statSync(path).isDirectory()) return readdirSync(path).flatMap((name) => testFiles(join(path, name)));
@@ -11,7 +12,8 @@ function testFiles(path) {
 }
 
 const paths = process.argv.length > 2 ? process.argv.slice(2) : ['tests'];
-const files = paths.flatMap(testFiles);
+const locate = (path) => [resolve(PACKAGE, path), resolve(path)].find(existsSync) ?? path;
+const files = paths.map(locate).flatMap(testFiles);
 if (files.length === 0) throw new Error(`there are no tests in ${paths.join(', ')}`);
 
 // The tests must not reach a cluster of the user. Inside another test, NODE_TEST_CONTEXT would skip all files.
@@ -19,6 +21,8 @@ const inherited = Object.entries(process.env).filter(
   ([name]) => !/^(ORC_(?!BIN$)|NODE_TEST_CONTEXT$)/.test(name),
 );
 const env = { ...Object.fromEntries(inherited), ORC_CONTEXT: 'none' };
+// The tests change the working directory.
+if (env.ORC_BIN?.includes('/')) env.ORC_BIN = resolve(env.ORC_BIN);
 // The tests mostly wait, for elections and timers.
 const flags = ['--test', '--test-concurrency=4', '--test-reporter=spec'];
 process.exitCode =

@@ -2,6 +2,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { after, before } from 'node:test';
 import { Client, SystemOrchestrator, Worker } from '../../src/orchestrator/index.js';
+import { findProgram } from '../../src/platform/program.js';
 import { eventually } from './waiting.js';
 
 /** Real nodes under `orc dev`, which starts killed nodes again. */
@@ -16,7 +17,7 @@ export class Cluster {
     const port = 10_000 + Math.floor(Math.random() * 20_000);
     const delay = flags.includes('--restart-delay') ? [] : ['--restart-delay', '1s'];
     const options = ['--ephemeral', '--nodes', nodeCount, '--port', port, ...delay, ...flags];
-    this.#child = spawn(process.env.ORC_BIN ?? 'orc', ['dev', ...options], {
+    this.#child = spawn(findProgram(), ['dev', ...options], {
       stdio: ['ignore', 'pipe', 'pipe'],
     });
     process.once('exit', () => this.#child.kill());

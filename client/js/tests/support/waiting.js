@@ -7,6 +7,7 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 
 export const PACKAGE = fileURLToPath(new URL('../..', import.meta.url));
+export const ROOT = join(PACKAGE, '../..');
 /** The options of a suite. Its tests inherit the time limit. */
 export const BOUNDED = { timeout: 600_000 };
 const PATIENCE = 60_000;

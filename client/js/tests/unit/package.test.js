@@ -2,15 +2,18 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
-import { BOUNDED, PACKAGE, run } from '../support/waiting.js';
+import { BOUNDED, PACKAGE, ROOT, run } from '../support/waiting.js';
 
-const ROOT = join(PACKAGE, '../..');
 const read = (folder, name) => readFileSync(join(folder, name), 'utf8');
 
 describe('packages', BOUNDED, () => {
   it('the package at the root of the repository is the same package', () => {
     const { scripts, devDependencies, ...published } = JSON.parse(read(PACKAGE, 'package.json'));
-    assert.deepEqual(JSON.parse(read(ROOT, 'package.json').replaceAll('client/js/', '')), published);
+    // With a script such as `build` or `prepare`, npm would build the package when it installs it from git.
+    assert.deepEqual(JSON.parse(read(ROOT, 'package.json').replaceAll('client/js/', '')), {
+      ...published,
+      scripts: { test: scripts.test },
+    });
     assert.equal(published.dependencies, undefined);
     assert.equal(read(PACKAGE, 'LICENSE'), read(ROOT, 'LICENSE'));
   });
