@@ -72,6 +72,8 @@ export class ComponentCoordinator extends Emitter {
   #connection;
   /** @type {Map<string, ComponentStatus>} */
   #components = new Map();
+  /** The ids of the components that execute tasks. @type {Set<string>} */
+  #workers = new Set();
   /** The components that run in this process. @type {Map<string, { worker: Worker, stop: () => Promise<void> }>} */
   #own = new Map();
   /** @type {Map<string, MessageHandler>} */
@@ -174,7 +176,7 @@ export class ComponentCoordinator extends Emitter {
   }
 
   /**
-   * Sends a message to all connected components, including workers.
+   * Sends a message to all connected components. The result leaves out workers that have no handler for it.
    * @param {OutgoingMessage} message
    * @param {SendOptions} [options]
    * @returns {Promise<{ componentId: string, payload?: any, error?: { code: string, message: string } }[]>}
@@ -184,10 +186,16 @@ export class ComponentCoordinator extends Emitter {
     const { type, payload } = split(message);
     // A component of this process that is changing nodes would miss the message.
     await Promise.allSettled(Array.from(this.#own.values(), ({ worker }) => worker.connected()));
-    const replies = await components.broadcast(type, payload, {
+    const all = await components.broadcast(type, payload, {
       timeout: this.#messageTimeout(),
       ...options,
     });
+    // A worker may have connected a moment ago. A failure here must not lose the replies.
+    if (all.some(({ componentId }) => !this.#components.has(componentId)))
+      await Promise.allSettled([this.#connection.catchUp()]);
+    const replies = all.filter(
+      ({ componentId, error }) => !(error?.code === 'NO_HANDLER' && this.#workers.has(componentId)),
+    );
     this.#connection.count('messageSent', replies.length);
     this.#connection.count('messageFailed', replies.filter((reply) => reply.error).length);
     return replies;
@@ -273,6 +281,7 @@ export class ComponentCoordinator extends Emitter {
     const { client, signal } = this.#connection;
     const components = await client.components.list({ signal });
     this.#components = new Map(components.map((view) => [view.id, describe(view, STATES[view.status])]));
+    this.#workers = new Set(components.filter(({ slots }) => slots > 0).map(({ id }) => id));
   }
 
   /** @param {ClusterEvent} event */
@@ -283,10 +292,13 @@ export class ComponentCoordinator extends Emitter {
     if (change === 'registered') {
       const component = describe({ ...data, id: componentId }, known?.state);
       this.#components.set(componentId, component);
+      if (data.slots > 0) this.#workers.add(componentId);
+      else this.#workers.delete(componentId);
       if (!known) this.emit('componentRegistered', { componentId, component: structuredClone(component) });
     } else if (known && change === 'deregistered') {
       this.#changeState(known, 'disconnected');
       this.#components.delete(componentId);
+      this.#workers.delete(componentId);
       this.emit('componentUnregistered', { componentId, component: known });
     } else if (known && STATES[change] && change !== 'draining') this.#changeState(known, STATES[change]);
   }

@@ -103,7 +103,7 @@ export declare class ComponentCoordinator extends Emitter<ComponentEvents> {
         durable?: boolean;
     }): Promise<any>;
     /**
-     * Sends a message to all connected components, including workers.
+     * Sends a message to all connected components. The result leaves out workers that have no handler for it.
      * @param {OutgoingMessage} message
      * @param {SendOptions} [options]
      * @returns {Promise<{ componentId: string, payload?: any, error?: { code: string, message: string } }[]>}
