@@ -140,12 +140,23 @@ export function mergeConfig(...configs) {
 }
 
 /**
+ * Gives each group the general settings that it does not have itself.
+ * @param {OrchestratorConfig} config
+ * @returns {OrchestratorConfig}
+ */
+export function withInherited(config) {
+  const { retryAttempts, retryDelay, enablePersistence } = config;
+  const retry = { maxRetryAttempts: retryAttempts, retryDelay };
+  return mergeConfig({ workflow: retry, tasks: retry, state: { enablePersistence } }, config);
+}
+
+/**
  * The settings with their defaults, without the options of the connection.
  * @param {OrchestratorConfig} config
  * @returns {Settings}
  */
 export function withDefaults(config) {
-  const given = flatten(config);
+  const given = flatten(withInherited(config));
   return nest(Array.from(flatten(DEFAULTS), ([name, value]) => [name, given.get(name) ?? value]));
 }
 

@@ -4,8 +4,9 @@ import { Client } from '../client/client.js';
 import { messageOf, OrcError, printWarning } from '../errors.js';
 import { environment, loadPlatform } from '../platform/index.js';
 import { settleAll, TimeLimit } from '../time.js';
-import { clusterSettings, mergeConfig, overruledSettings } from './config.js';
+import { clusterSettings, mergeConfig, overruledSettings, withDefaults, withInherited } from './config.js';
 import { Feed } from './feed.js';
+import { MissingWorkers } from './missing-workers.js';
 
 /** @import { ClusterEvent } from '../client/wire.js' */
 /** @import { DevCluster } from '../platform/index.js' */
@@ -20,6 +21,9 @@ import { Feed } from './feed.js';
  * @property {() => Promise<void>} [stop]
  */
 
+/** Relative to the working directory. */
+const DEFAULT_STORAGE_PATH = '.orc-data';
+
 export class Connection {
   /** @type {Part[]} */
   #parts = [];
@@ -33,6 +37,8 @@ export class Connection {
   #report;
   /** The settings of the cluster, kept current. @type {Record<string, any>} */
   clusterConfig = {};
+  /** Whether the data of the cluster is deleted when the connection closes. */
+  isTemporary = false;
   /** The counts since the start, for `getStatus`. @type {Map<string, number>} */
   #counts = new Map();
 
@@ -45,6 +51,8 @@ export class Connection {
     this.given = mergeConfig(config);
     this.warn = config.onWarning ?? printWarning;
     this.#report = report;
+    /** @type {MissingWorkers} */
+    this.missingWorkers = new MissingWorkers(this);
   }
 
   get client() {
@@ -150,14 +158,30 @@ export class Connection {
   }
 
   async #startCluster() {
-    const { state, enablePersistence, timeout, attemptTimeout } = this.given;
-    this.#devCluster = await (await loadPlatform()).startDevCluster(state?.storagePath);
+    const given = withInherited(this.given);
+    const { state, timeout, attemptTimeout } = given;
+    this.#devCluster = await this.#startProcess(state);
     // A token in the environment is meant for another cluster.
     this.#client = new Client({ url: this.#devCluster.url, token: null, timeout, attemptTimeout });
-    await this.#client.request('PUT', '/cluster/config', { body: clusterSettings(this.given) });
-    if ((state?.enablePersistence ?? enablePersistence) && !state?.storagePath) {
-      this.warn('this cluster is temporary: to keep its data, pass `url` or state.storagePath');
-    }
+    // A folder still has the settings of the previous start.
+    const body = clusterSettings(this.isTemporary ? given : withDefaults(given));
+    await this.#client.request('PUT', '/cluster/config', { body });
+  }
+
+  /** @param {OrchestratorConfig['state']} state */
+  async #startProcess({ storagePath, enablePersistence } = {}) {
+    const { startDevCluster } = await loadPlatform();
+    const folder = storagePath || (enablePersistence ? DEFAULT_STORAGE_PATH : undefined);
+    this.isTemporary = !folder;
+    return startDevCluster(folder).catch((error) => {
+      // A program that names no folder can run several times at once, and in a read-only directory.
+      if (storagePath || !error.isFolderUnavailable) throw error;
+      this.warn(
+        `this cluster is temporary: ${error.detail}. To keep its data, pass \`url\` or state.storagePath`,
+      );
+      this.isTemporary = true;
+      return startDevCluster(undefined);
+    });
   }
 
   async #load() {

@@ -51,5 +51,9 @@ export const OrchestratorUtils = Object.freeze({
  * @returns {(config?: OrchestratorConfig) => SystemOrchestrator}
  */
 function preset(settings) {
-  return (config = {}) => new SystemOrchestrator(mergeConfig(settings, config));
+  return (config = {}) => {
+    // Otherwise the preset's `state.enablePersistence` would win over the caller's general setting.
+    const state = { enablePersistence: config.enablePersistence };
+    return new SystemOrchestrator(mergeConfig(settings, { state }, config));
+  };
 }

@@ -76,7 +76,7 @@ export class SystemOrchestrator extends Emitter {
   }
 
   /**
-   * Joins the cluster at `url` or `ORC_ADDR`. Without either, it starts a temporary one. The process then stays
+   * Joins the cluster at `url` or `ORC_ADDR`. Without either, it starts its own. The process then stays
    * alive until `shutdown()`.
    */
   async initialize() {

@@ -100,7 +100,7 @@ export function systemStatus({ initialized, shuttingDown, uptime }, { status, is
         subscriptions: count('subscription') - count('subscriptionEnded'),
         watchers: count('watcher') - count('watcherEnded'),
         storageType: 'rocksdb',
-        persistenceEnabled: state.enablePersistence === true,
+        persistenceEnabled: state.enablePersistence === true && !connection.isTemporary,
         versioningEnabled: state.enableVersioning === true,
         backupEnabled: state.enableBackup === true,
         metrics: {

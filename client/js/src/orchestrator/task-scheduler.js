@@ -206,6 +206,7 @@ export class TaskScheduler extends Emitter {
   async #onCreated(event) {
     const { taskId, name, action, priority, status } = event.data;
     const own = await this.#submissions.claim(event);
+    if (own) this.#connection.missingWorkers.watch(taskId);
     const task = { id: taskId, name, type: action, priority, payload: own?.task?.payload, state: status };
     this.#live.set(taskId, { task });
     this.#announce('taskScheduled', { taskId, task, options: own?.options ?? {} });

@@ -1,4 +1,5 @@
 import { usage } from '../errors.js';
+import { withInherited } from './config.js';
 import { Emitter } from './emitter.js';
 import { Submissions } from './submissions.js';
 import { failureError, workflowStatus } from './views.js';
@@ -48,7 +49,7 @@ const TRANSITIONS = {
  */
 export class WorkflowManager extends Emitter {
   #connection;
-  /** @type {Submissions<WorkflowDefinition | undefined>} */
+  /** @type {Submissions<{ definition?: WorkflowDefinition }>} */
   #submissions = new Submissions();
 
   /**
@@ -73,7 +74,7 @@ export class WorkflowManager extends Emitter {
     const { client, given } = this.#connection;
     const inline = typeof definition === 'string' ? undefined : definition;
     const request = client.runs.start(inline ? toWorkflowFile(inline, given) : definition, options);
-    return this.#submissions.track(client, inline, request);
+    return this.#submissions.track(client, { definition: inline }, request);
   }
 
   /**
@@ -109,7 +110,7 @@ export class WorkflowManager extends Emitter {
    */
   async retryWorkflow(id) {
     const { client } = this.#connection;
-    const newId = await this.#submissions.track(client, undefined, client.runs.retry(id));
+    const newId = await this.#submissions.track(client, {}, client.runs.retry(id));
     this.#connection.count('workflowRetried');
     return newId;
   }
@@ -140,7 +141,9 @@ export class WorkflowManager extends Emitter {
     const { type, data } = event;
     const workflowId = data.runId;
     if (type === 'workflow.created') {
-      const definition = (await this.#submissions.claim(event)) ?? { name: data.workflow };
+      const own = await this.#submissions.claim(event);
+      if (own) this.#connection.missingWorkers.watch(workflowId);
+      const definition = own?.definition ?? { name: data.workflow };
       this.#announce('workflowCreated', { workflowId, definition });
     } else if (Object.hasOwn(TRANSITIONS, type)) {
       const [name, state] = TRANSITIONS[type];
@@ -180,7 +183,8 @@ export class WorkflowManager extends Emitter {
  * @param {OrchestratorConfig} given
  * @returns {WorkflowDefinition}
  */
-export function toWorkflowFile(definition, { enableErrorRecovery, workflow = {} }) {
+export function toWorkflowFile(definition, given) {
+  const { enableErrorRecovery, workflow = {} } = withInherited(given);
   const isRetryOff = enableErrorRecovery === false || workflow.enableRetry === false;
   const limit = isRetryOff ? 1 : workflow.maxRetryAttempts;
   const retry =

@@ -13,14 +13,18 @@ const isGone = (url) =>
     (error) => error.executed === false && !error.status,
   );
 
-describe('an orchestrator without an address', BOUNDED, () => {
+describe('an orchestrator without an address', { ...BOUNDED, concurrency: 2 }, () => {
   it('starts a cluster with its settings, and stops it', async (t) => {
     const warnings = [];
-    const orchestrator = OrchestratorFactory.production({ onWarning: (text) => warnings.push(text) });
+    const orchestrator = OrchestratorFactory.production({
+      enablePersistence: false,
+      onWarning: (text) => warnings.push(text),
+    });
     t.after(() => orchestrator.shutdown());
     await orchestrator.initialize();
     assert.equal((await orchestrator.client.request('GET', '/cluster/config')).maxConcurrentTasks, 200);
-    assert.match(warnings.join(), /^this cluster is temporary[^;]*$/);
+    assert.deepEqual(warnings, []);
+    assert.equal(orchestrator.getStatus().components.stateManager.persistenceEnabled, false);
     const [{ httpAddr }] = orchestrator.getStatus().cluster.nodes;
     await orchestrator.shutdown();
     assert.equal(await isGone(httpAddr), true);
@@ -35,6 +39,28 @@ describe('an orchestrator without an address', BOUNDED, () => {
       await orchestrator.stateManager.setState('key', 'kept').finally(() => orchestrator.shutdown());
       assert.equal(found, expected);
     }
+  });
+
+  it('a setting that is removed from the program returns to its default', async (t) => {
+    const storagePath = temporaryFolder(t);
+    const settingsWith = async (config) => {
+      const orchestrator = new SystemOrchestrator({ ...config, state: { ...config.state, storagePath } });
+      await orchestrator.initialize();
+      return orchestrator.client.request('GET', '/cluster/config').finally(() => orchestrator.shutdown());
+    };
+    const defaults = await settingsWith({});
+    const changed = await settingsWith({
+      enableErrorRecovery: false,
+      maxConcurrentTasks: 1,
+      retryDelay: 10,
+      tasks: { enablePriorityScheduling: false },
+      state: { enableVersioning: false },
+    });
+    assert.deepEqual(await settingsWith({}), defaults);
+    assert.deepEqual(
+      [changed.maxConcurrentTasks, changed.workflow.retryDelay, changed.state.maxVersions],
+      [1, 10, 1],
+    );
   });
 
   it('leaves no cluster behind when its process is killed', async () => {

@@ -76,6 +76,12 @@ export declare function validateConfig(config: OrchestratorConfig): {
  */
 export declare function mergeConfig(...configs: OrchestratorConfig[]): OrchestratorConfig;
 /**
+ * Gives each group the general settings that it does not have itself.
+ * @param {OrchestratorConfig} config
+ * @returns {OrchestratorConfig}
+ */
+export declare function withInherited(config: OrchestratorConfig): OrchestratorConfig;
+/**
  * The settings with their defaults, without the options of the connection.
  * @param {OrchestratorConfig} config
  * @returns {Settings}

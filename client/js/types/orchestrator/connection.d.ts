@@ -1,5 +1,6 @@
 import { Client } from '../client/client.js';
 import { OrcError, printWarning } from '../errors.js';
+import { MissingWorkers } from './missing-workers.js';
 import type { ClusterEvent } from '../client/wire.js';
 import type { OrchestratorConfig } from './config.js';
 export type Part = {
@@ -11,24 +12,17 @@ export type Part = {
     start?: () => Promise<void>;
     stop?: () => Promise<void>;
 };
-/** @import { ClusterEvent } from '../client/wire.js' */
-/** @import { DevCluster } from '../platform/index.js' */
-/** @import { OrchestratorConfig } from './config.js' */
-/**
- * How a part of the orchestrator takes part in the connection.
- * @typedef {object} Part
- * @property {() => Promise<void>} [load] Fills the part's cache: at the start, and after events were lost.
- * @property {(event: ClusterEvent) => unknown} [apply]
- * @property {() => Promise<void>} [start]
- * @property {() => Promise<void>} [stop]
- */
 export declare class Connection {
     #private;
     /** Only the settings that the user gave. For the others, the values of the cluster apply. */
     given: OrchestratorConfig;
     warn: typeof printWarning;
+    /** @type {MissingWorkers} */
+    missingWorkers: MissingWorkers;
     /** The settings of the cluster, kept current. @type {Record<string, any>} */
     clusterConfig: Record<string, any>;
+    /** Whether the data of the cluster is deleted when the connection closes. */
+    isTemporary: boolean;
     /**
      * @param {OrchestratorConfig} config
      * @param {(error: OrcError) => void} report

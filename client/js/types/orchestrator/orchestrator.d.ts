@@ -118,7 +118,7 @@ export declare class SystemOrchestrator extends Emitter<OrchestratorEvents> {
     /** The plain client, for the rest of the HTTP API. */
     get client(): import("./index.js").Client;
     /**
-     * Joins the cluster at `url` or `ORC_ADDR`. Without either, it starts a temporary one. The process then stays
+     * Joins the cluster at `url` or `ORC_ADDR`. Without either, it starts its own. The process then stays
      * alive until `shutdown()`.
      */
     initialize(): Promise<void>;

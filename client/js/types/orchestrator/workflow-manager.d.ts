@@ -108,4 +108,4 @@ export declare class WorkflowManager extends Emitter<WorkflowEvents> {
  * @param {OrchestratorConfig} given
  * @returns {WorkflowDefinition}
  */
-export declare function toWorkflowFile(definition: WorkflowDefinition, { enableErrorRecovery, workflow }: OrchestratorConfig): WorkflowDefinition;
+export declare function toWorkflowFile(definition: WorkflowDefinition, given: OrchestratorConfig): WorkflowDefinition;

@@ -145,6 +145,49 @@ describe('an orchestrator', BOUNDED, () => {
     });
   });
 
+  it('retryAttempts and retryDelay reach steps, unless `workflow` has its own', async (t) => {
+    for (const [workflow, retries] of [
+      [{}, 4],
+      [{ maxRetryAttempts: 2 }, 1],
+      [{ enableRetry: false }, 0],
+    ]) {
+      const orchestrator = await cluster.orchestrator(t, { retryAttempts: 5, retryDelay: 10, workflow });
+      orchestrator.registerTask('break', () => assert.fail('it broke'));
+      const { id, retryCount } = await runWorkflow(orchestrator, [{ action: 'break' }]);
+      assert.equal(retryCount, retries);
+      const { items } = await cluster.client.events.page({
+        since: 0,
+        limit: 500,
+        types: ['task.attemptFailed'],
+      });
+      const pauses = items
+        .filter(({ data }) => data.runId === id && data.retryAt)
+        .map(({ at, data }) => Date.parse(data.retryAt) - Date.parse(at));
+      assert.deepEqual(pauses, Array(retries).fill(10));
+      await orchestrator.shutdown();
+    }
+  });
+
+  it('a broadcast has no errors from workers that only execute tasks', async (t) => {
+    const orchestrator = await cluster.orchestrator(t);
+    const { componentCoordinator } = orchestrator;
+    orchestrator.registerTask('idle', () => {});
+    await orchestrator.waitForTask(await orchestrator.scheduleTask({ name: 'Idle', type: 'idle' }));
+    await componentCoordinator.registerComponent('deaf');
+    await cluster
+      .worker(t, { id: 'listening' })
+      .task('idle', () => {})
+      .onMessage('request', () => 'heard')
+      .start();
+    const replies = await componentCoordinator.broadcastMessage({ type: 'request' });
+    assert.deepEqual(
+      replies.map(({ componentId, payload, error }) => `${componentId} ${error?.code ?? payload}`).sort(),
+      ['deaf NO_HANDLER', 'listening heard'],
+    );
+    const { messagesSent, messagesFailed } = orchestrator.getStatus().components.componentCoordinator.metrics;
+    assert.deepEqual([messagesSent, messagesFailed], [2, 1]);
+  });
+
   it('workflowTimeout ends a workflow', async (t) => {
     const orchestrator = await cluster.orchestrator(t, { workflow: { workflowTimeout: 50 } });
     const failed = record(orchestrator, 'workflowFailed');
