@@ -80,7 +80,7 @@ impl StepStatus {
 }
 
 /// The body of `POST /runs`. Either `definition` or `workflow` specifies what to run.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct StartRun {
@@ -122,6 +122,20 @@ pub struct StartRun {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "Option<crate::openapi::Object>"))]
     pub trigger: Option<Raw>,
+}
+
+impl StartRun {
+    /// Creates a request to run the latest version of a stored workflow.
+    #[must_use]
+    pub fn named(workflow: impl Into<String>) -> Self {
+        Self { workflow: Some(workflow.into()), ..Self::default() }
+    }
+
+    /// Creates a request that contains the definition of its workflow.
+    #[must_use]
+    pub fn definition(definition: Raw) -> Self {
+        Self { definition: Some(definition), ..Self::default() }
+    }
 }
 
 /// The answer to `POST /runs` and `POST /runs/{id}/retry|rerun`. The HTTP status is 201, or 200 if a run with
@@ -401,6 +415,14 @@ mod tests {
         let written = serde_json::to_string(&start).expect("writes");
         assert_eq!(written, r#"{"definition":{"name" : "a",  "n":1.0},"priority":3}"#);
         assert!(serde_json::from_str::<StartRun>(r#"{"definition":{},"input":{}}"#).is_err());
+    }
+
+    #[test]
+    fn a_new_request_has_only_its_workflow() {
+        let written = |start: StartRun| serde_json::to_string(&start).expect("writes");
+        assert_eq!(written(StartRun::named("nightly")), r#"{"workflow":"nightly"}"#);
+        let definition = serde_json::from_str(r#"{"name":"a"}"#).expect("reads");
+        assert_eq!(written(StartRun::definition(definition)), r#"{"definition":{"name":"a"}}"#);
     }
 
     #[test]
