@@ -3,17 +3,14 @@
 # Runs COMMAND with a private Docker Engine, then removes the engine and its data. COMMAND finds the engine in
 # DOCKER_HOST, and a minimal Debian image in ORC_TEST_IMAGE. The engine has its own network namespace, so it
 # cannot change this machine's firewall or reach a registry. Published ports are in that namespace, ORC_TEST_NETWORK.
-# If this machine cannot run an engine, COMMAND runs without one, and the tests with containers are left out.
+# If this machine cannot run an engine, COMMAND runs without one, and the tests with containers are skipped.
 set -euo pipefail
 [ $# -gt 0 ] || { echo "usage: $0 COMMAND..." >&2; exit 2; }
 [ -z "${ORC_TEST_IMAGE:-}" ] || exec "$@"
 PATH=$PATH:/usr/sbin:/sbin
 
 if ! { [ "$(id -u)" = 0 ] && hash dockerd containerd docker debootstrap ip && unshare --net --mount --pid --fork true; } 2>/dev/null; then
-  status=0
-  "$@" || status=$?
-  echo "tests with containers were LEFT OUT, they need root, namespaces and: apt-get install docker.io debootstrap iproute2" >&2
-  exit $status
+  exec "$@"
 fi
 
 image=$("$(dirname "$0")/debian_root.sh")

@@ -24,7 +24,7 @@ def pytest_configure(config: pytest.Config) -> None:
 
 def pytest_runtest_setup(item: pytest.Item) -> None:
     if "ORC_TEST_IMAGE" not in os.environ:
-        pytest.skip("needs the private engine of tools/with_docker.sh")
+        (pytest.fail if os.environ.get("CI") == "true" else pytest.skip)("needs the engine of tools/with_docker.sh")
     for marker in item.iter_markers("package"):
         if not any(PACKAGES.glob(marker.args[0])):
             pytest.skip(f"{marker.args[0]} was not built")

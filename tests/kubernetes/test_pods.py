@@ -17,7 +17,7 @@ from pods import TIMEOUT_SECONDS, Cluster, Pod
 
 PAGE = Path(__file__).resolve().parents[2] / "docs/operations/kubernetes.md"
 CAN_ISOLATE = subprocess.run(["unshare", "--net", "--mount", "true"], capture_output=True, check=False).returncode == 0
-pytestmark = pytest.mark.skipif(not CAN_ISOLATE, reason="the pods need root and namespaces")
+pytestmark = pytest.mark.skipif(not CAN_ISOLATE and os.environ.get("CI") != "true", reason="the pods need root and namespaces")
 
 
 @pytest.fixture

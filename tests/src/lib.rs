@@ -13,6 +13,7 @@ pub mod limits;
 mod load;
 pub mod login;
 pub mod machines;
+pub mod needs;
 mod process;
 mod script_worker;
 

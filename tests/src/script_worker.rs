@@ -11,15 +11,13 @@ use std::{
 use anyhow::{Context, Result, ensure};
 use tokio::time::{Instant, sleep};
 
-use crate::{Process, binary};
+use crate::{Process, binary, needs};
 
 /// The image for tests. Without one, no engine was set up for tests, and this is reported.
 pub fn test_image() -> Option<String> {
     let image = std::env::var("ORC_TEST_IMAGE").ok();
-    if image.is_none() {
-        eprintln!("containers were LEFT OUT: run this test through tools/with_docker.sh");
-    }
-    image
+    needs::met(image.is_some(), "the engine of tools/with_docker.sh (root, docker.io, debootstrap, iproute2)")
+        .then_some(image?)
 }
 
 /// The client of the engine for tests.

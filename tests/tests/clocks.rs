@@ -21,8 +21,7 @@ async fn cluster_time(cluster: &Cluster) -> Result<i64> {
 
 #[tokio::test]
 async fn one_wrong_clock_does_not_lose_the_time_of_an_outage() -> Result<()> {
-    if !clock::available() {
-        eprintln!("left out: it needs libfaketime");
+    if !orc_tests::needs::met(clock::available(), "libfaketime") {
         return Ok(());
     }
     let options = Options { clocks: Clocks::Wall, ..Options::default() };

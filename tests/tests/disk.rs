@@ -3,7 +3,6 @@
 
 use std::{
     fs::{self, File},
-    os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
     process::Command,
     time::Duration,
@@ -78,10 +77,15 @@ async fn until_write_returns(client: &Client, code: Option<&str>) -> Result<()> 
     }
 }
 
+/// Root in a container may lack this privilege.
+fn can_mount() -> bool {
+    let probe = Command::new("unshare").args(["--mount", "true"]).output();
+    orc_tests::needs::met(probe.is_ok_and(|output| output.status.success()), "root, to mount a small disk")
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_with_a_full_disk_rejects_work_then_exits_and_recovers() -> Result<()> {
-    if fs::metadata("/proc/self")?.uid() != 0 {
-        println!("skipped: only root can mount a small disk");
+    if !can_mount() {
         return Ok(());
     }
     let limits = ["--set=disk.low-percent=50", "--set=disk.full-percent=20"].map(str::to_owned).to_vec();
@@ -135,8 +139,7 @@ async fn a_node_with_a_full_disk_rejects_work_then_exits_and_recovers() -> Resul
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_is_not_ready_yet_stops_before_its_disk_is_full() -> Result<()> {
-    if fs::metadata("/proc/self")?.uid() != 0 {
-        println!("skipped: only root can mount a small disk");
+    if !can_mount() {
         return Ok(());
     }
     let limits = ["--set=disk.low-percent=20", "--set=disk.full-percent=20"].map(str::to_owned).to_vec();

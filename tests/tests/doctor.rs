@@ -47,8 +47,7 @@ async fn the_doctor_finds_open_access_stopped_nodes_and_a_lost_majority() -> Res
 
 #[tokio::test]
 async fn the_doctor_finds_a_wrong_clock() -> Result<()> {
-    if !clock::available() {
-        eprintln!("left out: it needs libfaketime");
+    if !orc_tests::needs::met(clock::available(), "libfaketime") {
         return Ok(());
     }
     let mut cluster =

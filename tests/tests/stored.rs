@@ -210,8 +210,7 @@ fn archived(release: &Path, file: &str) -> Result<Option<String>> {
 }
 
 async fn opens_whole(kind: &str) -> Result<()> {
-    if !clock::available() {
-        eprintln!("left out: it needs libfaketime");
+    if !orc_tests::needs::met(clock::available(), "libfaketime") {
         return Ok(());
     }
     let releases = Path::new(env!("CARGO_MANIFEST_DIR")).join("stored");

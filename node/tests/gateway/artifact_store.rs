@@ -314,8 +314,8 @@ async fn commands_download_artifacts_and_delete_caches() {
     assert!(fixture.client.metrics().await.unwrap().contains("orc_artifact_bytes{kind=\"cache\"} 1000"));
 }
 
-/// Starts SeaweedFS on loopback with the bucket `files`. Returns `None` if it is not installed.
-async fn seaweed(folder: &Path) -> Option<(tokio::process::Child, NodeClient)> {
+/// Starts SeaweedFS on loopback with the bucket `files`.
+async fn seaweed(folder: &Path) -> (tokio::process::Child, NodeClient) {
     let identities = json!({ "identities": [
         { "name": "orc", "credentials": [{ "accessKey": "key", "secretKey": "secret" }], "actions": ["Admin"] },
         { "name": "anonymous", "actions": ["Admin"] },
@@ -343,23 +343,19 @@ async fn seaweed(folder: &Path) -> Option<(tokio::process::Child, NodeClient)> {
     for (part, ports) in ["s3", "master", "volume", "filer"].iter().zip(ports.chunks(2)) {
         command.args([format!("-{part}.port={}", ports[0]), format!("-{part}.port.grpc={}", ports[1])]);
     }
-    let child = match command.stdout(Stdio::null()).kill_on_drop(true).spawn() {
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return None,
-        started => started.expect("weed starts"),
-    };
+    let child = command.stdout(Stdio::null()).kill_on_drop(true).spawn().expect("weed starts");
     let s3 = NodeClient::at(&format!("127.0.0.1:{}", ports[0])).anonymous();
     until(|| async { s3.request(Method::PUT, "/files").send().await.ok()?.error_for_status().ok() }).await;
-    Some((child, s3))
+    (child, s3)
 }
 
 #[tokio::test]
 async fn an_object_store_keeps_the_files_instead_of_the_disks() {
+    if !crate::needs::program("weed") {
+        return;
+    }
     let folder = tempfile::tempdir().unwrap();
-    let Some((_server, s3)) = seaweed(folder.path()).await else {
-        // Unlike `eprintln!`, a direct write is not captured by `cargo test`.
-        let warning = b"\nNOT TESTED: artifacts in S3, because `weed` (SeaweedFS) is not on PATH\n";
-        return std::io::stderr().write_all(warning).unwrap();
-    };
+    let (_server, s3) = seaweed(folder.path()).await;
     let endpoint = format!("--set=artifacts.endpoint={}", s3.base);
     let settings = ["--set=artifacts.store=s3://files/ci", "--set=artifacts.bytes-per-file=9MiB", &endpoint];
     let fixture = Fixture::new(1, &settings).await;

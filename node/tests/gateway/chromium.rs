@@ -46,12 +46,7 @@ pub fn find() -> Option<PathBuf> {
     let found = std::env::split_paths(&path)
         .flat_map(|folder| NAMES.map(|name| folder.join(name)))
         .find(|program| program.is_file());
-    if found.is_none() {
-        let missing = "there is no Chromium on PATH: apt-get install chromium";
-        assert_ne!(std::env::var("CI").as_deref(), Ok("true"), "{missing}");
-        eprintln!("LEFT OUT: {missing}");
-    }
-    found
+    crate::needs::met(found.is_some(), "Chromium on PATH").then_some(found?)
 }
 
 impl Chromium {

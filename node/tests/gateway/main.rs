@@ -30,6 +30,8 @@ mod lists;
 mod logs;
 mod messages;
 mod metrics;
+#[path = "../../../tests/src/needs.rs"]
+mod needs;
 mod node;
 mod overview;
 mod patterns;

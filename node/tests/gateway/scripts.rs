@@ -150,8 +150,8 @@ async fn a_killed_worker_leaves_no_process_and_no_folder() {
 async fn a_worker_as_pid_1_leaves_no_zombies() {
     let unshare = ["unshare", "--map-root-user", "--pid", "--kill-child", "--mount-proc"];
     let probe = Command::new(unshare[0]).args(&unshare[1..]).arg("true").status().await;
-    if !probe.is_ok_and(|status| status.success()) {
-        return eprintln!("skipped: this machine does not allow PID namespaces");
+    if !crate::needs::met(probe.is_ok_and(|status| status.success()), "PID namespaces") {
+        return;
     }
     let fixture = Fixture::new().await;
     let mut launcher = worker(&fixture, &unshare).spawn().expect("starts");

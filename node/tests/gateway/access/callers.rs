@@ -242,7 +242,10 @@ async fn plain_http_from_another_address_reaches_only_probes_and_the_authority()
         .map(|output| output.stdout)
         .unwrap_or_default();
     let own = String::from_utf8_lossy(&addresses).split_whitespace().find_map(|text| text.parse().ok());
-    let Some(own) = own.map(std::net::IpAddr::V4) else { return };
+    let own = own.map(std::net::IpAddr::V4);
+    if !crate::needs::met(own.is_some(), "an IPv4 address besides loopback") {
+        return;
+    }
     let cluster = Secured::start(1).await;
     let http = reqwest::Client::builder().no_proxy().local_address(own).build().expect("a client");
     let remote = NodeClient::new(format!("http://{}", cluster.nodes[0].address), http);

@@ -166,12 +166,9 @@ call 10.0.0.2 https://orc.test:7420/api/v1/runs
 
 #[test]
 fn other_machines_need_tls_unless_a_proxy_terminates_it() {
-    if !Command::new("unshare")
-        .args(["-rn", "ip", "link"])
-        .output()
-        .is_ok_and(|output| output.status.success())
-    {
-        return eprintln!("LEFT OUT: this test needs `ip` and network namespaces");
+    let probe = Command::new("unshare").args(["-rn", "ip", "link"]).output();
+    if !crate::needs::met(probe.is_ok_and(|output| output.status.success()), "`ip` and network namespaces") {
+        return;
     }
     for (tls, expected) in [("on", "200 403 200 200 200 "), ("off", "200 200 200 000 000 ")] {
         let folder = tempfile::tempdir().expect("a folder");

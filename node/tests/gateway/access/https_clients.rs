@@ -16,6 +16,7 @@ use super::{
 };
 use crate::{
     chromium::{self, Chromium},
+    needs,
     node::{self, Node, NodeClient, WAIT_TIMEOUT, until},
 };
 
@@ -91,17 +92,6 @@ impl Servers {
     }
 }
 
-/// A missing program fails the test in CI, and is left out elsewhere.
-fn is_installed(program: &str) -> bool {
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let is_found = std::env::split_paths(&path).any(|folder| folder.join(program).is_file());
-    if !is_found {
-        assert_ne!(std::env::var("CI").as_deref(), Ok("true"), "there is no {program} on PATH");
-        eprintln!("LEFT OUT: there is no {program} on PATH");
-    }
-    is_found
-}
-
 /// Returns the error output if the program fails.
 async fn failure(command: &mut Command) -> Option<String> {
     let running = command.env("no_proxy", "*").stdin(Stdio::null()).kill_on_drop(true).output();
@@ -126,7 +116,7 @@ async fn curl_openssl_python_and_node_accept_only_good_certificates() {
     for (program, wrong_name) in
         [("curl", "no alternative"), ("openssl", "mismatch"), ("python3", "mismatch"), ("node", "ALTNAME")]
     {
-        if !is_installed(program) {
+        if !needs::program(program) {
             continue;
         }
         let mut failures = Vec::new();
@@ -167,7 +157,7 @@ async fn the_oldest_accepted_version_is_tls_1_2() {
 
 #[tokio::test]
 async fn chromium_accepts_only_good_certificates() {
-    let Some(program) = chromium::find().filter(|_| is_installed("certutil")) else { return };
+    let Some(program) = chromium::find().filter(|_| needs::program("certutil")) else { return };
     let servers = Servers::start().await;
     let store = servers.path("home/.pki/nssdb");
     fs::create_dir_all(&store).expect("a folder");
@@ -193,7 +183,7 @@ async fn chromium_accepts_only_good_certificates() {
 
 #[tokio::test]
 async fn prometheus_scrapes_with_a_token_and_accepts_only_good_certificates() {
-    if !is_installed("prometheus") {
+    if !needs::program("prometheus") {
         return;
     }
     let servers = Servers::start().await;
