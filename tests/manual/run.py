@@ -32,7 +32,7 @@ from sandbox import Sandbox, interrupted
 from scenarios import SCENARIOS
 from session import Session
 
-CONCURRENT_PAGES = 3
+CONCURRENT_PAGES = 4
 
 
 @dataclass

@@ -14,7 +14,7 @@ use crate::fixture::{Fixture, TIMEOUT, echoing};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_performance_targets_are_met() -> Result<()> {
-    let mut fixture = Fixture::start("qualities").await?;
+    let mut fixture = Fixture::start_alone("qualities").await?;
     fixture
         .orc
         .cluster()
