@@ -190,7 +190,7 @@ fn target(page: &str, link: &str) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use std::path::Path;
+    use std::{collections::BTreeMap, path::Path};
 
     use super::*;
 
@@ -228,16 +228,16 @@ mod tests {
     fn links_between_pages_lead_somewhere() {
         let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs");
         let mut broken = Vec::new();
+        let pages: BTreeMap<_, _> =
+            PAGES.iter().map(|(name, text)| (*name, Page::parse(name, text))).collect();
+        let ids: BTreeMap<_, _> = pages.iter().map(|(name, page)| (*name, values(page, "id"))).collect();
         for (name, text) in PAGES {
-            let page = Page::parse(name, text);
-            for link in values(&page, "href").into_iter().filter(|link| link.starts_with("/docs/")) {
+            for link in values(&pages[name], "href").into_iter().filter(|link| link.starts_with("/docs/")) {
                 let (path, place) = link.split_once('#').unwrap_or((link, ""));
                 let path = path.trim_start_matches("/docs/");
                 let file = [format!("{path}.md"), format!("{path}README.md")];
-                let other = file.iter().find_map(|file| Some((file, markdown(file)?)));
-                let is_there = other.is_some_and(|(file, text)| {
-                    place.is_empty() || values(&Page::parse(file, text), "id").contains(place)
-                });
+                let other = file.iter().find_map(|file| ids.get(file.as_str()));
+                let is_there = other.is_some_and(|ids| place.is_empty() || ids.contains(place));
                 broken.extend((!is_there).then(|| format!("{name}: {link}")));
             }
             // Links that leave the manual must point to existing files.
