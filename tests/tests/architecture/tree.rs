@@ -8,8 +8,9 @@ pub struct File {
     pub text: String,
 }
 
-/// Build output, version control and third-party files are not checked.
-const SKIPPED: [&str; 7] = [".git", ".rocksdb", "target", "dist", "node_modules", "__pycache__", "LICENSE"];
+/// Build output, version control, data of local clusters and third-party files are not checked.
+const SKIPPED: [&str; 8] =
+    [".git", ".orc-data", ".rocksdb", "target", "dist", "node_modules", "__pycache__", "LICENSE"];
 
 pub fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("tests/ lies in the root").to_owned()
