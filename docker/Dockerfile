@@ -6,10 +6,11 @@ ARG RUNTIME_IMAGE=debian:bookworm-slim
 
 FROM ${BUILD_IMAGE} AS build
 WORKDIR /src
+ENV ORC_CACHE=/rocksdb
 # The RocksDB layer depends only on the manifests, so code changes do not rebuild it.
 COPY Cargo.toml Cargo.lock ./
 COPY .cargo .cargo
-COPY tools/rocksdb.sh tools/rocksdb.sh
+COPY tools/compilers.sh tools/rocksdb.sh tools/rustc_wrapper.sh tools/
 COPY domain/Cargo.toml domain/
 COPY runtime/Cargo.toml runtime/
 COPY raft/Cargo.toml raft/
@@ -27,11 +28,10 @@ COPY tests/Cargo.toml tests/
 COPY benches/Cargo.toml benches/
 COPY checker/Cargo.toml checker/
 RUN for crate in */; do mkdir -p "$crate/src" && touch "$crate/src/lib.rs" "$crate/src/main.rs"; done \
- && ORC_CACHE=/rocksdb tools/rocksdb.sh \
+ && tools/compilers.sh --install && tools/rocksdb.sh optimized \
  && rm -r */src
 COPY . .
-RUN ORC_CACHE=/rocksdb tools/rocksdb.sh \
- && cargo build --release --locked -p orc-node --bin orc \
+RUN cargo build --release --locked -p orc-node --bin orc \
  && strip --strip-debug target/release/orc -o /orc
 
 FROM ${RUNTIME_IMAGE}

@@ -41,7 +41,7 @@ build_image() {
     docker build -f docker/Dockerfile -t "$ORC_IMAGE" . || fail "the image did not build from source"
     return
   fi
-  tools/rocksdb.sh
+  make --silent setup-release
   cargo build --release -p orc-node --bin orc
   docker/image.sh "${CARGO_TARGET_DIR:-target}/release/orc" "$ORC_IMAGE"
 }

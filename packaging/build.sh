@@ -23,13 +23,13 @@ say() { echo "• ${SECONDS}s  $*"; }
 # Leaves the program in $work/orc. Symbols stay, so that backtraces and profiles name functions.
 build_dynamic() {
   [ ! -e "$work/orc" ] || return 0
-  [ -n "$binary" ] || { tools/rocksdb.sh; cargo build --release --locked -p orc-node --bin orc; }
+  [ -n "$binary" ] || { make --silent setup-release; cargo build --release --locked -p orc-node --bin orc; }
   strip --strip-debug "${binary:-$release}" -o "$work/orc"
 }
 
 # Leaves the program in $work/orc-static. Only the last crate is compiled again.
 build_static() {
-  tools/rocksdb.sh
+  make --silent setup-release
   cc -O2 -fPIC -c packaging/static_lookup.c -o "$work/static_lookup.o"
   # The bindings of RocksDB ask for the shared libstdc++. This linker script answers with the static one.
   echo "INPUT($(c++ -print-file-name=libstdc++.a))" >"$work/libstdc++.so"

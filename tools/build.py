@@ -5,7 +5,6 @@ The build has the profile and the features of `make test`, so the two commands c
 
 import json
 import os
-import shutil
 import subprocess
 import threading
 import time
@@ -14,15 +13,13 @@ from contextlib import contextmanager
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
-# With an example among the targets, cargo selects the features that the tests of the workspace need.
-BUILD = ["cargo", "build", "--locked", "--workspace", "--bin", "orc", "--example", "basic_usage"]
+BUILD = ["cargo", "quick-build", "--locked", "--bin", "orc"]
 REPORT_EVERY_S = 15
-# The processor time of each part of a first build, on the machine of docs/benchmarks.md.
-ROCKSDB_S = 700
-OWN_PACKAGE_S = 45
-OTHER_PACKAGE_S = 2.5
+# The processor time of a package in a first build, on the machine of docs/benchmarks.md.
+OWN_PACKAGE_S = 20
+OTHER_PACKAGE_S = 1.4
 # Small packages come first. The measured speed therefore counts fully only after well over this much work.
-SETTLING_S = 600
+SETTLING_S = 300
 
 
 class BuildFailed(Exception):
@@ -51,12 +48,10 @@ class Progress:
 
 def build(say: Callable[[str], None]) -> str:
     """Returns the path of the program."""
-    if not shutil.which("cargo"):
-        say("cargo is missing: install Rust 1.95 or newer, for example with rustup")
-        raise BuildFailed
-    packages = packages_of_program()
-    build_rocksdb(say, afterwards_s=sum(map(cost_s, packages)) / processors())
-    progress, program = Progress(packages), None
+    with reporting(lambda: say("preparing RocksDB, the first of two parts")):
+        if subprocess.run(["make", "--silent", "setup"], cwd=ROOT, check=False).returncode != 0:
+            raise BuildFailed
+    progress, program = Progress(packages_of_program()), None
     command = [*BUILD, "--quiet", "--message-format", "json-render-diagnostics"]
     with (
         reporting(lambda: say(progress.describe())),
@@ -73,21 +68,10 @@ def build(say: Callable[[str], None]) -> str:
     return str(program)
 
 
-def build_rocksdb(say: Callable[[str], None], afterwards_s: float) -> None:
-    due = time.monotonic() + ROCKSDB_S / processors()
-
-    def report() -> None:
-        say(f"building RocksDB, the first of two parts; {time_left(max(due - time.monotonic(), 0) + afterwards_s)}")
-
-    with reporting(report):
-        if subprocess.run([ROOT / "tools/rocksdb.sh"], check=False).returncode != 0:
-            raise BuildFailed
-
-
 def packages_of_program() -> set[str]:
     command = ["cargo", "tree", "--locked", "-p", "orc-node", "--edges", "normal,build", "--prefix", "none"]
     tree = subprocess.run(command, cwd=ROOT, check=True, stdout=subprocess.PIPE, text=True).stdout
-    return {line.split()[0] for line in tree.splitlines()}
+    return {line.split()[0] for line in tree.splitlines() if "jemalloc" not in line}
 
 
 def package_name(package_id: str) -> str:

@@ -1,11 +1,13 @@
 #!/usr/bin/env bash
-# Prints the `bin` folder of a virtual environment that has the packages of tests/requirements.txt.
+# Usage: tools/python_env.sh [PACKAGE...]
+# Prints the `bin` folder of a virtual environment that has these packages of tests/requirements.txt, or all of them.
 # The environment is created once, outside the clone.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 python="${PYTHON:-python3}"
-version=$({ "$python" --version; cat tests/requirements.txt; } | sha256sum | cut -c 1-12)
+[ $# -gt 0 ] || set -- --requirement tests/requirements.txt
+version=$({ "$python" --version; echo "$*"; cat tests/requirements.txt; } | sha256sum | cut -c 1-12)
 folder="${ORC_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/orc-build}/python-$version"
 mkdir -p "$(dirname "$folder")"
 exec 9>"$folder.lock" && flock 9 # `make -j` calls this script several times at once
@@ -13,7 +15,7 @@ if [ ! -e "$folder/complete" ]; then
   echo "installing the Python packages of the tests into $folder" >&2
   "$python" -m venv --clear "$folder" >&2 \
     || { echo "error: $python cannot create a virtual environment. On Debian: apt-get install python3-venv" >&2; exit 1; }
-  "$folder/bin/pip" install --quiet --disable-pip-version-check --requirement tests/requirements.txt >&2
+  "$folder/bin/pip" install --quiet --disable-pip-version-check --constraint tests/requirements.txt "$@" >&2
   touch "$folder/complete"
 fi
 echo "$folder/bin"

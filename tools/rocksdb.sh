@@ -1,63 +1,115 @@
 #!/usr/bin/env bash
-# Builds RocksDB once, from the sources the librocksdb-sys crate ships, as a few large translation units,
-# and leaves it in .rocksdb/ for every profile and every clone (cached outside the clone).
-# Eight units at -O2 cost about a fifth of the crate's own 343-file build at -O3.
+# Usage: tools/rocksdb.sh [quick | optimized]
+# Prints the folder of a static RocksDB library, which is prepared once and cached outside the clone.
+#   quick       any cached library, or else conda-forge's, or else one that is compiled without optimization (default)
+#   optimized   the library of packages and benchmarks, which is compiled here
+# docs/internals/decisions/002 explains the design.
 set -euo pipefail
 cd "$(dirname "$0")/.."
+exec 3>&1 >&2 # Only the folder goes to standard output.
 
-units=8
-cache_root="${ORC_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/orc-build}"
-case "$(uname -m)" in
-  x86_64) cpu_flags="-march=x86-64-v2" ;; # hardware CRC32C
-  aarch64) cpu_flags="-march=armv8-a+crc+crypto" ;;
-  *) cpu_flags="" ;;
+kind=${1:-quick}
+[[ $kind =~ ^(quick|optimized)$ ]] || { echo "usage: $0 [quick | optimized]"; exit 2; }
+# For example 0.19.0+11.8.1: the versions of the bindings and of RocksDB.
+crate_version=$(sed -n '/^name = "librocksdb-sys"/{n;s/.*"\(.*\)".*/\1/p}' Cargo.lock)
+version=${crate_version#*+}
+cache=$(realpath -m "${ORC_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/orc-build}/rocksdb-$version-$(uname -m)")
+
+flags=(-std=c++20 -fPIC -w -include cstdint -DNDEBUG -DLZ4=1 -DHAVE_ALIGNED_NEW -DHAVE_UINT128_EXTENSION -DOS_LINUX
+  -DROCKSDB_PLATFORM_POSIX -DROCKSDB_LIB_IO_POSIX -DROCKSDB_{SCHED_GETCPU,AUXV_GETAUXVAL,FALLOCATE,RANGESYNC}_PRESENT)
+case $(uname -m) in # hardware CRC32C
+  x86_64) flags+=(-march=x86-64-v2) ;;
+  aarch64) flags+=(-march=armv8-a+crc+crypto) ;;
 esac
+# The compiler otherwise spends a fifth of its time on collecting its garbage.
+collect_rarely=(--param ggc-min-heapsize=1000000)
 
-need() { command -v "$1" >/dev/null || { echo "error: $1 is missing. Install it with: $2" >&2; exit 1; }; }
-need cargo "rustup, or your distribution's Rust 1.95 or newer"
+main() {
+  tools/compilers.sh
+  local key
+  key=$(echo "$crate_version ${flags[*]} $(g++ -dumpversion)" | sha256sum | cut -c 1-12)
+  local prebuilt=$cache/prebuilt-$key unoptimized=$cache/unoptimized-$key optimized=$cache/optimized-$key
+  mkdir -p "$cache"
+  exec 9>"$cache/$kind.lock"
+  flock --nonblock 9 || { echo "waiting for another build to prepare RocksDB" && flock 9; }
+  exit_if_complete "$optimized"
+  [ "$kind" = optimized ] || exit_if_complete "$prebuilt" "$unoptimized"
 
-# bindgen reads RocksDB's C header with libclang; the C++ sources need g++.
-missing=()
-command -v g++ >/dev/null || missing+=(g++)
-ls /usr/lib/llvm-*/lib/libclang*.so* /usr/lib/*/libclang-[0-9]*.so* >/dev/null 2>&1 \
-  && ls -d /usr/lib/llvm-*/lib/clang/*/include >/dev/null 2>&1 || missing+=(libclang-dev)
-if [ ${#missing[@]} -gt 0 ] && [ -z "${LIBCLANG_PATH:-}" ]; then
-  install="apt-get install -y --no-install-recommends ${missing[*]}"
-  if [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null; then
-    echo "installing ${missing[*]}"
-    { apt-get update -qq && DEBIAN_FRONTEND=noninteractive $install; } >/tmp/orc-apt.log 2>&1 \
-      || { cat /tmp/orc-apt.log >&2; echo "error: could not install ${missing[*]}" >&2; exit 1; }
-  else
-    echo "error: ${missing[*]} missing. Run once: sudo $install" >&2
-    exit 1
+  find_sources
+  if [ "$kind" = optimized ]; then
+    echo "compiling the optimized RocksDB $version once; about 6 minutes on two cores"
+    compile_rocksdb "$optimized" -O2 8
+  elif ! install_prebuilt "$prebuilt"; then
+    echo "compiling RocksDB $version once, without optimization; about 2 minutes on two cores"
+    compile_rocksdb "$unoptimized" -O0 4
   fi
-fi
+  exit_if_complete "$optimized" "$prebuilt" "$unoptimized"
+}
 
-sys=$(cargo metadata --format-version 1 --locked | grep -o '"manifest_path":"[^"]*/librocksdb-sys-[^"]*/Cargo.toml"' | head -n 1 | cut -d'"' -f4 || true)
-[ -n "$sys" ] || { echo "error: librocksdb-sys is not among the dependencies of this workspace" >&2; exit 1; }
-sys=$(dirname "$sys")
-lz4=$(ls -d "$(dirname "$sys")"/lz4-sys-*/liblz4/lib | sort | tail -n 1)
-
-key="$(basename "$sys")-$(sha256sum "$0" | cut -c1-12)-$(g++ -dumpversion)-$(uname -m)"
-out="$cache_root/$key"
-if [ ! -f "$out/librocksdb.a" ]; then
-  echo "building RocksDB ($(basename "$sys")) once; about 4 minutes on two cores"
-  work=$(mktemp -d "${TMPDIR:-/tmp}/orc-rocksdb.XXXXXX")
-  trap 'rm -rf "$work"' EXIT
-  grep -v '^util/build_version.cc$' "$sys/rocksdb_lib_sources.txt" | grep . >"$work/sources"
-  split -n "l/$units" -d --additional-suffix=.list "$work/sources" "$work/unit-"
-  for list in "$work"/unit-*.list; do
-    sed "s|.*|#include \"$sys/rocksdb/&\"|" "$list" >"${list%.list}.cc"
+exit_if_complete() {
+  local folder
+  for folder; do
+    [ ! -e "$folder/complete" ] || { echo "$folder" >&3 && exit 0; }
   done
-  cp "$sys/build_version.cc" "$work/build_version.cc"
-  flags="-std=c++20 -O2 -fPIC -w $cpu_flags -include cstdint -DNDEBUG -DLZ4=1 -DHAVE_ALIGNED_NEW -DHAVE_UINT128_EXTENSION
-    -DOS_LINUX -DROCKSDB_PLATFORM_POSIX -DROCKSDB_LIB_IO_POSIX -DROCKSDB_SCHED_GETCPU_PRESENT -DROCKSDB_AUXV_GETAUXVAL_PRESENT
-    -DROCKSDB_FALLOCATE_PRESENT -DROCKSDB_RANGESYNC_PRESENT -I$sys/rocksdb/include -I$sys/rocksdb -I$lz4 -I$sys"
-  (cd "$work" && ls *.cc | xargs -P "$(nproc)" -I{} g++ $flags -c {} -o {}.o)
-  ar crs "$work/librocksdb.a" "$work"/*.o
-  mkdir -p "$cache_root"
-  mkdir -p "$work/done" && mv "$work/librocksdb.a" "$work/done/"
-  mkdir -p "$out" && mv "$work/done/librocksdb.a" "$out/"
-  echo "RocksDB is in $out"
-fi
-ln -sfn "$out" .rocksdb
+}
+
+find_sources() {
+  local packages
+  packages=$("${CARGO:-cargo}" metadata --quiet --format-version 1 --locked --filter-platform host-tuple)
+  sys=$(grep -oP '"manifest_path":"\K[^"]*/librocksdb-sys[^/"]*' <<<"$packages")
+  lz4=$(grep -oP '"manifest_path":"\K[^"]*/lz4-sys[^/"]*' <<<"$packages")/liblz4/lib
+}
+
+install_prebuilt() {
+  local folder=$1 tool
+  tool=$(type -P micromamba mamba conda "${MAMBA_EXE:-}" "${CONDA_EXE:-}" | sed -n 1p)
+  [ -n "$tool" ] || return
+  echo "installing RocksDB $version from conda-forge with ${tool##*/}"
+  enter_work_folder "$folder" || return
+  # This RocksDB needs a recent C++ library, and refers to kinds of compression that orc does not use.
+  # conda-forge has no static Snappy, and the one in the crate lacks an overload.
+  printf '%s\n' '#include "snappy/snappy.cc"' '#include "snappy/snappy-sinksource.cc"' \
+    'namespace snappy { size_t Compress(Source *from, Sink *to) { return Compress(from, to, {}); } }' >snappy.cc
+  {
+    timeout --foreground 5m "$tool" create --yes --quiet --prefix "$PWD/env" --override-channels --channel conda-forge \
+      "rocksdb=$version=*_default" zstd-static zlib "libstdcxx-devel_linux-$(uname -m | sed s/x86_//)=14" &&
+      cp env/lib/lib{zstd,z}.a env/lib/gcc/*/*/libstdc++.a "$folder" &&
+      cp env/lib/librocksdb.a "$folder/libprebuilt.a" &&
+      archive "$folder/libcompression.a" -O0 snappy.cc &&
+      echo 'GROUP(libprebuilt.a libcompression.a libzstd.a libz.a libstdc++.a)' >"$folder/librocksdb.a" &&
+      finish "$folder"
+  } </dev/null >"$folder/log" 2>&1 && return
+  echo "warning: the prebuilt RocksDB cannot be used; $folder/log has the cause"
+  return 1
+}
+
+# A few large translation units parse the headers a few times, instead of once for each of 343 files.
+compile_rocksdb() {
+  local folder=$1 level=$2 units=$3 list
+  enter_work_folder "$folder"
+  grep -v '^util/build_version.cc$' "$sys/rocksdb_lib_sources.txt" | grep . >sources
+  split -n "l/$units" -d --additional-suffix=.list sources unit-
+  for list in unit-*.list; do sed 's|.*|#include "&"|' "$list" >"${list%.list}.cc"; done
+  archive "$folder/librocksdb.a" "$level" unit-*.cc "$sys/build_version.cc"
+  finish "$folder"
+}
+
+enter_work_folder() { rm -rf "$1" && mkdir -p "$1/scratch" && cd "$1/scratch"; }
+
+# archive FILE LEVEL SOURCE...: compiles the sources and LZ4. The GNU linker needs this copy of LZ4, because it reads
+# each archive once, and has passed the crate `lz4-sys` when it reaches RocksDB.
+archive() {
+  printf '%s\0' "${@:3}" "$lz4"/lz4{,hc}.c |
+    xargs -0 -n 1 -P "$(nproc)" g++ "$2" "${flags[@]}" "${collect_rarely[@]}" -I"$sys"/{rocksdb/include,rocksdb,} -I"$lz4" -c &&
+    ar crs "$1" ./*.o
+}
+
+# Marks the folder as complete if a program can link and run its library. Cargo watches the mark, and would compile
+# again if the mark were newer than the start of the build.
+finish() {
+  echo 'void *rocksdb_options_create(void); int main(void) { return !rocksdb_options_create(); }' |
+    gcc -x c - -L"$1" -lrocksdb -lstdc++ -lm -pthread -ldl -o probe && ./probe &&
+    cd "$1" && rm -rf scratch && touch --date=2000-01-01 complete
+}
+
+main

@@ -18,13 +18,14 @@ pub fn example(name: &str) -> Result<PathBuf> {
     Ok(path)
 }
 
-/// Builds the examples as part of the whole workspace, because building their package alone would recompile
+/// Builds the examples with all default packages, because building their package alone would recompile
 /// shared dependencies.
 fn build(release: bool) -> Result<()> {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let mut command = Command::new(cargo);
-    command.args(["build", "--workspace", "--examples"]).args(release.then_some("--release"));
-    let status = command.current_dir(env!("CARGO_MANIFEST_DIR")).status().context("starting cargo")?;
+    command.args(["build", "--examples"]).args(release.then_some("--release"));
+    let status =
+        command.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/..")).status().context("starting cargo")?;
     ensure!(status.success(), "the examples cannot be built: {status}");
     Ok(())
 }

@@ -300,8 +300,13 @@ pub(super) fn seeds(count: u64) -> core::ops::Range<u64> {
     let number = |name: &str| env::var(name).ok().and_then(|text| text.parse::<u64>().ok());
     match number("SEED") {
         Some(seed) => seed..seed + 1,
-        None => 0..number("HISTORIES").unwrap_or(count),
+        None => 0..number("HISTORIES").unwrap_or(shortened(count)),
     }
+}
+
+/// An unoptimized build needs minutes for all histories. `make histories` runs them all, and CI calls it.
+pub(super) fn shortened(count: u64) -> u64 {
+    if env::var_os("ALL_HISTORIES").is_some() { count } else { count.div_ceil(32) }
 }
 
 #[test]

@@ -7,6 +7,7 @@ use alloc::{format, string::String, vec::Vec};
 use std::{env, println};
 
 use crate::tests::{
+    histories::shortened,
     random::{Rng, random_command, random_effect_result},
     random_runs::{awaited_from_outside, random_definition_of},
     *,
@@ -154,7 +155,7 @@ fn number(name: &str) -> Option<u64> {
 
 /// Checks that the property holds in [`RUNS`] random runs.
 pub(super) fn holds<P: Property>() {
-    let histories = number("RUNS").unwrap_or(RUNS as u64).div_ceil(RUNS_OF_ONE as u64);
+    let histories = number("RUNS").unwrap_or(shortened(RUNS as u64)).div_ceil(RUNS_OF_ONE as u64);
     let seeds = match number("SEED") {
         Some(seed) => seed..seed + 1,
         None => 0..histories,
