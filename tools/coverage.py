@@ -16,7 +16,7 @@ import sys
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 OUT = pathlib.Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")) / "coverage.lcov"
 # Minimum line coverage in percent, for `domain` and overall.
-DOMAIN_MIN, ALL_MIN = 90, 80
+DOMAIN_MIN, ALL_MIN = 90, 90
 PACKAGES = ["domain", "raft", "actors", "workflow", "api", "gateway", "client", "executors", "integrations", "cli", "node"]
 
 
