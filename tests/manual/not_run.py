@@ -121,9 +121,10 @@ NOT_RUN = {
     "README.md": [
         NotRun("make demo", "builds the program"),
         NotRun("make test", "runs this test"),
+        NotRun("node src/|npm test", "is run by `make test-js`", None),
         NotRun("Every step succeeded", "is the output of `make demo`", check_demo_summary),
     ],
-    "docs/start.md": [NotRun("make setup|cargo build", "builds the program")],
+    "docs/start.md": [NotRun("make demo", "builds the program")],
     "docs/benchmarks.md": [NotRun("orc bench|perf ", "profiles the whole machine under full load")],
     "docs/guides/containers.md": [NotRun("name: Test in", "needs images from a registry", check_workflow)],
     "docs/guides/messages.md": [RUST],

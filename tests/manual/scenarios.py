@@ -12,7 +12,7 @@ from collections.abc import Callable
 from compare import require_shape
 from network import BINARY, TEXT, start_mock_service, websocket_exchange
 from not_run import source
-from pages import require
+from pages import ROOT, require
 from sandbox import FIXTURES, eventually
 from session import API, SECRETS, Session
 
@@ -41,16 +41,21 @@ def start_three_machines(session: Session) -> None:
 @page("README.md")
 def readme(session: Session) -> None:
     session.sandbox.copy_examples()
-    session.follow(before="--bootstrap")
+    session.follow(before="new SystemOrchestrator")
     session.background[0].stop()
-    requests = start_mock_service(session.sandbox)
-    session.sandbox.stub("./build.sh", "measure")
-    session.start_dev("--ephemeral")
-    session.start("orc worker --exec measure_quality=measure")
-    session.run_workflow("Release", "-i version=1.0")
-    require(requests, "the release was not published")
-    for process in reversed(session.background[1:]):
-        process.stop()
+
+    session.sandbox.stub("claude", "make", "./deploy.sh")
+    cluster = session.start_dev("--ephemeral")
+    session.run(f"orc run {session.save_workflow('Fix')} -i issue='the failing test'")
+    session.wait_for("orc runs approve @last --by ann")
+    session.run("orc runs watch @last", "✓ deploy")
+    cluster.stop()
+
+    session.sandbox.allow("node")
+    (session.sandbox.folder / "src").symlink_to(ROOT / "src")
+    address = session.sandbox.environment.pop("ORC_ADDR")
+    session.follow(before="--bootstrap")
+    session.sandbox.environment["ORC_ADDR"] = address
     start_three_machines(session)
 
 

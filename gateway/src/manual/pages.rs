@@ -118,6 +118,8 @@ pub static PAGES: &[(&str, &str)] = pages![
     "internals/decisions/043-one-queue-and-groups-on-followers.md",
     "internals/decisions/044-the-log-stays-in-rocksdb.md",
     "internals/decisions/045-packages-start-nothing.md",
+    "internals/decisions/046-the-debug-build-is-not-optimized.md",
+    "internals/decisions/047-released-interfaces-only-grow.md",
     "internals/decisions/README.md",
     "internals/javascript-api.md",
     "internals/reliability.md",
