@@ -48,5 +48,5 @@ fn runtime() -> std::io::Result<tokio::runtime::Runtime> {
         let processors = std::thread::available_parallelism().map_or(1, usize::from);
         builder.worker_threads((processors - 1).max(1));
     }
-    builder.enable_all().build()
+    builder.thread_stack_size(orc_runtime::STACK_BYTES).enable_all().build()
 }

@@ -2,7 +2,9 @@
 
 use std::{io, thread};
 
-use crate::{WorkAborted, blocking};
+use tokio::runtime::{Builder, Runtime};
+
+use crate::{STACK_BYTES, WorkAborted, blocking};
 
 /// A handle to work that is running in the background.
 #[derive(Debug)]
@@ -24,9 +26,7 @@ impl BackgroundThread {
         if crate::SIMULATED {
             return Ok(BackgroundThread(Kind::Task(tokio::spawn(work))));
         }
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build()?;
-        let thread = thread::Builder::new().name(name.to_owned()).spawn(move || runtime.block_on(work))?;
-        Ok(BackgroundThread(Kind::Thread(thread)))
+        Self::spawn(name, move |runtime| runtime.block_on(work))
     }
 
     /// Like [`BackgroundThread::start`], but the future need not be `Send` and may spawn local tasks.
@@ -37,9 +37,15 @@ impl BackgroundThread {
         if crate::SIMULATED {
             return Ok(BackgroundThread(Kind::Task(tokio::task::spawn_local(begin()))));
         }
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build()?;
-        let work = move || tokio::task::LocalSet::new().block_on(&runtime, async { begin().await });
-        Ok(BackgroundThread(Kind::Thread(thread::Builder::new().name(name.to_owned()).spawn(work)?)))
+        Self::spawn(name, move |runtime| {
+            tokio::task::LocalSet::new().block_on(runtime, async { begin().await })
+        })
+    }
+
+    fn spawn(name: &str, work: impl FnOnce(&Runtime) + Send + 'static) -> io::Result<BackgroundThread> {
+        let runtime = Builder::new_current_thread().thread_stack_size(STACK_BYTES).enable_time().build()?;
+        let thread = thread::Builder::new().name(name.to_owned()).stack_size(STACK_BYTES);
+        Ok(BackgroundThread(Kind::Thread(thread.spawn(move || work(&runtime))?)))
     }
 
     /// Blocks until the thread ends, unless it is the caller's own thread. A panic is ignored here, because

@@ -23,6 +23,10 @@ pub use uptime::uptime;
 /// Whether this program is a simulation.
 pub const SIMULATED: bool = cfg!(feature = "simulation");
 
+/// The stack of a thread that may parse or evaluate users' input. The limits of nesting suit Rust's default
+/// of 2 MiB, but unoptimized code has much larger frames.
+pub const STACK_BYTES: usize = if cfg!(debug_assertions) { 16 << 20 } else { 2 << 20 };
+
 /// Selects the capacity of a queue. Simulations use a small capacity, so that tests reach the limit.
 pub const fn bound(most: usize, simulated: usize) -> usize {
     if SIMULATED { simulated } else { most }

@@ -24,6 +24,13 @@ async fn a_false_condition_skips_later_steps_or_fails_the_run() {
 }
 
 #[tokio::test]
+async fn a_deeply_nested_pattern_does_not_overflow_the_stack() {
+    let steps = json!([{"id": "deep", "condition": format!("'a'.matches('a{}')", "{1,}".repeat(245))}]);
+    let run = run_to_end(&shared().await, &workflow("deep", steps)).await;
+    assert_eq!(step(&run, "deep")["decision"], true, "{run}");
+}
+
+#[tokio::test]
 async fn a_false_condition_goes_to_a_later_step() {
     let node = shared().await;
     let steps = json!([
