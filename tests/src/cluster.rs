@@ -73,6 +73,7 @@ const PORTS: [u16; 2] = [7420, 7520];
 impl Cluster {
     /// Starts the nodes 1 to `count` and waits until every node is ready and has become a voter.
     pub async fn start(name: &str, count: u64, options: Options) -> Result<Self> {
+        crate::turns::take(1).await;
         let mut cluster = Self::launch(name, count, options)?;
         for id in 1..=count {
             cluster.ready(id).await?;

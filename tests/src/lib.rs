@@ -16,6 +16,7 @@ pub mod machines;
 pub mod needs;
 mod process;
 mod script_worker;
+mod turns;
 
 pub use check::{counted_once, equal_hashes, every_run_completed, started_once};
 pub use cluster::{Cluster, Options};
@@ -25,3 +26,4 @@ pub use examples::{example, run_example};
 pub use load::{Load, Probe, Report, three_echo_steps};
 pub use process::{Process, TempDir, binary, free_ports};
 pub use script_worker::{ScriptWorker, containers, eventually, test_engine, test_image};
+pub use turns::run_alone;

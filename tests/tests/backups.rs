@@ -81,6 +81,7 @@ fn with_a_flipped_bit(file: &Path) -> Result<std::path::PathBuf> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backup_of_a_follower_under_load_restores_to_a_working_cluster() -> Result<()> {
+    orc_tests::run_alone().await;
     let mut new = Cluster::launch("restored", 0, Options::default())?;
     let file = new.folder().join("orc.backup");
     let path = |path: &Path| path.to_string_lossy().into_owned();

@@ -40,6 +40,7 @@ async fn nodes_that_start_together_use_the_newest_rules() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_leader_is_killed_under_load_and_nothing_is_lost() -> Result<()> {
+    orc_tests::run_alone().await;
     let mut cluster = loaded_cluster("leader", Options::default()).await?;
     let client = cluster.client()?;
     let probe = Probe::start(cluster.urls())?;
@@ -207,6 +208,7 @@ async fn a_new_node_joins_votes_and_is_removed() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_leader_moves_and_every_node_is_restarted_under_load_and_no_call_fails() -> Result<()> {
+    orc_tests::run_alone().await;
     let mut cluster = loaded_cluster("rolling", Options::default()).await?;
     let client = cluster.client()?;
     let load = Load::start(client.clone(), 50, three_echo_steps());

@@ -11,7 +11,7 @@ use orc_tests::{Cluster, Options};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
-use tokio::sync::{Semaphore, SemaphorePermit, watch};
+use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, sleep, timeout};
 
 /// A generous time limit for any condition that these tests wait for.
@@ -36,28 +36,13 @@ macro_rules! run_tests {
 pub struct Fixture {
     pub cluster: Cluster,
     pub orc: Client,
-    _share: SemaphorePermit<'static>,
 }
-
-/// The most clusters that run at once in this process. nextest has its own limit, in `.config/nextest.toml`.
-const CLUSTERS_MAX: u32 = 3;
 
 impl Fixture {
     pub async fn start(name: &str) -> Result<Fixture> {
-        Self::start_with_share(name, 1).await
-    }
-
-    /// For a test that measures speed.
-    pub async fn start_alone(name: &str) -> Result<Fixture> {
-        Self::start_with_share(name, CLUSTERS_MAX).await
-    }
-
-    async fn start_with_share(name: &str, share: u32) -> Result<Fixture> {
-        static MACHINE: Semaphore = Semaphore::const_new(CLUSTERS_MAX as usize);
-        let _share = MACHINE.acquire_many(share).await?;
         let cluster = Cluster::start(&format!("js-api-{name}"), 3, Options::default()).await?;
         let orc = cluster.client()?;
-        Ok(Fixture { cluster, orc, _share })
+        Ok(Fixture { cluster, orc })
     }
 
     /// A worker that runs in this process.

@@ -14,7 +14,8 @@ use crate::fixture::{Fixture, TIMEOUT, echoing};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_performance_targets_are_met() -> Result<()> {
-    let mut fixture = Fixture::start_alone("qualities").await?;
+    orc_tests::run_alone().await;
+    let mut fixture = Fixture::start("qualities").await?;
     fixture
         .orc
         .cluster()
