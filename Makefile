@@ -17,6 +17,8 @@ TARGET_DIR := $(or $(CARGO_TARGET_DIR),target)
 export ORC_CONTEXT := none
 # A copy of the source with the planted bugs of tests/mutants/bugs.patch.
 MUTANTS := $(TARGET_DIR)/mutants
+# The debug build with the allocator of the packages.
+BUILD_WITH_JEMALLOC := cargo quick-build --features orc-node/jemalloc
 PYTHON ?= python3
 NODES ?= 3
 # Runs a program of the Python environment of the tests, with the Python library of this checkout.
@@ -65,7 +67,7 @@ lint: setup lint-python ## format, lints and docs
 	$(CLIPPY_OTHER) $(SIMULATION)/Cargo.toml -- -D warnings
 	$(CLIPPY_OTHER) fuzz/Cargo.toml --all-features -- -D warnings
 	$(CLIPPY_OTHER) benches/libraries/Cargo.toml -- -D warnings
-	RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps
+	RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --features tokio/test-util
 
 lint-python: ## Ruff and mypy on the Python code of tests, tools and examples
 	$(IN_PYTHON_ENV) ruff check --no-cache tests examples/app benches/libraries tools/bench_artifacts.py tools/bench_libraries.py \
@@ -217,11 +219,11 @@ rolling-upgrade: setup-release ## every node restarted with the program BEFORE=p
 
 chaos-smoke: setup ## nine of the faults once, with the programs that the tests use, about 3 minutes
 	@tools/chaos_needs.sh
-	cargo build
+	$(BUILD_WITH_JEMALLOC)
 	timeout 10m $(TARGET_DIR)/debug/chaos $(SMOKE) --rounds 1
 
 chaos-pipelines: setup ## a cancel, killed workers and a killed leader in the middle of every form of a pipeline, 1 to 2 minutes; root
-	cargo build
+	$(BUILD_WITH_JEMALLOC)
 	tools/with_docker.sh timeout 15m $(TARGET_DIR)/debug/chaos pipelines-cancel pipelines-kill-workers pipelines-kill-leader --rounds 1
 
 interop: test-programs ## nodes with the systems around them: nginx, PostgreSQL, brokers, Claude Code and more; ONLY=postgres for one
@@ -261,7 +263,7 @@ sim: simulator ## simulated clusters under faults, checked: SEED=7 for one, SEED
 
 sim-ci:
 	@$(MAKE) --no-print-directory simulator PATCHED=1
-	timeout 80m .ci/simulate
+	timeout --foreground 80m .ci/simulate
 
 # As a prerequisite, `simulator` would be built only once for `make sim mutants`, and without the planted bugs.
 mutants: ## whether the simulation finds sixteen planted bugs, each within SEEDS=64, about 15 minutes

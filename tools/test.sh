@@ -3,6 +3,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
+bin=$(tools/python_env.sh httpx websockets)
 ORC_TEST_SKIPS=$(mktemp -t orc-skips-XXXXXX)
 export ORC_TEST_SKIPS
 trap 'rm -f "$ORC_TEST_SKIPS"' EXIT
@@ -17,7 +18,6 @@ else
   tools/with_docker.sh cargo quick-test --no-fail-fast -- --test-threads "$threads" || failed+=("the Rust tests")
 fi
 
-bin=$(tools/python_env.sh httpx websockets)
 ORC_BIN=${CARGO_TARGET_DIR:-target}/debug/orc PATH=$bin:$PATH PYTHONPATH=$PWD/client/python/src \
   python tests/manual/run.py || failed+=("the manual")
 
