@@ -40,7 +40,7 @@ main() {
     echo "compiling the optimized RocksDB $version once; about 6 minutes on two cores"
     compile_rocksdb "$optimized" -O2 8
   elif ! install_prebuilt "$prebuilt"; then
-    echo "compiling RocksDB $version once, without optimization; about 2 minutes on two cores"
+    echo "compiling RocksDB $version once, without optimization; about 3 minutes on two cores"
     compile_rocksdb "$unoptimized" -O0 4
   fi
   exit_if_complete "$optimized" "$prebuilt" "$unoptimized"
