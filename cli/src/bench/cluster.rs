@@ -25,8 +25,9 @@ const FIRST_WRITE: Duration = Duration::from_millis(200);
 /// The first port of the range that benchmarks use. Each benchmark picks a block of ports by its process id,
 /// so that concurrent benchmarks do not collide.
 const PORT_BASE: u16 = 10_240;
-const PORTS_PER_BLOCK: u16 = 100;
-const PORT_BLOCKS: u32 = 180;
+/// A block includes the peer ports, which lie 100 above the HTTP ports.
+const PORTS_PER_BLOCK: u16 = 200;
+const PORT_BLOCKS: u32 = 90;
 
 /// Startup times, measured from the start of the first node.
 #[derive(Debug, Clone, Copy, Default)]
@@ -55,7 +56,7 @@ struct Node {
 impl TemporaryCluster {
     /// Starts all nodes without waiting for them.
     pub(super) fn launch(options: &Options, folder: &Path) -> Result<TemporaryCluster, BenchError> {
-        let block = u16::try_from(std::process::id() % PORT_BLOCKS).expect("a remainder below 180");
+        let block = u16::try_from(std::process::id() % PORT_BLOCKS).expect("a remainder below 90");
         let dev = DevOptions {
             nodes: options.nodes,
             port: PORT_BASE + block * PORTS_PER_BLOCK,
