@@ -210,11 +210,11 @@ async fn concurrent_workflows_with_the_same_id_conflict() {
 #[tokio::test]
 async fn a_run_has_the_title_that_its_workflow_gives_it() {
     let node = shared().await;
-    let mut document = checking("Titled", "true");
+    let mut document = checking("Captioned", "true");
     document["title"] = json!("App CI ${{ inputs.sha }}");
     apply(&node, &document).await.ok(201);
     let start = async |inputs: Value| {
-        node.post("/runs?wait=20000", &json!({"workflow": "titled", "inputs": inputs}).to_string())
+        node.post("/runs?wait=20000", &json!({"workflow": "captioned", "inputs": inputs}).to_string())
             .await
             .ok(201)
     };
@@ -223,7 +223,7 @@ async fn a_run_has_the_title_that_its_workflow_gives_it() {
         (&run["title"], &run["labels"]["orc.title"]),
         (&json!("App CI 6063e25"), &json!("App CI 6063e25"))
     );
-    let listed = node.read("/runs?workflow=titled&fields=title").await.ok(200);
+    let listed = node.read("/runs?workflow=captioned&fields=title").await.ok(200);
     assert_eq!(listed["items"], json!([{"title": "App CI 6063e25"}]));
     let id = run["id"].as_str().expect("an id");
     let again = node.post(&format!("/runs/{id}/rerun"), r#"{"inputs":{"sha":"7"}}"#).await.ok(201);

@@ -166,7 +166,7 @@ impl RunningCommand {
         let (orc, arguments) = (env!("CARGO_BIN_EXE_orc"), arguments.join(" "));
         let line = format!("stty rows {rows} cols {columns} && {orc} --addr {} {arguments}", node.base);
         let mut command = Command::new("script");
-        command.args(["-qec", &line, "/dev/null"]);
+        command.args(["-qec", &line, "/dev/null"]).env("TERM", "xterm");
         RunningCommand::of(piped(command))
     }
 
