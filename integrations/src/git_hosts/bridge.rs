@@ -78,6 +78,7 @@ pub(super) async fn run<H: Host>(
         has_shed: false,
         queue: Queue::default(),
         deliveries: JoinSet::new(),
+        saving: None,
         is_announced: false,
     };
     tokio::select! {
@@ -101,6 +102,8 @@ struct Bridge<H> {
     has_shed: bool,
     queue: Queue,
     deliveries: JoinSet<Delivery>,
+    /// The result of a delivery on its way to the journal. A stop interrupts that write, and must repeat it.
+    saving: Option<Record>,
     is_announced: bool,
 }
 
@@ -346,7 +349,8 @@ impl<H: Host> Bridge<H> {
         // A newer run may have claimed the target during the delivery.
         let is_closed = is_done && record.run_id == sent.run_id;
         if is_closed || record.shown != sent.shown {
-            self.journal.save(&Record { is_closed, ..record.clone() }).await?;
+            self.saving = Some(Record { is_closed, ..record.clone() });
+            self.save_result().await?;
         }
         if is_closed {
             self.untrack(target);
@@ -354,7 +358,15 @@ impl<H: Host> Bridge<H> {
         Ok(())
     }
 
+    async fn save_result(&mut self) -> ClusterResult<()> {
+        let Some(record) = &self.saving else { return Ok(()) };
+        let saved = self.journal.save(record).await;
+        self.saving = None;
+        saved
+    }
+
     async fn drain(&mut self) -> ClusterResult<()> {
+        self.save_result().await?;
         while let Some(Ok(delivery)) = self.deliveries.join_next().await {
             self.finish(delivery).await?;
         }
