@@ -90,6 +90,11 @@ fn every_crate_has_a_row_in_the_table() {
     members.sort();
     rows.sort();
     assert_eq!(members, rows, "a new crate is a new row in ALLOWED_DEPENDENCIES");
+
+    let (_, defaults) = root_manifest.split_once("\ndefault-").expect("the default members are listed");
+    let defaults = manifest::members(defaults);
+    members.retain(|member| !defaults.contains(member));
+    assert_eq!(members, ["benches"], "`make test` runs only the tests of `default-members`");
 }
 
 #[test]
