@@ -9,7 +9,8 @@ use tokio::time::{Instant, sleep};
 use crate::{
     leaks, login,
     machines::{FileSystem, Machines, Network, clock, copy_folder},
-    process::{CHECKS_LEAKS, Process, TempDir, binary, free_ports, is_ready},
+    ports::free_ports,
+    process::{CHECKS_LEAKS, Process, TempDir, binary, is_ready},
 };
 
 #[derive(Clone, Default)]

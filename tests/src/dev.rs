@@ -10,7 +10,8 @@ use tokio::time::{Instant, sleep};
 use crate::{
     cluster::leader_of,
     leaks,
-    process::{CHECKS_LEAKS, Process, TempDir, free_ports, is_ready, send},
+    ports::free_ports,
+    process::{CHECKS_LEAKS, Process, TempDir, is_ready, send},
 };
 
 /// An `orc dev --nodes N` process, with workers that run as separate processes.

@@ -1,7 +1,7 @@
 //! Decides what a test does on a machine that lacks a tool or a privilege. In CI, the test fails. Elsewhere,
 //! the test is skipped, and `make test` counts it. The tests of `node` include this file too.
 
-use std::{env, fs::File, io::Write};
+use std::{env, fs::File, io::Write, path::PathBuf};
 
 /// Returns `is_met`. After `false`, the caller must leave out the checks that have this need.
 #[must_use]
@@ -25,6 +25,14 @@ pub fn met(is_met: bool, need: &str) -> bool {
 /// Like [`met`], for a program on `PATH`.
 #[must_use]
 pub fn program(name: &str) -> bool {
+    any_program(&[name]).is_some()
+}
+
+/// Like [`program`], for a program that has several names. Returns its path.
+#[must_use]
+pub fn any_program(names: &[&str]) -> Option<PathBuf> {
     let path = env::var_os("PATH").unwrap_or_default();
-    met(env::split_paths(&path).any(|folder| folder.join(name).is_file()), &format!("`{name}` on PATH"))
+    let found = env::split_paths(&path)
+        .find_map(|folder| names.iter().map(|name| folder.join(name)).find(|program| program.is_file()));
+    met(found.is_some(), &format!("`{}` on PATH", names.join("` or `"))).then_some(found?)
 }

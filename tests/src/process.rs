@@ -1,17 +1,14 @@
 //! Runs the product as child processes, each killed when its handle is dropped. Also provides temporary
-//! folders and free ports.
+//! folders.
 
 use std::{
     fs::{self, File},
-    mem::ManuallyDrop,
-    net::Ipv4Addr,
     path::{Path, PathBuf},
     process::{Child, Command, ExitStatus, Stdio},
     sync::atomic::{AtomicU32, Ordering},
 };
 
 use anyhow::{Context, Result, bail, ensure};
-use tokio::net::TcpSocket;
 
 use crate::leaks;
 
@@ -45,18 +42,6 @@ pub(crate) async fn is_ready(url: &str) -> bool {
         answer.starts_with(b"HTTP/1.1 200").then_some(())
     };
     tokio::time::timeout(std::time::Duration::from_secs(2), probe).await.ok().flatten().is_some()
-}
-
-/// Reserves ports of the loopback interface until this process ends. A node can listen on such a port, but
-/// the kernel gives it to no other test, even while the node is down.
-pub fn free_ports(count: usize) -> Result<Vec<u16>> {
-    let reserve = |_| {
-        let socket = TcpSocket::new_v4()?;
-        socket.set_reuseaddr(true)?;
-        socket.bind((Ipv4Addr::LOCALHOST, 0).into())?;
-        Ok(ManuallyDrop::new(socket).local_addr()?.port())
-    };
-    (0..count).map(reserve).collect()
 }
 
 /// A folder that is searched for leaks and removed on drop. If the test fails, the folder is kept.

@@ -42,11 +42,7 @@ pub struct Page(Value);
 /// Finds the browser on `PATH`. If there is no browser, the browser tests fail in CI and are skipped
 /// elsewhere.
 pub fn find() -> Option<PathBuf> {
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let found = std::env::split_paths(&path)
-        .flat_map(|folder| NAMES.map(|name| folder.join(name)))
-        .find(|program| program.is_file());
-    crate::needs::met(found.is_some(), "Chromium on PATH").then_some(found?)
+    crate::needs::any_program(&NAMES)
 }
 
 impl Chromium {

@@ -36,6 +36,8 @@ mod node;
 mod overview;
 mod patterns;
 mod pipeline_examples;
+#[path = "../../../tests/src/ports.rs"]
+mod ports;
 mod proxies;
 mod retries;
 mod run_details;

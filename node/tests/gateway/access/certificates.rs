@@ -5,7 +5,7 @@ use std::{cell::Cell, fs, io::Write, process::Command, time::Duration};
 use orc_runtime::tls::ClusterKey;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
-    net::{TcpListener, TcpSocket, TcpStream},
+    net::{TcpListener, TcpStream},
     time::{sleep, timeout},
 };
 
@@ -111,13 +111,7 @@ async fn a_joining_node_answers_probes_with_and_without_tls() {
     let (folder, key) = (tempfile::tempdir().expect("a folder"), ClusterKey::generate());
     key.create(&folder.path().join("cluster.pem")).expect("a file");
     let silent_member = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
-    // A bound socket that does not listen reserves the port for the node.
-    let reserved = TcpSocket::new_v4().expect("a socket");
-    reserved
-        .bind(([127, 0, 0, 1], 0).into())
-        .and_then(|()| reserved.set_reuseaddr(true))
-        .expect("a free port");
-    let address = reserved.local_addr().expect("an address").to_string();
+    let address = format!("127.0.0.1:{}", crate::ports::free_ports(1).expect("a free port")[0]);
     let mut command = node::server_at(&address, 2, Some(folder.path()));
     command.arg("--join").arg(silent_member.local_addr().expect("an address").to_string());
     let node = Node { address, child: command.spawn().expect("the binary starts"), _stdin: None };

@@ -3,7 +3,6 @@
 use std::{fs, os::unix::fs::PermissionsExt, path::Path, process::Command};
 
 use orc_runtime::tls::ClusterKey;
-use tokio::net::TcpSocket;
 
 use super::support::{Secured, http_client, local_client, local_key, refused_start};
 use crate::node::{self, Answer, Node, until};
@@ -18,12 +17,7 @@ fn server(data: &Path, flags: &[&str]) -> Command {
 async fn a_new_cluster_is_never_open_even_if_its_founder_crashes() {
     for crash_after in [None, Some("identity.toml"), Some("local.key")] {
         let data = tempfile::tempdir().expect("a folder");
-        let reserved = TcpSocket::new_v4().expect("a socket");
-        reserved
-            .bind(([127, 0, 0, 1], 0).into())
-            .and_then(|()| reserved.set_reuseaddr(true))
-            .expect("a free port");
-        let address = reserved.local_addr().expect("an address").to_string();
+        let address = format!("127.0.0.1:{}", crate::ports::free_ports(1).expect("a free port")[0]);
         let spawn = |access| {
             let mut command = node::server_at(&address, 1, Some(data.path()));
             let child =
