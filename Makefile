@@ -44,7 +44,6 @@ dev: setup ## a cluster of NODES=3 on this machine, in the foreground
 	exec $(TARGET_DIR)/debug/orc dev --nodes $(NODES)
 
 test: setup ## the tests of the workspace, and the commands of the manual
-	cargo quick-test --no-run
 	@PYTHON=$(PYTHON) tools/test.sh
 
 histories: ## the tests of the rules with all their random histories, in an optimized build
@@ -167,7 +166,7 @@ bench-libraries: setup-release ## workers in Rust, JavaScript and Python: tasks 
 	@$(PYTHON) tools/bench_libraries.py --binary $(TARGET_DIR)/release/orc $(ARGS)
 
 coverage: setup ## line coverage of all tests, by package, about 10 minutes; fails below 90 %
-	@$(PYTHON) tools/coverage.py $(ARGS)
+	@tools/with_docker.sh $(PYTHON) tools/coverage.py $(ARGS)
 
 docker-demo: ## three containers, a run completed, a node killed and back (needs a Docker Engine)
 	@docker/demo.sh

@@ -1,8 +1,12 @@
 #!/usr/bin/env bash
-# Runs the tests of `make test`, which has built them. The last line counts the tests that this machine had to skip.
+# Builds and runs the tests of `make test`. The last line counts the tests that this machine had to skip.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
+# The first run downloads Python packages and the image for containers, which can happen beside the compiler.
+{ tools/python_env.sh httpx websockets && tools/with_docker.sh true; } >/dev/null &
+cargo quick-test --no-run || { wait && exit 1; }
+wait $!
 bin=$(tools/python_env.sh httpx websockets)
 ORC_TEST_SKIPS=$(mktemp -t orc-skips-XXXXXX)
 export ORC_TEST_SKIPS
