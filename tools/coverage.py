@@ -2,11 +2,11 @@
 """Measures line coverage by package, and exits with status 1 if it is below the required minimum.
 
 Counters are kept in memory-mapped files, so nodes that a test kills still contribute coverage.
-Needs cargo-llvm-cov, cargo-nextest and llvm-tools: `cargo install cargo-llvm-cov --locked` and
-`rustup component add llvm-tools`.
-Arguments are passed to cargo llvm-cov, such as `-p orc-domain` for one package.
+Needs cargo-nextest, and llvm-cov and llvm-profdata of the compiler's LLVM: from `rustup component add llvm-tools`, or on PATH.
+Arguments are passed to cargo, such as `-p orc-domain` for one package.
 """
 
+import json
 import os
 import pathlib
 import shutil
@@ -14,28 +14,39 @@ import subprocess
 import sys
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
-OUT = pathlib.Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")) / "coverage.lcov"
+OUT = pathlib.Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).resolve() / "coverage.lcov"
 # Minimum line coverage in percent, for `domain` and overall.
 DOMAIN_MIN, ALL_MIN = 90, 90
 PACKAGES = ["domain", "raft", "actors", "workflow", "api", "gateway", "client", "executors", "integrations", "cli", "node"]
 
 
-def measure(arguments):
-    for tool in ("cargo-llvm-cov", "cargo-nextest"):
-        if shutil.which(tool) is None:
-            sys.exit(f"{tool} is missing: cargo install {tool} --locked")
-    OUT.unlink(missing_ok=True)
-    # `%c` keeps the counters in a memory-mapped file, so they survive a kill. It needs counter relocation.
-    # `%8m` gives each program a pool of eight such files.
-    flags = f"{os.environ.get('RUSTFLAGS', '')} -C llvm-args=-runtime-counter-relocation".strip()
-    env = os.environ | {"RUSTFLAGS": flags, "LLVM_PROFILE_FILE_NAME": "orc-%8m%c.profraw"}
-    command = ["cargo", "llvm-cov", "nextest", "--lcov", "--output-path", str(OUT), "--ignore-run-fail"]
-    command += arguments or ["--workspace", "--exclude", "orc-benches"]
-    ended = subprocess.run(command, cwd=ROOT, env=env, check=False)
-    if not OUT.exists():
-        sys.exit(f"no report: cargo llvm-cov ended with {ended.returncode}")
-    if ended.returncode != 0:
+def find_llvm_tool(name: str) -> str:
+    libraries = pathlib.Path(subprocess.check_output(["rustc", "--print", "target-libdir"], text=True).strip())
+    found = shutil.which(name, path=libraries.parent / "bin") or shutil.which(name)
+    return found or sys.exit(f"{name} is missing: rustup component add llvm-tools")
+
+
+def measure(arguments: list[str]) -> str:
+    cov, profdata = map(find_llvm_tool, ("llvm-cov", "llvm-profdata"))
+    if shutil.which("cargo-nextest") is None:
+        sys.exit("cargo-nextest is missing: cargo install cargo-nextest --locked")
+    counters = OUT.with_suffix("")
+    shutil.rmtree(counters, ignore_errors=True)
+    # `%c` keeps the counters in a memory-mapped file, so they survive a kill. `%8m` gives each program eight such files.
+    env = os.environ | {
+        "RUSTC_WORKSPACE_WRAPPER": str(ROOT / "tools/rustc_with_coverage.sh"),
+        "LLVM_PROFILE_FILE": str(counters / "orc-%8m%c.profraw"),
+    }
+    build, run = (["test"], ["nextest", "run"]) if arguments else (["quick-test"], ["quick-nextest"])
+    build += ["--no-run", "--message-format=json-render-diagnostics"]
+    messages = subprocess.check_output(["cargo", *build, *arguments], cwd=ROOT, env=env).splitlines()
+    programs = [f"--object={path}" for message in messages if (path := json.loads(message).get("executable"))]
+    if subprocess.run(["cargo", *run, *arguments], cwd=ROOT, env=env, check=False).returncode != 0:
         print("some tests failed; the coverage includes the lines that they ran", file=sys.stderr)
+    merged = counters / "merged.profdata"
+    subprocess.check_call([profdata, "merge", "--sparse", "--failure-mode=all", "-o", merged, *counters.glob("*.profraw")])
+    export = [cov, "export", "--format=lcov", "--skip-functions", f"--instr-profile={merged}", *programs, "--sources"]
+    OUT.write_bytes(subprocess.check_output(export + [str(ROOT / package / "src") for package in PACKAGES]))
     return OUT.read_text()
 
 
@@ -47,7 +58,7 @@ def last_line(path):
     """Returns the line where production code ends, assuming that the test module comes last in the file."""
     lines = path.read_text().splitlines()
     pairs = enumerate(zip(lines, lines[1:]), start=1)
-    tests = (number for number, (one, next_) in pairs if one == "#[cfg(test)]" and next_.startswith("mod "))
+    tests = (number for number, (one, next_) in pairs if one == "#[cfg(test)]" and next_.startswith("mod ") and next_.endswith("{"))
     return next(tests, len(lines))
 
 
