@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
 
 import { createAppAuth } from "@octokit/auth-app";
 import { request as octokit } from "@octokit/request";
@@ -13,6 +14,7 @@ import { deliver, example, newSha, pullRequest, push } from "./github/deliveries
 import { startGitHub } from "./github/double.js";
 import { refusal } from "./github/server.js";
 import { SECRET, SECRET_ENV, decide, storeWorkflows } from "./github/workflows.js";
+import { HOST, startRelay } from "./servers.js";
 
 const file = scope();
 let cluster;
@@ -47,8 +49,8 @@ async function setUp(t, { flags = [], keyType, on = cluster, isStarted = true } 
     github,
     owner,
     repository: `${owner}/shop`,
-    async start() {
-      world.bridge = on.start(t, args, keyType ? {} : { GITHUB_TOKEN: github.token });
+    async start(env = {}) {
+      world.bridge = on.start(t, args, keyType ? env : { GITHUB_TOKEN: github.token, ...env });
       await eventually("the bridge starts", () => world.bridge.output.includes("Reporting runs to GitHub"));
     },
     send: (workflow, event, body) => deliver(on, `${workflow}/git`, SECRET, event, body),
@@ -196,6 +198,28 @@ describe("commit statuses", { concurrency: 4 }, () => {
     await world.start();
     await world.settled();
     assert.equal(world.github.statuses(ended.sha).length + world.github.statuses(begun.sha).length, count);
+  });
+
+  test("a stop while the bridge records a status does not repeat that status", async (t) => {
+    const world = await setUp(t, { isStarted: false });
+    const relay = await startRelay(t, cluster.nodes[0].port, 0);
+    await world.start({ ORC_ADDR: `http://${HOST}:${relay.port}` });
+    let mend;
+    world.github.intercept = (request, handle) => {
+      if (request.body?.state === "success") mend ??= relay.cut();
+      return handle(request);
+    };
+    const { sha } = await world.push("quick");
+    await world.shows(sha, /^success/);
+    // The pauses place the signal inside the failing write. A correct bridge passes with any timing.
+    await sleep(200);
+    const stopped = world.bridge.kill("SIGTERM");
+    await sleep(100);
+    mend();
+    assert.equal(await stopped, 0);
+    await world.start();
+    await world.settled();
+    assert.equal(world.github.statuses(sha).filter(({ state }) => state === "success").length, 1);
   });
 
   test("the first start reports the live runs, but not the history", async (t) => {
