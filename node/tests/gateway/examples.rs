@@ -122,7 +122,7 @@ async fn the_training_pipeline_trains_measures_and_deploys() {
     let actions: Vec<&str> = actions.iter().flat_map(|action| ["--exec", action]).collect();
     fixture.worker("trainer", &[&actions[..], &["--allow", ""]].concat()).await;
     let name = fixture.apply("ml-training.yaml", &[]).await;
-    let run = start_with(&fixture.client, &json!({ "workflow": name })).await;
+    let run = start_with(&fixture.client, &json!({ "workflow": name, "inputs": { "samples": 20000 } })).await;
     let view = ended(&fixture.client, &run).await;
     assert_eq!((&view["status"], &view["conclusion"]), (&json!("completed"), &json!("success")), "{view}");
     let accuracy = view["steps"][1]["output"]["accuracy"].as_f64().expect("a number");
