@@ -140,6 +140,7 @@ NOT_RUN = {
     ],
     "docs/integrations/opentelemetry.md": [NotRun("docker compose", "needs an image from a registry")],
     "docs/integrations/agentapi.md": [
+        NotRun("sudo ip6?tables ", "changes the machine's firewall", None),
         NotRun("agentapi |orc worker", "needs an AgentAPI server; tests/interop uses a double", None),
         NotRun("orc run", "needs AgentAPI and an agent"),
         NotRun("name: ", "needs AgentAPI and an agent", check_workflow),
