@@ -6,7 +6,7 @@ import { readFileSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 
-import { USD_PER_ANSWER, claudeEnvironment, startClaudeApi } from "./claude/api.js";
+import { CLIS, USD_PER_ANSWER, claudeEnvironment, startClaudeApi } from "./claude/api.js";
 import { eventually, scope, startCluster } from "./cluster.js";
 
 const NEVER = new Promise(() => {});
@@ -21,8 +21,8 @@ before(async () => {
 });
 after(() => file.close());
 
-test("an agent reads a file of its workspace, and its answer becomes the output", async (t) => {
-  const { api } = await startAgents(t, ({ turn, toolResults }) =>
+testEachCli("an agent reads a file of its workspace, and its answer becomes the output", async (t, cli) => {
+  const { api } = await startAgents(t, cli, ({ turn, toolResults }) =>
     turn === 0 ? bash("cat report") : { json: { bugs: parseInt(toolResults[0]) } },
   );
   const steps = [{ run: "echo 7 > report" }, agent("review", { outputSchema: SCHEMA })];
@@ -35,8 +35,8 @@ test("an agent reads a file of its workspace, and its answer becomes the output"
   assert.deepEqual(await balances(run.id), {}, "a step without a budget needs no state key");
 });
 
-test("a denied tool fails the step, and the result names it", async (t) => {
-  const { env } = await startAgents(t, ({ turn }) =>
+testEachCli("a denied tool fails the step, and the result names it", async (t, cli) => {
+  const { env } = await startAgents(t, cli, ({ turn }) =>
     turn === 0 ? { tool: "Write", input: { file_path: join(env.HOME, "x"), content: "" } } : { text: "Done." },
   );
   const [step] = (await runToEnd({ steps: [{ ...agent("edit", { budget: 1 }), retry: 3 }] })).steps;
@@ -46,8 +46,8 @@ test("a denied tool fails the step, and the result names it", async (t) => {
   assert.ok(!readdirSync(env.HOME).includes("x"));
 });
 
-test("no retry resets the budget of a step, but an operator can", async (t) => {
-  const { api } = await startAgents(t, () => ({ json: { bugs: api.requests.length > 2 ? 0 : "many" } }));
+testEachCli("no retry resets the budget of a step, but an operator can", async (t, cli) => {
+  const { api } = await startAgents(t, cli, () => ({ json: { bugs: api.requests.length > 2 ? 0 : "many" } }));
   const step = { ...agent("review", { budget: 0.1, outputSchema: SCHEMA }), retry: { limit: 5, delay: 1 } };
   const run = await runToEnd({ steps: [{ id: "block", steps: [step], retry: { limit: 2, delay: 1 } }] });
   const key = `orc.budget.${run.id}.step.block.review`;
@@ -62,8 +62,8 @@ test("no retry resets the budget of a step, but an operator can", async (t) => {
   assert.equal((await retry(retried)).status, "completed");
 });
 
-test("items and called workflows count towards the budget of their run", async (t) => {
-  const { api } = await startAgents(t, () => ({ text: "Done." }));
+testEachCli("items and called workflows count towards the budget of their run", async (t, cli) => {
+  const { api } = await startAgents(t, cli, () => ({ text: "Done." }));
   const foreach = { items: [1, 2, 3], maxParallel: 1 };
   await cluster.call("POST", "/workflows", { name: "each", steps: [{ ...agent("item"), foreach }] });
   const steps = [agent("first"), { id: "call", workflow: "each" }];
@@ -76,28 +76,29 @@ test("items and called workflows count towards the budget of their run", async (
   assert.deepEqual(await balances(run.id), expected);
 });
 
-test("agents that work at the same time share the budget of their workflow", async (t) => {
+testEachCli("agents that work at the same time share the budget of their workflow", async (t, cli) => {
   // Each agent starts with the whole budget left and spends half of it, so only the cluster can stop them.
-  const { api } = await startAgents(t, async ({ turn }) => {
+  const { api } = await startAgents(t, cli, async ({ turn }) => {
     await eventually("both agents work", () => api.requests.length >= 2);
     return turn < 2 ? bash("true") : NEVER;
   });
-  const definition = { name: "shared", budget: { workflow: usd(4), per: "1h" }, steps: [agent("work")] };
+  const name = `shared-${cli}`;
+  const definition = { name, budget: { workflow: usd(4), per: "1h" }, steps: [agent("work")] };
   const runs = await Promise.all([runToEnd(definition), runToEnd(definition)]);
 
   for (const run of runs) {
-    assertExceeded(run, "the workflow `shared` is used up, with 0.2400 of 0.24 USD spent: wait until 2");
+    assertExceeded(run, `the workflow \`${name}\` is used up, with 0.2400 of 0.24 USD spent: wait until 2`);
     assert.equal(run.steps[0].output.agent.costUsd, usd(2));
   }
   await Promise.all(api.requests.map(({ closed }) => closed));
   const requests = api.requests.length;
-  assertExceeded(await runToEnd(definition), "the workflow `shared`");
+  assertExceeded(await runToEnd(definition), `the workflow \`${name}\``);
   assert.equal(api.requests.length, requests);
 });
 
-test("an agent dies with its worker, and the next attempt continues its session", async (t) => {
+testEachCli("an agent dies with its worker, and the next attempt continues its session", async (t, cli) => {
   let isKilled = false;
-  const { api, env, worker } = await startAgents(t, ({ turn, text }) => {
+  const { api, env, worker } = await startAgents(t, cli, ({ turn, text }) => {
     if (isKilled) return { text: "Done." };
     return turn === 0 && text.includes("Do kept") ? bash("echo once >> notes; echo first-turn") : NEVER;
   });
@@ -164,10 +165,14 @@ test("concurrent and repeated reports count once, and only while their attempt r
   assert.equal((await report(tasks[0], 5)).body.code, "STALE_ATTEMPT");
 });
 
+function testEachCli(name, body) {
+  for (const cli of Object.keys(CLIS)) test(`${name} (${cli} CLI)`, (t) => body(t, cli));
+}
+
 /** Starts the API with the function `answer`, and a worker whose `claude` calls it. */
-async function startAgents(t, answer) {
+async function startAgents(t, cli, answer) {
   const api = await startClaudeApi(t, answer);
-  const env = claudeEnvironment(api);
+  const env = claudeEnvironment(api, cli);
   return { api, env, worker: startWorker(t, env) };
 }
 

@@ -13,6 +13,10 @@ import { json as readJson } from "node:stream/consumers";
 import { fileURLToPath } from "node:url";
 
 import { temporaryFolder } from "../cluster.js";
+import "./offline.js";
+
+/** The packages of the tested versions, which package.json pins. */
+export const CLIS = { oldest: "@anthropic-ai/claude-code", recent: "claude-code-recent" };
 
 /** Claude Code computes costs from token counts, with these prices of the model in US dollars. */
 const MODEL = "claude-sonnet-4-5";
@@ -44,8 +48,8 @@ export async function startClaudeApi(t, answer) {
 }
 
 /** The whole environment of a worker whose `claude` calls only `api`. Workers that share it share their sessions. */
-export function claudeEnvironment(api) {
-  const name = `@anthropic-ai/claude-code-linux-${process.arch}`;
+export function claudeEnvironment(api, cli = "recent") {
+  const name = `${CLIS[cli]}-linux-${process.arch}`;
   const folder = fileURLToPath(new URL(`../node_modules/${name}`, import.meta.url));
   assert.ok(existsSync(join(folder, "claude")), `${name} is missing: run \`npm ci\` in tests/interop`);
   return {
