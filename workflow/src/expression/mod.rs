@@ -18,6 +18,7 @@ mod items;
 mod operators;
 mod pattern;
 mod program;
+mod prompt;
 mod rewrite;
 mod scope;
 mod secret;

@@ -15,6 +15,7 @@ use super::{
     convert::{number_of, text_of},
     error::ExpressionError,
     items::{ItemExpressions, items_of},
+    prompt,
     scope::{RunAncestry, Scope, parsed},
     template,
 };
@@ -121,7 +122,7 @@ fn of_task(
         unreachable!("the caller has matched a task")
     };
     let key = step.cache.as_ref().map(|cache| filler.fill(&quoted(&cache.key))).transpose()?;
-    let config = templated.then(|| filler.fill(written)).transpose()?;
+    let config = templated.then(|| filler.fill_config(action, written)).transpose()?;
     let mut scheduling =
         step.options.scheduling.as_ref().map(|wanted| scheduling_of(wanted, filler)).transpose()?;
     if **action == *"agent"
@@ -186,6 +187,16 @@ pub(super) struct TemplateFiller<'s> {
 impl TemplateFiller<'_> {
     pub(super) fn text(&mut self, template: &str) -> Result<String, ExpressionError> {
         Ok(text_of(&parsed(&self.fill(&quoted(template))?)))
+    }
+
+    fn fill_config(&mut self, action: &str, written: &Json) -> Result<Json, ExpressionError> {
+        let filled = self.fill(written)?;
+        if action != "agent" {
+            return Ok(filled);
+        }
+        let mut filled = parsed(&filled);
+        prompt::guard(&parsed(written), &mut filled, |source| self.scope.evaluate(source)?.json())?;
+        bounded(&filled)
     }
 
     pub(super) fn fill(&mut self, template: &Json) -> Result<Json, ExpressionError> {
