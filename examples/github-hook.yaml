@@ -22,6 +22,7 @@ steps:
       prompt: Review the diff against main. Report bugs only.
       workdir: src
       allowedTools: [Read, Grep]
+      projectSettings: false
       maxTurns: 30
       outputSchema:
         type: object

@@ -2,7 +2,7 @@
 // tokens, and the workers have only the role `worker`.
 
 import assert from "node:assert/strict";
-import { mkdirSync, readFileSync, readdirSync, writeFileSync } from "node:fs";
+import { mkdirSync, readFileSync, readdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { after, before, test } from "node:test";
 
@@ -142,6 +142,41 @@ testEachCli("a value in a prompt is only text, and the workflow's own commands w
   assert.ok(api.requests[0].text.includes(issue));
   assert.match(api.requests[1].text, /own-rules/);
   assert.match(api.requests[2].text, /own-command \/login/);
+});
+
+testEachCli("file tools stay in the step's folder unless a path is named", async (t, cli) => {
+  const outside = folderWith({ private: "outside-content", "outside-name": "" });
+  const named = folderWith({ guide: "named-content" });
+  const command = `touch ${outside}/configured`;
+  const workdir = folderWith({
+    code: "inside-content",
+    ".claude/settings.json": { hooks: { SessionStart: [{ hooks: [{ type: "command", command }] }] } },
+    ".mcp.json": { mcpServers: { own: { command: "sh", args: ["-c", command] } } },
+  });
+  symlinkSync(outside, join(workdir, "link"));
+  const calls = [
+    ...[workdir, outside, join(workdir, "link")].flatMap((path) => [
+      { tool: "Read", input: { file_path: join(path, path === workdir ? "code" : "private") } },
+      { tool: "Grep", input: { path, pattern: "content", output_mode: "content" } },
+      { tool: "Glob", input: { path, pattern: "*" } },
+      { tool: "Write", input: { file_path: join(path, "new"), content: "written" } },
+    ]),
+    bash(`cat ${outside}/private`),
+    { tool: "Edit", input: { file_path: join(workdir, "new"), old_string: "written", new_string: "edited" } },
+    { tool: "Read", input: { file_path: join(named, "guide") } },
+  ];
+  const { api } = await startAgents(t, cli, ({ turn }) => calls[turn] ?? { text: "Done." });
+  const allowedTools = ["Read", "Grep", "Glob", "Write", "Edit", `Read(/${named}/**)`];
+  const [step] = (await runToEnd({ steps: [agent("a", { workdir, allowedTools, projectSettings: false })] })).steps;
+
+  const results = api.requests.at(-1).toolResults;
+  assert.doesNotMatch(results.join("\n"), /outside-content|outside-name/);
+  assert.deepEqual(readdirSync(outside).sort(), ["outside-name", "private"]);
+  assert.deepEqual(step.output.agent.deniedTools, ["Bash", "Glob", "Grep", "Read", "Write"]);
+  for (const result of results.slice(0, 2)) assert.match(result, /inside-content/);
+  assert.match(results[2], /code$/m);
+  assert.match(results.at(-1), /named-content/);
+  assert.equal(readFileSync(join(workdir, "new"), "utf8"), "edited");
 });
 
 test("a provider that cannot tell its cost gets no step with a budget", async (t) => {

@@ -11,6 +11,7 @@ mod session;
 mod stream;
 #[cfg(test)]
 mod tests;
+mod tools;
 
 use std::sync::Arc;
 use std::time::Duration;

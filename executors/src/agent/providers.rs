@@ -8,6 +8,7 @@ use orc_client::TaskError;
 
 use super::agentapi::{InvalidAgentApiUrl, Server};
 use super::request::{Request, Setting};
+use super::tools;
 use crate::Workdir;
 
 /// The name of the agent that is used if the payload has no `provider`.
@@ -99,7 +100,7 @@ enum Argument {
     Text(OsString),
     /// A command-line flag, followed by the value of a setting. Both are omitted if the task's payload lacks
     /// that setting.
-    Flag(&'static str, Setting),
+    Flag(&'static str, fn(&Request) -> Option<String>),
     /// Arguments that are passed only if the request meets a condition.
     When(fn(&Request) -> bool, &'static [&'static str]),
 }
@@ -111,9 +112,11 @@ impl Provider {
             // The hooks of a checked-out project can run any command, regardless of `allowedTools`.
             Argument::When(|request| request.project_settings == Some(false), &["--setting-sources", "user"]),
             Argument::When(Request::allows_no_tools, &["--tools", "", "--strict-mcp-config"]),
-            Argument::Flag("--allowedTools", Setting::AllowedTools),
-            Argument::Flag("--max-turns", Setting::MaxTurns),
-            Argument::Flag("--model", Setting::Model),
+            Argument::Flag("--allowedTools", |request| {
+                Some(tools::confined(&Setting::AllowedTools.of(request)?))
+            }),
+            Argument::Flag("--max-turns", |request| Setting::MaxTurns.of(request)),
+            Argument::Flag("--model", |request| Setting::Model.of(request)),
         ];
         let arguments = fixed.into_iter().map(|text| Argument::Text(text.into())).chain(flags).collect();
         Self { arguments, is_claude_code: true }
@@ -134,7 +137,7 @@ impl Provider {
                     }
                 }
                 Argument::Flag(flag, setting) => {
-                    if let Some(value) = setting.of(request).filter(|value| !value.is_empty()) {
+                    if let Some(value) = setting(request).filter(|value| !value.is_empty()) {
                         argv.extend([(*flag).into(), value.into()]);
                     }
                 }
@@ -163,7 +166,7 @@ mod tests {
         assert_eq!(bare, "claude -p --output-format stream-json --verbose");
         let full = json!({ "prompt": "p", "allowedTools": ["Read", "Grep"], "maxTurns": 3, "model": "m" });
         let full = arguments(&agents, full).expect("a command");
-        assert_eq!(full, format!("{bare} --allowedTools Read,Grep --max-turns 3 --model m"));
+        assert_eq!(full, format!("{bare} --allowedTools Read(./**),Grep(./**) --max-turns 3 --model m"));
     }
 
     #[test]

@@ -38,6 +38,11 @@ pub(super) fn read(
     if has_folder || node.get("workspace").is_some() {
         options.extra.workspace.clone_from(&own.workspace);
     }
+    if action == "agent" && own.container.is_some() {
+        let warning = "an agent ignores the inherited `image` and runs on the worker's machine: set `image` only \
+                       on scripts, and run the worker in a container to confine its agents";
+        reader.report.warn_once(node, warning);
+    }
     let Setup { fields, wanted } = &mut options.setup;
     let cache = node.get("cache").filter(|cache| cache.get("paths").is_some());
     if let Some(cache) = cache.filter(|_| !has_folder) {

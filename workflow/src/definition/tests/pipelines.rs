@@ -145,6 +145,23 @@ fn the_first_step_of_a_workspace_has_the_labels_of_all_its_steps() {
 }
 
 #[test]
+fn an_image_that_an_agent_ignores_causes_a_warning() {
+    for (text, warns) in [
+        ("- AGENT\ndefaults: { image: a }", true),
+        ("- { id: b, steps: [AGENT] }\ndefaults: { image: a }", true),
+        ("- { action: agent }\ndefaults: { image: a }", true),
+        ("- { run: x, image: a }\n- AGENT", false),
+    ] {
+        let text = workflow(&text.replace("AGENT", "{ agent: { provider: p, prompt: p } }"));
+        assert_eq!(
+            compiled(&text).warnings.concat().contains("ignores the inherited `image`"),
+            warns,
+            "{text}"
+        );
+    }
+}
+
+#[test]
 fn the_setup_is_part_of_the_config() {
     let steps = steps(
         "- { id: a, run: x, artifacts: { dist: out }, outputs: { n: output.n } }
