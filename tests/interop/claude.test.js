@@ -179,6 +179,39 @@ testEachCli("file tools stay in the step's folder unless a path is named", async
   assert.equal(readFileSync(join(workdir, "new"), "utf8"), "edited");
 });
 
+for (const [place, env] of [
+  ["foreground", {}],
+  ["background", { CLAUDE_CODE_DISABLE_BACKGROUND_TASKS: "0" }],
+]) {
+  testEachCli(`a subagent in the ${place} is paid for, and stopped at the budget`, async (t, cli) => {
+    let [answers, subagentTurns] = [0, 1];
+    await startAgents(t, cli, ({ turn, text }) => {
+      if (answers === 5 && subagentTurns === Infinity) return NEVER;
+      answers++;
+      if (!text.includes("Do lead")) return turn < subagentTurns ? bash("true") : { text: "Found." };
+      const input = { description: "Search", prompt: "Search", run_in_background: true };
+      return turn === 0 ? { tool: "Agent", input } : { text: "Waiting for the subagent." };
+    });
+    const lead = (budget) => runToEnd({ budget: { run: budget }, steps: [{ ...agent("lead"), env }] });
+
+    const finished = await lead(1);
+    assert.equal(finished.status, "completed", finished.error?.message);
+    assert.equal((await balances(finished.id)).run, usd(answers));
+
+    [answers, subagentTurns] = [0, Infinity];
+    const { id, steps } = await lead(usd(5));
+    assert.equal(steps[0].error?.code, "BUDGET_EXCEEDED");
+    assert.deepEqual([(await balances(id)).run, steps[0].output.agent.costUsd], [usd(5), usd(5)]);
+  });
+}
+
+testEachCli("a server that the agent has started does not hold its step", async (t, cli) => {
+  const call = { tool: "Bash", input: { command: "sleep 1500", run_in_background: true } };
+  await startAgents(t, cli, ({ turn }) => (turn === 0 ? call : { text: "Done." }));
+  const run = await runToEnd({ steps: [agent("serve")] });
+  assert.equal(run.outputs?.text, "Done.", run.error?.message);
+});
+
 test("a provider that cannot tell its cost gets no step with a budget", async (t) => {
   startWorker(t, {}, ["--agent=other=cat"]);
   const run = await runToEnd({ steps: [agent("a", { provider: "other", budget: 1 })] });

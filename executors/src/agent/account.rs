@@ -61,9 +61,9 @@ impl Account {
         Some(rounded(self.spending.as_ref()?.step_usd + unreported))
     }
 
-    /// Notes what the attempt has spent since it began.
+    /// Notes what the attempt has spent since it began. An amount below an earlier one is out of date.
     pub(super) fn set_cost(&mut self, usd: f64) {
-        self.cost_usd = Some(rounded(usd.max(0.0)));
+        self.cost_usd = Some(rounded(usd.max(self.cost_usd.unwrap_or_default())));
     }
 
     /// Reports the cost if it has grown or the last answer is old. Fails if the agent must stop.

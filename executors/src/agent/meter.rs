@@ -1,7 +1,8 @@
 //! Runs Claude Code under a budget. Its output names a cost only at the very end, so the worker keeps its
 //! standard input open and asks for the cost while it works.
 
-use std::sync::Arc;
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use orc_client::{TaskCtx, TaskError};
@@ -16,6 +17,8 @@ use super::stream::{self, ResultMessage};
 use crate::process::{self, Finished, Folder, OutputLog, Program, Stopped};
 
 const ASK_INTERVAL: Duration = Duration::from_millis(250);
+/// The maximum number of subagents that are tracked at once.
+const SUBAGENTS_MAX: usize = 1024;
 
 /// What Claude Code has printed last, of the lines that concern the meter.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -39,8 +42,12 @@ pub(super) async fn run(
     program.argv.extend(["--input-format", "stream-json", "--max-budget-usd", &left].map(Into::into));
     let prompt = String::from_utf8_lossy(&std::mem::take(&mut program.input)).into_owned();
     let (sender, readings) = watch::channel(Reading::Cost(0.0));
+    let subagents = Mutex::new(Subagents::default());
     program.output_log = OutputLog::Formatted(Arc::new(move |line| {
-        let reading = Reading::of(line);
+        let mut subagents = subagents.lock().unwrap_or_else(PoisonError::into_inner);
+        subagents.observe(line);
+        // Another result follows when the subagents have ended.
+        let reading = Reading::of(line).filter(|reading| *reading != Reading::Done || subagents.0.is_empty());
         if let Some(reading) = reading.filter(|_| *sender.borrow() != Reading::Done) {
             sender.send_replace(reading);
         }
@@ -100,6 +107,30 @@ impl Meter<'_> {
 async fn send(stdin: &mut ChildStdin, message: Value) {
     // Writing fails only if the program has ended, and its exit status explains that better.
     stdin.write_all(format!("{message}\n").as_bytes()).await.ok();
+}
+
+/// The ids of the subagents that are working.
+#[derive(Default)]
+struct Subagents(BTreeSet<String>);
+
+impl Subagents {
+    fn observe(&mut self, line: &str) {
+        // No further result is certain after a failure.
+        if stream::message(line, "result").is_some_and(|result| result.get("is_error") == Some(&true.into()))
+        {
+            self.0.clear();
+        }
+        let Some(message) = stream::message(line, "system").map(Value::Object) else { return };
+        let Some(id) = message["task_id"].as_str() else { return };
+        let spends = matches!(message["task_type"].as_str(), Some("local_agent" | "local_workflow"));
+        let has_ended =
+            matches!(message["patch"]["status"].as_str(), Some("completed" | "failed" | "killed"));
+        if message["subtype"] == "task_started" && spends && self.0.len() < SUBAGENTS_MAX {
+            self.0.insert(id.to_owned());
+        } else if message["subtype"] == "task_notification" || has_ended {
+            self.0.remove(id);
+        }
+    }
 }
 
 impl Reading {
