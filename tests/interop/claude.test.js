@@ -212,6 +212,26 @@ testEachCli("a server that the agent has started does not hold its step", async 
   assert.equal(run.outputs?.text, "Done.", run.error?.message);
 });
 
+testEachCli("an agent that never asks the model fails its step", async (t, cli) => {
+  const { api } = await startAgents(t, cli, () => ({ text: "Done." }));
+  const workdir = folderWith({ ".claude/skills/apart/SKILL.md": "---\ndescription: Apart\ncontext: fork\n---\nWork" });
+  const steps = [agent("forked", { prompt: "/apart", workdir }), agent("idle", { prompt: "/login" })];
+  const [forked, idle] = (await runToEnd({ steps })).steps;
+
+  assert.equal(forked.status, "completed", forked.error?.message);
+  assert.deepEqual([idle.error?.code, idle.attempts, api.requests.length], ["AGENT_FAILED", 1, 1]);
+  assert.match(idle.error.message, /It said: .*login/);
+});
+
+testEachCli("an agent is stopped if the MCP server of an allowed tool does not start", async (t, cli) => {
+  const { env } = await startAgents(t, cli, () => NEVER);
+  folderWith({ ".claude.json": { mcpServers: { tracker: { command: "false" } } } }, env.HOME);
+  for (const budget of [undefined, 1]) {
+    const run = await runToEnd({ steps: [{ ...agent("a", { allowedTools: ["mcp__tracker__get"], budget }), retry: 1 }] });
+    assert.match(run.error.message, /the MCP server `tracker` did not start/);
+  }
+});
+
 test("a provider that cannot tell its cost gets no step with a budget", async (t) => {
   startWorker(t, {}, ["--agent=other=cat"]);
   const run = await runToEnd({ steps: [agent("a", { provider: "other", budget: 1 })] });

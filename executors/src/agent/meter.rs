@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use futures::future::{TryFutureExt, try_join};
 use orc_client::{TaskCtx, TaskError};
 use serde_json::{Value, json};
 use tokio::io::AsyncWriteExt;
@@ -13,6 +14,7 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 
 use super::account::{Account, BUDGET_UNSUPPORTED};
+use super::mcp::McpServers;
 use super::stream::{self, ResultMessage};
 use crate::process::{self, Finished, Folder, OutputLog, Program, Stopped};
 
@@ -37,13 +39,16 @@ pub(super) async fn run(
     ctx: &TaskCtx,
     folder: &Folder,
     account: &mut Account,
+    servers: &McpServers,
 ) -> Result<Finished, Stopped> {
     let left = format!("{:.6}", account.left_usd().expect("only attempts with a budget are metered"));
     program.argv.extend(["--input-format", "stream-json", "--max-budget-usd", &left].map(Into::into));
     let prompt = String::from_utf8_lossy(&std::mem::take(&mut program.input)).into_owned();
+    let observer = servers.clone();
     let (sender, readings) = watch::channel(Reading::Cost(0.0));
     let subagents = Mutex::new(Subagents::default());
     program.output_log = OutputLog::Formatted(Arc::new(move |line| {
+        observer.observe(line);
         let mut subagents = subagents.lock().unwrap_or_else(PoisonError::into_inner);
         subagents.observe(line);
         // Another result follows when the subagents have ended.
@@ -54,7 +59,10 @@ pub(super) async fn run(
         reading.is_none_or(|reading| reading == Reading::Done).then(|| stream::readable(line))
     }));
     let mut meter = Meter { readings, account, start_usd: 0.0 };
-    let ended = process::run_in_dialogue(program, ctx, folder, |stdin| meter.follow(stdin, &prompt)).await;
+    let ended = process::run_in_dialogue(program, ctx, folder, |stdin| {
+        try_join(meter.follow(stdin, &prompt), servers.watch()).map_ok(drop)
+    })
+    .await;
     let finished = ended.as_ref().map_or_else(|stopped| stopped.partial.as_ref(), Some);
     if let Some(usd) = finished.and_then(|finished| ResultMessage::of(&finished.stdout.text())?.cost_usd()) {
         meter.account.set_cost(usd - meter.start_usd);

@@ -4,6 +4,7 @@
 mod account;
 mod agentapi;
 mod answer;
+mod mcp;
 mod meter;
 mod providers;
 mod request;
@@ -27,6 +28,7 @@ use crate::process::{self, Finished, Folder, OutputLog, Program, Stopped};
 use crate::setup::StepSetup;
 use account::{Account, BUDGET_UNSUPPORTED};
 use answer::{Answer, OutputSchema};
+use mcp::McpServers;
 use request::Request;
 use stream::ResultMessage;
 
@@ -130,7 +132,7 @@ async fn run_agent(agents: Arc<Agents>, ctx: TaskCtx, payload: Raw) -> Result<Ra
         input: request.full_prompt().into_bytes(),
         timeout: request.timeout.map(Duration::from),
         output_bytes: OUTPUT_BYTES_MAX,
-        output_log: OutputLog::Formatted(Arc::new(|line| Some(stream::readable(line)))),
+        output_log: OutputLog::Lines,
         cutter: cutter.clone(),
     };
     program.add_access(&ctx, &folder)?;
@@ -196,19 +198,25 @@ struct Ended {
 /// Runs the agent's program, and notes its cost in `account`. Without a budget, the cost is reported later
 /// and only if the attempt fails, so that most steps need no state key.
 async fn execute(
-    program: Program,
+    mut program: Program,
     ctx: &TaskCtx,
     folder: &Folder,
     account: &mut Account,
     request: &Request,
 ) -> Result<Ended, TaskError> {
     let (has_budget, cutter) = (account.left_usd().is_some(), program.cutter.clone());
+    let servers = McpServers::of(request);
     let ended = if has_budget {
-        let ended = meter::run(program, ctx, folder, account).await;
+        let ended = meter::run(program, ctx, folder, account, &servers).await;
         account.close().await;
         ended
     } else {
-        process::run(program, ctx, folder).await
+        let observer = servers.clone();
+        program.output_log = OutputLog::Formatted(Arc::new(move |line| {
+            observer.observe(line);
+            Some(stream::readable(line))
+        }));
+        process::run_in_dialogue(program, ctx, folder, |_closed| servers.watch()).await
     };
     let (finished, stop) = match ended {
         Ok(finished) => (finished, None),
@@ -225,6 +233,8 @@ async fn execute(
         .or_else(over_budget)
         .or_else(|| result.as_ref()?.failure(&cutter))
         .or_else(|| finished.failure())
+        .or_else(|| servers.failure())
+        .or_else(|| result.as_ref()?.idleness(&cutter))
         .or_else(|| result.as_ref()?.denial().filter(|_| !request.allow_denials));
     Ok(Ended { finished, result, failure })
 }

@@ -104,6 +104,20 @@ impl ResultMessage {
         })
     }
 
+    /// Returns an error if the model was never asked, as after an unknown command. A command that runs in a
+    /// subagent has no turns either, but it has a cost.
+    pub(super) fn idleness(&self, cutter: &Cutter) -> Option<TaskError> {
+        let is_idle = self.0.get("num_turns")?.as_u64()? == 0 && self.cost_usd().is_none_or(|usd| usd <= 0.0);
+        is_idle.then(|| {
+            let message = format!(
+                "the agent ended without asking the model: check the prompt's command and the agent's hooks. \
+                 It said: {}",
+                cutter.head(self.text().trim(), MESSAGE_BYTES_MAX)
+            );
+            TaskError::permanent("AGENT_FAILED", message)
+        })
+    }
+
     /// Returns an error if the agent was denied a tool. Claude Code reports success even then.
     pub(super) fn denial(&self) -> Option<TaskError> {
         let tools = self.denied_tools().join(", ");

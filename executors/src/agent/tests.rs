@@ -218,6 +218,18 @@ async fn an_agent_that_was_denied_a_tool_fails() {
 }
 
 #[tokio::test]
+async fn only_the_mcp_servers_of_allowed_tools_must_start() {
+    let servers = json!([{ "name": "my.db", "status": "failed" }, { "name": "up", "status": "connected" }]);
+    let script = script_printing(&[json!({ "type": "system", "mcp_servers": servers })]);
+    for (tool, fails) in
+        [("mcp__my_db", true), ("mcp__my_db__*", true), ("mcp__my_db2", false), ("mcp__up__a", false)]
+    {
+        let failure = outcome(&script, json!({ "prompt": "p", "allowedTools": [tool] })).await.err();
+        assert_eq!(failure.map(|error| error.message.contains("`my.db`")), fails.then_some(true), "{tool}");
+    }
+}
+
+#[tokio::test]
 async fn lasting_agent_failures_are_final_and_show_their_cost() {
     for (field, value, retryable) in [
         ("api_error_status", json!(401), false),
