@@ -2,6 +2,7 @@
 // tokens, and the workers have only the role `worker`.
 
 import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
 import { mkdirSync, readFileSync, readdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { after, before, test } from "node:test";
@@ -123,6 +124,7 @@ testEachCli("an agent dies with its worker, and the next attempt continues its s
   assert.match(await log(runId, "kept"), /continuing the session of attempt 1/);
   assert.match(await log(runId, "temporary"), /starting a new session/);
   assert.doesNotMatch(await log(runId, "kept"), /control_response/);
+  assert.ok(!transcripts(env).includes("Do kept"), "the conversations of both attempts are removed");
 });
 
 testEachCli("a value in a prompt is only text, and the workflow's own commands work", async (t, cli) => {
@@ -230,6 +232,30 @@ testEachCli("an agent is stopped if the MCP server of an allowed tool does not s
     const run = await runToEnd({ steps: [{ ...agent("a", { allowedTools: ["mcp__tracker__get"], budget }), retry: 1 }] });
     assert.match(run.error.message, /the MCP server `tracker` did not start/);
   }
+});
+
+testEachCli("no conversation stays on the worker, unless the step asks for it", async (t, cli) => {
+  const secret = "a-confidential-value";
+  const calls = [bash(`yes ${secret} | head -n 9000`), { tool: "Agent", input: { description: "Look", prompt: secret } }];
+  const { api, env } = await startAgents(t, cli, ({ turn, text }) => {
+    if (text.includes("Hang")) return NEVER;
+    return (text.includes("Work with") && calls[turn]) || { text: "Done." };
+  });
+  const steps = [
+    agent("done", { prompt: `Work with ${secret}` }),
+    { ...agent("kept"), env: { ORC_KEEP_CONVERSATION: "1" } },
+    agent("cancelled", { prompt: `Hang with ${secret}` }),
+  ];
+  const runId = await startRun({ steps });
+  await eventually("the last agent works", () => sent(api).includes("Hang with") && transcripts(env).includes("Hang with"));
+  await cluster.call("POST", `/runs/${runId}/cancel`, {});
+
+  await eventually("no file has the secret", () => {
+    const { stdout, status } = spawnSync("grep", ["-rl", secret, env.HOME, env.TMPDIR], { encoding: "utf8" });
+    assert.equal(status, 1, stdout);
+    return readdirSync(join(env.HOME, ".claude/projects")).length === 1;
+  });
+  assert.ok(transcripts(env).includes("Do kept"));
 });
 
 test("a provider that cannot tell its cost gets no step with a budget", async (t) => {

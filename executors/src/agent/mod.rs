@@ -4,6 +4,7 @@
 mod account;
 mod agentapi;
 mod answer;
+mod conversation;
 mod mcp;
 mod meter;
 mod providers;
@@ -30,6 +31,7 @@ use account::{Account, BUDGET_UNSUPPORTED};
 use answer::{Answer, OutputSchema};
 use mcp::McpServers;
 use request::Request;
+use session::Session;
 use stream::ResultMessage;
 
 pub use agentapi::InvalidAgentApiUrl;
@@ -45,6 +47,8 @@ const CLAUDE_CODE_DEFAULTS: &[(&str, &str)] = &[
     // With work in the background or on a schedule, the agent's answer is not the end of its work.
     ("CLAUDE_CODE_DISABLE_BACKGROUND_TASKS", "1"),
     ("CLAUDE_CODE_DISABLE_CRON", "1"),
+    // Notes from one conversation would outlast it, and reach the agents of other runs.
+    ("CLAUDE_CODE_DISABLE_AUTO_MEMORY", "1"),
 ];
 
 /// Returns a handler that runs one of `agents` for every attempt. The payload is
@@ -105,12 +109,7 @@ impl TaskHandler for Handler {
 }
 
 async fn run_agent(agents: Arc<Agents>, ctx: TaskCtx, payload: Raw) -> Result<Raw, TaskError> {
-    let request: Request = serde_json::from_str(payload.get()).map_err(|error| {
-        TaskError::permanent(
-            codes::INVALID_PAYLOAD,
-            format!("the payload is not a valid agent request: {error}"),
-        )
-    })?;
+    let request = read_request(&payload)?;
     let mut account = open_account(&agents, &ctx, &request).await?;
     if let Some(server) = agents.servers.get(request.provider()) {
         return agentapi::run(Arc::clone(server), ctx, payload).await;
@@ -136,11 +135,16 @@ async fn run_agent(agents: Arc<Agents>, ctx: TaskCtx, payload: Raw) -> Result<Ra
         cutter: cutter.clone(),
     };
     program.add_access(&ctx, &folder)?;
+    let mut session = None;
     if provider.is_claude_code {
         program.env.splice(..0, CLAUDE_CODE_DEFAULTS.iter().map(|(name, value)| (name.into(), value.into())));
-        session::prepare(&mut program, &ctx, account.lost_attempts()).await;
+        session = Some(Session::begin(&mut program, &ctx, account.lost_attempts()).await?);
     }
-    let Ended { finished, result, failure } = execute(program, &ctx, &folder, &mut account, &request).await?;
+    let ended = execute(program, &ctx, &folder, &mut account, &request).await;
+    if let Some(session) = session {
+        session.end(&ctx).await;
+    }
+    let Ended { finished, result, failure } = ended?;
     let mut answer = match (&result, account.cost_usd()) {
         // An agent that was stopped at its budget has printed only a stream of messages.
         (None, Some(_)) => Answer::from_text(String::new(), cutter),
@@ -171,6 +175,15 @@ async fn run_agent(agents: Arc<Agents>, ctx: TaskCtx, payload: Raw) -> Result<Ra
     let output = output.map_err(|error| answer.with_cost(error))?;
     wire::raw(&with_files(output))
         .map_err(|error| TaskError::permanent(codes::INVALID_OUTPUT, error.to_string()))
+}
+
+fn read_request(payload: &Raw) -> Result<Request, TaskError> {
+    serde_json::from_str(payload.get()).map_err(|error| {
+        TaskError::permanent(
+            codes::INVALID_PAYLOAD,
+            format!("the payload is not a valid agent request: {error}"),
+        )
+    })
 }
 
 /// Asks the cluster for the attempt's budgets, and checks that the provider can keep to them.

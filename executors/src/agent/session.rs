@@ -6,29 +6,61 @@ use std::fs::{self, File};
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 
-use orc_client::TaskCtx;
 use orc_client::wire::LogStream;
+use orc_client::{TaskCtx, TaskError};
 use sha2::{Digest, Sha256};
 use tokio::task::spawn_blocking;
 
-use crate::process::Program;
+use super::conversation::Conversation;
+use crate::process::{Folder, Program};
 
 /// Replaces the prompt, which the transcript already contains.
 const CONTINUE: &str = "Your process was interrupted, and your last actions may be missing from this \
     conversation. Check the current state, finish the task, and give the final answer in the form that was \
     asked for.";
 
-/// Names the attempt's session, and looks for the transcripts of the `lost` attempts before it.
-pub(super) async fn prepare(program: &mut Program, ctx: &TaskCtx, lost: u32) {
-    let dir = program.dir.as_deref().and_then(|dir| std::path::absolute(dir).ok()).unwrap_or_default();
-    let id = |attempt| session_id(ctx.task_id(), attempt, &dir);
-    program.argv.extend(["--session-id".into(), id(ctx.attempt()).into()]);
-    if lost == 0 {
-        return;
+/// With the value 1 in a step's `env`, the conversation stays on the worker.
+const KEEP_VARIABLE: &str = "ORC_KEEP_CONVERSATION";
+
+/// What Claude Code stores for one attempt.
+pub(super) struct Session {
+    /// `None` if the step keeps its conversation.
+    conversation: Option<Conversation>,
+    /// The sessions of the task's lost attempts.
+    earlier: Vec<String>,
+    /// Takes the output of tools. The attempt's own folder may be the working directory.
+    _scratch: Folder,
+}
+
+impl Session {
+    /// Names the attempt's session, and looks for the transcripts of the `lost` attempts before it.
+    pub(super) async fn begin(program: &mut Program, ctx: &TaskCtx, lost: u32) -> Result<Self, TaskError> {
+        let dir = program.dir.as_deref().and_then(|dir| std::path::absolute(dir).ok()).unwrap_or_default();
+        let config = dir.join(config_folder(program));
+        let id = |attempt| session_id(ctx.task_id(), attempt, &dir);
+        program.argv.extend(["--session-id".into(), id(ctx.attempt()).into()]);
+        let earlier = Vec::from_iter((ctx.attempt().saturating_sub(lost)..ctx.attempt()).rev().map(id));
+        if lost > 0 {
+            resume(program, ctx, config.join("projects"), earlier.clone()).await;
+        }
+        let scratch = Folder::new()?;
+        program.env.insert(0, ("CLAUDE_CODE_TMPDIR".into(), scratch.path().into()));
+        let is_kept = program.env.iter().any(|(name, value)| name == KEEP_VARIABLE && value == "1");
+        let conversation = (!is_kept).then(|| Conversation::begin(config, id(ctx.attempt()), &dir));
+        Ok(Self { conversation, earlier, _scratch: scratch })
     }
-    let attempts = (ctx.attempt().saturating_sub(lost)..ctx.attempt()).rev();
-    let mut candidates = Vec::from_iter(attempts.map(|attempt| (attempt, id(attempt)))).into_iter();
-    let projects = dir.join(config_folder(program)).join("projects");
+
+    /// Removes the conversation, unless the next attempt may continue it.
+    pub(super) async fn end(self, ctx: &TaskCtx) {
+        if let Some(conversation) = self.conversation.filter(|_| !ctx.is_lost()) {
+            ctx.alive_while(spawn_blocking(move || conversation.remove(&self.earlier))).await.ok();
+        }
+    }
+}
+
+/// Continues the first of `sessions` that has a transcript. They begin with that of the previous attempt.
+async fn resume(program: &mut Program, ctx: &TaskCtx, projects: PathBuf, sessions: Vec<String>) {
+    let mut candidates = (0..ctx.attempt()).rev().zip(sessions);
     let search = spawn_blocking(move || candidates.find(|(_, id)| has_transcript(&projects, id)));
     let Ok(Some((attempt, earlier))) = ctx.alive_while(search).await else {
         let why = "the lost attempt left no transcript for this worker and folder";

@@ -177,13 +177,15 @@ async fn claude_code_gets_its_settings_as_arguments() {
     let script = "#!/bin/sh\nprintf '{\"type\":\"result\",\"result\":\"%s < %s\"}\\n' \"$*\" \"$(cat)\"\n";
     install(&folder.path().join("claude"), script);
     let path = format!("{}:/usr/bin:/bin", folder.path().display());
-    let payload = json!({ "prompt": "Hi", "model": "m", "env": { "PATH": path } });
+    let payload =
+        json!({ "prompt": "Hi", "model": "m", "env": { "PATH": path, "CLAUDE_CONFIG_DIR": folder.path() } });
     let output = run_handler(context().0, Agents::default(), payload).await.expect("a result");
     let text = output["text"].as_str().expect("text");
     assert!(text.starts_with("-p --output-format stream-json --verbose --model m --session-id "), "{text}");
     assert!(text.ends_with(" < Hi"), "{text}");
 
-    let payload = json!({ "prompt": "Hi", "env": { "PATH": "/nonexistent" } });
+    let payload =
+        json!({ "prompt": "Hi", "env": { "PATH": "/nonexistent", "CLAUDE_CONFIG_DIR": folder.path() } });
     let failure = run_handler(context().0, Agents::default(), payload).await.expect_err("not installed");
     assert_eq!((failure.code.as_str(), failure.retryable), ("SPAWN_FAILED", false));
     assert!(failure.message.starts_with("claude could not be started"), "{failure}");

@@ -291,7 +291,8 @@ async fn a_step_can_install_claude_on_a_worker_with_other_agents() {
     let _worker = worker(&fixture.client, temp.path(), &["--agent", "other=cat"]);
     let definition = json!({"name": "a", "steps": [
         {"run": "printf '#!/bin/sh\\necho hello' > claude; chmod +x claude", "workdir": temp.path()},
-        {"agent": {"provider": "claude-code", "prompt": "hi"}, "env": {"PATH": temp.path()}},
+        {"agent": {"provider": "claude-code", "prompt": "hi"},
+         "env": {"PATH": temp.path(), "CLAUDE_CONFIG_DIR": temp.path()}},
     ]});
     let view = run(&fixture.client, &definition, "completed").await;
     assert_eq!(view["steps"][1]["output"]["text"].as_str().map(str::trim), Some("hello"));

@@ -54,6 +54,7 @@ export function claudeEnvironment(api, cli = "recent") {
   assert.ok(existsSync(join(folder, "claude")), `${name} is missing: run \`npm ci\` in tests/interop`);
   return {
     HOME: temporaryFolder(),
+    TMPDIR: temporaryFolder(),
     PATH: `${folder}:/usr/bin:/bin`,
     ANTHROPIC_BASE_URL: api.url,
     ANTHROPIC_API_KEY: "not-a-key",
