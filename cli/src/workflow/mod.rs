@@ -169,7 +169,7 @@ fn validate(out: &Out, files: &[PathBuf]) -> Result<(), Failure> {
     let mut documents = Vec::new();
     let mut valid = true;
     for WorkflowFile { name: file, text } in files::read(files)? {
-        let result = compile(&file, &text);
+        let result = compile_storable(&file, &text);
         valid &= result.is_ok();
         if out.is_structured() {
             documents.push(document(&file, &result));
@@ -193,10 +193,12 @@ fn validate(out: &Out, files: &[PathBuf]) -> Result<(), Failure> {
 
 /// Compiles a document with the files that it uses. Errors are printed on stderr.
 pub(crate) fn compile_or_print_errors(file: &str, text: impl AsRef<[u8]>) -> Result<Compiled, Failure> {
-    compile(file, text.as_ref()).map_err(|errors| {
-        note(&colored(&errors.render(file)));
-        Failure::Definition
-    })
+    compile(file, text.as_ref()).map_err(|errors| print_errors(file, &errors))
+}
+
+fn print_errors(file: &str, errors: &DefinitionErrors) -> Failure {
+    note(&colored(&errors.render(file)));
+    Failure::Definition
 }
 
 /// Fails a dry run if the cluster's rules are too old for the workflow. A dry run also works without a cluster.
@@ -276,6 +278,11 @@ fn summary(compiled: &Compiled) -> String {
 
 fn compile(file: &str, text: &[u8]) -> Result<Compiled, DefinitionErrors> {
     Compiler::new(&ClusterConfig::default()).file(Path::new(file), text)
+}
+
+fn compile_storable(file: &str, text: &[u8]) -> Result<Compiled, DefinitionErrors> {
+    let compiled = compile(file, text)?;
+    compiled.storable().map(|_| compiled)
 }
 
 fn document(file: &str, result: &Result<Compiled, DefinitionErrors>) -> Value {

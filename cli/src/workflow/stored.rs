@@ -10,7 +10,7 @@ use serde::Serialize;
 use serde_json::Value;
 use similar::TextDiff;
 
-use super::{WorkflowCommand, check_rules, compile_or_print_errors, files};
+use super::{WorkflowCommand, check_rules, compile_or_print_errors, compile_storable, files, print_errors};
 use crate::{
     Failure, Global, Out,
     args::values,
@@ -127,7 +127,12 @@ async fn execute(out: &Out, client: &Client, command: WorkflowCommand) -> Result
 fn compile(files: &[PathBuf]) -> Result<Vec<Compiled>, Failure> {
     let files = files::read(files)?;
     // Collect all results before checking them, so that the errors of every file are printed.
-    let compiled: Vec<_> = files.iter().map(|file| compile_or_print_errors(&file.name, &file.text)).collect();
+    let compiled: Vec<_> = files
+        .iter()
+        .map(|file| {
+            compile_storable(&file.name, &file.text).map_err(|errors| print_errors(&file.name, &errors))
+        })
+        .collect();
     compiled.into_iter().collect()
 }
 

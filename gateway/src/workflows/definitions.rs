@@ -59,8 +59,9 @@ fn in_body(mut errors: DefinitionErrors, body: &[u8], part: &str) -> DefinitionE
 #[cfg(test)]
 mod tests {
     use super::*;
-    use orc_domain::ClusterConfig;
-    use orc_workflow::definition::Compiler;
+    use orc_domain::{ClusterConfig, DefinitionId};
+    use orc_raft::codec;
+    use orc_workflow::definition::{Compiler, stored_bytes};
 
     #[test]
     fn error_positions_refer_to_the_whole_body() {
@@ -71,5 +72,20 @@ mod tests {
         assert_eq!(inside.0, Some(2));
         let moved = in_body(errors, body.as_bytes(), part);
         assert_eq!((moved.0[0].line, moved.0[0].column), (Some(3), inside.1));
+    }
+
+    #[test]
+    fn the_compiler_measures_a_definition_as_the_log_stores_it() {
+        let envelope = |definition: &Definition| codec::encode(definition).len() - stored_bytes(definition);
+        let expected = envelope(&Definition::new(DefinitionId([0; 16]), "", Vec::new()));
+        let examples = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../examples")).unwrap();
+        let mut paths: Vec<_> = examples.map(|entry| entry.unwrap().path()).collect();
+        paths.retain(|path| path.extension().is_some_and(|extension| extension == "yaml"));
+        assert!(!paths.is_empty());
+        for path in paths {
+            let compiled =
+                Compiler::new(&ClusterConfig::default()).file(&path, &std::fs::read(&path).unwrap());
+            assert_eq!(envelope(&compiled.unwrap().definition), expected, "{}", path.display());
+        }
     }
 }

@@ -13,8 +13,7 @@ use std::sync::Arc;
 
 use orc_api::{WorkflowApplied, WorkflowView, WorkflowsQuery, codes, headers, paths};
 use orc_domain::{
-    Answer, ApplyWorkflow, BadId, Command, Definition, Expect, Group, Json, Rules, ScheduleId, ScheduleSpec,
-    Workflow, WorkflowName,
+    Answer, ApplyWorkflow, Command, Expect, Group, Json, Rules, ScheduleId, Workflow, WorkflowName,
 };
 use warp::http::header;
 
@@ -33,7 +32,7 @@ use crate::{
     runs::start::schedule_group,
     workflows::view as render,
 };
-use orc_workflow::definition::{Compiled, triggers::CronTrigger};
+use orc_workflow::definition::{Compiled, Storable};
 
 /// `POST /workflows`: the body is the workflow definition.
 pub async fn apply(gateway: Arc<Gateway>, call: Call) -> Answered {
@@ -113,13 +112,11 @@ impl Gateway {
         let compiled =
             self.catalog.definitions.get(&text, &self.cluster.config()).map_err(Refusal::definition)?;
         self.require_rules_of(&compiled.definition).await?;
-        let name: WorkflowName = compiled.workflow.parse().map_err(illegal)?;
+        let Storable { name, schedules } = compiled.storable().map_err(Refusal::definition)?;
         if let Some(wanted) = wanted.as_ref().filter(|wanted| **wanted != name) {
             let detail = format!("this is workflow `{name}`, the path says `{wanted}`");
             return Err(Refusal::invalid("/id", detail).hint(format!("give the document `id: {wanted}`")));
         }
-        let schedules = compiled.triggers.cron.iter().map(|cron| spec_of(&name, cron, &compiled.definition));
-        let schedules = schedules.collect::<Result<Vec<_>, _>>()?;
         let is_named = wanted.is_some() || compiled.has_id;
         let (given, mut warnings) = (call.condition()?, Vec::new());
         let accepted = loop {
@@ -210,29 +207,4 @@ impl Gateway {
 fn is_same_name(one: &str, other: &str) -> bool {
     let words = |name: &str| name.split_whitespace().map(str::to_lowercase).collect::<Vec<_>>();
     words(one) == words(other)
-}
-
-fn illegal(error: BadId) -> Refusal {
-    Refusal::invalid("/id", error.to_string()).hint("give the workflow an `id` of its own")
-}
-
-fn spec_of(
-    workflow: &WorkflowName,
-    cron: &CronTrigger,
-    definition: &Definition,
-) -> Result<ScheduleSpec, Refusal> {
-    let id = ScheduleId::of_workflow(workflow, &cron.id).map_err(illegal)?;
-    Ok(ScheduleSpec {
-        group: schedule_group(definition, &id, &cron.inputs)?,
-        id,
-        workflow: workflow.clone(),
-        of_file: true,
-        cron: cron.cron.clone(),
-        timezone: cron.timezone.clone(),
-        overlap: cron.overlap,
-        catch_up: cron.catch_up,
-        jitter: cron.jitter,
-        given: cron.given.clone(),
-        inputs: cron.inputs.clone(),
-    })
 }

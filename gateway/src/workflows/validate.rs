@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use orc_api::{ValidateQuery, ValidatedStep, ValidationReport};
+use orc_api::{ValidateQuery, ValidatedStep, ValidationReport, codes};
 
 use super::definitions::UPGRADE_HINT;
 use crate::{
@@ -25,19 +25,31 @@ pub async fn validate(gateway: Arc<Gateway>, call: Call) -> Answered {
     let query: ValidateQuery = call.query()?;
     let text = call.document()?;
     let mut report = ValidationReport::default();
-    let compiled = match Compiler::new(&gateway.cluster.config()).text(&text) {
-        Ok(compiled) => compiled,
+    let checked = Compiler::new(&gateway.cluster.config()).text(&text).and_then(|compiled| {
+        let stored = if query.inline { None } else { Some(compiled.storable()?.name) };
+        Ok((compiled, stored))
+    });
+    let (compiled, stored) = match checked {
+        Ok(checked) => checked,
         Err(errors) => {
             report.errors = definition_errors(errors);
             return Ok(Reply::json(&report));
         }
     };
-    let stored = compiled.workflow.parse().ok().filter(|_| !query.inline);
     let lacking = gateway.lacking(&compiled.secrets, stored.as_ref()).await;
     let upgrade = gateway.missing_rules(&compiled.definition);
     report.valid = true;
     report.warnings.extend(compiled.warnings.iter().cloned().chain(lacking.iter().map(ToString::to_string)));
     report.warnings.extend(upgrade.map(|detail| format!("{detail}: {UPGRADE_HINT}")));
+    // `PUT` stores such a file, so it is valid. The caller may not be allowed to read the other name.
+    if let Some(name) = stored.filter(|_| !compiled.has_id)
+        && let Err(refusal) = gateway.refuse_id_collision(&name, &compiled).await
+        && refusal.code() == codes::VALIDATION_FAILED
+    {
+        report
+            .warnings
+            .push(format!("a workflow of another name has the id `{name}`: give this one an `id`"));
+    }
     let missing = lacking.iter().filter(|secret| !secret.elsewhere);
     report.missing_secrets = missing.map(|secret| secret.name.clone()).collect();
     report.workflow = Some(compiled.workflow.to_string());

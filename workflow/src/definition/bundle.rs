@@ -269,7 +269,7 @@ fn field<'n>(root: &'n mut Node, key: &str, initial: Value) -> Option<&'n mut Va
     if root.get(key).is_none()
         && let Value::Map(entries) = &mut root.value
     {
-        let value = Node { pointer: format!("/{key}"), ..Node::new(initial, root.at) };
+        let value = Node { pointer: format!("/{key}").into(), ..Node::new(initial, root.at) };
         entries.push(Entry { key: key.to_owned(), key_at: root.at, value });
     }
     Some(&mut root.get_mut(key)?.value)

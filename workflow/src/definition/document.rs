@@ -55,6 +55,7 @@ pub(super) fn compile(mut reader: Reader<'_>, root: &Node) -> Result<Compiled, D
     if !check_fields(&mut reader, root) {
         return Err(DefinitionErrors::of(reader.report));
     }
+    let source = source_of(&mut reader, root)?;
     let name = read_name(&mut reader, root);
     let workflow = read_slug(&mut reader, root, &name);
     reader.optional_text(root, "description");
@@ -80,6 +81,7 @@ pub(super) fn compile(mut reader: Reader<'_>, root: &Node) -> Result<Compiled, D
         root.get("title").and_then(|title| handlers::template_before_run(&mut reader, title, "title"));
     let outputs = root.get("outputs").map(|node| reader.expressions(node, "`outputs`")).unwrap_or_default();
     let mode = read_mode(&mut reader, root, &drafts);
+    check_growth(&reader, root)?;
     let ids = collect_ids(&mut reader, root, &drafts, &handlers)?;
     let uses = std::mem::take(&mut reader.uses);
     let mut linker = Linker::new(&mut reader, ids);
@@ -88,15 +90,11 @@ pub(super) fn compile(mut reader: Reader<'_>, root: &Node) -> Result<Compiled, D
     let (ids, blocks) = linker.finish(&mut steps);
     limits::warn_of_waits(&mut reader, timeout, [&steps].into_iter().chain(&blocks).flatten());
     NameScope { before: Vec::new(), outer: &ended }.check(&mut reader, &uses, &ids);
+    // Unused templates are not stored, so they are counted separately.
+    let growth = std::mem::take(&mut reader.growth);
     uses::check_unused(&mut reader, root);
-    let source = root.canonical();
-    if source.len() > DOCUMENT_MAX {
-        // The size limit also applies to the document's canonical JSON form, because that form is stored and
-        // later recompiled.
-        let message = format!("as JSON it has {} bytes, more than the {DOCUMENT_MAX} allowed", source.len());
-        reader.report.at(root, code::LIMIT, message);
-    }
-    let id = digest(&reader, &source);
+    check_growth(&reader, root)?;
+    let (id, is_stored) = (digest(&reader, &source), reader.report.is_stored);
     let warnings = reader.report.finish()?;
     let source = Json::from(source);
     let definition = Arc::new(Definition {
@@ -113,6 +111,9 @@ pub(super) fn compile(mut reader: Reader<'_>, root: &Node) -> Result<Compiled, D
         retention,
         options: WorkflowOptions { vars, uses_pipeline_forms: reader.uses_pipeline_forms, permissions },
     });
+    if !is_stored {
+        growth.check_finished(root, &definition)?;
+    }
     let has_id = root.get("id").is_some();
     Ok(Compiled { definition, workflow, has_id, mode, labels, title, inputs, warnings, triggers, secrets })
 }
@@ -123,6 +124,23 @@ fn check_fields(reader: &mut Reader<'_>, root: &Node) -> bool {
     let mut known = [&FIELDS[..], &PIPELINE_FIELDS].concat();
     known.sort_unstable();
     reader.fields(root, "a workflow", &known, &[])
+}
+
+/// Returns the document as canonical JSON. That form is stored and later recompiled, so the size limit applies
+/// to it, too.
+fn source_of(reader: &mut Reader<'_>, root: &Node) -> Result<String, DefinitionErrors> {
+    let source = root.canonical();
+    if source.len() > DOCUMENT_MAX {
+        let message = format!("as JSON it has {} bytes, more than the {DOCUMENT_MAX} allowed", source.len());
+        reader.report.at(root, code::LIMIT, message);
+        return Err(DefinitionErrors::of(std::mem::take(&mut reader.report)));
+    }
+    Ok(source)
+}
+
+/// A stored workflow has already fitted into the log, and must stay readable.
+fn check_growth(reader: &Reader<'_>, root: &Node) -> Result<(), DefinitionErrors> {
+    if reader.report.is_stored { Ok(()) } else { reader.growth.check(root) }
 }
 
 /// Collects the ids of all steps, including the steps in handlers and nested blocks. Fails if there are more

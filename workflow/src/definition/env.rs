@@ -15,7 +15,7 @@ struct Entries<'n> {
 /// entry that contains a secret.
 pub(super) fn read(reader: &mut Reader<'_>, env: &Node) {
     let entries = entries(reader, env);
-    reader.env.extend(entries.nodes.keys().map(|name| (*name).to_owned()));
+    reader.env.push(entries.nodes.keys().map(|name| (*name).to_owned()).collect());
     for (name, uses) in &entries.uses {
         for used in uses {
             check_use(reader, &entries, name, used);

@@ -6,6 +6,8 @@ use super::tree::{Entry, Node, Position};
 
 /// The maximum number of errors to report in detail. Further errors are only counted.
 const ERRORS_MAX: usize = 100;
+/// The most text to collect for errors, and again for warnings. Each of them can repeat a long name.
+const TEXT_BYTES_MAX: usize = 4 << 20;
 
 /// Stable, machine-readable error codes.
 pub mod code {
@@ -119,6 +121,10 @@ impl fmt::Display for DefinitionErrors {
 pub(super) struct Report {
     errors: Vec<DefinitionError>,
     warnings: Vec<String>,
+    error_bytes: usize,
+    warning_bytes: usize,
+    /// The number of errors beyond [`TEXT_BYTES_MAX`].
+    dropped: usize,
     /// Whether the document comes from storage. If so, it may have been accepted by an earlier release that
     /// had fewer checks.
     pub(super) is_stored: bool,
@@ -137,12 +143,12 @@ impl Report {
 
     /// Reports an error in a value.
     pub(super) fn at(&mut self, node: &Node, code: &'static str, message: impl Into<String>) {
-        self.push(node.pointer.clone(), node.at, code, message.into());
+        self.push(&node.pointer, node.at, code, message.into());
     }
 
     /// Reports an error in the name of a field.
     pub(super) fn at_key(&mut self, entry: &Entry, code: &'static str, message: impl Into<String>) {
-        self.push(entry.value.pointer.clone(), entry.key_at, code, message.into());
+        self.push(&entry.value.pointer, entry.key_at, code, message.into());
     }
 
     /// Reports an error by its position in the text, for cases where no [`Node`] is available.
@@ -152,19 +158,23 @@ impl Report {
         code: &'static str,
         message: impl Into<String>,
     ) {
-        self.push(String::new(), position, code, message.into());
+        self.push("", position, code, message.into());
     }
 
     /// Adds a hint to the last error.
     pub(super) fn hint(&mut self, hint: impl Into<String>) {
-        if let Some(last) = self.errors.last_mut() {
+        if let Some(last) = self.errors.last_mut().filter(|_| self.dropped == 0) {
             last.hint = Some(hint.into());
         }
     }
 
     /// Reports something that is valid but probably unintended.
     pub(super) fn warn(&mut self, warning: impl Into<String>) {
-        self.warnings.push(warning.into());
+        if self.warning_bytes < TEXT_BYTES_MAX {
+            let warning = warning.into();
+            self.warning_bytes += warning.len();
+            self.warnings.push(warning);
+        }
     }
 
     /// Reports a warning for a value, unless the same warning was reported for another value.
@@ -182,6 +192,7 @@ impl Report {
     pub(super) fn extend(&mut self, other: Report) {
         self.errors.extend(other.errors);
         self.warnings.extend(other.warnings);
+        self.dropped += other.dropped;
     }
 
     /// Returns the warnings, or the errors if there are any.
@@ -194,18 +205,24 @@ impl Report {
             return Ok(self.warnings);
         }
         self.errors.sort_by_key(|error| (error.line, error.column));
-        if self.errors.len() > ERRORS_MAX {
-            let more = self.errors.len() - ERRORS_MAX;
+        let more = self.errors.len().saturating_sub(ERRORS_MAX) + self.dropped;
+        if more > 0 {
             self.errors.truncate(ERRORS_MAX);
-            self.push(String::new(), None, code::LIMIT, format!("{more} further mistakes are not shown"));
+            self.error_bytes = 0;
+            self.push("", None, code::LIMIT, format!("{more} further mistakes are not shown"));
         }
         Err(DefinitionErrors(self.errors))
     }
 
-    fn push(&mut self, pointer: String, position: Option<Position>, code: &'static str, message: String) {
+    fn push(&mut self, pointer: &str, position: Option<Position>, code: &'static str, message: String) {
+        if self.error_bytes >= TEXT_BYTES_MAX {
+            self.dropped += 1;
+            return;
+        }
+        self.error_bytes += pointer.len() + message.len();
         self.errors.push(DefinitionError {
             file: None,
-            pointer,
+            pointer: pointer.to_owned(),
             line: position.map(|position| position.line),
             column: position.map(|position| position.column),
             code,

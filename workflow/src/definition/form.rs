@@ -11,6 +11,7 @@ use super::{
     inherit::Defaults,
     read::{Reader, is_extension},
     script, setup,
+    size::stored_bytes,
     step::{Body, Draft, Options, read_steps},
     suggest::did_you_mean,
     template,
@@ -275,13 +276,16 @@ pub(super) fn merge_env(
         reader.task_templates(env);
     }
     let mut env = Map::new();
-    env.extend(defaults.env.iter().map(|(name, value)| (name.clone(), JsonValue::from(value.as_str()))));
+    // An unused template is not stored, so its steps need no copy.
+    let inherited = defaults.env.iter().filter(|_| !reader.expansion.is_trial).flat_map(|env| env.iter());
+    env.extend(inherited.map(|(name, value)| (name.clone(), JsonValue::from(value.as_str()))));
     if let Some(JsonValue::Object(given)) = json.get("env") {
         env.extend(given.clone());
     }
     env.extend(own.into_iter().map(|(name, value)| (name, JsonValue::from(value))));
     let templated = env.values().any(|value| value.as_str().is_some_and(template::has_any));
     if !env.is_empty() {
+        reader.growth.add("env", stored_bytes(&env));
         json.insert("env".to_owned(), JsonValue::Object(env));
     }
     templated

@@ -199,7 +199,7 @@ struct List<'n> {
 impl<'n> List<'n> {
     fn of(report: &mut Report, ids: &Ids, drafts: Vec<Draft<'n>>, mode: Mode) -> List<'n> {
         let mut list = List { mode, nodes: Vec::new(), needs: Vec::new() };
-        list.add_all(drafts, &Upstream::default());
+        list.add_all(ids, drafts, &Upstream::default());
         let positions: BTreeMap<&str, usize> = list
             .nodes
             .iter()
@@ -264,19 +264,19 @@ impl<'n> List<'n> {
     }
 
     /// Adds steps to the list. In sequence mode, each step depends on the previous one that is not manual.
-    fn add_all(&mut self, drafts: Vec<Draft<'n>>, upstream: &Upstream<'n>) {
+    fn add_all(&mut self, ids: &Ids, drafts: Vec<Draft<'n>>, upstream: &Upstream<'n>) {
         let mut before = None;
         for draft in drafts {
             let mut upstream = upstream.clone();
             upstream.positions.extend(before);
             let is_awaited = self.mode == Mode::Sequence && !draft.options.extra.manual;
-            let position = self.add(draft, upstream);
+            let position = self.add(ids, draft, upstream);
             before = is_awaited.then_some(position).or(before);
         }
     }
 
     /// Adds a step's children and then the step itself. Returns the step's position.
-    fn add(&mut self, mut draft: Draft<'n>, mut upstream: Upstream<'n>) -> usize {
+    fn add(&mut self, ids: &Ids, mut draft: Draft<'n>, mut upstream: Upstream<'n>) -> usize {
         let names = Rc::new(StepNames::of(&draft));
         upstream.named.append(&mut draft.needs);
         draft.only_if = both(upstream.only_if.take(), draft.only_if);
@@ -286,9 +286,12 @@ impl<'n> List<'n> {
                 None
             }
             Body::Group(children) => {
-                let inherited = Upstream { only_if: draft.only_if.clone(), ..upstream.clone() };
+                let mut inherited = Upstream { only_if: draft.only_if.clone(), ..upstream.clone() };
+                // Each member gets a copy, so repeated and unknown names stay with the group.
+                let mut seen = BTreeSet::new();
+                inherited.named.retain(|(_, name)| ids.contains(name) && seen.insert(*name));
                 let positions =
-                    children.into_iter().map(|child| self.add(child, inherited.clone())).collect();
+                    children.into_iter().map(|child| self.add(ids, child, inherited.clone())).collect();
                 // The children have inherited the group's `if`. Remove the `if` from the group itself if it
                 // calls a status function such as `success()`. The group depends on its children, so the
                 // function would test the children instead of the steps before the group.
@@ -364,7 +367,7 @@ fn resolve(
 ) -> BTreeSet<usize> {
     let mut needs: BTreeSet<usize> = step.upstream.positions.iter().copied().collect();
     needs.extend(step.children.iter().flatten().copied());
-    let own = step.draft.node.get("needs").map(|needs| needs.pointer.as_str());
+    let own = step.draft.node.get("needs").map(|needs| &*needs.pointer);
     for (node, name) in &step.upstream.named {
         if let Some(position) = positions.get(name) {
             needs.insert(*position);

@@ -1,6 +1,6 @@
 //! The settings that a step takes over from its workflow, and from the blocks and templates around it.
 
-use std::time::Duration;
+use std::{rc::Rc, time::Duration};
 
 use orc_domain::{Fairness, Labels, RateLimit, Retry, Scheduling, Text, WorkspaceUse};
 use serde_json::Value as JsonValue;
@@ -18,7 +18,8 @@ pub(super) struct Defaults<'n> {
     pub(super) has_timeout: bool,
     pub(super) retry: Retry,
     pub(super) labels: Labels,
-    pub(super) env: Vec<(String, String)>,
+    /// Each enclosing `env`, the outermost first. Steps that run no script only share these lists.
+    pub(super) env: Vec<Rc<[(String, String)]>>,
     /// The owner is a [`Mark`] until the steps are linked.
     pub(super) workspace: Option<WorkspaceUse>,
     /// The `container` field of a script's setup.
@@ -123,8 +124,8 @@ impl<'n> Defaults<'n> {
         for text in keys.chain(inner.labels.values_mut()) {
             *text = Text::from(template::in_caller(text));
         }
-        for (_, text) in &mut inner.env {
-            *text = template::in_caller(text);
+        for env in inner.env.iter_mut().filter(|env| env.iter().any(|(_, text)| template::has_any(text))) {
+            *env = env.iter().map(|(name, text)| (name.clone(), template::in_caller(text))).collect();
         }
         for (_, value) in inner.container.iter_mut().filter_map(JsonValue::as_object_mut).flatten() {
             if let JsonValue::String(text) = value {
@@ -137,8 +138,8 @@ impl<'n> Defaults<'n> {
     pub(super) fn read_env(&mut self, reader: &mut Reader<'_>, parent: &Node) {
         if let Some(env) = parent.get("env") {
             reader.task_templates(env);
+            self.env.push(reader.environment(parent).into());
         }
-        self.env.extend(reader.environment(parent));
     }
 
     fn read_placement(&mut self, reader: &mut Reader<'_>, parent: &Node) {

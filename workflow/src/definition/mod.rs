@@ -17,6 +17,7 @@ mod fields;
 mod foreach;
 mod form;
 mod graph;
+mod growth;
 mod handlers;
 mod inherit;
 mod inputs;
@@ -28,7 +29,9 @@ mod permissions;
 mod read;
 mod script;
 mod setup;
+mod size;
 mod step;
+mod storable;
 pub mod suggest;
 mod template;
 #[cfg(test)]
@@ -62,6 +65,8 @@ pub use error::{DefinitionError, DefinitionErrors, code};
 pub use inputs::InputSchema;
 pub use orc_domain::TITLE_LABEL;
 use read::Reader;
+pub use size::{STORED_MAX, stored_bytes};
+pub use storable::Storable;
 use tree::{Node, Position};
 use triggers::Triggers;
 pub use uses::template_inputs;
@@ -197,6 +202,7 @@ impl<'c> Compiler<'c> {
             is_in_loop: false,
             marks: 0,
             expansion: uses::Expansion::default(),
+            growth: growth::Growth::default(),
         }
     }
 }

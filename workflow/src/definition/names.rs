@@ -360,10 +360,11 @@ fn check_var(reader: &mut Reader<'_>, node: &Node, name: &String) {
 }
 
 fn check_env(reader: &mut Reader<'_>, node: &Node, name: &str) {
-    if reader.env.iter().any(|known| known == name) {
+    let declared = || reader.env.iter().flat_map(|names| names.iter());
+    if declared().any(|known| known == name) {
         return;
     }
-    let suggestion = did_you_mean(name, reader.env.iter().map(String::as_str));
+    let suggestion = did_you_mean(name, declared().map(String::as_str));
     let message =
         format!("the expression names `env.{name}`, which the workflow's `env` does not have{suggestion}");
     reader.report.at_unless_stored(node, code::UNKNOWN_NAME, message);

@@ -222,7 +222,7 @@ fn name_step(step: &mut Node, position: &StepPosition<'_>, taken: &mut BTreeSet<
     let (at, pointer) = (step.at, step.pointer.clone());
     let Value::Map(entries) = &mut step.value else { return };
     for (key, text) in [("id", id), ("name", name)] {
-        let pointer = format!("{pointer}/{key}");
+        let pointer = format!("{pointer}/{key}").into();
         let value = Node { pointer, ..Node::new(Value::Text(text), at) };
         entries.push(Entry { key: key.to_owned(), key_at: at, value });
     }

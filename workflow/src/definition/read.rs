@@ -1,7 +1,7 @@
 //! Reads typed values from the document tree and reports invalid values. The reader also collects the names
 //! used in expressions, so that the `names` module can check them.
 
-use std::{collections::BTreeSet, ops::RangeInclusive, time::Duration};
+use std::{collections::BTreeSet, ops::RangeInclusive, rc::Rc, time::Duration};
 
 use orc_domain::{ClusterConfig, Labels, Priority, Retry, Text};
 
@@ -10,6 +10,7 @@ use super::{
     duration::{duration_of_number, format_duration, parse_duration},
     error::{Report, code},
     graph::Mark,
+    growth::Growth,
     names::Use,
     suggest::did_you_mean,
     template,
@@ -58,8 +59,8 @@ pub(super) struct Reader<'c> {
     pub(super) uses: Vec<Use>,
     /// The local variables in scope, such as the item of a `foreach` or the `output` of a step.
     pub(super) bound: Vec<Text>,
-    /// Names of the entries in the workflow's `env`.
-    pub(super) env: Vec<String>,
+    /// Names of the entries in the `env` of the workflow and of each enclosing template.
+    pub(super) env: Vec<Rc<[String]>>,
     /// The declared secrets.
     pub(super) secrets: Vec<String>,
     /// Whether the current value is passed to a task. Only such values may contain secrets.
@@ -81,6 +82,7 @@ pub(super) struct Reader<'c> {
     /// The last mark that was handed out.
     pub(super) marks: Mark,
     pub(super) expansion: Expansion,
+    pub(super) growth: Growth,
 }
 
 impl Reader<'_> {

@@ -11,6 +11,7 @@ use super::{
     inherit::Defaults,
     names::{Ids, NameScope},
     read::Reader,
+    size::stored_bytes,
     step::Options,
     template,
     tree::Node,
@@ -57,7 +58,8 @@ pub(super) fn read(
     ];
     fields.extend(parts.into_iter().filter_map(|(name, part)| Some((name.to_owned(), part?))));
     options.extra.has_setup = !fields.is_empty();
-    if fields.contains_key("container") {
+    if let Some(container) = fields.get("container") {
+        reader.growth.add("image", stored_bytes(container));
         options.labels.insert(Text::from("orc.container"), Text::from("true"));
     } else if let Some(services) = node.get("services").filter(|_| is_script && !reader.expansion.is_trial) {
         reader.report.at(services, code::MISSING_FIELD, "`services` need an `image` for the script");

@@ -201,6 +201,9 @@ pub(super) fn read_step<'n>(
         reader.wrong_type(node, "a step", "a map");
         return None;
     }
+    if !reader.report.is_stored && !reader.growth.allows_step(reader.expansion.steps) {
+        return None;
+    }
     let around = std::mem::take(&mut reader.uses);
     let form = form_of(reader, node);
     if let Some(form) = form {
@@ -228,11 +231,13 @@ pub(super) fn read_step<'n>(
         Some(for_each) => {
             let each =
                 Draft { only_if: only_if.item, uses: inside, mark: draft.mark.take(), ..draft.take_body() };
+            reader.growth.add_condition(&each);
             draft.each = Some(Box::new(each));
             (draft.body, draft.options.limit) = (Body::Single(for_each.kind), for_each.limit);
         }
         None => draft.uses.extend(inside),
     }
+    reader.growth.add_condition(&draft);
     keep_artifacts(reader, &mut draft, form);
     Some(draft)
 }
@@ -251,6 +256,7 @@ fn read_work<'n>(reader: &mut Reader<'_>, draft: &mut Draft<'n>, form: Form, def
         form::read_body(reader, draft, form, &own);
         own
     });
+    reader.growth.add_options(&draft.options);
     block::control(reader, draft, form, &own);
 }
 

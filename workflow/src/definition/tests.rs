@@ -20,6 +20,7 @@ mod random;
 mod reference;
 mod schema;
 mod scripts;
+mod sizes;
 mod spelling;
 mod templates;
 mod triggers;

@@ -1,6 +1,8 @@
 //! The tree representation of a document. Every value carries its source position and its JSON pointer.
 //! [`super::yaml`] builds the tree from text.
 
+use std::rc::Rc;
+
 use serde_json::{Number, Value as Json};
 
 /// A position in a text.
@@ -17,8 +19,8 @@ pub(super) struct Node {
     pub(super) value: Value,
     /// `None` if the tree was not parsed from text.
     pub(super) at: Option<Position>,
-    /// JSON pointer from the root.
-    pub(super) pointer: String,
+    /// JSON pointer from the root. It can be long, and each name in an expression keeps it.
+    pub(super) pointer: Rc<str>,
     /// The source text of an unquoted value. It preserves spellings such as `3.10`, which would parse as
     /// `3.1`.
     pub(super) written: Option<Box<str>>,
@@ -53,7 +55,7 @@ impl Entry {
 impl Node {
     /// Creates a node with an empty JSON pointer. [`Node::set_pointers`] sets the pointer later.
     pub(super) fn new(value: Value, at: Option<Position>) -> Node {
-        Node { value, at, pointer: String::new(), written: None }
+        Node { value, at, pointer: Rc::default(), written: None }
     }
 
     /// Creates a tree from a JSON value, without positions or pointers. The recursion is bounded by the
@@ -76,7 +78,7 @@ impl Node {
 
     /// Sets the pointers of this node and everything below it.
     pub(super) fn set_pointers(&mut self, pointer: String) {
-        self.pointer = pointer;
+        self.pointer = pointer.into();
         match &mut self.value {
             Value::List(items) => {
                 for (index, item) in items.iter_mut().enumerate() {
@@ -236,10 +238,12 @@ mod tests {
         let mut node = Node::of_json(&serde_json::json!({"a/b": [{"~": 1}]}));
         node.set_pointers(String::new());
         let inner = node.get("a/b").expect("the field exists");
-        assert_eq!(inner.pointer, "/a~1b");
+        assert_eq!(&*inner.pointer, "/a~1b");
         let mut seen = Vec::new();
         if let Value::List(items) = &inner.value {
-            seen.extend(items[0].entries().expect("a map").iter().map(|entry| entry.value.pointer.clone()));
+            seen.extend(
+                items[0].entries().expect("a map").iter().map(|entry| entry.value.pointer.to_string()),
+            );
         }
         assert_eq!(seen, ["/a~1b/0/~0"]);
     }

@@ -1,7 +1,7 @@
 //! Reads `templates` and `uses`. A template is compiled again for each use, because its steps inherit the
 //! settings of the step that uses it.
 
-use std::{collections::BTreeSet, mem};
+use std::{collections::BTreeSet, mem, rc::Rc};
 
 use orc_domain::{ClusterConfig, ComponentId, Json, StepKind, TemplateUse, Text};
 use serde_json::Value as JsonValue;
@@ -59,7 +59,7 @@ pub(super) struct Expansion {
 /// The names that exist only inside a template.
 pub(super) struct TemplateScope {
     inputs: InputSchema,
-    env: Vec<String>,
+    env: Vec<Rc<[String]>>,
     /// The names that the template's `env`, `outputs` and other settings use.
     pub(super) uses: Vec<Use>,
 }
@@ -244,6 +244,9 @@ pub(super) fn check_unused(reader: &mut Reader<'_>, root: &Node) {
         (reader.expansion.steps, reader.marks) = (0, 0);
         let site = Site { name, target, id: name, mark: 0, inputs: Json::null() };
         let Some(body) = expand(reader, &entry.value, site, &caller) else { continue };
+        if reader.growth.is_too_large() {
+            return;
+        }
         if reader.expansion.steps > STEPS_MAX {
             reader.report.at(target, code::LIMIT, format!("`{name}` has more than {STEPS_MAX} steps"));
             continue;

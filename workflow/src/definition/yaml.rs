@@ -15,6 +15,8 @@ use super::{
 
 /// The maximum number of values in a document. Aliased values count once for each use.
 const NODES_MAX: usize = 100_000;
+/// The maximum number of values that anchors keep. A value counts once for each anchor around it.
+const ANCHORED_MAX: usize = 4 * NODES_MAX;
 /// A string copied by a YAML alias counts as extra values towards [`NODES_MAX`]. This is the number of bytes
 /// per extra value.
 const TEXT_BYTES_PER_NODE: usize = 64;
@@ -61,6 +63,7 @@ fn build(text: &str, depth_max: usize) -> Built {
         document_at: None,
         anchors: HashMap::new(),
         nodes: 0,
+        anchored: 0,
         depth_max,
     };
     for next in Parser::new_from_str(text) {
@@ -157,6 +160,7 @@ struct Builder<'r> {
     document_at: Option<Position>,
     anchors: HashMap<usize, (Node, usize)>,
     nodes: usize,
+    anchored: usize,
     depth_max: usize,
 }
 
@@ -255,7 +259,14 @@ impl Builder<'_> {
 
     fn remember_and_add(&mut self, node: Node, anchor: usize) -> Result<(), ParseError> {
         if anchor > 0 {
-            self.anchors.insert(anchor, (node.clone(), count(&node)));
+            let size = count(&node);
+            self.anchored += size;
+            if self.anchored > ANCHORED_MAX {
+                let message =
+                    format!("anchors hold more than {ANCHORED_MAX} values: remove the unused anchors");
+                return Err((node.at, code::LIMIT, message));
+            }
+            self.anchors.insert(anchor, (node.clone(), size));
         }
         self.nodes += 1;
         self.add(node)

@@ -18,6 +18,7 @@ mod state;
 mod tasks;
 mod templates;
 mod ui;
+mod validation;
 mod watch;
 mod worker;
 mod workflows;
