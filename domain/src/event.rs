@@ -472,7 +472,16 @@ pub struct Recorded {
 }
 
 impl Recorded {
-    /// Estimates the event's memory use in bytes, as the size of its user data plus a fixed overhead.
+    /// Estimates the memory that the event keeps in use. This includes the compiled steps of a definition.
+    pub fn memory_bytes(&self) -> usize {
+        if let Event::DefinitionAdded(definition) = &self.event {
+            definition.memory_bytes()
+        } else {
+            self.weight()
+        }
+    }
+
+    /// Estimates the event's size for a reader, as the size of its user data plus a fixed overhead.
     #[expect(clippy::too_many_lines, reason = "a table: one entry for each event")]
     pub fn weight(&self) -> usize {
         let json = |value: &Option<Json>| value.as_ref().map_or(0, |json| json.as_str().len());

@@ -41,6 +41,23 @@ pub(crate) fn is_long_integer(text: &str) -> bool {
         && text.parse::<f64>().is_ok_and(|double| double.to_string() != text)
 }
 
+/// Estimates the memory of a parsed value, which can be 80 times the length of its text.
+pub(crate) fn memory_bytes(value: &Value) -> usize {
+    /// A map allocates room for eleven entries at once.
+    const MAP_BYTES: usize = 640;
+    let inside = match value {
+        Value::Null | Value::Bool(_) | Value::Number(_) => 0,
+        Value::String(text) => text.len(),
+        Value::Array(items) => items.iter().map(memory_bytes).sum(),
+        Value::Object(map) => {
+            let entries =
+                map.iter().map(|(key, value)| size_of::<String>() + key.len() + memory_bytes(value));
+            MAP_BYTES + entries.sum::<usize>()
+        }
+    };
+    size_of::<Value>() + inside
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

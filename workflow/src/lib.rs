@@ -1,6 +1,7 @@
 //! Workflow files and the expressions in them: parser, compiler, triggers, expressions and cron schedules.
 //! Nothing here needs a running node, so `orc workflow validate` works offline.
 
+mod cache;
 pub mod calendar;
 pub mod definition;
 pub mod expression;

@@ -17,6 +17,7 @@ pub mod following;
 pub mod health;
 pub mod ids;
 pub mod key;
+mod memory;
 pub mod message;
 pub mod names;
 pub mod round;

@@ -114,7 +114,7 @@ impl Gateway {
             let bytes_left = paging::PAGE_BYTES.saturating_sub(bytes);
             match self.cluster.events_within(after, limit - found.len(), bytes_left, filter).await {
                 Ok(page) => {
-                    bytes += page.events.iter().map(|event| event.weight()).sum::<usize>();
+                    bytes += page.events.iter().map(|event| event.memory_bytes()).sum::<usize>();
                     found.extend(page.events);
                     after = page.upto;
                     if !page.more || found.len() >= limit || bytes >= paging::PAGE_BYTES {

@@ -7,27 +7,54 @@ use std::{
 };
 
 use futures::future::join_all;
-use orc_domain::{BlockIx, Definition, Recorded, RunId, StepIx};
+use orc_domain::{BlockIx, Definition, DefinitionId, Recorded, RunId, StepIx, Text};
 
 use crate::{Gateway, events::view::Names};
 
-/// The maximum number of runs whose definitions stay cached for the next batch.
-const KNOWN_MAX: usize = 1_024;
+/// The maximum size of the names that stay cached for the next batch. Each stream has its own cache.
+const KNOWN_BYTES_MAX: usize = 256 << 10;
+/// The estimated memory of one run or name, besides the characters.
+const ENTRY_BYTES: usize = 64;
 /// The number of runs that are looked up together. On a busy node, each read from the disk waits for its turn.
 const READS_MAX: usize = 24;
 
-/// The workflow definitions of the runs that events refer to.
+/// The names for the runs that events refer to. It holds no definitions, because each can take megabytes.
 #[derive(Default)]
-pub struct EventNames(BTreeMap<RunId, (Arc<Definition>, BlockIx)>);
+pub struct EventNames {
+    runs: BTreeMap<RunId, (DefinitionId, BlockIx)>,
+    blocks: BTreeMap<(DefinitionId, BlockIx), BlockNames>,
+    bytes: usize,
+}
+
+struct BlockNames {
+    workflow: Text,
+    steps: Vec<Text>,
+}
+
+impl EventNames {
+    fn of(&self, run: RunId) -> Option<&BlockNames> {
+        self.blocks.get(self.runs.get(&run)?)
+    }
+
+    fn insert(&mut self, run: RunId, definition: &Definition, block: BlockIx) {
+        self.runs.insert(run, (definition.id, block));
+        self.bytes += ENTRY_BYTES;
+        self.blocks.entry((definition.id, block)).or_insert_with(|| {
+            let steps: Vec<Text> = definition.block(block).iter().map(|step| step.id.clone()).collect();
+            self.bytes +=
+                steps.iter().chain([&definition.name]).map(|name| ENTRY_BYTES + name.len()).sum::<usize>();
+            BlockNames { workflow: definition.name.clone(), steps }
+        });
+    }
+}
 
 impl Names for EventNames {
     fn step(&self, run: RunId, step: StepIx) -> Option<String> {
-        let (definition, block) = self.0.get(&run)?;
-        definition.block(*block).get(usize::from(step)).map(|step| step.id.to_string())
+        self.of(run)?.steps.get(usize::from(step)).map(ToString::to_string)
     }
 
     fn workflow(&self, run: RunId) -> Option<String> {
-        self.0.get(&run).map(|(definition, _)| definition.name.to_string())
+        self.of(run).map(|names| names.workflow.to_string())
     }
 }
 
@@ -35,14 +62,18 @@ impl Gateway {
     /// Looks up the names for some events. An event whose run has been deleted is rendered without names.
     pub async fn load_event_names(&self, events: &[Arc<Recorded>], known: &mut EventNames) {
         // Clearing the cache later would drop names that these events need.
-        if known.0.len() >= KNOWN_MAX {
-            known.0.clear();
+        if known.bytes >= KNOWN_BYTES_MAX {
+            *known = EventNames::default();
         }
         let runs = events.iter().filter_map(|recorded| recorded.event.run());
-        let unknown: BTreeSet<RunId> = runs.filter(|run| !known.0.contains_key(run)).collect();
+        let unknown: BTreeSet<RunId> = runs.filter(|run| !known.runs.contains_key(run)).collect();
         for part in Vec::from_iter(unknown).chunks(READS_MAX) {
             let found = join_all(part.iter().map(|run| self.definition_of(*run))).await;
-            known.0.extend(part.iter().zip(found).filter_map(|(run, found)| Some((*run, found?))));
+            for (run, found) in part.iter().zip(found) {
+                if let Some((definition, block)) = found {
+                    known.insert(*run, &definition, block);
+                }
+            }
         }
     }
 

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use super::{api::Caller, failure::Failure};
 
 const CACHE_TIME: Duration = Duration::from_secs(300);
-const CACHED_LISTS_MAX: usize = 1_000;
+const CACHED_BYTES_MAX: usize = 8 << 20;
 const PAGES_MAX: usize = 50;
 /// The number of valid names that an error lists.
 const LISTED_MAX: usize = 50;
@@ -23,6 +23,7 @@ pub(super) struct Names {
 struct Cached {
     entries: Arc<[Entry]>,
     loaded_at: Instant,
+    bytes: usize,
 }
 
 /// A list in Linear. States and labels belong to the team with the given id.
@@ -92,12 +93,18 @@ impl Names {
         }
         let entries: Arc<[Entry]> = list.load(caller).await?.into();
         let chosen = list.choose(&entries, name);
-        let mut cache = self.cache.lock();
-        if cache.len() >= CACHED_LISTS_MAX {
+        self.remember(list, entries);
+        chosen
+    }
+
+    fn remember(&self, list: List, entries: Arc<[Entry]>) {
+        let (bytes, mut cache) = (list.bytes(&entries), self.cache.lock());
+        if cache.values().map(|cached| cached.bytes).sum::<usize>() + bytes > CACHED_BYTES_MAX {
             cache.clear();
         }
-        cache.insert(list, Cached { entries, loaded_at: Instant::now() });
-        chosen
+        if bytes <= CACHED_BYTES_MAX {
+            cache.insert(list, Cached { entries, loaded_at: Instant::now(), bytes });
+        }
     }
 
     fn cached(&self, list: &List) -> Option<Arc<[Entry]>> {
@@ -145,6 +152,19 @@ impl List {
         Err(Failure::NotFound(format!(
             "the list `{field}` is too long to search: it has over {PAGES_MAX} pages"
         )))
+    }
+
+    /// The memory of this list in the cache.
+    fn bytes(&self, entries: &[Entry]) -> usize {
+        let key = match self {
+            List::Teams => "",
+            List::States(key) | List::Labels(key) | List::UsersWithEmail(key) => key.as_str(),
+        };
+        let texts = entries.iter().flat_map(|entry| {
+            let group = entry.parent.as_ref().map(|group| &group.name);
+            [&entry.id, &entry.name].into_iter().chain(&entry.kind).chain(group)
+        });
+        size_of::<(List, Cached)>() + key.len() + size_of_val(entries) + texts.map(String::len).sum::<usize>()
     }
 
     /// The field of the query, the type of its filter, the fields of an [`Entry`], and the filter.
@@ -256,5 +276,15 @@ mod tests {
         let ambiguous = "several labels are named \"high\": write one of Risk/High, Effort/High";
         let table = [("effort/high", "2"), ("low", "3"), ("CI/CD", "4"), ("high", ambiguous)];
         check(&List::Labels(String::new()), labels, &table);
+    }
+
+    #[test]
+    fn a_few_long_lists_fill_the_cache() {
+        let names = Names::default();
+        for (team, kept) in [("a", 1), ("b", 2), ("c", 1)] {
+            let entry = Entry { name: "x".repeat(CACHED_BYTES_MAX / 3), ..Entry::default() };
+            names.remember(List::Labels(team.to_owned()), Arc::new([entry]));
+            assert_eq!(names.cache.lock().len(), kept);
+        }
     }
 }

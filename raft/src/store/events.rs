@@ -48,7 +48,7 @@ impl Ring {
     pub(super) fn push(&mut self, new_events: &[Arc<Recorded>]) {
         for event in new_events {
             debug_assert_eq!(event.seq, self.next, "events are numbered without gaps");
-            self.bytes += event.weight();
+            self.bytes += event.memory_bytes();
             self.events.push_back(event.clone());
             self.next = event.seq + 1;
         }
@@ -63,7 +63,7 @@ impl Ring {
 
     fn trim(&mut self) {
         while self.bytes > RING_BYTES_MAX && self.first() < self.stored {
-            self.bytes -= self.events.pop_front().map_or(0, |event| event.weight());
+            self.bytes -= self.events.pop_front().map_or(0, |event| event.memory_bytes());
         }
     }
 
@@ -126,7 +126,7 @@ pub(super) fn page(
                 return Ok(page);
             }
             if filter(&event) {
-                bytes += event.weight();
+                bytes += event.memory_bytes();
                 if bytes > bytes_max && !page.events.is_empty() {
                     return Ok(page);
                 }

@@ -7,7 +7,7 @@ mod fill;
 mod flood;
 mod harness;
 mod holders;
-mod memory;
+pub mod memory;
 mod probes;
 mod refused;
 pub mod report;

@@ -1,18 +1,15 @@
 //! Caches compiled definitions by their source text, so that a workflow is not recompiled for every run.
 
-use std::{
-    collections::{HashMap, VecDeque},
-    sync::Arc,
-};
+use std::sync::Arc;
 
 use orc_domain::ClusterConfig;
 use parking_lot::Mutex;
 use sha2::{Digest, Sha256};
 
 use super::{Compiled, Compiler, DefinitionErrors};
+use crate::cache::BoundedCache;
 
-/// The maximum number of cached definitions.
-const ENTRIES_MAX: usize = 1_000;
+const BYTES_MAX: usize = 64 << 20;
 
 type Hash = [u8; 32];
 
@@ -26,8 +23,7 @@ pub struct Definitions {
 #[derive(Default)]
 struct Cache {
     config: Option<Arc<ClusterConfig>>,
-    by_text: HashMap<Hash, Arc<Compiled>>,
-    by_age: VecDeque<Hash>,
+    by_text: BoundedCache<Hash, Arc<Compiled>, BYTES_MAX>,
 }
 
 impl Cache {
@@ -35,17 +31,6 @@ impl Cache {
     fn use_config(&mut self, config: &Arc<ClusterConfig>) {
         if !self.config.as_ref().is_some_and(|known| Arc::ptr_eq(known, config)) {
             *self = Cache { config: Some(config.clone()), ..Cache::default() };
-        }
-    }
-
-    fn insert(&mut self, hash: Hash, compiled: Arc<Compiled>) {
-        if self.by_text.insert(hash, compiled).is_none() {
-            self.by_age.push_back(hash);
-        }
-        if self.by_age.len() > ENTRIES_MAX
-            && let Some(oldest) = self.by_age.pop_front()
-        {
-            self.by_text.remove(&oldest);
         }
     }
 }
@@ -73,19 +58,31 @@ impl Definitions {
             let mut cache = self.cache.lock();
             cache.use_config(config);
             if let Some(compiled) = cache.by_text.get(&hash) {
-                return Ok(compiled.clone());
+                return Ok(compiled);
             }
         }
         let compiled = Arc::new(compile()?);
+        let bytes = memory_bytes(&compiled);
         let mut cache = self.cache.lock();
         cache.use_config(config);
-        cache.insert(hash, compiled.clone());
+        cache.by_text.insert(hash, compiled.clone(), bytes);
         Ok(compiled)
     }
 }
 
+/// An estimate. The parts that it leaves out are no larger than the source text.
+fn memory_bytes(compiled: &Compiled) -> usize {
+    let Compiled { definition, inputs, labels, secrets, triggers, warnings, .. } = compiled;
+    let texts = warnings.iter().chain(secrets).map(String::as_str);
+    let texts = texts.chain(labels.iter().flat_map(|(name, value)| [&**name, &**value]));
+    let texts = texts.chain(triggers.cron.iter().map(|cron| cron.inputs.as_str()));
+    definition.memory_bytes() + inputs.memory_bytes() + texts.map(|text| 48 + text.len()).sum::<usize>()
+}
+
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     #[test]
@@ -100,5 +97,22 @@ mod tests {
             Arc::new(ClusterConfig { step_timeout: std::time::Duration::from_secs(1), ..(*config).clone() });
         let changed = definitions.get(text, &other).expect("the workflow compiles");
         assert_ne!(first.definition.id, changed.definition.id);
+    }
+
+    #[test]
+    fn the_size_of_an_entry_includes_copies_and_parsed_defaults() {
+        let (long, steps) = ("x".repeat(10_000), vec![json!({"run": "true"}); 100]);
+        let template = json!({"t": {"steps": [{"emit": {"type": "a", "data": long}}]}});
+        for mut document in [
+            json!({"steps": steps, "env": {"A": long}}),
+            json!({"steps": steps, "defaults": {"retry": {"on": vec!["A"; 700]}}}),
+            json!({"steps": steps, "inputs": {"a": {"default": vec![json!({"a": 0}); 2_000]}}}),
+            json!({"steps": vec![json!({"uses": "t"}); 100], "templates": template}),
+        ] {
+            document["name"] = "a".into();
+            let compiled = Compiler::new(&ClusterConfig::default()).text(&document.to_string()).unwrap();
+            let bytes = memory_bytes(&compiled);
+            assert!((1_000_000..5_000_000).contains(&bytes), "{bytes}");
+        }
     }
 }

@@ -95,6 +95,14 @@ impl InputKind {
 }
 
 impl InputSchema {
+    pub(super) fn memory_bytes(&self) -> usize {
+        let of_input = |input: &Input| {
+            let values = input.default.iter().chain(&input.choices);
+            size_of::<Input>() + input.name.len() + values.map(crate::json::memory_bytes).sum::<usize>()
+        };
+        self.inputs.iter().flatten().map(of_input).sum()
+    }
+
     pub(super) fn read(reader: &mut Reader<'_>, node: &Node) -> InputSchema {
         if node.value == Value::Null {
             return InputSchema { inputs: Some(Vec::new()) };

@@ -1,29 +1,25 @@
 //! Caches compiled expressions by their text, so that each is compiled once and not once per run.
-//! The cache is simply cleared when it is full, because compiling an expression takes only about a
-//! millisecond.
 
-use std::{
-    collections::HashMap,
-    sync::{Arc, LazyLock},
-};
+use std::sync::{Arc, LazyLock};
 
 use parking_lot::Mutex;
 
 use super::{error::ExpressionError, program::Program};
+use crate::cache::BoundedCache;
 
-const PROGRAMS_MAX: usize = 1024;
+const BYTES_MAX: usize = 32 << 20;
+/// An estimate for dense expressions, in which each character becomes a node of the syntax tree.
+const BYTES_PER_CHARACTER: usize = 256;
 
-static PROGRAMS: LazyLock<Mutex<HashMap<Box<str>, Arc<Program>>>> = LazyLock::new(Mutex::default);
+type Programs = BoundedCache<Arc<str>, Arc<Program>, BYTES_MAX>;
+
+static PROGRAMS: LazyLock<Mutex<Programs>> = LazyLock::new(Mutex::default);
 
 pub(super) fn program(source: &str) -> Result<Arc<Program>, ExpressionError> {
     if let Some(known) = PROGRAMS.lock().get(source) {
-        return Ok(known.clone());
+        return Ok(known);
     }
     let program = Arc::new(Program::compile(source)?);
-    let mut programs = PROGRAMS.lock();
-    if programs.len() >= PROGRAMS_MAX {
-        programs.clear();
-    }
-    programs.insert(source.into(), program.clone());
+    PROGRAMS.lock().insert(source.into(), program.clone(), source.len() * BYTES_PER_CHARACTER);
     Ok(program)
 }
