@@ -3,6 +3,8 @@
 
 use tracing_subscriber::EnvFilter;
 
+use crate::output::terminal::LogWriter;
+
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum LogFormat {
     /// Human-readable lines.
@@ -44,7 +46,8 @@ pub fn start(default: &str, verbose: u8, format: LogFormat) {
         .iter()
         .flat_map(|text| text.parse())
         .fold(EnvFilter::new(wanted.unwrap_or(directives)), EnvFilter::add_directive);
-    let builder = tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr);
+    let builder =
+        tracing_subscriber::fmt().with_env_filter(filter).with_writer(|| LogWriter(std::io::stderr()));
     // If stderr is closed, drop log lines silently. Otherwise, the logger would panic while reporting the
     // write error on stderr.
     let builder = builder.log_internal_errors(false);

@@ -15,6 +15,7 @@ use crate::{
     output::{
         note,
         style::{Color, paint},
+        terminal::keep_colors,
     },
 };
 
@@ -153,7 +154,11 @@ fn note_missing_nodes(page: &LogPage, reported: &[String]) {
 }
 
 fn print(out: &Out, line: &LogLine) -> Result<(), Failure> {
-    if out.wants_names() { out.whole_line(&line.text) } else { out.streamed(line, || text(line)) }
+    if out.wants_names() {
+        out.whole_line(&keep_colors(&line.text))
+    } else {
+        out.streamed(line, || text(line))
+    }
 }
 
 /// Formats a line as `[train attempt 1] 2026-11-22T04:11:08Z  epoch 3`. The name of a `foreach` step includes
@@ -168,7 +173,7 @@ fn text(line: &LogLine) -> String {
     };
     let message = match line.stream {
         LogStream::System => paint(Color::Yellow, &line.text),
-        LogStream::Stdout | LogStream::Stderr | LogStream::Unknown(_) => line.text.clone(),
+        LogStream::Stdout | LogStream::Stderr | LogStream::Unknown(_) => keep_colors(&line.text),
     };
     format!("{} {}  {message}", paint(Color::Blue, &of), paint(Color::Grey, &at))
 }

@@ -12,6 +12,7 @@ use super::{
     Credentials, DevOptions,
     plan::{NodePlan, Plan},
 };
+use crate::output::note;
 
 /// Prints the node's process id and addresses on one machine-readable line.
 pub(super) fn node_started(node: &NodePlan, pid: u32) {
@@ -21,16 +22,12 @@ pub(super) fn node_started(node: &NodePlan, pid: u32) {
 }
 
 pub(super) fn node_ended(node: &NodePlan, ended: ExitStatus, pause: Duration) {
-    print_line(&format!(
-        " node-{} ended ({ended}), starts again in {:.0} s",
-        node.number,
-        pause.as_secs_f64()
-    ));
+    note(&format!(" node-{} ended ({ended}), starts again in {:.0} s", node.number, pause.as_secs_f64()));
 }
 
 pub(super) fn node_excluded(node: &NodePlan) {
     let log = node.log_file.display();
-    print_line(&format!(" node-{} is refused by the cluster and stays down; {log} says why", node.number));
+    note(&format!(" node-{} is refused by the cluster and stays down; {log} says why", node.number));
 }
 
 /// Shows the cluster's addresses. `status` is `None` if the cluster did not form in time.
@@ -45,53 +42,45 @@ pub(super) fn show(
         None => "no leader yet".to_owned(),
     };
     let retention = if plan.is_persistent() { "kept; --ephemeral to drop" } else { "dropped at the end" };
-    print_line(&format!(
+    note(&format!(
         " orc {} · dev · {leader} · data {} ({retention})",
         env!("CARGO_PKG_VERSION"),
         plan.folder.display()
     ));
-    plan.notes.iter().for_each(|note| print_line(&format!("   Note       {note}")));
+    plan.notes.iter().for_each(|text| note(&format!("   Note       {text}")));
     // Plain HTTP works on this machine in every access mode, and browsers do not know the cluster's authority.
     if let Some(node) = plan.nodes.first() {
-        print_line(&format!("   Dashboard  {}{}", node.http_url(), paths::UI));
+        note(&format!("   Dashboard  {}{}", node.http_url(), paths::UI));
     }
     let addresses = plan.urls(credentials.is_some());
     let urls: Vec<String> = addresses.iter().map(|address| format!("{address}/api/v1")).collect();
-    print_line(&format!("   API        {}", urls.join("  ")));
+    note(&format!("   API        {}", urls.join("  ")));
     let first = addresses.first().cloned().unwrap_or_default();
-    print_line(&format!(
-        "   Metrics    {first}/metrics      Logs {}",
-        plan.folder.join("node-*.log").display()
-    ));
+    note(&format!("   Metrics    {first}/metrics      Logs {}", plan.folder.join("node-*.log").display()));
     if options.worker_slots == 0 {
-        print_line("   Worker     none: start one with `orc worker`");
+        note("   Worker     none: start one with `orc worker`");
     } else {
-        print_line(&format!(
+        note(&format!(
             "   Worker     built-in, {} slots: {}",
             options.worker_slots,
             orc_executors::BUILTIN.join(", ")
         ));
     }
     if let Some(Credentials { ca, admin_token, .. }) = credentials {
-        print_line("   Access     use the administrator's token in another shell:");
-        print_line(&format!("     export ORC_ADDR={}", addresses.join(",")));
+        note("   Access     use the administrator's token in another shell:");
+        note(&format!("     export ORC_ADDR={}", addresses.join(",")));
         for (name, path) in [("ORC_TOKEN_FILE", admin_token), ("ORC_CA", ca)] {
-            print_line(&format!("     export {name}='{}'", path.to_string_lossy().replace('\'', r"'\''")));
+            note(&format!("     export {name}='{}'", path.to_string_lossy().replace('\'', r"'\''")));
         }
     }
     let context = Contexts::active(&[]).ok().flatten();
     if let Some((name, _)) = &context {
-        print_line(&format!("   Note       commands without an address use the context {name}"));
+        note(&format!("   Note       commands without an address use the context {name}"));
     }
     let addr = match plan.nodes.first().filter(|_| credentials.is_none()) {
         Some(node) if node.http_port != 7420 || context.is_some() => format!(" --addr {first}"),
         Some(_) | None => String::new(),
     };
     let example = "orc run examples/data-processing.yaml --watch";
-    print_line(&format!(" Try: orc status -w{addr}   ·   {example}{addr}   ·   Ctrl-C ends it"));
-}
-
-fn print_line(line: &str) {
-    // If stderr is closed, the cluster keeps running without output.
-    writeln!(anstream::stderr().lock(), "{line}").ok();
+    note(&format!(" Try: orc status -w{addr}   ·   {example}{addr}   ·   Ctrl-C ends it"));
 }

@@ -4,6 +4,7 @@ pub(crate) mod explain;
 pub(crate) mod hints;
 pub(crate) mod style;
 mod table;
+pub(crate) mod terminal;
 pub(crate) mod watch;
 
 use std::{
@@ -292,13 +293,13 @@ impl Out {
         self.text(text)
     }
 
-    /// Prints a line unchanged, even if it is empty.
+    /// Prints a line, even if it is empty.
     pub(crate) fn whole_line(&self, text: &str) -> Result<(), Failure> {
         if let Sink::Buffer(lines) = &self.sink {
             lines.lock().extend(text.split('\n').map(str::to_owned));
             return Ok(());
         }
-        written(writeln!(anstream::stdout().lock(), "{text}"))
+        written(terminal::print_line(std::io::stdout().lock(), text))
     }
 
     /// Prints the text unless it is empty.
@@ -306,9 +307,11 @@ impl Out {
         if text.is_empty() { Ok(()) } else { self.whole_line(text) }
     }
 
-    /// Prints bytes unchanged.
+    /// Prints bytes unchanged, except on a terminal.
     pub fn raw(bytes: &[u8]) -> Result<(), Failure> {
-        written(std::io::stdout().lock().write_all(bytes))
+        let mut stdout = std::io::stdout().lock();
+        let shown = stdout.is_terminal().then(|| terminal::printable(&String::from_utf8_lossy(bytes)));
+        written(stdout.write_all(shown.as_ref().map_or(bytes, String::as_bytes)))
     }
 
     /// Prints a note on stderr. If the output is buffered, the note is appended to the buffer instead.
@@ -330,7 +333,7 @@ impl Out {
 /// Prints a line on stderr.
 pub fn note(text: &str) {
     // If stderr is closed, the message is lost.
-    writeln!(anstream::stderr().lock(), "{text}").ok();
+    terminal::print_line(std::io::stderr().lock(), text).ok();
 }
 
 /// A closed pipe (`orc … | head`) is not an error.

@@ -3,6 +3,8 @@
 
 use std::sync::OnceLock;
 
+use super::terminal::color_code;
+
 /// When to use colors.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum ColorChoice {
@@ -81,11 +83,11 @@ pub(crate) fn paint(color: Color, text: &str) -> String {
         Color::Grey => "90",
         Color::Plain => return text.to_owned(),
     };
-    format!("\u{1b}[{code}m{text}\u{1b}[0m")
+    color_code(code) + text + &color_code("0")
 }
 
 pub(crate) fn bold(text: &str) -> String {
-    format!("\u{1b}[1m{text}\u{1b}[0m")
+    color_code("1") + text + &color_code("0")
 }
 
 /// Whether the locale uses UTF-8.

@@ -2,7 +2,7 @@
 
 use console::{measure_text_width, pad_str, truncate_str};
 
-use super::style::is_utf8;
+use super::{style::is_utf8, terminal::visible};
 use crate::Out;
 
 /// Spaces between two columns.
@@ -77,7 +77,7 @@ pub(crate) fn lines<T>(
 ) -> Vec<String> {
     let part = |column: &&Column<T>| {
         let cells: Vec<String> =
-            items.iter().map(|item| (column.cell)(item, out).replace('\n', " ")).collect();
+            items.iter().map(|item| visible(&(column.cell)(item, out)).replace(['\n', '\t'], " ")).collect();
         let is_shown = !column.optional || cells.iter().any(|cell| !cell.is_empty());
         is_shown.then(|| RenderedColumn {
             fit: column.fit,

@@ -5,7 +5,7 @@ use std::{future::Future, io::IsTerminal, io::Write, time::Duration};
 
 use clap::Args;
 
-use super::note;
+use super::{note, terminal};
 use crate::{Failure, Global, Out, connect::with_timeout, interrupted};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -135,7 +135,7 @@ impl Screen {
         }
         drop(stdout);
         self.lines = text.lines().count();
-        writeln!(anstream::stdout().lock(), "{text}").map_err(|_| Failure::StdoutClosed)
+        terminal::print_line(std::io::stdout().lock(), &text).map_err(|_| Failure::StdoutClosed)
     }
 }
 

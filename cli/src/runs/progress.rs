@@ -18,6 +18,7 @@ use crate::{
     output::{
         note,
         style::{Color, is_utf8, paint, status_style},
+        terminal::{printable, visible},
     },
 };
 use orc_workflow::definition::duration::format_duration;
@@ -112,7 +113,7 @@ impl Progress {
         let line = self.line(step, details, age);
         match (&mut self.screen, step.status.is_terminal(), is_active(step)) {
             (Some(screen), true, _) if changed => screen.finish_step(&step.id, &line),
-            (Some(screen), false, true) => screen.update_step(&step.id, line),
+            (Some(screen), false, true) => screen.update_step(&step.id, &line),
             (Some(_), ..) => {}
             (None, true, _) | (None, _, true) if changed => note(&line),
             (None, ..) => {}
@@ -128,9 +129,10 @@ impl Progress {
             Some(screen) => {
                 let shown = if status == "running" { String::new() } else { format!("  {status}") };
                 let why = waits.map(|why| format!(": {why}")).unwrap_or_default();
+                let elapsed = format_duration(self.begun.elapsed());
                 screen.total.set_length(run.steps.len() as u64);
                 screen.total.set_position(done as u64);
-                screen.total.set_message(format!("{}{shown}{why}", format_duration(self.begun.elapsed())));
+                screen.total.set_message(printable(&format!("{elapsed}{shown}{why}")));
             }
             None => {
                 let is_blocked = matches!(status.as_str(), "queued" | "paused" | "waiting" | "cancelling");
@@ -162,8 +164,8 @@ impl Progress {
             status_style(step.status.as_str()).glyph(),
             parts.join(" · ")
         );
-        let line = line.trim_end();
-        if self.plain { anstream::adapter::strip_str(line).to_string() } else { line.to_owned() }
+        let line = visible(line.trim_end());
+        if self.plain { anstream::adapter::strip_str(&line).to_string() } else { line }
     }
 }
 
@@ -183,7 +185,7 @@ impl Screen {
         Screen { all, total, steps: HashMap::new() }
     }
 
-    fn update_step(&mut self, id: &str, line: String) {
+    fn update_step(&mut self, id: &str, line: &str) {
         if self.steps.len() >= LINES_MAX && !self.steps.contains_key(id) {
             return;
         }
@@ -195,7 +197,7 @@ impl Screen {
             }
             bar
         });
-        bar.set_message(line);
+        bar.set_message(printable(line));
         bar.tick();
     }
 
@@ -216,7 +218,7 @@ impl Screen {
             bar.finish_and_clear();
         }
         // If the terminal is gone, the line is lost.
-        self.all.println(line).ok();
+        self.all.println(printable(line)).ok();
     }
 }
 

@@ -28,10 +28,14 @@ struct Line {
 
 pub(super) async fn export(client: &Client, query: ExportQuery) -> Result<(), Failure> {
     let mut lines = client.state().export(&query).await?;
+    let mut pending = Vec::new();
     while let Some(piece) = lines.next_piece().await? {
-        Out::raw(&piece)?;
+        // A piece can end inside a character, and the filter for terminals needs whole characters.
+        pending.extend_from_slice(&piece);
+        let whole = pending.iter().rposition(u8::is_ascii).map_or(0, |last| last + 1);
+        Out::raw(pending.drain(..whole).as_slice())?;
     }
-    Ok(())
+    Out::raw(&pending)
 }
 
 /// Imports keys in a series of transactions. Each transaction is atomic, but the import as a whole is not.

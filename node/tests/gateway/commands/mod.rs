@@ -17,6 +17,7 @@ mod start_run;
 mod state;
 mod tasks;
 mod templates;
+mod terminal;
 mod ui;
 mod validation;
 mod watch;
