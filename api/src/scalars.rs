@@ -1,4 +1,4 @@
-//! Scalar values that have their own text format: times (always in UTC), durations and priorities.
+//! Scalar values that have their own text format: times, durations and priorities.
 
 use std::fmt;
 use std::time::Duration;
@@ -7,8 +7,11 @@ use serde::de::{self, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 const DAY_MS: u64 = 86_400_000;
+/// The last millisecond of the year 9999, where RFC 3339 ends.
+const LAST_MS: u64 = 253_402_300_799_999;
 
 /// A point in time. In JSON it is RFC 3339 text in UTC with milliseconds: `2026-11-22T04:11:08.250Z`.
+/// Parsing accepts any offset, and reads a time before 1970 as the start of 1970.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Timestamp(
     /// Milliseconds since 1970-01-01T00:00:00Z.
@@ -48,12 +51,13 @@ impl std::str::FromStr for Timestamp {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        const WRONG: &str = "expected a time like 2026-11-22T04:11:08.250Z";
-        let (date, time) = text.strip_suffix('Z').and_then(|text| text.split_once('T')).ok_or(WRONG)?;
+        const WRONG: &str = "expected a time like 2026-11-22T04:11:08.250Z or 2026-11-22T05:11:08+01:00";
+        let (date, time) = text.split_once(['T', 't']).ok_or(WRONG)?;
+        let (time, offset_ms) = split_offset(time).ok_or(WRONG)?;
         let (time, fraction) = time.split_once('.').unwrap_or((time, "0"));
         let [year, month, day] = numbers(date, '-').ok_or(WRONG)?;
         let [hour, minute, second] = numbers(time, ':').ok_or(WRONG)?;
-        let in_range = (1970..=9999).contains(&year) && (1..=12).contains(&month) && (1..=31).contains(&day);
+        let in_range = year <= 9999 && (1..=12).contains(&month) && (1..=31).contains(&day);
         if !in_range
             || hour > 23
             || minute > 59
@@ -62,14 +66,31 @@ impl std::str::FromStr for Timestamp {
         {
             return Err(WRONG);
         }
+        // The calendar repeats every 400 years, so this shift keeps the days before 1970 positive.
+        let (year, epoch) = (year + 2000, days_from_civil(1970 + 2000, 1, 1));
         let days = days_from_civil(year, month, day);
         if civil_from_days(days) != (year, month, day) {
             return Err("this month has no such day");
         }
         let ms =
             fraction.bytes().chain(*b"000").take(3).fold(0, |ms, digit| ms * 10 + u64::from(digit - b'0'));
-        Ok(Self(days * DAY_MS + hour * 3_600_000 + minute * 60_000 + second * 1000 + ms))
+        let local = days * DAY_MS + hour * 3_600_000 + minute * 60_000 + second * 1000 + ms;
+        Ok(Self(local.saturating_add_signed(-offset_ms).saturating_sub(epoch * DAY_MS).min(LAST_MS)))
     }
+}
+
+/// Splits a time of day from its offset to UTC, which is returned in milliseconds.
+fn split_offset(text: &str) -> Option<(&str, i64)> {
+    if let Some(time) = text.strip_suffix(['Z', 'z']) {
+        return Some((time, 0));
+    }
+    let (time, offset) = text.split_at(text.rfind(['+', '-'])?);
+    let (hours, minutes) = offset[1..].split_once(':')?;
+    let below = |digits: &str, end: i64| {
+        digits.parse::<i64>().ok().filter(|number| digits.len() == 2 && *number < end)
+    };
+    let ms = (below(hours, 24)? * 60 + below(minutes, 60)?) * 60_000;
+    Some((time, if offset.starts_with('-') { -ms } else { ms }))
 }
 
 fn numbers(text: &str, separator: char) -> Option<[u64; 3]> {
@@ -162,6 +183,15 @@ impl<'de> Deserialize<'de> for Millis {
     }
 }
 
+/// Reads `5000.0` as an integer, as JSON Schema does. From 2^53 on, such a number may have been rounded.
+fn visit_whole<'de, V: Visitor<'de>, E: de::Error>(visitor: V, value: f64) -> Result<V::Value, E> {
+    if value.fract() == 0.0 && (0.0..9_007_199_254_740_992.0).contains(&value) {
+        visitor.visit_u64(value as u64)
+    } else {
+        Err(E::invalid_type(de::Unexpected::Float(value), &visitor))
+    }
+}
+
 struct MillisVisitor;
 
 impl Visitor<'_> for MillisVisitor {
@@ -173,6 +203,10 @@ impl Visitor<'_> for MillisVisitor {
 
     fn visit_u64<E: de::Error>(self, value: u64) -> Result<Millis, E> {
         Ok(Millis(value))
+    }
+
+    fn visit_f64<E: de::Error>(self, value: f64) -> Result<Millis, E> {
+        visit_whole(self, value)
     }
 
     fn visit_str<E: de::Error>(self, value: &str) -> Result<Millis, E> {
@@ -226,6 +260,10 @@ impl Visitor<'_> for WhenVisitor {
 
     fn visit_u64<E: de::Error>(self, value: u64) -> Result<When, E> {
         Ok(When::In(Millis(value)))
+    }
+
+    fn visit_f64<E: de::Error>(self, value: f64) -> Result<When, E> {
+        visit_whole(self, value)
     }
 
     fn visit_str<E: de::Error>(self, value: &str) -> Result<When, E> {
@@ -314,6 +352,10 @@ impl Visitor<'_> for PriorityVisitor {
         Priority::from_level(value).ok_or_else(|| E::invalid_value(de::Unexpected::Unsigned(value), &self))
     }
 
+    fn visit_f64<E: de::Error>(self, value: f64) -> Result<Priority, E> {
+        visit_whole(self, value)
+    }
+
     fn visit_str<E: de::Error>(self, value: &str) -> Result<Priority, E> {
         value.parse().map_err(E::custom)
     }
@@ -339,7 +381,7 @@ mod tests {
         assert_eq!("1970-01-01T00:00:00.123987Z".parse(), Ok(Timestamp(123)));
         assert_eq!(Timestamp(253_402_300_800_000).to_string(), "10000-01-01T00:00:00.000Z");
         for wrong in
-            ["", "1970-01-01", "1970-13-01T00:00:00Z", "1970-01-01T00:00:00.é1Z", "1970-01-01T00:00:00+01:00"]
+            ["", "1970-01-01", "1970-13-01T00:00:00Z", "1970-01-01T00:00:00.é1Z", "1970-01-01T00:00:00"]
         {
             assert!(wrong.parse::<Timestamp>().is_err(), "{wrong}");
         }
@@ -376,5 +418,23 @@ mod tests {
         assert_eq!(["3", "\"HIGH\"", "\"high\"", "\"3\""].map(priority), [Some(Priority::High); 4]);
         assert_eq!(["0", "6", "\"SOON\""].map(priority), [None; 3]);
         assert_eq!(serde_json::to_string(&Priority::Urgent).ok().as_deref(), Some("5"));
+    }
+
+    #[test]
+    fn a_time_may_have_any_offset() {
+        for (text, utc) in [
+            ("2027-01-01T00:00:00+00:00", "2027-01-01T00:00:00.000Z"),
+            ("2027-01-01T00:00:00.123456+05:45", "2026-12-31T18:15:00.123Z"),
+            ("2028-02-28T23:30:00-00:30", "2028-02-29T00:00:00.000Z"),
+            ("2027-01-01t00:00:00z", "2027-01-01T00:00:00.000Z"),
+            ("1969-12-31T23:00:00-02:00", "1970-01-01T01:00:00.000Z"),
+            ("0000-01-01T00:00:00+23:59", "1970-01-01T00:00:00.000Z"),
+            ("9999-12-31T23:59:59-01:00", "9999-12-31T23:59:59.999Z"),
+        ] {
+            assert_eq!(text.parse::<Timestamp>().map(|time| time.to_string()).as_deref(), Ok(utc));
+        }
+        for offset in ["+", "+01", "+0100", "+1:00", "+24:00", "+01:60", "+-1:00", "Z+01:00", "+é:00"] {
+            assert!(format!("2027-01-01T00:00:00{offset}").parse::<Timestamp>().is_err(), "{offset}");
+        }
     }
 }

@@ -6,7 +6,6 @@ A response that is listed here must still have a documented status, code and bod
 import re
 from typing import Any
 
-import jsonschema_rs
 from schemathesis import Case, Response
 from schemathesis.core.failures import AcceptedNegativeData, Failure, ServerError
 from schemathesis.openapi.checks import RejectedPositiveData
@@ -14,28 +13,73 @@ from schemathesis.openapi.checks import RejectedPositiveData
 # Patterns for the `detail` of a 400 whose request matches the schema.
 BAD_REQUESTS = {
     "a cursor must come from an earlier response": r"`(cursor|from|before)` (is not|belongs)|Last-Event-ID must be",
-    "a filter has its own syntax": r"no status|no field|`label` is|neither a time nor|has more than|is not a pattern",
+    "a filter has its own syntax": r"no status|no field|`label` is|has more than|is not a pattern",
+    "a text must be a time or a duration": r"(?s)is `(?!\d{4}-\d\d-\d\dT).*neither a time nor",
     "two parameters exclude each other": r"not both|both say where|`(tail|before)` excludes|`to` is older",
     "a name must fit the resource, or a length in bytes": r"the run has no step|(at most|1 to) \d+ bytes",
     "a version must fit into 64 bits": r"If-Match must be one version .* `\"?[0-9]{20}",
-    "a time must not be before 1970": r"expected a time like",
 }
+UNREADABLE_DURATION = "^the duration is too long|^expected milliseconds or|or a duration from now: "
+SCHEDULES = "POST /schedules|PUT /schedules/{id}"
+DEAD_LETTERS = "POST /(tasks|messages)/dead/(drop|requeue)"
+# The rules behind a 422 whose request matches the schema: the rule, and patterns for its routes and its `detail`.
+INVALID_BODIES = [
+    ("a workflow has its own schema", "POST /(runs|workflows)|PUT /workflows/{name}", r"^the workflow has \w+ mistake"),
+    ("the path and the body must agree", "PUT /(workflows/{name}|schedules/{id})", "the path (says|names)"),
+    ("a run has one workflow", "POST /runs", "^a run needs `definition`|not both$|^`version` goes with"),
+    ("a key needs a concurrency group", "POST /runs", "has no `concurrency`"),
+    ("inputs must fit the workflow", f"POST /runs|POST /runs/{{id}}/rerun|{SCHEDULES}", "^/inputs"),
+    ("a step must fit the run", "POST /runs/{id}/(rerun|retry)", "no step|inside a block|of an item|`stepInput`"),
+    ("a variable must be declared", "POST /runs/{id}/vars", "has no variable|at least one variable"),
+    ("a variable must be declared", "POST /tasks/{id}/complete", "can set variables"),
+    ("only a manual step can be started", "POST /runs/{id}/steps/.+", "cannot be started"),
+    ("data must fit the form", "POST /approvals/{id}/(approve|reject)", "does not fit the form"),
+    ("a batch needs a filter", "POST /batches", "^an empty filter"),
+    ("a calendar has its own syntax", SCHEDULES, "is not a (cron pattern|time zone)|never occurs"),
+    ("a new schedule needs an id", "POST /schedules", "needs an `id`"),
+    ("dead letters are chosen in one way", DEAD_LETTERS, "exactly one of|^`ids` names 1 to"),
+    ("an id has its own syntax", f"POST /tasks|{DEAD_LETTERS}", "` is not a (task|durable message|component)"),
+    ("dependencies must fit", "POST /tasks", "which is not known|has the `ref`|wait for each other"),
+    ("an action has one limit", "PUT /actions/{action}/limit", "leave out `key`"),
+    ("an operation's fields must agree", "POST /state/txn", "exactly one of|`set` needs|`delete` has|written twice"),
+    ("conditions and writes share a limit", "POST /state/txn", "^a transaction has 1 to 1000 conditions and writes"),
+    ("a deletion has no value", "(GET|POST) /state/.+", "is a delete, it has no value"),
+    ("limits must fit the roles", "POST /access/tokens", "cannot be limited|^`actions` limits"),
+    ("some names are reserved", "POST /access/tokens", "begins with a letter or digit|a node's local key"),
+    ("some names are reserved", "POST /events", "looks like a built-in event"),
+    ("a pattern has its own syntax", "POST /access/tokens|PUT /secrets/{name}", "is not a pattern|patterns of at most"),
+    ("a secret must fit into a variable", "PUT /secrets/{name}", "has a NUL byte"),
+    ("an upload must match its hash", "POST /tasks/{id}/(artifacts|caches)", "has the SHA-256 hash"),
+    ("only a step has files", "POST /tasks/{id}/(artifacts|caches|caches/find)", r"\bsteps?\b"),
+    ("each setting has its own range", "PUT /cluster/config", r"^[\w.]+: |settings cannot be set$"),
+    ("a duration has a range", "POST /access/(tokens|invites)", "^`ttl` must be between"),
+    ("a duration has a range", "PUT /state/keys/{key}|POST /state/txn", "at most ten years"),
+    ("a duration has a range", "POST /tasks|PUT /actions/{action}/limit", "must be more than 0|^the `per` of"),
+    ("a duration has a range", SCHEDULES, "^catchUp must be at least"),
+    (
+        "a text has a length in bytes",
+        "(POST|PUT) /(approvals|components|runs|secrets|state/snapshots|tasks).*",
+        r"(has|have) (at most|1 to) \d+ bytes",
+    ),
+]
 # Plain messages, dry runs, and a mode that needs no change.
 MAY_WRITE_NOTHING = ("/messages", "/broadcast", "/snapshots/{id}/restore", "/access")
 
 
 def reason(failure: Failure, case: Case[Any], response: Response) -> str | None:
     """Says why the response is correct, or returns `None` for a real failure."""
+    route = f"{case.method.upper()} {case.path.removeprefix('/api/v1')}"
     if isinstance(failure, RejectedPositiveData):
-        return reason_for_refusal(response)
+        return reason_for_refusal(route, case.body, response)
     if isinstance(failure, AcceptedNegativeData):
         return reason_for_acceptance(failure, case)
-    if isinstance(failure, ServerError) and response.status_code == 504:
-        return "504: the component of the test does not reply to messages"
+    if isinstance(failure, ServerError) and (route, response.status_code) == ("POST /components/{id}/messages", 504):
+        is_silent = response.json()["code"] == "COMPONENT_TIMEOUT"
+        return "504: the component of the test does not reply to messages" if is_silent else None
     return None
 
 
-def reason_for_refusal(response: Response) -> str | None:
+def reason_for_refusal(route: str, body: object, response: Response) -> str | None:
     problem = response.json()
     match response.status_code:
         case 400:
@@ -47,19 +91,23 @@ def reason_for_refusal(response: Response) -> str | None:
             return "416: the range is outside of the file"
         case 422 if problem["code"] == "IDEMPOTENCY_KEY_REUSED":
             return "422: the idempotency key was used before"
-        case 422 if re.search(r"floating point `[-0-9.]+(\.0|e\+?\d+)`", problem["detail"]):
-            return "422: an integer must be written without a fraction, unlike 5.0"
-        case 422 if not is_type_error(problem["detail"]):
-            return "422: the body has the right types, but breaks a rule of workflows, durations or related fields"
+        case 422 if problem["code"] == "VALIDATION_FAILED":
+            return reason_for_invalid_body(route, body, problem)
         case 426:
             return "426: Schemathesis opens no WebSocket"
     return None
 
 
-def is_type_error(detail: str) -> bool:
-    """These messages come from the JSON parser. They show that the schema and the Rust type disagree."""
-    pattern = r"invalid (type|value|length)|(missing|duplicate) field|unknown variant|expected LOW|data did not match"
-    return re.match(pattern, detail) is not None
+def reason_for_invalid_body(route: str, body: object, problem: dict[str, Any]) -> str | None:
+    number = re.match(r"invalid type: floating point `(.+?)`", problem["detail"])
+    if number and float(number[1]) >= 2**53:
+        return "422: an integer from 2^53 on must be written without a fraction or exponent"
+    if re.search(UNREADABLE_DURATION, problem["detail"]) and re.search(r"'\d{12,} *[a-z]*'", ascii(body)):
+        return "422: a duration must fit into 64 bits"
+    for rule, routes, details in INVALID_BODIES:
+        if re.fullmatch(routes, route) and re.search(details, problem["detail"]):
+            return f"422: {rule}"
+    return None
 
 
 def reason_for_acceptance(failure: AcceptedNegativeData, case: Case[Any]) -> str | None:
@@ -70,25 +118,4 @@ def reason_for_acceptance(failure: AcceptedNegativeData, case: Case[Any]) -> str
         return "2xx: the idempotency key that was sent has only printable characters and tabs"
     if "in header - object with unexpected properties" in failure.message:
         return "2xx: unknown headers are ignored"
-    if "in body" in failure.message and has_only_lists_for_objects(case):
-        return "2xx: a list in place of an object is read as the fields in order"
     return None
-
-
-def has_only_lists_for_objects(case: Case[Any]) -> bool:
-    """Whether the body is valid, except that it has lists where the schema has objects."""
-    raw = case.operation.schema.raw_schema
-    body = raw["paths"][case.path][case.method.lower()]["requestBody"]["content"][case.media_type]["schema"]
-    schema = allow_lists({**body, "components": {"schemas": raw["components"]["schemas"]}})
-    return jsonschema_rs.Draft202012Validator(schema).is_valid(case.body)
-
-
-def allow_lists(schema: Any) -> Any:
-    if isinstance(schema, list):
-        return [allow_lists(item) for item in schema]
-    if not isinstance(schema, dict):
-        return schema
-    changed = {key: allow_lists(value) for key, value in schema.items()}
-    if schema.get("type") == "object" and "properties" in schema:
-        changed |= {"type": ["object", "array"], "not": False}
-    return changed

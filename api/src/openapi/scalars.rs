@@ -63,8 +63,7 @@ schemas! {
     Timestamp: |_| json_schema!({
         "type": "string",
         "format": "date-time",
-        "pattern": "Z$",
-        "description": "A time in UTC from 1970 on, such as `2026-11-22T04:11:08.250Z`.",
+        "description": "An RFC 3339 time, such as `2026-11-22T04:11:08.250Z`. Responses are in UTC.",
     });
     Millis: |generator| match generator.contract().is_serialize() {
         true => json_schema!({"type": "integer", "minimum": 0, "description": "A duration in milliseconds."}),

@@ -1,11 +1,14 @@
 //! Strict parsing of JSON bodies. Errors have a line and column, a JSON pointer, and a suggestion for a
 //! misspelt field.
 
-use orc_api::{ProblemError, codes};
-use serde::de::DeserializeOwned;
-use serde_json::error::Category;
+use std::borrow::Cow;
 
-use crate::http::problem::Refusal;
+use orc_api::{ProblemError, codes};
+use serde::de::{DeserializeOwned, IgnoredAny};
+use serde_json::error::Category;
+use serde_path_to_error::{Path, Segment, Track};
+
+use crate::http::{problem::Refusal, schema_types::SchemaTypes};
 use orc_workflow::{
     definition::suggest::did_you_mean,
     text::{self, NotText},
@@ -15,16 +18,23 @@ use orc_workflow::{
 pub const DEPTH_MAX: usize = 64;
 
 pub fn read<T: DeserializeOwned>(body: &[u8]) -> Result<T, Refusal> {
+    let text = checked_text(body)?;
+    let body = text.as_bytes();
+    let mut parser = serde_json::Deserializer::from_slice(body);
+    let read = T::deserialize(SchemaTypes(&mut parser)).and_then(|value| parser.end().map(|()| value));
+    read.map_err(|error| explain(body, error, &path_of_error::<T>(body)))
+}
+
+fn checked_text(body: &[u8]) -> Result<Cow<'_, str>, Refusal> {
     if body.is_empty() {
         return Err(Refusal::bad_request("the request needs a JSON body"));
     }
     let text = text::decode(body).map_err(|error| no_text(&error))?;
-    let body = text.as_bytes();
-    if let Some((line, column)) = too_deep(body) {
+    if let Some((line, column)) = too_deep(text.as_bytes()) {
         let detail = format!("the body nests more than {DEPTH_MAX} deep");
         return Err(Refusal::invalid("", detail.clone()).errors(vec![place("", (line, column), detail)]));
     }
-    serde_json::from_slice(body).map_err(|error| explain::<T>(body, &error))
+    Ok(text)
 }
 
 /// The refusal of a body that is not valid Unicode text.
@@ -55,12 +65,14 @@ pub fn with_suggestion(message: &str) -> String {
     }
 }
 
-/// Explains a parse error. To find the JSON pointer of the error, the body is parsed again with a slower
-/// parser that tracks its path. Valid bodies never incur this cost.
-fn explain<T: DeserializeOwned>(body: &[u8], error: &serde_json::Error) -> Refusal {
+fn explain(body: &[u8], mut error: serde_json::Error, path: &Path) -> Refusal {
+    // A list is refused at its first bracket, even if the text is not JSON at all.
+    if error.to_string().starts_with("invalid type: sequence") {
+        error = serde_json::from_slice::<IgnoredAny>(body).err().unwrap_or(error);
+    }
     let message = error.to_string();
     let detail = with_suggestion(&message);
-    let pointer = pointer_of::<T>(body);
+    let pointer = pointer_of(path);
     let code = match error.classify() {
         Category::Data if !message.contains("unknown field") => codes::VALIDATION_FAILED,
         Category::Data | Category::Syntax | Category::Eof | Category::Io => codes::BAD_REQUEST,
@@ -80,14 +92,16 @@ fn place(pointer: &str, (line, column): (usize, usize), detail: String) -> Probl
     ProblemError { pointer: pointer.to_owned(), line: number(line), column: number(column), detail }
 }
 
-fn pointer_of<T: DeserializeOwned>(body: &[u8]) -> String {
-    use serde_path_to_error::Segment;
-    let mut deserializer = serde_json::Deserializer::from_slice(body);
-    let Err(error) = serde_path_to_error::deserialize::<_, T>(&mut deserializer) else {
-        return String::new();
-    };
+/// Parses the body again with a slower parser that tracks its path. Valid bodies never incur this cost.
+fn path_of_error<T: DeserializeOwned>(body: &[u8]) -> Path {
+    let (mut parser, mut track) = (serde_json::Deserializer::from_slice(body), Track::new());
+    let _ = T::deserialize(SchemaTypes(serde_path_to_error::Deserializer::new(&mut parser, &mut track)));
+    track.path()
+}
+
+fn pointer_of(path: &Path) -> String {
     let mut pointer = String::new();
-    for segment in error.path() {
+    for segment in path {
         match segment {
             Segment::Seq { index } => pointer.push_str(&format!("/{index}")),
             Segment::Map { key } | Segment::Enum { variant: key } => {
@@ -135,7 +149,7 @@ pub fn line_and_column(text: &[u8], place: usize) -> (usize, usize) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use orc_api::{ScheduleTask, SetState};
+    use orc_api::{Millis, PacedTasks, Priority, ScheduleTask, SetState, StateTransaction, When};
 
     fn check<T: DeserializeOwned>(body: &str, status: u16, pointer: &str, words: &str) {
         let Err(refusal) = read::<T>(body.as_bytes()) else { panic!("{body} should be refused") };
@@ -180,5 +194,35 @@ mod tests {
         check::<SetState>(&nested(DEPTH_MAX), 422, "", "64 deep");
         let text = format!("{{\"value\":\"{}\\\"[\"}}", "[".repeat(100));
         assert!(read::<SetState>(text.as_bytes()).is_ok(), "brackets in a text do not nest");
+    }
+
+    #[test]
+    fn a_list_is_not_read_as_the_fields_of_an_object() {
+        let words = "expected an object";
+        check::<SetState>("[80, 443]", 422, "", words);
+        check::<PacedTasks>(r#"{"name":"a","retry":[1,5000]}"#, 422, "/retry", words);
+        check::<PacedTasks>(r#"[{"name":"a","fairness":["a",1]}]"#, 422, "/0/fairness", words);
+        check::<StateTransaction>(r#"{"ops":[["set","a",1]]}"#, 422, "/ops/0", words);
+        check::<StateTransaction>(r#"{"ops":[{"op":{"set":null}}]}"#, 422, "/ops/0/op", "a string");
+        check::<StateTransaction>(r#"{"ops":[{"op":"put"}]}"#, 422, "/ops/0/op", "unknown variant");
+        check::<SetState>(r#"{"value":1} 2"#, 400, "", "trailing");
+        assert_eq!(read::<SetState>(br#"{"value":[80, 4.0]}"#).unwrap().value.get(), "[80, 4.0]");
+    }
+
+    #[test]
+    fn an_integer_may_have_a_fraction_of_zero() {
+        let body = br#"{"name":"a","timeout":5000.0,"runAt":1e3,"priority":3.0,"retry":{"limit":2.0}}"#;
+        let task = read::<ScheduleTask>(body).unwrap();
+        assert_eq!((task.timeout, task.run_at), (Some(Millis(5000)), Some(When::In(Millis(1000)))));
+        assert_eq!((task.priority, task.retry.unwrap().limit), (Some(Priority::High), Some(2)));
+        for wrong in ["1.5", "-1.0", "9007199254740993.0", "1e300"] {
+            check::<ScheduleTask>(&format!(r#"{{"timeout":{wrong}}}"#), 422, "/timeout", "invalid");
+            check::<ScheduleTask>(
+                &format!(r#"{{"retry":{{"limit":{wrong}}}}}"#),
+                422,
+                "/retry/limit",
+                "invalid",
+            );
+        }
     }
 }

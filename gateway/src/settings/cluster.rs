@@ -149,7 +149,7 @@ fn find(group: &str, name: &str, errors: &mut Vec<SettingError>) -> Option<&'sta
 fn apply(setting: &Setting, value: &Value, merged: &mut MergedConfig) -> Result<(), String> {
     match &setting.kind {
         Kind::Count(field) => {
-            let count = value.as_u64().or_else(|| value.as_str()?.parse().ok());
+            let count = orc_workflow::expression::whole_number_of(value).and_then(|count| count.as_u64());
             let count = count.and_then(|count| u32::try_from(count).ok());
             *field(&mut merged.config) =
                 count.ok_or_else(|| format!("must be a whole number, not {value}"))?;
