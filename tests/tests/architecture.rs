@@ -26,7 +26,7 @@ const ALLOWED_DEPENDENCIES: [(&str, &[&str], &[&str]); 16] = [
     ("actors", &["orc-domain", "orc-runtime", "orc-workflow"], &[]),
     ("gateway", &["orc-actors", "orc-api", "orc-domain", "orc-raft", "orc-runtime", "orc-workflow"], &[]),
     ("client", &["orc-api"], &[]),
-    ("executors", &["orc-client"], &[]),
+    ("executors", &["orc-api", "orc-client"], &[]),
     ("integrations", &["orc-client"], &[]),
     (
         "cli",
