@@ -145,6 +145,14 @@ pub fn find(text: &str) -> impl Iterator<Item = Range<usize>> {
     })
 }
 
+/// Finds the beginning of a credential that reaches to the end of the text.
+#[cfg(feature = "redaction")]
+pub(crate) fn begun_at_end(text: &str) -> Option<Range<usize>> {
+    let start = text.trim_end_matches(|letter: char| letter.is_ascii_alphanumeric()).len();
+    let start = start.checked_sub(PREFIX_LENGTH)?;
+    Kind::of(text.get(start..)?).map(|_| start..text.len())
+}
+
 /// The length of the prefix that `text` starts with, plus the letters and digits after it.
 fn word_length(text: &str) -> usize {
     PREFIX_LENGTH + text.bytes().skip(PREFIX_LENGTH).take_while(u8::is_ascii_alphanumeric).count()

@@ -91,6 +91,9 @@ pub mod paths;
 mod problem;
 mod query;
 mod queue;
+#[cfg(feature = "redaction")]
+#[doc(hidden)]
+pub mod redaction;
 mod related_runs;
 mod run_report;
 mod runs;

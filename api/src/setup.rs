@@ -1,7 +1,7 @@
-//! Extends the messages in [`crate::session`] with optional fields: the setup, the trace and the credential
-//! of a task, workspaces and variables.
+//! Extends the messages in [`crate::session`] with optional fields: the setup, the trace, the secrets and
+//! the credential of a task, workspaces and variables.
 
-use std::{fmt, sync::Arc};
+use std::{collections::BTreeMap, fmt, sync::Arc};
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -90,6 +90,29 @@ impl fmt::Debug for TaskCredential {
     }
 }
 
+/// The secrets in the payload and the setup of a task, by name.
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct TaskSecrets(BTreeMap<String, String>);
+
+impl TaskSecrets {
+    /// Adds a secret.
+    pub fn insert(&mut self, name: &str, value: &str) {
+        self.0.insert(name.to_owned(), value.to_owned());
+    }
+
+    /// The names and values.
+    pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.0.iter().map(|(name, value)| (name.as_str(), value.as_str()))
+    }
+}
+
+impl fmt::Debug for TaskSecrets {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_set().entries(self.0.keys()).finish()
+    }
+}
+
 /// A message from a node, together with the optional fields of a task or a `bye`.
 #[derive(Clone, Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -109,6 +132,9 @@ pub struct WithSetup<M> {
     /// The parent for the attempt's own spans. Absent if the task is not part of a trace.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub trace: Option<TraceContext>,
+    /// The values that a worker should hide before it cuts a text. Absent if the task uses no secret.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub secrets: Option<TaskSecrets>,
     /// The credential of a task, unless access is open.
     // This must stay the last field.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -118,7 +144,7 @@ pub struct WithSetup<M> {
 impl<M> WithSetup<M> {
     /// Adds a setup to a message.
     pub fn new(message: M, setup: Option<Box<Setup>>) -> Self {
-        Self { message, setup, problem: None, trace: None, credential: None }
+        Self { message, setup, problem: None, trace: None, secrets: None, credential: None }
     }
 }
 
@@ -139,13 +165,16 @@ impl WithSetup<NodeMessage> {
             setup: Option<Box<Setup>>,
             problem: Option<Box<Problem>>,
             trace: Option<TraceContext>,
+            secrets: Option<TaskSecrets>,
         }
         let mut read = Self::from(NodeMessage::from_line(line)?);
         if matches!(read.message, NodeMessage::Task(_)) {
             read.credential = TaskCredential::at_end_of(line);
-            // Most tasks have neither field. The text search saves them a second pass of the parser.
-            if line.contains("\"setup\"") || line.contains("\"traceparent\"") {
-                Field { setup: read.setup, trace: read.trace, .. } = serde_json::from_str(line)?;
+            // Most tasks have none of these fields. The text search saves them a second pass of the parser.
+            if line.contains("\"setup\"") || line.contains("\"traceparent\"") || line.contains("\"secrets\"")
+            {
+                Field { setup: read.setup, trace: read.trace, secrets: read.secrets, .. } =
+                    serde_json::from_str(line)?;
             }
         } else if matches!(read.message, NodeMessage::Bye(_)) {
             read.problem = serde_json::from_str::<Field>(line)?.problem;
@@ -209,6 +238,7 @@ mod tests {
         let task = r#"{"type":"task","taskId":"t","token":1,"attempt":1,"attemptsMax":3,"action":"a","name":"n","payload":{"setup" : 1}"#;
         for end in [
             "}",
+            r#","secrets":{"KEY":"value"}}"#,
             r#","setup":{},"credential":"orck_1"}"#,
             r#","trace":{"traceparent":"00-0af7651916cd43dd8448eb211c80319c-00ad6b7169203331-01"}}"#,
             r#","setup":{"workspace":{"id":"w","create":true,"clusterId":"c"},"files":[]}}"#,

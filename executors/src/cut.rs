@@ -1,5 +1,5 @@
-//! Truncates text without exposing part of a secret. Nodes can redact a secret only if it is complete. A
-//! worker does not know which payload values are secret, so it avoids cutting through any value.
+//! Truncates text without cutting through any value of the payload. This protects the secrets that
+//! [`crate::redaction`] does not cover: short ones, and those from an older node, which does not name them.
 
 use std::sync::Arc;
 

@@ -1,20 +1,26 @@
 //! Runs any program as an action. The program reads the payload from standard input and prints its JSON
 //! result to standard output. Its standard error is logged.
 
+use std::collections::BTreeMap;
 use std::ffi::OsString;
+use std::path::Path;
 use std::sync::Arc;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use orc_client::wire::{Raw, codes};
-use orc_client::{TaskCtx, TaskError, TaskHandler};
+use orc_api::redaction::Redactor;
+use orc_client::wire::{LogStream, Raw, codes};
+use orc_client::{Client, TaskCtx, TaskError, TaskHandler};
 
 use crate::cut::Cutter;
 use crate::process::{self, Folder, OutputLog, Program};
-use crate::{RESULT_BYTES_MAX, Workdir, output, too_large};
+use crate::redaction::is_whole;
+use crate::{RESULT_BYTES_MAX, Workdir, credentials, output, too_large};
 
 /// The output limit is slightly higher than the result limit, to allow for surrounding white space.
 const OUTPUT_BYTES_MAX: usize = RESULT_BYTES_MAX + 1024;
+/// A shorter credential stays in results, because a password such as `postgres` also occurs in ordinary data.
+const CREDENTIAL_BYTES_MIN: usize = 16;
 
 /// Returns a handler that runs `command` (a program and its arguments) for every attempt. The program reads
 /// the payload as JSON from its standard input. It inherits the worker's environment and also gets
@@ -78,11 +84,44 @@ async fn exec(argv: Vec<OsString>, workdir: Workdir, ctx: TaskCtx, payload: Raw)
     if let Some(failure) = finished.failure() {
         return Err(failure);
     }
-    output::set_vars(&ctx, &vars)?;
+    let credentials = inherited_credentials(&ctx);
+    set_vars(&ctx, &vars, &credentials)?;
     let text = finished.stdout.untrimmed(OUTPUT_BYTES_MAX);
     let is_cut = finished.stdout.is_longer_than(OUTPUT_BYTES_MAX);
     let output = if is_cut { read_cut_output(&text) } else { read_output(&text) }?;
+    let output = hide(&ctx, output, "the result", &credentials);
     if output.get().len() > RESULT_BYTES_MAX { Err(too_large()) } else { Ok(output) }
+}
+
+/// Finds the worker's credentials in a result. The node finds the task's secrets.
+fn inherited_credentials(ctx: &TaskCtx) -> Redactor {
+    let mut inherited = credentials::among(std::env::vars_os());
+    inherited.retain(|(name, value)| match name.starts_with(credentials::NODE_SECRET) {
+        true => !ctx.client().is_some_and(Client::has_token),
+        false => value.len() >= CREDENTIAL_BYTES_MIN,
+    });
+    Redactor::new(inherited.iter().map(|(name, value)| (name.as_str(), value.as_str())))
+}
+
+fn set_vars(ctx: &TaskCtx, path: &Path, credentials: &Redactor) -> Result<(), TaskError> {
+    if !path.exists() {
+        return Ok(());
+    }
+    let vars = output::read("$ORC_VARS", path).map_err(|error| {
+        match credentials.redact(&error.message, &|_, _| true) {
+            Some(redacted) => TaskError { message: redacted.text, ..error },
+            None => error,
+        }
+    })?;
+    let vars = hide(ctx, orc_api::raw(&vars).expect("JSON values serialize"), "$ORC_VARS", credentials);
+    let vars: BTreeMap<String, Raw> = serde_json::from_str(vars.get()).expect("redaction keeps an object");
+    vars.into_iter().try_for_each(|(name, value)| ctx.set_var(name, &value))
+}
+
+fn hide(ctx: &TaskCtx, json: Raw, place: &str, credentials: &Redactor) -> Raw {
+    let Some(redacted) = credentials.redact_json(json.get(), &is_whole) else { return json };
+    ctx.log_to(&LogStream::System, redacted.notice(place));
+    serde_json::from_str(&redacted.text).expect("redaction keeps JSON valid")
 }
 
 /// Parses output whose beginning was cut off. The result is taken from the last line, which must be complete.

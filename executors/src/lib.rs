@@ -4,6 +4,7 @@
 
 mod agent;
 mod container;
+mod credentials;
 mod cut;
 mod exec;
 mod files;
@@ -11,6 +12,7 @@ mod http;
 mod json;
 mod output;
 mod process;
+mod redaction;
 mod run;
 mod setup;
 mod shell;

@@ -19,7 +19,7 @@ use super::logs::Logs;
 use super::time::ClusterTime;
 use crate::Client;
 use crate::wire::session::{AttemptRef, Logged, TaskOrder};
-use crate::wire::setup::{Setup, TaskCredential};
+use crate::wire::setup::{Setup, TaskCredential, TaskSecrets};
 use crate::wire::trace::TraceContext;
 use crate::wire::{self, ErrorBody, LogStream, Raw, codes};
 
@@ -141,6 +141,7 @@ pub struct TaskCtx {
     client: Option<Client>,
     setup: Option<Arc<Setup>>,
     credential: Option<TaskCredential>,
+    secrets: Option<Arc<TaskSecrets>>,
     trace: Option<TraceContext>,
     report: Arc<Mutex<Report>>,
 }
@@ -181,6 +182,7 @@ impl TaskCtx {
                 client: None,
                 setup: None,
                 credential: None,
+                secrets: None,
                 trace: None,
                 report,
             },
@@ -193,8 +195,10 @@ impl TaskCtx {
         client: Client,
         setup: Option<Box<Setup>>,
         credential: Option<TaskCredential>,
+        secrets: Option<TaskSecrets>,
     ) -> Self {
-        Self { client: Some(client), setup: setup.map(Arc::from), credential, ..self }
+        let secrets = secrets.map(Arc::new);
+        Self { client: Some(client), setup: setup.map(Arc::from), credential, secrets, ..self }
     }
 
     /// Makes the attempt part of a trace. A test can use this method on a [`TaskCtx::detached`] context.
@@ -229,6 +233,13 @@ impl TaskCtx {
     #[must_use]
     pub fn credential(&self) -> Option<&str> {
         self.credential.as_ref().map(TaskCredential::as_str)
+    }
+
+    /// The secrets that the node has filled into the task. The node hides them in logs, results and errors, but
+    /// cannot recognize a piece that the handler has cut out. Older nodes do not send this list.
+    #[must_use]
+    pub fn secrets(&self) -> Option<&TaskSecrets> {
+        self.secrets.as_deref()
     }
 
     /// The workspace, files and containers of the task, if it has any.

@@ -24,7 +24,7 @@ use crate::wire::session::{
     AttemptRef, Bye, ByeReason, CancelOrder, ComponentMessage, Drain, Heartbeat, NOT_LEADER, NodeMessage,
     Reply, TaskOrder, encode_frame,
 };
-use crate::wire::setup::{Setup, TaskCredential, WithSetup, WithVars};
+use crate::wire::setup::{Setup, TaskCredential, TaskSecrets, WithSetup, WithVars};
 use crate::wire::trace::TraceContext;
 use crate::{backoff, leader};
 
@@ -362,7 +362,7 @@ impl Runtime {
     fn handle_message(&mut self, received: WithSetup<NodeMessage>) -> Option<SessionEnd> {
         match received.message {
             NodeMessage::Task(order) => {
-                self.start(order, received.setup, received.credential, received.trace)
+                self.start(order, received.setup, received.credential, received.trace, received.secrets)
             }
             NodeMessage::Cancel(order) => self.cancel(order),
             NodeMessage::Message(order) => {
@@ -407,6 +407,7 @@ impl Runtime {
         setup: Option<Box<Setup>>,
         credential: Option<TaskCredential>,
         trace: Option<TraceContext>,
+        secrets: Option<TaskSecrets>,
     ) {
         let (task_id, token) = (order.task_id.clone(), order.token);
         if !self.held.is_newer(&task_id, token) {
@@ -417,7 +418,7 @@ impl Runtime {
         let (payload, grace) = (order.payload.clone(), self.worker.cancel_grace);
         let (ctx, stop) =
             TaskCtx::attached(order, self.time, self.logs.clone(), Some(self.heartbeats.0.clone()));
-        let ctx = ctx.in_cluster(self.worker.client.clone(), setup, credential).with_trace(trace);
+        let ctx = ctx.in_cluster(self.worker.client.clone(), setup, credential, secrets).with_trace(trace);
         let (ended, name, handle) = (self.ended.0.clone(), task_id.clone(), stop.clone());
         let work = tokio::spawn(async move {
             let message = attempt::run(handler, ctx.clone(), handle, payload, grace).await;

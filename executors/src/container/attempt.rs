@@ -120,7 +120,7 @@ impl<'a> Attempt<'a> {
 
     pub(super) async fn inspect(&self, arguments: &[&str]) -> Result<Value, TaskError> {
         let finished = self.call(arguments, "").await?;
-        serde_json::from_str(&finished.stdout.text())
+        serde_json::from_str(&finished.stdout.untrimmed(usize::MAX))
             .map_err(|_| self.failed("inspect an image or container", &finished.stderr.last(QUOTE_BYTES)))
     }
 
@@ -137,7 +137,7 @@ impl<'a> Attempt<'a> {
     ) -> Result<Finished, TaskError> {
         let call = async {
             let mut child = self.command(arguments).kill_on_drop(true).spawn()?;
-            timeout(limit, process::capture(&mut child, input.as_bytes(), &self.cutter)).await?
+            timeout(limit, process::capture(&mut child, input.as_bytes(), &self.cutter, self.ctx)).await?
         };
         call.await.map_err(|error| self.failed(&format!("run `{}`", arguments[0]), &error.to_string()))
     }
@@ -149,7 +149,8 @@ impl<'a> Attempt<'a> {
             let mut child = command.spawn()?;
             self.cleanup.set_client(child.id()).await;
             let finished =
-                timeout(CALL_WITHIN, process::capture(&mut child, input.as_bytes(), &self.cutter)).await;
+                timeout(CALL_WITHIN, process::capture(&mut child, input.as_bytes(), &self.cutter, self.ctx))
+                    .await;
             child.start_kill().ok();
             self.cleanup.set_client(None).await;
             finished?

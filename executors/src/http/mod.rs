@@ -21,6 +21,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::cut::Cutter;
+use crate::redaction::Redaction;
 
 /// The timeout of an HTTP request if neither the payload nor the attempt sets a time limit.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -89,7 +90,7 @@ pub(crate) async fn http(ctx: TaskCtx, mut request: Request) -> Result<Answer, T
             .unwrap_or_else(|_| Err(TaskError::new("HTTP_TIMEOUT", format!("no complete answer within {timeout:?}"))))?,
         () = ctx.cancelled() => return Err(TaskError::cancelled("cancelled while waiting for the answer")),
     };
-    check(answer, &expect, &cutter)
+    check(answer, &expect, &cutter, &ctx)
 }
 
 fn prepare(request: Request) -> Result<reqwest::Request, TaskError> {
@@ -180,13 +181,13 @@ fn decoded<'b>(kind: &str, bytes: &'b [u8]) -> Cow<'b, str> {
     encoding.decode(bytes).0
 }
 
-fn check(answer: Answer, expect: &[u16], cutter: &Cutter) -> Result<Answer, TaskError> {
+fn check(answer: Answer, expect: &[u16], cutter: &Cutter, ctx: &TaskCtx) -> Result<Answer, TaskError> {
     let status = answer.status;
     let expected = if expect.is_empty() { (200..300).contains(&status) } else { expect.contains(&status) };
     if expected {
         return Ok(answer);
     }
-    let body = answer.body.to_string();
+    let body = Redaction::of(ctx).line(&answer.body.to_string()).into_owned();
     let start = cutter.head(&body, QUOTE_BYTES_MAX);
     let mut error = TaskError::new("UNEXPECTED_STATUS", format!("status {status}: {start}"));
     error.retryable = matches!(status, 408 | 425 | 429 | 500..);

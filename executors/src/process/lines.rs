@@ -1,11 +1,13 @@
-//! Splits a running program's output into lines for the attempt's log.
+//! Splits a running program's output into lines for the attempt's log, and hides secrets in them.
 
 use std::sync::Arc;
 
 use orc_client::TaskCtx;
 use orc_client::wire::{LOG_LINE_BYTES_MAX, LogStream};
 
-/// Lines are truncated to this many bytes before they are passed to a [`LineFormatter`].
+use crate::redaction::Redaction;
+
+/// Lines are truncated to about this many bytes before they are passed to a [`LineFormatter`].
 const FORMATTER_INPUT_BYTES_MAX: usize = 1024 * 1024;
 
 /// Converts a machine-readable line to human-readable text. `None` leaves the line out of the log.
@@ -23,17 +25,20 @@ pub(super) struct Lines {
     ctx: TaskCtx,
     stream: LogStream,
     formatter: Option<LineFormatter>,
+    redaction: Redaction,
     line: Vec<u8>,
+    /// Whether the end of `line` was dropped.
+    is_cut: bool,
 }
 
 impl Lines {
-    pub(super) fn new(ctx: TaskCtx, stream: LogStream) -> Self {
-        Self { ctx, stream, formatter: None, line: Vec::new() }
+    pub(super) fn new(ctx: TaskCtx, stream: LogStream, redaction: Redaction) -> Self {
+        Self { ctx, stream, formatter: None, redaction, line: Vec::new(), is_cut: false }
     }
 
     /// Creates the logger for a program's standard output. Returns `None` if that output is not logged.
-    pub(super) fn of_output(ctx: TaskCtx, log: &OutputLog) -> Option<Self> {
-        let lines = Self::new(ctx, LogStream::Stdout);
+    pub(super) fn of_output(ctx: TaskCtx, log: &OutputLog, redaction: Redaction) -> Option<Self> {
+        let lines = Self::new(ctx, LogStream::Stdout, redaction);
         match log {
             OutputLog::Nothing => None,
             OutputLog::Lines => Some(lines),
@@ -47,10 +52,9 @@ impl Lines {
             if index > 0 {
                 self.log().await;
             }
-            // Keep one byte more than the maximum length of a log line, so that the logger marks the line as
-            // truncated.
-            let max = self.formatter.as_ref().map_or(LOG_LINE_BYTES_MAX + 1, |_| FORMATTER_INPUT_BYTES_MAX);
-            let room = max.saturating_sub(self.line.len());
+            let max = self.formatter.as_ref().map_or(LOG_LINE_BYTES_MAX, |_| FORMATTER_INPUT_BYTES_MAX);
+            let room = (max + self.redaction.redactor.margin_bytes()).saturating_sub(self.line.len());
+            self.is_cut |= piece.len() > room;
             self.line.extend(&piece[..piece.len().min(room)]);
         }
     }
@@ -63,7 +67,14 @@ impl Lines {
     }
 
     async fn log(&mut self) {
-        let line = String::from_utf8_lossy(&self.line);
+        let raw = String::from_utf8_lossy(&self.line);
+        let line = if std::mem::take(&mut self.is_cut) {
+            // Redaction shortens the line, which can bring the end of the margin into the log.
+            let redacted = self.redaction.redactor.redact_cut(&raw, &|_, _| true);
+            format!("{}…", redacted.as_ref().map_or(&*raw, |redacted| &redacted.text)).into()
+        } else {
+            self.redaction.line(&raw)
+        };
         let text = match &self.formatter {
             Some(formatter) => formatter(&line).map(Into::into),
             None => Some(line),
@@ -83,7 +94,7 @@ mod tests {
     #[tokio::test]
     async fn lines_are_logged_as_they_end() {
         let (ctx, _stop) = context();
-        let mut lines = Lines::new(ctx.clone(), LogStream::Stderr);
+        let mut lines = Lines::new(ctx.clone(), LogStream::Stderr, Redaction::default());
         lines.push(b"on").await;
         assert_eq!(ctx.logged(), []);
         lines.push(b"e\r\n\ntw\xffo\nlo").await;

@@ -6,6 +6,7 @@ mod access;
 mod folder;
 mod init;
 mod lines;
+mod streams;
 mod tail;
 mod tree;
 mod watchdog;
@@ -17,7 +18,7 @@ use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
-use orc_client::wire::{LogStream, codes, trace::TraceContext};
+use orc_client::wire::{codes, trace::TraceContext};
 use orc_client::{TaskCtx, TaskError};
 use tokio::io::AsyncWriteExt;
 use tokio::process::{Child, ChildStdin, Command};
@@ -25,12 +26,12 @@ use tokio::time::{sleep, timeout, timeout_at};
 
 pub(crate) use folder::{Folder, remove_abandoned, remove_unused};
 pub use init::supervise_if_first_process;
-use lines::Lines;
 pub(crate) use lines::OutputLog;
 use tail::{Reader, Tail};
 use tree::Tree;
 
 use crate::cut::Cutter;
+use crate::redaction::Redaction;
 
 /// The environment variables that a program always inherits from the worker, even if `Program::scrubbed` is
 /// set.
@@ -148,11 +149,7 @@ async fn supervise<D: Future<Output = Result<(), TaskError>>>(
     let mut child = spawn(&program, ctx, &marker)?;
     let mut tree = Tree::new(&child, &marker);
     watchdog.watch(&marker, child.id()).await;
-    let stdout_log = Lines::of_output(ctx.clone(), &program.output_log);
-    let stderr_log = Some(Lines::new(ctx.clone(), LogStream::Stderr));
-    let stdout =
-        Reader::start(child.stdout.take().expect("stdout is piped"), program.output_bytes, stdout_log);
-    let stderr = Reader::start(child.stderr.take().expect("stderr is piped"), TAIL_BYTES, stderr_log);
+    let (stdout, stderr) = streams::read(&mut child, &program, ctx);
     let mut stdin = child.stdin.take().expect("stdin is piped");
     let feed = async move {
         // Ignore write errors, because a program does not have to read its input.
@@ -194,8 +191,8 @@ async fn supervise<D: Future<Output = Result<(), TaskError>>>(
     // Keep sending heartbeats while the last log lines are flushed.
     let output = async { tokio::join!(stdout.finish(OUTPUT_GRACE), stderr.finish(OUTPUT_GRACE)) };
     let (stdout, stderr) = ctx.alive_while(output).await;
-    let [stdout, stderr] = [stdout, stderr].map(|tail| tail.cut_by(program.cutter.clone()));
     let finished = Finished { status, stdout, stderr };
+    ctx.alive_while(streams::report_hidden(&finished, &program.output_log, ctx)).await;
     match error {
         None => Ok(finished),
         Some(error) => Err(Stopped { error, partial: Some(finished) }),
@@ -240,13 +237,19 @@ pub(crate) fn trace_variables(ctx: &TaskCtx, program: &Program) -> impl Iterator
 }
 
 /// Writes `input` to a child whose three streams are piped, and waits until it exits. Nothing is logged.
-pub(crate) async fn capture(child: &mut Child, input: &[u8], cutter: &Cutter) -> io::Result<Finished> {
-    let stdout = Reader::start(child.stdout.take().expect("stdout is piped"), TAIL_BYTES, None);
-    let stderr = Reader::start(child.stderr.take().expect("stderr is piped"), TAIL_BYTES, None);
+pub(crate) async fn capture(
+    child: &mut Child,
+    input: &[u8],
+    cutter: &Cutter,
+    ctx: &TaskCtx,
+) -> io::Result<Finished> {
+    let tail = Tail::new(TAIL_BYTES, Redaction::of(ctx), cutter.clone());
+    let stdout = Reader::start(child.stdout.take().expect("stdout is piped"), tail.clone(), None);
+    let stderr = Reader::start(child.stderr.take().expect("stderr is piped"), tail, None);
     child.stdin.take().expect("stdin is piped").write_all(input).await.ok();
     let status = child.wait().await?;
     let (stdout, stderr) = tokio::join!(stdout.finish(OUTPUT_GRACE), stderr.finish(OUTPUT_GRACE));
-    Ok(Finished { status, stdout: stdout.cut_by(cutter.clone()), stderr: stderr.cut_by(cutter.clone()) })
+    Ok(Finished { status, stdout, stderr })
 }
 
 /// Explains why a program could not start. The OS error alone does not distinguish a missing working

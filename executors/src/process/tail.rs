@@ -12,6 +12,7 @@ use tokio::time::timeout;
 
 use super::lines::Lines;
 use crate::cut::Cutter;
+use crate::redaction::{Redaction, is_whole};
 
 const CHUNK_BYTES: usize = 16 * 1024;
 /// Limits how much output is still read after the program has exited. The reader task alternates between
@@ -21,13 +22,18 @@ const SWITCHES_MAX: u32 = 256;
 /// The last bytes of a stream.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Tail {
+    /// The last `max` bytes, and a margin before them in which a secret may begin.
     bytes: VecDeque<u8>,
-    /// Whether bytes were dropped from the start of the stream.
-    truncated: bool,
+    max: usize,
+    redaction: Redaction,
     cutter: Cutter,
 }
 
 impl Tail {
+    pub(super) fn new(max: usize, redaction: Redaction, cutter: Cutter) -> Self {
+        Self { bytes: VecDeque::new(), max, redaction, cutter }
+    }
+
     /// Everything that was kept, as text. Invalid UTF-8 is replaced.
     pub(crate) fn text(&self) -> String {
         self.last(usize::MAX)
@@ -35,31 +41,40 @@ impl Tail {
 
     /// Whether the stream was longer than the part that [`Tail::last`] returns for `count`.
     pub(crate) fn is_longer_than(&self, count: usize) -> bool {
-        self.truncated || self.bytes.len() > count
+        self.bytes.len() > count.min(self.max)
     }
 
-    /// Returns up to `count` bytes from the end of the stream, as text. The text never begins in the middle
-    /// of a secret.
+    /// Returns up to `count` bytes from the end of the stream, as text without secrets.
     pub(crate) fn last(&self, count: usize) -> String {
         let text = self.untrimmed(count);
-        if self.is_longer_than(count) { self.cutter.after_cut(&text).to_owned() } else { text }
+        if !self.is_longer_than(count) {
+            return self.redaction.output(&text);
+        }
+        let redactor = &self.redaction.redactor;
+        let with_margin = self.end(count.min(self.max) + redactor.margin_bytes());
+        let start = with_margin.len() - text.trim_start_matches(char::REPLACEMENT_CHARACTER).len();
+        self.cutter.after_cut(&self.redaction.output(redactor.tail(&with_margin, start))).to_owned()
     }
 
-    /// Like [`Tail::last`], but the text may begin anywhere.
+    /// Like [`Tail::last`], but the text may begin anywhere, and may contain secrets.
     pub(crate) fn untrimmed(&self, count: usize) -> String {
-        let skipped = self.bytes.len().saturating_sub(count);
-        let bytes: Vec<u8> = self.bytes.iter().skip(skipped).copied().collect();
-        String::from_utf8_lossy(&bytes).into_owned()
+        self.end(count.min(self.max))
     }
 
-    pub(super) fn cut_by(self, cutter: Cutter) -> Self {
-        Self { cutter, ..self }
+    /// The log line that names the secrets that [`Tail::text`] hides, if there are any.
+    pub(super) fn notice(&self, place: &str) -> Option<String> {
+        Some(self.redaction.redactor.redact(&self.end(self.max), &is_whole)?.notice(place))
     }
 
-    fn push(&mut self, chunk: &[u8], max: usize) {
+    fn end(&self, count: usize) -> String {
+        let (front, back) = self.bytes.as_slices();
+        String::from_utf8_lossy(&[front, back].concat()[self.bytes.len().saturating_sub(count)..])
+            .into_owned()
+    }
+
+    fn push(&mut self, chunk: &[u8]) {
         self.bytes.extend(chunk);
-        let excess = self.bytes.len().saturating_sub(max);
-        self.truncated |= excess > 0;
+        let excess = self.bytes.len().saturating_sub(self.max + self.redaction.redactor.margin_bytes());
         self.bytes.drain(..excess);
     }
 }
@@ -74,13 +89,13 @@ pub(super) struct Reader {
 }
 
 impl Reader {
-    /// Keeps the last `max` bytes, and sends every line to `log` if there is one.
+    /// Fills `tail`, and sends every line to `log` if there is one.
     pub(super) fn start(
         mut stream: impl AsyncRead + Send + Unpin + 'static,
-        max: usize,
+        tail: Tail,
         mut log: Option<Lines>,
     ) -> Self {
-        let tail = Arc::new(Mutex::new(Tail::default()));
+        let tail = Arc::new(Mutex::new(tail));
         let shared = Arc::clone(&tail);
         let switches = Arc::new(AtomicU32::new(0));
         let task_switches = Arc::clone(&switches);
@@ -88,7 +103,7 @@ impl Reader {
             let mut chunk = vec![0; CHUNK_BYTES];
             // Treat a read error as the end of the pipe.
             while let Ok(count @ 1..) = stream.read(&mut chunk).await {
-                shared.lock().unwrap_or_else(PoisonError::into_inner).push(&chunk[..count], max);
+                shared.lock().unwrap_or_else(PoisonError::into_inner).push(&chunk[..count]);
                 task_switches.fetch_add(1, Ordering::Relaxed);
                 if let Some(log) = &mut log {
                     log.push(&chunk[..count]).await;
@@ -133,14 +148,14 @@ mod tests {
 
     #[test]
     fn the_end_is_kept() {
-        let mut tail = Tail::default();
-        tail.push(b"hello", 5);
-        assert!(!tail.truncated);
-        tail.push("é".as_bytes(), 5);
-        assert_eq!((tail.text().as_str(), tail.truncated), ("lloé", true));
+        let mut tail = Tail { max: 5, ..Tail::default() };
+        tail.push(b"hello");
+        assert!(!tail.is_longer_than(usize::MAX));
+        tail.push("é".as_bytes());
+        assert_eq!((tail.text().as_str(), tail.is_longer_than(usize::MAX)), ("lloé", true));
         assert_eq!(tail.last(1), "");
-        let mut tail = Tail::default();
-        tail.push(b"the secret\nnext\nlast", 20);
+        let mut tail = Tail { max: 20, ..Tail::default() };
+        tail.push(b"the secret\nnext\nlast");
         assert_eq!(tail.last(15), "next\nlast", "half a line may hold half a secret");
         assert_eq!(tail.text(), "the secret\nnext\nlast");
     }

@@ -13,6 +13,7 @@ use serde_json::{Value, value::RawValue};
 
 use crate::{
     Gateway,
+    access::Caller,
     http::{
         access::Accepted,
         call::Call,
@@ -21,6 +22,7 @@ use crate::{
         reply::{Answered, Reply},
     },
     render,
+    secrets::Redaction,
     tasks::create::PAYLOAD_MAX,
 };
 
@@ -32,7 +34,7 @@ pub async fn complete(gateway: Arc<Gateway>, call: Call) -> Answered {
     if output.len() > PAYLOAD_MAX {
         return Err(too_large());
     }
-    let command = gateway.completed(task, Token(body.token), output, body.vars.as_deref());
+    let command = gateway.completed(&call.caller, task, Token(body.token), output, body.vars.as_deref());
     let is_complete = !matches!(command, Command::FailTask { .. });
     let accepted = gateway.command(&call, command).await?;
     gateway
@@ -49,7 +51,7 @@ pub async fn fail(gateway: Arc<Gateway>, call: Call) -> Answered {
     if output.is_some_and(|output| output.len() > PAYLOAD_MAX) {
         return Err(too_large());
     }
-    let command = gateway.failed(task, Token(body.token), &body.error, retry_after, output);
+    let command = gateway.failed(&call.caller, task, Token(body.token), &body.error, retry_after, output);
     let accepted = gateway.command(&call, command).await?;
     gateway.changed(task, accepted, TaskStatus::Failed).await
 }
@@ -59,7 +61,15 @@ fn too_large() -> Refusal {
     refusal.hint("keep large data elsewhere and answer with a reference to it, or fail the attempt")
 }
 
-/// Converts a failure that a component reported. Text that is too long for the replicated state is truncated.
+/// Converts a failure that a component reported, and removes secrets from it.
+pub(crate) fn redacted_failure(redaction: &Redaction<'_>, error: &ErrorBody) -> Failure {
+    // Retry policies compare codes, so only a secret of 8 bytes or more changes a code.
+    let redacted = redaction.text(error.code.clone());
+    let code = if redacted.replace('*', "").len() + 8 <= error.code.len() { &redacted } else { &error.code };
+    failure(code, &redaction.text(error.message.clone()))
+}
+
+/// Text that is too long for the replicated state is truncated.
 pub fn failure(code: &str, message: &str) -> Failure {
     let cut = |text: &str, most: usize| Text::from(&text[..text.floor_char_boundary(most)]);
     let code = if code.is_empty() { codes::TASK_FAILED } else { code };
@@ -101,11 +111,31 @@ pub fn readable(json: &str) -> Result<Cow<'_, str>, String> {
     Ok(json)
 }
 
+/// Checks the output or the variables of an attempt.
+fn storable(json: &str) -> Result<Cow<'_, str>, String> {
+    if json.len() > PAYLOAD_MAX {
+        return Err(format!("the result is longer than {PAYLOAD_MAX} bytes"));
+    }
+    readable(json)
+}
+
 impl Gateway {
     /// Builds the command that completes an attempt. If the output cannot be stored, the command fails the
     /// attempt instead.
-    pub fn completed(&self, task: TaskId, token: Token, output: &str, vars: Option<&RawValue>) -> Command {
-        match self.storable(output).and_then(|output| Ok((output, self.storable_vars(task, vars)?))) {
+    pub fn completed(
+        &self,
+        caller: &Caller,
+        task: TaskId,
+        token: Token,
+        output: &str,
+        vars: Option<&RawValue>,
+    ) -> Command {
+        let mut redaction = self.redaction(Some(task));
+        let result = storable(output)
+            .map(|output| redaction.result(&output, "output"))
+            .and_then(|output| Ok((output, self.storable_vars(task, vars, &mut redaction)?)));
+        self.log_notices(caller, task, token, redaction.notices);
+        match result {
             Ok((output, vars)) if vars.is_empty() => Command::CompleteTask { task, token, output },
             Ok((output, vars)) => Command::CompleteTaskWithVars { task, token, output, vars },
             Err(message) => {
@@ -116,9 +146,15 @@ impl Gateway {
     }
 
     /// Checks the variables that an attempt sets, and removes secrets from their names and values.
-    fn storable_vars(&self, task: TaskId, vars: Option<&RawValue>) -> Result<Vec<(Text, Json)>, String> {
+    fn storable_vars(
+        &self,
+        task: TaskId,
+        vars: Option<&RawValue>,
+        redaction: &mut Redaction<'_>,
+    ) -> Result<Vec<(Text, Json)>, String> {
         let Some(vars) = vars else { return Ok(Vec::new()) };
-        let vars = self.storable(vars.get()).map_err(|reason| format!("in `vars`, {reason}"))?;
+        let vars = storable(vars.get()).map_err(|reason| format!("in `vars`, {reason}"))?;
+        let vars = redaction.result(&vars, "variable");
         let vars: BTreeMap<String, Raw> =
             serde_json::from_str(vars.as_str()).map_err(|_| "`vars` must be a JSON object")?;
         if !vars.is_empty() && task.step().is_none() {
@@ -130,27 +166,22 @@ impl Gateway {
         Ok(vars.into_iter().map(|(name, value)| (name.into(), value.get().into())).collect())
     }
 
-    /// Checks the output of an attempt and removes secrets from it.
-    fn storable(&self, output: &str) -> Result<Json, String> {
-        if output.len() > PAYLOAD_MAX {
-            return Err(format!("the result is longer than {PAYLOAD_MAX} bytes"));
-        }
-        Ok(self.secrets.redact_json(&readable(output)?))
-    }
-
     /// Builds the command that records a failed attempt. The attempt's output is included if it is within the
     /// limits and the cluster's rules allow it.
     pub fn failed(
         &self,
+        caller: &Caller,
         task: TaskId,
         token: Token,
         error: &ErrorBody,
         retry_after: Option<Duration>,
         output: Option<&str>,
     ) -> Command {
-        let failure = failure(&error.code, &self.secrets.redact(&error.message));
+        let mut redaction = self.redaction(Some(task));
+        let failure = redacted_failure(&redaction, error);
         let retryable = error.retryable.unwrap_or(true);
-        let output = output.and_then(|output| self.storable(output).ok());
+        let output = output.and_then(|output| Some(redaction.result(&storable(output).ok()?, "output")));
+        self.log_notices(caller, task, token, redaction.notices);
         match output.filter(|_| self.cluster.rules() >= Rules::V1) {
             Some(output) => {
                 Command::FailTaskWithOutput { task, token, failure, retryable, retry_after, output }

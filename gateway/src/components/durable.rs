@@ -16,7 +16,7 @@ use warp::http::{StatusCode, header};
 
 use crate::{
     Gateway,
-    components::{attempts::failure, message_view as render},
+    components::{attempts::redacted_failure, message_view as render},
     http::{
         access::{Accepted, unexpected},
         call::Call,
@@ -108,7 +108,7 @@ pub async fn give_back(gateway: Arc<Gateway>, call: Call) -> Answered {
     let command = MessageCommand::Return {
         message,
         token: Token(token),
-        failure: failure(&error.code, &gateway.secrets.redact(&error.message)),
+        failure: redacted_failure(&gateway.redaction(None), &error),
         retry_after: retry_after.map(Into::into),
     };
     let accepted = gateway.command(&call, Command::Message(command)).await?;

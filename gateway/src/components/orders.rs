@@ -7,7 +7,7 @@ use orc_actors::Delivery;
 use orc_api::{
     Raw, codes,
     session::{CancelOrder, DurableOrder, MessageOrder, TaskOrder},
-    setup::{Setup, WithSetup, WorkspaceOrder},
+    setup::{Setup, TaskSecrets, WithSetup, WorkspaceOrder},
 };
 use orc_domain::{
     Command, Failure, Json, QueuedMessage, Repeat, Role, Run, Step, StepDef, StepKind, StepStatus, TaskId,
@@ -51,11 +51,12 @@ impl Gateway {
             .and_then(|(definition, run, step)| definition.block(run.block).get(usize::from(*step)));
         let name = step.map(|step| step.id.to_string());
         let mut order = crate::tasks::view::order(&delivery.task, delivery.token, name)?;
+        let mut secrets = None;
         if let Some(StepDef { kind: StepKind::Task { config, .. }, .. }) = step
             && let Some((_, run, _)) = &place
         {
             match self.with_secrets(run, config, &delivery.task.payload) {
-                Ok(Some(filled)) => order.payload = render::raw(&filled),
+                Ok(Some((filled, used))) => (order.payload, secrets) = (render::raw(&filled), Some(used)),
                 Ok(None) => {}
                 Err(failure) => {
                     self.fail_undeliverable(id, delivery.token, failure);
@@ -83,6 +84,7 @@ impl Gateway {
         }
         let mut order = WithSetup::new(order, (setup != Setup::default()).then(|| Box::new(setup)));
         order.trace = place.as_ref().and_then(|(_, run, _)| self.trace_of_attempt(run, &order.message));
+        order.secrets = secrets;
         Some(order)
     }
 
@@ -99,11 +101,20 @@ impl Gateway {
         setup.retry_of = earlier.map(|earlier| earlier.run.to_string());
     }
 
-    /// Returns the payload with its secrets, or `None` if the step uses none.
-    fn with_secrets(&self, run: &Run, config: &Json, payload: &Json) -> Result<Option<Json>, Failure> {
+    /// Returns the payload with its secrets, and these secrets. `None` if the step uses none.
+    fn with_secrets(
+        &self,
+        run: &Run,
+        config: &Json,
+        payload: &Json,
+    ) -> Result<Option<(Json, TaskSecrets)>, Failure> {
         let known = LazyCell::new(|| self.secrets.current());
         let stored = run.origin.workflow.as_ref().map(|stored| &stored.name);
-        fill_secrets(config, payload, |name| known.get(name, stored).ok()).map_err(|name| {
+        let mut used = TaskSecrets::default();
+        let filled = fill_secrets(config, payload, |name| {
+            known.get(name, stored).ok().inspect(|value| used.insert(name, value))
+        });
+        filled.map(|filled| filled.zip(Some(used))).map_err(|name| {
             let hint = known.get(&name, stored).err().unwrap_or(Absence::NotSet).hint(&name);
             let message = format!("{} has no secret {name}: {hint}", self.cluster.node());
             tracing::warn!("{message}");

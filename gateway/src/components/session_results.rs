@@ -15,7 +15,7 @@ use orc_domain::{
 use serde_json::value::RawValue;
 use tokio::sync::{Semaphore, mpsc};
 
-use crate::{Gateway, access::Caller, components::attempts::failure, http::problem::Refusal};
+use crate::{Gateway, access::Caller, components::attempts::redacted_failure, http::problem::Refusal};
 
 /// The maximum number of pending results of one session.
 const IN_FLIGHT_MAX: usize = 256;
@@ -48,7 +48,7 @@ impl Results {
     /// Completes an attempt. If the state cannot store the output, the attempt fails instead.
     pub async fn complete(&self, complete: Complete, vars: Option<&RawValue>) {
         let Complete { task_id, token, output } = complete;
-        let command = |task| self.gateway.completed(task, Token(token), output.get(), vars);
+        let command = |task| self.gateway.completed(&self.caller, task, Token(token), output.get(), vars);
         self.propose(AttemptRef { task_id, token }, command).await;
     }
 
@@ -56,7 +56,8 @@ impl Results {
         let Fail { task_id, token, error, retry_after, output } = fail;
         let retry_after = retry_after.map(Duration::from_millis);
         let output = output.as_deref().map(RawValue::get);
-        let command = |task| self.gateway.failed(task, Token(token), &error, retry_after, output);
+        let command =
+            |task| self.gateway.failed(&self.caller, task, Token(token), &error, retry_after, output);
         self.propose(AttemptRef { task_id, token }, command).await;
     }
 
@@ -70,7 +71,7 @@ impl Results {
     /// Returns a durable message to its queue.
     pub async fn give_back(&self, nack: Nack) {
         let Nack { message_id, token, error, retry_after } = nack;
-        let why = failure(&error.code, &self.gateway.secrets.redact(&error.message));
+        let why = redacted_failure(&self.gateway.redaction(None), &error);
         let retry_after = retry_after.map(Duration::from_millis);
         let command =
             |message| MessageCommand::Return { message, token: Token(token), failure: why, retry_after };

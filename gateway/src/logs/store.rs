@@ -82,6 +82,19 @@ pub(super) fn step_of(role: Role) -> Option<StepIx> {
 }
 
 impl Gateway {
+    /// Adds lines of the node to the log of a running attempt.
+    pub(crate) fn log_notices(&self, caller: &Caller, task: TaskId, token: Token, notices: Vec<String>) {
+        if !notices.is_empty()
+            && let Ok(attempt) = self.attempt(caller, task, token)
+        {
+            let at = self.cluster.now().0;
+            let lines = notices.into_iter().map(|text| Logged { stream: LogStream::System, at, text });
+            if self.logs.append(self.batch(task, attempt, lines.collect())).is_err() {
+                tracing::warn!(%task, "a secret was hidden in a result, but the log is too busy for the notice");
+            }
+        }
+    }
+
     /// The number of the attempt with this fencing token, if it is still running and is the caller's.
     fn attempt(&self, caller: &Caller, task: TaskId, token: Token) -> Result<u32, Refusal> {
         let row = self.cluster.task(&task).filter(|row| row.is_current(token));
@@ -110,9 +123,10 @@ impl Gateway {
         let now = self.cluster.now().0;
         let (owner, step) = self.log_owner(task);
         let child = (owner != Owner::from(task)).then_some(task);
+        let redaction = self.redaction(Some(task));
         let record = |line: Logged| {
             let Logged { stream, at, text } = line;
-            let mut text = self.secrets.redact(&text).into_owned();
+            let mut text = redaction.text(text);
             cut_log_line(&mut text);
             let stream = match stream {
                 LogStream::Stdout | LogStream::Unknown(_) => LogStream::Stdout,

@@ -4,9 +4,11 @@
 mod cipher;
 pub(crate) mod handlers;
 mod missing;
+mod redaction;
 mod store;
 
 pub use missing::answer;
+pub(crate) use redaction::Redaction;
 pub(crate) use store::SecretStore;
 pub use store::follow;
 

@@ -1,10 +1,10 @@
-//! Holds the decrypted secrets of a node in memory, and removes secrets and credentials from texts. A value
-//! that was replaced or deleted stays hidden while an attempt that may have received it is running.
+//! Holds the decrypted secrets of a node in memory. A value that was replaced or deleted stays hidden while an
+//! attempt that may have received it is running.
 
-use std::{borrow::Cow, cmp::Reverse, collections::BTreeMap, sync::Arc, time::Duration};
+use std::{cmp::Reverse, collections::BTreeMap, sync::Arc, time::Duration};
 
-use orc_api::credential;
-use orc_domain::{AccessRows, Json, State, StoredSecret, Text, Timestamp, WorkflowName};
+use orc_api::redaction::Redactor;
+use orc_domain::{AccessRows, State, StoredSecret, Text, Timestamp, WorkflowName};
 use orc_workflow::pattern::Pattern;
 use parking_lot::RwLock;
 
@@ -27,18 +27,21 @@ pub(crate) struct SecretStore {
 /// The secrets of this node at one moment.
 #[derive(Clone, Default)]
 pub(crate) struct KnownSecrets {
-    /// The node's own secrets. Their redaction also covers `values` and `former`.
+    /// The node's own secrets.
     pub(super) local: Arc<Secrets>,
     pub(super) rows: Arc<AccessRows>,
     /// The values of the rows that this node can decrypt.
     values: BTreeMap<Text, Text>,
-    /// Values that were replaced or deleted, with the time of that change.
-    former: BTreeMap<Text, Timestamp>,
+    /// The names and values that were replaced or deleted, with the time of that change.
+    former: BTreeMap<(Text, Text), Timestamp>,
+    /// Covers `local`, `values` and `former`.
+    pub(super) redactor: Arc<Redactor>,
 }
 
 impl SecretStore {
     pub(crate) fn new(local: Secrets, cluster: Cluster) -> SecretStore {
-        let known = KnownSecrets { local: Arc::new(local), ..KnownSecrets::default() };
+        let redactor = Arc::new(Redactor::new(local.iter()));
+        let known = KnownSecrets { local: Arc::new(local), redactor, ..KnownSecrets::default() };
         SecretStore { cluster, known: RwLock::new(Arc::new(known)), confirmed: Confirmed::default() }
     }
 
@@ -55,23 +58,10 @@ impl SecretStore {
         next.read_rows(&self.cluster);
         next.forget_former(unused_before);
         if !next.hidden().eq(known.hidden()) {
-            next.local = Arc::new(next.local.also_hiding(&next.hidden().collect::<Vec<_>>()));
+            next.redactor = Arc::new(Redactor::new(next.hidden()));
         }
         *known = Arc::new(next);
         known.clone()
-    }
-
-    /// Removes secrets and credentials from a log line or a message.
-    pub(crate) fn redact<'t>(&self, text: &'t str) -> Cow<'t, str> {
-        let text = self.current().local.redact(text);
-        without_credentials(&text).map_or(text, Cow::Owned)
-    }
-
-    /// Removes secrets and credentials from a JSON text.
-    pub(crate) fn redact_json(&self, json: &str) -> Json {
-        let json = self.current().local.redact_json(json);
-        // A credential can only be inside a string, and is no part of an escape. The text stays valid JSON.
-        without_credentials(json.as_str()).map_or(json, Json::from)
     }
 }
 
@@ -104,7 +94,8 @@ impl KnownSecrets {
                 let is_new = old_values.get(name).is_none_or(|old| **old != plain.value);
                 self.values.insert(name.clone(), plain.value.into());
                 if is_new && !plain.previous.is_empty() {
-                    let at = self.former.entry(plain.previous.into()).or_insert(row.updated_at);
+                    let at =
+                        self.former.entry((name.clone(), plain.previous.into())).or_insert(row.updated_at);
                     *at = row.updated_at.max(*at);
                 }
             } else if old_rows.secrets.get(name) != Some(row) {
@@ -112,41 +103,28 @@ impl KnownSecrets {
             }
         }
         let gone = old_values.into_iter().filter(|(name, value)| self.values.get(name) != Some(value));
-        self.former.extend(gone.map(|(_, value)| (value, cluster.now())));
+        self.former.extend(gone.map(|secret| (secret, cluster.now())));
     }
 
     fn forget_former(&mut self, unused_before: Timestamp) {
         let mut newest_first: Vec<_> = std::mem::take(&mut self.former).into_iter().collect();
         newest_first.sort_by_key(|(_, at)| Reverse(*at));
         let mut bytes = 0;
-        self.former.extend(newest_first.into_iter().take_while(|(value, at)| {
+        self.former.extend(newest_first.into_iter().take_while(|((_, value), at)| {
             bytes += value.len();
             bytes <= FORMER_BYTES_MAX && *at + GRACE >= unused_before
         }));
     }
 
-    fn hidden(&self) -> impl Iterator<Item = &str> {
-        self.values.values().chain(self.former.keys()).map(|value| &**value)
+    pub(super) fn hidden(&self) -> impl Iterator<Item = (&str, &str)> {
+        let former = self.former.keys().map(|(name, value)| (&**name, &**value));
+        self.values.iter().map(|(name, value)| (&**name, &**value)).chain(former).chain(self.local.iter())
     }
 }
 
 fn is_named(row: &StoredSecret, workflow: &WorkflowName) -> bool {
     let mut patterns = row.workflows.iter().filter_map(|pattern| pattern.parse::<Pattern>().ok());
     patterns.any(|pattern| pattern.matches(workflow.as_str()))
-}
-
-/// Returns `None` if the text contains no credential.
-fn without_credentials(text: &str) -> Option<String> {
-    // This test is several times faster than the search for positions.
-    if !text.contains("orc") {
-        return None;
-    }
-    let (mut redacted, mut end) = (String::new(), 0);
-    for place in credential::find(text) {
-        redacted.extend([&text[end..place.start], "***"]);
-        end = place.end;
-    }
-    (end > 0).then(|| redacted + &text[end..])
 }
 
 /// Decrypts each value as soon as it is stored. An idle node must know it, too: a worker may move to that
@@ -178,27 +156,17 @@ fn oldest_attempt(state: &State) -> Option<Timestamp> {
 
 #[cfg(test)]
 mod tests {
-    use orc_api::credential::Kind;
-
     use super::*;
-
-    #[test]
-    fn every_kind_of_credential_is_hidden() {
-        for kind in [Kind::Token, Kind::Session, Kind::Task, Kind::Invitation, Kind::Local] {
-            let text = format!(r#"["\n{}", "orct_id"]"#, credential::compose(kind, &"x".repeat(42)));
-            assert_eq!(without_credentials(&text).as_deref(), Some(r#"["\n***", "orct_id"]"#));
-        }
-    }
 
     #[test]
     fn a_former_value_is_hidden_until_older_attempts_have_ended() {
         let huge = "x".repeat(FORMER_BYTES_MAX);
         let former = [(huge.as_str(), 1), ("first", 2), ("second", 3)]
-            .map(|(value, at)| (value.into(), Timestamp(at)));
+            .map(|(value, at)| (("A".into(), value.into()), Timestamp(at)));
         let mut known = KnownSecrets { former: former.into(), ..KnownSecrets::default() };
         known.forget_former(Timestamp(0));
-        assert!(known.hidden().eq(["first", "second"]), "the oldest value exceeds the limit");
+        assert!(known.hidden().eq([("A", "first"), ("A", "second")]), "the oldest value exceeds the limit");
         known.forget_former(Timestamp(3) + GRACE);
-        assert!(known.hidden().eq(["second"]));
+        assert!(known.hidden().eq([("A", "second")]));
     }
 }

@@ -5,7 +5,6 @@ mod browsers;
 mod cluster;
 mod proxies;
 mod public_url;
-mod redaction;
 mod secrets;
 
 pub use crate::settings::browsers::Browsers;

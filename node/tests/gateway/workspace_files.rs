@@ -169,8 +169,10 @@ async fn every_kind_of_worker_sets_variables_without_secrets() {
     let body = json!({"token": task["token"], "vars": {"d": 4}}).to_string();
     node.post(&format!("/tasks/{}/complete", task["taskId"].as_str().unwrap()), &body).await.ok(200);
     assert_eq!(ended(node, &id).await["outputs"]["all"], json!(["is ***", 2, 3, 4]));
-    for script in ["echo t0p-s3cret=1 > $ORC_VARS", "echo t0p-s3cret > $ORC_VARS"] {
-        let view = run(node, &json!({"name": "v", "steps": [{"run": script}]}), "failed").await;
+    for script in ["echo $KEY=1 > $ORC_VARS", "echo $KEY > $ORC_VARS"] {
+        let steps = json!([{"run": script, "env": {"KEY": "${{ secrets.DEPLOY_TOKEN }}"}}]);
+        let view =
+            run(node, &json!({"name": "v", "secrets": ["DEPLOY_TOKEN"], "steps": steps}), "failed").await;
         let error = view["steps"][0]["error"].to_string();
         assert!(error.contains("INVALID_OUTPUT") && !error.contains("s3cret"), "{error}");
     }

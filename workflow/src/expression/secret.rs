@@ -31,7 +31,7 @@ pub(super) fn has_only_secrets(template: &Template<'_>) -> bool {
 pub fn fill_secrets<'s>(
     config: &Json,
     payload: &Json,
-    secret: impl Fn(&str) -> Option<&'s str>,
+    mut secret: impl FnMut(&str) -> Option<&'s str>,
 ) -> Result<Option<Json>, String> {
     if !config.as_str().contains("secrets.") {
         return Ok(None);

@@ -27,6 +27,7 @@ pub(super) async fn run(server: Arc<Server>, ctx: TaskCtx, payload: Raw) -> Resu
     let request = Request::parse(payload.get(), ctx.setup(), server.name())?;
     let schema = request.output_schema.as_ref().map(OutputSchema::new).transpose()?;
     let text = ctx.alive_while(Box::pin(ask(server, &ctx, &request))).await?;
+    let text = crate::redaction::Redaction::of(&ctx).output(&text);
 
     let cutter = Cutter::from_json(payload.get());
     let answer = Answer::from_text(terminal::without_padding(&text), cutter.clone());

@@ -15,6 +15,8 @@ mod leaks;
 mod limits;
 mod matrix;
 mod permissions;
+mod redaction;
+mod secret_pieces;
 mod secrets;
 pub mod support;
 mod tasks;

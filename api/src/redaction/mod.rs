@@ -1,0 +1,255 @@
+//! Finds secrets and tokens in text, even if a program has encoded or coloured them. Nodes and the built-in
+//! actions apply it before they cut a text. It is no part of the client library's interface. See decision 050.
+
+mod decode;
+mod patterns;
+#[cfg(test)]
+mod tests;
+
+use std::{collections::BTreeSet, fmt, ops::Range};
+
+use crate::credential;
+use decode::{DecodedText, ESC, colour_codes, end_of_string, read_string};
+use patterns::{Matcher, Pattern, SECRET_BYTES_MIN, in_base64};
+
+/// The text that replaces a secret.
+const HIDDEN: &str = "***";
+/// Shorter lines of a multi-line secret are not searched for.
+const LINE_BYTES_MIN: usize = 8;
+/// The minimum number of digits for a number to be redacted. Shorter numbers are likely to be harmless values
+/// such as ports and years.
+const DIGITS_MIN: usize = 6;
+/// How many times longer a secret can get if each character has its own colour codes.
+const GROWTH_MAX: usize = 64;
+
+/// The part of a secret that a text contains.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Part {
+    /// The complete value.
+    Whole,
+    /// One line of a multi-line value. Such a line, as in a certificate, is often not confidential.
+    Line,
+    /// The first bytes of a value or line, so close to a cut that the rest does not fit.
+    Beginning,
+}
+
+/// Decides by a secret's name whether to hide a part of it. Tokens are always hidden.
+pub type Wanted<'w> = &'w dyn Fn(&str, Part) -> bool;
+
+/// Searches texts for tokens, and for a set of named secrets.
+#[derive(Default)]
+pub struct Redactor {
+    names: Vec<String>,
+    /// Matches the values, both literally and in base64.
+    plain: Matcher,
+    /// Matches the values in a text whose escapes are decoded. Escapes within the values are decoded as well.
+    unquoted: Matcher,
+    /// Whether any value contains a space, which URLs may encode as `+`.
+    has_space: bool,
+    /// The values that could appear in JSON as unquoted numbers.
+    numbers: BTreeSet<String>,
+    value_bytes_max: usize,
+}
+
+/// A text in which at least one secret was replaced.
+#[derive(Debug, Default)]
+pub struct Redacted {
+    /// The text without the secrets.
+    pub text: String,
+    /// `None` stands for a token.
+    names: BTreeSet<Option<String>>,
+}
+
+/// An occurrence of a secret.
+struct Found {
+    place: Range<usize>,
+    /// The index of the secret's name, or `None` for a token.
+    secret: Option<usize>,
+}
+
+impl Redactor {
+    /// Takes pairs of a name and a value. Ignores values that are too short.
+    pub fn new<'s>(secrets: impl IntoIterator<Item = (&'s str, &'s str)>) -> Redactor {
+        let (mut redactor, mut plain, mut unquoted) = (Redactor::default(), Vec::new(), Vec::new());
+        // A secret that came from a file often ends in a line break, which programs strip before use.
+        let secrets = secrets.into_iter().map(|(name, value)| (name, value.trim_matches(['\r', '\n'])));
+        for (secret, (name, value)) in
+            secrets.filter(|(_, value)| value.len() >= SECRET_BYTES_MIN).enumerate()
+        {
+            redactor.names.push(name.to_owned());
+            redactor.value_bytes_max = redactor.value_bytes_max.max(value.len());
+            if value.len() >= DIGITS_MIN && value.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.') {
+                redactor.numbers.insert(value.to_owned());
+            }
+            let lines = value.lines().filter(|line| line.len() < value.len()).map(str::trim);
+            let lines = lines.filter(|line| line.len() >= LINE_BYTES_MIN).map(|line| (line, Part::Line));
+            for (text, part) in lines.chain([(value, Part::Whole)]) {
+                let pattern = |bytes| Pattern { bytes, secret, part };
+                plain.push(pattern(text.as_bytes().to_vec()));
+                unquoted.push(pattern(DecodedText::of(text).unescaped().bytes));
+                for form in in_base64(text) {
+                    // `+` is the only escape that base64 can contain.
+                    unquoted.push(pattern(form.replace('+', " ").into_bytes()));
+                    plain.push(pattern(form.into_bytes()));
+                }
+            }
+        }
+        redactor.has_space = unquoted.iter().any(|pattern| pattern.bytes.contains(&b' '));
+        Redactor { plain: Matcher::new(plain), unquoted: Matcher::new(unquoted), ..redactor }
+    }
+
+    /// How many bytes beyond a cut the reader of a stream must keep, to see all of a secret that spans the cut.
+    #[must_use]
+    pub fn margin_bytes(&self) -> usize {
+        (self.value_bytes_max * GROWTH_MAX).clamp(16 << 10, 1 << 20)
+    }
+
+    /// Returns `None` if the text contains no wanted secret.
+    pub fn redact(&self, text: &str, wanted: Wanted<'_>) -> Option<Redacted> {
+        self.replace(text, self.find(text, false, wanted))
+    }
+
+    /// Like [`Redactor::redact`], for a text whose end was cut off. It also hides each [`Part::Beginning`].
+    pub fn redact_cut(&self, text: &str, wanted: Wanted<'_>) -> Option<Redacted> {
+        self.replace(text, self.find(text.strip_suffix('…').unwrap_or(text), true, wanted))
+    }
+
+    /// Redacts a JSON text and keeps it valid JSON.
+    pub fn redact_json(&self, json: &str, wanted: Wanted<'_>) -> Option<Redacted> {
+        if self.find(json, false, wanted).is_empty() {
+            return None;
+        }
+        let (mut redacted, mut rest) = (Redacted::default(), json);
+        while let Some(first) = rest.chars().next() {
+            let length = match first {
+                '"' => end_of_string(rest),
+                '-' | '0'..='9' => rest
+                    .find(|c: char| !matches!(c, '-' | '+' | '.' | 'e' | 'E' | '0'..='9'))
+                    .unwrap_or(rest.len()),
+                _ => rest.find(|c: char| matches!(c, '"' | '-' | '0'..='9')).unwrap_or(rest.len()),
+            };
+            let (token, after) = rest.split_at(length);
+            let changed = match first {
+                '"' => self.redact(&read_string(token), wanted),
+                _ => self.secret_number(token).and_then(|number| self.redact(number, wanted)),
+            };
+            match changed {
+                Some(Redacted { text, names }) => {
+                    redacted.text.push_str(&serde_json::Value::from(text).to_string());
+                    redacted.names.extend(names);
+                }
+                None => redacted.text.push_str(token),
+            }
+            rest = after;
+        }
+        (!redacted.names.is_empty()).then_some(redacted)
+    }
+
+    /// Returns the text from `start` on, without the rest of a secret that begins before `start`.
+    #[must_use]
+    pub fn tail<'t>(&self, text: &'t str, mut start: usize) -> &'t str {
+        let near = &text[..text.floor_char_boundary(start + self.margin_bytes())];
+        for Found { place, .. } in self.find(near, false, &|_, _| true) {
+            if place.start < start {
+                start = start.max(place.end);
+            }
+        }
+        &text[text.ceil_char_boundary(start)..]
+    }
+
+    fn secret_number<'t>(&self, token: &'t str) -> Option<&'t str> {
+        let number = token.trim_start_matches('-');
+        [token, number.strip_suffix(".0").unwrap_or(number)]
+            .into_iter()
+            .find(|form| self.numbers.contains(*form))
+    }
+
+    /// Returns the occurrences in the order of their starts. They may overlap.
+    fn find(&self, text: &str, is_cut: bool, wanted: Wanted<'_>) -> Vec<Found> {
+        let search = |matcher: &Matcher, bytes: &[u8]| {
+            matcher.find(bytes, is_cut, &|secret, part| wanted(&self.names[secret], part))
+        };
+        let mut found = search(&self.plain, text.as_bytes());
+        found.extend(tokens(text, 0, is_cut));
+        let mut search_decoded = |matcher: &Matcher, decoded: &DecodedText| {
+            let (mut inside, mut offset) = (search(matcher, &decoded.bytes), 0);
+            for chunk in decoded.bytes.utf8_chunks() {
+                inside.extend(tokens(chunk.valid(), offset, is_cut && chunk.invalid().is_empty()));
+                offset += chunk.valid().len() + chunk.invalid().len();
+            }
+            // Keep only the matches that needed decoding, since the literal search covers the rest. Text
+            // without escapes could match a decoded secret without being the secret itself.
+            let original =
+                |one: Found| Some(Found { place: decoded.place(text, one.place)?, secret: one.secret });
+            found.extend(inside.into_iter().filter_map(original));
+        };
+        let colourless = text.contains(char::from(ESC)).then(|| DecodedText::of(text).without_colours());
+        if let Some(colourless) = &colourless {
+            search_decoded(&self.plain, colourless);
+        }
+        if self.has_escapes(text) {
+            // A colour code can split an escape, and can be escaped itself. A terminal's link can hold a secret.
+            for decoded in colourless.into_iter().chain([DecodedText::of(text)]).map(DecodedText::unescaped) {
+                search_decoded(&self.unquoted, &decoded);
+                if decoded.bytes.contains(&ESC) {
+                    search_decoded(&self.unquoted, &decoded.without_colours().unescaped());
+                }
+            }
+        }
+        found.sort_unstable_by_key(|one| one.place.start);
+        found
+    }
+
+    fn has_escapes(&self, text: &str) -> bool {
+        if self.names.is_empty() {
+            // No character of a token needs an escape, but JSON escapes the colour codes between them.
+            return text.contains('\\') && text.contains("\\u001");
+        }
+        ['\\', '%', '&'].into_iter().chain(self.has_space.then_some('+')).any(|sign| text.contains(sign))
+    }
+
+    fn replace(&self, text: &str, found: Vec<Found>) -> Option<Redacted> {
+        let (mut redacted, mut end) = (Redacted::default(), 0);
+        for Found { place, secret } in found {
+            if place.start >= end {
+                redacted.text.extend([&text[end..place.start], HIDDEN]);
+                end = place.start;
+            }
+            if place.end > end {
+                // The rest of the line keeps its colours.
+                redacted.text.extend(colour_codes(&text[end..place.end]).next_back());
+                end = place.end;
+            }
+            redacted.names.insert(secret.map(|secret| self.names[secret].clone()));
+        }
+        (end > 0).then(|| Redacted { text: redacted.text + &text[end..], names: redacted.names })
+    }
+}
+
+impl fmt::Debug for Redactor {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_set().entries(&self.names).finish()
+    }
+}
+
+impl Redacted {
+    /// The log line that reports the change. `place` names a value that later steps can read.
+    #[must_use]
+    pub fn notice(&self, place: &str) -> String {
+        let describe = |name: &Option<String>| {
+            name.as_ref().map_or("a token".to_owned(), |name| format!("the secret {name}"))
+        };
+        let secrets: Vec<String> = self.names.iter().map(describe).collect();
+        format!("{place} contained {}, so later steps read {HIDDEN} there", secrets.join(" and "))
+    }
+}
+
+/// Finds the credentials of `orc` in a text that begins at `offset`.
+fn tokens(text: &str, offset: usize, is_cut: bool) -> Vec<Found> {
+    // This test is several times faster than the search for positions.
+    if !text.contains("orc") {
+        return Vec::new();
+    }
+    let places = credential::find(text).chain(is_cut.then(|| credential::begun_at_end(text)).flatten());
+    places.map(|place| Found { place: offset + place.start..offset + place.end, secret: None }).collect()
+}

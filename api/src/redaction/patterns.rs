@@ -1,0 +1,113 @@
+//! The forms in which a secret is searched for, and the search itself.
+
+use aho_corasick::AhoCorasick;
+use base64::{Engine, engine::general_purpose::STANDARD_NO_PAD};
+
+use super::{Found, Part};
+
+/// Secrets shorter than this are not redacted, because they would match ordinary text.
+pub(super) const SECRET_BYTES_MIN: usize = 4;
+/// Base64 fragments shorter than this are not redacted, because long texts contain them by chance.
+const BASE64_MIN: usize = 6;
+/// The columns at which programs wrap lines of base64.
+const BASE64_COLUMNS: [usize; 2] = [64, 76];
+/// Patterns of up to this total size get an automaton. A large one would take seconds to build.
+const AUTOMATON_BYTES_MAX: usize = 4 << 10;
+/// A cut can leave this many bytes of an incomplete escape.
+const ESCAPE_BYTES_MAX: usize = 16;
+
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Pattern {
+    pub(super) bytes: Vec<u8>,
+    pub(super) secret: usize,
+    pub(super) part: Part,
+}
+
+/// Finds patterns of at least four bytes. It is quick to build, because each change of a secret rebuilds it.
+#[derive(Default)]
+pub(super) struct Matcher {
+    /// Sorted, so the patterns with the same first bytes are adjacent.
+    patterns: Vec<Pattern>,
+    /// Says for each [`slot`] whether a pattern may begin with these bytes.
+    beginnings: Vec<bool>,
+    /// Rules out most texts faster than the table does.
+    automaton: Option<AhoCorasick>,
+}
+
+impl Matcher {
+    pub(super) fn new(mut patterns: Vec<Pattern>) -> Matcher {
+        patterns.retain(|pattern| pattern.bytes.len() >= SECRET_BYTES_MIN);
+        if patterns.is_empty() {
+            return Matcher::default();
+        }
+        patterns.sort_unstable();
+        patterns.dedup();
+        let slots = (patterns.len() * 16).next_power_of_two();
+        let mut beginnings = vec![false; slots];
+        let all = || patterns.iter().map(|pattern| &pattern.bytes);
+        for pattern in all() {
+            beginnings[slot(pattern, slots)] = true;
+        }
+        let is_small = all().map(Vec::len).sum::<usize>() <= AUTOMATON_BYTES_MAX;
+        let automaton = is_small.then(|| AhoCorasick::new(all()).ok()).flatten();
+        Matcher { patterns, beginnings, automaton }
+    }
+
+    /// Returns the longest wanted match at each position.
+    pub(super) fn find(&self, text: &[u8], is_cut: bool, wanted: &dyn Fn(usize, Part) -> bool) -> Vec<Found> {
+        let mut found = Vec::new();
+        let rules_out = |automaton: &AhoCorasick| !is_cut && !automaton.is_match(text);
+        if self.patterns.is_empty() || self.automaton.as_ref().is_some_and(rules_out) {
+            return found;
+        }
+        for (start, beginning) in text.windows(SECRET_BYTES_MIN).enumerate() {
+            if !self.beginnings[slot(beginning, self.beginnings.len())] {
+                continue;
+            }
+            let rest = &text[start..];
+            let length = |pattern: &Pattern| {
+                if rest.starts_with(&pattern.bytes) && wanted(pattern.secret, pattern.part) {
+                    return Some(pattern.bytes.len());
+                }
+                // Comparing more bytes would let the author of a text guess a secret one character at a time.
+                let is_begun = is_cut && rest.len() < pattern.bytes.len() + ESCAPE_BYTES_MAX;
+                (is_begun && wanted(pattern.secret, Part::Beginning)).then_some(rest.len())
+            };
+            let first = self.patterns.partition_point(|pattern| pattern.bytes.as_slice() < beginning);
+            let candidates =
+                self.patterns[first..].iter().take_while(|pattern| pattern.bytes.starts_with(beginning));
+            let longest = candidates.filter_map(|pattern| Some((length(pattern)?, pattern.secret))).max();
+            found.extend(
+                longest.map(|(length, secret)| Found { place: start..start + length, secret: Some(secret) }),
+            );
+        }
+        found
+    }
+}
+
+/// Hashes the first four bytes to a number below `slots`, which is a power of two.
+fn slot(bytes: &[u8], slots: usize) -> usize {
+    let word = u64::from(u32::from_le_bytes([bytes[0], bytes[1], bytes[2], bytes[3]]));
+    (word.wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 32) as usize & (slots - 1)
+}
+
+/// Returns all base64 forms of a value. They cover the three possible alignments within a longer text, the
+/// standard and URL-safe alphabets, and line wrapping.
+pub(super) fn in_base64(value: &str) -> Vec<String> {
+    let whole = STANDARD_NO_PAD.encode(value);
+    let mut forms = vec![whole.clone()];
+    for before in 0..3 {
+        let text = STANDARD_NO_PAD.encode([&[0; 3][..before], value.as_bytes()].concat());
+        // Drop the base64 characters at both ends that depend on the surrounding bytes.
+        let (start, end) = ((before * 8).div_ceil(6), (before + value.len()) * 8 / 6);
+        forms.push(text[start..end].to_owned());
+    }
+    for columns in BASE64_COLUMNS.into_iter().filter(|columns| whole.len() > *columns) {
+        forms.extend(whole.as_bytes().chunks(columns).map(|line| String::from_utf8_lossy(line).into_owned()));
+    }
+    let url_safe = forms.iter().filter(|form| form.contains('+') || form.contains('/'));
+    let url_safe: Vec<String> = url_safe.map(|form| form.replace('+', "-").replace('/', "_")).collect();
+    forms.extend(url_safe);
+    forms.retain(|form| form.len() >= BASE64_MIN);
+    forms
+}

@@ -1,0 +1,48 @@
+//! Connects the output streams of a program to the attempt's log and to their tails. Both hide secrets.
+
+use std::env;
+
+use orc_client::TaskCtx;
+use orc_client::wire::LogStream;
+use tokio::process::Child;
+
+use super::lines::Lines;
+use super::tail::{Reader, Tail};
+use super::{Finished, OutputLog, Program, TAIL_BYTES};
+use crate::credentials;
+use crate::redaction::Redaction;
+
+/// Starts the readers of standard output and standard error.
+pub(super) fn read(child: &mut Child, program: &Program, ctx: &TaskCtx) -> (Reader, Reader) {
+    // The client of a container engine inherits all variables too, but its output is that of the container.
+    let inherits_all = !program.scrubbed && matches!(program.output_log, OutputLog::Nothing);
+    let passed = env::vars_os().filter(|variable| inherits_all || program.env.contains(variable));
+    let of_stderr = Redaction::with_credentials(ctx, &credentials::among(passed));
+    let of_stdout =
+        Redaction { keeps_json: matches!(program.output_log, OutputLog::Formatted(_)), ..of_stderr.clone() };
+    let stdout = Reader::start(
+        child.stdout.take().expect("stdout is piped"),
+        Tail::new(program.output_bytes, of_stdout.clone(), program.cutter.clone()),
+        Lines::of_output(ctx.clone(), &program.output_log, of_stdout),
+    );
+    let stderr = Reader::start(
+        child.stderr.take().expect("stderr is piped"),
+        Tail::new(TAIL_BYTES, of_stderr.clone(), program.cutter.clone()),
+        Some(Lines::new(ctx.clone(), LogStream::Stderr, of_stderr)),
+    );
+    (stdout, stderr)
+}
+
+/// Logs which secrets were hidden in the streams that become outputs. The node no longer finds them.
+pub(super) async fn report_hidden(finished: &Finished, log: &OutputLog, ctx: &TaskCtx) {
+    let notices = match log {
+        OutputLog::Nothing => return,
+        OutputLog::Lines => {
+            [finished.stdout.notice("the output `stdout`"), finished.stderr.notice("the output `stderr`")]
+        }
+        OutputLog::Formatted(_) => [finished.stdout.notice("the agent's output"), None],
+    };
+    for notice in notices.into_iter().flatten() {
+        ctx.log_in_turn(&LogStream::System, notice).await;
+    }
+}
