@@ -5,6 +5,7 @@ mod access;
 mod approval;
 mod args;
 mod artifacts;
+mod authority;
 mod batch;
 mod bench;
 #[cfg(feature = "integrations")]

@@ -16,7 +16,7 @@ use orc_client::{
 use serde::Serialize;
 
 use crate::{
-    Failure, Global, Out,
+    Failure, Global, Out, authority,
     connect::{self, Target},
     context::{self, ContextView},
     output::note,
@@ -57,7 +57,9 @@ pub(crate) async fn login(global: &Global, out: &Out, args: LoginArgs) -> Result
     let name = context_name(global, &saved, &context.addresses)?;
     let earlier = saved.by_name.get(&name).filter(|earlier| earlier.covers(&context.addresses[..1]));
     context.ca = earlier.and_then(|earlier| earlier.ca.clone());
-    context.ca = authority(global, &args, &context).await?;
+    let ca = authority(global, &args, &context).await?;
+    note_change(context.ca.as_deref(), ca.as_deref());
+    context.ca = ca;
     if !args.no_token {
         context.set_token(Some(&read_token()?));
     }
@@ -154,6 +156,15 @@ async fn authority(global: &Global, args: &LoginArgs, context: &Context) -> Resu
     result
 }
 
+/// Shows a changed authority before the token is read, so that the user can still stop.
+fn note_change(saved: Option<&str>, new: Option<&str>) {
+    if let [Some(saved), Some(new)] = [saved, new].map(|pem| pem.and_then(tls::fingerprint))
+        && saved != new
+    {
+        note(&format!("The authority of this context changes\n  from {saved}\n  to   {new}"));
+    }
+}
+
 async fn authority_of_node(
     node: &Client,
     args: &LoginArgs,
@@ -161,10 +172,17 @@ async fn authority_of_node(
 ) -> Result<Option<String>, Failure> {
     let address = &node.nodes()[0];
     if args.fingerprint.is_none() {
-        match node.probe(paths::HEALTHZ).await {
-            Ok(_) => return Ok(node.ca_pem()),
-            Err(error) if tls::is_untrusted(&error) => {}
-            Err(last) => return Err(Error::Unreachable { attempts: 1, executed: Some(false), last }.into()),
+        // `ORC_CA` may be newer than the saved authority.
+        let with_variable = Client::builder().nodes([address]).without_token().build()?;
+        let differs = with_variable.ca().is_some_and(|ca| Some(ca) != node.ca());
+        for node in [node].into_iter().chain(differs.then_some(&with_variable)) {
+            match node.probe(paths::HEALTHZ).await {
+                Ok(_) => return Ok(authority::replacement(node).await?.or_else(|| node.ca_pem())),
+                Err(error) if tls::is_untrusted(&error) => {}
+                Err(last) => {
+                    return Err(Error::Unreachable { attempts: 1, executed: Some(false), last }.into());
+                }
+            }
         }
     }
     // Only the certificate whose fingerprint is confirmed may be saved, whatever else the answer holds.

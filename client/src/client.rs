@@ -12,8 +12,7 @@ use crate::credential::{Credential, Token, TokenSource, withhold_reason};
 use crate::http::Call;
 use crate::leader::LeaderSearch;
 use crate::socket::Endpoint;
-#[cfg(feature = "tls")]
-use crate::tls::is_untrusted;
+use crate::untrusted::is_untrusted;
 use crate::wire::{SystemStatus, paths};
 use crate::{
     Approvals, Batches, Cluster, Components, Error, Events, Runs, Schedules, State, Tasks, Workflows,
@@ -97,7 +96,7 @@ impl ClientBuilder {
     }
 
     /// Adds trusted certificate authorities to the system's list. `ca` is either PEM text or the path of a
-    /// PEM file. The default is the value of `ORC_CA`.
+    /// PEM file, which is read again for each new connection. The default is the value of `ORC_CA`.
     #[cfg(feature = "tls")]
     #[must_use]
     pub fn ca(mut self, ca: impl Into<OsString>) -> Self {
@@ -285,11 +284,6 @@ impl ClientBuilder {
         self.ca = self.ca.take().or(context.ca.map(Into::into));
         Ok(())
     }
-}
-
-#[cfg(not(feature = "tls"))]
-fn is_untrusted(_: &dyn std::error::Error) -> bool {
-    false
 }
 
 /// Splits a comma-separated list of addresses and skips empty entries.

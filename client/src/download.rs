@@ -12,6 +12,7 @@ use tokio::time::{Instant, timeout};
 
 use crate::error::TransportError;
 use crate::http::{number, read_problem};
+use crate::untrusted::RejectedCertificate;
 use crate::wire::headers;
 use crate::{Client, Error, backoff};
 
@@ -36,6 +37,7 @@ impl Download {
         let deadline = Instant::now() + client.timeout();
         let nodes = u32::try_from(client.nodes().len()).unwrap_or(u32::MAX);
         let (mut position, mut attempts, mut refused_in_a_row) = (client.preferred(), 0, 0);
+        let mut rejected = RejectedCertificate::default();
         loop {
             let failure = match Self::try_node(client, position, target).await {
                 Ok(download) => return Ok(download),
@@ -54,7 +56,10 @@ impl Download {
             };
             if all_refused || !last.is_retryable() || !client.retries() || Instant::now() + pause >= deadline
             {
-                return Err(last);
+                return Err(rejected.explain(last));
+            }
+            if let Error::Unreachable { last, .. } = last {
+                rejected.record(last);
             }
             tokio::time::sleep(pause).await;
             position += 1;

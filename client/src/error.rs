@@ -12,13 +12,13 @@ pub enum Error {
     #[error("{0}")]
     Problem(Box<Problem>),
     /// No node answered before the deadline of the call.
-    #[error("no node answered in {attempts} attempts")]
+    #[error("no node answered in {attempts} attempts{}", crate::untrusted::reason(.last))]
     Unreachable {
         /// How many times the client tried to send the call.
         attempts: u32,
         /// `Some(false)` if the call had no effect, or `None` if the outcome is unknown.
         executed: Option<bool>,
-        /// The failure of the last attempt.
+        /// The failure of the last attempt, or of an earlier one in which a certificate was rejected.
         #[source]
         last: TransportError,
     },

@@ -11,6 +11,7 @@ use tokio::time::timeout;
 use crate::error::is_retryable;
 use crate::http::{is_refused, read_problem};
 use crate::sse::{SseEvent, SseParser};
+use crate::untrusted::RejectedCertificate;
 use crate::wire::headers;
 use crate::{Client, Error, backoff};
 
@@ -25,6 +26,7 @@ pub(crate) struct Feed {
     position: usize,
     /// The number of consecutive connections that delivered nothing.
     failures: u32,
+    rejected: RejectedCertificate,
     connection: Option<Connection>,
 }
 
@@ -38,7 +40,14 @@ impl Feed {
     /// is first read.
     pub(crate) fn new(client: Client, target: String) -> Self {
         let position = client.preferred();
-        Self { client, target, position, failures: 0, connection: None }
+        Self {
+            client,
+            target,
+            position,
+            failures: 0,
+            rejected: RejectedCertificate::default(),
+            connection: None,
+        }
     }
 
     /// Reads the next chunk from the connection and returns the events in it. If there is no connection, this
@@ -81,9 +90,13 @@ impl Feed {
                 Ok(Ok(response)) => response,
                 Ok(Err(error)) if self.is_refused_by_all(&error) => {
                     let (attempts, last) = (self.failures, error.into());
-                    return Err(Error::Unreachable { attempts, executed: Some(false), last });
+                    let error = Error::Unreachable { attempts, executed: Some(false), last };
+                    return Err(self.rejected.explain(error));
                 }
-                Ok(Err(_)) | Err(_) => {
+                failed => {
+                    if let Ok(Err(error)) = failed {
+                        self.rejected.record(error.into());
+                    }
                     self.position += 1;
                     return Ok(());
                 }

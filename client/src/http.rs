@@ -18,6 +18,7 @@ use crate::channel::{Answer, NoAnswer, Request};
 use crate::credential::{Credential, withhold_reason};
 use crate::error::{TransportError, is_retryable};
 use crate::leader::other_leader;
+use crate::untrusted::RejectedCertificate;
 use crate::wire::{self, Problem, headers};
 use crate::{Client, Error, socket};
 
@@ -210,6 +211,7 @@ impl Client {
         let (mut position, mut attempts, mut executed) = (self.preferred(), 0, Some(false));
         let nodes = u32::try_from(self.nodes().len()).unwrap_or(u32::MAX);
         let mut refused_in_a_row = 0;
+        let mut rejected = RejectedCertificate::default();
         loop {
             let remaining = deadline.saturating_duration_since(Instant::now());
             let failure = match self.attempt(position, call, remaining).await {
@@ -233,11 +235,14 @@ impl Client {
             let all_refused = refused_in_a_row >= nodes
                 && matches!(&failure, Failure::Transport { error, .. } if self.fails_when_refused(error));
             if !self.retries() || all_refused || !failure.allows_retry(call) {
-                return Err(final_error(failure, attempts, executed));
+                return Err(rejected.explain(final_error(failure, attempts, executed)));
             }
             let pause = failure.pause(attempts, nodes);
             if Instant::now() + pause >= deadline {
-                return Err(deadline_error(failure, timeout, attempts, executed));
+                return Err(rejected.explain(deadline_error(failure, timeout, attempts, executed)));
+            }
+            if let Failure::Transport { error, .. } = failure {
+                rejected.record(error);
             }
             tokio::time::sleep(pause).await;
             position += 1;

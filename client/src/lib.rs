@@ -34,6 +34,7 @@ mod state;
 mod tasks;
 #[cfg(feature = "tls")]
 pub mod tls;
+mod untrusted;
 mod wait;
 pub mod worker;
 mod workflows;

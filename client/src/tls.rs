@@ -2,8 +2,10 @@
 //! `ORC_CA`. The CA certificates are not loaded until the first handshake, so plain HTTP works without them.
 
 use std::ffi::{OsStr, OsString};
-use std::sync::{Arc, OnceLock};
+use std::path::Path;
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls::pki_types::pem::PemObject;
@@ -72,13 +74,24 @@ pub async fn fetch_unverified_authorities(address: &str) -> Result<Vec<String>, 
 pub(crate) fn config(ca: Option<OsString>) -> ClientConfig {
     let provider = Arc::new(aws_lc_rs::default_provider());
     let ca = ca.or_else(|| std::env::var_os("ORC_CA")).filter(|ca| !ca.is_empty());
-    let verifier = LazyVerifier { ca, provider: provider.clone(), loaded: OnceLock::new() };
-    ClientConfig::builder_with_provider(provider)
+    let can_change = ca.as_deref().is_some_and(is_file);
+    let verifier = LazyVerifier { ca, provider: provider.clone(), loaded: Mutex::default() };
+    let mut config = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .expect("the default provider supports the default versions")
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(verifier))
-        .with_no_client_auth()
+        .with_no_client_auth();
+    if can_change {
+        // A resumed session skips the check of the certificate, so it would outlast its authority.
+        config.resumption = rustls::client::Resumption::disabled();
+    }
+    config
+}
+
+/// Whether `ca` can be read again, unlike a pipe.
+fn is_file(ca: &OsStr) -> bool {
+    Path::new(ca).is_file()
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -89,28 +102,56 @@ enum AuthorityError {
     Unusable(rustls::Error),
 }
 
-/// Delegates certificate checks to the platform's verifier. That verifier is created on first use.
+/// Delegates certificate checks to the platform's verifier. That verifier is created on first use, and again
+/// when the CA file has changed.
 #[derive(Debug)]
 struct LazyVerifier {
     ca: Option<OsString>,
     provider: Arc<CryptoProvider>,
-    loaded: OnceLock<Verifier>,
+    loaded: Mutex<Option<Loaded>>,
+}
+
+#[derive(Debug)]
+struct Loaded {
+    own: Vec<CertificateDer<'static>>,
+    verifier: Arc<Verifier>,
 }
 
 impl LazyVerifier {
     /// Returns the verifier and loads it if needed. Errors are not cached, so a worker recovers if a missing
     /// CA file is added later.
-    fn get(&self) -> Result<&Verifier, rustls::Error> {
-        if let Some(verifier) = self.loaded.get() {
-            return Ok(verifier);
+    fn get(&self) -> Result<Arc<Verifier>, rustls::Error> {
+        let mut loaded = self.loaded.lock();
+        if let Some(loaded) = &*loaded {
+            return Ok(loaded.verifier.clone());
         }
-        let verifier = self.load().map_err(|error| OtherError(Arc::new(error)))?;
-        Ok(self.loaded.get_or_init(|| verifier))
+        let own = self.ca.as_deref().map_or(Ok(Vec::new()), read_authorities);
+        let first = own.and_then(|own| self.load(own)).map_err(|error| OtherError(Arc::new(error)))?;
+        Ok(loaded.insert(first).verifier.clone())
     }
 
-    fn load(&self) -> Result<Verifier, AuthorityError> {
-        let own = self.ca.as_deref().map(read_authorities).transpose()?.unwrap_or_default();
-        Verifier::new_with_extra_roots(own, self.provider.clone()).map_err(AuthorityError::Unusable)
+    /// Takes up a replaced CA file. While the file is missing or incomplete, the previous authorities apply.
+    fn reload(&self) {
+        if let Some(file) = self.ca.as_deref().filter(|ca| is_file(ca))
+            && let Some(loaded) = &mut *self.loaded.lock()
+        {
+            let next = match read_authorities(file) {
+                Ok(own) if own == loaded.own => return,
+                read => read.and_then(|own| self.load(own)),
+            };
+            match next {
+                Ok(next) => {
+                    tracing::info!(file = %file.display(), "the certificate authorities have changed");
+                    *loaded = next;
+                }
+                Err(error) => tracing::warn!(%error, "the previous certificate authorities stay in use"),
+            }
+        }
+    }
+
+    fn load(&self, own: Vec<CertificateDer<'static>>) -> Result<Loaded, AuthorityError> {
+        let verifier = Verifier::new_with_extra_roots(own.clone(), self.provider.clone());
+        Ok(Loaded { own, verifier: Arc::new(verifier.map_err(AuthorityError::Unusable)?) })
     }
 }
 
@@ -144,6 +185,7 @@ impl ServerCertVerifier for LazyVerifier {
         ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
+        self.reload();
         self.get()?.verify_server_cert(certificate, intermediates, name, ocsp_response, now)
     }
 

@@ -179,12 +179,13 @@ fn advertised_url(global: &Global) -> Option<String> {
     Some(toml::from_str::<toml::Table>(&text).ok()?.get("url")?.as_str()?.to_owned())
 }
 
-/// The certificate that the user of a new token should trust: the one that this client trusts, or else the
-/// cluster's own. A local key names no authority if the node serves the operator's own certificate.
+/// The certificate that the user of a new token should trust: the one that this client trusts unless it is
+/// retired, or else the cluster's own. A local key names no authority if the node serves the operator's own
+/// certificate.
 async fn authority(global: &Global, client: &Client) -> Result<Option<String>, Failure> {
     let trusted = client.ca_pem();
     if trusted.is_some() || global.local.is_some() {
-        return Ok(trusted);
+        return Ok(crate::authority::replacement(client).await?.or(trusted));
     }
     match client.access().ca().await {
         Ok(pem) => Ok(Some(pem)),

@@ -1,5 +1,6 @@
 //! `orc doctor`: collects facts about a cluster, and prints each problem with its fix.
 
+mod authority;
 mod checks;
 
 use std::time::{Duration, SystemTime};
@@ -64,7 +65,8 @@ struct Diagnosis {
 }
 
 pub(super) async fn run(global: &Global, out: &Out, args: &DoctorArgs) -> Result<(), Failure> {
-    let checks = checks::all(&with_timeout(global, collect(global)).await?);
+    let mut checks = checks::all(&with_timeout(global, collect(global)).await?);
+    checks.extend(with_timeout(global, authority::check(global)).await?);
     let status = checks.iter().map(|finding| finding.status).max().unwrap_or(Severity::Ok);
     let diagnosis = Diagnosis { status, checks };
     Failure::ignoring_closed_stdout(out.item(&diagnosis, status.name(), || text(&diagnosis.checks)))?;

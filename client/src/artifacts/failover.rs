@@ -6,6 +6,7 @@ use reqwest::{RequestBuilder, Response};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::http::read_problem;
+use crate::untrusted::{RejectedCertificate, is_untrusted};
 use crate::wire::codes;
 use crate::{Client, Error, TransportError, backoff};
 
@@ -19,11 +20,18 @@ pub(super) struct Failover {
     position: usize,
     failures: u32,
     failing_since: Option<Instant>,
+    rejected: RejectedCertificate,
 }
 
 impl Failover {
     pub(super) fn new(client: Client) -> Self {
-        Self { position: client.preferred(), client, failures: 0, failing_since: None }
+        Self {
+            position: client.preferred(),
+            client,
+            failures: 0,
+            failing_since: None,
+            rejected: RejectedCertificate::default(),
+        }
     }
 
     pub(super) fn node(&self) -> &str {
@@ -32,6 +40,7 @@ impl Failover {
 
     pub(super) fn record_progress(&mut self) {
         (self.failures, self.failing_since) = (0, None);
+        self.rejected = RejectedCertificate::default();
     }
 
     /// Moves to the next node, or returns the error if the transfer must give up. Each node is tried at
@@ -47,9 +56,16 @@ impl Failover {
         self.failures += 1;
         let is_late = self.failing_since.get_or_insert_with(Instant::now).elapsed() >= patience;
         if !self.client.retries() || !error.is_retryable() || (is_late && self.failures >= nodes) {
-            return Err(error);
+            return Err(self.rejected.explain(error));
         }
-        tracing::debug!(node = self.node(), %error, "a transfer failed and is tried again");
+        if self.failures <= nodes && is_untrusted(&error) {
+            tracing::warn!(node = self.node(), %error, "the node's certificate is not trusted: check ORC_CA");
+        } else {
+            tracing::debug!(node = self.node(), %error, "a transfer failed and is tried again");
+        }
+        if let Error::Unreachable { last, .. } = error {
+            self.rejected.record(last);
+        }
         if self.failures.is_multiple_of(nodes) {
             sleep(backoff::pause(self.failures / nodes - 1)).await;
         }

@@ -11,7 +11,7 @@ use super::support::Secured;
 use crate::node::WAIT_TIMEOUT;
 
 /// Runs `[NAME=VALUE…] ARGUMENTS…` in a home folder of the test. Checks the exit code, and that no token is printed.
-async fn orc(cluster: &Secured, line: &str, input: &str, code: i32) -> String {
+pub async fn orc(cluster: &Secured, line: &str, input: &str, code: i32) -> String {
     let mut command = Command::new(env!("CARGO_BIN_EXE_orc"));
     command.env_clear().env("HOME", cluster.folder.path()).current_dir(&cluster.folder).kill_on_drop(true);
     command.envs(line.split(' ').map_while(|word| word.split_once('=')));
@@ -31,7 +31,7 @@ async fn orc(cluster: &Secured, line: &str, input: &str, code: i32) -> String {
     text.trim().to_owned()
 }
 
-fn login(cluster: &Secured) -> String {
+pub fn login(cluster: &Secured) -> String {
     format!("login {} --fingerprint {}", cluster.url(0), fingerprint(&cluster.ca).expect("a certificate"))
 }
 

@@ -16,6 +16,7 @@ mod limits;
 mod matrix;
 mod permissions;
 mod redaction;
+mod retired_authority;
 mod secret_pieces;
 mod secrets;
 pub mod support;
