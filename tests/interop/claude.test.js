@@ -276,6 +276,22 @@ test("a worker that does not know budgets gets no step with a budget", async (t)
   await cluster.call("POST", `/runs/${runId}/terminate`, {});
 });
 
+testEachCli("the worker's API key is hidden in the log and the output", async (t, cli) => {
+  const key = "dummy-4f9c1b7e2d8a6053";
+  const api = await startClaudeApi(t, ({ turn, toolResults }) =>
+    turn === 0 ? bash("printenv ANTHROPIC_API_KEY") : { text: `The key is ${toolResults[0]}` },
+  );
+  startWorker(t, { ...claudeEnvironment(api, cli), ANTHROPIC_API_KEY: key });
+  const run = await runToEnd({ steps: [agent("plain"), agent("metered", { budget: 1 })] });
+
+  assert.equal(run.status, "completed", run.error?.message);
+  assert.ok(sent(api).includes(key), "the agent has read the key");
+  for (const text of [JSON.stringify(run), await log(run.id, "plain"), await log(run.id, "metered")]) {
+    assert.match(text, /The key is /);
+    assert.ok(!text.includes(key), "the key is hidden");
+  }
+});
+
 test("concurrent and repeated reports count once, and only while their attempt runs", async () => {
   const count = 12;
   const labels = { "orc.budget": "1", own: "1" };
