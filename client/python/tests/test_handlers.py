@@ -5,6 +5,7 @@ from __future__ import annotations
 import functools
 import json
 import sys
+import traceback
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta, timezone
 from enum import Enum
@@ -107,6 +108,14 @@ def test_a_payload_that_does_not_fit_is_named(annotation, payload, reason):
         convert(annotation, payload)
     assert (raised.value.code, raised.value.retryable) == ("INVALID_PAYLOAD", False)
     assert reason in raised.value.message
+
+
+@pytest.mark.parametrize("annotation", [int, dict[str, int], Model])
+def test_a_payload_error_quotes_no_piece_of_a_secret(annotation):
+    payload = {"learningRate": "hunter2-" * 10}
+    with pytest.raises(TaskError) as raised:
+        convert(annotation, payload)
+    assert "hunter2" not in "".join(traceback.format_exception(raised.type, raised.value, None))
 
 
 def generator(payload):

@@ -150,8 +150,15 @@ def _expect(value: Any, place: str, expected: str, *kinds: type) -> Any:
     return value
 
 
+class _Brief(reprlib.Repr):
+    """Quotes a text whole or not at all, because a node cannot hide the pieces of a secret."""
+
+    def repr_str(self, text: str, _level: int) -> str:
+        return repr(text) if len(text) <= self.maxstring else f"a text of {len(text)} characters"
+
+
 def _mismatch(value: Any, place: str, expected: str) -> ValueError:
-    return ValueError(f"{place} must be {expected}, not {reprlib.repr(value)}")
+    return ValueError(f"{place} must be {expected}, not {_Brief().repr(value)}")
 
 
 def _parsed(parse: Callable[[Any], Any], expected: str, *kinds: type) -> Converter:
@@ -210,5 +217,13 @@ def _mapping(item: Converter) -> Converter:
 
 def _model(kind: Any) -> Converter:
     kind.model_rebuild()
-    # Strict models accept dates and enums only from JSON text.
-    return lambda value, _: kind.model_validate_json(json.dumps(value))
+
+    def convert(value: Any, _: str) -> Any:
+        try:
+            # Strict models accept dates and enums only from JSON text.
+            return kind.model_validate_json(json.dumps(value))
+        except ValueError as error:
+            # Pydantic quotes both ends of a long value, which may be pieces of a secret.
+            raise ValueError(re.sub(r", input_value=.*\.\.\..*(?=, input_type=)", "", str(error))) from None
+
+    return convert
