@@ -108,6 +108,9 @@ impl Cluster {
                 .then_some(())
         })
         .await;
+        // A node already votes in the joint membership. This call returns once that change has ended.
+        eventually("the promotion ends", async || self.running().next()?.promote(NodeId(id)).await.ok())
+            .await;
         self.places.len() - 1
     }
 

@@ -264,6 +264,8 @@ async fn a_leader_without_a_majority_does_not_deny_that_a_node_is_a_member() {
     let mut cluster = Cluster::of(3).await;
     let leader = cluster.leader().await;
     for place in (0..3).filter(|place| *place != leader) {
+        // A dropped node can still answer for a moment.
+        cluster.places[place].node().shutdown().await;
         cluster.places[place].kill();
     }
     // The others could have elected a new leader, which admitted this node.
