@@ -165,7 +165,7 @@ bench-libraries: setup-release ## workers in Rust, JavaScript and Python: tasks 
 	cargo build --release -p orc-node --bin orc
 	@$(PYTHON) tools/bench_libraries.py --binary $(TARGET_DIR)/release/orc $(ARGS)
 
-coverage: setup ## line coverage of all tests, by package, about 10 minutes; fails below 90 %
+coverage: setup ## line coverage of the Rust tests and of `interop`, by package, about 30 minutes; fails below 90 %
 	@tools/with_docker.sh $(PYTHON) tools/coverage.py $(ARGS)
 
 docker-demo: ## three containers, a run completed, a node killed and back (needs a Docker Engine)

@@ -2,13 +2,14 @@
 """Measures line coverage by package, and exits with status 1 if it is below the required minimum.
 
 Counters are kept in memory-mapped files, so nodes that a test kills still contribute coverage.
-Needs cargo-nextest, and llvm-cov and llvm-profdata of the compiler's LLVM: from `rustup component add llvm-tools`, or on PATH.
+Needs cargo-nextest, and llvm-cov and llvm-profdata of the compiler's LLVM: from `rustup component add llvm-tools`, or first on PATH.
 Arguments are passed to cargo, such as `-p orc-domain` for one package.
 """
 
 import json
 import os
 import pathlib
+import shlex
 import shutil
 import subprocess
 import sys
@@ -41,13 +42,24 @@ def measure(arguments: list[str]) -> str:
     build += ["--no-run", "--message-format=json-render-diagnostics"]
     messages = subprocess.check_output(["cargo", *build, *arguments], cwd=ROOT, env=env).splitlines()
     programs = [f"--object={path}" for message in messages if (path := json.loads(message).get("executable"))]
-    if subprocess.run(["cargo", *run, *arguments], cwd=ROOT, env=env, check=False).returncode != 0:
+    statuses = [subprocess.call(["cargo", *run, *arguments], cwd=ROOT, env=env)]
+    if not arguments:
+        statuses.append(run_interop(counters / "orc", env["LLVM_PROFILE_FILE"]))
+    if any(statuses):
         print("some tests failed; the coverage includes the lines that they ran", file=sys.stderr)
     merged = counters / "merged.profdata"
     subprocess.check_call([profdata, "merge", "--sparse", "--failure-mode=all", "-o", merged, *counters.glob("*.profraw")])
     export = [cov, "export", "--format=lcov", "--skip-functions", f"--instr-profile={merged}", *programs, "--sources"]
     OUT.write_bytes(subprocess.check_output(export + [str(ROOT / package / "src") for package in PACKAGES]))
     return OUT.read_text()
+
+
+def run_interop(wrapper: pathlib.Path, counters: str) -> int:
+    """Runs the tests of the integrations. They clear the environment of `orc`, so a script names the counters."""
+    program = shlex.quote(str(OUT.parent / "debug/orc"))
+    wrapper.write_text(f'#!/bin/sh\nLLVM_PROFILE_FILE={shlex.quote(counters)} exec {program} "$@"\n')
+    wrapper.chmod(0o755)
+    return subprocess.call(["make", "interop", f"ORC_BIN={wrapper}"], cwd=ROOT)
 
 
 def is_test(path):
