@@ -109,6 +109,7 @@ mod state;
 mod step_report;
 mod tasks;
 pub mod trace;
+mod waits;
 mod workflows;
 mod workspaces;
 
@@ -140,6 +141,7 @@ pub use spending::*;
 pub use state::*;
 pub use step_report::*;
 pub use tasks::*;
+pub use waits::*;
 pub use workflows::*;
 pub use workspaces::*;
 

@@ -14,6 +14,8 @@ pub const RUNS: &str = "/api/v1/runs";
 pub const RUN: &str = "/api/v1/runs/{id}";
 /// `GET` waits for a run to end. If `timeout` expires first, the answer is the current state of the run.
 pub const RUN_WAIT: &str = "/api/v1/runs/{id}/wait";
+/// `POST` waits until one of many runs and tasks has ended.
+pub const WAIT: &str = "/api/v1/wait";
 /// `POST` cancels a run.
 pub const RUN_CANCEL: &str = "/api/v1/runs/{id}/cancel";
 /// `POST` pauses a run.

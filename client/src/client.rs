@@ -13,6 +13,7 @@ use crate::http::Call;
 use crate::leader::LeaderSearch;
 use crate::socket::Endpoint;
 use crate::untrusted::is_untrusted;
+use crate::wait::Waits;
 use crate::wire::{SystemStatus, paths};
 use crate::{
     Approvals, Batches, Cluster, Components, Error, Events, Runs, Schedules, State, Tasks, Workflows,
@@ -67,6 +68,7 @@ struct Inner {
     fails_when_refused: bool,
     /// Whether any node has answered so far.
     answered: AtomicBool,
+    waits: Waits,
 }
 
 /// The settings of a new [`Client`]. See [`Client::builder`].
@@ -263,6 +265,7 @@ impl ClientBuilder {
             retries: self.retries,
             fails_when_refused: self.fails_when_refused,
             answered: AtomicBool::new(false),
+            waits: Waits::new(),
         };
         Ok(Client { inner: Arc::new(inner) })
     }
@@ -512,6 +515,7 @@ impl Client {
             leader: self.inner.leader.clone(),
             index_seen: self.index_seen().into(),
             answered: true.into(),
+            waits: Waits::new(),
             ..*self.inner
         };
         Client { inner: Arc::new(inner) }
@@ -580,6 +584,10 @@ impl Client {
 
     pub(crate) fn prefer(&self, position: usize) {
         self.inner.leader.prefer(position % self.inner.nodes.len());
+    }
+
+    pub(crate) fn waits(&self) -> &Waits {
+        &self.inner.waits
     }
 
     pub(crate) fn index_seen(&self) -> u64 {

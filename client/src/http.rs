@@ -39,6 +39,8 @@ pub(crate) struct Call {
     server_wait: Duration,
     /// If set, the call is retried only if the failed attempt definitely had no effect.
     once: bool,
+    /// If set, the call is dropped if it needs a connection while waits hold all of theirs.
+    is_optional: bool,
 }
 
 impl Call {
@@ -76,7 +78,15 @@ impl Call {
 
     fn new(method: Method, path: impl Into<String>) -> Self {
         let (target, headers) = (path.into(), Vec::new());
-        Self { method, target, body: None, headers, server_wait: Duration::ZERO, once: false }
+        Self {
+            method,
+            target,
+            body: None,
+            headers,
+            server_wait: Duration::ZERO,
+            once: false,
+            is_optional: false,
+        }
     }
 
     pub(crate) fn json<B: Serialize>(mut self, body: &B) -> Result<Self, Error> {
@@ -113,6 +123,11 @@ impl Call {
 
     pub(crate) fn once(mut self) -> Self {
         self.once = true;
+        self
+    }
+
+    pub(crate) fn optional(mut self) -> Self {
+        self.is_optional = true;
         self
     }
 
@@ -206,6 +221,11 @@ impl Client {
     }
 
     async fn send(&self, call: &Call) -> Result<Bytes, Error> {
+        self.try_send(call).await.map(Option::unwrap_or_default)
+    }
+
+    /// Returns `None` only if an optional call was dropped.
+    pub(crate) async fn try_send(&self, call: &Call) -> Result<Option<Bytes>, Error> {
         let timeout = self.timeout() + call.server_wait;
         let deadline = Instant::now() + timeout;
         let (mut position, mut attempts, mut executed) = (self.preferred(), 0, Some(false));
@@ -217,7 +237,7 @@ impl Client {
             let failure = match self.attempt(position, call, remaining).await {
                 Ok(body) => {
                     // A call that did not fail over must not undo a search that has ended in the meantime.
-                    if attempts > 0 {
+                    if attempts > 0 && body.is_some() {
                         self.prefer(position);
                     }
                     return Ok(body);
@@ -249,7 +269,12 @@ impl Client {
         }
     }
 
-    async fn attempt(&self, position: usize, call: &Call, remaining: Duration) -> Result<Bytes, Failure> {
+    async fn attempt(
+        &self,
+        position: usize,
+        call: &Call,
+        remaining: Duration,
+    ) -> Result<Option<Bytes>, Failure> {
         let begun = Instant::now();
         let limits = |remaining: Duration| AttemptLimits {
             begun: Instant::now(),
@@ -259,10 +284,15 @@ impl Client {
         };
         let answer = match self.over_channel(position, call, limits(remaining)).await {
             Some(answer) => answer?,
-            None => self
-                .over_http(position, call, limits(remaining.saturating_sub(begun.elapsed())))
-                .await
-                .map_err(|error| Failure::Transport { is_refused: error.is_refused(), error })?,
+            None => {
+                let connection = call.is_optional.then(|| self.waits().connection());
+                if matches!(connection, Some(None)) {
+                    return Ok(None);
+                }
+                self.over_http(position, call, limits(remaining.saturating_sub(begun.elapsed())))
+                    .await
+                    .map_err(|error| Failure::Transport { is_refused: error.is_refused(), error })?
+            }
         };
         self.record_answer();
         let Answer { status, index, retry_after, leader, body } = answer;
@@ -282,7 +312,7 @@ impl Client {
         if call.is_mutation() {
             self.record_index(index.unwrap_or(0));
         }
-        Ok(body)
+        Ok(Some(body))
     }
 
     /// Sends a call over the node's channel. Returns `None` if the call must use plain HTTP instead.

@@ -22,6 +22,7 @@ mod feed;
 mod http;
 mod leader;
 mod logs;
+mod parked_waits;
 mod ping;
 mod progress;
 mod runs;

@@ -11,12 +11,12 @@ use tokio::time::Instant;
 
 use crate::http::{BoxedCall, Call};
 use crate::logs::{self, LogFollower};
-use crate::wait::{LONG_POLL_MAX, millis, wait_until};
+use crate::wait::{LONG_POLL_MAX, start_and_wait, wait_until};
 use crate::wire::trace::TraceContext;
 use crate::wire::{
     self, ChildView, Explanation, ItemView, ItemsQuery, LogPage, LogsQuery, Page, PageQuery, Priority, Raw,
     Reason, RerunRun, RetryRun, RunChanged, RunGraph, RunReport, RunStarted, RunStatus, RunSummary, RunView,
-    RunsQuery, StartQuery, StartRun, StepView, headers, paths,
+    RunsQuery, StartRun, StepView, headers, paths,
 };
 use crate::{Client, Error};
 
@@ -500,9 +500,7 @@ impl IntoFuture for RunWait {
                 WaitTarget::Run(id) => id,
                 WaitTarget::Start(start) => {
                     let wait = self.timeout.map_or(LONG_POLL_MAX, |timeout| timeout.min(LONG_POLL_MAX));
-                    let query = StartQuery { wait: Some(millis(wait)) };
-                    let view: RunView =
-                        self.client.call(shaped(start.call()?).query(&query).server_wait(wait)).await?;
+                    let view = start_and_wait(&self.client, shaped(start.call()?), wait).await?;
                     if view.status.is_terminal() {
                         return Ok(RunResult { view });
                     }
@@ -511,7 +509,9 @@ impl IntoFuture for RunWait {
             };
             let poll = shaped(Call::get(paths::fill(paths::RUN_WAIT, &id)));
             let ended = |view: &RunView| view.status.is_terminal();
-            wait_until(&self.client, poll, begun, self.timeout, ended).await.map(|view| RunResult { view })
+            wait_until(&self.client, &id, poll, begun, self.timeout, ended)
+                .await
+                .map(|view| RunResult { view })
         })
     }
 }

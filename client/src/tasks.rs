@@ -469,7 +469,7 @@ impl IntoFuture for TaskWait {
         Box::pin(async move {
             let path = paths::fill(paths::TASK_WAIT, &self.id);
             let ended = |view: &TaskView| view.status.is_terminal();
-            wait_until(&self.client, Call::get(path), Instant::now(), self.timeout, ended)
+            wait_until(&self.client, &self.id, Call::get(path), Instant::now(), self.timeout, ended)
                 .await
                 .map(|view| TaskResult { view })
         })

@@ -36,7 +36,10 @@ class Proxy:
         self._loses_result = False
         self._cut_mark: bytes | None = None
         self._reads_are_stale = False
+        self._hidden: tuple[str, ...] = ()
         self.fault_count = 0
+        # The most connections that were open at the same time.
+        self.connection_peak = 0
         self._listener = socket.create_server(("127.0.0.1", 0))
         self.url = f"http://127.0.0.1:{self._listener.getsockname()[1]}"
         threading.Thread(target=self._accept, daemon=True).start()
@@ -60,6 +63,10 @@ class Proxy:
     def make_reads_stale(self) -> None:
         """Adds `consistency=stale` to reads of state keys."""
         self._reads_are_stale = True
+
+    def hide(self, *paths: str) -> None:
+        """Makes the node answer 404 at these paths."""
+        self._hidden = paths
 
     def point_to(self, node: Node | None) -> None:
         """Breaks all connections. New ones go to `node`, or break at once if it is `None`."""
@@ -85,6 +92,8 @@ class Proxy:
                 link.close()
                 return
             self._links.append(link)
+            self._links = [each for each in self._links if each.node.fileno() != -1]
+            self.connection_peak = max(self.connection_peak, len(self._links))
         for forward in (self._forward_requests, self._forward_answers):
             threading.Thread(target=link.run, args=[forward], daemon=True).start()
 
@@ -124,6 +133,8 @@ class Proxy:
 
     def _inspect(self, link: "Link", request: Request) -> Request:
         self._requests.append(request)
+        if request.target.partition("?")[0] in self._hidden:
+            return replace(request, target="/api/v1/hidden")
         if request.method != "GET" and self._loses_answer:
             self._loses_answer, link.loses_answer = False, True
         if request.method == "GET" and self._reads_are_stale and "/state/keys/" in request.target:

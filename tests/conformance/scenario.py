@@ -34,6 +34,10 @@ class Scenario:
         client.call("connect", nodes=nodes, **settings)
         return client
 
+    def stop_client_afterwards(self) -> None:
+        """For a scenario that leaves calls running."""
+        self._cleanup.callback(self._library.stop_client)
+
     def worker(self, cluster: Cluster, nodes: Sequence[str] = (), **variables: str) -> Worker:
         """Starts a worker at `nodes`, by default at all nodes of the cluster."""
         variables["ORC_ADDR"] = ",".join(nodes or cluster.urls)

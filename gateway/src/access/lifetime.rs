@@ -32,6 +32,7 @@ pub fn may_wait(call: &Call) -> bool {
         paths::RUNS => call.method == Method::POST && !call.query.is_empty(),
         paths::RUN_WAIT
         | paths::TASK_WAIT
+        | paths::WAIT
         | paths::COMPONENT_POLL
         | paths::COMPONENT_MESSAGES
         | paths::COMPONENTS_BROADCAST => true,

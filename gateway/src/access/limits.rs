@@ -19,7 +19,7 @@ use crate::{
         refusals::Reason,
     },
     http::{call::Call, paging, problem::Refusal},
-    runs::approval_view::ApprovalId,
+    runs::{approval_view::ApprovalId, wait_any},
 };
 
 /// The patterns that a limited caller may reach. An empty list allows nothing.
@@ -56,9 +56,12 @@ impl<'a> Reach<'a> {
     fn includes(&self, scope: Scope, is_task: bool) -> bool {
         match scope {
             Scope::Cluster => true,
-            Scope::Run | Scope::Signal | Scope::RunEvents | Scope::EventList | Scope::Artifact => {
-                is_task || !self.started.is_empty()
-            }
+            Scope::Run
+            | Scope::Signal
+            | Scope::RunEvents
+            | Scope::EventList
+            | Scope::Artifact
+            | Scope::Awaited => is_task || !self.started.is_empty(),
             Scope::Start | Scope::Workflow | Scope::RunList => !self.started.is_empty(),
             Scope::Rerun | Scope::Schedule | Scope::Approval | Scope::ApprovalList => {
                 !self.controlled.is_empty()
@@ -107,6 +110,7 @@ impl Gateway {
         match caller.endpoint.scope {
             // The check of the route's need has decided.
             Scope::Cluster => Ok(()),
+            Scope::Awaited => self.check_awaited(call, reach.started).await,
             Scope::Run | Scope::Signal => self.check_run(call, call.run_id().ok(), workflows).await,
             Scope::Rerun => {
                 self.check_run(call, call.run_id().ok(), workflows).await?;
@@ -169,7 +173,7 @@ impl Gateway {
 
     async fn check_run(&self, call: &Call, id: Option<RunId>, workflows: &[Text]) -> Result<(), Refusal> {
         let endpoint = call.caller.endpoint;
-        let reads = endpoint.method == Method::GET;
+        let reads = endpoint.method == Method::GET || endpoint.scope == Scope::Awaited;
         let mut next = self.limited_run(call, id).await?;
         while let Some(run) = next {
             if let Some(grant) = call.caller.task() {
@@ -189,6 +193,13 @@ impl Gateway {
                 .await?;
         }
         Err(beyond(&call.caller, if reads { "read this run" } else { "change this run" }))
+    }
+
+    async fn check_awaited(&self, call: &Call, workflows: &[Text]) -> Result<(), Refusal> {
+        for id in wait_any::ids(call)? {
+            self.check_run(call, id.parse().ok(), workflows).await?;
+        }
+        Ok(())
     }
 
     async fn check_schedule(&self, call: &Call, workflows: &[Text]) -> Result<(), Refusal> {

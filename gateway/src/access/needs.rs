@@ -57,6 +57,8 @@ pub enum Scope {
     EventList,
     /// The workflows in the query.
     RunList,
+    /// The runs in the body.
+    Awaited,
     /// The workflow in the body.
     Start,
     /// The workflow in the path.

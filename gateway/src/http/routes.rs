@@ -69,6 +69,7 @@ pub static ROUTES: &[Route] = routes! {
     paths::RUNS => GET [Read, RunList] runs::list, POST [Write, Start] @adds runs_start::start;
     paths::RUN => GET [Read, Run] runs::get, DELETE [Operate] runs::delete;
     paths::RUN_WAIT => GET [Read, Run] runs::wait;
+    paths::WAIT => POST [Read, Awaited] runs::wait_any::wait;
     paths::RUN_STEPS => GET [Read, Run] runs::steps;
     paths::RUN_CANCEL => POST [Write, Run] runs::cancel;
     paths::RUN_PAUSE => POST [Write, Run] runs::pause;

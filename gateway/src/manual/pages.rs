@@ -122,6 +122,7 @@ pub static PAGES: &[(&str, &str)] = pages![
     "internals/decisions/047-released-interfaces-only-grow.md",
     "internals/decisions/050-secrets-are-hidden-before-a-cut.md",
     "internals/decisions/051-agents-share-a-home-and-the-leader-guards-prompts.md",
+    "internals/decisions/053-many-waits-share-two-calls.md",
     "internals/decisions/README.md",
     "internals/javascript-api.md",
     "internals/reliability.md",

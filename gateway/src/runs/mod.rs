@@ -24,6 +24,7 @@ mod step_task;
 pub mod steps;
 pub mod trace;
 pub mod view;
+pub mod wait_any;
 pub mod waiters;
 pub mod waiting_view;
 

@@ -16,6 +16,12 @@ pub enum Subject {
     Task(TaskId),
 }
 
+impl Subject {
+    pub fn ended_by(event: &Event) -> impl Iterator<Item = Subject> {
+        event.ended_run().map(Subject::Run).into_iter().chain(event.ended_task().map(Subject::Task))
+    }
+}
+
 /// One sender for each awaited run or task. Dropping the sender wakes the waiting calls.
 type Waiting = BTreeMap<Subject, watch::Sender<()>>;
 
@@ -52,12 +58,7 @@ impl Waiters {
 
     /// If the event ends a run or task, wakes the calls that are waiting for that run or task.
     pub fn notify(&self, event: &Event) {
-        if let Some(run) = event.ended_run() {
-            self.wake(Subject::Run(run));
-        }
-        if let Some(task) = event.ended_task() {
-            self.wake(Subject::Task(task));
-        }
+        Subject::ended_by(event).for_each(|subject| self.wake(subject));
     }
 }
 

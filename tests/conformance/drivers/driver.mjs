@@ -1,11 +1,14 @@
 // The driver of the JavaScript library. ../README.md describes its protocol.
 
+import { EventEmitter, on } from 'node:events';
 import { existsSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Client, OrcError, TaskError, Worker } from '../../../client/js/src/orchestrator/index.js';
 
 let client;
+const waits = new EventEmitter();
+const ends = on(waits, 'end');
 
 const operations = {
   connect({ nodes, token, tokenFile, ca, timeout }) {
@@ -23,6 +26,15 @@ const operations = {
     client.tasks.schedule({ name, action, payload }, { idempotencyKey }),
   waitRun: async ({ id }) => (await client.runs.wait(id)).status,
   waitTask: async ({ id }) => (await client.tasks.wait(id)).status,
+  beginWaits({ ids }) {
+    for (const id of ids) {
+      client.tasks.wait(id).then(
+        ({ status }) => waits.emit('end', id, status),
+        ({ code }) => waits.emit('end', id, code),
+      );
+    }
+  },
+  nextEnd: async () => (await ends.next()).value,
   cancelRun: ({ id }) => client.runs.cancel(id),
   cancelTask: ({ id }) => client.tasks.cancel(id),
   send: ({ component, type, payload }) => client.components.send(component, type, payload),

@@ -5,7 +5,9 @@ from __future__ import annotations
 import asyncio
 import itertools
 import json
+import queue
 import sys
+import threading
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
@@ -13,6 +15,9 @@ from typing import Any
 from orc import Context, OrcError, Orchestrator, OrchestratorSync, TaskError, Worker, message, task
 
 POLL_INTERVAL = 0.02
+
+# The outcomes of the waits that `beginWaits` has started.
+ends: queue.SimpleQueue[tuple[str, str]] = queue.SimpleQueue()
 
 # Each operation has a call, which works on both clients, and a function that writes its result or each item.
 OPERATIONS: dict[str, tuple[Callable[[Any, dict[str, Any]], Any], Callable[[Any], Any]]] = {
@@ -69,6 +74,13 @@ def answer_sync() -> None:
         try:
             if request["op"] == "connect":
                 orc, result = OrchestratorSync(**client_settings(request)), None
+            elif request["op"] == "beginWaits":
+                threading.stack_size(512 << 10)
+                for id in request["ids"]:
+                    threading.Thread(target=wait_sync, args=[orc, id], daemon=True).start()
+                result = None
+            elif request["op"] == "nextEnd":
+                result = ends.get()
             elif "count" in request:
                 call, show = OPERATIONS[request["op"]]
                 with call(orc, request) as items:
@@ -84,12 +96,17 @@ def answer_sync() -> None:
 
 
 async def answer_async() -> None:
-    orc = None
+    orc, waits = None, []
     while line := await asyncio.to_thread(sys.stdin.buffer.readline):
         request = json.loads(line)
         try:
             if request["op"] == "connect":
                 orc, result = Orchestrator(**client_settings(request)), None
+            elif request["op"] == "beginWaits":
+                waits += [asyncio.create_task(wait_async(orc, id)) for id in request["ids"]]
+                result = None
+            elif request["op"] == "nextEnd":
+                result = await asyncio.to_thread(ends.get)
             elif "count" in request:
                 call, show = OPERATIONS[request["op"]]
                 async with call(orc, request) as items:
@@ -102,6 +119,20 @@ async def answer_async() -> None:
             write(ok=result)
         except OrcError as error:
             write_error(error)
+
+
+def wait_sync(orc: Any, id: str) -> None:
+    try:
+        ends.put((id, orc.tasks.handle(id).wait().status))
+    except OrcError as error:
+        ends.put((id, error.code))
+
+
+async def wait_async(orc: Any, id: str) -> None:
+    try:
+        ends.put((id, (await orc.tasks.handle(id).wait()).status))
+    except OrcError as error:
+        ends.put((id, error.code))
 
 
 def client_settings(request: dict[str, Any]) -> dict[str, Any]:

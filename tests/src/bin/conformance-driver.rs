@@ -8,6 +8,7 @@ use futures::{Stream, StreamExt};
 use orc_client::{Client, Error, Problem, TaskCtx, TaskError, Worker, WorkerError, Workflow};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
+use tokio::task::JoinSet;
 
 const HOLD_TICK: Duration = Duration::from_millis(20);
 
@@ -21,6 +22,8 @@ enum Request {
     Schedule { name: String, action: String, payload: Value, idempotency_key: Option<String> },
     WaitRun { id: String },
     WaitTask { id: String },
+    BeginWaits { ids: Vec<String> },
+    NextEnd,
     CancelRun { id: String },
     CancelTask { id: String },
     Send { component: String, r#type: String, payload: Value },
@@ -63,7 +66,7 @@ async fn main() -> Result<ExitCode> {
 }
 
 async fn answer_requests() -> Result<()> {
-    let mut client = None;
+    let (mut client, mut waits) = (None, JoinSet::new());
     // Reading blocks only the main thread. The library's tasks run on the other one.
     for line in std::io::stdin().lines() {
         let answer = match serde_json::from_str(&line?)? {
@@ -71,6 +74,13 @@ async fn answer_requests() -> Result<()> {
                 client = Some(new);
                 Value::Null
             }),
+            Request::BeginWaits { ids } => {
+                for id in ids {
+                    waits.spawn(end_of(client.clone().context("the first request is `connect`")?, id));
+                }
+                Ok(Value::Null)
+            }
+            Request::NextEnd => Ok(waits.join_next().await.context("no wait is left")??),
             request => call(client.as_ref().context("the first request is `connect`")?, request).await,
         };
         match answer {
@@ -92,9 +102,18 @@ fn connect(settings: Settings) -> Result<Client, Error> {
     builder.build()
 }
 
+async fn end_of(orc: Client, id: String) -> Value {
+    match orc.tasks().handle(id.clone()).wait().await {
+        Ok(task) => json!([id, task.status()]),
+        Err(error) => json!([id, error.code()]),
+    }
+}
+
 async fn call(orc: &Client, request: Request) -> Result<Value, Error> {
     Ok(match request {
-        Request::Connect(_) => unreachable!("the caller handles `connect`"),
+        Request::Connect(_) | Request::BeginWaits { .. } | Request::NextEnd => {
+            unreachable!("the caller handles these requests")
+        }
         Request::Set { key, value, if_version, idempotency_key } => {
             let mut set = orc.state().set(key, value);
             if let Some(version) = if_version {

@@ -44,6 +44,13 @@ fn start_and_read() -> Vec<Operation> {
             .takes(Shared::Prefer)
             .example_query("timeout=500")
             .ok::<RunReport>("The run, as soon as it has ended or when the time is over."),
+        post(WAIT, "waitForAny", "Wait for many runs and tasks")
+            .about("Needs one connection for all ids, and changes nothing. Repeat it with the remaining ids.")
+            .query::<WaitQuery>()
+            .reads()
+            .example_query("timeout=500")
+            .body::<WaitForAny>(r#"{"ids": ["$RUN", "$ENDED_RUN"]}"#)
+            .ok::<ReadyIds>("The ids that are ready, as soon as there is one. The list can be empty."),
         delete(RUN, "deleteRun", "Delete a run")
             .about("Deletes a run that has ended, with its child runs.")
             .writes()

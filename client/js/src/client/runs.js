@@ -1,5 +1,5 @@
 import { path } from './address.js';
-import { listItems, waitForEnd } from './polling.js';
+import { listItems } from './polling.js';
 
 /** @import { ReadOptions, WaitOptions } from './polling.js' */
 /** @import { CallOptions, Transport } from './transport.js' */
@@ -55,7 +55,7 @@ export class Runs {
    * @returns {Promise<Run>}
    */
   async wait(id, options = {}) {
-    return waitForEnd(this.#transport, path`/runs/${id}`, options);
+    return this.#transport.waits.untilEnd(id, path`/runs/${id}`, options);
   }
 
   /**

@@ -1,5 +1,5 @@
 import { path } from './address.js';
-import { listItems, waitForEnd } from './polling.js';
+import { listItems } from './polling.js';
 
 /** @import { ReadOptions, WaitOptions } from './polling.js' */
 /** @import { CallOptions, Transport } from './transport.js' */
@@ -53,7 +53,7 @@ export class Tasks {
    * @returns {Promise<Task>}
    */
   async wait(id, options = {}) {
-    return waitForEnd(this.#transport, path`/tasks/${id}`, options);
+    return this.#transport.waits.untilEnd(id, path`/tasks/${id}`, options);
   }
 
   /**

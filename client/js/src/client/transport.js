@@ -9,6 +9,7 @@ import { Credential } from './credential.js';
 import { LeaderFinder } from './leader.js';
 import { decodeBody, readBytes, refusal, unreachable } from './response.js';
 import { Slots } from './slots.js';
+import { Waits } from './waits.js';
 
 /** @import { Http, HttpRequest } from '../platform/index.js' */
 /** @import { Query } from './address.js' */
@@ -45,7 +46,7 @@ import { Slots } from './slots.js';
 /** @typedef {CallOptions & RequestDetails} RequestOptions */
 /** @typedef {Omit<HttpRequest, 'url' | 'signal'> & { target: string }} Request */
 
-/** A node accepts 512 connections from one address. Waits are not counted, because they would block all else. */
+/** A node accepts 512 connections from one address. Long polls are not counted: they would block all else. */
 const CALLS_MAX = 64;
 const RETRY_AFTER_MAX = 1000;
 const WITHHELD = 'the token was not sent, because http:// to another machine is not encrypted: use https://';
@@ -69,6 +70,7 @@ export class Transport {
     this.attemptTimeout = positive('attemptTimeout', options.attemptTimeout ?? 5000);
     /** The highest log index that a write has returned. Reads wait for it, on any node. */
     this.writtenIndex = 0;
+    this.waits = new Waits(this);
     this.#options = { ...options, url: this.nodes, ca: options.ca ?? environment('ORC_CA') };
     this.#credential = new Credential(options);
     this.#tokenReceivers = new Set(this.nodes.filter(mayReceiveToken));

@@ -7,6 +7,10 @@ export type WaitOptions = {
     timeout?: number;
     signal?: AbortSignal;
 };
+/** @import { Query } from './address.js' */
+/** @import { Transport } from './transport.js' */
+/** @typedef {{ signal?: AbortSignal }} ReadOptions */
+/** @typedef {{ timeout?: number, signal?: AbortSignal }} WaitOptions Without `timeout`, there is no limit. */
 /**
  * Yields the items of all pages.
  * @param {Transport} transport
@@ -15,10 +19,3 @@ export type WaitOptions = {
  * @returns {AsyncGenerator<any, void, void>}
  */
 export declare function listItems(transport: Transport, path: string, { signal, ...filter }: (Query & ReadOptions) | ReadOptions): AsyncGenerator<any, void, void>;
-/**
- * Returns the run or task at `path` once it has ended.
- * @param {Transport} transport
- * @param {string} path
- * @param {WaitOptions} options
- */
-export declare function waitForEnd(transport: Transport, path: string, { timeout, signal }: WaitOptions): Promise<any>;

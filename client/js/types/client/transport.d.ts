@@ -1,4 +1,5 @@
 import { LeaderFinder } from './leader.js';
+import { Waits } from './waits.js';
 import type { HttpRequest } from '../platform/index.js';
 import type { Query } from './address.js';
 export type ClientOptions = {
@@ -71,6 +72,7 @@ export declare class Transport {
     attemptTimeout: number;
     /** The highest log index that a write has returned. Reads wait for it, on any node. */
     writtenIndex: number;
+    waits: Waits;
     /** Present if the client follows the leader. */
     finder: LeaderFinder | undefined;
     /** @param {ClientOptions} options */

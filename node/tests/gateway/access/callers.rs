@@ -218,6 +218,36 @@ async fn refusals_are_counted_and_never_quote_a_credential() {
 }
 
 #[tokio::test]
+async fn a_wait_for_many_checks_each_id_against_the_limits() {
+    let cluster = Secured::start(1).await;
+    let admin = cluster.admin(0);
+    let create = async |path, body, field: &str| admin.post(path, body).await.ok(201)[field].clone();
+    create("/workflows", r#"{"name":"own","steps":[{"action":"absent"}]}"#, "name").await;
+    let own = create("/runs", r#"{"workflow":"own"}"#, "runId").await;
+    let other = create("/runs", WAITING, "runId").await;
+    let task = create("/tasks", r#"{"name":"a","action":"absent"}"#, "taskId").await;
+    let limited = r#"{"name":"ci","roles":["developer"],"workflows":["own"]}"#;
+    let token = create("/access/tokens", limited, "token").await;
+    let limited = cluster.http(0, token.as_str().expect("a token"));
+
+    let all = json!({ "ids": [own, other, task, "missing"] }).to_string();
+    assert_eq!(admin.post("/wait", &all).await.ok(200)["ready"], json!(["missing"]));
+    for beyond in [other, task, json!("missing")] {
+        limited.post("/wait", &json!({ "ids": [own, beyond] }).to_string()).await.problem(403, "FORBIDDEN");
+    }
+
+    let one = json!({ "ids": [own] }).to_string();
+    assert_eq!(limited.post("/wait?timeout=1", &one).await.ok(200)["ready"], json!([]));
+    let end = format!("/runs/{}/terminate", own.as_str().expect("an id"));
+    let (woken, _) = tokio::join!(limited.post("/wait", &one), admin.post(&end, "{}"));
+    assert_eq!(woken.ok(200)["ready"], json!([own]));
+    for count in [0, 10_001] {
+        let body = json!({ "ids": vec!["a"; count] }).to_string();
+        admin.post("/wait", &body).await.problem(422, "VALIDATION_FAILED");
+    }
+}
+
+#[tokio::test]
 async fn a_batch_acts_under_the_name_of_its_caller() {
     let cluster = Secured::start(1).await;
     let (admin, bob) = (cluster.admin(0), cluster.http(0, &cluster.token("bob", &["operator"]).await));

@@ -7,7 +7,7 @@ import time
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, TypeVar
 
-from .._core.connection import Call, Connection, decode
+from .._core.connection import Connection, decode
 from .._core.feed import Feed
 from .._core.modes import Items
 from .._core.nodes import PAUSE_MIN, logger
@@ -21,7 +21,6 @@ Names = Iterable[str]
 """One name as text, or several names."""
 
 PAGE_SIZE = 200
-LONG_POLL_MAX = 20.0
 
 
 async def pages(connection: Connection, view: type[V], path: str, **query: Any) -> Items[V]:
@@ -43,22 +42,20 @@ def label_filter(labels: Mapping[str, str] | None) -> str | None:
     return ";".join(pairs) or None
 
 
-async def wait_for_end(connection: Connection, view: type[Ending], path: str, timeout: Duration | None) -> Ending:
+async def wait_for_end(
+    connection: Connection, view: type[Ending], id: str, path: str, timeout: Duration | None
+) -> Ending:
     """Polls the run or task at `path` until it has ended."""
     deadline = math.inf if timeout is None else time.monotonic() + seconds(timeout)
     while True:
-        sent_at = time.monotonic()
-        wait = max(min(deadline - sent_at, LONG_POLL_MAX), 0)
-        call = Call("GET", f"{path}/wait", query={"timeout": math.ceil(wait * 1000)}, wait=wait)
-        current = view.parse(await connection.call(call))
+        current = view.parse(await connection.waits.next(id, path, max(deadline - time.monotonic(), 0)))
         if current.ended:
             return current
         if time.monotonic() >= deadline:
             detail = f"{current.id} is still {current.status} at the end of the timeout"
             raise OrcError("DEADLINE_EXCEEDED", detail, hint="wait again, or cancel it", retryable=True)
         # A node that shuts down answers at once.
-        if time.monotonic() < sent_at + wait:
-            await connection.driver.sleep(PAUSE_MIN)
+        await connection.driver.sleep(PAUSE_MIN)
 
 
 async def follow_events(

@@ -99,12 +99,12 @@ class RunHandle(Api[Mode]):
     @operation
     async def wait(self, timeout: Duration | None = None) -> RunView:
         """Returns the run once it has ended in any way. After `timeout`, the error is `DEADLINE_EXCEEDED`."""
-        return await wait_for_end(self._connection, RunView, self._path, timeout)
+        return await wait_for_end(self._connection, RunView, self.id, self._path, timeout)
 
     @operation
     async def result(self, timeout: Duration | None = None) -> Any:
         """Waits like `wait`, and returns the outputs. Raises `NotCompletedError` unless the run completed."""
-        run = await wait_for_end(self._connection, RunView, self._path, timeout)
+        run = await wait_for_end(self._connection, RunView, self.id, self._path, timeout)
         if run.status != "completed":
             raise NotCompletedError(run.id, run.status, run.raw.get("error"))
         return run.outputs

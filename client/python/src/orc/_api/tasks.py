@@ -139,12 +139,12 @@ class TaskHandle(Api[Mode]):
     @operation
     async def wait(self, timeout: Duration | None = None) -> TaskView:
         """Returns the task once it has ended in any way. After `timeout`, the error is `DEADLINE_EXCEEDED`."""
-        return await wait_for_end(self._connection, TaskView, self._path, timeout)
+        return await wait_for_end(self._connection, TaskView, self.id, self._path, timeout)
 
     @operation
     async def result(self, timeout: Duration | None = None) -> Any:
         """Waits like `wait`, and returns the output. Raises `NotCompletedError` unless the task completed."""
-        task = await wait_for_end(self._connection, TaskView, self._path, timeout)
+        task = await wait_for_end(self._connection, TaskView, self.id, self._path, timeout)
         if task.status != "completed":
             raise NotCompletedError(task.id, task.status, task.raw.get("error"))
         return task.output

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+import math
+import os
 import re
 import threading
 import time
@@ -20,6 +22,7 @@ from .._values import Encoder, json_bytes
 from .drivers import BlockingDriver, Driver, Response
 from .leader import LeaderFinder
 from .nodes import PAUSE_MAX, Node, Nodes
+from .waits import Waits
 
 CONNECT_TIMEOUT = 1.0
 TLS_CONNECT_TIMEOUT = 4.0
@@ -71,6 +74,13 @@ class Connection:
         self._index_lock = threading.Lock()
         self._has_answer = False
         self._is_closed = False
+        self._waits: dict[int, Waits] = {}
+
+    @property
+    def waits(self) -> Waits:
+        """The waits of this process. A fork inherits none of the threads that serve them."""
+        process = os.getpid()
+        return self._waits.get(process) or self._waits.setdefault(process, Waits(self.driver, self._long_poll))
 
     async def close(self) -> None:
         """Closes all connections, and makes further calls fail."""
@@ -135,6 +145,9 @@ class Connection:
                 raise error
             await self.driver.sleep(pause)
             position += 1
+
+    async def _long_poll(self, method: str, path: str, body: Any, wait: float) -> Any:
+        return await self.call(Call(method, path, body, {"timeout": math.ceil(wait * 1000)}, wait=wait))
 
     def _prepare(self, call: Call) -> tuple[str, dict[str, str], bytes | None]:
         """Builds the parts that all tries share, above all the idempotency key."""

@@ -10,10 +10,12 @@ import asyncio
 import contextlib
 import os
 import ssl
+import threading
 import time
 from abc import ABC, abstractmethod
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
 from functools import cached_property, partial
+from typing import Any
 
 import httpx
 
@@ -42,8 +44,32 @@ class Driver(ABC):
         """Waits."""
 
     @abstractmethod
+    def signal(self) -> Signal:
+        """Returns a signal that is not set."""
+
+    @abstractmethod
+    def semaphore(self, count: int) -> contextlib.AbstractAsyncContextManager[None]:
+        """Returns a block that at most `count` callers enter at a time."""
+
+    @abstractmethod
+    def spawn(self, work: Coroutine[Any, Any, None]) -> None:
+        """Runs work in the background. The work must end by itself once the client is closed."""
+
+    @abstractmethod
     async def close(self) -> None:
         """Closes all connections."""
+
+
+class Signal(ABC):
+    """Wakes one caller, once."""
+
+    @abstractmethod
+    def set(self) -> None:
+        """Ends the wait, even if it has not begun."""
+
+    @abstractmethod
+    async def wait(self, seconds: float) -> None:
+        """Returns when the signal is set or the time is over."""
 
 
 class Response(ABC):
@@ -75,6 +101,7 @@ class AsyncDriver(Driver):
         self._idle: list[httpx.AsyncHTTPTransport] = []
         self._all: set[httpx.AsyncHTTPTransport] = set()
         self._loop: asyncio.AbstractEventLoop | None = None
+        self._spawned: set[asyncio.Task[None]] = set()
 
     @cached_property
     def _permits(self) -> asyncio.Semaphore:
@@ -110,9 +137,37 @@ class AsyncDriver(Driver):
     async def sleep(self, seconds: float) -> None:
         await asyncio.sleep(seconds)
 
+    def signal(self) -> Signal:
+        return _AsyncSignal()
+
+    def semaphore(self, count: int) -> contextlib.AbstractAsyncContextManager[None]:
+        return asyncio.Semaphore(count)
+
+    def spawn(self, work: Coroutine[Any, Any, None]) -> None:
+        task = asyncio.create_task(work)
+        self._spawned.add(task)
+        task.add_done_callback(self._spawned.discard)
+
     async def close(self) -> None:
         while self._all:
             await self._all.pop().aclose()
+        if self._spawned:
+            await asyncio.wait(self._spawned)
+
+
+class _AsyncSignal(Signal):
+    def __init__(self) -> None:
+        self._event = asyncio.Event()
+
+    def set(self) -> None:
+        self._event.set()
+
+    async def wait(self, seconds: float) -> None:
+        timer = asyncio.get_running_loop().call_later(seconds, self.set)
+        try:
+            await self._event.wait()
+        finally:
+            timer.cancel()
 
 
 class _AsyncResponse(Response):
@@ -154,8 +209,40 @@ class BlockingDriver(Driver):
     async def sleep(self, seconds: float) -> None:
         time.sleep(seconds)  # noqa: ASYNC251
 
+    def signal(self) -> Signal:
+        return _BlockingSignal()
+
+    def semaphore(self, count: int) -> contextlib.AbstractAsyncContextManager[None]:
+        return _BlockingSemaphore(count)
+
+    def spawn(self, work: Coroutine[Any, Any, None]) -> None:
+        def run() -> None:
+            with contextlib.suppress(StopIteration):
+                work.send(None)
+
+        threading.Thread(target=run, name="orc-waits", daemon=True).start()
+
     async def close(self) -> None:
         self._transport.close()
+
+
+class _BlockingSignal(Signal):
+    def __init__(self) -> None:
+        self._event = threading.Event()
+
+    def set(self) -> None:
+        self._event.set()
+
+    async def wait(self, seconds: float) -> None:
+        self._event.wait(seconds)
+
+
+class _BlockingSemaphore(threading.Semaphore):
+    async def __aenter__(self) -> None:
+        self.acquire()
+
+    async def __aexit__(self, *_: object) -> None:
+        self.release()
 
 
 class _BlockingResponse(Response):

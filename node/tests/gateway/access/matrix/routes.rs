@@ -40,6 +40,7 @@ read         -   GET        state/snapshots/:snapshot/keys state/snapshots/:snap
 read         -   GET        cluster cluster/nodes cluster/nodes/:node cluster/config status activity
 read         -   GET        actions/limits caches secrets workspaces
 read         -   POST       workflows/validate
+read         wtp POST       wait?timeout=1
 read|work    -   GET        workspaces?disk=:none
 write        wp  POST       runs
 write        wt  POST       runs/:run/signals/:none
@@ -122,6 +123,7 @@ impl Route {
             "runs" => r#"{"workflow": ":workflow"}"#,
             "state/keys/:key" | "secrets/:secret" => r#"{"value": "another value"}"#,
             "state/txn" => r#"{"ops": [{"op": "set", "key": ":key", "value": 2}]}"#,
+            "wait?timeout=1" => r#"{"ids": [":run"]}"#,
             "events" => r#"{"type": "build.done"}"#,
             "workflows" | "workflows/:workflow" => r#"{"name": ":workflow", "steps": [{"wait": 1}]}"#,
             "schedules" | "schedules/:schedule" => {
