@@ -1,6 +1,8 @@
 """A client reads its own writes, also on a node that lags behind."""
 
-from nodes import until
+import pytest
+
+from nodes import Cluster, until
 
 
 def test_a_read_on_a_lagging_node_waits_for_the_clients_own_write(scenario, trio):
@@ -37,3 +39,24 @@ def test_a_read_sees_the_write_of_another_client(scenario, trio):
     for version in range(1, 4):
         trio.call("PUT", f"/state/keys/{scenario.name}", {"value": version})
         assert client.call("get", key=scenario.name) == {"value": version, "version": version}
+
+
+@pytest.fixture
+def fresh(tmp_path):
+    with Cluster(tmp_path) as cluster:
+        yield cluster
+
+
+def test_a_client_that_outlives_its_cluster_reads_from_the_next_one(scenario, single, fresh):
+    proxy = scenario.proxy(single.nodes[0])
+    client = scenario.connect([proxy.url])
+    for count in range(80):
+        client.call("set", key=scenario.name, value=count)
+    proxy.point_to(fresh.nodes[0])
+
+    assert client.call("get", key=scenario.name) is None
+    client.call("set", key=scenario.name, value="new")
+    assert client.call("get", key=scenario.name) == {"value": "new", "version": 1}
+    task_id = client.call("schedule", name="idle", action="idle", payload=None)
+    client.call("cancelTask", id=task_id)
+    assert client.call("waitTask", id=task_id) == "cancelled"

@@ -87,7 +87,7 @@ impl Shared {
                 "Orc-Min-Index",
                 json!({"type": "integer", "format": "uint64", "minimum": 0, "maximum": u64::MAX}),
                 "The node answers only after it has applied this log index. Send the `Orc-Index` of a write to \
-                 read that write on any node.",
+                 read that write on any node. An index that the cluster has not reached is ignored.",
             ),
             Self::IdempotencyKey => (
                 "Idempotency-Key",

@@ -1,7 +1,10 @@
 //! Gives handlers access to the replicated state. Each read has the consistency that the caller requested,
 //! and each proposal names its caller and carries the idempotency key.
 
-use std::{sync::Arc, time::Instant};
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use orc_api::codes;
 use orc_domain::{Answer, Command, Idempotency, Outcome, Proposal, Rejection, Run, RunId, Task, TaskId};
@@ -15,6 +18,9 @@ use crate::{
     },
 };
 
+/// A follower usually applies a write within this time, and then needs no request to the leader.
+const USUAL_LAG: Duration = Duration::from_millis(20);
+
 #[derive(Debug)]
 pub struct Accepted {
     pub answer: Answer,
@@ -27,12 +33,21 @@ pub struct Accepted {
 
 impl Gateway {
     /// If the request specifies a minimum log index, waits until this node has applied that index. Clients
-    /// usually pass the index of their last write.
+    /// usually pass the index of their last write. An index that is still missing after a read barrier comes from
+    /// another cluster, or from before a restore, and is ignored.
     pub async fn await_min_index(&self, call: &Call) -> Result<(), Refusal> {
-        if let Some(index) = call.min_index()? {
-            self.cluster.wait_applied(index).await?;
+        let Some(index) = call.min_index()?.filter(|index| *index > self.cluster.applied()) else {
+            return Ok(());
+        };
+        let caught_up = Box::pin(async {
+            tokio::time::sleep(USUAL_LAG).await;
+            self.cluster.read_barrier().await
+        });
+        tokio::select! {
+            biased;
+            applied = self.cluster.wait_applied(index) => Ok(applied?),
+            Ok(()) = caught_up => Ok(()),
         }
-        Ok(())
     }
 
     /// Waits until this node's state is recent enough for the requested consistency.

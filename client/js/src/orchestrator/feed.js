@@ -1,6 +1,6 @@
 // Applies the events of the cluster to the caches of an orchestrator: each event once, and in order.
 
-import { hasCode } from '../errors.js';
+import { hasCode, OrcError } from '../errors.js';
 import { sleep } from '../time.js';
 
 /** @import { Client } from '../client/client.js' */
@@ -21,6 +21,7 @@ export class Feed {
   #signal;
   /** The `seq` of the last event that was applied. */
   #position = 0;
+  #isReplaced = false;
   /** Lets one job at a time change the caches. */
   #jobs = Promise.resolve();
   #pulling = Promise.resolve();
@@ -68,6 +69,8 @@ export class Feed {
           limit: 500,
           signal: this.#signal,
         });
+        this.#isReplaced ||= lastSeq < since;
+        if (this.#isReplaced) throw replaced();
         await this.#apply(items);
         end ??= lastSeq;
         if (items.length === 0 || this.#position >= end) return;
@@ -131,4 +134,10 @@ export class Feed {
     this.#jobs = done.catch(() => {});
     return done;
   }
+}
+
+function replaced() {
+  const detail =
+    'the cluster lacks events that this orchestrator has seen: it was replaced, or restored from a backup';
+  return new OrcError('CLUSTER_REPLACED', detail, { hint: 'create a new orchestrator' });
 }

@@ -236,8 +236,11 @@ export class StateManager extends Emitter {
 
   /** @param {StateEntry} entry */
   async #see(entry) {
-    if (entry.key.startsWith(this.#cache.prefix) && !this.#cache.holds(entry))
-      await this.#connection.seeWrite();
+    // A later revision in the cache proves nothing, because it can come from a cluster that was replaced.
+    const isCached = this.#cache
+      .versions(entry.key)
+      .some(({ rev, version }) => rev === entry.rev && version === entry.version);
+    if (entry.key.startsWith(this.#cache.prefix) && !isCached) await this.#connection.seeWrite();
     return entry;
   }
 

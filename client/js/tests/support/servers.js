@@ -42,10 +42,10 @@ export const silence = () => {};
 export async function relay(t, target) {
   const streams = [];
   const stallStreams = () => streams.map((stream) => stream.unpipe()).length;
-  const state = { isOpen: true, stallStreams };
+  const state = { isOpen: true, stallStreams, target };
   const server = createTcpServer((incoming) => {
     if (!state.isOpen) return incoming.destroy();
-    const outgoing = connect(new URL(target).port, '127.0.0.1');
+    const outgoing = connect(new URL(state.target).port, '127.0.0.1');
     // A stream counts from its first line. If it stalled after its headers, the client would soon replace it.
     outgoing.on('data', (bytes) => bytes.includes('\nretry: ') && streams.push(outgoing));
     for (const [from, to] of [
