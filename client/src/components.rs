@@ -101,7 +101,7 @@ impl Components {
     /// `components.send("linear", "sync", payload).await?`.
     pub fn send<P: Serialize>(&self, id: &str, kind: impl Into<String>, payload: P) -> Send {
         let (client, path) = (self.client.clone(), paths::fill(paths::COMPONENT_MESSAGES, id));
-        Send { client, path, kind: kind.into(), payload: wire::raw(&payload), timeout: REPLY_TIMEOUT }
+        Send { client, path, kind: kind.into(), payload: crate::json::raw(&payload), timeout: REPLY_TIMEOUT }
     }
 
     /// Stores a message in a component's queue. Queued messages are delivered in order and at least once, as
@@ -116,7 +116,8 @@ impl Components {
         kind: impl Into<String>,
         payload: P,
     ) -> Result<MessageAccepted, Error> {
-        let payload = wire::raw(&payload).map_err(|error| Error::not_serializable("the payload", &error))?;
+        let payload =
+            crate::json::raw(&payload).map_err(|error| Error::not_serializable("the payload", &error))?;
         let body = wire::SendMessage { kind: kind.into(), payload: Some(payload), durable: true };
         let path = paths::fill(paths::COMPONENT_MESSAGES, id);
         self.client.call(Call::mutation(Method::POST, path).json(&body)?).await
@@ -131,7 +132,8 @@ impl Components {
         kind: impl Into<String>,
         payload: P,
     ) -> Result<Vec<MessageAccepted>, Error> {
-        let payload = wire::raw(&payload).map_err(|error| Error::not_serializable("the payload", &error))?;
+        let payload =
+            crate::json::raw(&payload).map_err(|error| Error::not_serializable("the payload", &error))?;
         let body = wire::SendMessage { kind: kind.into(), payload: Some(payload), durable: true };
         let call = Call::mutation(Method::POST, paths::COMPONENTS_BROADCAST).json(&body)?;
         let accepted: BroadcastAccepted = self.client.call(call).await?;
@@ -216,7 +218,7 @@ impl Components {
         timeout: Duration,
     ) -> Result<Vec<MessageReply>, Error> {
         let (client, path) = (self.client.clone(), paths::COMPONENTS_BROADCAST.to_owned());
-        let send = Send { client, path, kind: kind.to_owned(), payload: wire::raw(&payload), timeout };
+        let send = Send { client, path, kind: kind.to_owned(), payload: crate::json::raw(&payload), timeout };
         let replies: BroadcastReplies = self.client.call(send.into_call()?).await?;
         Ok(replies.responses)
     }

@@ -103,7 +103,7 @@ impl Events {
     /// # Errors
     /// Returns an [`Error`] if the call fails.
     pub async fn post<D: Serialize>(&self, kind: impl Into<String>, data: D) -> Result<u64, Error> {
-        let data = wire::raw(&data).map_err(|error| Error::not_serializable("the data", &error))?;
+        let data = crate::json::raw(&data).map_err(|error| Error::not_serializable("the data", &error))?;
         let body = PostEvent { kind: kind.into(), data: Some(data) };
         let posted: EventPosted =
             self.client.call(Call::mutation(Method::POST, paths::EVENTS).json(&body)?).await?;

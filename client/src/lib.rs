@@ -20,6 +20,7 @@ mod error;
 mod events;
 mod feed;
 mod http;
+mod json;
 mod leader;
 mod logs;
 mod parked_waits;

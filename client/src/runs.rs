@@ -37,7 +37,7 @@ impl Workflow {
     /// name and steps.
     #[must_use]
     pub fn definition<D: Serialize>(definition: D) -> Self {
-        Self { source: WorkflowSource::Definition(wire::raw(&definition)) }
+        Self { source: WorkflowSource::Definition(crate::json::raw(&definition)) }
     }
 
     /// The latest version of a stored workflow.
@@ -140,7 +140,7 @@ pub struct Start {
 impl Start {
     /// Sets an input of the run.
     pub fn input<V: Serialize>(mut self, name: impl Into<String>, value: V) -> Self {
-        self.inputs.insert(name.into(), wire::raw(&value));
+        self.inputs.insert(name.into(), crate::json::raw(&value));
         self
     }
 
@@ -185,7 +185,7 @@ impl Start {
     /// Sets the value of the `trigger` variable in the run's expressions, such as `{"body": …}`. Use it to
     /// test a workflow that is normally started by a webhook or an event.
     pub fn trigger<V: Serialize>(mut self, trigger: V) -> Self {
-        self.trigger = Some(wire::raw(&trigger));
+        self.trigger = Some(crate::json::raw(&trigger));
         self
     }
 

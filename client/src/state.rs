@@ -34,7 +34,7 @@ impl State {
     /// Prepares a write to a key. Await the returned value to send the write:
     /// `state.set("config.workers", 20).if_version(2).await?`.
     pub fn set<V: Serialize>(&self, key: impl Into<String>, value: V) -> Set {
-        let (client, value) = (self.client.clone(), wire::raw(&value));
+        let (client, value) = (self.client.clone(), crate::json::raw(&value));
         Set { client, key: key.into(), value, ttl: None, condition: None, idempotency_key: None }
     }
 

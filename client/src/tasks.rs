@@ -107,7 +107,8 @@ impl Tasks {
         token: u64,
         output: &O,
     ) -> Result<TaskChanged, Error> {
-        let output = wire::raw(output).map_err(|error| Error::not_serializable("the output", &error))?;
+        let output =
+            crate::json::raw(output).map_err(|error| Error::not_serializable("the output", &error))?;
         let body = CompleteAttempt { token, output: Some(output) };
         self.client.call(Call::post(paths::fill(paths::TASK_COMPLETE, id), &body)?).await
     }
@@ -133,7 +134,8 @@ impl Tasks {
         failure: &FailAttempt,
         output: &O,
     ) -> Result<TaskChanged, Error> {
-        let output = wire::raw(output).map_err(|error| Error::not_serializable("the output", &error))?;
+        let output =
+            crate::json::raw(output).map_err(|error| Error::not_serializable("the output", &error))?;
         let FailAttempt { token, error, retry_after } = failure.clone();
         let body = FailAttemptLeaving { token, error, retry_after, output: Some(output) };
         self.client.call(Call::post(paths::fill(paths::TASK_FAIL, id), &body)?).await
@@ -293,7 +295,7 @@ impl Schedule {
 
     /// Sets the input of the handler. Defaults to `null`.
     pub fn payload<P: Serialize>(mut self, payload: P) -> Self {
-        match wire::raw(&payload) {
+        match crate::json::raw(&payload) {
             Ok(raw) => self.task.payload = Some(raw),
             Err(error) => self.payload_error = Some(error),
         }

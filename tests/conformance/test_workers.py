@@ -34,6 +34,12 @@ def test_a_handlers_error_keeps_its_code_and_decides_on_retries(scenario, single
         assert client.call("waitTask", id=task["id"]) == "failed"
 
 
+def test_an_output_keeps_its_content_or_is_refused(scenario, single):
+    worker = scenario.worker(single)
+    assert worker.run("unique", ["CVE-1", "CVE-1"])["output"] == ["CVE-1"]
+    assert worker.schedule("nan", None, retry={"limit": 2}).outcome() == ("failed", "INVALID_OUTPUT", 1)
+
+
 def test_a_crash_of_a_handler_fails_only_its_attempt(scenario, single):
     worker = scenario.worker(single)
     held = worker.hold()

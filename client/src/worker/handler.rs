@@ -21,7 +21,7 @@ use crate::Client;
 use crate::wire::session::{AttemptRef, Logged, TaskOrder};
 use crate::wire::setup::{Setup, TaskCredential, TaskSecrets};
 use crate::wire::trace::TraceContext;
-use crate::wire::{self, ErrorBody, LogStream, Raw, codes};
+use crate::wire::{ErrorBody, LogStream, Raw, codes};
 
 /// The maximum length of an error message in bytes. Longer messages are truncated.
 const MESSAGE_MAX: usize = 64 * 1024;
@@ -374,7 +374,7 @@ impl TaskCtx {
         self.log_to(&LogStream::Stdout, line);
     }
 
-    /// Logs a line to a stream. Lines longer than [`wire::LOG_LINE_BYTES_MAX`] are truncated.
+    /// Logs a line to a stream. Lines longer than [`crate::wire::LOG_LINE_BYTES_MAX`] are truncated.
     pub fn log_to(&self, stream: &LogStream, line: impl AsRef<str>) {
         self.logs.add(&self.order, stream, line.as_ref());
     }
@@ -461,7 +461,7 @@ pub(super) fn decode<In: DeserializeOwned>(payload: &Raw) -> Result<In, TaskErro
 
 /// Serializes the output of a handler.
 pub(super) fn encode<Out: Serialize + ?Sized>(output: &Out) -> Result<Raw, TaskError> {
-    wire::raw(output).map_err(|error| {
+    crate::json::raw(output).map_err(|error| {
         TaskError::permanent(codes::INVALID_OUTPUT, format!("the output has no JSON form: {error}"))
     })
 }

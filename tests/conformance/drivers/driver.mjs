@@ -72,6 +72,8 @@ async function work(id, slots) {
     .task('crash', () => {
       throw new Error('crash');
     })
+    .task('nan', () => [Number.NaN])
+    .task('unique', ({ payload }) => new Set(payload))
     .task('hold', hold)
     .onMessage('echo', ({ payload }) => payload)
     .run();

@@ -148,7 +148,7 @@ def work(mode: str, id: str, slots: int) -> int:
 
         return function if mode == "sync" else coroutine
 
-    tasks = [task(function.__name__)(in_mode(function)) for function in (echo, fail, crash)]
+    tasks = [task(function.__name__)(in_mode(function)) for function in (echo, fail, crash, nan, unique)]
     hold = hold_sync if mode == "sync" else hold_async
     try:
         Worker(
@@ -166,6 +166,14 @@ def echo(payload: Any) -> Any:
 
 def fail(payload: Any) -> None:
     raise TaskError(payload["code"], payload["message"], retryable=payload["retryable"])
+
+
+def nan(_: Any) -> list[float]:
+    return [float("nan")]
+
+
+def unique(payload: Any) -> set[str]:
+    return set(payload)
 
 
 def crash(_: Any) -> None:

@@ -1,7 +1,7 @@
 //! `conformance-driver`: lets the conformance suite call the Rust library. `tests/conformance/README.md`
 //! describes the protocol.
 
-use std::{path::PathBuf, process::ExitCode, time::Duration};
+use std::{collections::BTreeSet, path::PathBuf, process::ExitCode, time::Duration};
 
 use anyhow::{Context, Result, bail};
 use futures::{Stream, StreamExt};
@@ -207,6 +207,8 @@ async fn work(id: &str, slots: u32) -> Result<ExitCode> {
         .task_fn("echo", async |_, payload: Value| Ok(payload))
         .task_fn("fail", fail)
         .task_fn("crash", crash)
+        .task_fn("nan", async |_, _: Value| Ok([f64::NAN]))
+        .task_fn("unique", async |_, texts: BTreeSet<String>| Ok(texts))
         .task_fn("hold", hold)
         .on_message("echo", async |payload: Value| Ok(payload));
     match worker.run_until_signal().await {

@@ -2,6 +2,7 @@
 // idempotency key, so the call takes effect once.
 
 import { messageOf, OrcError, usage } from '../errors.js';
+import { writeJson } from '../json.js';
 import { environment, isNode, loadPlatform, randomId } from '../platform/index.js';
 import { backoff, sleep, TimeLimit } from '../time.js';
 import { mayReceiveToken, parseNodes, writeQuery } from './address.js';
@@ -256,7 +257,7 @@ export class Transport {
 /** @param {unknown} body */
 function toJson(body) {
   try {
-    return JSON.stringify(body);
+    return writeJson(body);
   } catch (error) {
     throw usage(`the request has no JSON form: ${messageOf(error)}`, error);
   }

@@ -1,6 +1,7 @@
 // The messages of the worker protocol, and the interface of the connections that carry them.
 
 import { messageOf, TaskError } from '../errors.js';
+import { writeJson } from '../json.js';
 
 /** @import { Query } from '../client/address.js' */
 
@@ -50,7 +51,7 @@ const encoder = new TextEncoder();
 export function encodeResult(value, bytesMax) {
   let json;
   try {
-    json = JSON.stringify(value) ?? 'null';
+    json = writeJson(value) ?? 'null';
   } catch (error) {
     throw new TaskError('INVALID_OUTPUT', `the result has no JSON form: ${messageOf(error)}`, {
       retryable: false,
