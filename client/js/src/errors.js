@@ -1,5 +1,7 @@
 // The errors that the library throws, and the one that handlers throw.
 
+import { kindOf } from './json.js';
+
 /**
  * @typedef {object} ErrorFields
  * @property {number} [status]
@@ -51,6 +53,9 @@ export class OrcError extends Error {
   }
 }
 
+/** A program can load two copies of this package, whose classes differ. */
+const TASK_ERROR = Symbol.for('orc.TaskError');
+
 /** Fails an attempt or a message with a code of your own. */
 export class TaskError extends Error {
   /**
@@ -60,12 +65,27 @@ export class TaskError extends Error {
    *   the pause of the retry policy, in milliseconds.
    */
   constructor(code, message, options = {}) {
-    super(message, options);
+    /** Without a type checker, `new TaskError(code, options)` is an easy mistake. @type {any} */
+    const second = message;
+    const hasOptions = kindOf(second) === 'Object';
+    const { retryable, retryAfter, ...rest } = hasOptions ? { ...second, ...options } : options;
+    super(hasOptions ? (second.message ?? code) : message, rest);
+    Object.defineProperty(this, TASK_ERROR, { value: true });
     this.name = 'TaskError';
     this.code = code;
-    this.retryable = options.retryable ?? true;
-    this.retryAfter = options.retryAfter;
+    /** @type {boolean} */
+    this.retryable = retryable ?? true;
+    /** @type {number | undefined} */
+    this.retryAfter = retryAfter;
   }
+}
+
+/**
+ * @param {any} error
+ * @returns {error is TaskError}
+ */
+export function isTaskError(error) {
+  return error?.[TASK_ERROR] === true;
 }
 
 /**

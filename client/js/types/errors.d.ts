@@ -68,7 +68,9 @@ export declare class OrcError extends Error {
 /** Fails an attempt or a message with a code of your own. */
 export declare class TaskError extends Error {
     code: string;
+    /** @type {boolean} */
     retryable: boolean;
+    /** @type {number | undefined} */
     retryAfter: number | undefined;
     /**
      * @param {string} code Such as `NO_ROWS`. Retry policies can refer to it.
@@ -82,6 +84,11 @@ export declare class TaskError extends Error {
         cause?: unknown;
     });
 }
+/**
+ * @param {any} error
+ * @returns {error is TaskError}
+ */
+export declare function isTaskError(error: any): error is TaskError;
 /**
  * An error for arguments that are not valid. Nothing was sent.
  * @param {string} detail

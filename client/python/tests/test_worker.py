@@ -150,6 +150,21 @@ def test_lower_limits_of_the_creator_are_reported_once(orc, name, caplog, option
     assert caplog.text.count("allows less") == 1
 
 
+def test_the_cause_of_a_task_error_is_logged(orc, name):
+    @task(name)
+    def load(has_cause):
+        try:
+            return 1 / 0
+        except ArithmeticError as error:
+            raise TaskError("NO_ROWS", "empty", retryable=False) from (error if has_cause else None)
+
+    with Worker([load]):
+        caused, plain = handles = orc.tasks.schedule_many(load, [True, False])
+        assert [each.wait(PATIENCE).raw["error"]["code"] for each in handles] == ["NO_ROWS"] * 2
+    assert "ZeroDivisionError: division by zero" in [line.text for line in caused.logs()]
+    assert not list(plain.logs())
+
+
 def test_blocking_handlers_run_in_as_many_threads_as_slots(orc, name):
     barrier = threading.Barrier(3, timeout=PATIENCE)
 

@@ -1,10 +1,11 @@
 // One attempt of a task, from its start until the cluster has accepted or refused its result.
 
-import { TaskError } from '../errors.js';
+import { isTaskError, TaskError } from '../errors.js';
 import { after } from '../time.js';
 import { Heartbeats } from './heartbeats.js';
 import { AttemptLog } from './log.js';
 import { describeFailure, encodeResult, withJson } from './protocol.js';
+import { logText, traceOf } from './text.js';
 
 /** @import { Client } from '../client/client.js' */
 /** @import { TraceContext } from '../client/wire.js' */
@@ -25,7 +26,8 @@ import { describeFailure, encodeResult, withJson } from './protocol.js';
 /**
  * @typedef {object} TaskContext
  * @property {AbortSignal} signal Aborts when the attempt is cancelled, times out or is given to another worker.
- * @property {(text: string) => void} log Adds lines to the log of the task.
+ * @property {(text: any, ...more: any[]) => void} log Adds lines to the log of the task. Objects are
+ *   written as JSON, and errors with their stacks and causes.
  * @property {() => void} heartbeat Reports progress, and is cheap. A task with a `heartbeatTimeout` fails
  *   without these calls.
  * @property {number} attempt The number of this attempt, from 1.
@@ -94,9 +96,7 @@ export class Attempt {
         withJson({ type: 'complete', ...this.ref }, 'output', encodeResult(output, OUTPUT_BYTES_MAX)),
       );
     } catch (error) {
-      if (!this.#stopReason && !(error instanceof TaskError) && error instanceof Error && error.stack) {
-        this.#log.write(error.stack);
-      }
+      if (!this.#stopReason && (!isTaskError(error) || error.cause !== undefined)) this.#log.write(traceOf(error));
       this.fail(this.#stopReason ?? error);
     }
   }
@@ -152,8 +152,8 @@ export class Attempt {
         own ??= credential ? client.withToken(credential) : client;
         return own;
       },
-      log: (text) => {
-        if (!this.#isOver) this.#log.write(String(text));
+      log: (...values) => {
+        if (!this.#isOver) this.#log.write(logText(values));
       },
       heartbeat: () => {
         if (!this.#isOver) this.#heartbeats?.request();

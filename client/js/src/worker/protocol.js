@@ -1,7 +1,8 @@
 // The messages of the worker protocol, and the interface of the connections that carry them.
 
-import { messageOf, TaskError } from '../errors.js';
+import { isTaskError, messageOf, TaskError } from '../errors.js';
 import { writeJson } from '../json.js';
+import { summaryOf } from './text.js';
 
 /** @import { Query } from '../client/address.js' */
 
@@ -79,8 +80,8 @@ export function withJson(message, field, json) {
  * @param {unknown} thrown
  */
 export function describeFailure(thrown) {
-  const message = wellFormed(messageOf(thrown), MESSAGE_LENGTH_MAX);
-  if (!(thrown instanceof TaskError)) return { error: { code: 'HANDLER_ERROR', message, retryable: true } };
+  const message = wellFormed(isTaskError(thrown) ? messageOf(thrown) : summaryOf(thrown), MESSAGE_LENGTH_MAX);
+  if (!isTaskError(thrown)) return { error: { code: 'HANDLER_ERROR', message, retryable: true } };
   const { code, retryable, retryAfter = Number.NaN } = thrown;
   return {
     error: { code: wellFormed(String(code), 128), message, retryable: Boolean(retryable) },

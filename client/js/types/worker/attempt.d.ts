@@ -20,9 +20,10 @@ export type TaskContext = {
      */
     signal: AbortSignal;
     /**
-     * Adds lines to the log of the task.
+     * Adds lines to the log of the task. Objects are
+     * written as JSON, and errors with their stacks and causes.
      */
-    log: (text: string) => void;
+    log: (text: any, ...more: any[]) => void;
     /**
      * Reports progress, and is cheap. A task with a `heartbeatTimeout` fails
      * without these calls.

@@ -121,9 +121,12 @@ def outcome(running: asyncio.Future[Outcome]) -> Outcome:
 
 
 def _failure(handler: Handler[..., Any], context: Context | None, error: BaseException) -> TaskError:
-    if isinstance(error, TaskError):
+    if not isinstance(error, TaskError):
+        logger.error("the handler of %s raised an exception", handler.name, exc_info=error)
+    elif (error.__cause__ if error.__suppress_context__ else error.__context__) is None:
         return error
-    logger.error("the handler of %s raised an exception", handler.name, exc_info=error)
+    elif context is None:
+        logger.warning("the handler of %s failed", handler.name, exc_info=error)
     if context:
         context.log("".join(traceback.format_exception(type(error), error, error.__traceback__)), stream="stderr")
-    return crashed(error)
+    return error if isinstance(error, TaskError) else crashed(error)
