@@ -124,12 +124,12 @@ def generator(payload):
 
 def context_first(ctx: Context, payload): ...
 def unknown_name(payload: Missing): ...  # noqa: F821
-def integer_keys(payload: dict[int, str]): ...
+def binary_keys(payload: dict[bytes, str]): ...
 
 
 @pytest.mark.parametrize(
     "function",
-    [lambda: 1, lambda a, b, c: 1, lambda a, *, b: 1, generator, context_first, unknown_name, integer_keys],
+    [lambda: 1, lambda a, b, c: 1, lambda a, *, b: 1, generator, context_first, unknown_name, binary_keys],
 )
 def test_a_wrong_handler_fails_at_registration(function):
     with pytest.raises(TypeError, match="the handler of a"):

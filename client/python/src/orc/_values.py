@@ -6,7 +6,7 @@ import dataclasses
 import json
 import os
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from datetime import date, timedelta
 from decimal import Decimal
 from enum import Enum, IntEnum
@@ -21,6 +21,10 @@ Duration = Union[float, str, timedelta]
 Encoder = Callable[[Any], Union[str, bytes]]
 """A function that writes a value as JSON, such as `encode_json` or `orjson.dumps`."""
 
+SECRET_MASK = "**********"
+SECRET_REFUSAL = (
+    "a secret would be sent as asterisks: store it with `orc secret set`, and refer to it as ${{ secrets.NAME }}"
+)
 SECONDS_MAX = 1e12
 UNIT_MS = {"ms": 1, "s": 1000, "m": 60_000, "h": 3_600_000, "d": 86_400_000}
 DURATION_PART = r"([0-9]{1,10}) ?(ms|s|m|h|d)"
@@ -66,7 +70,7 @@ def encode_json(value: Any) -> str:
     """Writes a value as JSON. This is the default `encoder` of clients and workers.
 
     In addition to the types of `json.dumps`, it accepts dataclasses, pydantic models, enums, sets, mappings, dates,
-    `UUID`, `Decimal` and paths. It rejects `NaN` and infinity, which JSON does not have.
+    `UUID`, `Decimal`, paths, and numpy's numbers and arrays. It rejects `NaN`, infinity and pydantic's secrets.
     """
     return _ENCODER.encode(value)
 
@@ -75,7 +79,16 @@ def _simplify(value: Any) -> Any:
     if dataclasses.is_dataclass(value) and not isinstance(value, type):
         return {field.name: getattr(value, field.name) for field in dataclasses.fields(value)}
     if hasattr(value, "model_dump"):
-        return value.model_dump(mode="json", by_alias=True)
+        written = value.model_dump(mode="json", by_alias=True)
+        # A model may exclude a secret, or reveal it with a serializer.
+        if SECRET_MASK in str(written) and any(hasattr(each, "get_secret_value") for each in _leaves(value)):
+            raise TypeError(SECRET_REFUSAL)
+        return written
+    if hasattr(value, "get_secret_value"):
+        raise TypeError(SECRET_REFUSAL)
+    # Other kinds of numpy lose their meaning: a time can become an integer.
+    if type(value).__module__ == "numpy" and hasattr(value, "tolist") and value.dtype.kind in "biufU":
+        return value.tolist()
     if isinstance(value, Enum):
         return value.value
     if isinstance(value, Mapping):
@@ -87,6 +100,18 @@ def _simplify(value: Any) -> Any:
     if isinstance(value, (UUID, Decimal, os.PathLike)):
         return str(value)
     raise TypeError(f"the type {type(value).__name__} has no JSON form: convert the value, or pass an `encoder`")
+
+
+def _leaves(value: Any) -> Iterator[Any]:
+    if hasattr(value, "model_dump"):
+        value = [vars(value), getattr(value, "model_extra", None)]
+    elif dataclasses.is_dataclass(value):
+        value = _simplify(value)
+    if isinstance(value, (Mapping, list, tuple, set, frozenset)):
+        for each in value.items() if isinstance(value, Mapping) else value:
+            yield from _leaves(each)
+    else:
+        yield value
 
 
 _ENCODER = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":"), default=_simplify)

@@ -34,7 +34,7 @@ class Tasks(Api[Mode]):
         retry_delay: Duration | None = None,
         heartbeat_timeout: Duration | None = None,
         run_at: datetime | Duration | None = None,
-        dependencies: Sequence[str] | None = None,
+        dependencies: Sequence[str | TaskHandle[Any]] | None = None,
         labels: Mapping[str, str] | None = None,
         idempotency_key: str | None = None,
     ) -> TaskHandle[Mode]:
@@ -50,7 +50,7 @@ class Tasks(Api[Mode]):
             retry_delay: The pause between two attempts.
             heartbeat_timeout: An attempt fails unless its handler calls `ctx.heartbeat()` this often.
             run_at: The earliest start, as a time or as a delay.
-            dependencies: The ids of tasks that must complete first.
+            dependencies: The tasks that must complete first, as ids or handles.
             labels: Labels that the worker must have.
             idempotency_key: The same call with the same key creates only one task within 24 hours.
         """
@@ -66,7 +66,7 @@ class Tasks(Api[Mode]):
             timeout=milliseconds(timeout),
             heartbeatTimeout=milliseconds(heartbeat_timeout),
             runAt=_timestamp(run_at) if isinstance(run_at, datetime) else milliseconds(run_at),
-            dependencies=dependencies,
+            dependencies=dependencies and [getattr(each, "id", each) for each in dependencies],
             labels=labels,
         )
         return TaskHandle(self._connection, (await self._connection.post("/tasks", body, idempotency_key))["taskId"])

@@ -8,7 +8,7 @@ import re
 import sys
 import typing
 from collections.abc import Callable
-from types import SimpleNamespace
+from types import MethodType, SimpleNamespace
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from .._errors import UsageError
@@ -83,7 +83,9 @@ class Handler(Generic[P, R]):
         if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
             raise TypeError(f"the handler of {name} is a generator: return the output instead")
 
-        parameters = _given_parameters(function, len(self._parameters))
+        self._needs_instance = _is_method(function)
+        called = MethodType(function, object()) if self._needs_instance else function
+        parameters = _given_parameters(called, len(self._parameters))
         if parameters is None:
             forms = " or ".join(f"({', '.join(self._parameters[: end + 1])})" for end in range(len(self._parameters)))
             raise TypeError(f"the handler of {name} must take {forms}")
@@ -97,6 +99,31 @@ class Handler(Generic[P, R]):
     def __call__(self, *args: P.args, **kwargs: P.kwargs) -> R:
         """Calls the function without any conversion."""
         return self._function(*args, **kwargs)
+
+    def __reduce__(self) -> str | tuple[Any, ...]:
+        # Pickle finds a function by its name, and that name now belongs to the handler.
+        name = getattr(self, "__qualname__", "")
+        found: object = sys.modules.get(self.__module__)
+        for part in name.split("."):
+            found = getattr(found, part, None)
+        if found is self:
+            return name
+        if isinstance(self._function, MethodType):
+            instance, name = self._function.__self__, self._function.__name__
+            if isinstance(getattr(instance, name, None), Handler):
+                return getattr, (instance, name)
+        return type(self), (self.name, self._function, *self._options())
+
+    def _options(self) -> tuple[Any, ...]:
+        """Returns the arguments of the constructor after the function."""
+        return ()
+
+    def _bind(self, instance: object) -> Any:
+        if instance is None or not self._needs_instance:
+            return self
+        bound = object.__new__(type(self))
+        vars(bound).update(vars(self), _function=MethodType(self._function, instance), _needs_instance=False)
+        return bound
 
     def apply(self, payload: Any, context: Context | None) -> Any:
         """Converts a JSON payload and calls the function, as a worker does."""
@@ -124,6 +151,13 @@ class Task(Handler[P, R]):
         self.timeout_ms = timeout_ms
         self.retries = retries
 
+    def __get__(self, instance: object, owner: object = None) -> Task[..., R]:
+        bound: Task[..., R] = self._bind(instance)
+        return bound
+
+    def _options(self) -> tuple[Any, ...]:
+        return self.timeout_ms, self.retries
+
     @property
     def limits(self) -> dict[str, Any]:
         """The options of the decorator, as fields of a task or a step."""
@@ -146,6 +180,16 @@ class MessageHandler(Handler[P, R]):
     """
 
     _parameters = ("payload",)
+
+    def __get__(self, instance: object, owner: object = None) -> MessageHandler[..., R]:
+        bound: MessageHandler[..., R] = self._bind(instance)
+        return bound
+
+
+def _is_method(function: Callable[..., Any]) -> bool:
+    """A decorator runs before the class exists, so only the name of the first parameter tells."""
+    inner = inspect.unwrap(function, stop=inspect.ismethod)
+    return inspect.isfunction(inner) and inner.__code__.co_varnames[:1] in (("self",), ("cls",))
 
 
 def _given_parameters(function: Callable[..., Any], count_max: int) -> list[inspect.Parameter] | None:

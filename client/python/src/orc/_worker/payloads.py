@@ -9,7 +9,6 @@ import dataclasses
 import json
 import re
 import reprlib
-import types
 import typing
 from collections import abc
 from collections.abc import Callable
@@ -17,13 +16,14 @@ from datetime import date, datetime
 from decimal import Decimal
 from enum import Enum
 from pathlib import Path
-from typing import Any, Literal, TypeVar, Union
+from typing import Any, Literal, TypeVar
 from uuid import UUID
+
+from .models import UNIONS, by_key, readable
 
 Converter = Callable[[Any, str], Any]
 """Takes a value and its place, such as `payload.rows[2]`. Raises `ValueError` if the value does not fit."""
 
-UNIONS = (Union, getattr(types, "UnionType", Union))
 LISTS = {list: list, abc.Sequence: list, abc.Iterable: list, set: set, frozenset: frozenset}
 SCALARS = {type(None): "null", bool: "true or false", int: "an integer", str: "text"}
 FROM_TEXT: dict[type, Callable[[str], Any]] = {
@@ -65,7 +65,7 @@ class _Builder:
         if kind in (Any, object):
             return lambda value, _: value
         if kind in UNIONS:
-            return _first_fitting([self.build(argument) for argument in arguments])
+            return _best_fitting([self.build(argument) for argument in arguments])
         if kind is Literal:
             return _choice([(argument, argument) for argument in arguments])
         if _is_marker(annotation, "Required", "NotRequired", "ReadOnly"):
@@ -80,8 +80,8 @@ class _Builder:
             return _fixed_tuple([self.build(argument) for argument in arguments])
         if kind is tuple or kind in LISTS:
             return _collection(LISTS.get(kind, tuple), self.build(arguments[0] if arguments else Any))
-        if kind in (dict, abc.Mapping) and (not arguments or arguments[0] in (str, Any)):
-            return _mapping(self.build(arguments[1] if arguments else Any))
+        if kind in (dict, abc.Mapping):
+            return _mapping(*map(self.build, arguments or (Any, Any)))
         if isinstance(kind, type):
             if issubclass(kind, Enum):
                 return _choice([(member.value, member) for member in kind])
@@ -171,17 +171,46 @@ def _parsed(parse: Callable[[Any], Any], expected: str, *kinds: type) -> Convert
     return convert
 
 
-def _first_fitting(options: list[Converter]) -> Converter:
+def _best_fitting(options: list[Converter]) -> Converter:
     def convert(value: Any, place: str) -> Any:
-        reasons = []
+        reasons, results = [], []
         for option in options:
             try:
-                return option(value, place)
-            except ValueError as error:
+                result = option(value, place)
+            except (ValueError, TypeError) as error:
                 reasons.append(str(error))
-        raise ValueError("; or ".join(reasons))
+                continue
+            if not (count := _loss_count(value, result)):
+                return result
+            results.append((count, result))
+        if not results:
+            raise ValueError("; or ".join(reasons))
+        return min(results, key=lambda each: each[0])[1]
 
     return convert
+
+
+def _loss_count(value: Any, result: Any) -> int:
+    """Counts the fields, items and exact numbers of a JSON value that its conversion has dropped."""
+    if value is result:
+        return 0
+    if getattr(result, "__pydantic_root_model__", False):
+        return _loss_count(value, result.root)
+    if isinstance(value, list) and isinstance(result, (list, tuple)):
+        return sum(map(_loss_count, value, result))
+    if isinstance(value, list) and isinstance(result, abc.Set):
+        return len(value) - len(result)
+    if not isinstance(value, dict):
+        return type(value) is int and isinstance(result, float) and value != result
+    if dataclasses.is_dataclass(result):
+        result = {field.name: getattr(result, field.name, None) for field in dataclasses.fields(result)}
+    elif hasattr(result, "model_dump"):
+        result = by_key(result)
+    elif not isinstance(result, dict):
+        return 0
+    elif any(type(key) is not str for key in result):
+        result = dict(zip(value, result.values()))
+    return sum(_loss_count(each, result[name]) if name in result else 1 for name, each in value.items())
 
 
 def _choice(choices: list[tuple[Any, Any]]) -> Converter:
@@ -209,9 +238,19 @@ def _collection(kind: type, item: Converter) -> Converter:
     )
 
 
-def _mapping(item: Converter) -> Converter:
+def _mapping(key: Converter, item: Converter) -> Converter:
+    def convert_key(name: str, place: str) -> Any:
+        try:
+            return key(name, place)
+        except ValueError:
+            # JSON writes these keys as text.
+            if not re.fullmatch(r"true|false|null|-?(0|[1-9][0-9]*)(\.[0-9]+)?(e[-+]?[0-9]+)?", name):
+                raise
+        return key(json.loads(name), place)
+
     return lambda value, place: {
-        name: item(each, f"{place}.{name}") for name, each in _expect(value, place, "an object", dict).items()
+        convert_key(name, f"a key of {place}"): item(each, f"{place}.{name}")
+        for name, each in _expect(value, place, "an object", dict).items()
     }
 
 
@@ -221,7 +260,7 @@ def _model(kind: Any) -> Converter:
     def convert(value: Any, _: str) -> Any:
         try:
             # Strict models accept dates and enums only from JSON text.
-            return kind.model_validate_json(json.dumps(value))
+            return kind.model_validate_json(json.dumps(readable(kind, value)))
         except ValueError as error:
             # Pydantic quotes both ends of a long value, which may be pieces of a secret.
             raise ValueError(re.sub(r", input_value=.*\.\.\..*(?=, input_type=)", "", str(error))) from None

@@ -193,6 +193,8 @@ def _by_name(handlers: Iterable[H], kind: type[H], decorator: str) -> dict[str, 
     for handler in handlers:
         if not isinstance(handler, kind):
             raise TypeError(f'{handler!r} is not a handler of {decorator}s: mark it with @{decorator}("NAME")')
+        if handler._needs_instance:
+            raise TypeError(f"the handler of {handler.name} is a method: take it from an instance of its class")
         if named.setdefault(handler.name, handler) is not handler:
             raise UsageError(f"two handlers have the name {handler.name}")
     return named
