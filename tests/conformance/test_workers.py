@@ -5,7 +5,7 @@ import time
 import pytest
 
 from nodes import Cluster
-from worker import COMPLETED_ONCE
+from worker import COMPLETED_ONCE, SLOTS
 
 HEARTBEAT_INTERVAL_MS = 2000
 
@@ -112,6 +112,12 @@ def test_a_handler_is_stopped_at_the_time_limit_of_its_attempt(scenario, single)
     held = worker.hold(timeout=2000)
     worker.expect("cancelled", held.id)
     assert held.outcome()[1] == "TASK_TIMEOUT"
+
+
+def test_stuck_handlers_do_not_stop_later_tasks(scenario, single):
+    worker = scenario.worker(single)
+    assert worker.run("hang", None, timeout=500, retry={"limit": SLOTS, "delay": 1})["attempts"] == SLOTS
+    assert worker.schedule("echo", 7, timeout=20_000).outcome() == ("completed", 7, 1)
 
 
 def test_a_cancel_during_an_outage_stops_the_handler_afterwards(scenario, single):

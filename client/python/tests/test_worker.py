@@ -13,6 +13,7 @@ import pytest
 from real_node import PATIENCE, until
 
 from orc import OrcError, Orchestrator, OrchestratorSync, TaskError, Worker, message, task
+from orc._worker import attempts
 
 ML_TRAINING = """
 name: ml-training
@@ -177,24 +178,47 @@ def test_blocking_handlers_run_in_as_many_threads_as_slots(orc, name):
         assert len({handle.result(PATIENCE) for handle in orc.tasks.schedule_many(meet, range(9))}) == 3
 
 
-def test_a_handler_that_ignores_a_cancel_keeps_its_slot(orc, name):
-    contexts, release = [], threading.Event()
+@pytest.fixture
+def download(name):
+    """A handler that hangs until the end of the test if its payload is true. `contexts` has all calls."""
+    release = threading.Event()
 
-    @task(name)
-    def stubborn(_, ctx):
-        contexts.append(ctx)
-        return release.wait(PATIENCE)
+    @task(name, retries=0)
+    def handler(hangs, ctx):
+        handler.contexts.append(ctx)
+        return release.wait(PATIENCE) if hangs else "ok"
 
-    with Worker([stubborn], slots=1, cancel_grace=0):
-        first = orc.tasks.schedule(stubborn)
-        until(lambda: contexts)
-        first.cancel()
-        assert first.wait(PATIENCE).status == "cancelled"
-        second = orc.tasks.schedule(stubborn)
-        assert "waiting for a slot" in until(lambda: list(second.logs()))[0].text
-        assert [ctx.cancelled for ctx in contexts] == [True]
-        release.set()
-        assert second.result(PATIENCE) is True
+    handler.contexts, handler.release = [], release.set
+    yield handler
+    release.set()
+
+
+def test_a_stuck_handler_loses_its_slot_until_too_many_are_stuck(orc, download, monkeypatch):
+    def get_stuck():
+        handle = orc.tasks.schedule(download, True)
+        until(lambda: handle.id in [ctx.task_id for ctx in download.contexts])
+        handle.cancel()
+        assert handle.wait(PATIENCE).status == "cancelled"
+
+    monkeypatch.setattr(attempts, "SPARE_HANDLERS", 1)
+    worker = Worker([download], slots=1, cancel_grace=0)
+    with ThreadPoolExecutor(1) as thread:
+        running = thread.submit(worker.run)
+        try:
+            get_stuck()
+            assert orc.tasks.schedule(download, False).result(PATIENCE) == "ok"
+            get_stuck()
+            assert running.exception(PATIENCE).code == "HANDLERS_STUCK"
+        finally:
+            worker.stop()
+
+
+def test_a_task_does_not_time_out_behind_the_grace_time_of_another(orc, download):
+    with Worker([download], slots=1, cancel_grace=PATIENCE):
+        orc.tasks.schedule(download, True, timeout=1).wait(PATIENCE)
+        good = orc.tasks.schedule(download, False, timeout=10).wait(PATIENCE)
+        download.release()
+    assert good.status == "completed"
 
 
 def test_a_handler_calls_the_cluster_as_its_attempt(secured, name):

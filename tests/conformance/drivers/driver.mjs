@@ -74,6 +74,7 @@ async function work(id, slots) {
     })
     .task('nan', () => [Number.NaN])
     .task('unique', ({ payload }) => new Set(payload))
+    .task('hang', () => new Promise(() => {}))
     .task('hold', hold)
     .onMessage('echo', ({ payload }) => payload)
     .run();

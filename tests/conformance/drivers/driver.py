@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import itertools
 import json
 import queue
@@ -149,6 +150,7 @@ def work(mode: str, id: str, slots: int) -> int:
         return function if mode == "sync" else coroutine
 
     tasks = [task(function.__name__)(in_mode(function)) for function in (echo, fail, crash, nan, unique)]
+    tasks.append(hang_sync if mode == "sync" else hang_async)
     hold = hold_sync if mode == "sync" else hold_async
     try:
         Worker(
@@ -178,6 +180,18 @@ def unique(payload: Any) -> set[str]:
 
 def crash(_: Any) -> None:
     raise RuntimeError("the handler crashed")
+
+
+@task("hang")
+def hang_sync(_: Any) -> None:
+    threading.Event().wait()
+
+
+@task("hang")
+async def hang_async(_: Any) -> None:
+    while True:
+        with contextlib.suppress(asyncio.CancelledError):
+            await asyncio.Event().wait()
 
 
 @task("hold")

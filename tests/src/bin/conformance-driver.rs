@@ -209,6 +209,7 @@ async fn work(id: &str, slots: u32) -> Result<ExitCode> {
         .task_fn("crash", crash)
         .task_fn("nan", async |_, _: Value| Ok([f64::NAN]))
         .task_fn("unique", async |_, texts: BTreeSet<String>| Ok(texts))
+        .task_fn("hang", |_, _: Value| std::future::pending::<Result<(), TaskError>>())
         .task_fn("hold", hold)
         .on_message("echo", async |payload: Value| Ok(payload));
     match worker.run_until_signal().await {

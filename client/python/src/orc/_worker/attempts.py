@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import asyncio
+import math
 import time
 from collections import deque
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
 from .._core.nodes import logger
+from .._errors import OrcError
 from .context import Context
 from .failures import TaskError, error_body
 from .handlers import Task
@@ -22,6 +24,10 @@ OUTPUT_BYTES_MAX = 256 << 10
 ANSWER_TIMEOUT = 10.0
 # The time that may pass between an assignment and its arrival.
 DELIVERY_SLACK = 5.0
+# The share of its time limit for which an attempt waits for a stopped handler to leave its slot.
+SLOT_WAIT_SHARE = 0.1
+# A worker gives up when it has this many more stuck handlers than slots.
+SPARE_HANDLERS = 32
 
 
 @dataclass(eq=False)
@@ -31,11 +37,12 @@ class Attempt:
     context: Context
     handler: Task[..., Any] | None = None
     payload: Any = None
+    heartbeat_timeout: float = math.inf
     running: asyncio.Future[Outcome] | None = None
     stop_reason: TaskError | None = None
     result: bytes | None = None
     timer: asyncio.TimerHandle | None = None
-    """Depending on the stage: the deadline, the end of the grace time, or the next sending of the result."""
+    """Depending on the stage: the deadline, or the next sending of the result."""
 
     @property
     def id(self) -> AttemptId:
@@ -48,16 +55,20 @@ class Attempt:
 
 
 class Attempts:
-    """A slot is occupied until its handler has really ended, which can be long after the attempt's result."""
+    """The cluster takes the slot of a stopped attempt for free, so a handler that does not end soon loses its slot."""
 
-    def __init__(self, settings: Settings, runner: Runner, outbox: Outbox) -> None:
+    def __init__(self, settings: Settings, runner: Runner, outbox: Outbox, drain: Callable[[], None]) -> None:
+        self.failure: OrcError | None = None
+        self._drain = drain
         self._settings = settings
         self._runner = runner
         self._outbox = outbox
         self._loop = asyncio.get_running_loop()
         self._held: dict[str, Attempt] = {}
         self._waiting: deque[Attempt] = deque()
-        self._free_slots = settings.slots
+        self._in_slots: set[Attempt] = set()
+        # The attempts whose handlers still run after the grace time.
+        self._stuck: set[Attempt] = set()
         self._warned_actions: set[str] = set()
 
     def __len__(self) -> int:
@@ -85,11 +96,14 @@ class Attempts:
             self._end(attempt, TaskError("ACTION_UNKNOWN", detail, retryable=False))
             return
         attempt.payload = order.get("payload")
+        attempt.heartbeat_timeout = (order.get("heartbeatTimeout") or math.inf) / 1000
         self._limit(attempt, attempt.handler, time_left)
         self._waiting.append(attempt)
         self._fill_slots()
         if attempt.running is None:
             context.log("waiting for a slot: a handler that was asked to stop is still running", stream="stderr")
+            limit = min(math.inf if context.time_left is None else context.time_left, attempt.heartbeat_timeout)
+            self._loop.call_later(min(limit * SLOT_WAIT_SHARE, self._settings.cancel_grace), self._make_room, attempt)
 
     def cancel(self, order: Mapping[str, Any]) -> None:
         """Handles `cancel`. The node expects a result even for an attempt that this worker does not know."""
@@ -138,17 +152,24 @@ class Attempts:
             attempt.set_timer(self._loop.call_later(limit, self._time_out, attempt))
 
     def _fill_slots(self) -> None:
-        while self._free_slots and self._waiting:
+        while len(self._in_slots) < self._settings.slots and self._waiting:
             self._run(self._waiting.popleft())
+
+    def _make_room(self, attempt: Attempt) -> None:
+        if attempt in self._waiting and (stopped := [each for each in self._in_slots if each.stop_reason]):
+            self._in_slots.remove(stopped[0])
+            self._waiting.remove(attempt)
+            self._run(attempt)
 
     def _run(self, attempt: Attempt) -> None:
         def ended(running: asyncio.Future[Outcome]) -> None:
-            self._free_slots += 1
+            self._in_slots.discard(attempt)
+            self._stuck.discard(attempt)
             self._end(attempt, attempt.stop_reason or outcome(running))
             self._fill_slots()
 
         assert attempt.handler, "an attempt without a handler ends before it waits for a slot"
-        self._free_slots -= 1
+        self._in_slots.add(attempt)
         attempt.running = self._runner.start(attempt.handler, attempt.payload, attempt.context)
         attempt.running.add_done_callback(ended)
 
@@ -163,15 +184,25 @@ class Attempts:
         attempt.context._stopped.set()
         if attempt.running:
             interrupt(attempt.running)
-            attempt.set_timer(self._loop.call_later(self._settings.cancel_grace, self._give_up, attempt, reason))
+            grace = self._loop.call_later(self._settings.cancel_grace, self._give_up, attempt, reason)
+            attempt.running.add_done_callback(lambda _: grace.cancel())
         else:
             if attempt in self._waiting:
                 self._waiting.remove(attempt)
             self._end(attempt, reason)
 
     def _give_up(self, attempt: Attempt, reason: TaskError) -> None:
-        logger.warning("the handler of %s ignores `ctx.cancelled`, and keeps its slot", attempt.context.action)
+        action = attempt.context.action
+        logger.warning("the handler of %s ignores `ctx.cancelled`, and runs on without a slot", action)
+        self._in_slots.discard(attempt)
+        self._stuck.add(attempt)
+        if len(self._stuck) >= self._settings.slots + SPARE_HANDLERS and not self.failure:
+            detail = f"{len(self._stuck)} handlers still run after they were asked to stop, the last one of {action}"
+            self.failure = OrcError("HANDLERS_STUCK", detail, hint="give their calls timeouts, and restart the process")
+            logger.error("the worker drains and gives up: %s", self.failure)
+            self._drain()
         self._end(attempt, reason)
+        self._fill_slots()
 
     def _abandon(self, attempt: Attempt) -> None:
         del self._held[attempt.context.task_id]

@@ -40,7 +40,7 @@ class Runtime:
         self._settings = settings
         self._outbox = Outbox()
         self._runner = Runner(settings.encoder)
-        self._attempts = Attempts(settings, self._runner, self._outbox)
+        self._attempts = Attempts(settings, self._runner, self._outbox, self.stop_requested.set)
         self._messages = Messages(settings.messages, self._runner, self._outbox)
         self._durable = DurableMessages(self._messages, self._outbox)
         self._session_began: float | None = None
@@ -56,7 +56,10 @@ class Runtime:
         parts = [asyncio.create_task(self._hold_sessions()), asyncio.create_task(self._drain())]
         try:
             done, _ = await asyncio.wait(parts, return_when=asyncio.FIRST_COMPLETED)
-            done.pop().result()
+            ended = done.pop()
+            if self._attempts.failure:
+                raise self._attempts.failure from ended.exception()
+            ended.result()
         finally:
             for part in parts:
                 part.cancel()

@@ -36,7 +36,8 @@ class Worker:
     background of the block, and drains at its end.
 
     A worker gives up with an `OrcError` if a node refuses it (`UNAUTHENTICATED`, `FORBIDDEN`), if another worker takes
-    its id (`SUPERSEDED`), or if its attempts outlast a drain (`DRAIN_TIMEOUT`).
+    its id (`SUPERSEDED`), if its attempts outlast a drain (`DRAIN_TIMEOUT`), or if too many handlers never end
+    (`HANDLERS_STUCK`).
     """
 
     def __init__(
