@@ -11,7 +11,7 @@ from typing import Any, TypeVar
 from driver_process import Client
 from nodes import Cluster, Node
 from proxy import Proxy
-from worker import Worker
+from worker import SLOTS, Worker
 
 T = TypeVar("T")
 
@@ -38,10 +38,10 @@ class Scenario:
         """For a scenario that leaves calls running."""
         self._cleanup.callback(self._library.stop_client)
 
-    def worker(self, cluster: Cluster, nodes: Sequence[str] = (), **variables: str) -> Worker:
+    def worker(self, cluster: Cluster, nodes: Sequence[str] = (), slots: int = SLOTS, **variables: str) -> Worker:
         """Starts a worker at `nodes`, by default at all nodes of the cluster."""
         variables["ORC_ADDR"] = ",".join(nodes or cluster.urls)
-        worker = Worker(self._library.driver, self.name, cluster, self.folder, variables)
+        worker = Worker(self._library.driver, self.name, cluster, self.folder, variables, slots)
         self._cleanup.callback(worker.kill)
         return worker
 

@@ -5,7 +5,7 @@ import time
 import pytest
 
 from nodes import Cluster
-from worker import COMPLETED_ONCE, SLOTS
+from worker import COMPLETED_ONCE, SLOTS, Task
 
 HEARTBEAT_INTERVAL_MS = 2000
 
@@ -73,6 +73,16 @@ def test_heartbeats_keep_the_session_and_the_attempt_of_a_busy_handler(scenario,
         time.sleep(1.5 * limit_ms / 1000)  # the limit must pass without any effect
         held.release()
         assert held.outcome() == COMPLETED_ONCE
+    assert len(worker.events("component.connected")) == 1
+
+
+def test_short_blocking_handlers_do_not_add_up_to_a_lost_session(scenario, impatient):
+    count, block_ms = 16, HEARTBEAT_INTERVAL_MS // 5
+    worker = scenario.worker(impatient, slots=count)
+    worker.await_status("connected")
+    task = {"name": "block", "action": "block", "payload": block_ms, "labels": worker.labels}
+    for created in impatient.call("POST", "/tasks", [task] * count)["tasks"]:
+        assert Task(impatient, created["taskId"]).outcome() == ("completed", block_ms, 1)
     assert len(worker.events("component.connected")) == 1
 
 

@@ -13,8 +13,10 @@ SLOTS = 2
 
 
 class Worker(DriverProcess):
-    def __init__(self, driver: str, name: str, cluster: Cluster, folder: Path, variables: Mapping[str, str]) -> None:
-        super().__init__(driver, ["worker", name, str(SLOTS)], folder / "worker.log", variables)
+    def __init__(
+        self, driver: str, name: str, cluster: Cluster, folder: Path, variables: Mapping[str, str], slots: int
+    ) -> None:
+        super().__init__(driver, ["worker", name, str(slots)], folder / "worker.log", variables)
         self.id = name
         self.labels = {"worker": name}
         self._cluster = cluster

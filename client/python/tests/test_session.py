@@ -4,6 +4,7 @@ import asyncio
 import json
 import queue
 import threading
+import time
 
 import pytest
 from mock_http import answer
@@ -309,3 +310,14 @@ def test_a_message_of_an_earlier_session_is_acknowledged_with_its_new_token(clus
     session.sync()
     permits.release()
     assert (session.receive()["token"], seen) == (21, [1])
+
+
+def test_a_coroutine_that_blocks_its_heartbeats_causes_a_warning(cluster, caplog):
+    @task("block")
+    async def block(_, ctx):
+        for _ in range(3):
+            time.sleep(0.2)  # noqa: ASYNC251
+            ctx.heartbeat()
+
+    cluster.start(block).welcome().send("task", **ATTEMPT, action="block", heartbeatTimeout=400)
+    until(lambda: "the event loop was blocked" in caplog.text)

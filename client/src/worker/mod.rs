@@ -15,6 +15,7 @@ mod running;
 mod runtime;
 mod session;
 mod time;
+mod turns;
 
 use std::collections::BTreeMap;
 use std::future::Future;

@@ -17,6 +17,7 @@ use super::link::{Link, LinkError, Outgoing};
 use super::logs::Logs;
 use super::outage::Outage;
 use super::time::ClusterTime;
+use super::turns::Turns;
 use super::{Worker, WorkerError, attempt};
 use crate::ping::{CHECK_EVERY, every};
 use crate::wire::paths;
@@ -80,6 +81,7 @@ pub(super) struct Runtime {
     /// The earliest time of a move away from a node that is ready.
     moves_after: Instant,
     follow: Follow,
+    turns: Turns,
 }
 
 impl Runtime {
@@ -103,6 +105,7 @@ impl Runtime {
             connected,
             drain_until: None,
             resumes: None,
+            turns: Turns::default(),
             moves_after: Instant::now(),
         }
     }
@@ -420,8 +423,9 @@ impl Runtime {
             TaskCtx::attached(order, self.time, self.logs.clone(), Some(self.heartbeats.0.clone()));
         let ctx = ctx.in_cluster(self.worker.client.clone(), setup, credential, secrets).with_trace(trace);
         let (ended, name, handle) = (self.ended.0.clone(), task_id.clone(), stop.clone());
+        let turns = self.turns.clone();
         let work = tokio::spawn(async move {
-            let message = attempt::run(handler, ctx.clone(), handle, payload, grace).await;
+            let message = turns.run(attempt::run(handler, ctx.clone(), handle, payload, grace)).await;
             let line = match ctx.vars().filter(|_| matches!(message, ComponentMessage::Complete(_))) {
                 None => encode_frame([&message]).into(),
                 vars => encode_frame([&WithVars::new(message, vars)]).into(),

@@ -75,6 +75,10 @@ async function work(id, slots) {
     .task('nan', () => [Number.NaN])
     .task('unique', ({ payload }) => new Set(payload))
     .task('hang', () => new Promise(() => {}))
+    .task('block', ({ payload }) => {
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, payload);
+      return payload;
+    })
     .task('hold', hold)
     .onMessage('echo', ({ payload }) => payload)
     .run();

@@ -9,6 +9,7 @@ import json
 import queue
 import sys
 import threading
+import time
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
@@ -149,7 +150,7 @@ def work(mode: str, id: str, slots: int) -> int:
 
         return function if mode == "sync" else coroutine
 
-    tasks = [task(function.__name__)(in_mode(function)) for function in (echo, fail, crash, nan, unique)]
+    tasks = [task(function.__name__)(in_mode(function)) for function in (echo, fail, crash, nan, unique, block)]
     tasks.append(hang_sync if mode == "sync" else hang_async)
     hold = hold_sync if mode == "sync" else hold_async
     try:
@@ -176,6 +177,11 @@ def nan(_: Any) -> list[float]:
 
 def unique(payload: Any) -> set[str]:
     return set(payload)
+
+
+def block(millis: Any) -> Any:
+    time.sleep(millis / 1000)
+    return millis
 
 
 def crash(_: Any) -> None:

@@ -210,6 +210,7 @@ async fn work(id: &str, slots: u32) -> Result<ExitCode> {
         .task_fn("nan", async |_, _: Value| Ok([f64::NAN]))
         .task_fn("unique", async |_, texts: BTreeSet<String>| Ok(texts))
         .task_fn("hang", |_, _: Value| std::future::pending::<Result<(), TaskError>>())
+        .task_fn("block", block)
         .task_fn("hold", hold)
         .on_message("echo", async |payload: Value| Ok(payload));
     match worker.run_until_signal().await {
@@ -227,6 +228,12 @@ async fn fail(_: TaskCtx, failure: Failure) -> Result<(), TaskError> {
 
 async fn crash(_: TaskCtx, _: Value) -> Result<(), TaskError> {
     panic!("the action `crash` always panics")
+}
+
+#[expect(clippy::disallowed_methods, reason = "the scenario is about handlers that block")]
+async fn block(_: TaskCtx, millis: u64) -> Result<u64, TaskError> {
+    std::thread::sleep(Duration::from_millis(millis));
+    Ok(millis)
 }
 
 async fn hold(ctx: TaskCtx, hold: Hold) -> Result<&'static str, TaskError> {

@@ -6,6 +6,7 @@ import { Heartbeats } from './heartbeats.js';
 import { AttemptLog } from './log.js';
 import { describeFailure, encodeResult, withJson } from './protocol.js';
 import { logText, traceOf } from './text.js';
+import { takeTurn } from './turns.js';
 
 /** @import { Client } from '../client/client.js' */
 /** @import { TraceContext } from '../client/wire.js' */
@@ -87,8 +88,11 @@ export class Attempt {
       this.#stop(new TaskError('TASK_TIMEOUT', 'the attempt did not end before its deadline')),
     );
     if (heartbeatTimeout) this.#heartbeats = new Heartbeats(this.#outlet, this.ref, heartbeatTimeout);
+    const context = this.#context(order, remaining, client);
+    await takeTurn();
+    if (this.#isOver) return;
     try {
-      const context = this.#context(order, remaining, client);
+      if (this.#stopReason) throw this.#stopReason;
       const output = await handler({ id, name, action, payload, runId, stepId }, context);
       // A handler that was asked to stop may return partial work.
       if (this.#stopReason) throw this.#stopReason;
@@ -96,7 +100,8 @@ export class Attempt {
         withJson({ type: 'complete', ...this.ref }, 'output', encodeResult(output, OUTPUT_BYTES_MAX)),
       );
     } catch (error) {
-      if (!this.#stopReason && (!isTaskError(error) || error.cause !== undefined)) this.#log.write(traceOf(error));
+      if (!this.#stopReason && (!isTaskError(error) || error.cause !== undefined))
+        this.#log.write(traceOf(error));
       this.fail(this.#stopReason ?? error);
     }
   }

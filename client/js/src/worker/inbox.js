@@ -3,6 +3,7 @@
 import { TaskError } from '../errors.js';
 import { TimeLimit } from '../time.js';
 import { describeFailure, encodeResult, withJson } from './protocol.js';
+import { takeTurn } from './turns.js';
 
 /** @import { Outlet } from './outlet.js' */
 /** @import { NodeMessage } from './protocol.js' */
@@ -137,6 +138,8 @@ export class Inbox {
   async #handle({ type: kind, messageId: id, messageType: type, payload }, signal) {
     const handler = this.handlers.get(type) ?? this.handlers.get('*');
     if (!handler) throw noHandler(type);
+    await takeTurn();
+    signal.throwIfAborted();
     return handler({ id, type, payload, durable: kind === 'durable' }, { signal });
   }
 

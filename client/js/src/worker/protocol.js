@@ -29,6 +29,7 @@ import { summaryOf } from './text.js';
  * @property {Registration} registration
  * @property {() => AttemptRef[]} held
  * @property {(message: NodeMessage) => void} receive Gets `welcome` first.
+ * @property {(duration: number) => void} onBlocked Reports a pause of the heartbeats that ends a session.
  * @property {AbortSignal} signal Ends the connection.
  */
 

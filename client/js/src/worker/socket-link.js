@@ -22,6 +22,9 @@ export class SocketLink {
   #socket;
   /** The messages of this turn of the event loop, which travel in one frame. */
   #frame = '';
+  /** The longest pause between heartbeats that the node allows. */
+  #interval = Number.POSITIVE_INFINITY;
+  #beatAt = 0;
   #cancelTimer = () => {};
 
   /**
@@ -55,6 +58,7 @@ export class SocketLink {
     });
     await socket.listen((text) => this.#receive(socket, text));
     forget();
+    this.#endPause();
     this.#cancelTimer();
     throw unreachable(this.#transport.node(position), 'the session ended');
   }
@@ -64,6 +68,8 @@ export class SocketLink {
     if (this.#frame.length + line.length > FRAME_LENGTH_MAX) this.flush();
     if (this.#frame === '') setImmediate(() => this.flush());
     this.#frame += this.#frame === '' ? line : `\n${line}`;
+    // Handlers that resume in one turn and then block keep the timer from firing.
+    if (performance.now() - this.#beatAt > this.#interval / 2) this.#beat();
   }
 
   flush() {
@@ -126,17 +132,35 @@ export class SocketLink {
    */
   #sendHeartbeats(socket, interval) {
     const pause = Math.max(interval / 3, 10);
-    let pingedAt = performance.now();
+    this.#interval = interval;
+    this.#beatAt = performance.now();
+    let pingedAt = this.#beatAt;
     const timer = setInterval(() => {
-      // Time in which a handler blocked the event loop does not count against the node.
-      const unanswered = socket.silence - (performance.now() - pingedAt);
-      if (unanswered > Math.max(pause / 2, SILENCE_MIN)) return socket.destroy();
+      const previous = pingedAt;
+      // A blocked event loop does not count against the node, so the check follows the next read.
+      setImmediate(() => {
+        const unanswered = socket.silence - (performance.now() - previous);
+        if (unanswered > Math.max(pause / 2, SILENCE_MIN)) socket.destroy();
+      });
       pingedAt = performance.now();
       socket.ping();
-      this.send('{"type":"heartbeat"}');
+      this.#beat();
     }, pause);
     this.#cancelTimer();
     this.#cancelTimer = () => clearInterval(timer);
+  }
+
+  #beat() {
+    this.#endPause();
+    this.flush();
+    this.#socket?.send('{"type":"heartbeat"}');
+  }
+
+  /** A node ends the session after two missed heartbeats. */
+  #endPause() {
+    const duration = performance.now() - this.#beatAt;
+    this.#beatAt += duration;
+    if (duration > 2 * this.#interval) this.#options.onBlocked(duration);
   }
 }
 

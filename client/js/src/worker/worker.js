@@ -225,6 +225,11 @@ export class Worker {
         this.#open(link, message.time, offeredCount);
         if (link instanceof SocketLink) this.#followLeader(link, position % transport.nodes.length, message);
       },
+      onBlocked: (duration) =>
+        this.#warn(
+          `sent no heartbeat for ${Math.round(duration)} ms, so its tasks may run again. The event loop was ` +
+            'blocked or the process was suspended: use asynchronous calls or a worker thread',
+        ),
       signal: this.#life.signal,
     });
     await link.run().catch((error) => {

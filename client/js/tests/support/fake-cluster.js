@@ -21,6 +21,7 @@ class FakeNode {
   sessions = [];
   refusedCount = 0;
   readiness = 200;
+  heartbeatInterval = 60_000;
   /** A frozen node accepts connections, and answers nothing. */
   isFrozen = false;
   refusesSessions = false;
@@ -112,8 +113,8 @@ class Session {
     } else if (this.hello) this.received.push(...text.split('\n').map((line) => JSON.parse(line)));
     else {
       this.hello = JSON.parse(text);
-      const { name, sessions } = this.#node;
-      this.send('welcome', { node: name, session: `${name}${sessions.length}`, heartbeatInterval: 60_000 });
+      const { name, sessions, heartbeatInterval } = this.#node;
+      this.send('welcome', { node: name, session: `${name}${sessions.length}`, heartbeatInterval });
     }
   }
 }

@@ -36,6 +36,10 @@ export type LinkOptions = {
      */
     receive: (message: NodeMessage) => void;
     /**
+     * Reports a pause of the heartbeats that ends a session.
+     */
+    onBlocked: (duration: number) => void;
+    /**
      * Ends the connection.
      */
     signal: AbortSignal;

@@ -9,7 +9,7 @@ describe('an attempt', () => {
     const sent = [];
     const outlet = new Outlet(() => {});
     outlet.link = { send: (line) => sent.push(JSON.parse(line)) };
-    const order = { taskId: 'task', token: 1, deadline: Date.now() };
+    const order = { taskId: 'task', token: 1, deadline: Date.now() + 100 };
     const attempt = new Attempt(outlet, order, 60_000);
     t.after(() => attempt.forget());
     await attempt.run((_task, { signal }) => once(signal, 'abort').then(() => 'half'), order);

@@ -78,6 +78,10 @@ class Attempts:
         """Returns the `held` field of `hello`."""
         return [reference(attempt.id) for attempt in self._held.values()]
 
+    def heartbeat_timeout(self) -> float:
+        """Returns the shortest `heartbeatTimeout` of the attempts, in seconds."""
+        return min((attempt.heartbeat_timeout for attempt in self._held.values()), default=math.inf)
+
     def begin_session(self) -> None:
         """Sends all results that no node has answered."""
         for attempt in self._held.values():

@@ -31,6 +31,8 @@ FRAME_BYTES_MAX = 64 << 20
 # At the level DEBUG, `websockets` logs the header with the token, and parts of frames with credentials and secrets.
 _socket_logger = logger.getChild("socket")
 _socket_logger.setLevel(logging.INFO)
+# A handler that blocks the event loop uses up only one step of a time limit, however long it takes.
+TIME_LIMIT_STEPS = 5
 
 
 class Link:
@@ -106,7 +108,17 @@ class Link:
     @contextlib.contextmanager
     def time_limit(self, seconds: float) -> Iterator[None]:
         """Breaks the connection if the block takes longer. `asyncio.wait_for` can swallow a cancellation."""
-        timer = asyncio.get_running_loop().call_later(seconds, self._socket.transport.abort)
+        loop, step = asyncio.get_running_loop(), seconds / TIME_LIMIT_STEPS
+        timer: asyncio.TimerHandle
+
+        def count_down(steps_left: int) -> None:
+            nonlocal timer
+            if steps_left:
+                timer = loop.call_later(step, count_down, steps_left - 1)
+            else:
+                self._socket.transport.abort()
+
+        timer = loop.call_later(step, count_down, TIME_LIMIT_STEPS - 1)
         try:
             yield
         finally:

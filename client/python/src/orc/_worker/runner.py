@@ -15,6 +15,7 @@ from typing import Any, Union
 from .._core.nodes import logger
 from .._errors import UsageError
 from .._values import Encoder, json_bytes
+from .blocking import Turns
 from .context import Context
 from .failures import TaskError, crashed
 from .handlers import Handler
@@ -36,6 +37,7 @@ class Runner:
         self._jobs: queue.SimpleQueue[Callable[[], None] | None] = queue.SimpleQueue()
         self._thread_count = 0
         self._job_count = 0
+        self._turns = Turns()
 
     def start(self, handler: Handler[..., Any], payload: Any, context: Context | None) -> asyncio.Future[Outcome]:
         """Returns a future that is done when the handler has really ended. Read it with `outcome`."""
@@ -69,6 +71,7 @@ class Runner:
             return TaskError("INVALID_OUTPUT", error.detail, retryable=False)
 
     async def _await(self, handler: Handler[..., Any], payload: Any, context: Context | None) -> Outcome:
+        await self._turns.take()
         try:
             return self.encode(await handler.apply(payload, context))
         except (Exception, SystemExit) as error:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import math
 import time
 from collections.abc import Mapping
 from typing import Any
@@ -11,6 +12,7 @@ from .._core.leader import Probe
 from .._core.nodes import logger
 from .._errors import OrcError, from_problem
 from .attempts import Attempts
+from .blocking import warn_of_blocks
 from .leader_watch import LeaderWatch, WatchedSession, find_leader
 from .link import Link, broken
 from .messages import DurableMessages, Messages
@@ -48,12 +50,14 @@ class Runtime:
         # The watch of the last session. Its `destination` is the leader for which that session was left.
         self._leader_watch: LeaderWatch | None = None
         self._stay_until = 0.0
+        self._session_timeout = math.inf
         # The time of the cluster minus the monotonic clock. Deadlines then hold even if the wall clock is wrong.
         self._clock_offset = 0.0
 
     async def run(self) -> None:
         """Returns when the worker is drained."""
-        parts = [asyncio.create_task(self._hold_sessions()), asyncio.create_task(self._drain())]
+        watch = warn_of_blocks(lambda: min(self._session_timeout, self._attempts.heartbeat_timeout()))
+        parts = [asyncio.create_task(part) for part in (self._hold_sessions(), self._drain(), watch)]
         try:
             done, _ = await asyncio.wait(parts, return_when=asyncio.FIRST_COMPLETED)
             ended = done.pop()
@@ -140,6 +144,7 @@ class Runtime:
         self._durable.begin_session()
         if self.stop_requested.is_set():
             self._outbox.put(encode("drain"))
+        self._session_timeout = 2 * welcome["heartbeatInterval"] / 1000
         link.start_writing(self._outbox, welcome["heartbeatInterval"] / 1000)
         if not self.connected.done():
             self.connected.set_result(None)
