@@ -89,6 +89,9 @@ pub trait ReplicatedState: Send + Sync + 'static {
     /// How long this node has been running without interruption. Suspending the machine, for example, resets
     /// this duration. It is the upper bound when measuring how long a component has been silent.
     fn awake_for(&self) -> Duration;
+    /// Whether new rows are becoming visible whose effects have not been sent. For a snapshot, this can take
+    /// seconds.
+    fn is_publishing(&self) -> bool;
     /// The cluster members known to this node, including the node itself.
     fn members(&self) -> Vec<NodeId>;
     /// The current time according to the leader's clock.

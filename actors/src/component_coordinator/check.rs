@@ -126,7 +126,8 @@ impl SessionRegistry {
         } else if session.is_confirmed() {
             session.claim_delivered();
         }
-        let delivered = session.retain_delivered(|task, token| self.is_current(task, token));
+        let is_current = |task: &TaskId, token| self.is_current(task, token);
+        session.forget_ended(self.state.is_publishing(), is_current);
         match (&row, known) {
             (None, _) if session.is_confirmed() => self.dismiss(session, Goodbye::Deregistered),
             (Some(_), Some(other)) if session.is_confirmed() && other.id != session.id => {
@@ -139,7 +140,7 @@ impl SessionRegistry {
                 if session.kind == Kind::Stream
                     && is_here
                     && row.draining
-                    && delivered.is_empty()
+                    && session.current_attempts(is_current).is_empty()
                     && !self.has_durable(&session.component, session.id)
                     && !self.has_pending_request(session) =>
             {

@@ -272,8 +272,7 @@ impl SessionRegistry {
             return;
         }
         tracing::warn!(component = %session.component, "the cluster ended a live session: connecting it again");
-        let current = session.retain_delivered(|task, token| self.is_current(task, token));
-        let held = current.into_iter().map(|(task, token)| HeldAttempt { task, token }).collect();
+        let held = session.current_attempts(|task, token| self.is_current(task, token));
         let (component, node) = (session.component.clone(), self.state.node());
         let command = Command::ReconnectComponent { component, session: session.id, node, held };
         let (registry, session) = (self.clone(), session.clone());

@@ -223,7 +223,7 @@ impl Actor for ComponentCoordinator {
 
     fn started(&mut self, ctx: &mut Self::Context) {
         ctx.add_stream(following(self.registry.state.effects()));
-        self.registry.scan_requested.notify_one();
+        self.registry.recover_effects();
         self.scan_on_request(ctx);
         ctx.spawn(self.registry.clone().end_previous_sessions().into_actor(self));
         every(ctx, self.registry.options.session_check_interval, Self::check);
@@ -245,7 +245,7 @@ impl StreamHandler<Followed<Effects>> for ComponentCoordinator {
             }
             Followed::Missed => {
                 tracing::warn!("effects were missed: reading the outstanding work from the state");
-                self.registry.scan_requested.notify_one();
+                self.registry.recover_effects();
             }
         }
     }

@@ -112,6 +112,16 @@ impl SessionRegistry {
         }
     }
 
+    /// Derives missed effects again. The scan finds no cancellation for an attempt that has ended since, so
+    /// the sessions supply those.
+    pub(super) fn recover_effects(&self) {
+        let sessions = self.sessions.lock().all();
+        for session in sessions.iter().filter(|session| session.is_confirmed()) {
+            session.record_missed_effects(|task, token| self.is_current(task, token));
+        }
+        self.scan_requested.notify_one();
+    }
+
     /// Returns the component's session if its live session is on this node.
     pub(super) fn session_of(&self, component: &ComponentId) -> Option<Arc<Session>> {
         if !self.sessions.lock().has(component) {

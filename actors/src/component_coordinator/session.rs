@@ -15,7 +15,7 @@ use orc_domain::{ComponentId, HeldAttempt, QueuedMessage, SessionId, TaskId, Tok
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
-use super::order::Order;
+use super::order::{Cancel, Order};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
@@ -33,6 +33,23 @@ struct Delivered {
     awaits_poll: bool,
     /// The time of the attempt's delivery or of its latest heartbeat.
     last_heartbeat: Instant,
+    /// Set when a check finds that the attempt has ended.
+    has_ended: bool,
+    /// Set if the attempt ended while this node missed effects. Its cancellation may have been among them.
+    needs_cancel: bool,
+}
+
+impl Delivered {
+    fn new(token: Token) -> Delivered {
+        Delivered {
+            token,
+            cancelled: false,
+            awaits_poll: false,
+            last_heartbeat: Instant::now(),
+            has_ended: false,
+            needs_cancel: false,
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -89,11 +106,14 @@ impl Session {
     /// Queues an order. Messages use at most half of the queue; the rest is reserved for tasks and
     /// cancellations.
     pub(super) fn offer(&self, order: Order) -> Result<(), QueueOrderError> {
+        let can_wait = matches!(order, Order::Message(_) | Order::Durable(_));
+        self.queue(order, can_wait)
+    }
+
+    fn queue(&self, order: Order, can_wait: bool) -> Result<(), QueueOrderError> {
         let orders = self.orders.lock();
         let Some(orders) = orders.as_ref() else { return Err(QueueOrderError::Ended) };
-        if matches!(order, Order::Message(_) | Order::Durable(_))
-            && orders.capacity() <= orders.max_capacity() / 2
-        {
+        if can_wait && orders.capacity() <= orders.max_capacity() / 2 {
             return Err(QueueOrderError::Full);
         }
         orders.try_send(order).map_err(|error| match error {
@@ -161,7 +181,9 @@ impl Session {
         limit: impl Fn(&TaskId) -> Option<Duration>,
     ) -> Vec<HeldAttempt> {
         let mut silent = Vec::new();
-        for (task, known) in self.delivered.lock().iter_mut().filter(|(_, known)| !known.awaits_poll) {
+        for (task, known) in
+            self.delivered.lock().iter_mut().filter(|(_, known)| !known.awaits_poll && !known.has_ended)
+        {
             if limit(task).is_some_and(|limit| known.last_heartbeat.elapsed().min(awake_for) > limit) {
                 known.last_heartbeat = Instant::now();
                 silent.push(HeldAttempt { task: *task, token: known.token });
@@ -172,12 +194,7 @@ impl Session {
 
     /// Records a delivery. Returns false if the attempt was already delivered.
     pub(super) fn record_delivery(&self, task: TaskId, token: Token) -> bool {
-        let fresh = Delivered {
-            token,
-            cancelled: false,
-            awaits_poll: self.kind == Kind::Poll,
-            last_heartbeat: Instant::now(),
-        };
+        let fresh = Delivered { awaits_poll: self.kind == Kind::Poll, ..Delivered::new(token) };
         let known = self.delivered.lock().insert(task, fresh);
         match known {
             Some(known) if known.token == token => {
@@ -190,25 +207,47 @@ impl Session {
 
     /// Records a cancellation. Returns false if the attempt was already cancelled.
     pub(super) fn record_cancel(&self, task: TaskId, token: Token) -> bool {
-        let fresh = Delivered { token, cancelled: true, awaits_poll: false, last_heartbeat: Instant::now() };
+        let fresh = Delivered { cancelled: true, ..Delivered::new(token) };
         let known = self.delivered.lock().insert(task, fresh);
         !known.is_some_and(|known| known.token == token && known.cancelled)
     }
 
-    /// Stops tracking delivered attempts that are outdated, and returns the remaining attempts.
-    pub(super) fn retain_delivered(
-        &self,
-        is_current: impl Fn(&TaskId, Token) -> bool,
-    ) -> Vec<(TaskId, Token)> {
-        let mut delivered = self.delivered.lock();
-        delivered.retain(|task, known| is_current(task, known.token));
-        delivered.iter().map(|(task, known)| (*task, known.token)).collect()
+    /// The delivered attempts that have not ended.
+    pub(super) fn current_attempts(&self, is_current: impl Fn(&TaskId, Token) -> bool) -> Vec<HeldAttempt> {
+        let delivered = self.delivered.lock();
+        let attempts = delivered.iter().map(|(task, known)| HeldAttempt { task: *task, token: known.token });
+        attempts.filter(|attempt| is_current(&attempt.task, attempt.token)).collect()
+    }
+
+    /// Marks the ended attempts, so that [`Session::forget_ended`] cancels them. The state does not say
+    /// whether the component has ended them itself.
+    pub(super) fn record_missed_effects(&self, is_current: impl Fn(&TaskId, Token) -> bool) {
+        for (task, known) in &mut *self.delivered.lock() {
+            known.needs_cancel = !known.cancelled && !is_current(task, known.token);
+        }
+    }
+
+    /// Stops tracking ended attempts. Rows are published before the notice of missed effects, so an attempt
+    /// stays until two consecutive checks find it ended in a completely published state.
+    pub(super) fn forget_ended(&self, is_publishing: bool, is_current: impl Fn(&TaskId, Token) -> bool) {
+        self.delivered.lock().retain(|task, known| {
+            if known.needs_cancel {
+                let cancel =
+                    Cancel { task: *task, token: known.token, reason: "the attempt has ended".into() };
+                return self.queue(Order::Cancel(cancel), true).is_err();
+            }
+            let had_ended = known.has_ended;
+            known.has_ended = !is_publishing && !is_current(task, known.token);
+            !(had_ended && known.has_ended)
+        });
     }
 
     /// Adds all delivered attempts to `claimed`, so that they are checked against the state again.
     pub(super) fn claim_delivered(&self) {
         let mut claimed = self.claimed.lock();
-        for (task, known) in &*self.delivered.lock() {
+        for (task, known) in &mut *self.delivered.lock() {
+            // That check cancels the attempt, with the reason for a lost session.
+            known.needs_cancel = false;
             let attempt = HeldAttempt { task: *task, token: known.token };
             if !claimed.contains(&attempt) {
                 claimed.push(attempt);
@@ -284,5 +323,25 @@ mod tests {
         assert_eq!(overdue(), []);
         session.record_attempt_heartbeat(&attempt);
         assert_eq!(overdue(), [attempt]);
+    }
+
+    #[test]
+    fn ended_attempts_are_cancelled_even_if_checks_precede_the_notice_of_missed_effects() {
+        let (session, mut orders) =
+            Session::new(SessionId(Uuid::nil()), "ann".parse().unwrap(), Kind::Stream, 2);
+        let [old, first, second] = [1, 2, 3].map(|number| TaskId::Single(Uuid::from_u128(number)));
+        let mut check = |is_publishing| {
+            session.forget_ended(is_publishing, |_, _| false);
+            let Ok(Order::Cancel(cancel)) = orders.try_recv() else { return None };
+            assert!(orders.is_empty(), "half of the queue stays free for tasks");
+            Some(cancel.task)
+        };
+        session.record_delivery(old, Token(1));
+        assert_eq!([false; 2].map(&mut check), [None; 2]);
+        session.record_delivery(first, Token(2));
+        session.record_delivery(second, Token(3));
+        assert_eq!([false, true, true, false].map(&mut check), [None; 4]);
+        session.record_missed_effects(|_, _| false);
+        assert_eq!([false; 3].map(&mut check), [Some(first), Some(second), None]);
     }
 }

@@ -148,6 +148,27 @@ async fn a_component_that_reconnects_too_late_gets_a_cancel() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_attempt_that_ends_while_effects_are_missed_is_cancelled() {
+    let cluster = Cluster::of(1);
+    let mut session = cluster.connect(1, "ann", Vec::new()).await;
+    cluster.accept(single_task("1").1).await;
+    let (running, current) = next_task(&mut session).await;
+    cluster.accept(single_task("2").1).await;
+    let (task, token) = next_task(&mut session).await;
+    cluster.world.install_snapshot([
+        Command::CancelTask { task, reason: "not needed".into() },
+        Command::CompleteTask { task, token, output: "1".into() },
+    ]);
+    let Some(Order::Cancel(cancel)) = next(&mut session).await else { panic!("a cancel is expected") };
+    assert_eq!((cancel.task, cancel.token, &*cancel.reason), (task, token, "the attempt has ended"));
+    let (later, create) = single_task("3");
+    cluster.accept(create).await;
+    assert_eq!(next_task(&mut session).await.0, later, "no other attempt is cancelled");
+    cluster.complete(running, current, "1").await.expect("the other attempt is not affected");
+    cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_newer_session_takes_over_on_any_node() {
     let cluster = Cluster::of(2);
     let mut first = cluster.connect(1, "ann", Vec::new()).await;

@@ -5,10 +5,10 @@ use std::{
     time::Duration,
 };
 
-use orc_actors::Options;
+use orc_actors::{Options, Order};
 use orc_domain::{ClusterConfig, Command, Event, Labels, NodeId, RegisterComponent, SessionId, Text};
 
-use crate::support::{Cluster, World, component_id, echo, next_task, options, single_task, until};
+use crate::support::{Cluster, World, component_id, echo, next, next_task, options, single_task, until};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_actor_that_panics_is_recreated_and_work_goes_on() {
@@ -41,9 +41,16 @@ async fn an_actor_that_panics_is_recreated_and_work_goes_on() {
         cluster.world.faults.store(1, Ordering::Release);
         let (task, create) = single_task("1");
         cluster.accept(create).await;
-        let (delivered, token) = next_task(&mut session).await;
-        assert_eq!(delivered, task);
-        cluster.complete(task, token, "1").await.expect("the attempt counts");
+        let delivery = loop {
+            match next(&mut session).await {
+                Some(Order::Task(delivery)) => break delivery,
+                // A restarted actor cannot tell how the previous attempt has ended.
+                Some(Order::Cancel(cancel)) => assert_ne!(cancel.task, task),
+                other => panic!("not a task: {other:?}"),
+            }
+        };
+        assert_eq!(delivery.task.id, task);
+        cluster.complete(task, delivery.token, "1").await.expect("the attempt counts");
     }
     cluster.shutdown().await;
 }

@@ -215,6 +215,10 @@ impl ReplicatedState for ReplicaAdapter {
         self.replica.reader().rules()
     }
 
+    fn is_publishing(&self) -> bool {
+        self.cluster.newest() > self.cluster.applied()
+    }
+
     fn awake_for(&self) -> Duration {
         self.replica.awake_for()
     }

@@ -112,6 +112,16 @@ impl World {
         applied.outcome
     }
 
+    /// Applies commands without their effects. Nodes see only the state after the last command.
+    pub(crate) fn install_snapshot(&self, commands: impl IntoIterator<Item = Command>) {
+        let mut state = self.state.lock();
+        for command in commands {
+            let entry = Entry { rev: state.meta.rev + 1, proposed_at: now(), proposal: command.into() };
+            apply(&mut state, &entry).outcome.result.expect("the command is accepted");
+        }
+        self.effects.send(Arc::from([])).expect("a node is running");
+    }
+
     /// Sends an effect again.
     pub(crate) fn repeat(&self, effect: Effect) {
         let _ = self.effects.send(Arc::from([effect]));
@@ -295,6 +305,10 @@ impl ReplicatedState for View {
 
     fn members(&self) -> Vec<NodeId> {
         (1..=9).map(NodeId).collect()
+    }
+
+    fn is_publishing(&self) -> bool {
+        false
     }
 
     fn awake_for(&self) -> Duration {
