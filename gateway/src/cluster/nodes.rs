@@ -24,6 +24,9 @@ use crate::{
     },
 };
 
+/// How long a call about an absent node waits for a pending change of the membership.
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(2);
+
 /// `GET /cluster/nodes`
 pub async fn list(gateway: Arc<Gateway>, _: Call) -> Answered {
     let items = reports(&gateway).await;
@@ -34,8 +37,28 @@ pub async fn list(gateway: Arc<Gateway>, _: Call) -> Answered {
 /// `GET /cluster/nodes/{id}`
 pub async fn get(gateway: Arc<Gateway>, call: Call) -> Answered {
     let id = node_id(&call.param("id")?)?;
+    if is_absent(&gateway, id).await? {
+        return Err(MembershipError::NotAMember { node: id.0 }.into());
+    }
     let report = reports(&gateway).await.into_iter().find(|report| report.node.id == id.to_string());
-    Ok(Reply::json(&report.ok_or(MembershipError::NotAMember { node: id.0 })?))
+    Ok(Reply::json(&report.ok_or_else(changing)?))
+}
+
+/// An operator may switch an absent node off. The answer `true` must therefore come neither from an outdated
+/// membership nor from an uncommitted removal.
+async fn is_absent(gateway: &Gateway, id: NodeId) -> Result<bool, Refusal> {
+    let replica = gateway.cluster.replica();
+    if !replica.is_member(id) {
+        gateway.cluster.read_barrier().await?;
+    }
+    if replica.is_member(id) {
+        return Ok(false);
+    }
+    if replica.wait_until_removed(id, CHANGE_TIMEOUT).await { Ok(true) } else { Err(changing()) }
+}
+
+fn changing() -> Refusal {
+    Refusal::new(codes::NOT_READY, "the membership is changing right now").retry_after(Duration::from_secs(1))
 }
 
 async fn reports(gateway: &Gateway) -> Vec<NodeReport> {
@@ -63,9 +86,8 @@ async fn reports(gateway: &Gateway) -> Vec<NodeReport> {
 pub async fn add(gateway: Arc<Gateway>, call: Call) -> Answered {
     let body: AddNode = call.json()?;
     let id = node_id(&body.id)?;
-    let membership = gateway.membership().await;
-    if membership.voters.iter().chain(&membership.learners).any(|node| *node == id.to_string()) {
-        return Ok(Reply::json(&membership));
+    if !is_absent(&gateway, id).await? {
+        return Ok(Reply::json(&gateway.membership().await));
     }
     let peer = gateway.cluster.replica().advertised();
     let detail = format!("{id} has not joined: a node asks to be admitted when it starts");

@@ -28,6 +28,7 @@ mod leaks;
 mod lifecycle;
 mod lists;
 mod logs;
+mod membership;
 mod messages;
 mod metrics;
 #[path = "../../../tests/src/needs.rs"]

@@ -188,6 +188,16 @@ impl Replica {
         core.members.others(core.node.0).into_keys().map(NodeId).chain([core.node]).collect()
     }
 
+    /// Whether a node is in the latest membership, which may be uncommitted.
+    pub fn is_member(&self, node: NodeId) -> bool {
+        self.inner.core.members.get(node.0).is_some()
+    }
+
+    /// Waits until this node has applied a membership without `node`. Returns `false` on timeout.
+    pub async fn wait_until_removed(&self, node: NodeId, within: Duration) -> bool {
+        self.inner.core.members.wait_until_removed(node.0, within).await
+    }
+
     /// The `host:port` at which clients reach each member, including this node.
     pub fn http_addresses(&self) -> Vec<String> {
         let core = &self.inner.core;
