@@ -7,7 +7,7 @@ use futures::{StreamExt, TryStreamExt, future::join_all, stream::BoxStream};
 use orc_domain::{Artifact, ArtifactId, NodeId};
 
 use super::{
-    disk::BLOCK,
+    disk::block_length,
     error::{unreadable, unwritable},
     peer::{Operation, ask},
 };
@@ -110,7 +110,7 @@ impl Reader {
     }
 
     pub(super) async fn block(&self, gateway: &Gateway, index: u64) -> Result<Bytes, Refusal> {
-        let length = (self.bytes - index * BLOCK as u64).min(BLOCK as u64) as usize;
+        let length = block_length(self.bytes, index);
         let (first, mut errors) = (self.preferred.load(Ordering::Relaxed), Vec::new());
         for turn in 0..self.nodes.len() {
             let position = (first + turn) % self.nodes.len();

@@ -40,6 +40,11 @@ pub(super) fn content(block: &Bytes) -> Bytes {
     block.slice(..block.len().saturating_sub(CHECKSUM))
 }
 
+/// The number of content bytes in one block of a file.
+pub(super) fn block_length(file_bytes: u64, index: u64) -> usize {
+    (file_bytes - index * BLOCK as u64).min(BLOCK as u64) as usize
+}
+
 fn checksum(index: u64, content: &[u8]) -> [u8; CHECKSUM] {
     crc32c::crc32c_append(crc32c::crc32c(&index.to_le_bytes()), content).to_le_bytes()
 }
@@ -186,13 +191,17 @@ impl Disk {
         let offset = index.saturating_mul(STRIDE);
         let read = File::open(self.path(id)).and_then(|file| file.read_exact_at(&mut block, offset));
         let read = read.map_err(CopyError::from).and_then(|()| verify(index, &block));
-        if read.as_ref().is_err_and(CopyError::is_loss) {
-            let mut files = self.files.lock();
-            if files.whole.contains_key(&id) && files.damaged.insert(id) {
-                tracing::warn!(%id, block = index, "a copy of an artifact is damaged");
-            }
+        if let Some(error) = read.as_ref().err().filter(|error| error.is_loss()) {
+            self.mark_damaged(id, error);
         }
         read.map(|()| block.into())
+    }
+
+    pub(super) fn mark_damaged(&self, id: ArtifactId, error: &CopyError) {
+        let mut files = self.files.lock();
+        if files.whole.contains_key(&id) && files.damaged.insert(id) {
+            tracing::warn!(%id, ?error, "a copy of an artifact is damaged");
+        }
     }
 
     /// Removes a partial copy.

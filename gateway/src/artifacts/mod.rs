@@ -10,6 +10,7 @@ pub(crate) mod lists;
 mod peer;
 mod upkeep;
 pub(crate) mod upload;
+mod verify;
 pub(crate) mod view;
 
 use std::{io, path::Path, sync::Arc, time::Duration};
@@ -47,6 +48,8 @@ pub struct ArtifactSettings {
     pub node_bytes: u64,
     /// The copies on a node are replaced after the node has been silent for this long.
     pub repair_after: Duration,
+    /// The pause between two background checks of all copies on this node.
+    pub verify_interval: Duration,
 }
 
 impl Default for ArtifactSettings {
@@ -57,6 +60,7 @@ impl Default for ArtifactSettings {
             limits,
             node_bytes: 100 << 30,
             repair_after: Duration::from_secs(120),
+            verify_interval: Duration::from_secs(24 * 3_600),
         }
     }
 }

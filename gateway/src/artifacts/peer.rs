@@ -9,7 +9,7 @@ use orc_raft::transport::message::Bulk;
 use serde::{Deserialize, Serialize};
 use tokio::{runtime::Handle, task::JoinSet};
 
-use super::{disk::Disk, error::CopyError, upkeep};
+use super::{disk::Disk, error::CopyError, upkeep, verify::verify};
 use crate::Gateway;
 
 /// The time limits only catch a stuck disk. The connection detects a dead node within seconds.
@@ -41,6 +41,8 @@ enum Request {
     Disk(ArtifactId, Operation),
     /// The node fetches a copy, which replaces the copies of the given nodes.
     Repair(ArtifactId, Vec<NodeId>),
+    /// The node compares its copy with the recorded hash.
+    Verify(ArtifactId),
 }
 
 /// Lets other nodes use this node's copies.
@@ -62,6 +64,9 @@ pub(super) fn listen(gateway: &Arc<Gateway>) {
                     task.spawn_on(async move { repair(&gateway, node, id, absent).await }, &runtime);
                     let repaired = task.join_next().await.and_then(Result::ok);
                     repaired.unwrap_or(Err(CopyError::Unreachable)).map(|()| Bytes::new())
+                }
+                (Some(gateway), Ok(Request::Verify(id))) => {
+                    verify(&gateway, id, None).await.map(|()| Bytes::new())
                 }
                 (None, _) | (_, Err(_)) => Err(CopyError::Unreachable),
             };
@@ -97,6 +102,16 @@ pub(super) async fn repair(
     }
     let request = Bulk { head: json(&Request::Repair(id, absent)), data: Bytes::new() };
     send(gateway, node, request, REPAIR_TIMEOUT).await.map(drop)
+}
+
+/// Whether another node has an intact copy.
+pub(super) async fn confirms_copy(gateway: &Gateway, node: NodeId, id: ArtifactId) -> bool {
+    let request = Bulk { head: json(&Request::Verify(id)), data: Bytes::new() };
+    match send(gateway, node, request, REPAIR_TIMEOUT).await {
+        // An older release gives this answer to a request that it does not know.
+        Err(CopyError::Unreachable) => ask(gateway, node, id, Operation::Check, Bytes::new()).await.is_ok(),
+        answer => answer.is_ok(),
+    }
 }
 
 async fn send(gateway: &Gateway, node: NodeId, request: Bulk, limit: Duration) -> Result<Bytes, CopyError> {

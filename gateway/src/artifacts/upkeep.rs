@@ -3,7 +3,6 @@
 
 use std::{ops::Bound, sync::Arc, time::Duration};
 
-use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use orc_api::codes;
 use orc_domain::{Artifact, ArtifactCommand, ArtifactId, NodeId};
@@ -15,9 +14,8 @@ use super::{
     copies::{COPIES, Reader, WINDOW, Writer, candidates},
     disk::{self, BLOCK},
     error::lost,
-    inspect,
-    peer::{self, Operation},
-    propose,
+    inspect, peer, propose,
+    verify::{has_hash, verify, verify_forever},
 };
 use crate::{Gateway, http::problem::Refusal};
 
@@ -59,7 +57,12 @@ impl Cursor {
 pub fn run(gateway: Arc<Gateway>) -> impl Future<Output = ()> + Send {
     peer::listen(&gateway);
     async move {
-        tokio::join!(clean_forever(&gateway), clean_bucket_forever(&gateway), repair_forever(&gateway));
+        tokio::join!(
+            clean_forever(&gateway),
+            clean_bucket_forever(&gateway),
+            repair_forever(&gateway),
+            verify_forever(&gateway)
+        );
     }
 }
 
@@ -188,7 +191,7 @@ async fn drop_or_adopt(gateway: &Gateway, id: ArtifactId) -> Result<(), Refusal>
     };
     let mut absent = Vec::new();
     for &node in nodes {
-        if peer::ask(gateway, node, id, Operation::Check, Bytes::new()).await.is_err() {
+        if !peer::confirms_copy(gateway, node, id).await {
             absent.push(node);
         }
     }
@@ -229,8 +232,16 @@ pub(super) async fn fetch(gateway: &Gateway, id: ArtifactId, absent: Vec<NodeId>
     let _repairing = gateway.artifacts.repairing.lock().await;
     gateway.cluster.read_barrier().await?;
     let Some(file) = gateway.cluster.artifact(id).await? else { return Ok(()) };
-    let me = gateway.cluster.node();
-    if let Err(refusal) = copy(gateway, &file).await {
+    if verify(gateway, id, None).await.is_err() {
+        restore(gateway, &file).await?;
+    }
+    propose(gateway, ArtifactCommand::Move { id, add: Some(gateway.cluster.node()), remove: absent }).await
+}
+
+/// Replaces this node's missing or damaged copy.
+async fn restore(gateway: &Gateway, file: &Artifact) -> Result<(), Refusal> {
+    let (id, me) = (file.id(), gateway.cluster.node());
+    if let Err(refusal) = copy(gateway, file).await {
         let is_lost = refusal.code() == codes::ARTIFACT_LOST;
         if is_lost {
             warn!(%id, reason = refusal.detail(), "an artifact cannot be repaired");
@@ -246,7 +257,7 @@ pub(super) async fn fetch(gateway: &Gateway, id: ArtifactId, absent: Vec<NodeId>
     }
     info!(%id, bytes = file.bytes(), "a copy of an artifact was restored");
     gateway.metrics.artifacts.repairs.inc();
-    propose(gateway, ArtifactCommand::Move { id, add: Some(me), remove: absent }).await
+    Ok(())
 }
 
 async fn copy(gateway: &Gateway, file: &Artifact) -> Result<(), Refusal> {
@@ -259,8 +270,7 @@ async fn copy(gateway: &Gateway, file: &Artifact) -> Result<(), Refusal> {
         .inspect_ok(|block| hash.update(disk::content(block)))
         .boxed();
     let written = writer.write(blocks).await.and_then(|()| {
-        let is_equal = file.content.as_ref().is_some_and(|content| content.sha256 == *hash.finalize());
-        if is_equal { Ok(bytes) } else { Err(lost(id, "its content has the wrong hash")) }
+        if has_hash(file, hash) { Ok(bytes) } else { Err(lost(id, "its content has the wrong hash")) }
     });
     writer.end(written).await
 }

@@ -12,7 +12,7 @@ use orc_workflow::definition::suggest::did_you_mean;
 
 /// Names of the server settings, as in the configuration file. Command-line flags have the same names with
 /// `--` in front.
-pub(super) const KEYS: [&str; 67] = [
+pub(super) const KEYS: [&str; 68] = [
     "node-id",
     "data-dir",
     "listen",
@@ -72,6 +72,7 @@ pub(super) const KEYS: [&str; 67] = [
     "artifacts.bytes-per-node",
     "artifacts.cache-bytes",
     "artifacts.repair-after",
+    "artifacts.verify-interval",
     "artifacts",
     "postgres.url",
     "postgres.password-file",

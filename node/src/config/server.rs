@@ -456,6 +456,11 @@ impl Reader<'_> {
                 Duration::from_secs(1),
                 default.repair_after,
             ),
+            verify_interval: self.duration_from(
+                "artifacts.verify-interval",
+                Duration::from_secs(1),
+                default.verify_interval,
+            ),
         }
     }
 

@@ -118,6 +118,10 @@ impl Fixture {
         entries.into_iter().flatten().flatten().map(|entry| entry.path()).collect()
     }
 
+    fn copy(&self, node: u64, file: &Artifact) -> PathBuf {
+        self.folder.path().join(format!("{node}/artifacts/{}", file.id))
+    }
+
     async fn until_files(&self, node: u64, count: usize) {
         until(|| async { (self.files(node).len() == count).then_some(()) }).await;
     }
@@ -207,6 +211,40 @@ async fn a_damaged_copy_is_bypassed_and_repaired() {
     assert_eq!(kept(), 2);
     fixture.delete_run().await;
     until(|| async { (kept() == 0).then_some(()) }).await;
+}
+
+#[tokio::test]
+async fn damaged_copies_are_repaired_without_a_download() {
+    let fixture = Fixture::new(2, &["--set=artifacts.verify-interval=1s"]).await;
+    let mut files = Vec::new();
+    for number in 0..4 {
+        files.push(fixture.put(&format!("file-{number}"), &vec![number; 300_000].into()).await);
+    }
+    let copy = |place: usize| fixture.copy(1, &files[place]);
+    let read = || [0, 1, 2, 3].map(|place| fs::read(copy(place)).unwrap_or_default());
+    let intact = read();
+    damage(&copy(0), 290_000);
+    fs::write(copy(1), &intact[1][..1_000]).unwrap();
+    fs::remove_file(copy(2)).unwrap();
+    // The blocks of another file have valid checksums.
+    fs::write(copy(3), &intact[0]).unwrap();
+    until(|| async { (read() == intact).then_some(()) }).await;
+}
+
+#[tokio::test]
+async fn a_returning_node_keeps_the_only_intact_copy() {
+    let (mut fixture, content) = (Fixture::new(3, &[]).await, random(1_000));
+    let file = fixture.put("dist", &content).await;
+    let holders = file.nodes.clone().unwrap();
+    let spare = (1..=3).find(|node| !holders.contains(node)).unwrap();
+    drop(fixture.nodes.remove(spare as usize - 1));
+    fs::create_dir_all(fixture.copy(spare, &file).parent().unwrap()).unwrap();
+    fs::copy(fixture.copy(holders[0], &file), fixture.copy(spare, &file)).unwrap();
+    holders.iter().for_each(|holder| damage(&fixture.copy(*holder, &file), 10));
+    fixture.nodes.push(node(fixture.folder.path(), spare, &[]).await);
+    let store = fixture.client.artifacts();
+    until(|| async { store.get(&file.id).await.unwrap().nodes?.contains(&spare).then_some(()) }).await;
+    assert!(fixture.get(&file).await.unwrap() == content);
 }
 
 #[tokio::test]
