@@ -65,6 +65,19 @@ impl Artifact {
     }
 }
 
+/// The number of stored files and of their missing copies, as one node sees them.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[non_exhaustive]
+pub struct ArtifactCounts {
+    /// All artifacts and caches.
+    pub files: u64,
+    /// The files that are not lost, but have too few copies on nodes that are up.
+    pub degraded: u64,
+    /// The artifacts that have no copy left. Lost caches do not count, because steps fill them again.
+    pub lost: u64,
+}
+
 /// The query of an upload.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]

@@ -243,6 +243,8 @@ pub const RUN_EVENTS: &str = "/api/v1/runs/{id}/events";
 
 /// `GET` reads the status of the cluster as seen by the responding node.
 pub const CLUSTER: &str = "/api/v1/cluster";
+/// `GET` counts the artifacts and caches, and those that lack a copy.
+pub const CLUSTER_ARTIFACTS: &str = "/api/v1/cluster/artifacts";
 /// `GET` lists the nodes. `POST` checks that a node has joined.
 pub const CLUSTER_NODES: &str = "/api/v1/cluster/nodes";
 /// `DELETE` removes a node.

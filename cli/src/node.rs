@@ -47,4 +47,6 @@ pub struct RestoredFolder {
     /// The id of the new cluster.
     pub cluster_id: String,
     pub backup: BackupSummary,
+    /// The number of artifacts and caches that the backup lists without their content.
+    pub artifact_count: u64,
 }

@@ -6,8 +6,8 @@ use serde_json::Value;
 
 use crate::http::Call;
 use crate::wire::{
-    AddNode, ClusterStatus, LeadershipTransferred, Membership, NodeReport, Page, RulesRaised, SnapshotMade,
-    TransferLeadership, paths,
+    AddNode, ArtifactCounts, ClusterStatus, LeadershipTransferred, Membership, NodeReport, Page, RulesRaised,
+    SnapshotMade, TransferLeadership, paths,
 };
 use crate::{Client, Download, Error};
 
@@ -38,6 +38,14 @@ impl Cluster {
     pub async fn nodes(&self) -> Result<Vec<NodeReport>, Error> {
         let page: Page<NodeReport> = self.client.call(Call::get(paths::CLUSTER_NODES)).await?;
         Ok(page.items)
+    }
+
+    /// Counts the artifacts and caches, and those that lack a copy, as the responding node sees them.
+    ///
+    /// # Errors
+    /// Returns an [`Error`] if the call fails.
+    pub async fn artifact_counts(&self) -> Result<ArtifactCounts, Error> {
+        self.client.call(Call::get(paths::CLUSTER_ARTIFACTS)).await
     }
 
     /// Adds a node as a learner.

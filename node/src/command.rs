@@ -39,6 +39,7 @@ impl NodeProcess for Process {
             node: NodeId(restored.node_id).to_string(),
             cluster_id: restored.cluster_id.to_string(),
             backup: summary(&restored.manifest),
+            artifact_count: restored.artifact_count,
         })
     }
 }

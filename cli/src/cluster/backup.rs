@@ -15,8 +15,8 @@ use serde::Serialize;
 use tokio::{fs::File, io::AsyncWriteExt};
 
 use crate::{
-    BackupSummary, Failure, Global, NodeProcess, Out, RestoredFolder, confirm::confirm, connect::client,
-    interrupted, output::note,
+    BackupSummary, Failure, Global, NodeProcess, Out, RestoredFolder, args::values::counted,
+    confirm::confirm, connect::client, interrupted, output::note,
 };
 
 /// How long to wait for the list of secrets, which needs a leader.
@@ -49,6 +49,9 @@ pub struct RestoreArgs {
 struct BackupOutput<'a> {
     file: &'a Path,
     bytes: u64,
+    /// A node of an older release does not report this number.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    artifacts_not_included: Option<u64>,
     #[serde(flatten)]
     summary: BackupSummary,
 }
@@ -60,6 +63,7 @@ struct RestoreOutput<'a> {
     data_dir: &'a Path,
     node: String,
     new_cluster_id: String,
+    artifacts_not_included: u64,
     #[serde(flatten)]
     summary: BackupSummary,
 }
@@ -95,11 +99,24 @@ pub(crate) async fn backup(
         summary.state_hash
     );
     let rev = summary.rev.to_string();
-    out.item(&BackupOutput { file, bytes, summary }, &rev, || text)?;
+    let artifacts_not_included = cluster.artifact_counts().await.ok().map(|counts| counts.files);
+    out.item(&BackupOutput { file, bytes, artifacts_not_included, summary }, &rev, || text)?;
+    report_artifacts(
+        out,
+        artifacts_not_included.unwrap_or(0),
+        "copy the folder `artifacts` of every node too",
+    );
     if may_have_secrets(global).await? {
         out.hint("stored secrets are encrypted: keep a copy of today's cluster.pem, apart from the backup");
     }
     Ok(())
+}
+
+fn report_artifacts(out: &Out, count: u64, advice: &str) {
+    if count > 0 {
+        let files = counted(count, "artifact or cache", "artifacts and caches");
+        out.hint(&format!("the backup lacks the content of {files}: unless the store is S3, {advice}"));
+    }
 }
 
 /// Whether the cluster stores secrets. Old nodes store none. Without an answer, the cluster may store some.
@@ -182,7 +199,7 @@ pub(crate) async fn restore(
 ) -> Result<(), Failure> {
     let RestoreArgs { data_dir, node_id, .. } = args;
     let wanted = args.clone();
-    let RestoredFolder { node, cluster_id, backup: summary } =
+    let RestoredFolder { node, cluster_id, backup: summary, artifact_count } =
         blocking(move || node.restore_backup(&wanted)).await??;
     let text = format!(
         "{}: cluster {cluster_id} of {node}, from rev {} of cluster {} · state hash {}",
@@ -191,8 +208,16 @@ pub(crate) async fn restore(
         summary.cluster_id,
         summary.state_hash
     );
-    let output = RestoreOutput { data_dir, node, new_cluster_id: cluster_id.clone(), summary };
+    let output = RestoreOutput {
+        data_dir,
+        node,
+        new_cluster_id: cluster_id.clone(),
+        artifacts_not_included: artifact_count,
+        summary,
+    };
     out.item(&output, &cluster_id, || text)?;
+    let advice = format!("first copy the old nodes' files into {}", data_dir.join("artifacts").display());
+    report_artifacts(out, artifact_count, &advice);
     out.hint(
         "if the cluster stored secrets, first copy the cluster.pem of the backup's time into the folder",
     );

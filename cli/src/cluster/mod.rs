@@ -12,8 +12,9 @@ use std::{
 use clap::{Args, Subcommand};
 use orc_client::{
     Client, Cluster,
-    wire::{AddNode, ClusterNode, ClusterStatus, CreateInvitation, Membership, NodeRole},
+    wire::{AddNode, ArtifactCounts, ClusterNode, ClusterStatus, CreateInvitation, Membership, NodeRole},
 };
+use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::{
@@ -122,6 +123,16 @@ pub struct AddArgs {
     http: Option<String>,
 }
 
+/// The output of `orc cluster status`.
+#[derive(Serialize)]
+struct Overview {
+    #[serde(flatten)]
+    status: ClusterStatus,
+    /// A node of an older release does not report these.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    artifacts: Option<ArtifactCounts>,
+}
+
 const COLUMNS: [Column<ClusterNode>; 11] = [
     column("NODE", |node, _| node.id.clone()),
     column("ROLE", |node, _| style::status(node.role.as_str())),
@@ -170,9 +181,9 @@ async fn execute(
     let cluster = client.cluster();
     match command {
         ClusterCommand::Status { .. } => {
-            let status = cluster.status().await?;
-            let leader = status.leader.clone().unwrap_or_default();
-            out.item(&status, &leader, || text(out, &status))
+            let overview = overview(&cluster).await?;
+            let leader = overview.status.leader.clone().unwrap_or_default();
+            out.item(&overview, &leader, || text(out, &overview))
         }
         ClusterCommand::Add(args) => add(out, &cluster, args).await,
         ClusterCommand::Invite { node, ttl } => invite(out, client, &node, ttl).await,
@@ -294,15 +305,22 @@ fn changes(file: Option<&Path>, settings: &[(String, String)]) -> Result<Value, 
     Ok(changes)
 }
 
-async fn frame(client: Client, out: Out) -> Result<Frame, Failure> {
-    let status = client.cluster().status().await?;
-    let json = serde_json::to_value(&status).map_err(Failure::serialization)?;
-    let roles: Vec<String> = status.nodes.iter().map(|node| format!("{} {}", node.id, node.role)).collect();
-    let line = format!("term {} · {}", status.term, roles.join(" · "));
-    Ok(Frame { full: text(&out, &status), line, json })
+async fn overview(cluster: &Cluster) -> Result<Overview, Failure> {
+    let artifacts = async { Ok(cluster.artifact_counts().await.ok()) };
+    let (status, artifacts) = tokio::try_join!(cluster.status(), artifacts)?;
+    Ok(Overview { status, artifacts })
 }
 
-fn text(out: &Out, status: &ClusterStatus) -> String {
+async fn frame(client: Client, out: Out) -> Result<Frame, Failure> {
+    let overview = overview(&client.cluster()).await?;
+    let status = &overview.status;
+    let json = serde_json::to_value(&overview).map_err(Failure::serialization)?;
+    let roles: Vec<String> = status.nodes.iter().map(|node| format!("{} {}", node.id, node.role)).collect();
+    let line = format!("term {} · {}", status.term, roles.join(" · "));
+    Ok(Frame { full: text(&out, &overview), line, json })
+}
+
+fn text(out: &Out, Overview { status, artifacts }: &Overview) -> String {
     let table = out.table_text(&status.nodes, &COLUMNS);
     let (voters, up) = voters(status);
     let spare = up.saturating_sub(voters / 2 + 1);
@@ -312,7 +330,13 @@ fn text(out: &Out, status: &ClusterStatus) -> String {
         (true, 1) => "Can lose 1 more node.".to_owned(),
         (true, more) => format!("Can lose {more} more nodes."),
     };
-    format!("{}\n{table}\n{last}\n{}", headline(status), rules(status))
+    let files = match artifacts {
+        Some(ArtifactCounts { files: files @ 1.., degraded, lost, .. }) => {
+            format!("Artifacts and caches: {files} in all, {degraded} with a missing copy, {lost} lost.\n")
+        }
+        Some(_) | None => String::new(),
+    };
+    format!("{}\n{table}\n{last}\n{files}{}", headline(status), rules(status))
 }
 
 /// Describes the cluster's active rules version. If a newer version is available, the text says how to

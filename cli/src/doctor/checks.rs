@@ -69,12 +69,13 @@ impl Problems {
 /// A check adds its problems, and returns the message to show if there are none.
 type Check = fn(&Facts, &mut Problems) -> String;
 
-const CHECKS: [(&str, Check); 8] = [
+const CHECKS: [(&str, Check); 9] = [
     ("connection", connection),
     ("members", members),
     ("leader", leader),
     ("clocks", clocks),
     ("disk", disk),
+    ("artifacts", artifacts),
     ("health", health),
     ("versions", versions),
     ("access", access),
@@ -251,6 +252,23 @@ fn disk(facts: &Facts, problems: &mut Problems) -> String {
     }
 }
 
+fn artifacts(facts: &Facts, problems: &mut Problems) -> String {
+    let Some(counts) = &facts.artifacts else {
+        return format!("{} does not report missing copies", facts.cluster.seen_by);
+    };
+    if counts.lost > 0 {
+        let fix = "restore the files, or retry the runs that need them and delete the others";
+        let message = counted(counts.lost, "artifact is lost", "artifacts are lost");
+        problems.warn(message, facts.with_page(fix, "artifact-store"));
+    }
+    if counts.degraded > 0 {
+        let fix = "start the nodes that are down, or wait for the repair, which needs room on two nodes";
+        let message = counted(counts.degraded, "file lacks a copy", "files lack a copy");
+        problems.warn(message, facts.with_page(fix, "artifact-store"));
+    }
+    "no artifact lacks a copy".to_owned()
+}
+
 fn health(facts: &Facts, problems: &mut Problems) -> String {
     let seen_by = &facts.cluster.seen_by;
     let failed = facts.health.iter().filter(|check| check.status != HealthState::Ok);
@@ -364,6 +382,7 @@ mod tests {
             dead_addresses: Vec::new(),
             health: Vec::new(),
             access: Some(AccessMode::On),
+            artifacts: Some(from(json!({"files": 9, "degraded": 0, "lost": 0}))),
         }
     }
 
@@ -499,6 +518,15 @@ mod tests {
             |facts| facts.members[1].probe = Ok(Probe { is_ready: false, clock_ahead_ms: Some(0) }),
             &["error health: node-2 is not ready"],
         );
+    }
+
+    #[test]
+    fn lost_artifacts_and_missing_copies_are_warnings() {
+        check(
+            |facts| facts.artifacts = Some(from(json!({"files": 9, "degraded": 2, "lost": 1}))),
+            &["warning artifacts: 1 artifact is lost", "warning artifacts: 2 files lack a copy"],
+        );
+        check(|facts| facts.artifacts = None, &[]);
     }
 
     #[test]

@@ -9,7 +9,10 @@ use clap::Args;
 use futures::future::join_all;
 use orc_client::{
     Client, ClientBuilder,
-    wire::{AccessMode, ClusterStatus, HealthCheck, NodeReport, NodeRole, StatusWithAccess, codes, paths},
+    wire::{
+        AccessMode, ArtifactCounts, ClusterStatus, HealthCheck, NodeReport, NodeRole, StatusWithAccess,
+        codes, paths,
+    },
 };
 use serde::Serialize;
 
@@ -44,6 +47,8 @@ struct Facts {
     health: Vec<HealthCheck>,
     /// Unknown without a leader.
     access: Option<AccessMode>,
+    /// A node of an older release does not report these.
+    artifacts: Option<ArtifactCounts>,
 }
 
 struct Member {
@@ -99,12 +104,14 @@ async fn collect(global: &Global) -> Result<Facts, Failure> {
         .nodes()
         .iter()
         .map(|address| async { Some((address.clone(), probe(anonymous.clone(), address).await.err()?)) });
-    let (members, given) = tokio::join!(join_all(members), join_all(given));
+    let artifacts = async { client.cluster().artifact_counts().await.ok() };
+    let (members, given, artifacts) = tokio::join!(join_all(members), join_all(given), artifacts);
     let answering = given.iter().position(Option::is_none).unwrap_or_default();
     Ok(Facts {
         cluster,
         node_url: client.nodes()[answering].clone(),
         members,
+        artifacts,
         dead_addresses: given.into_iter().flatten().collect(),
         access: system.as_ref().map(|system| system.access.clone().unwrap_or_default()),
         health: system.map(|system| system.status.health.checks).unwrap_or_default(),

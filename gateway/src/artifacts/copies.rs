@@ -29,6 +29,12 @@ pub(super) fn candidates(gateway: &Gateway, id: ArtifactId) -> Vec<NodeId> {
     nodes
 }
 
+/// The nodes that a row lists although they are no longer members.
+pub(super) fn removed_holders(gateway: &Gateway, file: &Artifact) -> Vec<NodeId> {
+    let listed = file.nodes().unwrap_or_default().iter().copied();
+    listed.filter(|node| !gateway.cluster.replica().is_member(*node)).collect()
+}
+
 /// The partial copies of a file.
 pub(super) struct Writer<'a> {
     gateway: &'a Gateway,

@@ -50,10 +50,11 @@ pub async fn content(gateway: Arc<Gateway>, call: Call) -> Answered {
     }
     let range = asked.clone().unwrap_or(0..bytes);
     let turn = gateway.artifacts.turn(1).await?;
-    let mut pieces = read(&gateway, &file, range.clone()).await?.fuse();
-    // A client that resumes at an unreadable block receives the reason instead of another broken body.
-    let first = pieces.try_next().await?;
-    let pieces = stream::iter(first.map(Ok)).chain(pieces).take_until(gateway.draining());
+    let opened = open(&gateway, &file, range.clone()).await;
+    if !file.is_lost() && opened.as_ref().is_err_and(|refusal| refusal.code() == codes::ARTIFACT_LOST) {
+        record_loss(&gateway, &file).await?;
+    }
+    let pieces = opened?.take_until(gateway.draining());
     let mut pieces = parking_lot::Mutex::new(pieces.boxed());
     let body = stream::poll_fn(move |context| {
         let _held = &turn;
@@ -98,6 +99,23 @@ async fn check_worker(gateway: &Gateway, caller: &Caller, file: Arc<Artifact>) -
     )
 }
 
+/// Reads the first piece at once. A client that resumes at an unreadable block then receives the reason
+/// instead of another broken body.
+async fn open(gateway: &Arc<Gateway>, file: &Artifact, range: Range<u64>) -> Result<Pieces, Refusal> {
+    let mut pieces = read(gateway, file, range).await?.fuse();
+    let first = pieces.try_next().await?;
+    Ok(stream::iter(first.map(Ok)).chain(pieces).boxed())
+}
+
+/// Records the loss before the client learns of it, so that an immediate retry of the run makes the file again.
+async fn record_loss(gateway: &Gateway, file: &Artifact) -> Result<(), Refusal> {
+    let command = match file.nodes() {
+        Some(nodes) => ArtifactCommand::Move { id: file.id(), add: None, remove: nodes.to_vec() },
+        None => ArtifactCommand::MarkMissing(file.id()),
+    };
+    propose(gateway, command).await
+}
+
 async fn read(gateway: &Arc<Gateway>, file: &Artifact, range: Range<u64>) -> Result<Pieces, Refusal> {
     if range.is_empty() {
         return Ok(stream::empty().boxed());
@@ -107,12 +125,7 @@ async fn read(gateway: &Arc<Gateway>, file: &Artifact, range: Range<u64>) -> Res
             unavailable(format!("{} is in an object store, but this node has none", file.id()))
                 .hint("give all nodes the same artifacts.store")
         })?;
-        let pieces = bucket.read(*cluster, file.id(), range).await;
-        if !file.is_lost() && pieces.as_ref().is_err_and(|refusal| refusal.code() == codes::ARTIFACT_LOST) {
-            // A retry of the run then makes the artifact again.
-            propose(gateway, ArtifactCommand::MarkMissing(file.id())).await?;
-        }
-        return pieces;
+        return bucket.read(*cluster, file.id(), range).await;
     }
     let (Range { start, end }, size) = (range, BLOCK as u64);
     let (reader, gateway) = (Arc::new(Reader::new(gateway, file)), gateway.clone());

@@ -2,6 +2,7 @@
 //! two nodes, or in an object store. See decision 029.
 
 mod bucket;
+pub(crate) mod census;
 mod copies;
 mod disk;
 pub(crate) mod download;

@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep};
 use tracing::{debug, info, warn};
 
 use super::{
-    copies::{COPIES, Reader, WINDOW, Writer, candidates},
+    copies::{COPIES, Reader, WINDOW, Writer, candidates, removed_holders},
     disk::{self, BLOCK},
     error::lost,
     inspect, peer, propose,
@@ -50,6 +50,20 @@ impl Cursor {
         .await?;
         self.0 = rows.get(PAGE - 1).map(|(file, _)| file.id());
         Ok(rows)
+    }
+}
+
+/// All wanted files whose upload has finished. They are read in pages, so that writes continue meanwhile.
+pub(super) async fn stored_files(gateway: &Gateway) -> Result<Vec<Arc<Artifact>>, Refusal> {
+    let (mut cursor, mut files) = (Cursor::default(), Vec::new());
+    loop {
+        let rows = cursor.rows(gateway).await?.into_iter();
+        files.extend(
+            rows.filter_map(|(file, is_wanted)| (is_wanted && file.content.is_some()).then_some(file)),
+        );
+        if cursor.0.is_none() {
+            return Ok(files);
+        }
     }
 }
 
@@ -140,7 +154,7 @@ async fn remove_copy(gateway: &Gateway, id: ArtifactId) {
 }
 
 async fn repair_forever(gateway: &Gateway) {
-    let (mut cursor, mut degraded) = (Cursor::default(), 0);
+    let mut cursor = Cursor::default();
     loop {
         sleep(INTERVAL).await;
         let rows = postpone(cursor.rows(gateway).await);
@@ -150,23 +164,20 @@ async fn repair_forever(gateway: &Gateway) {
             let Some(checked) = check_own_copy(gateway, file.id(), nodes).await else {
                 let present = nodes.iter().filter(|node| reachable.contains(node)).count();
                 if present < COPIES.min(reachable.len()) && gateway.cluster.leadership().is_leader {
-                    degraded += i64::from(!add_copy(gateway, file.id(), nodes, &reachable).await);
+                    add_copy(gateway, file.id(), nodes, &reachable).await;
                     reachable = reachable_nodes(gateway);
                 }
                 continue;
             };
-            if checked.is_err() {
+            if checked.as_ref().is_err_and(|refusal| refusal.code() != codes::ARTIFACT_LOST) {
                 sleep(FAILURE_PAUSE).await;
             }
             postpone(checked);
         }
-        if cursor.0.is_none() {
-            gateway.metrics.artifacts.degraded.set(std::mem::take(&mut degraded));
-        }
     }
 }
 
-fn reachable_nodes(gateway: &Gateway) -> Vec<NodeId> {
+pub(super) fn reachable_nodes(gateway: &Gateway) -> Vec<NodeId> {
     let silent = gateway.cluster.replica().silent_nodes(gateway.artifacts.settings.repair_after);
     gateway.cluster.members().into_iter().filter(|node| !silent.contains(node)).collect()
 }
@@ -203,8 +214,8 @@ async fn drop_or_adopt(gateway: &Gateway, id: ArtifactId) -> Result<(), Refusal>
     fetch(gateway, id, absent).await
 }
 
-/// On the leader, asks one more node to fetch the file. Returns whether a node did.
-async fn add_copy(gateway: &Gateway, id: ArtifactId, nodes: &[NodeId], reachable: &[NodeId]) -> bool {
+/// On the leader, asks one more node to fetch the file.
+async fn add_copy(gateway: &Gateway, id: ArtifactId, nodes: &[NodeId], reachable: &[NodeId]) {
     let members = candidates(gateway, id);
     let absent: Vec<NodeId> = nodes.iter().copied().filter(|node| !reachable.contains(node)).collect();
     if absent.len() == nodes.len() {
@@ -213,18 +224,17 @@ async fn add_copy(gateway: &Gateway, id: ArtifactId, nodes: &[NodeId], reachable
         if !remove.is_empty() {
             postpone(propose(gateway, ArtifactCommand::Move { id, add: None, remove }).await);
         }
-        return false;
+        return;
     }
     for node in members {
         if reachable.contains(&node) && !nodes.contains(&node) {
             match peer::repair(gateway, node, id, absent.clone()).await {
-                Ok(()) => return true,
+                Ok(()) => return,
                 Err(error) => debug!(%id, %node, %error, "a node cannot take a copy of an artifact"),
             }
         }
     }
     sleep(FAILURE_PAUSE).await;
-    false
 }
 
 /// Gives this node a verified copy, and records it in place of the copies of the `absent` nodes.
@@ -251,7 +261,8 @@ async fn restore(gateway: &Gateway, file: &Artifact) -> Result<(), Refusal> {
         }
         // Once the row no longer lists this node, the leader looks for another node.
         if !gateway.artifacts.disk.has(id) && file.nodes().is_some_and(|nodes| nodes.contains(&me)) {
-            propose(gateway, ArtifactCommand::Move { id, add: None, remove: vec![me] }).await?;
+            let remove = [vec![me], removed_holders(gateway, file)].concat();
+            propose(gateway, ArtifactCommand::Move { id, add: None, remove }).await?;
         }
         return Err(refusal);
     }

@@ -155,6 +155,7 @@ pub static ROUTES: &[Route] = routes! {
     paths::RUN_EVENTS => GET [Read, RunEvents] events::of_run;
     paths::EVENTS_STREAM => GET [Read, EventList] events::stream;
     paths::CLUSTER => GET [Read] cluster::status;
+    paths::CLUSTER_ARTIFACTS => GET [Read] artifacts::census::get;
     paths::CLUSTER_NODES => GET [Read] nodes::list, POST [Operate] nodes::add;
     paths::CLUSTER_NODE => GET [Read] nodes::get, DELETE [Operate] nodes::remove;
     paths::CLUSTER_PROMOTE => POST [Operate] nodes::promote;

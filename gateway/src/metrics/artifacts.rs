@@ -3,13 +3,13 @@
 use orc_domain::State;
 use prometheus::{IntCounter, IntGauge, IntGaugeVec};
 
-use crate::{Gateway, metrics::factory::MetricFactory};
+use crate::{Gateway, artifacts::census, metrics::factory::MetricFactory};
 
 pub(crate) struct ArtifactMetrics {
     files: IntGaugeVec,
     bytes: IntGaugeVec,
     disk: IntGauge,
-    pub(crate) degraded: IntGauge,
+    degraded: IntGauge,
     pub(crate) repairs: IntCounter,
 }
 
@@ -23,10 +23,8 @@ impl ArtifactMetrics {
                 &["kind"],
             ),
             disk: make.gauge("orc_artifact_disk_bytes", "Size of the copies on this node."),
-            degraded: make.gauge(
-                "orc_artifacts_degraded",
-                "On the leader: files with a missing copy that cannot be replaced.",
-            ),
+            degraded: make
+                .gauge("orc_artifacts_degraded", "On the leader: files that are lost or still lack a copy."),
             repairs: make.counter(
                 "orc_artifact_repairs_total",
                 "Missing or damaged copies that this node has replaced.",
@@ -36,6 +34,9 @@ impl ArtifactMetrics {
 
     pub(super) async fn measure(&self, gateway: &Gateway) {
         self.disk.set(gateway.artifacts.disk_bytes().cast_signed());
+        if let Ok(count) = census::unrepaired(gateway).await {
+            self.degraded.set(count.cast_signed());
+        }
         let Ok(totals) = gateway.cluster.replica().reader().inspect(State::artifact_totals).await else {
             return;
         };

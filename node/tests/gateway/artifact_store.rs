@@ -6,7 +6,7 @@ use std::{
     net::TcpListener,
     os::unix::fs::FileExt,
     path::{Path, PathBuf},
-    process::{Command, Stdio},
+    process::{Command, Output, Stdio},
     time::Duration,
 };
 
@@ -142,10 +142,15 @@ impl Fixture {
         assert!(api.call(Method::DELETE, &format!("/runs/{}", self.run), "").await.status < 300);
     }
 
-    async fn orc(&self, arguments: &[&str]) -> String {
+    async fn try_orc(&self, arguments: &[&str]) -> Output {
+        let addresses: Vec<String> = self.nodes.iter().map(|node| node.client().base).collect();
         let mut command = tokio::process::Command::new(env!("CARGO_BIN_EXE_orc"));
-        command.current_dir(self.folder.path()).args(["--addr", &self.api().base]).args(arguments);
-        let output = command.output().await.expect("the binary starts");
+        command.current_dir(self.folder.path()).args(["--addr", &addresses.join(",")]).args(arguments);
+        command.kill_on_drop(true).output().await.expect("the binary starts")
+    }
+
+    async fn orc(&self, arguments: &[&str]) -> String {
+        let output = self.try_orc(arguments).await;
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
         String::from_utf8_lossy(&output.stdout).into_owned()
     }
@@ -206,9 +211,9 @@ async fn a_damaged_copy_is_bypassed_and_repaired() {
 
     copies.iter().for_each(|copy| damage(copy, 600_000));
     assert_eq!(fixture.get(&file).await.unwrap_err().code(), "ARTIFACT_LOST");
-    fixture.until_on(&file, &[]).await;
+    assert_eq!(fixture.client.artifacts().get(&file.id).await.unwrap().nodes, Some(Vec::new()));
     let kept = || copies.iter().filter(|copy| copy.with_extension("damaged").exists()).count();
-    assert_eq!(kept(), 2);
+    until(|| async { (kept() == 2).then_some(()) }).await;
     fixture.delete_run().await;
     until(|| async { (kept() == 0).then_some(()) }).await;
 }
@@ -314,6 +319,25 @@ async fn a_restored_cluster_adopts_copied_files() {
     assert!(fixture.get(&file).await.unwrap() == content);
     file.sha256 = "0".repeat(64);
     assert_eq!(fixture.get(&file).await.unwrap_err().code(), "ARTIFACT_LOST");
+}
+
+#[tokio::test]
+async fn backup_restore_and_doctor_report_the_missing_artifacts() {
+    let mut fixture = Fixture::new(1, &[]).await;
+    let file = fixture.put("dist", &random(10)).await;
+    fixture.send(&fixture.upload(Upload::cache, "deps"), &random(10)).await.unwrap();
+    for command in [&["cluster", "backup", "file"][..], &["cluster", "restore", "file", "--data-dir=new/1"]] {
+        let hints = String::from_utf8(fixture.try_orc(command).await.stderr).unwrap();
+        assert!(hints.contains("the backup lacks the content of 2 artifacts and caches"), "{hints}");
+    }
+    fixture.nodes = vec![node(&fixture.folder.path().join("new"), 1, &[]).await];
+    let (api, path) = (fixture.api(), format!("/artifacts/{}", file.id));
+    assert_eq!(api.read("/cluster/artifacts").await.ok(200), json!({ "files": 2, "degraded": 0, "lost": 1 }));
+    api.read(&format!("{path}/content")).await.problem(410, "ARTIFACT_LOST");
+    assert_eq!(api.read(&path).await.ok(200)["nodes"], json!([]), "a retry of the run would repeat the step");
+    let diagnosis = String::from_utf8(fixture.try_orc(&["doctor"]).await.stdout).unwrap();
+    assert!(diagnosis.contains("1 artifact is lost"), "{diagnosis}");
+    assert!(fixture.orc(&["cluster", "status"]).await.contains("2 in all, 0 with a missing copy, 1 lost"));
 }
 
 #[tokio::test]

@@ -34,6 +34,8 @@ pub struct Restored {
     pub cluster_id: Uuid,
     pub node_id: u64,
     pub manifest: BackupManifest,
+    /// The number of artifacts and caches that the backup lists without their content.
+    pub artifact_count: u64,
 }
 
 /// Creates the data folder of a new cluster from a backup, with this node as the only member. The folder must
@@ -96,12 +98,12 @@ fn build(mut source: Source, path: &Path, data: &Path, node_id: u64) -> Result<R
     let manifest = source.manifest().clone();
     // The member's addresses are left empty, because the node announces them when it starts.
     let member = Member { incarnation: identity.incarnation, ..Member::default() };
-    let needs_key = adopt(&folders, &state, &manifest, node_id, member).map_err(|error| match error {
+    let adopted = adopt(&folders, &state, &manifest, node_id, member).map_err(|error| match error {
         AdoptError::Database(source) => BackupError::Database { path: path.to_owned(), source },
         AdoptError::Rows(error) => BackupError::rows(path, &manifest.maker(), error),
         AdoptError::Folder(error) => BackupError::Folder(error),
     })?;
-    if needs_key {
+    if adopted.needs_key {
         // A backup holds no cluster key. The operator may replace this one before the first start.
         let path = data.join(KEY_FILE);
         replace(&path, ClusterKey::generate().to_pem().as_bytes()).map_err(file(path))?;
@@ -112,7 +114,12 @@ fn build(mut source: Source, path: &Path, data: &Path, node_id: u64) -> Result<R
     log::create_after(&log_folder, identity.incarnation, manifest.applied(), &first)
         .map_err(BackupError::Folder)?;
     sync_folder(&log_folder).map_err(file(log_folder))?;
-    Ok(Restored { cluster_id: identity.cluster_id, node_id, manifest })
+    Ok(Restored {
+        cluster_id: identity.cluster_id,
+        node_id,
+        manifest,
+        artifact_count: adopted.artifact_count,
+    })
 }
 
 /// Builds the first log entry of the new cluster, which invalidates the fencing tokens of the old cluster.

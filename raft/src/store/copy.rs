@@ -70,14 +70,14 @@ impl StateReader {
 }
 
 /// Checks every row of a copied database, and makes it the state of a new single-node cluster. This call
-/// blocks. Returns true if the state uses access control or secrets, and therefore needs a cluster key.
+/// blocks.
 pub(crate) fn adopt(
     folders: &Folders,
     folder: &Path,
     manifest: &BackupManifest,
     node: u64,
     member: Member,
-) -> Result<bool, AdoptError> {
+) -> Result<Adopted, AdoptError> {
     let disk = StateDisk::open(folder).map_err(AdoptError::Database)?;
     let loaded = disk.load().map_err(AdoptError::Rows)?;
     let mut position = loaded.encoder.position().clone();
@@ -94,7 +94,18 @@ pub(crate) fn adopt(
     let file = |source| AdoptError::Folder(StartError::File { path: folder.to_owned(), source });
     sync_folder(folder).and_then(|()| folders.switch(folder)).map_err(file)?;
     let state = &loaded.state;
-    Ok(state.access().mode != AccessMode::Open || !state.tokens.is_empty() || !state.secrets.is_empty())
+    let needs_key =
+        state.access().mode != AccessMode::Open || !state.tokens.is_empty() || !state.secrets.is_empty();
+    Ok(Adopted {
+        needs_key,
+        artifact_count: state.artifact_totals().iter().map(|(count, _)| *count as u64).sum(),
+    })
+}
+
+pub(crate) struct Adopted {
+    /// Whether the state uses access control or secrets.
+    pub needs_key: bool,
+    pub artifact_count: u64,
 }
 
 #[derive(Debug)]

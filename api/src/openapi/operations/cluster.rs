@@ -19,6 +19,8 @@ pub fn cluster() -> Area {
 fn whole() -> Vec<Operation> {
     vec![
         get(CLUSTER, "getCluster", "Get the cluster").ok::<ClusterStatus>("All nodes, as this node sees them."),
+        get(CLUSTER_ARTIFACTS, "countArtifacts", "Count missing copies of artifacts")
+            .ok::<ArtifactCounts>("The counts, as this node sees them."),
         get(CLUSTER_CONFIG, "getClusterConfig", "Get the settings").reads().ok::<ClusterConfig>("All settings."),
         put(CLUSTER_CONFIG, "changeClusterConfig", "Change settings")
             .about("Settings that the body does not name keep their values.")

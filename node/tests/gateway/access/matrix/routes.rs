@@ -38,6 +38,7 @@ read         -   GET        messages/:none messages/dead events events/:number e
 read         -   GET        state/export state/snapshots state/snapshots/:snapshot
 read         -   GET        state/snapshots/:snapshot/keys state/snapshots/:snapshot/diff
 read         -   GET        cluster cluster/nodes cluster/nodes/:node cluster/config status activity
+read         -   GET        cluster/artifacts
 read         -   GET        actions/limits caches secrets workspaces
 read         -   POST       workflows/validate
 read         wtp POST       wait?timeout=1
