@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::HealthStatus;
+use super::{AddedQuery, HealthStatus};
 
 open_enum! {
     /// The role of a node in the cluster.
@@ -155,6 +155,21 @@ pub struct AddNode {
     pub peer_addr: String,
     /// The address that clients connect to, as `host:port`.
     pub http_addr: String,
+}
+
+/// The query parameters of `DELETE /cluster/nodes/{id}`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct RemoveNodeQuery {
+    /// Removes the node without moving its files. Artifacts that have no other copy are lost.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub force: bool,
+}
+
+impl AddedQuery for RemoveNodeQuery {
+    const NAMES: &[&str] = &["force"];
 }
 
 /// The answer to `POST /cluster/nodes`, `POST /cluster/nodes/{id}/promote` and `DELETE /cluster/nodes/{id}`.

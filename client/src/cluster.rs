@@ -1,15 +1,22 @@
 //! API methods that manage the cluster's nodes, configuration, upgrades and backups.
 
+use std::time::Duration;
+
 use reqwest::Method;
 use serde::Serialize;
 use serde_json::Value;
+use tokio::time::{Instant, sleep};
 
 use crate::http::Call;
 use crate::wire::{
-    AddNode, ArtifactCounts, ClusterStatus, LeadershipTransferred, Membership, NodeReport, Page, RulesRaised,
-    SnapshotMade, TransferLeadership, paths,
+    AddNode, ArtifactCounts, ClusterStatus, LeadershipTransferred, Membership, NodeReport, Page,
+    RemoveNodeQuery, RulesRaised, SnapshotMade, TransferLeadership, codes, paths,
 };
 use crate::{Client, Download, Error};
+
+/// How long a node holds a removal while files move.
+const REMOVAL_WAIT: Duration = Duration::from_secs(3);
+const REMOVAL_PAUSE: Duration = Duration::from_millis(100);
 
 /// API methods that manage the cluster. See [`Client::cluster`]. To query a particular node, use a client
 /// that has only that node's address.
@@ -64,12 +71,42 @@ impl Cluster {
         self.client.call(Call::mutation(Method::POST, paths::fill(paths::CLUSTER_PROMOTE, id))).await
     }
 
-    /// Removes a node from the cluster.
+    /// Moves a node's artifacts and caches to other nodes, and removes the node from the cluster. The call
+    /// waits for the files up to [`ClientBuilder::transfer_timeout`](crate::ClientBuilder::transfer_timeout).
     ///
     /// # Errors
-    /// Returns an [`Error`] if the call fails.
+    /// Returns an [`Error`] if the call fails. The code is `INVALID_TRANSITION` if an artifact would be lost,
+    /// and `STORE_UNAVAILABLE` if the files are still moving.
     pub async fn remove_node(&self, id: &str) -> Result<Membership, Error> {
-        self.client.call(Call::mutation(Method::DELETE, paths::fill(paths::CLUSTER_NODE, id))).await
+        self.remove_node_with(id, &RemoveNodeQuery::default(), |_| {}).await
+    }
+
+    /// Like [`Cluster::remove_node`], with options. While files move, `progress` receives a line of text
+    /// every few seconds.
+    ///
+    /// # Errors
+    /// Fails like [`Cluster::remove_node`].
+    pub async fn remove_node_with(
+        &self,
+        id: &str,
+        query: &RemoveNodeQuery,
+        mut progress: impl FnMut(&str),
+    ) -> Result<Membership, Error> {
+        let call = Call::mutation(Method::DELETE, paths::fill(paths::CLUSTER_NODE, id))
+            .query(query)
+            .server_wait(REMOVAL_WAIT)
+            .final_code(codes::STORE_UNAVAILABLE);
+        let begun = Instant::now();
+        let may_repeat = || self.client.retries() && begun.elapsed() < self.client.transfer_timeout();
+        loop {
+            match self.client.call(call.clone()).await {
+                Err(Error::Problem(problem)) if problem.code == codes::STORE_UNAVAILABLE && may_repeat() => {
+                    progress(&problem.detail);
+                }
+                result => return result,
+            }
+            sleep(REMOVAL_PAUSE).await;
+        }
     }
 
     /// Transfers leadership to the voter `to` and returns the new leader. If `to` is `None`, the voter with

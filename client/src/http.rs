@@ -39,6 +39,8 @@ pub(crate) struct Call {
     server_wait: Duration,
     /// If set, the call is retried only if the failed attempt definitely had no effect.
     once: bool,
+    /// A problem with this code is returned without a retry.
+    final_code: Option<&'static str>,
     /// If set, the call is dropped if it needs a connection while waits hold all of theirs.
     is_optional: bool,
 }
@@ -85,6 +87,7 @@ impl Call {
             headers,
             server_wait: Duration::ZERO,
             once: false,
+            final_code: None,
             is_optional: false,
         }
     }
@@ -123,6 +126,11 @@ impl Call {
 
     pub(crate) fn once(mut self) -> Self {
         self.once = true;
+        self
+    }
+
+    pub(crate) fn final_code(mut self, code: &'static str) -> Self {
+        self.final_code = Some(code);
         self
     }
 
@@ -180,7 +188,9 @@ impl Failure {
     fn allows_retry(&self, call: &Call) -> bool {
         let is_transient = match self {
             Self::Transport { error, .. } => !error.is_usage(),
-            Self::Problem { problem, .. } => is_retryable(problem),
+            Self::Problem { problem, .. } => {
+                is_retryable(problem) && call.final_code != Some(problem.code.as_str())
+            }
         };
         is_transient && (!call.once || self.executed() == Some(false))
     }

@@ -12,7 +12,10 @@ use std::{
 use clap::{Args, Subcommand};
 use orc_client::{
     Client, Cluster,
-    wire::{AddNode, ArtifactCounts, ClusterNode, ClusterStatus, CreateInvitation, Membership, NodeRole},
+    wire::{
+        AddNode, ArtifactCounts, ClusterNode, ClusterStatus, CreateInvitation, Membership, NodeRole,
+        RemoveNodeQuery,
+    },
 };
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -66,11 +69,14 @@ pub enum ClusterCommand {
         /// The node, such as node-4
         id: String,
     },
-    /// Removes a node permanently
+    /// Moves a node's artifacts to other nodes, and removes the node permanently
     #[command(visible_alias = "rm", after_help = "Example:\n  orc cluster remove node-4 --yes")]
     Remove {
         /// The node, such as node-4
         id: String,
+        /// Removes the node without moving its files; artifacts that have no other copy are lost
+        #[arg(long)]
+        force: bool,
     },
     /// Transfers the leadership to another node and waits for the transfer to complete
     #[command(
@@ -165,7 +171,7 @@ pub(crate) async fn run(
     if matches!(command, ClusterCommand::Status { watch: true }) {
         return with_timeout(global, watch(out, || frame(client.clone(), out.clone()))).await;
     }
-    if let ClusterCommand::Remove { id } = &command {
+    if let ClusterCommand::Remove { id, .. } = &command {
         confirm(global, &format!("Remove {id} for good? Its number cannot be used again."))?;
     }
     with_timeout(global, execute(global, out, &client, node, command)).await
@@ -189,7 +195,11 @@ async fn execute(
         ClusterCommand::Invite { node, ttl } => invite(out, client, &node, ttl).await,
         ClusterCommand::Key(command) => key::run(global, out, command).await,
         ClusterCommand::Promote { id } => print_membership(out, &cluster.promote(&id).await?),
-        ClusterCommand::Remove { id } => print_membership(out, &cluster.remove_node(&id).await?),
+        ClusterCommand::Remove { id, force } => {
+            let mut query = RemoveNodeQuery::default();
+            query.force = force;
+            print_membership(out, &cluster.remove_node_with(&id, &query, |line| out.hint(line)).await?)
+        }
         ClusterCommand::TransferLeader { to } => {
             let done = cluster.transfer_leadership(to.as_deref()).await?;
             out.item(&done, &done.leader, || format!("{} leads now", done.leader))

@@ -75,12 +75,13 @@ const COMMANDS: [(&str, &str, &str); 66] = [
 ];
 
 /// Other phrases about the API and their equivalents on the command line.
-const PHRASES: [(&str, &str); 9] = [
+const PHRASES: [(&str, &str); 10] = [
     ("POST a document there to keep one", "`orc workflow apply FILE` keeps one"),
     ("create it with If-None-Match: *", "create it with --if-absent"),
     ("make it with If-None-Match: *", "make it with --if-version 0"),
     ("a new Idempotency-Key", "a new --idempotency-key"),
     ("`?consistency=stale`", "`--stale`"),
+    ("`?force=true`", "`--force`"),
     ("`failedOnly: false`", "`orc runs retry RUN --all`"),
     ("an earlier `fromStep`", "an earlier `--from-step`"),
     ("?since=", "--since "),

@@ -72,7 +72,7 @@ pub(super) fn unavailable(detail: String) -> Refusal {
     Refusal::new(codes::STORE_UNAVAILABLE, detail).elsewhere()
 }
 
-fn reasons(errors: &[(NodeId, CopyError)]) -> String {
+pub(super) fn reasons(errors: &[(NodeId, CopyError)]) -> String {
     errors.iter().map(|(node, error)| format!("{node} {error}")).collect::<Vec<_>>().join(", and ")
 }
 

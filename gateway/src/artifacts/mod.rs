@@ -7,6 +7,7 @@ mod copies;
 mod disk;
 pub(crate) mod download;
 mod error;
+pub(crate) mod handover;
 pub(crate) mod lists;
 mod peer;
 mod upkeep;
@@ -24,7 +25,7 @@ use tokio::{
     time::timeout,
 };
 
-use self::{bucket::Bucket, disk::Disk};
+use self::{bucket::Bucket, disk::Disk, handover::Handovers};
 pub use self::{bucket::BucketAddress, upkeep::run};
 use crate::{
     Gateway,
@@ -75,6 +76,7 @@ pub struct ArtifactStore {
     disk_threads: Arc<Semaphore>,
     /// Held while this node gains or drops its copy of a finished file.
     repairing: Mutex<()>,
+    handovers: Handovers,
 }
 
 impl ArtifactStore {
@@ -91,6 +93,7 @@ impl ArtifactStore {
             transfers: Arc::new(Semaphore::new(TRANSFERS_MAX)),
             disk_threads: Arc::new(Semaphore::new(DISK_THREADS_MAX)),
             repairing: Mutex::new(()),
+            handovers: Handovers::default(),
         })
     }
 

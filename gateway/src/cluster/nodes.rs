@@ -3,7 +3,9 @@
 
 use std::{sync::Arc, time::Duration};
 
-use orc_api::{AddNode, LeadershipTransferred, Membership, NodeReport, Page, TransferLeadership, codes};
+use orc_api::{
+    AddNode, LeadershipTransferred, Membership, NodeReport, Page, RemoveNodeQuery, TransferLeadership, codes,
+};
 use orc_domain::NodeId;
 use orc_raft::{
     membership::MembershipError,
@@ -13,6 +15,7 @@ use orc_raft::{
 
 use crate::{
     Gateway,
+    artifacts::handover,
     cluster::{
         node_id, show_node,
         vitals::{self, Question},
@@ -109,6 +112,9 @@ pub async fn promote(gateway: Arc<Gateway>, call: Call) -> Answered {
 /// `DELETE /cluster/nodes/{id}`
 pub async fn remove(gateway: Arc<Gateway>, call: Call) -> Answered {
     let id = node_id(&call.param("id")?)?;
+    if !call.added_query::<RemoveNodeQuery>()?.force {
+        handover::prepare_removal(&gateway, id).await?;
+    }
     gateway.note(&call, "cluster.remove", &id.to_string()).await?;
     gateway.cluster.replica().remove(id).await?;
     // This node may not have the new membership yet. If it is the removed node, it may never get it.

@@ -55,6 +55,9 @@ fn members() -> Vec<Operation> {
             .optional_body::<TransferLeadership>(r#"{"to": "node-2"}"#)
             .ok::<LeadershipTransferred>("The new leader.")
             .fails(&[404, 409]),
-        changed(delete(CLUSTER_NODE, "removeNode", "Remove a node")),
+        changed(delete(CLUSTER_NODE, "removeNode", "Remove a node")).query::<RemoveNodeQuery>().about(
+            "The node's [artifacts move first](/docs/operations/artifact-store#remove-a-node). Repeat the call while \
+             the response is 503 `STORE_UNAVAILABLE`. It is 409 if an artifact would be lost.",
+        ),
     ]
 }

@@ -1,5 +1,7 @@
 //! The store for artifacts and caches on real nodes: copies, repair, limits, cleanup, S3 and the commands.
 
+mod removal;
+
 use std::{
     fs,
     io::{BufRead, BufReader, Write},
