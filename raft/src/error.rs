@@ -176,7 +176,7 @@ pub enum StartError {
     },
     #[error("{path} is missing beside existing data, so the owner of this data is unknown; {REJOIN}")]
     IdentityMissing { path: PathBuf },
-    /// The length field of a log entry is damaged, so all later entries would be lost too.
+    /// The header of a record is damaged, so all later entries would be lost too.
     #[error(
         "the log file {path} is damaged at byte {at}, so votes and acknowledged writes may be lost; {REJOIN}"
     )]

@@ -9,6 +9,8 @@ mod access;
 mod backups;
 #[path = "storage_suite/crashes.rs"]
 mod crashes;
+#[path = "storage_suite/damage.rs"]
+mod damage;
 #[path = "storage_suite/node.rs"]
 mod node;
 #[path = "storage_suite/queries.rs"]

@@ -8,11 +8,13 @@ use rocksdb::{
 };
 use uuid::Uuid;
 
-use super::torn;
 use crate::{
     codec::{self, Corrupt, Kind, LogRecord, Owner, Place, Stored, VoteRow, Why},
     error::{ReadError, StartError},
-    store::rocks::{log_options, open_error, settle},
+    store::{
+        records,
+        rocks::{log_options, open_error, settle},
+    },
     types::{LogEntry, LogId, Vote},
 };
 
@@ -62,7 +64,7 @@ fn check_lengths(path: &Path) -> Result<(), StartError> {
     for file in files {
         let file = file.map_err(failed)?.path();
         if file.extension().is_some_and(|extension| extension == "log")
-            && let Some(at) = torn::damaged_length(&file).map_err(failed)?
+            && let Some(at) = records::damaged_length(&file).map_err(failed)?
         {
             return Err(StartError::LogLength { path: file, at });
         }

@@ -4,7 +4,6 @@
 mod disk;
 mod quorum_of_one;
 mod tail;
-mod torn;
 mod writer;
 
 use std::{fmt::Debug, ops::RangeBounds, path::Path, sync::Arc, time::Duration};

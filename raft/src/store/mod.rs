@@ -22,6 +22,7 @@ mod machine;
 mod open;
 mod published;
 mod reader;
+pub(crate) mod records;
 mod retention;
 pub(crate) mod rocks;
 mod search;

@@ -23,6 +23,7 @@ use super::{
     folders::Folders,
     load::Loaded,
     published::Published,
+    records::damaged_kind,
     snapshot::Snapshots,
 };
 use crate::{
@@ -136,10 +137,18 @@ fn open_log(folders: &Folders, identity: &Identity, has_pointer: bool) -> Result
 }
 
 /// Fails if a database has lost its file `CURRENT`. RocksDB would start a new database and delete the tables.
+/// Also fails if RocksDB would hang at a damaged record.
 fn check_database(folder: &Path) -> Result<(), StartError> {
-    if !file_names(folder).map_err(start_error(folder))?.is_empty() {
+    let names = file_names(folder).map_err(start_error(folder))?;
+    if !names.is_empty() {
         let path = folder.join("CURRENT");
         fs::metadata(&path).map_err(start_error(path))?;
+    }
+    for name in names.iter().filter(|name| name.ends_with(".log") || name.starts_with("MANIFEST-")) {
+        let path = folder.join(name);
+        if let Some(at) = damaged_kind(&fs::read(&path).map_err(start_error(&path))?) {
+            return Err(StartError::LogLength { path, at });
+        }
     }
     Ok(())
 }

@@ -1,9 +1,7 @@
-//! Distinguishes between a record truncated by a crash and a record with a damaged length field. In both
-//! cases, RocksDB would drop the record and everything after it. Dropping is safe only for a truncated
-//! record, because no valid record follows it.
+//! Reads the records of RocksDB's write-ahead logs and manifests, to find damage that RocksDB mishandles.
 //!
-//! RocksDB's write-ahead log consists of blocks of 32 KiB. Each record in a block starts with a checksum, a
-//! length and a kind.
+//! These files consist of blocks of 32 KiB. Each record in a block starts with a checksum, a length and a
+//! kind. A write that crosses the end of a block is split into several records.
 
 use std::{fs, path::Path};
 
@@ -12,30 +10,40 @@ const HEADER: usize = 7;
 /// The valid kinds of records: complete, first fragment, middle fragment and last fragment.
 const KINDS: std::ops::RangeInclusive<u8> = 1..=4;
 
-/// The offset of the first record whose length is damaged, if there is one.
+/// The offset of the first record whose length is damaged. RocksDB would drop the record and everything after
+/// it, as if a crash had truncated it. Dropping is safe only if no valid record follows.
 pub fn damaged_length(file: &Path) -> std::io::Result<Option<usize>> {
     Ok(find(&fs::read(file)?))
 }
 
 fn find(bytes: &[u8]) -> Option<usize> {
-    let mut at = 0;
-    while bytes.len() - at >= HEADER {
-        let block_end = (at / BLOCK + 1) * BLOCK;
-        if block_end - at < HEADER {
-            at = block_end.min(bytes.len());
-            continue;
-        }
-        let length = length_of(bytes, at);
-        if length == 0 && bytes[at + 6] == 0 {
-            return None; // preallocated space
-        }
-        let end = at + HEADER + length;
-        if end > block_end.min(bytes.len()) {
-            return follows(bytes, at + 1).then_some(at);
-        }
-        at = end;
-    }
-    None
+    offsets(bytes).last().filter(|at| body(bytes, *at).is_none() && follows(bytes, at + 1))
+}
+
+/// The offset of the first record whose kind is damaged. RocksDB reads some kinds in an endless loop.
+pub fn damaged_kind(bytes: &[u8]) -> Option<usize> {
+    offsets(bytes).find(|at| {
+        let Some([kind, content @ ..]) = body(bytes, *at) else { return false };
+        let was_written = |kind: u8| checksum(&[&[kind], content].concat()) == stored_checksum(bytes, *at);
+        !KINDS.contains(kind) && KINDS.into_iter().any(was_written)
+    })
+}
+
+/// The offset of each record, up to the first one that does not fit or to preallocated space.
+fn offsets(bytes: &[u8]) -> impl Iterator<Item = usize> {
+    let next = |at: &usize| {
+        let end = at + HEADER - 1 + body(bytes, *at)?.len();
+        Some(if BLOCK - end % BLOCK < HEADER { end.next_multiple_of(BLOCK) } else { end })
+    };
+    let is_record = |at: &usize| bytes.get(at + 4..at + HEADER).is_some_and(|rest| rest != [0; 3]);
+    std::iter::successors(Some(0), next).take_while(is_record)
+}
+
+/// The kind and the content of a record, unless they exceed the block or the file.
+fn body(bytes: &[u8], at: usize) -> Option<&[u8]> {
+    bytes.get(at..at + HEADER)?;
+    let end = at + HEADER + length_of(bytes, at);
+    bytes.get(at + HEADER - 1..end).filter(|_| end <= (at / BLOCK + 1) * BLOCK)
 }
 
 fn length_of(bytes: &[u8], at: usize) -> usize {
