@@ -24,6 +24,8 @@ pub enum Fatal {
     State(#[source] rocksdb::Error),
     #[error("a snapshot cannot be handled")]
     Snapshot(#[source] SnapshotError),
+    #[error("a stored file failed its verification")]
+    Verification(#[source] SnapshotError),
     #[error("the disk cannot be read")]
     Read(#[source] rocksdb::Error),
     #[error("stored data cannot be understood")]
@@ -48,13 +50,14 @@ impl Fatal {
     /// Whether stored data is damaged, in which case a restart does not help.
     fn is_damage(&self) -> bool {
         match self {
-            Fatal::Corrupt(_)
-            | Fatal::Snapshot(SnapshotError::Corrupt(_) | SnapshotError::Mismatch { .. }) => true,
-            Fatal::Log(source)
-            | Fatal::State(source)
-            | Fatal::Read(source)
-            | Fatal::Snapshot(SnapshotError::Database(source)) => source.kind() == ErrorKind::Corruption,
-            Fatal::Snapshot(_) | Fatal::Hole { .. } | Fatal::Panic(_) => false,
+            Fatal::Corrupt(_) => true,
+            // A disk that fails to read or write may recover.
+            Fatal::Snapshot(SnapshotError::File { .. }) => false,
+            Fatal::Snapshot(error) | Fatal::Verification(error) => error.is_damage(),
+            Fatal::Log(source) | Fatal::State(source) | Fatal::Read(source) => {
+                source.kind() == ErrorKind::Corruption
+            }
+            Fatal::Hole { .. } | Fatal::Panic(_) => false,
         }
     }
 }
@@ -104,11 +107,38 @@ pub enum SnapshotError {
     Corrupt(#[source] Corrupt),
     #[error("file {name} is not as the manifest says")]
     Mismatch { name: String },
+    #[error("{path} does not have the checksum that it was written with")]
+    Damaged { path: PathBuf },
     /// The snapshot is not newer than the state that this node has applied (openraft #1892).
     #[error("it ends at {snapshot}, which does not follow the applied {applied}")]
     Stale { snapshot: String, applied: String },
     #[error("the node is stopping")]
     Stopped,
+}
+
+impl SnapshotError {
+    /// Whether stored bytes are wrong or unreadable, as opposed to a lack of space or of open files.
+    pub fn is_damage(&self) -> bool {
+        const EIO: i32 = 5;
+        match self {
+            SnapshotError::Corrupt(_) | SnapshotError::Mismatch { .. } | SnapshotError::Damaged { .. } => {
+                true
+            }
+            SnapshotError::Database(source) => source.kind() == ErrorKind::Corruption,
+            SnapshotError::File { source, .. } => source.raw_os_error() == Some(EIO),
+            SnapshotError::Stale { .. } | SnapshotError::Stopped => false,
+        }
+    }
+}
+
+impl From<ReadError> for SnapshotError {
+    fn from(error: ReadError) -> Self {
+        match error {
+            ReadError::Disk(source) => SnapshotError::Database(source),
+            ReadError::Corrupt(source) => SnapshotError::Corrupt(source),
+            ReadError::Stopped => SnapshotError::Stopped,
+        }
+    }
 }
 
 #[derive(Debug, thiserror::Error)]

@@ -120,6 +120,7 @@ pub static PAGES: &[(&str, &str)] = pages![
     "internals/decisions/045-packages-start-nothing.md",
     "internals/decisions/046-the-debug-build-is-not-optimized.md",
     "internals/decisions/047-released-interfaces-only-grow.md",
+    "internals/decisions/048-tables-are-verified-against-their-first-checksum.md",
     "internals/decisions/049-a-removal-moves-the-files-first.md",
     "internals/decisions/050-secrets-are-hidden-before-a-cut.md",
     "internals/decisions/051-agents-share-a-home-and-the-leader-guards-prompts.md",

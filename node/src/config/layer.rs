@@ -12,7 +12,7 @@ use orc_workflow::definition::suggest::did_you_mean;
 
 /// Names of the server settings, as in the configuration file. Command-line flags have the same names with
 /// `--` in front.
-pub(super) const KEYS: [&str; 68] = [
+pub(super) const KEYS: [&str; 69] = [
     "node-id",
     "data-dir",
     "listen",
@@ -62,6 +62,7 @@ pub(super) const KEYS: [&str; 68] = [
     "disk.low-percent",
     "disk.low-bytes",
     "disk.full-percent",
+    "disk.verify-interval",
     "disk",
     "memory.max",
     "memory",

@@ -10,6 +10,7 @@ mod postgres;
 mod preset;
 mod reader;
 mod server;
+mod storage;
 mod template;
 
 pub use access::{AccessConfig, CertificateFiles, HttpTls, Invitation};

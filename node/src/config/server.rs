@@ -11,7 +11,7 @@ use orc_raft::{codec::BATCH_BYTES_MAX, store::EventRetention};
 use serde_json::Value;
 use uuid::Uuid;
 
-use super::{AccessConfig, ConfigErrors, Layers, Preset, reader::Reader};
+use super::{AccessConfig, ConfigErrors, Layers, Preset, reader::Reader, storage::SnapshotPolicy};
 use orc_cli::logging::LogFormat;
 use orc_gateway::artifacts::{ArtifactSettings, BucketAddress};
 use orc_gateway::health::{DiskLimits, default_memory_max};
@@ -55,6 +55,8 @@ pub struct ServerConfig {
     /// Two thresholds of free disk space. Below the first, the node rejects new work. Below the second, it
     /// stops.
     pub disk: DiskLimits,
+    /// The pause before each check of the stored tables.
+    pub verify_interval: Duration,
     /// The node rejects new work while it uses more than this many bytes of memory.
     pub memory_max: u64,
     /// A file of `NAME=value` lines.
@@ -127,16 +129,6 @@ pub struct RaftTimings {
     pub election_max: Duration,
 }
 
-/// Controls when snapshots are taken and when the Raft log is truncated.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct SnapshotPolicy {
-    /// The number of log entries between two snapshots.
-    pub every_entries: u64,
-    /// How many older log entries are kept after a snapshot. They let a slow follower catch up without
-    /// downloading the snapshot.
-    pub keep_entries: u64,
-}
-
 impl ServerConfig {
     pub fn of_layers(layers: &Layers) -> Result<ServerConfig, ConfigErrors> {
         let mut reader = Reader { layers, errors: Vec::new() };
@@ -161,7 +153,7 @@ impl ServerConfig {
         reader.check_advertised_address(&start, &advertise_peer);
         let (limits, raft, snapshot) = (reader.limits(), reader.raft(), reader.snapshot());
         let (task_logs, events, disk) = (reader.task_logs(), reader.events(), reader.disk());
-        let artifacts = reader.artifacts();
+        let (artifacts, verify_interval) = (reader.artifacts(), reader.verify_interval());
         let memory_max = reader.size("memory.max", default_memory_max(), "128MiB", "1024GiB");
         let log_format = reader.log_format();
         let (cluster, mut notes) = reader.cluster(preset);
@@ -195,6 +187,7 @@ impl ServerConfig {
             artifacts,
             events,
             disk,
+            verify_interval,
             memory_max,
             secrets_file,
             browsers,
@@ -414,13 +407,6 @@ impl Reader<'_> {
         timings
     }
 
-    fn snapshot(&mut self) -> SnapshotPolicy {
-        SnapshotPolicy {
-            every_entries: self.number("snapshot.every-entries", 10..=100_000_000).unwrap_or(20_000),
-            keep_entries: self.number("snapshot.keep-entries", 0..=100_000_000).unwrap_or(10_000),
-        }
-    }
-
     fn task_logs(&mut self) -> LogLimits {
         let default = LogLimits::default();
         LogLimits {
@@ -461,14 +447,6 @@ impl Reader<'_> {
                 Duration::from_secs(1),
                 default.verify_interval,
             ),
-        }
-    }
-
-    fn events(&mut self) -> EventRetention {
-        let default = EventRetention::default();
-        EventRetention {
-            count: self.number("events.count", 1_000..=1_000_000_000).unwrap_or(default.count),
-            age: self.duration_from("events.age", Duration::from_secs(60), default.age),
         }
     }
 

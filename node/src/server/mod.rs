@@ -219,6 +219,7 @@ fn replica_options(
         heartbeat: config.raft.heartbeat,
         election_min: config.raft.election_min,
         election_max: config.raft.election_max,
+        verify_interval: config.verify_interval,
         ..Timings::default()
     };
     options.limits = Limits {

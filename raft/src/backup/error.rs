@@ -7,7 +7,7 @@ use std::{
 
 use crate::{
     codec::{Corrupt, Why},
-    error::{EXIT_DATA, ReadError, StartError},
+    error::{EXIT_DATA, ReadError, SnapshotError, StartError},
 };
 
 const PROGRAM_VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -23,6 +23,10 @@ pub enum BackupError {
     Stopped,
     #[error("the state cannot be copied: check the space on the disk of this node, or ask another one")]
     Copy(#[source] rocksdb::Error),
+    #[error("the copy of the state cannot be verified: check the disk of this node, or ask another one")]
+    Unverified(#[source] SnapshotError),
+    #[error("the state of this node is damaged: ask another node, and replace this one")]
+    StateDamaged,
     #[error("{path} cannot be read or written: check the path, the disk and the permissions")]
     File {
         path: PathBuf,
@@ -70,6 +74,8 @@ impl BackupError {
             | BackupError::Nothing
             | BackupError::Stopped
             | BackupError::Copy(_)
+            | BackupError::Unverified(_)
+            | BackupError::StateDamaged
             | BackupError::File { .. }
             | BackupError::Foreign { .. }
             | BackupError::Short { .. }

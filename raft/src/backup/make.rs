@@ -1,5 +1,5 @@
 //! Makes a backup by reading an immutable copy of the state piece by piece. Only one piece is in memory at a
-//! time.
+//! time. A damaged file ends the backup before its last piece, so a complete backup is a verified one.
 
 use std::path::{Path, PathBuf};
 
@@ -15,7 +15,9 @@ use crate::{
     codec,
     store::{
         StateCopy, StateReader,
+        checksums::Checksums,
         files::{FILE_MODE, create_folder, file_names, sync_folder},
+        verify::{compare, expected_checksums},
     },
 };
 
@@ -56,6 +58,7 @@ pub struct Backup {
     copy: StateCopy,
     size: u64,
     next: Next,
+    expected: Checksums,
     /// Checksums of the files that were read completely.
     checksums: Vec<[u8; 4]>,
 }
@@ -81,10 +84,14 @@ impl Backup {
         let folder = copy.path.clone();
         let listed = orc_runtime::blocking(move || list(&folder)).await;
         manifest.files = listed.map_err(|_| BackupError::Stopped)??;
+        let folder = copy.path.clone();
+        let names: Vec<String> = manifest.files.iter().map(|part| part.name.clone()).collect();
+        let expected = orc_runtime::blocking(move || expected_checksums(&folder, names.iter())).await;
+        let expected = expected.map_err(|_| BackupError::Stopped)?.map_err(|error| copy.reject(error))?;
         let beginning = MAGIC.len() + codec::encode(&manifest).len();
         let files: u64 = manifest.files.iter().map(|part| part.size).sum();
         let size = beginning as u64 + files + end_length(manifest.files.len());
-        Ok(Backup { manifest, copy, size, next: Next::Beginning, checksums: Vec::new() })
+        Ok(Backup { manifest, copy, size, next: Next::Beginning, expected, checksums: Vec::new() })
     }
 
     pub fn manifest(&self) -> &BackupManifest {
@@ -115,6 +122,8 @@ impl Backup {
                     self.next = Next::Rest { number, file, left: part.size, checksum: 0 };
                 }
                 Next::Rest { number, left: 0, checksum, .. } => {
+                    compare(&self.expected, &self.copy.path, &self.manifest.files[number].name, checksum)
+                        .map_err(|error| self.copy.reject(error))?;
                     self.checksums.push(checksum.to_be_bytes());
                     self.next = Next::File(number + 1);
                 }
@@ -162,6 +171,8 @@ impl Backup {
                 unsynced = 0;
             }
         }
+        // `sync_all` does not report that the last write has failed.
+        out.flush().await.map_err(wrap())?;
         out.sync_all().await.map_err(wrap())?;
         tokio::fs::rename(&unfinished.path, &path).await.map_err(file(&path))?;
         let folder = folder.to_owned();

@@ -95,6 +95,8 @@ pub struct Timings {
     /// How long a call waits for a leader before it fails.
     pub leader_timeout: Duration,
     pub join_timeout: Duration,
+    /// The pause before each check of the stored files.
+    pub verify_interval: Duration,
 }
 
 impl Default for Timings {
@@ -105,6 +107,7 @@ impl Default for Timings {
             election_max: Duration::from_millis(1000),
             leader_timeout: Duration::from_secs(1),
             join_timeout: Duration::from_secs(60),
+            verify_interval: Duration::from_secs(600),
         }
     }
 }

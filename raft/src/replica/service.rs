@@ -23,11 +23,13 @@ use super::{
     handover, keys, status, submit, survey,
 };
 use crate::{
+    codec::{Corrupt, Why},
+    error::{Chain, SnapshotError},
     membership::{Change, MembershipError},
     network::{is_consistent, last_id},
     promises::Promise,
     reads::SharedRead,
-    store::verify_snapshot,
+    store::verify_snapshot_content,
     transport::{
         BoxFuture, Class, Hello, Redeem, Redeemed, Refusal, Service,
         message::{Joiner, Request, Response},
@@ -297,10 +299,12 @@ impl NodeService {
 /// make openraft stop this node.
 async fn verified(folder: &std::path::Path, meta: &SnapshotMeta) -> io::Result<()> {
     let (path, meta) = (folder.to_owned(), meta.clone());
-    let check = move || match verify_snapshot(&path) {
+    let check = move || match verify_snapshot_content(&path) {
         Ok(manifest) if manifest.meta() == meta => Ok(()),
         Ok(_) => Err(io::Error::other("the snapshot is another one than was offered")),
-        Err(error) => Err(io::Error::other(error)),
+        // The snapshot is intact, but this program is too old. The installation stops the node and says so.
+        Err(SnapshotError::Corrupt(Corrupt { why: Why::Rules(_), .. })) => Ok(()),
+        Err(error) => Err(io::Error::other(Chain(&error).to_string())),
     };
     let verdict = orc_runtime::blocking(check).await.map_err(io::Error::other)?;
     if let Err(error) = &verdict {

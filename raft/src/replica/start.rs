@@ -10,7 +10,7 @@ use std::{
 };
 
 use openraft::error::Fatal as RaftFatal;
-use orc_runtime::{net::TcpListener, tls::KeySource};
+use orc_runtime::{SIMULATED, net::TcpListener, tls::KeySource};
 use parking_lot::Mutex;
 use tokio::{
     sync::watch,
@@ -209,6 +209,10 @@ fn spawn_background_tasks(core: &Arc<Core>, options: &ReplicaOptions, tasks: &mu
     tasks.spawn(core.members.clone().maintain(core.leadership.clone()));
     tasks.spawn(watch_consensus(core.clone(), options.fatal.clone()));
     tasks.spawn(make_snapshots(core.clone(), options.limits.clone()));
+    // The timing of RocksDB's threads decides which files exist, and must not affect a simulation.
+    if !SIMULATED {
+        tasks.spawn(verify_files(core.clone()));
+    }
     tasks.spawn(catch_up(core.clone()));
     tasks.spawn(tls_policy::follow(core.clone(), options.data_dir.clone()));
     if let Some(trust) = options.trust.clone().filter(|trust| trust.source() == KeySource::External) {
@@ -226,6 +230,13 @@ async fn bootstrap_or_join(core: &Core, options: &ReplicaOptions) -> Result<(), 
         }
         Mode::Join(addresses) => join::join(core, addresses, options.timings.join_timeout).await,
         Mode::Restart => Err(StartFailure::NoData(options.data_dir.clone())),
+    }
+}
+
+async fn verify_files(core: Arc<Core>) {
+    loop {
+        sleep(core.timings.verify_interval).await;
+        core.reader.verify_files().await;
     }
 }
 

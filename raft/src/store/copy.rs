@@ -18,7 +18,7 @@ use super::{
 use crate::{
     backup::BackupError,
     codec::{self, BackupManifest, Corrupt, Kind, Position, Why},
-    error::{ReadError, StartError},
+    error::{Fatal, FatalHandler, ReadError, SnapshotError, StartError},
     types::Member,
 };
 
@@ -30,7 +30,19 @@ pub const COPIES_MAX: usize = 2;
 pub(crate) struct StateCopy {
     pub path: PathBuf,
     pub position: Position,
+    fatal: FatalHandler,
     _permit: OwnedSemaphorePermit,
+}
+
+impl StateCopy {
+    /// Handles a failed verification. Damage stops the node, because the copy shares its tables with the state.
+    pub fn reject(&self, error: SnapshotError) -> BackupError {
+        if !error.is_damage() {
+            return BackupError::Unverified(error);
+        }
+        (self.fatal)(&Fatal::Verification(error));
+        BackupError::StateDamaged
+    }
 }
 
 impl Drop for StateCopy {
@@ -60,7 +72,12 @@ impl StateReader {
     pub(crate) async fn copy(&self) -> Result<StateCopy, BackupError> {
         let permit = self.core.copies.clone().try_acquire_owned().map_err(|_| BackupError::Busy)?;
         let path = self.snapshots.backup_folder();
-        let mut copy = StateCopy { path: path.clone(), position: Position::default(), _permit: permit };
+        let mut copy = StateCopy {
+            path: path.clone(),
+            position: Position::default(),
+            fatal: self.core.fatal.clone(),
+            _permit: permit,
+        };
         let flusher = FlusherHandle::new(self.core.clone());
         let made =
             flusher.request(|done| Request::Checkpoint(path, done)).await.ok_or(BackupError::Stopped)?;

@@ -88,7 +88,7 @@ pub fn is_same_table(one: &Path, other: &Path) -> bool {
     is_table(one) && id(one).is_some_and(|one| Some(one) == id(other))
 }
 
-fn is_table(path: &Path) -> bool {
+pub fn is_table(path: &Path) -> bool {
     path.extension().is_some_and(|extension| extension == "sst")
 }
 

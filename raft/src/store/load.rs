@@ -27,6 +27,13 @@ pub struct Loaded {
 }
 
 impl StateDisk {
+    /// Checks that [`StateDisk::load`] can decode the rows, without keeping them in memory.
+    pub(super) fn decode_live_rows(&self) -> Result<(), ReadError> {
+        self.stored::<Gone>(&keys::GONE)?;
+        Pass { disk: self, step: Step::Decode }.tables(&mut State::default(), None)?;
+        self.each(keys::ANSWERS, |_, value| Ok(codec::decode::<AnswerRow>(value).map(drop)?))
+    }
+
     /// Reads every live row into memory.
     pub fn load(&self) -> Result<Loaded, ReadError> {
         index::ensure(self)?;
@@ -67,6 +74,8 @@ struct Pass<'a> {
 }
 
 enum Step<'a> {
+    /// Decode every row, and drop it.
+    Decode,
     /// Update only those rows of the view that are gone or have become smaller.
     Shrink,
     /// Put every row into the state and the view, and collect its hash.
@@ -82,7 +91,7 @@ impl Pass<'_> {
         self.table(keys::TASKS, &mut state.tasks, view.map(|view| &view.tasks))?;
         // Load the components after the tasks. If the coordinator compared a component's new session with
         // outdated tasks, it would cancel attempts that are still valid.
-        if matches!(self.step, Step::Restore(_)) {
+        if !matches!(self.step, Step::Shrink) {
             self.table(keys::COMPONENTS, &mut state.components, view.map(|view| &view.components))?;
         }
         self.table(keys::KEYS, &mut state.keys, view.map(|view| &view.keys))?;
@@ -113,6 +122,7 @@ impl Pass<'_> {
     ) -> Result<(), ReadError> {
         let disk = self.disk;
         match &mut self.step {
+            Step::Decode => disk.each(rows.live, |key, value| disk.row::<K, V>(key, value).map(drop)),
             Step::Shrink => shown.map_or(Ok(()), |shown| shrink(disk, rows, shown)),
             Step::Restore(hashes) => disk.each(rows.live, |key, value| {
                 hashes.insert(key.to_vec(), row_hash(key, value));

@@ -3,6 +3,7 @@
 
 mod apply;
 mod audit;
+pub(crate) mod checksums;
 mod copy;
 mod deferred;
 mod disk;
@@ -25,10 +26,12 @@ mod reader;
 pub(crate) mod records;
 mod retention;
 pub(crate) mod rocks;
+mod scrub;
 mod search;
 mod snapshot;
 mod state_keys;
 mod tally;
+pub(crate) mod verify;
 mod view;
 mod walk;
 
@@ -59,6 +62,7 @@ pub use self::{
     search::{Found, Order, Place, Query},
     snapshot::{MANIFEST, snapshot_damage, verify_snapshot},
     state_keys::{KeyDifference, Keys},
+    verify::verify_snapshot_content,
 };
 pub(crate) use self::{
     copy::{AdoptError, StateCopy, adopt},

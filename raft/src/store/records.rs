@@ -9,6 +9,8 @@ const BLOCK: usize = 32 * 1024;
 const HEADER: usize = 7;
 /// The valid kinds of records: complete, first fragment, middle fragment and last fragment.
 const KINDS: std::ops::RangeInclusive<u8> = 1..=4;
+/// The kinds of records that end a write.
+const FINAL_KINDS: [u8; 2] = [1, 4];
 
 /// The offset of the first record whose length is damaged. RocksDB would drop the record and everything after
 /// it, as if a crash had truncated it. Dropping is safe only if no valid record follows.
@@ -27,6 +29,31 @@ pub fn damaged_kind(bytes: &[u8]) -> Option<usize> {
         let was_written = |kind: u8| checksum(&[&[kind], content].concat()) == stored_checksum(bytes, *at);
         !KINDS.contains(kind) && KINDS.into_iter().any(was_written)
     })
+}
+
+/// The writes in a file.
+#[derive(Debug, Default)]
+pub struct Contents {
+    pub writes: Vec<Vec<u8>>,
+    /// The offset after the last complete write.
+    pub end: usize,
+}
+
+/// Joins the records of each write. Returns `None` if a record is damaged.
+pub fn read(bytes: &[u8]) -> Option<Contents> {
+    let (mut contents, mut write) = (Contents::default(), Vec::new());
+    for at in offsets(bytes) {
+        let Some(body) = body(bytes, at) else { return (!follows(bytes, at + 1)).then_some(contents) };
+        if checksum(body) != stored_checksum(bytes, at) {
+            return None;
+        }
+        write.extend_from_slice(&body[1..]);
+        if FINAL_KINDS.contains(&body[0]) {
+            contents.writes.push(std::mem::take(&mut write));
+            contents.end = at + HEADER - 1 + body.len();
+        }
+    }
+    Some(contents)
 }
 
 /// The offset of each record, up to the first one that does not fit or to preallocated space.

@@ -10,13 +10,17 @@ use rocksdb::{
 
 use crate::error::StartError;
 
+/// Makes RocksDB record a checksum of each whole table. The bindings have no setter for this option.
+const TABLE_CHECKSUMS: &str = "file_checksum_gen_factory=FileChecksumGenCrc32cFactory";
+
 /// The options that both databases share. The write-ahead log keeps its safe defaults, so it is not recycled,
 /// pipelined, reordered or flushed manually.
 fn base(recovery: DBRecoveryMode, cache_bytes: usize) -> Options {
     let mut blocks = BlockBasedOptions::default();
     blocks.set_bloom_filter(10.0, false);
     blocks.set_block_cache(&Cache::new_lru_cache(cache_bytes));
-    let mut options = Options::default();
+    let mut options =
+        Options::default().get_options_from_string(TABLE_CHECKSUMS).expect("RocksDB knows this option");
     options.set_block_based_table_factory(&blocks);
     options.create_if_missing(true);
     options.create_missing_column_families(true);
@@ -50,6 +54,17 @@ pub fn state_options() -> Options {
     // Archiving a row first looks for an older one, which almost never exists.
     options.set_memtable_prefix_bloom_ratio(0.02);
     options.set_memtable_whole_key_filtering(true);
+    options
+}
+
+/// The options for reading a checkpoint once, with little memory and few open files.
+pub fn verifying_options() -> Options {
+    let mut options = base(DBRecoveryMode::PointInTime, 1 << 20);
+    options.create_if_missing(false);
+    options.set_max_open_files(64);
+    options.set_max_file_opening_threads(1);
+    // An iterator would otherwise seek past the blocks that hold overwritten values.
+    options.set_max_sequential_skip_in_iterations(u64::MAX);
     options
 }
 

@@ -18,10 +18,11 @@ use super::{
     files::{self, file_names, link_folder, measure, remove_folder, snapshot_error, sync_folder},
     folders::Folders,
     index, keys,
+    verify::{compare, expected_checksums, verify_snapshot_content},
 };
 use crate::{
     codec::{self, Manifest, ManifestFile, Position},
-    error::{ReadError, SnapshotError},
+    error::SnapshotError,
     types::{LogId, Snapshot, SnapshotFolder, SnapshotMeta},
 };
 
@@ -77,6 +78,10 @@ impl Snapshots {
         self.folders.backup()
     }
 
+    pub fn log_folder(&self) -> PathBuf {
+        self.folders.log()
+    }
+
     /// Creates a folder in which a snapshot is received.
     pub fn receive(&self) -> Result<SnapshotFolder, SnapshotError> {
         let path = self.folders.incoming();
@@ -84,14 +89,17 @@ impl Snapshots {
         Ok(SnapshotFolder { path })
     }
 
-    /// Turns a checkpoint into a snapshot.
+    /// Verifies the new files of a checkpoint, and turns it into a snapshot.
     pub fn finish(&self, checkpoint: &Path, position: &Position) -> Result<Snapshot, SnapshotError> {
         let place = position.applied();
         let (term, index) = place.map_or((0, 0), |id| (id.leader_id.term, id.index));
         let id = format!("{NAME}{index:020}-{term}-{}", Uuid::new_v4().simple());
         let wrap = |name: &str| snapshot_error(checkpoint.join(name));
         let (mut listed, mut unchanged) = (Vec::new(), self.unchanged_files(checkpoint));
-        for name in file_names(checkpoint).map_err(wrap(""))? {
+        let names = file_names(checkpoint).map_err(wrap(""))?;
+        let expected =
+            expected_checksums(checkpoint, names.iter().filter(|name| !unchanged.contains_key(*name)))?;
+        for name in names {
             if let Some(file) = unchanged.remove(&name) {
                 listed.push(file);
                 continue;
@@ -99,6 +107,7 @@ impl Snapshots {
             let path = checkpoint.join(&name);
             File::open(&path).and_then(|file| file.sync_all()).map_err(wrap(&name))?;
             let (size, checksum) = measure(&path).map_err(wrap(&name))?;
+            compare(&expected, checkpoint, &name, checksum)?;
             listed.push(ManifestFile { name, size, checksum });
         }
         fail_point("snapshot.files");
@@ -184,13 +193,8 @@ impl Snapshots {
 
 fn open_installed(folder: &Path) -> Result<(StateDisk, Head), SnapshotError> {
     let disk = StateDisk::open(folder).map_err(SnapshotError::Database)?;
-    let failed = |error| match error {
-        ReadError::Disk(source) => SnapshotError::Database(source),
-        ReadError::Corrupt(source) => SnapshotError::Corrupt(source),
-        ReadError::Stopped => SnapshotError::Stopped,
-    };
-    let mut head = disk.head().map_err(failed)?;
-    index::ensure(&disk).map_err(failed)?;
+    let mut head = disk.head()?;
+    index::ensure(&disk)?;
     head.position.installed = head.position.applied().map(|id| id.index);
     let mut options = WriteOptions::default();
     options.set_sync(true);
@@ -219,23 +223,28 @@ fn must_follow(applied: Option<LogId>, snapshot: Option<LogId>) -> Result<(), Sn
 /// Checks one of this node's own snapshots for damage. Returns `None` if the snapshot is intact or is being
 /// deleted. This call blocks.
 pub fn snapshot_damage(folder: &Path) -> Option<SnapshotError> {
-    match verify_snapshot(folder).err()? {
-        // A missing file means that the whole snapshot is being deleted, because files of a snapshot never
-        // change.
-        SnapshotError::Mismatch { name } if !folder.join(&name).exists() => None,
-        SnapshotError::File { source, .. } if source.kind() == std::io::ErrorKind::NotFound => None,
-        error => Some(error),
-    }
+    let files = match read_manifest(folder) {
+        Ok(manifest) => manifest.files,
+        Err(SnapshotError::File { source, .. }) if source.kind() == std::io::ErrorKind::NotFound => {
+            return None;
+        }
+        Err(error) => return Some(error),
+    };
+    // RocksDB may also fail for a lack of open files, which says nothing about the snapshot.
+    let counts = |error: &SnapshotError| error.is_damage() || matches!(error, SnapshotError::File { .. });
+    let error = verify_snapshot_content(folder).err().filter(counts)?;
+    // A missing file means that the whole snapshot is being deleted, because files of a snapshot never change.
+    let mut names = files.iter().map(|file| file.name.as_str()).chain([MANIFEST]);
+    names.all(|name| folder.join(name).exists()).then_some(error)
 }
 
-fn read_manifest(folder: &Path) -> Result<Manifest, SnapshotError> {
+pub(super) fn read_manifest(folder: &Path) -> Result<Manifest, SnapshotError> {
     let path = folder.join(MANIFEST);
     let bytes = fs::read(&path).map_err(snapshot_error(path))?;
     codec::decode(&bytes).map_err(SnapshotError::Corrupt)
 }
 
-/// Checks that a folder has exactly the files that its manifest lists. This call blocks. Call it before
-/// passing a received snapshot to openraft, because a damaged snapshot would stop the node.
+/// Checks that a folder has exactly the files that its manifest lists. This call blocks.
 pub fn verify_snapshot(folder: &Path) -> Result<Manifest, SnapshotError> {
     let manifest = read_manifest(folder)?;
     let legal = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
