@@ -37,11 +37,12 @@ pub async fn snapshot(gateway: Arc<Gateway>, _: Call) -> Answered {
     let replica = gateway.cluster.replica();
     let wanted = gateway.cluster.applied();
     let until = Instant::now() + SNAPSHOT_TIMEOUT;
-    replica.trigger_snapshot().await;
     while Instant::now() < until {
-        match gateway.cluster.snapshot_index().await {
-            Some(snapshot) if snapshot >= wanted => return Ok(Reply::json(&SnapshotMade { snapshot })),
-            Some(_) | None => sleep(POLL_INTERVAL).await,
+        // Raft ignores the request while it builds a snapshot, which may be too old.
+        replica.trigger_snapshot().await;
+        sleep(POLL_INTERVAL).await;
+        if let Some(snapshot) = gateway.cluster.snapshot_index().await.filter(|index| *index >= wanted) {
+            return Ok(Reply::json(&SnapshotMade { snapshot }));
         }
     }
     let refusal = Refusal::new(codes::OUTCOME_UNKNOWN, "the snapshot is not finished yet").maybe_executed();

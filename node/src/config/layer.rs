@@ -12,7 +12,7 @@ use orc_workflow::definition::suggest::did_you_mean;
 
 /// Names of the server settings, as in the configuration file. Command-line flags have the same names with
 /// `--` in front.
-pub(super) const KEYS: [&str; 69] = [
+pub(super) const KEYS: [&str; 72] = [
     "node-id",
     "data-dir",
     "listen",
@@ -46,6 +46,8 @@ pub(super) const KEYS: [&str; 69] = [
     "raft.election-max",
     "snapshot.every-entries",
     "snapshot.keep-entries",
+    "snapshot.every-bytes",
+    "snapshot.keep-bytes",
     "log",
     "limits",
     "raft",
@@ -56,6 +58,7 @@ pub(super) const KEYS: [&str; 69] = [
     "task-logs",
     "events.count",
     "events.age",
+    "events.bytes",
     "events",
     "rules",
     "secrets-file",

@@ -211,6 +211,8 @@ fn replica_options(
     options.peer_listen = config.peer_listen;
     options.peer_advertise = Some(config.advertise_peer.clone()).filter(|_| config.peer_listen.port() != 0);
     options.http_addr = http_addr;
+    let space = room.clone();
+    options.disk_is_low = Arc::new(move || space.borrow().stage() == Stage::Low);
     options.disk_room = Arc::new(move || {
         let room = *room.borrow();
         room.is_known().then(|| room.free.saturating_sub(room.out))
@@ -224,7 +226,9 @@ fn replica_options(
     };
     options.limits = Limits {
         snapshot_every: config.snapshot.every_entries,
+        snapshot_every_bytes: config.snapshot.every_bytes,
         entries_retained: config.snapshot.keep_entries,
+        bytes_retained: config.snapshot.keep_bytes,
         event_retention: config.events,
         ..Limits::default()
     };

@@ -13,7 +13,7 @@ use crate::{
     error::{ReadError, StartError},
     store::{
         records,
-        rocks::{log_options, open_error, settle},
+        rocks::{bytes_between, log_options, open_error, settle},
     },
     types::{LogEntry, LogId, Vote},
 };
@@ -94,9 +94,13 @@ impl LogDisk {
         }
     }
 
-    /// The approximate size of the entries on the disk, in bytes, if RocksDB reports it.
-    pub fn bytes(&self) -> Option<u64> {
-        self.db.property_int_value(rocksdb::properties::TOTAL_SST_FILES_SIZE).ok().flatten()
+    pub fn bytes(&self, indexes: Range<u64>) -> u64 {
+        bytes_between(&self.db, &indexes.start.to_be_bytes(), &indexes.end.to_be_bytes())
+    }
+
+    /// Frees the space of the purged entries before `end`.
+    pub fn compact(&self, end: u64) {
+        self.db.compact_range(None::<&[u8]>, Some(end.to_be_bytes()));
     }
 
     /// Creates a log that is purged up to `after` and contains only the entry `first`. Also stores a vote for

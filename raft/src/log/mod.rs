@@ -151,9 +151,17 @@ impl LogStore {
         *self.shared.vote.lock()
     }
 
-    /// The approximate size of the log on disk, in bytes.
-    pub fn bytes(&self) -> u64 {
-        self.shared.disk.bytes().unwrap_or(0)
+    /// The approximate bytes that these entries take in table files, even if they are purged. The newest
+    /// entries, up to 8 MiB, are not in a table yet.
+    pub fn bytes(&self, indexes: std::ops::Range<u64>) -> u64 {
+        self.shared.disk.bytes(indexes)
+    }
+
+    /// Frees the space of the purged entries before `end`.
+    pub async fn compact(&self, end: u64) {
+        let disk = self.shared.disk.clone();
+        // An error means that the node is stopping. If the compaction fails, the next write reports it.
+        let _ = orc_runtime::blocking(move || disk.compact(end)).await;
     }
 
     /// Waits until all entries up to `index` are on this node's disk. Never returns if a new leader removes

@@ -17,7 +17,7 @@ use tokio::{
 };
 use uuid::Uuid;
 
-use super::{DiskRoom, Exclusion, Leadership, Timings};
+use super::{DiskIsLow, DiskRoom, Exclusion, Leadership, Timings};
 use crate::{
     batcher::Batcher,
     clock::Clock,
@@ -83,6 +83,7 @@ pub(super) struct Core {
     pub checked: AtomicBool,
     pub exclusion: watch::Sender<Option<Exclusion>>,
     pub disk_room: DiskRoom,
+    pub disk_is_low: DiskIsLow,
 }
 
 /// Where to send a request for the leader.

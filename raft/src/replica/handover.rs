@@ -79,6 +79,7 @@ pub(super) async fn shutdown(inner: &Arc<Inner>) {
         Ok(Ok(_)) => {}
         Ok(Err(_)) | Err(_) => tracing::warn!("the state was not written in time; the log has it"),
     }
+    core.reader.abort_compaction();
 }
 
 /// If no majority has responded for this long, the node stops waiting for pending proposals.

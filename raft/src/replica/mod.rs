@@ -8,7 +8,9 @@ mod join;
 mod keys;
 mod leadership;
 mod options;
+mod reclaim;
 mod service;
+mod snapshots;
 mod start;
 mod status;
 mod submit;
@@ -37,7 +39,7 @@ pub use self::{
     join::redeem,
     keys::{InvitationHandler, KeyCallError, KeyRequest, KeyStatus},
     leadership::Leadership,
-    options::{DiskRoom, Limits, Mode, ReplicaOptions, StartFailure, Timings},
+    options::{DiskIsLow, DiskRoom, Limits, Mode, ReplicaOptions, StartFailure, Timings},
     survey::{Report, Standing},
 };
 use crate::{

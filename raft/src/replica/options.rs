@@ -17,6 +17,8 @@ use crate::{
 
 /// Returns how many more bytes the node may write to its disk, if that is known.
 pub type DiskRoom = Arc<dyn Fn() -> Option<u64> + Send + Sync>;
+/// Returns whether the node refuses new work for lack of disk space.
+pub type DiskIsLow = Arc<dyn Fn() -> bool + Send + Sync>;
 
 #[derive(Clone)]
 pub struct ReplicaOptions {
@@ -37,6 +39,7 @@ pub struct ReplicaOptions {
     /// Called with the error that stops this node.
     pub fatal: FatalHandler,
     pub disk_room: DiskRoom,
+    pub disk_is_low: DiskIsLow,
     /// The cluster key. Without it, all peer connections are plain.
     pub trust: Option<Trust>,
     /// Requires TLS from the start, because the node is about to switch access on in its new cluster.
@@ -57,6 +60,7 @@ impl ReplicaOptions {
             limits: Limits::default(),
             fatal: exit_when_fatal(),
             disk_room: Arc::new(|| None),
+            disk_is_low: Arc::new(|| false),
             trust: None,
             founds_with_access: false,
         }
@@ -117,10 +121,26 @@ pub struct Limits {
     pub batch: BatchLimits,
     /// The number of log entries between two snapshots.
     pub snapshot_every: u64,
+    /// A snapshot is also made when the entries since the last one take this much disk space.
+    pub snapshot_every_bytes: u64,
     /// The number of log entries to keep even though a snapshot covers them. After a short outage, a node can
     /// catch up from these entries instead of a snapshot.
     pub entries_retained: u64,
+    /// The disk space that the retained entries may take.
+    pub bytes_retained: u64,
     pub event_retention: EventRetention,
+}
+
+impl Limits {
+    /// The log gets an eighth of its space while the disk is low.
+    pub(super) fn for_disk(&self, is_low: bool) -> Limits {
+        let divisor = if is_low { 8 } else { 1 };
+        Limits {
+            snapshot_every_bytes: self.snapshot_every_bytes / divisor,
+            bytes_retained: self.bytes_retained / divisor,
+            ..self.clone()
+        }
+    }
 }
 
 impl Default for Limits {
@@ -128,7 +148,9 @@ impl Default for Limits {
         Limits {
             batch: BatchLimits::default(),
             snapshot_every: 20_000,
+            snapshot_every_bytes: 128 << 20,
             entries_retained: 5_000,
+            bytes_retained: 32 << 20,
             event_retention: EventRetention::default(),
         }
     }

@@ -26,8 +26,10 @@ use super::{
     exclusion::{Checks, check_marker},
     join, keys,
     leadership::{Observer, TIME_REQUEST_TIMEOUT},
-    options::{Limits, raft_config},
+    options::raft_config,
+    reclaim::Reclaimer,
     service::{NodeService, PeerService},
+    snapshots::make_snapshots,
     tls_policy,
 };
 use crate::{
@@ -42,19 +44,15 @@ use crate::{
     promises::Promises,
     reads::{SharedRead, prove_leadership},
     store::{self, OpenOptions, Opened},
-    ticker::{self, CLOCK_READ_INTERVAL},
+    ticker::CLOCK_READ_INTERVAL,
     transport::{
         Local, Peers, Security, Server,
         message::{Request, Response},
         snapshot::ABANDONED_AFTER,
     },
-    types::{LogId, Member, Raft},
+    types::{Member, Raft},
 };
 
-/// While a peer needs the log to catch up, the snapshot interval is multiplied by this factor.
-const SNAPSHOT_DELAY_FACTOR: u64 = 32;
-/// Once the log reaches this size, snapshots are no longer delayed, so that the disk does not fill up.
-const SNAPSHOT_DELAY_LOG_BYTES_MAX: u64 = 4 << 30;
 /// How long a busy follower may wait for further entries to apply together with a committed one.
 const APPLY_DELAY_MAX: Duration = Duration::from_millis(20);
 const CATCH_UP_PAUSE: Duration = Duration::from_millis(100);
@@ -130,6 +128,7 @@ async fn assemble(options: &ReplicaOptions, security: Security) -> Result<Replic
         checked: AtomicBool::new(false),
         exclusion: watch::Sender::new(None),
         disk_room: options.disk_room.clone(),
+        disk_is_low: options.disk_is_low.clone(),
     });
     let (log, applied) = (core.log.clone(), core.reader.applied());
     let leader_silent = core.elections.leader_silent();
@@ -212,6 +211,7 @@ fn spawn_background_tasks(core: &Arc<Core>, options: &ReplicaOptions, tasks: &mu
     // The timing of RocksDB's threads decides which files exist, and must not affect a simulation.
     if !SIMULATED {
         tasks.spawn(verify_files(core.clone()));
+        tasks.spawn(Reclaimer::new(core.clone(), options.limits.clone()).run());
     }
     tasks.spawn(catch_up(core.clone()));
     tasks.spawn(tls_policy::follow(core.clone(), options.data_dir.clone()));
@@ -257,32 +257,6 @@ async fn watch_consensus(core: Arc<Core>, fatal: FatalHandler) {
     }
 }
 
-/// Makes a snapshot each time a set number of log entries has accumulated, so that the log can be purged.
-/// Snapshots are delayed while a peer is catching up, because the peer still needs the old entries.
-async fn make_snapshots(core: Arc<Core>, Limits { snapshot_every: every, entries_retained, .. }: Limits) {
-    let mut tick = ticker::every(CLOCK_READ_INTERVAL);
-    loop {
-        tick.tick().await;
-        let now = core.raft.metrics().borrow().clone();
-        let [applied, snapshot, purged] =
-            [now.last_applied, now.snapshot, now.purged].map(|id| id.map_or(0, |id| id.index));
-        let catches_up = |(node, matched): (&u64, &Option<LogId>)| {
-            let has = matched.map_or(0, |id| id.index);
-            core.members.answered_recently(*node) && has >= purged && has + entries_retained < applied
-        };
-        let is_needed =
-            core.peers.transfers().try_write().is_err() || now.replication.iter().flatten().any(catches_up);
-        let due = if is_needed && core.log.bytes() < SNAPSHOT_DELAY_LOG_BYTES_MAX {
-            every.saturating_mul(SNAPSHOT_DELAY_FACTOR)
-        } else {
-            every
-        };
-        if applied.saturating_sub(snapshot) >= due && core.raft.trigger().snapshot().await.is_err() {
-            return;
-        }
-    }
-}
-
 /// Waits until this node has applied all entries that were committed before it started. Then asks the leader
 /// for the time, because the timestamps of replayed entries are old. Asks for the time again after every
 /// clock leap.
@@ -311,32 +285,4 @@ async fn ask_leader_for_time(core: &Core) -> bool {
     let Ok(Response::Time(now)) = answer else { return false };
     core.clock.adopt(now, asked);
     true
-}
-
-#[cfg(test)]
-mod tests {
-    use orc_domain::{Command, Expect, Json, NodeId};
-
-    use super::*;
-
-    #[tokio::test(flavor = "multi_thread")]
-    async fn no_snapshot_is_made_while_another_is_sent() {
-        let folder = tempfile::tempdir().unwrap();
-        let mut options = ReplicaOptions::new(NodeId(1), folder.path().to_owned(), Mode::Bootstrap);
-        options.peer_listen.set_port(0);
-        options.limits.snapshot_every = 10;
-        let replica = Replica::start(options).await.unwrap();
-        let Core { raft, peers, .. } = &*replica.inner.core;
-        raft.wait(None).applied_index_at_least(Some(1), "the node leads").await.unwrap();
-        let sending = peers.transfers().read().await;
-        for _ in 0..20 {
-            let key = "a".parse().unwrap();
-            let write = Command::SetState { key, value: Some(Json::from("1")), expect: Expect::Any };
-            replica.submit(vec![write.into()]).await.remove(0).unwrap();
-        }
-        sleep(3 * CLOCK_READ_INTERVAL).await;
-        assert_eq!(raft.metrics().borrow().snapshot, None);
-        drop(sending);
-        raft.wait(None).metrics(|now| now.snapshot.is_some(), "a snapshot exists").await.unwrap();
-    }
 }

@@ -8,7 +8,7 @@ use rocksdb::{DB, DBPinnableSlice, Direction, IteratorMode, ReadOptions};
 use super::{
     hash::row_hash,
     keys::{self, RowKey, Rows},
-    rocks::{open_error, settle, state_options},
+    rocks::{bytes_between, open_error, settle, state_options},
     view::Span,
 };
 use crate::{
@@ -108,6 +108,11 @@ impl StateDisk {
         let start = keys::events_key(seq);
         let mut found = self.db.iterator(IteratorMode::From(&start, Direction::Forward));
         Ok(found.next().transpose()?.and_then(|(key, _)| keys::events_seq(&key)))
+    }
+
+    /// The approximate bytes that these events take in table files, even if they are deleted.
+    pub fn event_bytes(&self, seqs: std::ops::Range<u64>) -> u64 {
+        bytes_between(&self.db, &keys::events_key(seqs.start), &keys::events_key(seqs.end))
     }
 
     /// Starting at event `first`, skips the rows whose events are all older than `oldest`. Returns the

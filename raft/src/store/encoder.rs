@@ -22,6 +22,7 @@ use super::{
     index::{self, CountChanges, Indexed},
     keys::{self, RowKey, Rows},
     open::EventRetention,
+    rocks::first_within,
 };
 use crate::{
     codec::{self, AnswerRow, EventRow, Gone, Position, Stored},
@@ -121,6 +122,7 @@ pub struct Encoder {
     /// The adjustments that the current batch makes to the index's row counts.
     counts: CountChanges,
     audit: AuditWriter,
+    deleted_bytes: u64,
     key: Vec<u8>,
     value: Vec<u8>,
 }
@@ -138,6 +140,7 @@ impl Encoder {
             events_aged: Timestamp(0),
             counts: CountChanges::new(),
             audit: AuditWriter::default(),
+            deleted_bytes: 0,
             key: Vec::new(),
             value: Vec::new(),
         }
@@ -162,6 +165,11 @@ impl Encoder {
     /// The sequence number of the first retained event.
     pub fn events_first(&self) -> u64 {
         self.events_first
+    }
+
+    /// The size of the archived rows that were deleted since the last call.
+    pub fn take_deleted_bytes(&mut self) -> u64 {
+        std::mem::take(&mut self.deleted_bytes)
     }
 
     /// Builds one write batch that brings the database up to date.
@@ -300,6 +308,7 @@ impl Encoder {
     ) -> Result<(), ReadError> {
         let Some(before) = disk.bytes(&self.key)? else { return Ok(()) };
         self.uncount(row_hash(&self.key, &before));
+        self.deleted_bytes += before.len() as u64;
         if let Some(index) = rows.index
             && let Some(entries) = codec::decode::<V>(&before)?.entries()
         {
@@ -335,7 +344,7 @@ impl Encoder {
         disk: &StateDisk,
         batch: &mut WriteBatch,
         Changes { meta, events, .. }: &Changes,
-        EventRetention { count, age }: EventRetention,
+        EventRetention { count, age, bytes }: EventRetention,
     ) -> Result<(), ReadError> {
         let mut first = self.events_first;
         let wanted = (meta.seq + 1).saturating_sub(count);
@@ -343,6 +352,12 @@ impl Encoder {
             // If this batch alone exceeds the limit, the first row to keep is not on the disk yet.
             let in_batch = events.chunks(ROW_MAX).map(|row| row[0].seq).find(|seq| *seq >= wanted);
             first = disk.events_first(wanted)?.or(in_batch).unwrap_or(first);
+        }
+        let kept = first..meta.seq + 1;
+        if disk.event_bytes(kept.clone()) > bytes {
+            // Deleting an eighth more keeps deletions rare.
+            let wanted = first_within(kept, bytes - bytes / 8, |seqs| disk.event_bytes(seqs));
+            first = disk.events_first(wanted)?.or(events.first().map(|event| event.seq)).unwrap_or(first);
         }
         let oldest = meta.now.0.saturating_sub(u64::try_from(age.as_millis()).unwrap_or(u64::MAX));
         if meta.now.since(self.events_aged) >= AGE_STEP.min(age) {

@@ -92,6 +92,12 @@ pub fn is_table(path: &Path) -> bool {
     path.extension().is_some_and(|extension| extension == "sst")
 }
 
+/// The size of the files in a folder that have no other hard link. Unreadable files count as empty.
+pub fn unshared_bytes(folder: &Path) -> u64 {
+    let files = fs::read_dir(folder).into_iter().flatten().filter_map(|entry| entry.ok()?.metadata().ok());
+    files.filter(|file| file.nlink() == 1).map(|file| file.len()).sum()
+}
+
 /// Length and CRC32C of a file.
 pub fn measure(path: &Path) -> io::Result<(u64, u32)> {
     let mut file = File::open(path)?;

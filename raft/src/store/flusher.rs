@@ -2,7 +2,11 @@
 //! thread and writes them in one batch. Only one batch is in flight at a time; further changes wait in
 //! memory. If a write fails, the node stops.
 
-use std::{path::PathBuf, sync::Arc, time::Duration};
+use std::{
+    path::PathBuf,
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
 use orc_runtime::{BackgroundThread, fail_point};
 use parking_lot::RwLock;
@@ -143,6 +147,7 @@ impl Flusher {
         fail_point("state.write");
         self.written(disk.db.write(batch))?;
         fail_point("state.written");
+        published.deleted_bytes.fetch_add(self.encoder.take_deleted_bytes(), Ordering::Relaxed);
         self.settle(&changes);
         Ok(())
     }

@@ -9,6 +9,7 @@ use tokio::sync::oneshot;
 use super::{
     Core,
     apply::Job,
+    compaction::Backpressure,
     files::remove_folder,
     flusher::{FlusherHandle, Request},
     snapshot::Snapshots,
@@ -21,14 +22,11 @@ use crate::{
     },
 };
 
-/// The maximum number of unflushed rows, events and answers. Above this limit, the state is flushed before
-/// more log entries are applied.
-const WAITING_MAX: usize = 500_000;
-
 pub struct StateMachine {
     pub(super) core: Arc<Core>,
     pub(super) snapshots: Arc<Snapshots>,
     pub(super) fatal: FatalHandler,
+    pub(super) backpressure: Backpressure,
 }
 
 /// Builds a snapshot of the state as it is when the build begins.
@@ -82,10 +80,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         I::IntoIter: OptionalSend,
     {
         let entries: Vec<LogEntry> = entries.into_iter().collect();
-        if self.core.published.waiting.load(Ordering::Relaxed) > WAITING_MAX {
-            let flusher = FlusherHandle::new(self.core.clone());
-            flusher.request(Request::Flush).await.ok_or_else(stopped)?;
-        }
+        self.backpressure.admit(&self.core, &entries).await.ok_or_else(stopped)?;
         let count = entries.len();
         match self.core.deferred.keep(entries) {
             // No caller on this node waits for the outcomes of deferred entries.
@@ -123,6 +118,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
 
 impl SnapshotBuilder {
     pub(super) async fn build(&self) -> Result<Snapshot, SnapshotError> {
+        self.snapshots.is_outdated.store(false, Ordering::Relaxed);
         let (snapshots, folder) = (self.snapshots.clone(), self.snapshots.unfinished());
         let flusher = FlusherHandle::new(self.core.clone());
         let checkpoint = flusher.request(|done| Request::Checkpoint(folder.clone(), done)).await;

@@ -4,6 +4,7 @@
 mod apply;
 mod audit;
 pub(crate) mod checksums;
+mod compaction;
 mod copy;
 mod deferred;
 mod disk;
@@ -65,6 +66,7 @@ pub use self::{
     verify::verify_snapshot_content,
 };
 pub(crate) use self::{
+    compaction::Compaction,
     copy::{AdoptError, StateCopy, adopt},
     folders::Folders,
 };
@@ -82,6 +84,8 @@ struct Core {
     requests: Option<mpsc::Sender<flusher::Request>>,
     /// Limits the number of copies of the database.
     copies: Arc<Semaphore>,
+    /// Locked while a requested compaction runs.
+    compacting: Arc<tokio::sync::Mutex<()>>,
     threads: Vec<BackgroundThread>,
     /// Called when a read operation detects damaged data.
     fatal: FatalHandler,

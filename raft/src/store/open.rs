@@ -15,6 +15,7 @@ use uuid::Uuid;
 use super::{
     Core, GROUP, StateMachine, StateReader,
     apply::{Applier, JOBS_MAX},
+    compaction::Backpressure,
     copy::COPIES_MAX,
     deferred::Deferred,
     disk::StateDisk,
@@ -67,11 +68,13 @@ pub struct EventRetention {
     pub count: u64,
     /// The maximum age of an event, measured in cluster time.
     pub age: Duration,
+    /// The space that events may take in table files, after compression.
+    pub bytes: u64,
 }
 
 impl Default for EventRetention {
     fn default() -> EventRetention {
-        EventRetention { count: 1_000_000, age: Duration::from_secs(7 * 86_400) }
+        EventRetention { count: 1_000_000, age: Duration::from_secs(7 * 86_400), bytes: 256 << 20 }
     }
 }
 
@@ -104,7 +107,12 @@ pub fn open(data: &Path, options: OpenOptions) -> Result<Opened, StartError> {
         FlusherHandle::new(core.clone()),
         options.fatal.clone(),
     )?;
-    let machine = StateMachine { core: core.clone(), snapshots: snapshots.clone(), fatal: options.fatal };
+    let machine = StateMachine {
+        core: core.clone(),
+        snapshots: snapshots.clone(),
+        fatal: options.fatal,
+        backpressure: Backpressure::default(),
+    };
     Ok(Opened { identity, log, machine, reader: StateReader { core, snapshots } })
 }
 
@@ -202,6 +210,7 @@ fn start(disk: StateDisk, loaded: Loaded, options: &OpenOptions) -> std::io::Res
         jobs: Some(jobs),
         requests: Some(requests),
         copies: Arc::new(Semaphore::new(COPIES_MAX)),
+        compacting: Arc::default(),
         threads: vec![flush_thread, apply_thread],
         fatal: options.fatal.clone(),
     })

@@ -1,6 +1,9 @@
 //! The options for RocksDB, which favour safety over speed.
 
-use std::path::{Path, PathBuf};
+use std::{
+    ops::Range,
+    path::{Path, PathBuf},
+};
 
 use orc_runtime::SIMULATED;
 use rocksdb::{
@@ -43,6 +46,8 @@ pub fn log_options() -> Options {
     let mut options = base(DBRecoveryMode::TolerateCorruptedTailRecords, 8 << 20);
     // The newest entries are read from their own cache, so a large memtable would only hold a second copy.
     options.set_write_buffer_size(8 << 20);
+    // The column family of the vote never fills its memtable, and keeps write-ahead logs up to this size.
+    options.set_max_total_wal_size(32 << 20);
     options.set_track_and_verify_wals_in_manifest(true);
     options
 }
@@ -66,6 +71,21 @@ pub fn verifying_options() -> Options {
     // An iterator would otherwise seek past the blocks that hold overwritten values.
     options.set_max_sequential_skip_in_iterations(u64::MAX);
     options
+}
+
+/// The approximate bytes that a range of keys takes in table files, including deleted rows.
+pub fn bytes_between(db: &DB, start: &[u8], end: &[u8]) -> u64 {
+    if start < end { db.get_approximate_sizes(&[rocksdb::Range::new(start, end)])[0] } else { 0 }
+}
+
+/// Finds the lowest number from which the rest of a range takes at most `bytes_max` bytes.
+pub fn first_within(range: Range<u64>, bytes_max: u64, bytes: impl Fn(Range<u64>) -> u64) -> u64 {
+    let (mut low, mut high) = (range.start, range.end);
+    while low < high {
+        let middle = low.midpoint(high);
+        if bytes(middle..range.end) <= bytes_max { high = middle } else { low = middle + 1 }
+    }
+    low
 }
 
 /// In a simulation, waits until RocksDB's background threads are idle. Otherwise, thread timing would affect

@@ -5,7 +5,7 @@ use std::{
     collections::BTreeMap,
     fs::{self, File},
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{Arc, atomic::AtomicBool},
 };
 
 use orc_runtime::fail_point;
@@ -30,11 +30,15 @@ use crate::{
 pub const MANIFEST: &str = "ORC-MANIFEST";
 /// Two snapshots are kept, because one may still be in transit to a peer while the next is being built.
 const COUNT_MAX: usize = 2;
+/// The older snapshot is deleted at once if that frees this many bytes. A running transfer has its files open.
+const UNSHARED_BYTES_MAX: u64 = 16 << 20;
 const NAME: &str = "snap-";
 
 pub struct Snapshots {
     folders: Folders,
     current: Mutex<Option<(SnapshotMeta, PathBuf)>>,
+    /// Whether a new snapshot would free tables that a requested compaction has replaced.
+    pub is_outdated: AtomicBool,
 }
 
 impl Snapshots {
@@ -59,7 +63,7 @@ impl Snapshots {
             }
         }
         let newest = found.into_iter().max_by_key(|(meta, _)| meta.last_log_id);
-        Ok(Snapshots { folders, current: Mutex::new(newest) })
+        Ok(Snapshots { folders, current: Mutex::new(newest), is_outdated: AtomicBool::new(false) })
     }
 
     /// The newest snapshot.
@@ -153,8 +157,14 @@ impl Snapshots {
         // Folder names begin with the log index, so this sorts the newest snapshot first.
         finished.sort_unstable_by(|one, other| other.cmp(one));
         let current = self.current.lock().as_ref().map(|(_, path)| path.clone());
-        let old = finished.into_iter().filter(|path| Some(path) != current.as_ref()).skip(COUNT_MAX - 1);
-        old.into_iter().try_for_each(|path| remove_folder(&path))
+        let old = finished.into_iter().filter(|path| Some(path) != current.as_ref());
+        // The oldest goes first, because it may share tables with the next one.
+        for (newer, path) in old.collect::<Vec<_>>().iter().enumerate().rev() {
+            if newer + 1 >= COUNT_MAX || files::unshared_bytes(path) > UNSHARED_BYTES_MAX {
+                remove_folder(path)?;
+            }
+        }
+        Ok(())
     }
 
     /// Verifies and stores a received snapshot. A copy of the snapshot becomes the current state database.

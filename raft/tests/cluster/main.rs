@@ -6,6 +6,7 @@ mod catching_up;
 mod handover;
 mod harness;
 mod reachability;
+mod space;
 mod standing;
 mod tls;
 mod warnings;
