@@ -5,6 +5,7 @@
 use std::{
     fmt, fs,
     ops::Range,
+    os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
 };
 
@@ -73,8 +74,7 @@ impl Part {
     }
 
     /// Whether a node reads all files of this kind at startup. A node loads only the live rows of the state,
-    /// so damage to other rows or to obsolete SST files may go unnoticed. A node reads a snapshot only when
-    /// another node needs one.
+    /// and finds damage to other rows or to a snapshot later.
     fn is_read_at_start(self) -> bool {
         match self {
             Part::Log | Part::Manifest => true,
@@ -83,7 +83,7 @@ impl Part {
     }
 }
 
-fn files(folder: &Path) -> Result<Vec<PathBuf>> {
+pub(super) fn files(folder: &Path) -> Result<Vec<PathBuf>> {
     let mut found = fs::read_dir(folder)?.map(|entry| Ok(entry?.path())).collect::<Result<Vec<PathBuf>>>()?;
     found.sort();
     Ok(found)
@@ -104,6 +104,7 @@ fn named_in(pointer: &Path) -> Result<String> {
 struct Damage {
     part: Part,
     path: PathBuf,
+    file: fs::File,
     corruption: FileDamage,
 }
 
@@ -114,8 +115,9 @@ impl Damage {
         rng.shuffle(&mut files);
         for path in files {
             let corruption = FILE_DAMAGES[rng.usize(..FILE_DAMAGES.len())];
+            let Ok(file) = fs::File::open(&path) else { continue };
             match corruption.apply(&path, part.tenths(), rng) {
-                Ok(true) => return Ok(Some(Damage { part, path, corruption })),
+                Ok(true) => return Ok(Some(Damage { part, path, file, corruption })),
                 Ok(false) => {}
                 // A running node may have replaced the file after the folder was read.
                 Err(_) if !path.exists() => {}
@@ -193,11 +195,14 @@ impl Injector<'_> {
         self.cluster.ready(node).await
     }
 
-    /// Checks that the node has either exited by itself or never read the damaged part.
+    /// Checks that the node has either exited by itself or deleted the damaged file.
     async fn refused_or_unread(&mut self, node: u64, damage: Option<Damage>) -> Result<()> {
         let damage = damage.with_context(|| format!("node-{node} has no file to damage"))?;
         if !self.ends_before_ready(node).await? {
             self.read_all(node).await?;
+            if !damage.part.is_read_at_start() {
+                self.ends_or_deletes(node, &damage.file).await.with_context(|| damage.to_string())?;
+            }
             sleep(ENDING_TAKES).await;
         }
         let process = self.cluster.process(node)?;
@@ -206,8 +211,7 @@ impl Injector<'_> {
                 !damage.part.is_read_at_start(),
                 "node-{node} keeps running despite the damage: {damage}"
             );
-            let why = if damage.path.exists() { "the damaged file was not read" } else { "the file is gone" };
-            println!("{damage}: harmless, {why}");
+            println!("{damage}: harmless, the file is gone");
             return Ok(());
         }
         let (status, printed) = (process.ended(ENDS_WITHIN).await?, process.output());
@@ -220,7 +224,20 @@ impl Injector<'_> {
         self.rejoin(node).await
     }
 
-    async fn ends_before_ready(&mut self, node: u64) -> Result<bool> {
+    /// Waits until a node has exited, or has deleted every link to a damaged file.
+    pub(super) async fn ends_or_deletes(&mut self, node: u64, file: &fs::File) -> Result<()> {
+        let process = self.cluster.process(node)?;
+        crate::eventually(async || {
+            ensure!(
+                process.has_ended()? || file.metadata()?.nlink() == 0,
+                "node-{node} keeps a damaged file"
+            );
+            Ok(())
+        })
+        .await
+    }
+
+    pub(super) async fn ends_before_ready(&mut self, node: u64) -> Result<bool> {
         let deadline = Instant::now() + ENDS_WITHIN;
         while !self.cluster.process(node)?.has_ended()? {
             if self.cluster.is_ready(node).await {

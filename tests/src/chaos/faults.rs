@@ -48,6 +48,7 @@ pub(super) enum Kind {
     RevokeToken,
     Damage(Part),
     DamageRunning(Part),
+    BitFlip,
     TornLog,
     WallClock,
     Jump,
@@ -83,7 +84,7 @@ const fn of(name: &'static str, kind: Kind, target: Target, about: &'static str)
         Kind::NoWorkers => (20_000, 22_000),
         Kind::RollingRestart | Kind::RollingUpgrade | Kind::FailPoints | Kind::Members(_) => (0, 1),
         Kind::Damage(_) | Kind::DamageRunning(_) | Kind::TornLog | Kind::Behind(_) => (0, 1),
-        Kind::RotateKey | Kind::RevokeToken => (0, 1),
+        Kind::RotateKey | Kind::RevokeToken | Kind::BitFlip => (0, 1),
         Kind::SnapshotNeeded | Kind::FolderSetBack | Kind::NewAddresses => (0, 1),
     };
     Fault { name, about, nodes: 3, spares: 0, outage_max: None, lasts_ms, target, kind, is_secured: false }
@@ -212,6 +213,13 @@ pub const FAULTS: &[Fault] = &[
         Target::Any,
         "a table of the state of a running node is damaged",
     ),
+    of(
+        "bit-flip",
+        Kind::BitFlip,
+        Target::Any,
+        "a bit flips in a table, log, snapshot or artifact; a snapshot, a join and backups follow",
+    )
+    .with_spares(1),
     of(
         "torn-log",
         Kind::TornLog,
@@ -373,6 +381,16 @@ impl Fault {
         match self.kind {
             Kind::RollingUpgrade => upgrade::previous_program().map(Some),
             _ => Ok(None),
+        }
+    }
+
+    /// The settings that the nodes need for this fault.
+    pub(super) fn settings(&self) -> &'static [&'static str] {
+        match self.kind {
+            Kind::Damage(_) | Kind::DamageRunning(_) => &["disk.verify-interval=10s"],
+            // The checker needs all events of many long rounds.
+            Kind::BitFlip => &["disk.verify-interval=10s", "events.count=10000000"],
+            _ => &[],
         }
     }
 

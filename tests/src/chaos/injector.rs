@@ -35,6 +35,8 @@ pub struct Injector<'a> {
     pub injections: File,
     /// How many times the fault has been started so far.
     pub round: u32,
+    /// The id and the content of each artifact that the fault has stored.
+    pub artifacts: Vec<(String, Vec<u8>)>,
 }
 
 impl Fault {
@@ -78,6 +80,7 @@ impl Fault {
             Kind::RollingRestart => injector.restart_each(&nodes).await?,
             Kind::Damage(part) => injector.damage_stopped(nodes[0], part).await?,
             Kind::DamageRunning(part) => injector.damage_running(nodes[0], part).await?,
+            Kind::BitFlip => injector.flip_bit(nodes[0]).await?,
             Kind::TornLog => injector.tear_logs(nodes[0]).await?,
             Kind::WallClock => injector.set_clocks(&nodes, lasts).await?,
             Kind::Jump => injector.jump(nodes[0], leader, lasts).await?,

@@ -3,6 +3,7 @@
 
 mod access;
 mod behind;
+mod bit_flips;
 mod clocks;
 mod damage;
 mod disks;

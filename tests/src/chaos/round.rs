@@ -94,8 +94,8 @@ pub async fn run(fault: &Fault, plan: &Plan, folder: &Path) -> Result<Outcomes> 
         fs::remove_dir_all(folder)?;
     }
     fs::create_dir_all(folder)?;
-    let arguments = ["--set", "snapshot.every-entries=500", "--set", "snapshot.keep-entries=100"];
-    let arguments = arguments.map(str::to_owned).into();
+    let settings = ["snapshot.every-entries=500", "snapshot.keep-entries=100"].iter().chain(fault.settings());
+    let arguments = settings.map(|pair| format!("--set={pair}")).collect();
     let machines = Some((plan.file_systems(), DISK_MIB));
     let (clocks, spares, program) = (fault.clocks(), fault.spares, fault.program()?);
     let options = Options { arguments, machines, clocks, spares, program };
@@ -138,7 +138,8 @@ async fn run_rounds(
     let mut load = Load::start(&harness, &mut rng)?;
     sleep(Duration::from_secs(2)).await;
     let injections = harness.file("injections.jsonl")?;
-    let mut injector = Injector { cluster, harness: &harness, rng, injections, round: 0 };
+    let mut injector =
+        Injector { cluster, harness: &harness, rng, injections, round: 0, artifacts: Vec::new() };
     if fault.is_secured {
         injector.secure().await?;
     }

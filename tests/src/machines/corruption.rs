@@ -55,6 +55,16 @@ impl FileDamage {
     }
 }
 
+/// Flips one random bit and writes no other byte, so a running node may append meanwhile. Returns the open
+/// file and the offset.
+pub fn flip_bit(path: &Path, rng: &mut Rng) -> Result<(File, u64)> {
+    let file = File::options().read(true).write(true).open(path)?;
+    let (at, mut byte) = (rng.u64(..file.metadata()?.len().max(1)), [0]);
+    file.read_exact_at(&mut byte, at)?;
+    file.write_all_at(&[byte[0] ^ (1 << rng.u8(..8))], at)?;
+    Ok((file, at))
+}
+
 /// Appends the beginning of an incomplete record to a log file of RocksDB.
 pub fn tear(path: &Path, rng: &mut Rng) -> Result<()> {
     let mut torn: Vec<u8> = (0..rng.usize(1..200)).map(|_| rng.u8(..)).collect();
