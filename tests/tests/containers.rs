@@ -33,8 +33,9 @@ impl Fixture {
         let Some(image) = test_image() else { return Ok(None) };
         let cluster = Cluster::start("containers", 1, Options::default()).await?;
         let engine = cluster.folder().join("engine");
-        let script =
-            r#"echo "$* | $LEVEL" >>"$0.calls"; [ "$1" != pull ] || { echo no registry >&2; exit 1; }"#;
+        // A test can pause removals by locking this script.
+        let script = r#"echo "$* | $LEVEL" >>"$0.calls"; [ "$1" != rm ] || flock --shared 3 3<"$0"
+            [ "$1" != pull ] || { echo no registry >&2; exit 1; }"#;
         fs::write(&engine, format!("#!/bin/sh\n{script}\nexec {} \"$@\"\n", test_engine()))?;
         fs::set_permissions(&engine, fs::Permissions::from_mode(0o755))?;
         // The worker's user may be unable to reach the build folder.
@@ -270,6 +271,23 @@ async fn nothing_remains_after_the_worker_is_killed() -> Result<()> {
     let Some(mut test) = Fixture::start().await? else { return Ok(()) };
     let run = test.begin().await?;
     test.worker.process()?.kill()?;
+    test.nothing_remains(&run).await
+}
+
+#[tokio::test]
+async fn nothing_remains_if_an_attempt_is_interrupted_during_its_cleanup() -> Result<()> {
+    let Some(mut test) = Fixture::start().await? else { return Ok(()) };
+    let pause = fs::File::open(test.cluster.folder().join("engine"))?;
+    pause.lock()?;
+    let step = json!({ "image": { "name": test.image, "user": "root" }, "run": "mkdir -p $ORC_OUTPUT.d/b" });
+    let run = test.submit(json!([step])).await?;
+    eventually(async || {
+        ensure!(test.calls()?.contains("rm --force"), "the cleanup has not begun");
+        Ok(())
+    })
+    .await?;
+    test.worker.process()?.kill()?;
+    pause.unlock()?;
     test.nothing_remains(&run).await
 }
 

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
-use tokio::io::AsyncWriteExt;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::process::{Child, Command};
 use tokio::time::timeout;
 
@@ -28,7 +28,7 @@ impl Cleanup {
         command.args(["-c", "eval \"$SCRIPT\"", "orc-container-watchdog", &engine.program, attempt]);
         // Without this option, podman gives each container ten seconds to stop.
         command.arg(if engine.is_podman { "--time=0" } else { "" }).args(folder);
-        command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
         // In its own process group, the shell survives a signal to the worker's group.
         command.process_group(0).spawn().map(Self)
     }
@@ -38,11 +38,16 @@ impl Cleanup {
         self.send(&pid.map(|pid| pid.to_string()).unwrap_or_default()).await;
     }
 
-    /// Cleans up, but keeps the attempt's folder. Returns whether everything was removed.
+    /// Cleans up, and keeps the attempt's folder unless the future is dropped. Returns whether everything was
+    /// removed.
     pub(super) async fn run(mut self) -> bool {
-        self.send("keep").await;
-        // Waiting closes the pipe.
-        matches!(timeout(DONE_WITHIN, self.0.wait()).await, Ok(Ok(status)) if status.success())
+        let done = async {
+            self.send("remove").await;
+            self.0.stdout.take().expect("stdout is piped").read_u8().await?;
+            self.send("keep").await;
+            self.0.wait().await
+        };
+        matches!(timeout(DONE_WITHIN, done).await, Ok(Ok(status)) if status.success())
     }
 
     async fn send(&mut self, line: &str) {

@@ -1,10 +1,8 @@
 # shellcheck shell=sh disable=SC2086 # Lists of ids are split into words on purpose.
-# Waits until its input closes, then removes the containers and the network of one attempt.
+# Waits until it reads `remove` or its input closes, then removes the containers and the network of one attempt.
 engine=$1 attempt=$2 at_once=$3 folder=${4-} client=''
-trap '' HUP INT QUIT TERM
-while read -r line; do
-  if [ "$line" = keep ]; then folder=''; else client=$line; fi
-done
+trap '' HUP INT PIPE QUIT TERM
+while read -r line && [ "$line" != remove ]; do client=$line; done
 
 # A call that is under way could create a container after the removal.
 polls=0
@@ -29,7 +27,11 @@ remove() {
 status=1
 for pause in 0 1 2 4 8; do
   sleep $pause
-  remove && status=0 && break
+  remove </dev/null >/dev/null && status=0 && break
 done
+
+# The worker could not remove another user's files until now. It keeps the folder only if the attempt still runs.
+echo
+read -r line && [ "$line" = keep ] && folder=''
 [ -z "$folder" ] || rm -rf -- "$folder" || { chmod -R u+rwX -- "$folder"; rm -rf -- "$folder"; }
 exit $status
