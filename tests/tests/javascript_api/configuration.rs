@@ -14,8 +14,8 @@ use crate::fixture::{Fixture, Gate, TIMEOUT, broken, call, until};
 async fn the_configuration_works_as_documented() -> Result<()> {
     let fixture = Fixture::start("configuration").await?;
     let _worker = broken(fixture.worker("worker")).start().connected().await?;
+    // The documented configuration enables backups, so it follows the case that expects none.
     run_tests!(&fixture;
-        the_documented_configuration_is_accepted_by_every_node,
         unsupported_settings_are_rejected_with_a_reason,
         max_concurrent_workflows_holds_the_others_back,
         max_concurrent_tasks_holds_the_others_back,
@@ -28,6 +28,7 @@ async fn the_configuration_works_as_documented() -> Result<()> {
         max_queue_size_bounds_the_messages_that_wait,
         max_versions_limits_the_history_of_a_key,
         enable_backup_backs_up_every_node_each_backup_interval,
+        the_documented_configuration_is_accepted_by_every_node,
     );
     Ok(())
 }
