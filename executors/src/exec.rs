@@ -12,9 +12,8 @@ use orc_api::redaction::Redactor;
 use orc_client::wire::{LogStream, Raw, codes};
 use orc_client::{Client, TaskCtx, TaskError, TaskHandler};
 
-use crate::cut::Cutter;
 use crate::process::{self, Folder, OutputLog, Program};
-use crate::redaction::is_whole;
+use crate::redaction::in_outputs;
 use crate::{RESULT_BYTES_MAX, Workdir, credentials, output, too_large};
 
 /// The output limit is slightly higher than the result limit, to allow for surrounding white space.
@@ -77,7 +76,6 @@ async fn exec(argv: Vec<OsString>, workdir: Workdir, ctx: TaskCtx, payload: Raw)
         timeout: None,
         output_bytes: OUTPUT_BYTES_MAX,
         output_log: OutputLog::Nothing,
-        cutter: Cutter::from_json(payload.get()),
     };
     program.add_access(&ctx, &folder)?;
     let finished = process::run(program, &ctx, &folder).await?;
@@ -119,7 +117,7 @@ fn set_vars(ctx: &TaskCtx, path: &Path, credentials: &Redactor) -> Result<(), Ta
 }
 
 fn hide(ctx: &TaskCtx, json: Raw, place: &str, credentials: &Redactor) -> Raw {
-    let Some(redacted) = credentials.redact_json(json.get(), &is_whole) else { return json };
+    let Some(redacted) = credentials.redact_json(json.get(), &in_outputs) else { return json };
     ctx.log_to(&LogStream::System, redacted.notice(place));
     serde_json::from_str(&redacted.text).expect("redaction keeps JSON valid")
 }

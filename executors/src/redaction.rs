@@ -1,10 +1,10 @@
-//! Hides the secrets of an attempt before the worker cuts a text, because a node recognizes only complete
-//! values. See decision 050.
+//! Hides the secrets of an attempt before the worker cuts a text, because a node does not know the
+//! worker's credentials, and recognizes only long pieces. See decision 050.
 
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use orc_api::redaction::{Part, Redacted, Redactor, Wanted};
+use orc_api::redaction::{Cuts, End, Part, Redacted, Redactor, Wanted};
 use orc_client::TaskCtx;
 use orc_client::wire::setup::TaskSecrets;
 use serde::de::IgnoredAny;
@@ -33,31 +33,37 @@ impl Redaction {
     }
 
     /// Redacts a log line or an error message.
-    pub(crate) fn line<'t>(&self, text: &'t str) -> Cow<'t, str> {
-        self.redact(text, &|_, _| true)
+    pub(crate) fn line<'t>(&self, text: &'t str, end: End) -> Cow<'t, str> {
+        self.redact(text, end, &|_, _| true)
     }
 
     /// Redacts a text that later steps can read. It keeps single lines of multi-line secrets.
-    pub(crate) fn output(&self, text: &str) -> String {
-        match self.keeps_json {
-            true => text.split_inclusive('\n').map(|line| self.redact(line, &is_whole)).collect(),
-            false => self.redact(text, &is_whole).into_owned(),
+    pub(crate) fn output(&self, text: &str, end: End) -> String {
+        let is_unfinished = end != End::Complete && !text.lines().next_back().is_some_and(is_json);
+        match self.keeps_json && !is_unfinished {
+            true => {
+                text.split_inclusive('\n').map(|line| self.redact(line, End::Complete, &in_outputs)).collect()
+            }
+            false => self.redact(text, end, &in_outputs).into_owned(),
         }
     }
 
-    fn redact<'t>(&self, text: &'t str, wanted: Wanted<'_>) -> Cow<'t, str> {
-        let is_json =
-            || text.trim_start().starts_with('{') && serde_json::from_str::<IgnoredAny>(text).is_ok();
-        let redacted = match self.redactor.redact(text, wanted) {
-            Some(_) if self.keeps_json && is_json() => self.redactor.redact_json(text, wanted),
+    fn redact<'t>(&self, text: &'t str, end: End, wanted: Wanted<'_>) -> Cow<'t, str> {
+        let redacted = match self.redactor.redact_excerpt(text, Cuts { start: false, end }, wanted) {
+            Some(_) if self.keeps_json && is_json(text) => self.redactor.redact_json(text, wanted),
             redacted => redacted,
         };
         redacted.map_or(Cow::Borrowed(text), |Redacted { text, .. }| Cow::Owned(text))
     }
 }
 
-pub(crate) fn is_whole(_name: &str, part: Part) -> bool {
-    part == Part::Whole
+fn is_json(line: &str) -> bool {
+    line.trim_start().starts_with('{') && serde_json::from_str::<IgnoredAny>(line).is_ok()
+}
+
+/// Selects the parts of secrets that are hidden in a text that later steps can read.
+pub(crate) fn in_outputs(_name: &str, part: Part) -> bool {
+    part != Part::Line
 }
 
 #[cfg(test)]
@@ -71,6 +77,15 @@ mod tests {
         let redaction =
             Redaction { keeps_json: true, ..Redaction::with_credentials(&context().0, &credentials) };
         let lines = |key| format!("{{\"type\":\"{key}\",\"usd\":0.30000000000000004}}\n{{ {key}\n");
-        assert_eq!(redaction.output(&lines("00000000")), lines("***"));
+        assert_eq!(redaction.output(&lines("00000000"), End::Complete), lines("***"));
+    }
+
+    #[test]
+    fn half_a_credential_is_hidden_only_at_an_open_end() {
+        let credentials = [("KEY".to_owned(), "sk-0123456789".to_owned())];
+        let redaction = Redaction::with_credentials(&context().0, &credentials);
+        assert_eq!(redaction.line("a sk-01234", End::Open), "a ***");
+        assert_eq!(redaction.output("a sk-01234", End::Open), "a ***");
+        assert_eq!(redaction.output("a sk-01234", End::Complete), "a sk-01234");
     }
 }

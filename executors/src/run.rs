@@ -13,9 +13,8 @@ use futures::future::BoxFuture;
 use orc_client::wire::{self, Millis, Raw, codes};
 use orc_client::{TaskCtx, TaskError, TaskHandler};
 use serde::Deserialize;
-use serde_json::{Map, Value, json};
+use serde_json::{Map, Value};
 
-use crate::cut::Cutter;
 use crate::process::{self, Finished, Folder, OutputLog, Program, Stopped, TAIL_BYTES};
 use crate::setup::StepSetup;
 use crate::shell::Shell;
@@ -141,7 +140,6 @@ async fn run(ctx: TaskCtx, mut run: Run, scripts: Scripts) -> Result<Value, Task
     let files = Files::write(folder.path(), &run, &shell)?;
     let dir = scripts.workdir.enter(&ctx, run.workdir, &files.work).await?;
     let prepared = setup.prepare(&ctx, &dir).await?;
-    let cutter = Cutter::new(&json!([run.env, run.args, run.input, setup.services]));
     let mut env: Vec<(OsString, OsString)> =
         run.env.into_iter().map(|(name, value)| (name.into(), value.into())).collect();
     env.push(("ORC_INPUT".into(), files.input.into()));
@@ -160,7 +158,6 @@ async fn run(ctx: TaskCtx, mut run: Run, scripts: Scripts) -> Result<Value, Task
         timeout: run.timeout.map(Duration::from),
         output_bytes: TAIL_BYTES,
         output_log: OutputLog::Lines,
-        cutter,
     };
     // An image may set its own `ORC_ADDR`, which stays in effect while access is open.
     if setup.container.is_none() || ctx.credential().is_some() {
@@ -227,6 +224,7 @@ fn result(finished: &Finished, output: Map<String, Value>) -> Result<Value, Task
 mod tests {
     use std::time::Instant;
 
+    use serde_json::json;
     use tokio::fs::read_to_string;
 
     use super::*;
@@ -500,14 +498,16 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_tail_does_not_begin_inside_a_secret() {
-        let script = "show() { printf %s \"$KEY\"; head -c $1 /dev/zero | tr '\\0' x; }; \
-            show 65526; show 2038 >&2; exit 1";
-        for key in ["the-key-is-pineapple", "first line\npineapple"] {
+    async fn only_a_killed_script_has_its_unfinished_line_marked() {
+        for (script, code, line) in [
+            ("printf half >&2; kill -9 $$", 137, "half…"),
+            ("echo whole >&2; kill -9 $$", 137, "whole"),
+            ("printf whole >&2; exit 1", 1, "whole"),
+        ] {
             let (ctx, _stop) = context();
-            let failure = outcome_of(ctx.clone(), json!({ "run": script, "env": { "KEY": key } })).await;
-            assert_eq!(failure.expect_err("exit 1").message.trim_end_matches('x'), "exit code 1: ");
-            assert!(ctx.left().expect("an output").get().contains(r#""stdout":"xxx"#));
+            let failure = outcome_of(ctx.clone(), json!({ "run": script })).await.expect_err("a failure");
+            assert_eq!(failure.message, format!("exit code {code}: {line}"));
+            assert_eq!(ctx.logged()[0].text, line);
         }
     }
 }

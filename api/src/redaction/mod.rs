@@ -10,8 +10,10 @@ use std::{collections::BTreeSet, fmt, ops::Range};
 
 use crate::credential;
 use decode::{DecodedText, ESC, colour_codes, end_of_string, read_string};
-use patterns::{Matcher, Pattern, SECRET_BYTES_MIN, in_base64};
+use patterns::{Matcher, PIECE_BYTES, Pattern, SECRET_BYTES_MIN, in_base64};
 
+/// Marks the place at which a log line or an error message was cut.
+pub const CUT_MARK: &str = "…";
 /// The text that replaces a secret.
 const HIDDEN: &str = "***";
 /// Shorter lines of a multi-line secret are not searched for.
@@ -29,8 +31,29 @@ pub enum Part {
     Whole,
     /// One line of a multi-line value. Such a line, as in a certificate, is often not confidential.
     Line,
-    /// The first bytes of a value or line, so close to a cut that the rest does not fit.
-    Beginning,
+    /// The first or last bytes of a value or line, so close to a cut that the rest does not fit.
+    Piece,
+}
+
+/// The sides on which a text may lack a part of a secret.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Cuts {
+    /// Whether the beginning may be missing.
+    pub start: bool,
+    /// Whether the end may be missing.
+    pub end: End,
+}
+
+/// How a text ends.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum End {
+    /// Nothing is missing.
+    #[default]
+    Complete,
+    /// The end was cut off.
+    Cut,
+    /// The end may be missing. Such texts are common, so a piece needs more evidence.
+    Open,
 }
 
 /// Decides by a secret's name whether to hide a part of it. Tokens are always hidden.
@@ -106,17 +129,34 @@ impl Redactor {
 
     /// Returns `None` if the text contains no wanted secret.
     pub fn redact(&self, text: &str, wanted: Wanted<'_>) -> Option<Redacted> {
-        self.replace(text, self.find(text, false, wanted))
+        self.replace(text, self.find(text, Cuts::default(), wanted))
     }
 
-    /// Like [`Redactor::redact`], for a text whose end was cut off. It also hides each [`Part::Beginning`].
-    pub fn redact_cut(&self, text: &str, wanted: Wanted<'_>) -> Option<Redacted> {
-        self.replace(text, self.find(text.strip_suffix('…').unwrap_or(text), true, wanted))
+    /// Like [`Redactor::redact`], but it also hides each [`Part::Piece`] at the `cuts`.
+    pub fn redact_excerpt(&self, text: &str, cuts: Cuts, wanted: Wanted<'_>) -> Option<Redacted> {
+        self.replace(text, self.find(text, cuts, wanted))
+    }
+
+    /// Redacts a log line or an error message. It also hides the pieces on both sides of each [`CUT_MARK`].
+    pub fn redact_message(&self, text: &str, end: End, wanted: Wanted<'_>) -> Option<Redacted> {
+        let unmarked = text.strip_suffix(CUT_MARK).filter(|_| end == End::Cut).unwrap_or(text);
+        let (mut found, mut offset) = (self.find(unmarked, Cuts { start: false, end }, wanted), 0);
+        for excerpt in unmarked.split(CUT_MARK) {
+            if (PIECE_BYTES..unmarked.len()).contains(&excerpt.len()) {
+                let end = if offset + excerpt.len() < unmarked.len() { End::Open } else { End::Complete };
+                for Found { place, secret } in self.find(excerpt, Cuts { start: offset > 0, end }, wanted) {
+                    found.push(Found { place: offset + place.start..offset + place.end, secret });
+                }
+            }
+            offset += excerpt.len() + CUT_MARK.len();
+        }
+        found.sort_unstable_by_key(|one| one.place.start);
+        self.replace(text, found)
     }
 
     /// Redacts a JSON text and keeps it valid JSON.
     pub fn redact_json(&self, json: &str, wanted: Wanted<'_>) -> Option<Redacted> {
-        if self.find(json, false, wanted).is_empty() {
+        if self.find(json, Cuts::default(), wanted).is_empty() {
             return None;
         }
         let (mut redacted, mut rest) = (Redacted::default(), json);
@@ -149,7 +189,7 @@ impl Redactor {
     #[must_use]
     pub fn tail<'t>(&self, text: &'t str, mut start: usize) -> &'t str {
         let near = &text[..text.floor_char_boundary(start + self.margin_bytes())];
-        for Found { place, .. } in self.find(near, false, &|_, _| true) {
+        for Found { place, .. } in self.find(near, Cuts::default(), &|_, _| true) {
             if place.start < start {
                 start = start.max(place.end);
             }
@@ -165,9 +205,10 @@ impl Redactor {
     }
 
     /// Returns the occurrences in the order of their starts. They may overlap.
-    fn find(&self, text: &str, is_cut: bool, wanted: Wanted<'_>) -> Vec<Found> {
+    fn find(&self, text: &str, cuts: Cuts, wanted: Wanted<'_>) -> Vec<Found> {
+        let is_cut = cuts.end != End::Complete;
         let search = |matcher: &Matcher, bytes: &[u8]| {
-            matcher.find(bytes, is_cut, &|secret, part| wanted(&self.names[secret], part))
+            matcher.find(bytes, cuts, &|secret, part| wanted(&self.names[secret], part))
         };
         let mut found = search(&self.plain, text.as_bytes());
         found.extend(tokens(text, 0, is_cut));
@@ -250,6 +291,7 @@ fn tokens(text: &str, offset: usize, is_cut: bool) -> Vec<Found> {
     if !text.contains("orc") {
         return Vec::new();
     }
-    let places = credential::find(text).chain(is_cut.then(|| credential::begun_at_end(text)).flatten());
+    let begun = is_cut.then(|| credential::begun_at_end(text)).flatten();
+    let places = credential::find(text).chain(begun.filter(|place| place.len() >= PIECE_BYTES));
     places.map(|place| Found { place: offset + place.start..offset + place.end, secret: None }).collect()
 }

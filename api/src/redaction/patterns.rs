@@ -3,7 +3,7 @@
 use aho_corasick::AhoCorasick;
 use base64::{Engine, engine::general_purpose::STANDARD_NO_PAD};
 
-use super::{Found, Part};
+use super::{Cuts, End, Found, Part};
 
 /// Secrets shorter than this are not redacted, because they would match ordinary text.
 pub(super) const SECRET_BYTES_MIN: usize = 4;
@@ -15,12 +15,32 @@ const BASE64_COLUMNS: [usize; 2] = [64, 76];
 const AUTOMATON_BYTES_MAX: usize = 4 << 10;
 /// A cut can leave this many bytes of an incomplete escape.
 const ESCAPE_BYTES_MAX: usize = 16;
+/// A piece is recognized by this many first or last bytes of its secret. Comparing all of its bytes would let the
+/// author of a text guess a secret one character at a time.
+pub(super) const PIECE_BYTES: usize = 8;
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Pattern {
     pub(super) bytes: Vec<u8>,
     pub(super) secret: usize,
     pub(super) part: Part,
+}
+
+impl Pattern {
+    /// Whether `rest`, which reaches to the end of a text and has the pattern's first four bytes, is a piece.
+    fn is_begun_in(&self, rest: &[u8], end: End) -> bool {
+        let begins = || self.bytes.get(..PIECE_BYTES).is_some_and(|first| rest.starts_with(first));
+        match end {
+            End::Complete => false,
+            End::Cut => rest.len() < self.bytes.len() + ESCAPE_BYTES_MAX,
+            End::Open => begins() && self.has_room_for(rest),
+        }
+    }
+
+    fn has_room_for(&self, piece: &[u8]) -> bool {
+        piece.len() < self.bytes.len() + ESCAPE_BYTES_MAX
+            && (self.bytes.contains(&b'\n') || !piece.contains(&b'\n'))
+    }
 }
 
 /// Finds patterns of at least four bytes. It is quick to build, because each change of a secret rebuilds it.
@@ -30,6 +50,9 @@ pub(super) struct Matcher {
     patterns: Vec<Pattern>,
     /// Says for each [`slot`] whether a pattern may begin with these bytes.
     beginnings: Vec<bool>,
+    /// The last bytes of each pattern with the pattern's index, sorted.
+    endings: Vec<([u8; PIECE_BYTES], usize)>,
+    pattern_bytes_max: usize,
     /// Rules out most texts faster than the table does.
     automaton: Option<AhoCorasick>,
 }
@@ -50,13 +73,19 @@ impl Matcher {
         }
         let is_small = all().map(Vec::len).sum::<usize>() <= AUTOMATON_BYTES_MAX;
         let automaton = is_small.then(|| AhoCorasick::new(all()).ok()).flatten();
-        Matcher { patterns, beginnings, automaton }
+        let mut endings: Vec<_> = all()
+            .enumerate()
+            .filter_map(|(index, bytes)| Some((*bytes.last_chunk::<PIECE_BYTES>()?, index)))
+            .collect();
+        endings.sort_unstable();
+        let pattern_bytes_max = all().map(Vec::len).max().unwrap_or_default();
+        Matcher { patterns, beginnings, endings, pattern_bytes_max, automaton }
     }
 
     /// Returns the longest wanted match at each position.
-    pub(super) fn find(&self, text: &[u8], is_cut: bool, wanted: &dyn Fn(usize, Part) -> bool) -> Vec<Found> {
-        let mut found = Vec::new();
-        let rules_out = |automaton: &AhoCorasick| !is_cut && !automaton.is_match(text);
+    pub(super) fn find(&self, text: &[u8], cuts: Cuts, wanted: &dyn Fn(usize, Part) -> bool) -> Vec<Found> {
+        let mut found = Vec::from_iter(cuts.start.then(|| self.piece_at_start(text, wanted)).flatten());
+        let rules_out = |automaton: &AhoCorasick| cuts.end == End::Complete && !automaton.is_match(text);
         if self.patterns.is_empty() || self.automaton.as_ref().is_some_and(rules_out) {
             return found;
         }
@@ -66,12 +95,11 @@ impl Matcher {
             }
             let rest = &text[start..];
             let length = |pattern: &Pattern| {
-                if rest.starts_with(&pattern.bytes) && wanted(pattern.secret, pattern.part) {
-                    return Some(pattern.bytes.len());
+                if rest.starts_with(&pattern.bytes) {
+                    return wanted(pattern.secret, pattern.part).then_some(pattern.bytes.len());
                 }
-                // Comparing more bytes would let the author of a text guess a secret one character at a time.
-                let is_begun = is_cut && rest.len() < pattern.bytes.len() + ESCAPE_BYTES_MAX;
-                (is_begun && wanted(pattern.secret, Part::Beginning)).then_some(rest.len())
+                (pattern.is_begun_in(rest, cuts.end) && wanted(pattern.secret, Part::Piece))
+                    .then_some(rest.len())
             };
             let first = self.patterns.partition_point(|pattern| pattern.bytes.as_slice() < beginning);
             let candidates =
@@ -82,6 +110,22 @@ impl Matcher {
             );
         }
         found
+    }
+
+    /// Finds the longest beginning of `text` that may be the end of a pattern.
+    fn piece_at_start(&self, text: &[u8], wanted: &dyn Fn(usize, Part) -> bool) -> Option<Found> {
+        let near = &text[..text.len().min(self.pattern_bytes_max + ESCAPE_BYTES_MAX)];
+        near.windows(PIECE_BYTES).enumerate().rev().find_map(|(at, last)| {
+            let piece = &text[..at + PIECE_BYTES];
+            let first = self.endings.partition_point(|(ending, _)| ending.as_slice() < last);
+            let candidates = self.endings[first..].iter().take_while(|(ending, _)| ending.as_slice() == last);
+            let pattern = candidates.map(|(_, index)| &self.patterns[*index]).find(|pattern| {
+                pattern.has_room_for(piece)
+                    && !piece.ends_with(&pattern.bytes)
+                    && wanted(pattern.secret, Part::Piece)
+            })?;
+            Some(Found { place: 0..piece.len(), secret: Some(pattern.secret) })
+        })
     }
 }
 

@@ -157,14 +157,18 @@ fn every_kind_of_credential_is_hidden() {
         assert_eq!(finder(&[]).redact_json(&json).unwrap(), r#"["\n***", "orct_id"]"#);
         let coloured = format!("\"{}\"", token.replace('_', r"\u001b[K_"));
         assert_eq!(finder(&[]).redact_json(&coloured).unwrap(), r#""***""#);
-        assert_eq!(Redactor::default().redact_cut(&token[..50], &|_, _| false).unwrap().text, "***");
+        assert_eq!(
+            Redactor::default().redact_message(&token[..50], End::Cut, &|_, _| false).unwrap().text,
+            "***"
+        );
     }
 }
 
 #[test]
 fn a_cut_hides_a_begun_secret_without_confirming_a_guess() {
-    let cut =
-        |text: &str| finder(&["sk-1/abcdef"]).0.redact_cut(text, &|_, _| true).map(|redacted| redacted.text);
+    let cut = |text: &str| {
+        finder(&["sk-1/abcdef"]).0.redact_message(text, End::Cut, &|_, _| true).map(|redacted| redacted.text)
+    };
     for text in ["a sk-1/abc…", "a sk-1/abX…", "a sk-1%2Fabcde%6…", "a sk\x1b[K-1/abc\x1b[3…"] {
         assert_eq!(cut(text).as_deref(), Some("a ***…"), "{text:?}");
     }
@@ -177,4 +181,23 @@ fn an_unwanted_secret_does_not_shield_a_wanted_one() {
     let redacted = redactor.redact("postgres:15", &|name, _| name == "A").unwrap();
     assert_eq!(redacted.text, "***:15");
     assert_eq!(redacted.notice("it"), "it contained the secret A, so later steps read *** there");
+}
+
+#[test]
+fn the_pieces_beside_a_cut_mark_are_hidden() {
+    let finder = finder(&["https://host/0123456789", "first line\nab\ncd\nef\ngh"]);
+    for (text, expected) in [
+        ("at https://host/01… (1)", Some("at ***… (1)")),
+        ("at https://a-guess…", Some("at ***…")),
+        ("1: …t%2F012345\x1b[K6789 ä", Some("1: …*** ä")),
+        ("1: …a-guess23456789 ä", Some("1: …*** ä")),
+        ("…b\ncd\nef\ngh, first line\na…", Some("…***, ***…")),
+        ("…a https://host/0123456789 b…", Some("…a *** b…")),
+        ("23456789 has no mark, like https://host", None),
+        ("at https://host\nnext…last\n23456789", None),
+        ("an http client…… such as orct_…", None),
+    ] {
+        let redacted = finder.0.redact_message(text, End::Complete, &|_, _| true);
+        assert_eq!(redacted.map(|redacted| redacted.text).as_deref(), expected, "{text:?}");
+    }
 }

@@ -7,9 +7,8 @@ use serde_json::{Map, Value, json};
 
 use super::account::Account;
 use super::stream::ResultMessage;
-use crate::cut::Cutter;
 use crate::process::Finished;
-use crate::{RESULT_BYTES_MAX, too_large};
+use crate::{RESULT_BYTES_MAX, cut, too_large};
 
 /// The maximum number of schema errors listed in one message.
 const SCHEMA_ERRORS_MAX: usize = 5;
@@ -31,10 +30,9 @@ impl OutputSchema {
 
     fn check(&self, value: &Value) -> Result<(), TaskError> {
         let errors = self.0.iter_errors(value).take(SCHEMA_ERRORS_MAX).map(|error| {
-            let text = error.to_string();
-            let text = &text[..text.floor_char_boundary(SCHEMA_ERROR_BYTES_MAX)];
+            let text = cut::head(&error.to_string(), SCHEMA_ERROR_BYTES_MAX);
             match error.instance_path().as_str() {
-                "" => text.to_owned(),
+                "" => text,
                 place => format!("{place}: {text}"),
             }
         });
@@ -49,21 +47,20 @@ pub(super) struct Answer {
     /// Whether only the end of the text was kept.
     truncated: bool,
     metadata: Map<String, Value>,
-    cutter: Cutter,
 }
 
 impl Answer {
     /// Extracts the agent's answer from the last `result` message of its `stream-json` output. Without such a
     /// message, the whole output is the answer.
-    pub(super) fn of(finished: &Finished, result: Option<&ResultMessage>, cutter: Cutter) -> Self {
+    pub(super) fn of(finished: &Finished, result: Option<&ResultMessage>) -> Self {
         let text = result.map_or_else(|| finished.stdout.text().trim_end().to_owned(), ResultMessage::text);
         let truncated = result.is_none() && finished.stdout.is_longer_than(usize::MAX);
-        Self { text, truncated, metadata: result.map(ResultMessage::metadata).unwrap_or_default(), cutter }
+        Self { text, truncated, metadata: result.map(ResultMessage::metadata).unwrap_or_default() }
     }
 
     /// An answer from an agent that reports nothing but its text.
-    pub(super) fn from_text(text: String, cutter: Cutter) -> Self {
-        Self { text, truncated: false, metadata: Map::new(), cutter }
+    pub(super) fn from_text(text: String) -> Self {
+        Self { text, truncated: false, metadata: Map::new() }
     }
 
     /// Adds the cost of the attempt, and that of all attempts, as far as they are known.
@@ -96,7 +93,7 @@ impl Answer {
                 return Err(too_large());
             }
             let half = (text.len() / 2).min(RESULT_BYTES_MAX);
-            text = self.cutter.after_cut(&text[text.ceil_char_boundary(text.len() - half)..]);
+            text = cut::from_boundary(&text[text.ceil_char_boundary(text.len() - half)..]);
             truncated = true;
         }
     }
@@ -145,7 +142,7 @@ mod tests {
 
     fn answer(text: &str) -> Answer {
         let metadata = Map::from_iter([("turns".to_owned(), json!(2))]);
-        Answer { text: text.to_owned(), truncated: false, metadata, cutter: Cutter::default() }
+        Answer { text: text.to_owned(), truncated: false, metadata }
     }
 
     #[test]

@@ -24,7 +24,6 @@ use orc_client::wire::{self, Raw, codes};
 use orc_client::{TaskCtx, TaskError, TaskHandler};
 use serde_json::{Map, Value};
 
-use crate::cut::Cutter;
 use crate::process::{self, Finished, Folder, OutputLog, Program, Stopped};
 use crate::setup::StepSetup;
 use account::{Account, BUDGET_UNSUPPORTED};
@@ -122,7 +121,6 @@ async fn run_agent(agents: Arc<Agents>, ctx: TaskCtx, payload: Raw) -> Result<Ra
     let prepared = setup.prepare(&ctx, &dir).await?;
     let mut env = request.environment(std::env::vars_os());
     env.extend(dir.workspace.iter().map(|workspace| ("ORC_WORKSPACE".into(), workspace.path().into())));
-    let cutter = Cutter::from_json(payload.get());
     let mut program = Program {
         argv: provider.argv(&request)?,
         dir: Some(dir.path.clone()),
@@ -132,7 +130,6 @@ async fn run_agent(agents: Arc<Agents>, ctx: TaskCtx, payload: Raw) -> Result<Ra
         timeout: request.timeout.map(Duration::from),
         output_bytes: OUTPUT_BYTES_MAX,
         output_log: OutputLog::Lines,
-        cutter: cutter.clone(),
     };
     program.add_access(&ctx, &folder)?;
     let mut session = None;
@@ -147,8 +144,8 @@ async fn run_agent(agents: Arc<Agents>, ctx: TaskCtx, payload: Raw) -> Result<Ra
     let Ended { finished, result, failure } = ended?;
     let mut answer = match (&result, account.cost_usd()) {
         // An agent that was stopped at its budget has printed only a stream of messages.
-        (None, Some(_)) => Answer::from_text(String::new(), cutter),
-        _ => Answer::of(&finished, result.as_ref(), cutter),
+        (None, Some(_)) => Answer::from_text(String::new()),
+        _ => Answer::of(&finished, result.as_ref()),
     };
     answer.set_costs(&account);
     let output = match (failure, schema) {
@@ -217,7 +214,7 @@ async fn execute(
     account: &mut Account,
     request: &Request,
 ) -> Result<Ended, TaskError> {
-    let (has_budget, cutter) = (account.left_usd().is_some(), program.cutter.clone());
+    let has_budget = account.left_usd().is_some();
     let servers = McpServers::of(request);
     let ended = if has_budget {
         let ended = meter::run(program, ctx, folder, account, &servers).await;
@@ -244,10 +241,10 @@ async fn execute(
     // The agent's own report explains a failure better than its exit status does.
     let failure = stop
         .or_else(over_budget)
-        .or_else(|| result.as_ref()?.failure(&cutter))
+        .or_else(|| result.as_ref()?.failure())
         .or_else(|| finished.failure())
         .or_else(|| servers.failure())
-        .or_else(|| result.as_ref()?.idleness(&cutter))
+        .or_else(|| result.as_ref()?.idleness())
         .or_else(|| result.as_ref()?.denial().filter(|_| !request.allow_denials));
     Ok(Ended { finished, result, failure })
 }

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use orc_client::TaskError;
 use serde_json::{Map, Value};
 
-use crate::cut::Cutter;
+use crate::cut;
 
 /// The fields that are copied from the agent's final `result` message to the task's output. Each pair holds
 /// the field's name in the message and its name in the output.
@@ -89,13 +89,13 @@ impl ResultMessage {
 
     /// Returns an error if the agent failed. An agent that reached its `maxTurns` limit may report the
     /// failure only in the message's `subtype` field.
-    pub(super) fn failure(&self, cutter: &Cutter) -> Option<TaskError> {
+    pub(super) fn failure(&self) -> Option<TaskError> {
         let subtype = self.0.get("subtype").and_then(Value::as_str).unwrap_or_default();
         let failed = self.0.get("is_error") == Some(&Value::Bool(true)) || subtype.starts_with("error");
         failed.then(|| {
             let text = self.text();
             let text = if text.trim().is_empty() { subtype } else { text.trim() };
-            let message = format!("the agent failed: {}", cutter.head(text, MESSAGE_BYTES_MAX));
+            let message = format!("the agent failed: {}", cut::head(text, MESSAGE_BYTES_MAX));
             let status = self.0.get("api_error_status").and_then(Value::as_u64);
             let is_rejected =
                 matches!(status, Some(400..=404 | 413 | 422)) || text.starts_with("Not logged in");
@@ -106,13 +106,13 @@ impl ResultMessage {
 
     /// Returns an error if the model was never asked, as after an unknown command. A command that runs in a
     /// subagent has no turns either, but it has a cost.
-    pub(super) fn idleness(&self, cutter: &Cutter) -> Option<TaskError> {
+    pub(super) fn idleness(&self) -> Option<TaskError> {
         let is_idle = self.0.get("num_turns")?.as_u64()? == 0 && self.cost_usd().is_none_or(|usd| usd <= 0.0);
         is_idle.then(|| {
             let message = format!(
                 "the agent ended without asking the model: check the prompt's command and the agent's hooks. \
                  It said: {}",
-                cutter.head(self.text().trim(), MESSAGE_BYTES_MAX)
+                cut::head(self.text().trim(), MESSAGE_BYTES_MAX)
             );
             TaskError::permanent("AGENT_FAILED", message)
         })
@@ -174,8 +174,7 @@ mod tests {
 
     #[test]
     fn an_agent_reports_failure_by_error_flag_or_subtype() {
-        let failure =
-            |line: &str| ResultMessage::of(line)?.failure(&Cutter::default()).map(|error| error.message);
+        let failure = |line: &str| ResultMessage::of(line)?.failure().map(|error| error.message);
         for (line, expected) in [
             (r#"{"type":"result","is_error":true,"result":"no key\n"}"#, Some("the agent failed: no key")),
             (r#"{"type":"result","subtype":"error_max_turns"}"#, Some("the agent failed: error_max_turns")),

@@ -6,14 +6,13 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use orc_client::{TaskCtx, TaskError};
-use serde_json::{Value, json};
+use serde_json::Value;
 use tokio::process::Command;
 use tokio::time::timeout;
 
 use super::cleanup::Cleanup;
 use super::options::Environment;
 use super::{CONTAINER_FAILED, ContainerEngine, Job};
-use crate::cut::Cutter;
 use crate::process::{self, Finished, Folder};
 
 const CALL_WITHIN: Duration = Duration::from_secs(300);
@@ -26,7 +25,6 @@ pub(super) struct Attempt<'a> {
     pub(super) folder: &'a Folder,
     engine: &'a ContainerEngine,
     cleanup: Cleanup,
-    cutter: Cutter,
 }
 
 /// A container to create.
@@ -48,7 +46,7 @@ impl<'a> Attempt<'a> {
                 format!("the worker needs /bin/sh to remove containers: {error}"),
             )
         })?;
-        Ok(Self { ctx, folder, engine: job.engine, cleanup, cutter: Cutter::new(&json!(job.services)) })
+        Ok(Self { ctx, folder, engine: job.engine, cleanup })
     }
 
     /// The engine's name for a container or network of this attempt.
@@ -68,7 +66,7 @@ impl<'a> Attempt<'a> {
             let message = format!(
                 "the image {image} could not be pulled: {}. Check its name, and whether the worker's user is \
                  logged in to its registry",
-                pulled.stderr.last(QUOTE_BYTES).trim()
+                pulled.stderr.quote(QUOTE_BYTES).trim()
             );
             return Err(TaskError::new("IMAGE_UNAVAILABLE", message));
         }
@@ -121,7 +119,7 @@ impl<'a> Attempt<'a> {
     pub(super) async fn inspect(&self, arguments: &[&str]) -> Result<Value, TaskError> {
         let finished = self.call(arguments, "").await?;
         serde_json::from_str(&finished.stdout.untrimmed(usize::MAX))
-            .map_err(|_| self.failed("inspect an image or container", &finished.stderr.last(QUOTE_BYTES)))
+            .map_err(|_| self.failed("inspect an image or container", &finished.stderr.quote(QUOTE_BYTES)))
     }
 
     /// Makes a call that may be interrupted at any time.
@@ -137,7 +135,7 @@ impl<'a> Attempt<'a> {
     ) -> Result<Finished, TaskError> {
         let call = async {
             let mut child = self.command(arguments).kill_on_drop(true).spawn()?;
-            timeout(limit, process::capture(&mut child, input.as_bytes(), &self.cutter, self.ctx)).await?
+            timeout(limit, process::capture(&mut child, input.as_bytes(), self.ctx)).await?
         };
         call.await.map_err(|error| self.failed(&format!("run `{}`", arguments[0]), &error.to_string()))
     }
@@ -149,8 +147,7 @@ impl<'a> Attempt<'a> {
             let mut child = command.spawn()?;
             self.cleanup.set_client(child.id()).await;
             let finished =
-                timeout(CALL_WITHIN, process::capture(&mut child, input.as_bytes(), &self.cutter, self.ctx))
-                    .await;
+                timeout(CALL_WITHIN, process::capture(&mut child, input.as_bytes(), self.ctx)).await;
             child.start_kill().ok();
             self.cleanup.set_client(None).await;
             finished?
@@ -161,7 +158,7 @@ impl<'a> Attempt<'a> {
                 finished.stderr.text().lines().for_each(|line| self.ctx.log(line));
                 Ok(())
             }
-            Ok(finished) => Err(self.failed(goal, &finished.stderr.last(QUOTE_BYTES))),
+            Ok(finished) => Err(self.failed(goal, &finished.stderr.quote(QUOTE_BYTES))),
             Err(error) => Err(self.failed(goal, &error.to_string())),
         }
     }

@@ -141,7 +141,7 @@ pub(super) async fn failure(
     };
     if !matches!(state["Status"].as_str(), Some("exited" | "stopped")) {
         let goal = format!("run the script in {}", container.image);
-        return Some(attempt.failed(&goal, &finished.stderr.last(QUOTE_BYTES)));
+        return Some(attempt.failed(&goal, &finished.stderr.quote(QUOTE_BYTES)));
     }
     // The engines can miss the kernel's notification if the container ends right after it.
     let what = match finished.exit_code() {

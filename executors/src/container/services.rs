@@ -85,7 +85,7 @@ async fn why_not_ready(
     let input = format!("{{\n{ready}\n}} </dev/null >&2\n");
     let check = attempt.call(&["exec", "--interactive", &container, "/bin/sh", "-e"], &input).await?;
     Ok((check.exit_code() != 0).then(|| {
-        let printed = check.stdout.last(QUOTE_BYTES) + &check.stderr.last(QUOTE_BYTES);
+        let printed = check.stdout.quote(QUOTE_BYTES) + &check.stderr.quote(QUOTE_BYTES);
         let reason = format!("`ready` ended with exit code {}: {}", check.exit_code(), printed.trim());
         reason.trim_end_matches(": ").to_owned()
     }))
@@ -116,7 +116,7 @@ pub(super) async fn show_logs(attempt: &Attempt<'_>, services: &Services) {
         let Ok(state) = attempt.state(&container).await else { continue };
         let Ok(logs) = attempt.call(&["logs", &container], "").await else { continue };
         let end = ended(name, service, &state).map(|error| error.message).unwrap_or_default();
-        for text in [logs.stdout.last(LOG_BYTES), logs.stderr.last(LOG_BYTES), end] {
+        for text in [logs.stdout.quote(LOG_BYTES), logs.stderr.quote(LOG_BYTES), end] {
             for line in text.lines() {
                 attempt.ctx.log_in_turn(&LogStream::Stderr, format!("[{name}] {line}")).await;
             }

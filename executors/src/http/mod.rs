@@ -12,15 +12,16 @@ use std::sync::LazyLock;
 use std::time::{Duration, SystemTime};
 
 use encoding_rs::{Encoding, UTF_8};
+use orc_api::redaction::End;
 use orc_client::wire::{Millis, headers::TRACEPARENT};
 use orc_client::{TaskCtx, TaskError, tls};
 use reqwest::header::{ACCEPT_ENCODING, CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue, SET_COOKIE};
 use reqwest::redirect::Policy;
 use reqwest::{Client, ClientBuilder, Method, Response, Url};
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::Value;
 
-use crate::cut::Cutter;
+use crate::cut;
 use crate::redaction::Redaction;
 
 /// The timeout of an HTTP request if neither the payload nor the attempt sets a time limit.
@@ -78,7 +79,6 @@ pub(crate) async fn http(ctx: TaskCtx, mut request: Request) -> Result<Answer, T
     let timeout = request.timeout.map(Duration::from).or_else(|| ctx.time_left()).unwrap_or(TIMEOUT);
     let max_bytes = request.max_bytes.unwrap_or(BODY_BYTES_MAX).min(BODY_BYTES_MAX);
     let expect = request.expect.clone();
-    let cutter = Cutter::new(&json!([request.url, request.headers, request.body]));
     let sets_trace = request.headers.keys().any(|name| name.eq_ignore_ascii_case(TRACEPARENT));
     if let Some(trace) = ctx.trace().filter(|_| !sets_trace) {
         request.headers.extend(trace.headers().map(|(name, value)| (name.to_owned(), value)));
@@ -90,7 +90,7 @@ pub(crate) async fn http(ctx: TaskCtx, mut request: Request) -> Result<Answer, T
             .unwrap_or_else(|_| Err(TaskError::new("HTTP_TIMEOUT", format!("no complete answer within {timeout:?}"))))?,
         () = ctx.cancelled() => return Err(TaskError::cancelled("cancelled while waiting for the answer")),
     };
-    check(answer, &expect, &cutter, &ctx)
+    check(answer, &expect, &ctx)
 }
 
 fn prepare(request: Request) -> Result<reqwest::Request, TaskError> {
@@ -181,14 +181,14 @@ fn decoded<'b>(kind: &str, bytes: &'b [u8]) -> Cow<'b, str> {
     encoding.decode(bytes).0
 }
 
-fn check(answer: Answer, expect: &[u16], cutter: &Cutter, ctx: &TaskCtx) -> Result<Answer, TaskError> {
+fn check(answer: Answer, expect: &[u16], ctx: &TaskCtx) -> Result<Answer, TaskError> {
     let status = answer.status;
     let expected = if expect.is_empty() { (200..300).contains(&status) } else { expect.contains(&status) };
     if expected {
         return Ok(answer);
     }
-    let body = Redaction::of(ctx).line(&answer.body.to_string()).into_owned();
-    let start = cutter.head(&body, QUOTE_BYTES_MAX);
+    let body = Redaction::of(ctx).line(&answer.body.to_string(), End::Complete).into_owned();
+    let start = cut::head(&body, QUOTE_BYTES_MAX);
     let mut error = TaskError::new("UNEXPECTED_STATUS", format!("status {status}: {start}"));
     error.retryable = matches!(status, 408 | 425 | 429 | 500..);
     error.retry_after = retry_after(&answer.headers);

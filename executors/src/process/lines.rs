@@ -2,9 +2,11 @@
 
 use std::sync::Arc;
 
+use orc_api::redaction::{CUT_MARK, End};
 use orc_client::TaskCtx;
 use orc_client::wire::{LOG_LINE_BYTES_MAX, LogStream};
 
+use super::streams::Exit;
 use crate::redaction::Redaction;
 
 /// Lines are truncated to about this many bytes before they are passed to a [`LineFormatter`].
@@ -50,7 +52,7 @@ impl Lines {
     pub(super) async fn push(&mut self, chunk: &[u8]) {
         for (index, piece) in chunk.split(|&byte| byte == b'\n').enumerate() {
             if index > 0 {
-                self.log().await;
+                self.log(Exit::Success).await;
             }
             let max = self.formatter.as_ref().map_or(LOG_LINE_BYTES_MAX, |_| FORMATTER_INPUT_BYTES_MAX);
             let room = (max + self.redaction.redactor.margin_bytes()).saturating_sub(self.line.len());
@@ -60,21 +62,20 @@ impl Lines {
     }
 
     /// Logs the last line if the stream ended without a line break.
-    pub(super) async fn end(mut self) {
+    pub(super) async fn end(mut self, exit: Exit) {
         if !self.line.is_empty() {
-            self.log().await;
+            self.log(exit).await;
         }
     }
 
-    async fn log(&mut self) {
+    async fn log(&mut self, exit: Exit) {
         let raw = String::from_utf8_lossy(&self.line);
-        let line = if std::mem::take(&mut self.is_cut) {
-            // Redaction shortens the line, which can bring the end of the margin into the log.
-            let redacted = self.redaction.redactor.redact_cut(&raw, &|_, _| true);
-            format!("{}…", redacted.as_ref().map_or(&*raw, |redacted| &redacted.text)).into()
-        } else {
-            self.redaction.line(&raw)
-        };
+        // Redaction shortens a cut line, which can bring the end of the margin into the log.
+        let end = if std::mem::take(&mut self.is_cut) { End::Cut } else { exit.end() };
+        let mut line = self.redaction.line(&raw, end);
+        if end == End::Cut || exit == Exit::Killed {
+            line.to_mut().push_str(CUT_MARK);
+        }
         let text = match &self.formatter {
             Some(formatter) => formatter(&line).map(Into::into),
             None => Some(line),
@@ -100,7 +101,7 @@ mod tests {
         lines.push(b"e\r\n\ntw\xffo\nlo").await;
         lines.push(&vec![b'x'; 2 * LOG_LINE_BYTES_MAX]).await;
         lines.push(b"\nend").await;
-        lines.end().await;
+        lines.end(Exit::Success).await;
         let logged = ctx.logged();
         assert!(logged.iter().all(|line| line.stream == LogStream::Stderr));
         let texts: Vec<&str> = logged.iter().map(|line| line.text.as_str()).collect();

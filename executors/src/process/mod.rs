@@ -27,10 +27,10 @@ use tokio::time::{sleep, timeout, timeout_at};
 pub(crate) use folder::{Folder, remove_abandoned, remove_unused};
 pub use init::supervise_if_first_process;
 pub(crate) use lines::OutputLog;
+use streams::Exit;
 use tail::{Reader, Tail};
 use tree::Tree;
 
-use crate::cut::Cutter;
 use crate::redaction::Redaction;
 
 /// The environment variables that a program always inherits from the worker, even if `Program::scrubbed` is
@@ -57,7 +57,6 @@ pub(crate) struct Program {
     pub(crate) output_bytes: usize,
     /// How standard output is logged. Standard error is always logged.
     pub(crate) output_log: OutputLog,
-    pub(crate) cutter: Cutter,
 }
 
 /// How many bytes from the end of a program's output stream are kept by default.
@@ -81,7 +80,7 @@ impl Finished {
     /// The error for an exit status other than 0.
     pub(crate) fn failure(&self) -> Option<TaskError> {
         let code = self.exit_code();
-        let message = || match self.stderr.last(2048).trim() {
+        let message = || match self.stderr.quote(2048).trim() {
             "" => format!("exit code {code}"),
             stderr => format!("exit code {code}: {stderr}"),
         };
@@ -188,8 +187,9 @@ async fn supervise<D: Future<Output = Result<(), TaskError>>>(
         }
     };
     watchdog.watch(&marker, None).await;
+    let exit = if error.is_some() { Exit::Killed } else { Exit::of(status) };
     // Keep sending heartbeats while the last log lines are flushed.
-    let output = async { tokio::join!(stdout.finish(OUTPUT_GRACE), stderr.finish(OUTPUT_GRACE)) };
+    let output = async { tokio::join!(stdout.finish(OUTPUT_GRACE, exit), stderr.finish(OUTPUT_GRACE, exit)) };
     let (stdout, stderr) = ctx.alive_while(output).await;
     let finished = Finished { status, stdout, stderr };
     ctx.alive_while(streams::report_hidden(&finished, &program.output_log, ctx)).await;
@@ -237,18 +237,14 @@ pub(crate) fn trace_variables(ctx: &TaskCtx, program: &Program) -> impl Iterator
 }
 
 /// Writes `input` to a child whose three streams are piped, and waits until it exits. Nothing is logged.
-pub(crate) async fn capture(
-    child: &mut Child,
-    input: &[u8],
-    cutter: &Cutter,
-    ctx: &TaskCtx,
-) -> io::Result<Finished> {
-    let tail = Tail::new(TAIL_BYTES, Redaction::of(ctx), cutter.clone());
+pub(crate) async fn capture(child: &mut Child, input: &[u8], ctx: &TaskCtx) -> io::Result<Finished> {
+    let tail = Tail::new(TAIL_BYTES, Redaction::of(ctx));
     let stdout = Reader::start(child.stdout.take().expect("stdout is piped"), tail.clone(), None);
     let stderr = Reader::start(child.stderr.take().expect("stderr is piped"), tail, None);
     child.stdin.take().expect("stdin is piped").write_all(input).await.ok();
     let status = child.wait().await?;
-    let (stdout, stderr) = tokio::join!(stdout.finish(OUTPUT_GRACE), stderr.finish(OUTPUT_GRACE));
+    let exit = Exit::of(status);
+    let (stdout, stderr) = tokio::join!(stdout.finish(OUTPUT_GRACE, exit), stderr.finish(OUTPUT_GRACE, exit));
     Ok(Finished { status, stdout, stderr })
 }
 

@@ -1,7 +1,9 @@
 //! Connects the output streams of a program to the attempt's log and to their tails. Both hide secrets.
 
 use std::env;
+use std::process::ExitStatus;
 
+use orc_api::redaction::End;
 use orc_client::TaskCtx;
 use orc_client::wire::LogStream;
 use tokio::process::Child;
@@ -11,6 +13,32 @@ use super::tail::{Reader, Tail};
 use super::{Finished, OutputLog, Program, TAIL_BYTES};
 use crate::credentials;
 use crate::redaction::Redaction;
+
+/// How the program of a stream has ended.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Exit {
+    #[default]
+    Success,
+    /// The stream may end inside a secret, because one of the program's children may have been killed.
+    Failure,
+    /// Like a failure, but an unfinished line is also marked as cut.
+    Killed,
+}
+
+impl Exit {
+    pub(super) fn of(status: ExitStatus) -> Self {
+        match status.code() {
+            Some(0) => Self::Success,
+            // `timeout` and shells report a killed child with these codes.
+            None | Some(124 | 129..=192) => Self::Killed,
+            Some(_) => Self::Failure,
+        }
+    }
+
+    pub(super) fn end(self) -> End {
+        if self == Self::Success { End::Complete } else { End::Open }
+    }
+}
 
 /// Starts the readers of standard output and standard error.
 pub(super) fn read(child: &mut Child, program: &Program, ctx: &TaskCtx) -> (Reader, Reader) {
@@ -22,12 +50,12 @@ pub(super) fn read(child: &mut Child, program: &Program, ctx: &TaskCtx) -> (Read
         Redaction { keeps_json: matches!(program.output_log, OutputLog::Formatted(_)), ..of_stderr.clone() };
     let stdout = Reader::start(
         child.stdout.take().expect("stdout is piped"),
-        Tail::new(program.output_bytes, of_stdout.clone(), program.cutter.clone()),
+        Tail::new(program.output_bytes, of_stdout.clone()),
         Lines::of_output(ctx.clone(), &program.output_log, of_stdout),
     );
     let stderr = Reader::start(
         child.stderr.take().expect("stderr is piped"),
-        Tail::new(TAIL_BYTES, of_stderr.clone(), program.cutter.clone()),
+        Tail::new(TAIL_BYTES, of_stderr.clone()),
         Some(Lines::new(ctx.clone(), LogStream::Stderr, of_stderr)),
     );
     (stdout, stderr)

@@ -6,13 +6,15 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use orc_api::redaction::{CUT_MARK, Cuts};
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
 use super::lines::Lines;
-use crate::cut::Cutter;
-use crate::redaction::{Redaction, is_whole};
+use super::streams::Exit;
+use crate::cut;
+use crate::redaction::{Redaction, in_outputs};
 
 const CHUNK_BYTES: usize = 16 * 1024;
 /// Limits how much output is still read after the program has exited. The reader task alternates between
@@ -26,12 +28,12 @@ pub(crate) struct Tail {
     bytes: VecDeque<u8>,
     max: usize,
     redaction: Redaction,
-    cutter: Cutter,
+    exit: Exit,
 }
 
 impl Tail {
-    pub(super) fn new(max: usize, redaction: Redaction, cutter: Cutter) -> Self {
-        Self { bytes: VecDeque::new(), max, redaction, cutter }
+    pub(super) fn new(max: usize, redaction: Redaction) -> Self {
+        Self { bytes: VecDeque::new(), max, redaction, exit: Exit::Success }
     }
 
     /// Everything that was kept, as text. Invalid UTF-8 is replaced.
@@ -48,12 +50,20 @@ impl Tail {
     pub(crate) fn last(&self, count: usize) -> String {
         let text = self.untrimmed(count);
         if !self.is_longer_than(count) {
-            return self.redaction.output(&text);
+            return self.redaction.output(&text, self.exit.end());
         }
         let redactor = &self.redaction.redactor;
         let with_margin = self.end(count.min(self.max) + redactor.margin_bytes());
         let start = with_margin.len() - text.trim_start_matches(char::REPLACEMENT_CHARACTER).len();
-        self.cutter.after_cut(&self.redaction.output(redactor.tail(&with_margin, start))).to_owned()
+        cut::from_boundary(&self.redaction.output(redactor.tail(&with_margin, start), self.exit.end()))
+            .to_owned()
+    }
+
+    /// Like [`Tail::last`], for an error or a log. It marks the cuts for the node.
+    pub(crate) fn quote(&self, count: usize) -> String {
+        let mark = |is_cut: bool| if is_cut { CUT_MARK } else { "" };
+        let is_unfinished = self.exit == Exit::Killed && self.bytes.back().is_some_and(|last| *last != b'\n');
+        format!("{}{}{}", mark(self.is_longer_than(count)), self.last(count), mark(is_unfinished))
     }
 
     /// Like [`Tail::last`], but the text may begin anywhere, and may contain secrets.
@@ -63,7 +73,8 @@ impl Tail {
 
     /// The log line that names the secrets that [`Tail::text`] hides, if there are any.
     pub(super) fn notice(&self, place: &str) -> Option<String> {
-        Some(self.redaction.redactor.redact(&self.end(self.max), &is_whole)?.notice(place))
+        let cuts = Cuts { start: false, end: self.exit.end() };
+        Some(self.redaction.redactor.redact_excerpt(&self.end(self.max), cuts, &in_outputs)?.notice(place))
     }
 
     fn end(&self, count: usize) -> String {
@@ -85,7 +96,8 @@ pub(super) struct Reader {
     /// Counts how often the background task has switched between reading a chunk and logging it. The count is
     /// even while the task is reading.
     switches: Arc<AtomicU32>,
-    task: JoinHandle<()>,
+    /// Returns the log, which holds an unfinished last line until the exit status is known.
+    task: JoinHandle<Option<Lines>>,
 }
 
 impl Reader {
@@ -110,10 +122,7 @@ impl Reader {
                 }
                 task_switches.fetch_add(1, Ordering::Relaxed);
             }
-            task_switches.fetch_add(1, Ordering::Relaxed);
-            if let Some(log) = log {
-                log.end().await;
-            }
+            log
         });
         Self { tail, switches, task }
     }
@@ -121,10 +130,16 @@ impl Reader {
     /// Waits for the end of the stream and returns its tail. The wait continues while lines are being logged.
     /// The method gives up if no data arrives for `grace`, because a surviving descendant process may be
     /// keeping the stream open.
-    pub(super) async fn finish(mut self, grace: Duration) -> Tail {
+    pub(super) async fn finish(mut self, grace: Duration, exit: Exit) -> Tail {
         let begun = self.switches.load(Ordering::Relaxed);
         let mut before = begun;
-        while timeout(grace, &mut self.task).await.is_err() {
+        loop {
+            if let Ok(ended) = timeout(grace, &mut self.task).await {
+                if let Ok(Some(log)) = ended {
+                    log.end(exit).await;
+                }
+                break;
+            }
             let now = self.switches.load(Ordering::Relaxed);
             let only_reads = now == before && now.is_multiple_of(2);
             if only_reads || now.wrapping_sub(begun) > SWITCHES_MAX {
@@ -132,7 +147,7 @@ impl Reader {
             }
             before = now;
         }
-        std::mem::take(&mut *self.tail.lock().unwrap_or_else(PoisonError::into_inner))
+        Tail { exit, ..std::mem::take(&mut *self.tail.lock().unwrap_or_else(PoisonError::into_inner)) }
     }
 }
 

@@ -5,7 +5,7 @@ use std::{borrow::Cow, collections::BTreeMap, sync::Arc, time::Duration};
 
 use orc_api::{
     AttemptHeartbeat, AttemptPulse, CompleteAttemptWithVars, ErrorBody, FailAttemptLeaving, Raw, TaskChanged,
-    TaskStatus, codes,
+    TaskStatus, codes, redaction::End,
 };
 use orc_domain::{Command, Failure, HeldAttempt, Json, Rejection, Rules, Task, TaskId, Text, Token};
 use orc_workflow::surrogates;
@@ -132,7 +132,7 @@ impl Gateway {
     ) -> Command {
         let mut redaction = self.redaction(Some(task));
         let result = storable(output)
-            .map(|output| redaction.result(&output, "output"))
+            .map(|output| redaction.output(&output, End::Complete))
             .and_then(|output| Ok((output, self.storable_vars(task, vars, &mut redaction)?)));
         self.log_notices(caller, task, token, redaction.notices);
         match result {
@@ -180,7 +180,7 @@ impl Gateway {
         let mut redaction = self.redaction(Some(task));
         let failure = redacted_failure(&redaction, error);
         let retryable = error.retryable.unwrap_or(true);
-        let output = output.and_then(|output| Some(redaction.result(&storable(output).ok()?, "output")));
+        let output = output.and_then(|output| Some(redaction.output(&storable(output).ok()?, End::Open)));
         self.log_notices(caller, task, token, redaction.notices);
         match output.filter(|_| self.cluster.rules() >= Rules::V1) {
             Some(output) => {

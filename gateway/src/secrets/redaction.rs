@@ -9,11 +9,11 @@ use std::{
 
 use orc_api::{
     LOG_LINE_BYTES_MAX,
-    redaction::{Part, Redacted},
+    redaction::{Cuts, End, Part, Redacted},
 };
 use orc_domain::{Json, StepKind, TaskId, WorkflowName};
 use orc_workflow::expression::fill_secrets;
-use serde_json::value::RawValue;
+use serde_json::value::{RawValue, to_raw_value};
 
 use super::{Absence, store::KnownSecrets};
 use crate::{Gateway, replica::Cluster};
@@ -22,6 +22,10 @@ use crate::{Gateway, replica::Cluster};
 const JAVASCRIPT_MESSAGE_UNITS: usize = 4096;
 /// The log names at most this many changed outputs of an attempt, and as many variables.
 const NOTICES_MAX: usize = 20;
+/// The outputs in which scripts and agents keep the end of a stream.
+const STREAM_OUTPUTS: [&str; 3] = ["stdout", "stderr", "text"];
+/// `truncated` does not say which stream was cut, but a cut one is longer than this.
+const TAIL_BYTES_MIN: usize = 1024;
 
 /// Hides secrets in the texts of one task.
 pub(crate) struct Redaction<'g> {
@@ -55,14 +59,43 @@ impl Redaction<'_> {
         let wanted = |name: &str, part: Part| {
             self.scope().is_none_or(|scope| {
                 let may_use = || self.known.get(name, scope.workflow.as_ref()) != Err(Absence::OutOfScope);
-                scope.received.contains(name) || (part != Part::Beginning && may_use())
+                scope.received.contains(name) || (part != Part::Piece && may_use())
             })
         };
-        let redacted = match may_be_cut(&text) {
-            true => self.known.redactor.redact_cut(&text, &wanted),
-            false => self.known.redactor.redact(&text, &wanted),
-        };
+        let end = if may_be_cut(&text) { End::Cut } else { End::Complete };
+        let redacted = self.known.redactor.redact_message(&text, end, &wanted);
         redacted.map_or(text, |redacted| redacted.text)
+    }
+
+    /// Redacts the output of an attempt. `end` says how its streams have ended.
+    pub(crate) fn output(&mut self, json: &str, end: End) -> Json {
+        let changed = self.streams(json, end);
+        self.result(changed.as_deref().unwrap_or(json), "output")
+    }
+
+    /// Hides pieces at both ends of the streams. A worker does not know a secret from another step's file.
+    fn streams(&mut self, json: &str, end: End) -> Option<String> {
+        let is_truncated = json.contains(r#""truncated":true"#);
+        if !is_truncated && end == End::Complete {
+            return None;
+        }
+        let mut fields: BTreeMap<String, Box<RawValue>> = serde_json::from_str(json).ok()?;
+        let mut is_changed = false;
+        for name in STREAM_OUTPUTS {
+            let Some(value) = fields.get_mut(name) else { continue };
+            let Ok(text) = serde_json::from_str::<String>(value.get()) else { continue };
+            let cuts = Cuts { start: is_truncated && text.len() > TAIL_BYTES_MIN, end };
+            let redacted = self
+                .known
+                .redactor
+                .redact_excerpt(&text, cuts, &|name, part| self.hides_in_results(name, part));
+            if let Some(redacted) = redacted {
+                self.notices.push(redacted.notice(&format!("the output `{name}`")));
+                *value = to_raw_value(&redacted.text).expect("a text serializes");
+                is_changed = true;
+            }
+        }
+        is_changed.then(|| serde_json::to_string(&fields).expect("JSON values serialize"))
     }
 
     /// Redacts a result, and adds a notice for each changed field. `noun` says what the fields are.
@@ -81,9 +114,11 @@ impl Redaction<'_> {
     }
 
     fn json(&self, json: &str) -> Option<Redacted> {
-        self.known.redactor.redact_json(json, &|name, part| {
-            part == Part::Whole && self.scope().is_none_or(|scope| scope.received.contains(name))
-        })
+        self.known.redactor.redact_json(json, &|name, part| self.hides_in_results(name, part))
+    }
+
+    fn hides_in_results(&self, name: &str, part: Part) -> bool {
+        part != Part::Line && self.scope().is_none_or(|scope| scope.received.contains(name))
     }
 
     fn scope(&self) -> Option<&Scope> {

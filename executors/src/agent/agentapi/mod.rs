@@ -16,7 +16,6 @@ use orc_client::{TaskCtx, TaskError};
 use tokio::sync::OwnedMutexGuard;
 
 use super::answer::{Answer, OutputSchema};
-use crate::cut::Cutter;
 use prompt::Request;
 use turn::Turn;
 
@@ -27,14 +26,13 @@ pub(super) async fn run(server: Arc<Server>, ctx: TaskCtx, payload: Raw) -> Resu
     let request = Request::parse(payload.get(), ctx.setup(), server.name())?;
     let schema = request.output_schema.as_ref().map(OutputSchema::new).transpose()?;
     let text = ctx.alive_while(Box::pin(ask(server, &ctx, &request))).await?;
-    let text = crate::redaction::Redaction::of(&ctx).output(&text);
+    let text = crate::redaction::Redaction::of(&ctx).output(&text, orc_api::redaction::End::Complete);
 
-    let cutter = Cutter::from_json(payload.get());
-    let answer = Answer::from_text(terminal::without_padding(&text), cutter.clone());
+    let answer = Answer::from_text(terminal::without_padding(&text));
     let output = match schema {
         None => answer.to_text_output()?,
         Some(schema) => {
-            let json = Answer::from_text(terminal::json_in(&text).unwrap_or_default(), cutter);
+            let json = Answer::from_text(terminal::json_in(&text).unwrap_or_default());
             json.to_json_output(&schema).inspect_err(|_| ctx.leave(&answer.to_text_output().ok()))?
         }
     };

@@ -13,6 +13,8 @@ use serde::{Deserialize, Deserializer};
 use serde_json::{Value, json};
 use tokio::sync::Mutex;
 
+use crate::cut;
+
 pub(super) const AGENT_FAILED: &str = "AGENT_FAILED";
 const AGENT_UNREACHABLE: &str = "AGENT_UNREACHABLE";
 
@@ -195,7 +197,7 @@ impl Server {
         let problem: Value = serde_json::from_slice(&body).unwrap_or_default();
         let text = String::from_utf8_lossy(&body);
         let text = problem["errors"][0]["message"].as_str().unwrap_or(text.trim());
-        format!("status {status}: {}", &text[..text.floor_char_boundary(QUOTE_BYTES_MAX)])
+        format!("status {status}: {}", cut::head(text, QUOTE_BYTES_MAX))
     }
 
     fn unreachable(&self, error: reqwest::Error) -> TaskError {

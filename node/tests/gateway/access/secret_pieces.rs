@@ -82,6 +82,13 @@ fn workflow(steps: &[Value]) -> Value {
     json!({"name": "w", "secrets": ["KEY"], "defaults": {"retry": 1}, "steps": steps})
 }
 
+/// A workflow of `step` and a second step. Only the step with the index `receiver` gets the secret.
+fn with_secret(step: Value, receiver: usize) -> Value {
+    let mut steps = [step, json!({"run": "exit 0"})];
+    steps[receiver]["env"]["KEY"] = "${{ secrets.KEY }}".into();
+    workflow(&steps)
+}
+
 #[tokio::test]
 async fn no_piece_of_a_secret_survives_the_cuts_of_scripts_and_agents() {
     const PRINT: &str =
@@ -106,10 +113,42 @@ async fn no_piece_of_a_secret_survives_the_cuts_of_scripts_and_agents() {
         let stderr = [cases.head(LINE_BYTES), cases.printed().0, cases.tail(2048)];
         fs::write(file.with_extension("out"), stdout.join("\n")).unwrap();
         fs::write(file.with_extension("err"), stderr.join("\n")).unwrap();
-        step["env"] = json!({"KEY": "${{ secrets.KEY }}", "FILE": file, "CHUNK": cases.rng.usize(7..200)});
-        let view = cases.check(&node, &start_run(&node, &workflow(&[step])).await).await;
+        step["env"] = json!({"FILE": file, "CHUNK": cases.rng.usize(7..200)});
+        let view = cases.check(&node, &start_run(&node, &with_secret(step, round % 2)).await).await;
         assert_eq!(view["steps"][0]["error"]["code"], code);
     }
+}
+
+#[tokio::test]
+async fn no_piece_of_a_secret_survives_the_death_of_the_script_that_prints_it() {
+    let cluster = Secured::start(1).await;
+    let node = cluster.admin(0);
+    let _worker = spawn_worker(&cluster, cluster.orc(&cluster.admin_token), &["--allow", "run"]);
+    let mut cases = Cases::new(&node).await;
+    for round in 0..6 {
+        let (file, (printed, offset)) = (cluster.folder.path().join(round.to_string()), cases.printed());
+        fs::write(&file, format!("{printed}\n{}", &printed[..offset])).unwrap();
+        let step = json!({"run": r#"cat "$FILE"; cat "$FILE" >&2; kill -9 $$"#, "env": {"FILE": file}});
+        let view = cases.check(&node, &start_run(&node, &with_secret(step, round % 2)).await).await;
+        assert_eq!(view["steps"][0]["error"]["code"], "EXIT_137");
+    }
+}
+
+#[tokio::test]
+async fn a_tail_does_not_begin_with_the_lines_of_a_key_from_another_step() {
+    let cluster = Secured::start(1).await;
+    let (node, file) = (cluster.admin(0), cluster.folder.path().join("key"));
+    let _worker = spawn_worker(&cluster, cluster.orc(&cluster.admin_token), &["--allow", "run"]);
+    let key = json!({"value": "first-line\nsecond-line\nthird-line"});
+    node.put("/secrets/KEY", &key.to_string()).await.ok(201);
+    let steps = [
+        json!({"run": r#"echo "$KEY" >"$FILE""#, "env": {"KEY": "${{ secrets.KEY }}", "FILE": file}}),
+        json!({"run": r#"cat "$FILE"; printf %65510s; echo third-line >&2"#, "env": {"FILE": file}}),
+    ];
+    let view = ended(&node, &start_run(&node, &workflow(&steps)).await).await;
+    let output = &view["steps"][1]["output"];
+    assert_eq!(output["stdout"].as_str().map(str::trim_end), Some("***"));
+    assert_eq!(output["stderr"], "third-line\n", "a stream that was not cut is unchanged");
 }
 
 /// The libraries and older workers cut a text before the node sees it.
