@@ -4,7 +4,7 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use orc_api::redaction::{Cuts, End, Part, Redacted, Redactor, Wanted};
+use orc_api::redaction::{Cuts, End, Part, Redacted, Redactor, ScreenRedactor, Wanted};
 use orc_client::TaskCtx;
 use orc_client::wire::setup::TaskSecrets;
 use serde::de::IgnoredAny;
@@ -55,6 +55,12 @@ impl Redaction {
         };
         redacted.map_or(Cow::Borrowed(text), |Redacted { text, .. }| Cow::Owned(text))
     }
+}
+
+/// Finds the secrets of an attempt on the screen of a terminal.
+pub(crate) fn on_screen(ctx: &TaskCtx) -> ScreenRedactor {
+    let secrets = ctx.secrets().into_iter().flat_map(TaskSecrets::iter);
+    ScreenRedactor::new(secrets.filter(|(_, value)| value.len() >= VALUE_BYTES_MIN))
 }
 
 fn is_json(line: &str) -> bool {

@@ -1,6 +1,7 @@
 // Runs `agent` steps on a double of AgentAPI. The cluster has access control, and workers have the role `worker`.
 
 import assert from "node:assert/strict";
+import { createHash } from "node:crypto";
 import { after, before, describe, test } from "node:test";
 
 import { startAgentApi } from "./agentapi/server.js";
@@ -29,9 +30,9 @@ describe("AgentAPI", { concurrency: 4 }, () => {
     const url = server.url.replace("//", "//ann:secret-word@");
     const startWorker = (env) =>
       cluster.start(t, ["worker", "--slots=4", `--agentapi=${provider}=${url}`], { ORC_TOKEN: workerToken, ...env });
-    const ask = async (request, step) => {
+    const ask = async (request, step, secrets) => {
       const steps = [{ id: "ask", agent: { provider, ...request }, retry: { limit: 1 }, ...step }];
-      return (await cluster.call("POST", "/runs", { definition: { name: "Ask", steps } })).runId;
+      return (await cluster.call("POST", "/runs", { definition: { name: "Ask", secrets, steps } })).runId;
     };
     return { server, ask, startWorker, worker: startWorker(workerEnv) };
   }
@@ -181,6 +182,29 @@ describe("AgentAPI", { concurrency: 4 }, () => {
     const { error } = await ended(runId);
     assert.equal(error.code, "AGENT_UNREACHABLE");
     assert.doesNotMatch([error.message, worker.output, ...(await logOf(runId))].join(), /secret-word/);
+  });
+
+  test("no piece of a secret is left by a wrapped screen or a shortened error", async (t) => {
+    const secret = ["a", "b"].map((seed) => createHash("sha512").update(seed).digest("hex")).join("");
+    await cluster.call("PUT", "/secrets/KEY", { value: secret });
+    let resume;
+    const resumed = new Promise((resolve) => (resume = resolve));
+    const { server, ask } = await setUp(t, async (_, turn) => {
+      await turn.say(`Key:\n${secret.slice(0, 200)}`);
+      await resumed;
+      await turn.say(`${secret.slice(200)} it is`);
+    });
+    const start = () => ask({ prompt: ".".repeat(200) + "${{ secrets.KEY }}" }, {}, ["KEY"]);
+
+    const wrapped = await start();
+    await logs(wrapped, "● Key:");
+    resume();
+    assert.equal((await ended(wrapped)).output.text, "● Key:\n  *** it is");
+    const notice = "the agent's output contained the secret KEY, so later steps read *** there";
+    assert.deepEqual(await logOf(wrapped), ["● Key:", "  *** it is", notice]);
+
+    server.faults.push("quote");
+    assert.match((await ended(start())).error.message, /status 422: \.{200}\*\*\*…$/);
   });
 
   test("an agent that stays silent fails the step", async (t) => {

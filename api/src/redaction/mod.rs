@@ -3,6 +3,7 @@
 
 mod decode;
 mod patterns;
+mod screen;
 #[cfg(test)]
 mod tests;
 
@@ -11,6 +12,7 @@ use std::{collections::BTreeSet, fmt, ops::Range};
 use crate::credential;
 use decode::{DecodedText, ESC, colour_codes, end_of_string, read_string};
 use patterns::{Matcher, PIECE_BYTES, Pattern, SECRET_BYTES_MIN, in_base64};
+pub use screen::ScreenRedactor;
 
 /// Marks the place at which a log line or an error message was cut.
 pub const CUT_MARK: &str = "…";
@@ -54,6 +56,8 @@ pub enum End {
     Cut,
     /// The end may be missing. Such texts are common, so a piece needs more evidence.
     Open,
+    /// A program is still writing, above the status lines of its screen.
+    Growing,
 }
 
 /// Decides by a secret's name whether to hide a part of it. Tokens are always hidden.

@@ -15,6 +15,8 @@ const BASE64_COLUMNS: [usize; 2] = [64, 76];
 const AUTOMATON_BYTES_MAX: usize = 4 << 10;
 /// A cut can leave this many bytes of an incomplete escape.
 const ESCAPE_BYTES_MAX: usize = 16;
+/// The size of the status lines that a screen can show below a growing text.
+const STATUS_BYTES_MAX: usize = 512;
 /// A piece is recognized by this many first or last bytes of its secret. Comparing all of its bytes would let the
 /// author of a text guess a secret one character at a time.
 pub(super) const PIECE_BYTES: usize = 8;
@@ -34,6 +36,7 @@ impl Pattern {
             End::Complete => false,
             End::Cut => rest.len() < self.bytes.len() + ESCAPE_BYTES_MAX,
             End::Open => begins() && self.has_room_for(rest),
+            End::Growing => begins() && rest.len() < self.bytes.len() + STATUS_BYTES_MAX,
         }
     }
 

@@ -201,3 +201,24 @@ fn the_pieces_beside_a_cut_mark_are_hidden() {
         assert_eq!(redacted.map(|redacted| redacted.text).as_deref(), expected, "{text:?}");
     }
 }
+
+#[test]
+fn a_secret_is_found_wherever_a_terminal_wraps_it() {
+    let token = credential::compose(Kind::Token, &"x".repeat(42));
+    let redactor = ScreenRedactor::new([("A", "the pass phräse"), ("B", "line-one\nline-two")]);
+    for shown in ["the pass phräse", r"the\u0020pass\u0020phräse", "line-one\n  line-two", token.as_str()] {
+        for (at, _) in shown.char_indices().skip(1) {
+            let screen = format!("● a {}  │\n│ {} b\n  c", &shown[..at], &shown[at..]);
+            let redacted = redactor.redact(&screen, End::Complete, &|_, part| part == Part::Whole);
+            assert_eq!(redacted.expect(&screen).text, "● a *** b\n  c");
+        }
+    }
+}
+
+#[test]
+fn a_growing_screen_ends_at_a_begun_secret() {
+    let redactor = ScreenRedactor::new([("A", "sk-0123456789abcdef")]);
+    let screen = "one\nsk-0123456\n78\n\nThinking for 12 seconds, press Escape to interrupt";
+    assert_eq!(redactor.redact(screen, End::Growing, &|_, _| true).unwrap().text, "one\n***");
+    assert!(redactor.redact(screen, End::Complete, &|_, _| true).is_none());
+}

@@ -24,6 +24,7 @@ const BUSY = "message can only be sent when the agent is waiting for user input"
  * - `cut-before`, `cut-after`: the connection breaks before or after the agent gets the prompt
  * - `timeout`: the agent does not react, and the answer has status 500
  * - `busy`: the agent has just become busy
+ * - `quote`: the prompt is refused with an error that quotes its last line
  */
 export async function startAgentApi(t, agent, options = {}) {
   const server = new AgentApi(agent, { stableMs: 100, typingMs: 50, transport: "pty", ...options });
@@ -121,6 +122,7 @@ class AgentApi {
       this.refusals += 1;
       return fail(BUSY);
     }
+    if (fault === "quote") return problem(response, 422, "validation failed", content.split("\n").at(-1));
     if (fault === "cut-before") return response.destroy();
     if (fault === "timeout") return fail("failed to wait for processing to start: timeout waiting for condition");
     if (fault === "cut-after") response.destroy();

@@ -16,6 +16,7 @@ use orc_client::{TaskCtx, TaskError};
 use tokio::sync::OwnedMutexGuard;
 
 use super::answer::{Answer, OutputSchema};
+use crate::redaction;
 use prompt::Request;
 use turn::Turn;
 
@@ -26,8 +27,6 @@ pub(super) async fn run(server: Arc<Server>, ctx: TaskCtx, payload: Raw) -> Resu
     let request = Request::parse(payload.get(), ctx.setup(), server.name())?;
     let schema = request.output_schema.as_ref().map(OutputSchema::new).transpose()?;
     let text = ctx.alive_while(Box::pin(ask(server, &ctx, &request))).await?;
-    let text = crate::redaction::Redaction::of(&ctx).output(&text, orc_api::redaction::End::Complete);
-
     let answer = Answer::from_text(terminal::without_padding(&text));
     let output = match schema {
         None => answer.to_text_output()?,
@@ -42,8 +41,8 @@ pub(super) async fn run(server: Arc<Server>, ctx: TaskCtx, payload: Raw) -> Resu
 /// Returns the agent's answer. If the attempt ends without one, the agent is interrupted. A lost attempt
 /// leaves the agent working, because the next attempt would take an interrupted answer for a complete one.
 async fn ask(server: Arc<Server>, ctx: &TaskCtx, request: &Request) -> Result<String, TaskError> {
-    let marker = prompt::marker(ctx);
-    let turn = Turn { server: &server, ctx, marker: &marker };
+    let (marker, secrets) = (prompt::marker(ctx), redaction::on_screen(ctx));
+    let turn = Turn { server: &server, ctx, marker: &marker, secrets: &secrets };
     let mut reservation = None;
     let answered = async {
         reservation = Some(reserve(&server, ctx).await);
@@ -60,7 +59,7 @@ async fn ask(server: Arc<Server>, ctx: &TaskCtx, request: &Request) -> Result<St
         // The server delays all calls while it types a prompt, which can outlast the attempt's grace period.
         let ctx = ctx.clone();
         let interruption = tokio::spawn(async move {
-            Turn { server: &server, ctx: &ctx, marker: &marker }.interrupt().await;
+            Turn { server: &server, ctx: &ctx, marker: &marker, secrets: &secrets }.interrupt().await;
             drop(reservation);
         });
         interruption.await.ok();

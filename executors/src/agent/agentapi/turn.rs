@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use orc_api::redaction::{End, ScreenRedactor};
 use orc_client::wire::{LogStream, Timestamp};
 use orc_client::{TaskCtx, TaskError};
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
@@ -11,6 +12,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 use super::events::{Event, Events};
 use super::server::{AGENT_FAILED, Delivery, Message, Role, Server};
 use super::terminal::Transcript;
+use crate::redaction::in_outputs;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// How long a prompt may be missing from the conversation, or an idle agent may stay silent.
@@ -20,6 +22,7 @@ pub(super) struct Turn<'a> {
     pub(super) server: &'a Server,
     pub(super) ctx: &'a TaskCtx,
     pub(super) marker: &'a str,
+    pub(super) secrets: &'a ScreenRedactor,
 }
 
 /// The part of the conversation that begins with the turn's prompt.
@@ -48,8 +51,17 @@ impl Turn<'_> {
         let prompt = self.deliver(message).await?;
         let mut progress = Progress::default();
         let answer = self.follow(&prompt, &mut progress).await;
-        self.log(&progress.transcript.rest(answer.as_ref().unwrap_or(&progress.text))).await;
-        answer
+        let screen = match &answer {
+            Ok(answer) => self.hide(answer, End::Complete),
+            Err(_) => self.hide(&progress.text, End::Growing),
+        };
+        self.log(&progress.transcript.rest(&screen)).await;
+        let answer = answer?;
+        let Some(redacted) = self.secrets.redact(&answer, End::Complete, &in_outputs) else {
+            return Ok(answer);
+        };
+        self.note(&redacted.notice("the agent's output"));
+        Ok(redacted.text)
     }
 
     /// Presses Escape, but only while the agent works on this turn.
@@ -114,7 +126,8 @@ impl Turn<'_> {
         let mut idle: Option<(String, Instant)> = None;
         loop {
             self.watch(prompt, progress).await?;
-            self.log(progress.transcript.settled(&progress.text)).await;
+            let screen = self.hide(&progress.text, End::Growing);
+            self.log(progress.transcript.settled(&screen)).await;
             if !self.server.is_stable().await? && progress.ended_at.is_none() {
                 idle = None;
                 continue;
@@ -169,11 +182,12 @@ impl Turn<'_> {
             Event::Error(error)
                 if error.time < prompt.time || progress.ended_at.is_some_and(|end| error.time >= end) => {}
             Event::Error(error) if error.level == "error" => {
-                return Err(self.server.error(AGENT_FAILED, &format!("reports: {}", error.message)));
+                let message = self.hide(&error.message, End::Complete);
+                return Err(self.server.error(AGENT_FAILED, &format!("reports: {message}")));
             }
             Event::Error(warning) if progress.warned_at < Some(warning.time) => {
                 progress.warned_at = Some(warning.time);
-                self.note(&format!("Warning: {}", warning.message));
+                self.note(&format!("Warning: {}", self.hide(&warning.message, End::Complete)));
             }
             Event::Error(_) => {}
         }
@@ -189,6 +203,13 @@ impl Turn<'_> {
         let answers = later.iter().take_while(|message| message.role == Role::Agent);
         let answers: Vec<&str> = answers.map(|message| message.content.as_str()).collect();
         Ok(Some(Exchange { prompt, answer: answers.join("\n"), is_over: answers.len() < later.len() }))
+    }
+
+    /// Prepares text from the terminal for the log or an error. The node does not recognize a wrapped secret.
+    fn hide(&self, screen: &str, end: End) -> String {
+        self.secrets
+            .redact(screen, end, &|_, _| true)
+            .map_or_else(|| screen.to_owned(), |redacted| redacted.text)
     }
 
     async fn log(&self, lines: &[String]) {
