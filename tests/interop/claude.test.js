@@ -214,6 +214,23 @@ testEachCli("a server that the agent has started does not hold its step", async 
   assert.equal(run.outputs?.text, "Done.", run.error?.message);
 });
 
+testEachCli("an agent can neither leave a monitor running nor schedule a wakeup", async (t, cli) => {
+  const calls = [
+    { tool: "Monitor", input: { command: "sleep 1500", description: "Watch", timeout_ms: 300_000 } },
+    { tool: "ScheduleWakeup", input: { delaySeconds: 600, reason: "Wait", prompt: "Look again" } },
+  ];
+  const api = await startClaudeApi(t, ({ turn }) => calls[turn] ?? { text: "Done." });
+  // The tools depend on feature flags, which the CLI ignores without telemetry. This file has no network.
+  const env = { ...claudeEnvironment(api, cli), CLAUDE_CODE_DISABLE_NONESSENTIAL_TRAFFIC: "" };
+  const cachedGrowthBookFeatures = { tengu_amber_sentinel: true, tengu_kairos_loop_dynamic: true };
+  folderWith({ ".claude.json": { cachedGrowthBookFeatures } }, env.HOME);
+  startWorker(t, env);
+  const run = await runToEnd({ steps: [agent("watch")] });
+
+  assert.equal(run.outputs?.text, "Done.", run.error?.message);
+  for (const { tool } of calls) assert.ok(sent(api).includes(`No such tool available: ${tool}`), tool);
+});
+
 testEachCli("an agent that never asks the model fails its step", async (t, cli) => {
   const { api } = await startAgents(t, cli, () => ({ text: "Done." }));
   const workdir = folderWith({ ".claude/skills/apart/SKILL.md": "---\ndescription: Apart\ncontext: fork\n---\nWork" });

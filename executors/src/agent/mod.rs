@@ -5,6 +5,7 @@ mod account;
 mod agentapi;
 mod answer;
 mod conversation;
+mod defaults;
 mod mcp;
 mod meter;
 mod providers;
@@ -41,14 +42,6 @@ pub use providers::Agents;
 const OUTPUT_BYTES_MAX: usize = 1024 * 1024;
 /// The label of a worker that never runs an agent without its budget.
 const BUDGET_LABEL: (&str, &str) = ("orc.budget", "1");
-/// Variables for Claude Code, unless the worker or the step sets them.
-const CLAUDE_CODE_DEFAULTS: &[(&str, &str)] = &[
-    // With work in the background or on a schedule, the agent's answer is not the end of its work.
-    ("CLAUDE_CODE_DISABLE_BACKGROUND_TASKS", "1"),
-    ("CLAUDE_CODE_DISABLE_CRON", "1"),
-    // Notes from one conversation would outlast it, and reach the agents of other runs.
-    ("CLAUDE_CODE_DISABLE_AUTO_MEMORY", "1"),
-];
 
 /// Returns a handler that runs one of `agents` for every attempt. The payload is
 /// `{prompt, provider?, workdir?, allowedTools?, allowDenials?, projectSettings?, maxTurns?, model?,
@@ -134,7 +127,7 @@ async fn run_agent(agents: Arc<Agents>, ctx: TaskCtx, payload: Raw) -> Result<Ra
     program.add_access(&ctx, &folder)?;
     let mut session = None;
     if provider.is_claude_code {
-        program.env.splice(..0, CLAUDE_CODE_DEFAULTS.iter().map(|(name, value)| (name.into(), value.into())));
+        defaults::apply(&mut program);
         session = Some(Session::begin(&mut program, &ctx, account.lost_attempts()).await?);
     }
     let ended = execute(program, &ctx, &folder, &mut account, &request).await;

@@ -88,14 +88,9 @@ impl Request {
         worker: impl Iterator<Item = (OsString, OsString)>,
     ) -> Vec<(OsString, OsString)> {
         let worker: BTreeMap<OsString, OsString> = worker.collect();
-        let is_on = |switch: &str| {
-            let value = worker.get(OsStr::new(switch));
-            value.is_some_and(|value| {
-                ["1", "true", "yes", "on"].iter().any(|on| value.eq_ignore_ascii_case(on))
-            })
-        };
+        let is_used = |switch: &str| worker.get(OsStr::new(switch)).is_some_and(|value| is_on(value));
         let clouds =
-            CLOUDS.into_iter().filter(|(switch, _)| is_on(switch)).flat_map(|(_, prefixes)| prefixes);
+            CLOUDS.into_iter().filter(|(switch, _)| is_used(switch)).flat_map(|(_, prefixes)| prefixes);
         let prefixes: Vec<&str> = clouds.copied().chain(INHERITED_PREFIXES).collect();
         let is_inherited = |name: &OsString| {
             let name = name.to_string_lossy();
@@ -109,6 +104,11 @@ impl Request {
             .filter_map(|setting| Some((setting.variable().into(), setting.of(self).filter(fits)?.into())));
         worker.into_iter().filter(|(name, _)| is_inherited(name)).chain(own).chain(settings).collect()
     }
+}
+
+/// Whether Claude Code reads the value of a variable as true.
+pub(super) fn is_on(value: &OsStr) -> bool {
+    ["1", "true", "yes", "on"].iter().any(|on| value.eq_ignore_ascii_case(on))
 }
 
 /// A field of the task's payload that is also passed to the agent as an environment variable.

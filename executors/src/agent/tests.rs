@@ -177,11 +177,15 @@ async fn claude_code_gets_its_settings_as_arguments() {
     let script = "#!/bin/sh\nprintf '{\"type\":\"result\",\"result\":\"%s < %s\"}\\n' \"$*\" \"$(cat)\"\n";
     install(&folder.path().join("claude"), script);
     let path = format!("{}:/usr/bin:/bin", folder.path().display());
-    let payload =
-        json!({ "prompt": "Hi", "model": "m", "env": { "PATH": path, "CLAUDE_CONFIG_DIR": folder.path() } });
+    let env = json!({
+        "PATH": path, "CLAUDE_CONFIG_DIR": folder.path(),
+        "CLAUDE_CODE_DISABLE_BACKGROUND_TASKS": true, "CLAUDE_CODE_DISABLE_CRON": 0,
+    });
+    let payload = json!({ "prompt": "Hi", "model": "m", "env": env });
     let output = run_handler(context().0, Agents::default(), payload).await.expect("a result");
     let text = output["text"].as_str().expect("text");
-    assert!(text.starts_with("-p --output-format stream-json --verbose --model m --session-id "), "{text}");
+    let flags = "-p --output-format stream-json --verbose --model m --disallowedTools Monitor --session-id ";
+    assert!(text.starts_with(flags), "{text}");
     assert!(text.ends_with(" < Hi"), "{text}");
 
     let payload =
