@@ -9,9 +9,11 @@ mod tests;
 
 use std::{collections::BTreeSet, fmt, ops::Range};
 
+use serde::de::IgnoredAny;
+
 use crate::credential;
 use decode::{DecodedText, ESC, colour_codes, end_of_string, read_string};
-use patterns::{Matcher, PIECE_BYTES, Pattern, SECRET_BYTES_MIN, in_base64};
+use patterns::{Matcher, PIECE_BYTES, Pattern, SECRET_BYTES_MIN, as_parsed, in_base64};
 pub use screen::ScreenRedactor;
 
 /// Marks the place at which a log line or an error message was cut.
@@ -110,7 +112,9 @@ impl Redactor {
             }
             let lines = value.lines().filter(|line| line.len() < value.len()).map(str::trim);
             let lines = lines.filter(|line| line.len() >= LINE_BYTES_MIN).map(|line| (line, Part::Line));
-            for (text, part) in lines.chain([(value, Part::Whole)]) {
+            let parsed = as_parsed(value);
+            let wholes = [value].into_iter().chain(parsed.as_deref()).map(|text| (text, Part::Whole));
+            for (text, part) in lines.chain(wholes) {
                 let pattern = |bytes| Pattern { bytes, secret, part };
                 plain.push(pattern(text.as_bytes().to_vec()));
                 unquoted.push(pattern(DecodedText::of(text).unescaped().bytes));
@@ -160,17 +164,25 @@ impl Redactor {
 
     /// Redacts a JSON text and keeps it valid JSON.
     pub fn redact_json(&self, json: &str, wanted: Wanted<'_>) -> Option<Redacted> {
-        if self.find(json, Cuts::default(), wanted).is_empty() {
+        let found = self.find(json, Cuts::default(), wanted);
+        if found.is_empty() {
             return None;
         }
         let (mut redacted, mut rest) = (Redacted::default(), json);
         while let Some(first) = rest.chars().next() {
+            if let Some(Found { place, secret }) = document_at(json, json.len() - rest.len(), &found) {
+                // Variables and the messages of agents must stay objects.
+                redacted.text.push_str(if place.start == 0 { r#"{"***":"***"}"# } else { r#""***""# });
+                redacted.names.insert(secret.map(|secret| self.names[secret].clone()));
+                rest = &json[place.end..];
+                continue;
+            }
             let length = match first {
                 '"' => end_of_string(rest),
                 '-' | '0'..='9' => rest
                     .find(|c: char| !matches!(c, '-' | '+' | '.' | 'e' | 'E' | '0'..='9'))
                     .unwrap_or(rest.len()),
-                _ => rest.find(|c: char| matches!(c, '"' | '-' | '0'..='9')).unwrap_or(rest.len()),
+                _ => first.len_utf8(),
             };
             let (token, after) = rest.split_at(length);
             let changed = match first {
@@ -287,6 +299,16 @@ impl Redacted {
         let secrets: Vec<String> = self.names.iter().map(describe).collect();
         format!("{place} contained {}, so later steps read {HIDDEN} there", secrets.join(" and "))
     }
+}
+
+/// Returns the occurrence at `start` if it is a whole object or array of `json`.
+fn document_at<'f>(json: &str, start: usize, found: &'f [Found]) -> Option<&'f Found> {
+    if !json[start..].starts_with(['{', '[']) {
+        return None;
+    }
+    let later = &found[found.partition_point(|one| one.place.start < start)..];
+    let mut here = later.iter().take_while(|one| one.place.start == start);
+    here.find(|one| serde_json::from_str::<IgnoredAny>(&json[one.place.clone()]).is_ok())
 }
 
 /// Finds the credentials of `orc` in a text that begins at `offset`.

@@ -2,6 +2,7 @@
 
 use aho_corasick::AhoCorasick;
 use base64::{Engine, engine::general_purpose::STANDARD_NO_PAD};
+use serde_json::Value;
 
 use super::{Cuts, End, Found, Part};
 
@@ -136,6 +137,17 @@ impl Matcher {
 fn slot(bytes: &[u8], slots: usize) -> usize {
     let word = u64::from(u32::from_le_bytes([bytes[0], bytes[1], bytes[2], bytes[3]]));
     (word.wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 32) as usize & (slots - 1)
+}
+
+/// Returns the form that a value has after a worker has parsed it as an output, if that form differs. JSON is
+/// written again, and the padding of base64 is read as the `=` after a name.
+pub(super) fn as_parsed(value: &str) -> Option<String> {
+    let parsed = match serde_json::from_str::<Value>(value) {
+        Ok(document @ (Value::Object(_) | Value::Array(_))) => document.to_string(),
+        Ok(Value::String(text)) => text,
+        _ => value.trim_end_matches('=').to_owned(),
+    };
+    (parsed != value && parsed.len() >= PIECE_BYTES).then_some(parsed)
 }
 
 /// Returns all base64 forms of a value. They cover the three possible alignments within a longer text, the

@@ -222,3 +222,17 @@ fn a_growing_screen_ends_at_a_begun_secret() {
     assert_eq!(redactor.redact(screen, End::Growing, &|_, _| true).unwrap().text, "one\n***");
     assert!(redactor.redact(screen, End::Complete, &|_, _| true).is_none());
 }
+
+#[test]
+fn a_secret_is_hidden_after_it_was_parsed_as_an_output() {
+    let account = "{\n  \"user\": \"ann\",\n  \"key\": [\"pine\\napple\"]\n}";
+    let parsed = serde_json::from_str::<serde_json::Value>(account).unwrap();
+    let finder = finder(&[account, "cGluZWFwcGxlIQ==", "\"in quotes\""]);
+    for (json, expected) in [
+        (format!(r#"{{"a":[{parsed},true],"user":"ann"}}"#), r#"{"a":["***",true],"user":"ann"}"#),
+        (account.to_owned(), r#"{"***":"***"}"#),
+        (r#"{"cGluZWFwcGxlIQ":"=","a":"in quotes"}"#.to_owned(), r#"{"***":"=","a":"***"}"#),
+    ] {
+        assert_eq!(finder.redact_json(&json).as_deref(), Some(expected));
+    }
+}
