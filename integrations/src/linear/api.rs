@@ -159,7 +159,7 @@ impl GraphqlError {
             "" => self.message.clone(),
             explanation => format!("{} ({explanation})", self.message),
         };
-        let text = text.chars().take(ERROR_CHARS_MAX).collect();
+        let text = shorten(&text, ERROR_CHARS_MAX);
         match (extension("type"), extension("code")) {
             ("ratelimited", _) | (_, "RATELIMITED") => Ok(Reply::RateLimited),
             ("authentication error", _) | (_, "AUTHENTICATION_ERROR") => Err(Failure::Unauthorized(text)),
@@ -179,6 +179,14 @@ fn by_status(status: StatusCode, text: String) -> Result<Reply, Failure> {
         401 => Err(Failure::Unauthorized(text)),
         408 | 500.. => Err(Failure::Unavailable(text)),
         _ => Err(Failure::Refused(text)),
+    }
+}
+
+/// The mark lets the node hide a secret that spans the cut.
+pub(super) fn shorten(text: &str, chars_max: usize) -> String {
+    match text.char_indices().nth(chars_max) {
+        Some((end, _)) => format!("{}…", &text[..end]),
+        None => text.to_owned(),
     }
 }
 
@@ -218,5 +226,13 @@ mod tests {
             let reply = format!("{:?}", read(StatusCode::from_u16(status).unwrap(), body.as_bytes()));
             assert!(reply.starts_with(expected), "{status} {body}: {reply}");
         }
+    }
+
+    #[test]
+    fn a_shortened_error_is_marked() {
+        let body = serde_json::json!({ "message": "ä".repeat(2_000), "extensions": { "code": "AUTHENTICATION_ERROR" } });
+        let error: GraphqlError = serde_json::from_value(body).unwrap();
+        let failure = error.classify(StatusCode::OK);
+        assert!(matches!(failure, Err(Failure::Unauthorized(text)) if text.ends_with("ä…")));
     }
 }

@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 use uuid::Uuid;
 
 use super::{
+    api::shorten,
     failure::Failure,
     markdown::{code_block, code_span},
     payloads::{Line, NewIssue},
@@ -69,12 +70,5 @@ impl Run {
                 .push(code_block(&shorten(&format!("{}: {}", error.code, error.message), ERROR_CHARS_MAX)));
         }
         NewIssue { description: Some(paragraphs.join("\n\n")), ..issue }
-    }
-}
-
-fn shorten(text: &str, chars_max: usize) -> String {
-    match text.char_indices().nth(chars_max) {
-        Some((end, _)) => format!("{}…", &text[..end]),
-        None => text.to_owned(),
     }
 }
