@@ -288,6 +288,10 @@ impl Members {
     }
 
     async fn apply(&self, change: ChangeMembers<u64, Member>, retain: bool) -> Result<(), MembershipError> {
+        // A leader that has removed itself leads for another moment, and openraft expects no change then.
+        if self.get(self.peers.local().node).is_none() {
+            return Err(MembershipError::NotLeader);
+        }
         let changed = timeout(MEMBERSHIP_CHANGE_TIMEOUT, self.raft.change_membership(change, retain)).await;
         match changed.map_err(|_| MembershipError::Unknown)? {
             Ok(_) => Ok(()),

@@ -261,6 +261,16 @@ async fn a_follower_confirms_the_removal_of_the_leader() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_that_has_removed_itself_makes_no_further_change() {
+    let cluster = Cluster::of(3).await;
+    let leader = cluster.places[cluster.leader().await].node();
+    let follower = cluster.places[cluster.follower().await].node();
+    let (own, other) = tokio::join!(leader.remove(leader.node()), leader.remove(follower.node()));
+    assert_eq!(own, Ok(()));
+    assert!(matches!(other, Ok(()) | Err(MembershipError::NotLeader)), "{other:?}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_without_a_majority_does_not_deny_that_a_node_is_a_member() {
     let mut cluster = Cluster::of(3).await;
     let leader = cluster.leader().await;
