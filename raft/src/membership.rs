@@ -60,6 +60,8 @@ pub enum Change {
     Promote(u64),
     /// Removes a node; the leader can remove itself.
     Remove(u64),
+    /// Removes a node unless one of `needed` has left. Older releases close the connection instead.
+    RemoveRelyingOn { node: u64, needed: Vec<u64> },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
@@ -90,6 +92,9 @@ pub enum MembershipError {
     Unknown,
     #[error("the cluster key is being rotated: complete `orc cluster key rotate` first")]
     Rotating,
+    /// Only [`Change::RemoveRelyingOn`] fails in this way.
+    #[error("node-{node} was removed in the meantime")]
+    Left { node: u64 },
 }
 
 /// Reads and changes the membership. Clones share the lock that serializes changes.
@@ -170,7 +175,8 @@ impl Members {
         match change {
             Change::Add(joiner) => self.add(joiner).await,
             Change::Promote(node) => self.promote(node).await,
-            Change::Remove(node) => self.remove(node).await,
+            Change::Remove(node) => self.remove(node, &[]).await,
+            Change::RemoveRelyingOn { node, needed } => self.remove(node, &needed).await,
         }
     }
 
@@ -219,7 +225,7 @@ impl Members {
         self.apply(ChangeMembers::AddVoterIds(BTreeSet::from([node])), true).await
     }
 
-    async fn remove(&self, node: u64) -> Result<(), MembershipError> {
+    async fn remove(&self, node: u64, needed: &[u64]) -> Result<(), MembershipError> {
         let membership = self.raft.server_metrics().borrow().membership_config.clone();
         if membership.membership().get_node(&node).is_none() {
             return Err(self.confirm_absence(node).await);
@@ -237,12 +243,23 @@ impl Members {
             let within = if is_up(&node) { CATCH_UP_TIMEOUT } else { RECOVERY_TIMEOUT };
             self.wait_for_majority(&rest, within).await?;
         }
+        if let Some(&node) = needed.iter().find(|other| !self.stays(**other)) {
+            return Err(MembershipError::Left { node });
+        }
         tracing::info!(node, "member removed");
         if voters.contains(&node) {
             self.apply(ChangeMembers::RemoveVoters(BTreeSet::from([node])), false).await
         } else {
             self.apply(ChangeMembers::RemoveNodes(BTreeSet::from([node])), false).await
         }
+    }
+
+    /// Whether a node is still a member once an unfinished change is complete.
+    fn stays(&self, node: u64) -> bool {
+        let stored = self.raft.server_metrics().borrow().membership_config.clone();
+        let membership = stored.membership();
+        let is_learner = membership.learner_ids().any(|learner| learner == node);
+        is_learner || membership.get_joint_config().last().is_some_and(|voters| voters.contains(&node))
     }
 
     /// Returns the error for a node that is missing from the local membership. `NotAMember` lets an operator

@@ -12,7 +12,8 @@ use std::{
 use bytes::Bytes;
 use futures::{StreamExt, future::join_all, stream};
 use orc_api::codes;
-use orc_domain::{Artifact, ArtifactId, NodeId, Unavailable};
+use orc_domain::{Artifact, ArtifactId, NodeId, Rules, Unavailable};
+use orc_raft::membership::MembershipError;
 use parking_lot::Mutex;
 use tokio::{
     sync::watch,
@@ -43,6 +44,8 @@ pub(super) struct Handovers(Mutex<BTreeMap<NodeId, (Arc<Handover>, Instant)>>);
 struct Handover {
     is_running: watch::Sender<bool>,
     files_left: AtomicUsize,
+    /// The other members at the start of the latest pass. Its outcomes hold only while none of them leaves.
+    staying: Mutex<Vec<NodeId>>,
     /// Failed files are tried again only after a request has seen the end of their pass.
     is_reported: AtomicBool,
     /// For each file, the node that has verified its copy, or the reason why no node has.
@@ -50,31 +53,49 @@ struct Handover {
 }
 
 /// Succeeds once the removal of `leaving` loses no artifact. The files keep moving after the call has ended.
-pub(crate) async fn prepare_removal(gateway: &Arc<Gateway>, leaving: NodeId) -> Result<(), Refusal> {
-    let mut files = files_on(gateway, leaving).await?;
+///
+/// Returns the members that the leader must still have at the removal, unless it is too old to check that.
+pub(crate) async fn prepare_removal(
+    gateway: &Arc<Gateway>,
+    leaving: NodeId,
+) -> Result<Option<Vec<NodeId>>, Refusal> {
+    gateway.cluster.read_barrier().await?;
+    if gateway.cluster.rules() < Rules::V3 {
+        return Ok(None);
+    }
+    let staying = secure_files(gateway, leaving).await?;
+    let leader = gateway.cluster.replica().leadership().borrow().leader;
+    match leader {
+        Some(leader) if peer::is_older_release(gateway, leader).await => Ok(None),
+        Some(_) | None => Ok(Some(staying)),
+    }
+}
+
+/// Returns the members among which each artifact of `leaving` has a copy.
+async fn secure_files(gateway: &Arc<Gateway>, leaving: NodeId) -> Result<Vec<NodeId>, Refusal> {
+    // The members are read first, because a node that leaves later may pass its files to `leaving`.
+    let mut staying = gateway.cluster.members();
+    staying.retain(|node| *node != leaving);
+    let files = files_on(gateway, leaving).await?;
     if files.is_empty() {
-        return Ok(());
+        return Ok(staying);
     }
     let handover = gateway.artifacts.handovers.of(leaving);
-    if !handover.is_running.send_replace(true) {
-        if handover.is_reported.swap(false, Ordering::Relaxed) {
-            handover.outcomes.lock().retain(|_, outcome| outcome.is_ok());
-        }
-        files.retain(|file| handover.is_pending(gateway, file));
-        handover.files_left.store(files.len(), Ordering::Relaxed);
-        tokio::spawn(handover.clone().run(gateway.clone(), leaving, files));
-    }
+    let staying = handover.start(gateway, leaving, staying, files);
     let mut is_running = handover.is_running.subscribe();
     if timeout(ANSWER_WITHIN, is_running.wait_for(|is_running| !is_running)).await.is_err() {
         return Err(still_moving(leaving, handover.files_left.load(Ordering::Relaxed)));
     }
     let files = files_on(gateway, leaving).await?;
     handover.is_reported.store(true, Ordering::Relaxed);
+    if let Some(node) = staying.iter().find(|node| !gateway.cluster.replica().is_member(**node)) {
+        return Err(MembershipError::Left { node: node.0 }.into());
+    }
     let artifacts = files.iter().filter(|file| !file.is_cache());
     let mut stranded = artifacts.filter_map(|file| Some((file, handover.obstacle(gateway, leaving, file)?)));
     match stranded.next() {
         Some((file, reason)) => Err(last_copies(leaving, 1 + stranded.count(), file, &reason)),
-        None => Ok(()),
+        None => Ok(staying),
     }
 }
 
@@ -105,6 +126,27 @@ impl Handovers {
 }
 
 impl Handover {
+    /// Starts a pass unless one is running. Returns the members that the pass relies on.
+    fn start(
+        self: &Arc<Self>,
+        gateway: &Arc<Gateway>,
+        leaving: NodeId,
+        others: Vec<NodeId>,
+        mut files: Vec<Arc<Artifact>>,
+    ) -> Vec<NodeId> {
+        let mut staying = self.staying.lock();
+        if !self.is_running.send_replace(true) {
+            if self.is_reported.swap(false, Ordering::Relaxed) {
+                self.outcomes.lock().retain(|_, outcome| outcome.is_ok());
+            }
+            *staying = others;
+            files.retain(|file| self.is_pending(gateway, file));
+            self.files_left.store(files.len(), Ordering::Relaxed);
+            tokio::spawn(self.clone().run(gateway.clone(), leaving, files));
+        }
+        staying.clone()
+    }
+
     async fn run(self: Arc<Self>, gateway: Arc<Gateway>, leaving: NodeId, files: Vec<Arc<Artifact>>) {
         let ids = files.iter().map(|file| file.id()).collect();
         tokio::select! {
@@ -115,13 +157,14 @@ impl Handover {
 
     async fn move_files(&self, gateway: &Gateway, leaving: NodeId, ids: Vec<ArtifactId>) {
         let Some(&any) = ids.first() else { return };
-        let up = answering_members(gateway, any).await;
+        let mut up = answering_members(gateway, any).await;
         // A dead node has nothing to give, and its removal is urgent. The leader replaces its copies later.
         if !up.contains(&leaving) {
             return;
         }
+        up.retain(|node| self.staying.lock().contains(node));
         tracing::info!(node = %leaving, files = ids.len(), "moving the artifacts of a node before its removal");
-        let mover = &Mover { gateway, leaving, up, failures: Mutex::default() };
+        let mover = &Mover { gateway, up, failures: Mutex::default() };
         let moved = stream::iter(ids).for_each_concurrent(FILES_IN_FLIGHT, |id| async move {
             let outcome = mover.secure(id).await;
             self.outcomes.lock().insert(id, outcome);
@@ -167,7 +210,7 @@ async fn answering_members(gateway: &Gateway, any: ArtifactId) -> Vec<NodeId> {
 /// One pass over the files of a leaving node.
 struct Mover<'a> {
     gateway: &'a Gateway,
-    leaving: NodeId,
+    /// The staying members that answer.
     up: Vec<NodeId>,
     /// The number of consecutive failures of each node.
     failures: Mutex<BTreeMap<NodeId, u32>>,
@@ -179,7 +222,7 @@ impl Mover<'_> {
         let Ok(Some(file)) = self.gateway.cluster.artifact(id).await else {
             return Err("this node cannot look it up".to_owned());
         };
-        let stays = |node: &NodeId| *node != self.leaving && self.up.contains(node);
+        let stays = |node: &NodeId| self.up.contains(node);
         let kept: Vec<NodeId> = holders(self.gateway, &file).into_iter().filter(stays).collect();
         let mut targets: Vec<NodeId> = candidates(self.gateway, id).into_iter().filter(stays).collect();
         // A new copy comes first if the file needs one. Otherwise, a holder verifies its copy.
@@ -188,11 +231,8 @@ impl Mover<'_> {
         });
         let mut errors = Vec::new();
         for node in targets {
-            let mut replaced = removed_holders(self.gateway, &file);
-            // The removal may still be refused, so the leaving node keeps a copy that the file needs.
-            if kept.len() + usize::from(!kept.contains(&node)) >= COPIES {
-                replaced.push(self.leaving);
-            }
+            // The leaving node stays in the row, so that the next pass finds the file if `node` leaves first.
+            let replaced = removed_holders(self.gateway, &file);
             let Err(error) = peer::repair(self.gateway, node, id, replaced).await else {
                 self.failures.lock().remove(&node);
                 return Ok(node);
@@ -209,8 +249,11 @@ impl Mover<'_> {
 }
 
 fn still_moving(leaving: NodeId, files_left: usize) -> Refusal {
-    let detail =
-        format!("the artifacts and caches of {leaving} are moving to other nodes: {files_left} left");
+    unfinished(format!("the artifacts and caches of {leaving} are moving to other nodes: {files_left} left"))
+}
+
+/// Makes the client repeat its removal.
+pub(crate) fn unfinished(detail: String) -> Refusal {
     Refusal::new(codes::STORE_UNAVAILABLE, detail)
         .hint("the node is still a member: repeat the removal until it succeeds")
         .retry_after(Duration::from_secs(1))

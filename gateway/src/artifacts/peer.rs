@@ -15,6 +15,7 @@ use crate::Gateway;
 /// The time limits only catch a stuck disk. The connection detects a dead node within seconds.
 const TIMEOUT: Duration = Duration::from_secs(30);
 const REPAIR_TIMEOUT: Duration = Duration::from_secs(3_600);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(super) enum Operation {
@@ -43,6 +44,8 @@ enum Request {
     Repair(ArtifactId, Vec<NodeId>),
     /// The node compares its copy with the recorded hash.
     Verify(ArtifactId),
+    /// Succeeds on each node that knows `Verify` and conditional removals.
+    Probe,
 }
 
 /// Lets other nodes use this node's copies.
@@ -68,6 +71,7 @@ pub(super) fn listen(gateway: &Arc<Gateway>) {
                 (Some(gateway), Ok(Request::Verify(id))) => {
                     verify(&gateway, id, None).await.map(|()| Bytes::new())
                 }
+                (_, Ok(Request::Probe)) => Ok(Bytes::new()),
                 (None, _) | (_, Err(_)) => Err(CopyError::Unreachable),
             };
             Bulk { head: json(&result.as_ref().err()), data: result.unwrap_or_default() }
@@ -108,10 +112,21 @@ pub(super) async fn repair(
 pub(super) async fn confirms_copy(gateway: &Gateway, node: NodeId, id: ArtifactId) -> bool {
     let request = Bulk { head: json(&Request::Verify(id)), data: Bytes::new() };
     match send(gateway, node, request, REPAIR_TIMEOUT).await {
-        // An older release gives this answer to a request that it does not know.
-        Err(CopyError::Unreachable) => ask(gateway, node, id, Operation::Check, Bytes::new()).await.is_ok(),
+        Err(CopyError::Unreachable) if is_older_release(gateway, node).await => {
+            ask(gateway, node, id, Operation::Check, Bytes::new()).await.is_ok()
+        }
         answer => answer.is_ok(),
     }
+}
+
+/// An older release answers `Unreachable` to a request that it does not know. A silent node does not count.
+pub(super) async fn is_older_release(gateway: &Gateway, node: NodeId) -> bool {
+    if node == gateway.cluster.node() {
+        return false;
+    }
+    let request = Bulk { head: json(&Request::Probe), data: Bytes::new() };
+    let answer = gateway.cluster.replica().bulk(node, request, PROBE_TIMEOUT).await;
+    answer.is_some_and(|answer| answer.head == json(&CopyError::Unreachable))
 }
 
 async fn send(gateway: &Gateway, node: NodeId, request: Bulk, limit: Duration) -> Result<Bytes, CopyError> {

@@ -164,8 +164,10 @@ async fn repair_forever(gateway: &Gateway) {
             let Some(checked) = check_own_copy(gateway, file.id(), nodes).await else {
                 let present = nodes.iter().filter(|node| reachable.contains(node)).count();
                 if present < COPIES.min(reachable.len()) && gateway.cluster.leadership().is_leader {
-                    add_copy(gateway, file.id(), nodes, &reachable).await;
+                    add_copy(gateway, &file, nodes, &reachable).await;
                     reachable = reachable_nodes(gateway);
+                } else if (COPIES..nodes.len()).contains(&present) && gateway.cluster.leadership().is_leader {
+                    unlist_removed(gateway, &file).await;
                 }
                 continue;
             };
@@ -215,18 +217,15 @@ async fn drop_or_adopt(gateway: &Gateway, id: ArtifactId) -> Result<(), Refusal>
 }
 
 /// On the leader, asks one more node to fetch the file.
-async fn add_copy(gateway: &Gateway, id: ArtifactId, nodes: &[NodeId], reachable: &[NodeId]) {
-    let members = candidates(gateway, id);
+async fn add_copy(gateway: &Gateway, file: &Artifact, nodes: &[NodeId], reachable: &[NodeId]) {
+    let id = file.id();
     let absent: Vec<NodeId> = nodes.iter().copied().filter(|node| !reachable.contains(node)).collect();
     if absent.len() == nodes.len() {
         // A silent member may return with its copy, but a removed member cannot.
-        let remove: Vec<NodeId> = absent.into_iter().filter(|node| !members.contains(node)).collect();
-        if !remove.is_empty() {
-            postpone(propose(gateway, ArtifactCommand::Move { id, add: None, remove }).await);
-        }
+        unlist_removed(gateway, file).await;
         return;
     }
-    for node in members {
+    for node in candidates(gateway, id) {
         if reachable.contains(&node) && !nodes.contains(&node) {
             match peer::repair(gateway, node, id, absent.clone()).await {
                 Ok(()) => return,
@@ -235,6 +234,13 @@ async fn add_copy(gateway: &Gateway, id: ArtifactId, nodes: &[NodeId], reachable
         }
     }
     sleep(FAILURE_PAUSE).await;
+}
+
+async fn unlist_removed(gateway: &Gateway, file: &Artifact) {
+    let remove = removed_holders(gateway, file);
+    if !remove.is_empty() {
+        postpone(propose(gateway, ArtifactCommand::Move { id: file.id(), add: None, remove }).await);
+    }
 }
 
 /// Gives this node a verified copy, and records it in place of the copies of the `absent` nodes.

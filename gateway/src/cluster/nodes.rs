@@ -112,11 +112,13 @@ pub async fn promote(gateway: Arc<Gateway>, call: Call) -> Answered {
 /// `DELETE /cluster/nodes/{id}`
 pub async fn remove(gateway: Arc<Gateway>, call: Call) -> Answered {
     let id = node_id(&call.param("id")?)?;
-    if !call.added_query::<RemoveNodeQuery>()?.force {
-        handover::prepare_removal(&gateway, id).await?;
-    }
+    let is_forced = call.added_query::<RemoveNodeQuery>()?.force;
+    let needed = if is_forced { None } else { handover::prepare_removal(&gateway, id).await? };
     gateway.note(&call, "cluster.remove", &id.to_string()).await?;
-    gateway.cluster.replica().remove(id).await?;
+    match needed {
+        Some(needed) => gateway.cluster.replica().remove_relying_on(id, &needed).await?,
+        None => gateway.cluster.replica().remove(id).await?,
+    }
     // This node may not have the new membership yet. If it is the removed node, it may never get it.
     let (mut membership, removed) = (gateway.membership().await, id.to_string());
     membership.voters.retain(|node| *node != removed);
@@ -163,6 +165,9 @@ impl From<MembershipError> for Refusal {
             MembershipError::Behind { .. } => Refusal::new(codes::INVALID_TRANSITION, detail)
                 .hint("the majority would need this node, so wait for it: GET /api/v1/cluster shows its lag")
                 .retry_after(Duration::from_secs(1)),
+            MembershipError::Left { .. } => {
+                handover::unfinished(format!("{detail}, so the copies of artifacts must be checked again"))
+            }
             MembershipError::Busy => {
                 Refusal::new(codes::INVALID_TRANSITION, detail).retry_after(Duration::from_secs(1))
             }

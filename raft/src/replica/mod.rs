@@ -298,6 +298,12 @@ impl Replica {
         self.change(Change::Remove(node.0)).await
     }
 
+    /// Like [`Replica::remove`], but fails if one of `needed` has left. See [`Change::RemoveRelyingOn`].
+    pub async fn remove_relying_on(&self, node: NodeId, needed: &[NodeId]) -> Result<(), MembershipError> {
+        let needed = needed.iter().map(|other| other.0).collect();
+        self.change(Change::RemoveRelyingOn { node: node.0, needed }).await
+    }
+
     async fn change(&self, change: Change) -> Result<(), MembershipError> {
         let core = &self.inner.core;
         let leader_deadline = core.leader_deadline();
@@ -324,9 +330,10 @@ impl Replica {
                 }
                 // A leader that removes itself may stop before it has answered. Check the local membership to
                 // see whether the removal succeeded.
-                (Change::Remove(node), Err(MembershipError::Unknown))
-                    if core.members.wait_until_removed(*node, REMOVAL_TIMEOUT).await =>
-                {
+                (
+                    Change::Remove(node) | Change::RemoveRelyingOn { node, .. },
+                    Err(MembershipError::Unknown),
+                ) if core.members.wait_until_removed(*node, REMOVAL_TIMEOUT).await => {
                     return Ok(());
                 }
                 (_, result) => return result,

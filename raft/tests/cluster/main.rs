@@ -271,6 +271,17 @@ async fn a_leader_that_has_removed_itself_makes_no_further_change() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_removal_fails_if_it_relies_on_a_node_that_has_left() {
+    let cluster = Cluster::of(3).await;
+    let leader = cluster.places[cluster.leader().await].node();
+    let [first, second, me] = leader.members()[..] else { panic!("the cluster has three members") };
+    eventually("the removal", async || leader.remove_relying_on(first, &[second, me]).await.ok()).await;
+    let refused = leader.remove_relying_on(second, &[first, me]).await;
+    assert_eq!(refused, Err(MembershipError::Left { node: first.0 }));
+    assert_eq!(leader.remove_relying_on(second, &[me]).await, Ok(()));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_without_a_majority_does_not_deny_that_a_node_is_a_member() {
     let mut cluster = Cluster::of(3).await;
     let leader = cluster.leader().await;

@@ -50,6 +50,13 @@ async fn replacing_all_nodes_without_a_pause_keeps_200_artifacts() {
     }
     let counts = fixture.client.cluster().artifact_counts().await.unwrap();
     assert_eq!((counts.files, counts.lost), (200, 0));
+    let store = fixture.client.artifacts();
+    for file in &files {
+        until(|| async {
+            store.get(&file.id).await.unwrap().nodes.filter(|nodes| nodes.iter().all(|node| *node > 3))
+        })
+        .await;
+    }
 }
 
 #[tokio::test]
@@ -88,6 +95,18 @@ async fn the_last_copy_of_an_artifact_is_removed_only_by_force() {
     assert!(refusal.contains("no other member has a copy"), "{refusal}");
     fixture.remove_oldest(1, &["--force"]).await;
     assert_eq!(fixture.get(&file).await.unwrap_err().code(), "ARTIFACT_LOST");
+}
+
+#[tokio::test]
+async fn simultaneous_removals_do_not_rely_on_each_others_copy() {
+    let mut fixture = Fixture::new(2, &[]).await;
+    let file = fixture.put("dist", &random(10)).await;
+    fixture.join(3, &["--set=artifacts.bytes-per-node=0"]).await;
+    let cluster = fixture.client.cluster();
+    let (first, second) = tokio::join!(cluster.remove_node("node-1"), cluster.remove_node("node-2"));
+    let refusals = format!("{first:?} {second:?}");
+    assert!(refusals.contains("would lose 1 artifact"), "{refusals}");
+    assert!(fixture.get(&file).await.unwrap() == random(10));
 }
 
 #[tokio::test]
