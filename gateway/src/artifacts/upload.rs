@@ -18,6 +18,7 @@ use super::{
     bucket::UPLOAD_WEIGHT,
     copies::{Blocks, Writer, candidates},
     disk::{BLOCK, CHECKSUM, seal},
+    error::unavailable,
     inspect, propose, view,
 };
 use crate::{
@@ -157,6 +158,12 @@ async fn write(
     let writer = Writer::create(gateway, id, &nodes, announced).await?;
     let written = writer.write(incoming.blocks(gateway)).await;
     writer.end(written.map(|()| incoming.bytes)).await?;
+    // A removal moves only finished files, and the removed node accepts blocks until it stops.
+    if let Some(node) = writer.nodes.iter().find(|node| !gateway.cluster.replica().is_member(**node)) {
+        return Err(
+            unavailable(format!("{node} was removed while it received the file")).hint("upload it again")
+        );
+    }
     Ok(ArtifactPlace::Nodes(writer.nodes))
 }
 

@@ -110,6 +110,28 @@ async fn simultaneous_removals_do_not_rely_on_each_others_copy() {
 }
 
 #[tokio::test]
+async fn an_upload_does_not_count_a_copy_on_a_removed_node() {
+    let fixture = Fixture::new(2, &[]).await;
+    let client = Client::builder().nodes([&fixture.nodes[0].address]).build().unwrap();
+    let (removed, is_removed) = tokio::sync::watch::channel(false);
+    let body = || {
+        let mut is_removed = is_removed.clone();
+        stream::once(async move {
+            is_removed.wait_for(|is_removed| *is_removed).await.unwrap();
+            Ok(random(10))
+        })
+    };
+    let remove = async {
+        fixture.until_files(2, 1).await;
+        client.cluster().remove_node("node-2").await.unwrap();
+        removed.send_replace(true);
+    };
+    let (store, upload) = (client.artifacts(), fixture.upload(Upload::artifact, "dist"));
+    let (file, ()) = tokio::join!(store.upload(&upload, body), remove);
+    assert_eq!(file.unwrap().nodes, Some(vec![1]));
+}
+
+#[tokio::test]
 async fn a_dead_node_is_removed_if_its_artifacts_have_another_copy() {
     let mut fixture = Fixture::new(2, &[]).await;
     let file = fixture.put("dist", &random(10)).await;
