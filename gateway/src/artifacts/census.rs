@@ -3,18 +3,18 @@
 use std::sync::Arc;
 
 use orc_api::ArtifactCounts;
-use orc_domain::NodeId;
+use orc_domain::{Artifact, NodeId};
 use orc_raft::status::Role;
+use tokio::time::sleep;
 
 use super::{
     copies::COPIES,
-    upkeep::{reachable_nodes, stored_files},
+    upkeep::{Cursor, INTERVAL, reachable_nodes, stored_files},
 };
 use crate::{
     Gateway,
     http::{
         call::Call,
-        problem::Refusal,
         reply::{Answered, Reply},
     },
 };
@@ -24,20 +24,29 @@ pub async fn get(gateway: Arc<Gateway>, _: Call) -> Answered {
     let nodes = gateway.cluster.replica().status().await.nodes;
     let up: Vec<NodeId> =
         nodes.iter().filter(|node| node.role != Role::Down).map(|node| NodeId(node.id)).collect();
-    Ok(Reply::json(&count(&gateway, &up).await?))
+    Ok(Reply::json(&count(&gateway, &stored_files(&gateway).await?, &up)))
 }
 
-/// On the leader, the number of files that are lost or due for a repair.
-pub(crate) async fn unrepaired(gateway: &Gateway) -> Result<u64, Refusal> {
-    if !gateway.cluster.leadership().is_leader {
-        return Ok(0);
+/// On the leader, keeps the metric of files that are lost or due for a repair. It reads one page per round,
+/// and does not wait for repairs.
+pub(super) async fn count_forever(gateway: &Gateway) {
+    let (mut cursor, mut unrepaired) = (Cursor::default(), 0_u64);
+    loop {
+        sleep(INTERVAL).await;
+        if gateway.cluster.leadership().is_leader {
+            let Ok(files) = cursor.stored_files(gateway).await else { continue };
+            let counts = count(gateway, &files, &reachable_nodes(gateway));
+            unrepaired += counts.degraded + counts.lost;
+        } else {
+            (cursor, unrepaired) = (Cursor::default(), 0);
+        }
+        if cursor.is_at_start() {
+            gateway.metrics.artifacts.degraded.set(std::mem::take(&mut unrepaired).cast_signed());
+        }
     }
-    let counts = count(gateway, &reachable_nodes(gateway)).await?;
-    Ok(counts.degraded + counts.lost)
 }
 
-async fn count(gateway: &Gateway, up: &[NodeId]) -> Result<ArtifactCounts, Refusal> {
-    let files = stored_files(gateway).await?;
+fn count(gateway: &Gateway, files: &[Arc<Artifact>], up: &[NodeId]) -> ArtifactCounts {
     let (me, members, disk) = (gateway.cluster.node(), gateway.cluster.members(), &gateway.artifacts.disk);
     let mut counts = ArtifactCounts::default();
     for file in files {
@@ -56,5 +65,5 @@ async fn count(gateway: &Gateway, up: &[NodeId]) -> Result<ArtifactCounts, Refus
             counts.degraded += u64::from(copies < COPIES.min(members.len()));
         }
     }
-    Ok(counts)
+    counts
 }

@@ -11,6 +11,7 @@ use tokio::time::{Instant, sleep};
 use tracing::{debug, info, warn};
 
 use super::{
+    census::count_forever,
     copies::{COPIES, Reader, WINDOW, Writer, candidates, removed_holders},
     disk::{self, BLOCK},
     error::lost,
@@ -19,7 +20,7 @@ use super::{
 };
 use crate::{Gateway, http::problem::Refusal};
 
-const INTERVAL: Duration = Duration::from_secs(1);
+pub(super) const INTERVAL: Duration = Duration::from_secs(1);
 const PAGE: usize = 2_000;
 /// How often the leader lists the object store, to find objects that no running node knows.
 const LIST_INTERVAL: Duration = Duration::from_secs(600);
@@ -28,7 +29,7 @@ const FAILURE_PAUSE: Duration = Duration::from_millis(100);
 
 /// The id after which a job continues.
 #[derive(Default)]
-struct Cursor(Option<ArtifactId>);
+pub(super) struct Cursor(Option<ArtifactId>);
 
 impl Cursor {
     fn start(&self) -> Bound<ArtifactId> {
@@ -51,17 +52,26 @@ impl Cursor {
         self.0 = rows.get(PAGE - 1).map(|(file, _)| file.id());
         Ok(rows)
     }
+
+    /// Returns the wanted files of the next page whose upload has finished.
+    pub(super) async fn stored_files(&mut self, gateway: &Gateway) -> Result<Vec<Arc<Artifact>>, Refusal> {
+        let rows = self.rows(gateway).await?.into_iter();
+        Ok(rows
+            .filter_map(|(file, is_wanted)| (is_wanted && file.content.is_some()).then_some(file))
+            .collect())
+    }
+
+    pub(super) fn is_at_start(&self) -> bool {
+        self.0.is_none()
+    }
 }
 
 /// All wanted files whose upload has finished. They are read in pages, so that writes continue meanwhile.
 pub(super) async fn stored_files(gateway: &Gateway) -> Result<Vec<Arc<Artifact>>, Refusal> {
     let (mut cursor, mut files) = (Cursor::default(), Vec::new());
     loop {
-        let rows = cursor.rows(gateway).await?.into_iter();
-        files.extend(
-            rows.filter_map(|(file, is_wanted)| (is_wanted && file.content.is_some()).then_some(file)),
-        );
-        if cursor.0.is_none() {
+        files.extend(cursor.stored_files(gateway).await?);
+        if cursor.is_at_start() {
             return Ok(files);
         }
     }
@@ -75,6 +85,7 @@ pub fn run(gateway: Arc<Gateway>) -> impl Future<Output = ()> + Send {
             clean_forever(&gateway),
             clean_bucket_forever(&gateway),
             repair_forever(&gateway),
+            count_forever(&gateway),
             verify_forever(&gateway)
         );
     }

@@ -3,13 +3,13 @@
 use orc_domain::State;
 use prometheus::{IntCounter, IntGauge, IntGaugeVec};
 
-use crate::{Gateway, artifacts::census, metrics::factory::MetricFactory};
+use crate::{Gateway, metrics::factory::MetricFactory};
 
 pub(crate) struct ArtifactMetrics {
     files: IntGaugeVec,
     bytes: IntGaugeVec,
     disk: IntGauge,
-    degraded: IntGauge,
+    pub(crate) degraded: IntGauge,
     pub(crate) repairs: IntCounter,
 }
 
@@ -34,9 +34,6 @@ impl ArtifactMetrics {
 
     pub(super) async fn measure(&self, gateway: &Gateway) {
         self.disk.set(gateway.artifacts.disk_bytes().cast_signed());
-        if let Ok(count) = census::unrepaired(gateway).await {
-            self.degraded.set(count.cast_signed());
-        }
         let Ok(totals) = gateway.cluster.replica().reader().inspect(State::artifact_totals).await else {
             return;
         };

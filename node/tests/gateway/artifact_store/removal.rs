@@ -84,6 +84,14 @@ async fn the_last_copy_of_an_artifact_is_removed_only_by_force() {
         fixture.join(id, &["--set=artifacts.bytes-per-node=0"]).await;
     }
     assert!(fixture.orc(&["cluster", "status"]).await.contains("2 in all, 2 with a missing copy, 0 lost"));
+    until(|| async {
+        let mut metrics = String::new();
+        for node in &fixture.nodes {
+            metrics += &node.client().get("/metrics").await.text().await.unwrap();
+        }
+        metrics.contains("\norc_artifacts_degraded 2\n").then_some(())
+    })
+    .await;
     let refusal = fixture.refusal_to_remove("node-1").await;
     for part in ["would lose 1 artifact, `dist`", "bytes-per-node", "`--force`"] {
         assert!(refusal.contains(part), "{refusal}");
