@@ -11,6 +11,7 @@ use std::{
 };
 
 use anyhow::{Context, Result, ensure};
+use fastrand::Rng;
 use orc_client::Workflow;
 use serde_json::{Value, json};
 
@@ -55,9 +56,45 @@ impl Stored {
     }
 }
 
+/// What the rounds so far have stored and damaged.
+#[derive(Default)]
+pub struct BitFlips {
+    /// The id and the content of each artifact.
+    artifacts: Vec<(String, Vec<u8>)>,
+    /// The kind of each damaged file, and whether its node was the leader.
+    hits: Vec<(Stored, bool)>,
+}
+
+impl BitFlips {
+    /// Chooses among the rarest combinations, so that eight rounds reach all of them.
+    fn choose(&self, rng: &mut Rng) -> (Stored, bool) {
+        let mut all = Stored::ALL.map(|stored| [(stored, true), (stored, false)]).concat();
+        rng.shuffle(&mut all);
+        all.sort_by_key(|hit| self.count(*hit));
+        all[0]
+    }
+
+    fn count(&self, hit: (Stored, bool)) -> usize {
+        self.hits.iter().filter(|other| **other == hit).count()
+    }
+
+    /// Prints the counts. An election can spoil a round, so a missing combination fails only a longer test.
+    pub(super) fn report(&self) -> Result<()> {
+        let is_short = self.hits.len() < 4 * Stored::ALL.len();
+        for stored in Stored::ALL {
+            let (leader, follower) = (self.count((stored, true)), self.count((stored, false)));
+            println!("flipped bits, {stored:?}: {leader} on the leader, {follower} on a follower");
+            ensure!(is_short || leader.min(follower) > 0, "the flips of the kind {stored:?} missed a role");
+        }
+        Ok(())
+    }
+}
+
 impl Injector<'_> {
-    pub(super) async fn flip_bit(&mut self, victim: u64) -> Result<()> {
-        let stored = Stored::ALL[self.rng.usize(..Stored::ALL.len())];
+    /// Returns the damaged node.
+    pub(super) async fn flip_bit(&mut self, leader: u64, follower: u64) -> Result<u64> {
+        let (stored, hits_leader) = self.bit_flips.choose(&mut self.rng);
+        let victim = if hits_leader { leader } else { follower };
         // A follower does not get a copy of every artifact, and a node may delete the chosen file.
         let file = eventually(async || self.damage_one(victim, stored).await).await?;
         for node in self.cluster.ids() {
@@ -95,7 +132,8 @@ impl Injector<'_> {
             ensure!(!process.has_ended()?, "the intact node-{node} stopped\n{}", process.output());
         }
         eventually(async || self.artifacts_have_two_copies(new).await).await?;
-        self.artifacts_are_intact(new).await
+        self.artifacts_are_intact(new).await?;
+        Ok(victim)
     }
 
     async fn damage_one(&mut self, node: u64, stored: Stored) -> Result<File> {
@@ -103,9 +141,11 @@ impl Injector<'_> {
         self.cluster.client_of(node)?.cluster().snapshot().await?;
         let path = self.rng.choice(stored.files(&self.cluster.data(node))?);
         let path = path.with_context(|| format!("node-{node} has no file of the kind {stored:?}"))?;
-        let role = if self.cluster.leader().await? == node { "the leader" } else { "a follower" };
+        let is_leader = self.cluster.leader().await? == node;
+        let role = if is_leader { "the leader" } else { "a follower" };
         let (file, at) = corruption::flip_bit(&path, &mut self.rng)?;
         println!("node-{node}, {role}: a bit flips at byte {at} of {}", path.display());
+        self.bit_flips.hits.push((stored, is_leader));
         Ok(file)
     }
 
@@ -118,7 +158,7 @@ impl Injector<'_> {
             serde_json::from_slice(&self.get(node, &format!("runs/{}/artifacts", run.id())).await?)?;
         let id = page["items"][0]["id"].as_str().with_context(|| format!("no artifact: {page}"))?;
         let content = self.get(node, &format!("artifacts/{id}/content")).await?;
-        self.artifacts.push((id.to_owned(), content));
+        self.bit_flips.artifacts.push((id.to_owned(), content));
         self.artifacts_have_two_copies(node).await
     }
 
@@ -138,7 +178,7 @@ impl Injector<'_> {
     }
 
     async fn artifacts_have_two_copies(&self, node: u64) -> Result<()> {
-        for (id, _) in &self.artifacts {
+        for (id, _) in &self.bit_flips.artifacts {
             let artifact: Value = serde_json::from_slice(&self.get(node, &format!("artifacts/{id}")).await?)?;
             let holders = artifact["nodes"].as_array().into_iter().flatten().filter_map(Value::as_u64);
             ensure!(holders.filter(|holder| self.cluster.ids().contains(holder)).count() >= 2, "{artifact}");
@@ -147,7 +187,7 @@ impl Injector<'_> {
     }
 
     async fn artifacts_are_intact(&self, node: u64) -> Result<()> {
-        for (id, content) in &self.artifacts {
+        for (id, content) in &self.bit_flips.artifacts {
             ensure!(
                 self.get(node, &format!("artifacts/{id}/content")).await? == *content,
                 "{id} has changed"

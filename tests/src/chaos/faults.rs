@@ -216,7 +216,7 @@ pub const FAULTS: &[Fault] = &[
     of(
         "bit-flip",
         Kind::BitFlip,
-        Target::Any,
+        Target::Follower,
         "a bit flips in a table, log, snapshot or artifact; a snapshot, a join and backups follow",
     )
     .with_spares(1),

@@ -9,6 +9,7 @@ use orc_client::wire::ClusterStatus;
 use tokio::time::Duration;
 
 use super::{
+    bit_flips::BitFlips,
     faults::{Fault, Kind, Target},
     harness::Harness,
 };
@@ -35,8 +36,7 @@ pub struct Injector<'a> {
     pub injections: File,
     /// How many times the fault has been started so far.
     pub round: u32,
-    /// The id and the content of each artifact that the fault has stored.
-    pub artifacts: Vec<(String, Vec<u8>)>,
+    pub bit_flips: BitFlips,
 }
 
 impl Fault {
@@ -58,6 +58,7 @@ impl Fault {
     pub async fn conclude(&self, injector: &mut Injector<'_>) -> Result<()> {
         match self.kind {
             Kind::RollingUpgrade => injector.upgrade_for_good().await,
+            Kind::BitFlip => injector.bit_flips.report(),
             _ => Ok(()),
         }
     }
@@ -80,7 +81,7 @@ impl Fault {
             Kind::RollingRestart => injector.restart_each(&nodes).await?,
             Kind::Damage(part) => injector.damage_stopped(nodes[0], part).await?,
             Kind::DamageRunning(part) => injector.damage_running(nodes[0], part).await?,
-            Kind::BitFlip => injector.flip_bit(nodes[0]).await?,
+            Kind::BitFlip => return Ok(vec![injector.flip_bit(leader, nodes[0]).await?]),
             Kind::TornLog => injector.tear_logs(nodes[0]).await?,
             Kind::WallClock => injector.set_clocks(&nodes, lasts).await?,
             Kind::Jump => injector.jump(nodes[0], leader, lasts).await?,

@@ -17,6 +17,7 @@ use serde_json::{Value, json};
 use tokio::time::{Duration, Instant, sleep, timeout};
 
 use super::{
+    bit_flips::BitFlips,
     export,
     faults::Fault,
     harness::Harness,
@@ -139,7 +140,7 @@ async fn run_rounds(
     sleep(Duration::from_secs(2)).await;
     let injections = harness.file("injections.jsonl")?;
     let mut injector =
-        Injector { cluster, harness: &harness, rng, injections, round: 0, artifacts: Vec::new() };
+        Injector { cluster, harness: &harness, rng, injections, round: 0, bit_flips: BitFlips::default() };
     if fault.is_secured {
         injector.secure().await?;
     }
