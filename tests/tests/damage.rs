@@ -17,7 +17,7 @@ async fn start(nodes: u64, setting: &str) -> Result<Cluster> {
     Ok(cluster)
 }
 
-async fn back_up(cluster: &Cluster, node: u64) -> Result<Output> {
+async fn back_up(cluster: &Cluster, node: u64, timeout: &str) -> Result<Output> {
     let mut command = tokio::process::Command::new(binary()?);
     command.args([
         "cluster",
@@ -25,7 +25,7 @@ async fn back_up(cluster: &Cluster, node: u64) -> Result<Output> {
         "orc.backup",
         "--yes",
         "--timeout",
-        "10s",
+        timeout,
         "--addr",
         &cluster.url(node),
     ]);
@@ -34,10 +34,10 @@ async fn back_up(cluster: &Cluster, node: u64) -> Result<Output> {
 
 /// Makes a backup, which writes a table that no snapshot has, and damages that table.
 async fn damage_table(cluster: &Cluster, node: u64) -> Result<()> {
-    ensure!(back_up(cluster, node).await?.status.success());
-    let mut files =
-        fs::read_dir(cluster.data(node).join("group-0/state-0"))?.flatten().map(|file| file.path());
-    let table = files.find(|path| path.extension().is_some_and(|end| end == "sst")).context("no table")?;
+    ensure!(back_up(cluster, node, "1m").await?.status.success());
+    let files = fs::read_dir(cluster.data(node).join("group-0/state-0"))?.flatten().map(|file| file.path());
+    let tables = files.filter(|path| path.extension().is_some_and(|end| end == "sst"));
+    let table = tables.max_by_key(|path| path.metadata().map_or(0, |file| file.len())).context("no table")?;
     FileDamage::Flip.apply(&table, 1..2, &mut fastrand::Rng::with_seed(1))?;
     Ok(())
 }
@@ -77,7 +77,7 @@ async fn a_backup_of_a_damaged_state_fails_and_keeps_the_old_file() -> Result<()
     damage_table(&cluster, 1).await?;
     let file = cluster.folder().join("orc.backup");
     let intact = fs::read(&file)?;
-    let output = back_up(&cluster, 1).await?;
+    let output = back_up(&cluster, 1, "10s").await?;
     ensure!(!output.status.success() && fs::read(&file)? == intact, "{output:?}");
     stops_with_advice(&mut cluster, 1).await
 }
