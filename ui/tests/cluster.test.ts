@@ -100,7 +100,19 @@ test('a node joins with the command of the dialog, and is removed after its id i
   await page.getByRole('dialog').getByRole('alert').waitFor();
   expect((await status()).nodes).toHaveLength(4);
   await page.getByLabel('to confirm').fill('node-4');
+  let isMoving = true;
+  const json = {
+    code: 'STORE_UNAVAILABLE',
+    status: 503,
+    detail: 'files are moving: 7 left',
+    retryable: true,
+  };
+  await page.route('**/cluster/nodes/node-4', (route) =>
+    isMoving ? route.fulfill({ status: 503, json }) : route.continue(),
+  );
   await page.getByTestId('submit').click();
+  await page.getByText('Files are moving: 7 left. Keep this dialog open.').waitFor();
+  isMoving = false;
   await card(page, 'node-4').waitFor({ state: 'detached' });
   await expect.poll(async () => (await status()).nodes).toHaveLength(3);
 });

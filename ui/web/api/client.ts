@@ -24,6 +24,11 @@ export class ApiError extends Error {
   }
 }
 
+/** Whether the removal of a node has to be repeated, because its artifacts are still moving. */
+export function isMovingFiles(error: ApiError): boolean {
+  return error.problem.code === 'STORE_UNAVAILABLE';
+}
+
 export const api = {
   get: caller('get'),
   post: caller('post'),
@@ -82,7 +87,9 @@ export async function call(method: Method, route: string, request: Request): Pro
       const { status, retryable, executed } = failure.problem;
       // A node on another host may lack the cookie that the other nodes accept.
       const triesNextNode = status === 401 && failures < NODES.length;
-      const canRepeat = retryable && status !== 504 && (isRepeatable || executed === false);
+      // The caller repeats a removal, on the node that is already moving the files.
+      const isFinal = status === 504 || (method === 'delete' && isMovingFiles(failure));
+      const canRepeat = retryable && !isFinal && (isRepeatable || executed === false);
       if (status === 401 && !triesNextNode) isSignedOut.value = true;
       if (!(canRepeat || triesNextNode) || Date.now() > deadline) {
         if (write && retryable && executed !== false) unanswered = write;

@@ -1,7 +1,8 @@
 // Changes of the leader and the members, each with the reason why it may be unavailable.
 
-import { api } from '../../api/client';
-import { count } from '../../format/text';
+import { useLayoutEffect, useState } from 'preact/hooks';
+import { ApiError, api, isMovingFiles } from '../../api/client';
+import { capitalized, count } from '../../format/text';
 import { FormDialog, openDialog } from '../../kit/Dialog';
 import { Field } from '../../kit/Field';
 import { toast } from '../../kit/Toasts';
@@ -9,6 +10,7 @@ import { isUp, isVoter, type Node, quorumStatement, spareVoters } from './agreem
 import type { Survey } from './survey';
 
 const NO_LEADER = 'The cluster has no leader';
+const REMOVAL_PAUSE_MS = 200;
 
 export async function takeSnapshot(): Promise<void> {
   const { snapshot } = await api.post('/cluster/snapshot');
@@ -68,18 +70,39 @@ export function whyNoRemoval(node: Node, seen: Survey): string | false {
 }
 
 export function openRemove(node: Node, seen: Survey): void {
+  openDialog(<RemoveDialog node={node} seen={seen} />);
+}
+
+/** Repeats the removal while the node's files move, until the dialog is closed. */
+function RemoveDialog({ node, seen }: { node: Node; seen: Survey }) {
   const { id } = node;
+  const [progress, setProgress] = useState('');
+  const [closed] = useState(() => new AbortController());
+  useLayoutEffect(() => () => closed.abort(), [closed]);
   const remove = async () => {
-    const { voters } = await api.delete('/cluster/nodes/{id}', { path: { id } });
-    toast(`Removed ${id}. The voters are ${voters.join(', ')}`);
+    while (!closed.signal.aborted) {
+      try {
+        const { voters } = await api.delete('/cluster/nodes/{id}', { path: { id } });
+        return toast(`Removed ${id}. The voters are ${voters.join(', ')}`);
+      } catch (error) {
+        if (!(error instanceof ApiError && isMovingFiles(error))) throw error;
+        setProgress(`${capitalized(error.message)}. Keep this dialog open.`);
+      }
+      await new Promise((resolve) => setTimeout(resolve, REMOVAL_PAUSE_MS));
+    }
+    toast(`${id} is still a member`);
   };
-  openDialog(
-    <FormDialog title={`Remove ${id}`} submit="Remove" typeToConfirm={id} danger onSubmit={remove}>
-      <p>The node stops, and its id can never be used again.</p>
+  const submit = () => remove().finally(() => setProgress(''));
+  return (
+    <FormDialog title={`Remove ${id}`} submit="Remove" typeToConfirm={id} danger onSubmit={submit}>
+      <p>
+        The node's artifacts move to other nodes. Then the node stops, and its id can never be used again.
+      </p>
       <p>
         <strong>Afterwards:</strong> {quorumStatement(without(node, seen))}
       </p>
-    </FormDialog>,
+      {progress && <p role="status">{progress}</p>}
+    </FormDialog>
   );
 }
 
