@@ -29,8 +29,12 @@ macro_rules! tagged_messages {
             /// Returns an error if the line is not a JSON object with a `type`, or if a required field is
             /// missing.
             pub fn from_line(line: &str) -> Result<Self, serde_json::Error> {
-                match tag(line)?.as_ref() {
-                    $($tag => serde_json::from_str(line).map(Self::$variant),)+
+                Self::parse::<PlainJson>(line)
+            }
+
+            pub(crate) fn parse<P: Parser>(line: &str) -> Result<Self, serde_json::Error> {
+                match tag::<P>(line)?.as_ref() {
+                    $($tag => P::parse(line).map(Self::$variant),)+
                     other => Ok(Self::Unknown(other.to_owned())),
                 }
             }
@@ -53,6 +57,24 @@ macro_rules! tagged_messages {
     };
 }
 
+/// Lets a node read messages with the same rules for types as the bodies of requests.
+#[doc(hidden)]
+pub trait Parser {
+    /// Reads one JSON value.
+    ///
+    /// # Errors
+    /// Returns an error if the text is not a `T`.
+    fn parse<'a, T: Deserialize<'a>>(text: &'a str) -> Result<T, serde_json::Error>;
+}
+
+pub(crate) struct PlainJson;
+
+impl Parser for PlainJson {
+    fn parse<'a, T: Deserialize<'a>>(text: &'a str) -> Result<T, serde_json::Error> {
+        serde_json::from_str(text)
+    }
+}
+
 #[derive(Serialize)]
 struct Tagged<'a, T> {
     #[serde(rename = "type")]
@@ -66,7 +88,7 @@ struct Empty {}
 
 /// Returns the `type` field of a line. Nodes and this library write that field first, so it can usually be
 /// found without parsing the whole line.
-fn tag(line: &str) -> Result<Cow<'_, str>, serde_json::Error> {
+fn tag<P: Parser>(line: &str) -> Result<Cow<'_, str>, serde_json::Error> {
     #[derive(Deserialize)]
     struct Tag<'a> {
         #[serde(rename = "type", borrow)]
@@ -75,7 +97,7 @@ fn tag(line: &str) -> Result<Cow<'_, str>, serde_json::Error> {
     let at_the_beginning = line.strip_prefix(r#"{"type":""#).and_then(|rest| rest.split_once('"'));
     match at_the_beginning {
         Some((tag, _)) if !tag.contains('\\') => Ok(Cow::Borrowed(tag)),
-        _ => serde_json::from_str::<Tag<'_>>(line).map(|found| found.tag),
+        _ => P::parse::<Tag<'_>>(line).map(|found| found.tag),
     }
 }
 

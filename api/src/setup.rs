@@ -8,7 +8,7 @@ use serde_json::{Map, Value};
 
 use crate::{
     Problem, Raw,
-    session::{ComponentMessage, NodeMessage},
+    session::{ComponentMessage, NodeMessage, Parser, PlainJson},
     trace::TraceContext,
 };
 
@@ -208,11 +208,16 @@ impl WithVars<ComponentMessage> {
     /// # Errors
     /// Returns an error if the line is not a valid message.
     pub fn from_line(line: &str) -> Result<Self, serde_json::Error> {
+        Self::parse::<PlainJson>(line)
+    }
+
+    #[doc(hidden)]
+    pub fn parse<P: Parser>(line: &str) -> Result<Self, serde_json::Error> {
         #[derive(Deserialize)]
         struct Field {
             vars: Option<Raw>,
         }
-        let message = ComponentMessage::from_line(line)?;
+        let message = ComponentMessage::parse::<P>(line)?;
         if !matches!(message, ComponentMessage::Complete(_)) || !line.contains("\"vars\"") {
             return Ok(Self::new(message, None));
         }

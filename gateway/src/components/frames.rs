@@ -6,14 +6,16 @@ use std::fmt;
 
 use orc_api::{
     ErrorBody, codes,
-    session::{ComponentMessage, Fail},
+    session::{ComponentMessage, Fail, Parser},
     setup::WithVars,
 };
 use serde::{
-    Deserializer as _,
+    Deserialize, Deserializer as _,
     de::{IgnoredAny, MapAccess, Visitor},
 };
 use serde_json::{Deserializer, Error};
+
+use crate::http::schema_types::SchemaTypes;
 
 /// Returns the messages of a frame. A message may span several lines.
 pub fn messages(mut frame: &str) -> impl Iterator<Item = Result<WithVars<ComponentMessage>, Error>> {
@@ -21,12 +23,12 @@ pub fn messages(mut frame: &str) -> impl Iterator<Item = Result<WithVars<Compone
         let text = frame.trim_start();
         let line = text.lines().next()?;
         frame = &text[line.len()..];
-        let mut message = WithVars::from_line(line);
+        let mut message = WithVars::parse::<SchemaJson>(line);
         if message.as_ref().is_err_and(Error::is_eof) {
             let mut values = Deserializer::from_str(text).into_iter::<IgnoredAny>();
             // If the message is malformed, its end is unknown, so the rest of the frame is skipped.
             let end = if values.next()?.is_ok() { values.byte_offset() } else { text.len() };
-            (message, frame) = (WithVars::from_line(&text[..end]), &text[end..]);
+            (message, frame) = (WithVars::parse::<SchemaJson>(&text[..end]), &text[end..]);
         }
         Some(
             message.or_else(|error| {
@@ -36,13 +38,21 @@ pub fn messages(mut frame: &str) -> impl Iterator<Item = Result<WithVars<Compone
     })
 }
 
+struct SchemaJson;
+
+impl Parser for SchemaJson {
+    fn parse<'a, T: Deserialize<'a>>(text: &'a str) -> Result<T, Error> {
+        serde_json::from_str::<SchemaTypes<T>>(text).map(|read| read.0)
+    }
+}
+
 /// Converts a malformed task result to a failure message. This works only if the fields that identify the
 /// attempt come before the parse error.
 fn failed_attempt(text: &str, error: &Error) -> Option<ComponentMessage> {
     let mut header = Header::default();
     // Ignore the parse error, which the caller already has. Only the fields parsed up to that point are
     // needed.
-    let _ = Deserializer::from_str(text).deserialize_map(&mut header);
+    let _ = SchemaTypes(&mut Deserializer::from_str(text)).deserialize_map(&mut header);
     if !matches!(header.kind.as_deref(), Some("complete" | "fail")) {
         return None;
     }
@@ -113,5 +123,30 @@ mod tests {
         assert_eq!(read(&["{\"loss\":NaN}", "2"]), ["t 7 INVALID_OUTPUT", "2"]);
         assert_eq!(read(&["{\n\"loss\":NaN\n}"]), ["t 7 INVALID_OUTPUT"]);
         assert!(matches!(messages("{\"type\":\"complete\"").next(), Some(Err(_))));
+    }
+
+    #[test]
+    fn a_list_is_not_read_as_the_fields_of_an_object() {
+        for frame in [
+            r#"["hello"]"#,
+            r#"{"type":"hello","held":[["t",7]]}"#,
+            r#"{"type":"heartbeat","attempts":[["t",7]]}"#,
+            r#"{"type":"reply","messageId":"m","error":["A","b"]}"#,
+            r#"{"type":"log","taskId":"t","token":7,"lines":[["stdout",1,"a"]]}"#,
+        ] {
+            let error = messages(frame).next().unwrap().expect_err(frame);
+            assert!(error.to_string().contains("expected an object"), "{frame}: {error}");
+        }
+        assert_eq!(read(&["[80, 4.0]"]), ["[80, 4.0]"]);
+    }
+
+    #[test]
+    fn a_token_may_have_a_fraction_of_zero() {
+        for (error, code) in [(r#"{"code":"A","message":"b"}"#, "A"), (r#"["A","b"]"#, "INVALID_OUTPUT")] {
+            let frame = format!(r#"{{"type":"fail","taskId":"t","token":7.0,"error":{error}}}"#);
+            let message = messages(&frame).next().unwrap().unwrap().message;
+            let ComponentMessage::Fail(fail) = message else { panic!("{frame}") };
+            assert_eq!((fail.token, fail.error.code.as_str()), (7, code));
+        }
     }
 }

@@ -24,6 +24,7 @@ use crate::{
         dispatch::Arrived,
         listen::Slot,
         reply::Answered,
+        schema_types::SchemaTypes,
         websocket::{self, Message, Upgrade, WebSocket},
     },
 };
@@ -69,7 +70,7 @@ impl<C: Future<Output = (u64, Bytes)>> InFlight<C> {
 
     /// Cancels the call that a text message names. Other text messages are ignored.
     fn cancel(&mut self, text: &[u8]) {
-        if let Ok(CancelCall { cancel }) = serde_json::from_slice(text)
+        if let Ok(SchemaTypes(CancelCall { cancel })) = serde_json::from_slice(text)
             && let Some(handle) = self.handles.remove(&cancel)
         {
             handle.abort();
@@ -169,7 +170,7 @@ fn begin<'a>(
     slot: Option<&Arc<Slot>>,
     admitted: bool,
 ) -> Result<(u64, impl Future<Output = (u64, Bytes)> + use<'a>), Gone> {
-    let (CallHead { id, method, target, headers }, body) = split(message).map_err(|_| Gone)?;
+    let (SchemaTypes(CallHead { id, method, target, headers }), body) = split(message).map_err(|_| Gone)?;
     let (path, query) = target.split_once('?').unwrap_or((&target, ""));
     let arrived = Arrived {
         method: Method::from_bytes(method.as_bytes()).map_err(|_| Gone)?,

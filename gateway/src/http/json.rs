@@ -20,8 +20,7 @@ pub const DEPTH_MAX: usize = 64;
 pub fn read<T: DeserializeOwned>(body: &[u8]) -> Result<T, Refusal> {
     let text = checked_text(body)?;
     let body = text.as_bytes();
-    let mut parser = serde_json::Deserializer::from_slice(body);
-    let read = T::deserialize(SchemaTypes(&mut parser)).and_then(|value| parser.end().map(|()| value));
+    let read = serde_json::from_slice::<SchemaTypes<T>>(body).map(|read| read.0);
     read.map_err(|error| explain(body, error, &path_of_error::<T>(body)))
 }
 

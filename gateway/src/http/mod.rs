@@ -20,7 +20,7 @@ pub mod problem;
 pub mod remote;
 pub mod reply;
 pub mod routes;
-mod schema_types;
+pub(crate) mod schema_types;
 pub mod search;
 pub mod searchable;
 pub mod slots;

@@ -12,7 +12,14 @@ use serde::de::{
 };
 
 /// Wraps a deserializer, and in turn each visitor, seed, list and map on the way to a nested value.
+/// Deserializing a `SchemaTypes<T>` reads a `T` in this way.
 pub struct SchemaTypes<T>(pub T);
+
+impl<'de, T: Deserialize<'de>> Deserialize<'de> for SchemaTypes<T> {
+    fn deserialize<D: Deserializer<'de>>(value: D) -> Result<Self, D::Error> {
+        T::deserialize(SchemaTypes(value)).map(SchemaTypes)
+    }
+}
 
 /// Implements methods of a deserializer. Each passes its visitor through `$wrap`.
 macro_rules! forward {

@@ -213,3 +213,12 @@ async fn a_run_with_35_megabytes_of_outputs_can_be_read() {
         assert_eq!(bytes.sum::<usize>(), 140 * 250_002);
     }
 }
+
+#[tokio::test]
+async fn a_list_is_not_read_as_the_head_of_a_call() {
+    let node = shared().await;
+    let mut channel = open(&node).await;
+    channel.send(Message::Binary(join(&json!([1, "GET", "/healthz"]), b""))).await.expect("sent");
+    let next = channel.next().await;
+    assert!(!matches!(next, Some(Ok(Message::Binary(_)))), "{next:?}");
+}
