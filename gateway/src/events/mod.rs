@@ -140,13 +140,14 @@ impl Gateway {
         wanted: &Arc<EventFilter>,
     ) -> Result<Vec<Arc<Recorded>>, Refusal> {
         let oldest = since.unwrap_or_default().max(self.cluster.first_seq().saturating_sub(1));
-        let (mut found, mut upto, mut part) = (Vec::new(), self.cluster.last_seq(), limit as u64);
+        let mut found = NewestPage { events: Vec::new(), limit, is_full: false };
+        let (mut upto, mut part) = (self.cluster.last_seq(), limit as u64);
         for _ in 0..READ_ATTEMPTS_MAX {
-            if upto <= oldest || found.len() >= limit {
+            if upto <= oldest || found.is_full {
                 break;
             }
             let begin = upto.saturating_sub(part).max(oldest);
-            let (mut after, mut of_part) = (begin, Vec::new());
+            let (mut after, newer_count) = (begin, found.events.len());
             while after < upto {
                 let (wanted, last) = (wanted.clone(), upto);
                 let filter = move |one: &Recorded| one.seq <= last && wanted.accepts(&one.event);
@@ -155,19 +156,34 @@ impl Gateway {
                         // A range is read from old to new, and a read may hit its limit early. Keep reading
                         // to the end of the range, where the newest events are.
                         after = if page.more { page.upto } else { upto };
-                        of_part.extend(page.events);
-                        let surplus = of_part.len().saturating_sub(limit);
-                        of_part.drain(..surplus);
+                        found.insert(newer_count, page.events);
                     }
                     Err(EventsError::Compacted { first_seq }) => after = after.max(first_seq - 1),
                     Err(EventsError::Read(error)) => return Err(error.into()),
                 }
             }
-            found.extend(of_part.into_iter().rev());
             (upto, part) = (begin, part.saturating_mul(4));
         }
-        found.truncate(limit);
-        Ok(found)
+        Ok(found.events)
+    }
+}
+
+/// The newest events that fit into a page, newest first.
+struct NewestPage {
+    events: Vec<Arc<Recorded>>,
+    limit: usize,
+    /// A full page takes no older range. A small event might still fit, but would follow a gap.
+    is_full: bool,
+}
+
+impl NewestPage {
+    /// Inserts events after the `newer_count` newest ones, and drops the oldest events beyond the limits.
+    fn insert(&mut self, newer_count: usize, oldest_first: Vec<Arc<Recorded>>) {
+        self.events.splice(newer_count..newer_count, oldest_first.into_iter().rev());
+        let count = self.events.len();
+        let newest = std::mem::take(&mut self.events).into_iter().take(self.limit);
+        self.events = paging::within_bytes(newest, |event| event.memory_bytes());
+        self.is_full |= count >= self.limit || self.events.len() < count;
     }
 }
 
@@ -228,4 +244,31 @@ pub fn pattern(text: &str) -> Result<Pattern, Refusal> {
 fn compacted(first_seq: u64) -> Refusal {
     Refusal::new(codes::EVENTS_COMPACTED, format!("events before {first_seq} are no longer kept"))
         .hint(format!("go on with ?since={}", first_seq.saturating_sub(1)))
+}
+
+#[cfg(test)]
+mod tests {
+    use orc_domain::{Event, Timestamp};
+
+    use super::*;
+
+    #[test]
+    fn a_search_for_the_newest_events_holds_at_most_one_page() {
+        let (small, large) = (1, paging::PAGE_BYTES / 4);
+        for (limit, bytes, kept, is_full) in [
+            (500, small, vec![6, 5, 4, 3, 2, 1], false),
+            (4, small, vec![6, 5, 4, 3], true),
+            (500, large, vec![6, 5, 4], true),
+            (500, paging::PAGE_BYTES, vec![6], true),
+        ] {
+            let event = Event::Posted("a".into(), Json::from("1".repeat(bytes)));
+            let record = |seq| Arc::new(Recorded { seq, rev: seq, at: Timestamp(0), event: event.clone() });
+            let mut page = NewestPage { events: Vec::new(), limit, is_full: false };
+            for (newer_count, seqs) in [(0, 6..=6), (1, 1..=3), (1, 4..=5)] {
+                page.insert(newer_count, seqs.map(record).collect());
+            }
+            let seqs: Vec<u64> = page.events.iter().map(|event| event.seq).collect();
+            assert_eq!((seqs, page.is_full), (kept, is_full));
+        }
+    }
 }
