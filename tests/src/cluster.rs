@@ -28,6 +28,15 @@ pub struct Options {
     pub program: Option<PathBuf>,
 }
 
+impl Options {
+    /// For tests that need no election. With the default timers, a busy machine that pauses the leader for half
+    /// a second can cause one.
+    pub fn steady_leader() -> Self {
+        let arguments = ["--set=raft.election-min=5s", "--set=raft.election-max=10s"];
+        Options { arguments: arguments.map(str::to_owned).to_vec(), ..Options::default() }
+    }
+}
+
 struct Member {
     id: u64,
     /// The number of the node's simulated machine, if machines are used.

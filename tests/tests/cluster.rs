@@ -364,7 +364,7 @@ async fn thousands_of_waits_for_one_run_need_few_threads() -> Result<()> {
     // Scale the limit with the number of cores. A node sizes its thread pools (async, read and evaluation)
     // the same way.
     let threads_max = 24 + 4 * std::thread::available_parallelism()?.get();
-    let mut cluster = Cluster::start("waits", 3, Options::default()).await?;
+    let mut cluster = Cluster::start("waits", 3, Options::steady_leader()).await?;
     let leader = cluster.leader().await?;
     let node = format!("/proc/{}/task", cluster.process(leader)?.pid());
     // All waiting calls share one connection.

@@ -19,7 +19,7 @@ const EXAMPLES: [&str; 6] = [
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_example_succeeds() -> Result<()> {
-    let cluster = Cluster::start("examples", 3, Options::default()).await?;
+    let cluster = Cluster::start("examples", 3, Options::steady_leader()).await?;
     for name in EXAMPLES {
         for _ in 0..2 {
             let begun = Instant::now();

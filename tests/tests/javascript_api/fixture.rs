@@ -40,7 +40,16 @@ pub struct Fixture {
 
 impl Fixture {
     pub async fn start(name: &str) -> Result<Fixture> {
-        let cluster = Cluster::start(&format!("js-api-{name}"), 3, Options::default()).await?;
+        Fixture::with_options(name, Options::steady_leader()).await
+    }
+
+    /// For tests that stop nodes: the default timers detect this quickly.
+    pub async fn with_failover(name: &str) -> Result<Fixture> {
+        Fixture::with_options(name, Options::default()).await
+    }
+
+    async fn with_options(name: &str, options: Options) -> Result<Fixture> {
+        let cluster = Cluster::start(&format!("js-api-{name}"), 3, options).await?;
         let orc = cluster.client()?;
         Ok(Fixture { cluster, orc })
     }

@@ -10,7 +10,7 @@ use crate::fixture::{Fixture, call, http, until, wait_for_event};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn health_is_checked_as_documented() -> Result<()> {
-    let mut fixture = Fixture::start("health").await?;
+    let mut fixture = Fixture::with_failover("health").await?;
     fixture.orc.cluster().set_config(&json!({ "healthCheckInterval": 200 })).await?;
     run_tests!(&mut fixture;
         on_health_check_passed_is_emitted_by_every_node_each_interval,

@@ -13,7 +13,7 @@ use crate::fixture::{Fixture, Gate, TIMEOUT, until};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_component_that_changes_nodes_keeps_its_attempt() -> Result<()> {
-    let mut fixture = Fixture::start("moved").await?;
+    let mut fixture = Fixture::with_failover("moved").await?;
     let gate = Gate::closed();
     // First kill the follower that the component is connected to, and then kill the leader.
     for (round, kill_leader) in [false, true].into_iter().enumerate() {

@@ -15,7 +15,7 @@ use crate::fixture::{Fixture, TIMEOUT, echoing};
 #[tokio::test(flavor = "multi_thread")]
 async fn the_performance_targets_are_met() -> Result<()> {
     orc_tests::run_alone().await;
-    let mut fixture = Fixture::start("qualities").await?;
+    let mut fixture = Fixture::with_failover("qualities").await?;
     fixture
         .orc
         .cluster()

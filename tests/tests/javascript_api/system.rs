@@ -88,7 +88,7 @@ async fn monitoring_systems_read_the_metrics_of_every_node(fixture: &Fixture) ->
 /// be restarted.
 #[tokio::test(flavor = "multi_thread")]
 async fn shutdown_hands_over_and_ends_with_0() -> Result<()> {
-    let mut fixture = Fixture::start("shutdown").await?;
+    let mut fixture = Fixture::with_failover("shutdown").await?;
     fixture.orc.state().set("before", 1).await?;
     let leader = fixture.cluster.leader().await?;
     fixture.cluster.process(leader)?.signal("TERM")?;
