@@ -92,16 +92,17 @@ async fn each_event_starts_one_run_across_leader_changes() -> Result<()> {
     let emits: Vec<_> =
         (0..200).map(|at| json!({"id": format!("t{at}"), "emit": {"type": "load.told"}})).collect();
     let burst = json!({"name": "burst", "steps": [{"name": "all", "parallel": emits}]});
+    let mut bursts = Vec::new();
     for _ in 0..3 {
         let leader = cluster.leader().await?;
-        client.runs().start(Workflow::definition(&burst)).send().await?;
+        bursts.push(client.runs().start(Workflow::definition(&burst)).send().await?.id().to_owned());
         cluster.kill_node(leader)?;
         cluster.leader().await?;
         cluster.start_node(leader)?;
         cluster.ready(leader).await?;
         cluster.voters(3).await?;
     }
-    client.runs().start(Workflow::definition(&burst)).send().await?;
+    bursts.push(client.runs().start(Workflow::definition(&burst)).send().await?.id().to_owned());
     for id in 1..=3 {
         cluster.kill_node(id)?;
     }
@@ -109,6 +110,7 @@ async fn each_event_starts_one_run_across_leader_changes() -> Result<()> {
         cluster.start_node(id)?;
     }
     cluster.leader().await?;
+    every_run_completed(&client, &bursts, Duration::from_secs(60)).await?;
     let events = started_once(&client, "load.told", "listener", Duration::from_secs(60)).await?;
     ensure!(events == 800, "{events} events");
     Ok(())
@@ -290,6 +292,13 @@ async fn a_worker_that_dies_loses_its_attempt_and_another_takes_it() -> Result<(
     let mut cluster = Cluster::start("worker", 1, Options::default()).await?;
     cluster.start_worker("w-1", 1)?;
     let client = cluster.client()?;
+    let deadline = Instant::now() + Duration::from_secs(20);
+    while !client.components().get("w-1").await.is_ok_and(|worker| worker.node.is_some()) {
+        ensure!(Instant::now() < deadline, "the worker did not connect");
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+    // A stopped worker cannot complete its attempt before it is killed.
+    cluster.worker("w-1")?.signal("STOP")?;
     let definition =
         json!({"name": "nap", "steps": [{"name": "nap", "action": "sleep", "config": {"ms": 400}}]});
     let run = client.runs().start(Workflow::definition(definition)).send().await?;

@@ -100,6 +100,12 @@ async fn a_node_with_a_full_disk_rejects_work_then_exits_and_recovers() -> Resul
     let script = format!("while [ ! -e {} ]; do sleep 0.02; done", gate.display());
     let definition = json!({"name": "waits", "steps": [{"name": "waits", "run": script}]});
     let run = client.runs().start(Workflow::definition(definition)).send().await?;
+    let deadline = Instant::now() + Duration::from_secs(20);
+    while run.get().await?.steps[0].component.is_none() {
+        ensure!(Instant::now() < deadline, "the task was not assigned");
+        sleep(Duration::from_millis(10)).await;
+    }
+    client.state().set("disk", 1).await?;
 
     disk.leave(150)?;
     until_write_returns(&client, Some("INSUFFICIENT_STORAGE")).await?;

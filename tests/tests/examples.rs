@@ -8,19 +8,31 @@ use std::time::Instant;
 use anyhow::{Result, ensure};
 use orc_tests::{Cluster, Options, run_example};
 
+/// This example checks latencies, so it runs alone.
+const TIMED: &str = "performance_monitoring";
 const EXAMPLES: [&str; 6] = [
     "basic_usage",
     "advanced_workflow",
     "component_communication",
     "state_management",
     "error_handling",
-    "performance_monitoring",
+    TIMED,
 ];
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_example_succeeds() -> Result<()> {
+    run_twice(EXAMPLES.into_iter().filter(|name| *name != TIMED)).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_performance_targets_are_met_in_the_example() -> Result<()> {
+    orc_tests::run_alone().await;
+    run_twice([TIMED]).await
+}
+
+async fn run_twice(names: impl IntoIterator<Item = &'static str>) -> Result<()> {
     let cluster = Cluster::start("examples", 3, Options::steady_leader()).await?;
-    for name in EXAMPLES {
+    for name in names {
         for _ in 0..2 {
             let begun = Instant::now();
             let output = run_example(name, &cluster.urls()).await?;

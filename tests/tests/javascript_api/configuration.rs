@@ -127,7 +127,7 @@ async fn max_concurrent_workflows_holds_the_others_back(fixture: &Fixture) -> Re
 
 async fn max_concurrent_tasks_holds_the_others_back(fixture: &Fixture) -> Result<()> {
     let gate = Gate::closed();
-    let _worker = gate.on(fixture.worker("many-slots")).start().connected().await?;
+    let worker = gate.on(fixture.worker("many-slots")).start().connected().await?;
     fixture
         .with_config(json!({ "maxConcurrentTasks": 2 }), async {
             let mut ids = Vec::new();
@@ -144,7 +144,7 @@ async fn max_concurrent_tasks_holds_the_others_back(fixture: &Fixture) -> Result
                     "every run and task completes"
                 );
             }
-            Ok(())
+            Ok(worker.stop().await?)
         })
         .await
 }
@@ -182,7 +182,7 @@ async fn workflow_retry_settings_apply_to_steps(fixture: &Fixture) -> Result<()>
 
 async fn step_timeout_ends_a_step_and_workflow_timeout_a_workflow(fixture: &Fixture) -> Result<()> {
     let gate = Gate::closed();
-    let _worker = gate.on(fixture.worker("slow")).start();
+    let _worker = gate.on(fixture.worker("slow")).start().connected().await?;
     let short =
         json!({ "workflow": { "stepTimeout": 150, "maxRetryAttempts": 1 }, "tasks": { "cancelGrace": 100 } });
     fixture
@@ -207,7 +207,7 @@ async fn step_timeout_ends_a_step_and_workflow_timeout_a_workflow(fixture: &Fixt
 }
 
 async fn task_timeout_ends_an_attempt(fixture: &Fixture) -> Result<()> {
-    let _worker = Gate::closed().on(fixture.worker("slow")).start();
+    let _worker = Gate::closed().on(fixture.worker("slow")).start().connected().await?;
     fixture
         .with_config(json!({ "retryAttempts": 1, "tasks": { "taskTimeout": 150 } }), async {
             let id = fixture.schedule_task(json!({ "name": "Never", "type": "gated" })).await?;
@@ -219,14 +219,13 @@ async fn task_timeout_ends_an_attempt(fixture: &Fixture) -> Result<()> {
 }
 
 async fn component_timeout_ends_the_session_of_a_silent_poller(fixture: &Fixture) -> Result<()> {
+    fixture.put("/components/poller", json!({ "capabilities": ["polled"], "slots": 1 })).await?;
+    let (status, answer) = fixture.post("/components/poller/poll", json!({ "wait": 0 })).await?;
+    ensure!(status == 200, "{status} {answer}");
+    let connected = async || anyhow::Ok(fixture.get("/components/poller").await?["status"] == "connected");
+    ensure!(connected().await?, "a poll is its session");
     fixture
         .with_config(json!({ "componentTimeout": 1000 }), async {
-            fixture.put("/components/poller", json!({ "capabilities": ["polled"], "slots": 1 })).await?;
-            let (status, answer) = fixture.post("/components/poller/poll", json!({ "wait": 0 })).await?;
-            ensure!(status == 200, "{status} {answer}");
-            let connected =
-                async || anyhow::Ok(fixture.get("/components/poller").await?["status"] == "connected");
-            ensure!(connected().await?, "a poll is its session");
             until("the poller to be gone", async || Ok((!connected().await?).then_some(()))).await
         })
         .await

@@ -99,10 +99,20 @@ impl Fixture {
     /// Changes settings while `work` runs, and then restores them.
     pub async fn with_config(&self, changes: Value, work: impl Future<Output = Result<()>>) -> Result<()> {
         let before = self.orc.cluster().config().await?;
-        self.orc.cluster().set_config(&changes).await?;
+        self.configure(&changes).await?;
         let done = work.await;
-        self.orc.cluster().set_config(&before).await?;
+        self.configure(&before).await?;
         done
+    }
+
+    /// Changes settings and waits until every node has them. Some routes use a node's own copy.
+    async fn configure(&self, changes: &Value) -> Result<()> {
+        self.orc.cluster().set_config(changes).await?;
+        for id in self.cluster.ids() {
+            // A node answers a linearizable read only after it has applied all earlier writes.
+            self.cluster.client_of(id)?.state().get("never.set").await?;
+        }
+        Ok(())
     }
 }
 

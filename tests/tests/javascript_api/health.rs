@@ -40,10 +40,11 @@ async fn on_health_check_failed_names_unhealthy_parts_until_they_recover(
     let leader = fixture.cluster.leader().await?;
     let killed = leader % 3 + 1;
     fixture.cluster.kill_node(killed)?;
-    let of_leader = |data: &Value| data["node"] == format!("node-{leader}");
-    let failed = wait_for_event(fixture.orc.events().types(["health.checkFailed"]), of_leader).await?;
-    let unhealthy = failed["unhealthyComponents"].as_array().cloned().unwrap_or_default();
-    ensure!(unhealthy.contains(&json!("nodes")), "a node is silent: {failed}");
+    // On a busy machine, other checks may have failed before. Only a leader checks the nodes.
+    let names_nodes = |data: &Value| {
+        data["unhealthyComponents"].as_array().is_some_and(|parts| parts.contains(&json!("nodes")))
+    };
+    wait_for_event(fixture.orc.events().types(["health.checkFailed"]), names_nodes).await?;
     fixture.cluster.start_node(killed)?;
     fixture.cluster.ready(killed).await?;
     until("the leader to be well again", async || {

@@ -60,7 +60,7 @@ async fn enable_retry_off_tries_no_step_again(fixture: &Fixture) -> Result<()> {
 }
 
 /// Returns the peak number of steps that executed concurrently within one run.
-async fn at_once(fixture: &Fixture) -> Result<usize> {
+async fn at_once(fixture: &Fixture, wait_max: Duration) -> Result<usize> {
     let (now, most) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicUsize::new(0)));
     let seen = Arc::clone(&most);
     let both = Arc::new(tokio::sync::Semaphore::new(0));
@@ -72,9 +72,9 @@ async fn at_once(fixture: &Fixture) -> Result<usize> {
             if count == 2 {
                 both.add_permits(2);
             }
-            // Wait briefly for the other step to start, so that the two overlap. The wait times out if the
+            // Wait for the other step to start, so that the two overlap. The wait times out if the
             // steps execute sequentially.
-            let company = tokio::time::timeout(Duration::from_millis(300), both.acquire()).await;
+            let company = tokio::time::timeout(wait_max, both.acquire()).await;
             drop(company);
             now.fetch_sub(1, Ordering::SeqCst);
             Ok::<_, TaskError>(())
@@ -93,11 +93,14 @@ async fn at_once(fixture: &Fixture) -> Result<usize> {
 async fn enable_parallel_execution_off_runs_one_step_at_a_time(fixture: &Fixture) -> Result<()> {
     fixture
         .with_config(json!({ "workflow": { "enableParallelExecution": false } }), async {
-            ensure!(at_once(fixture).await? == 1, "the steps run one after another");
+            ensure!(
+                at_once(fixture, Duration::from_millis(300)).await? == 1,
+                "the steps run one after another"
+            );
             Ok(())
         })
         .await?;
-    ensure!(at_once(fixture).await? == 2, "both steps run at once");
+    ensure!(at_once(fixture, TIMEOUT).await? == 2, "both steps run at once");
     Ok(())
 }
 

@@ -54,15 +54,16 @@ async fn get_status_has_the_documented_fields_and_counts(fixture: &Fixture) -> R
     let worker = gate.on(fixture.worker("counted")).start().connected().await?;
     let run = json!({ "name": "Counted", "steps": [{ "name": "Long", "action": "gated" }] });
     let run = fixture.create_workflow(run).await?;
-    let status = until("the task to run", async || {
+    let status = until("one running task and one connected worker", async || {
         let status = fixture.get("/status").await?;
         let running = &status["components"]["taskScheduler"]["runningTasks"];
-        Ok((running == 1).then_some(status))
+        // The end of an earlier worker's session may not be recorded yet.
+        let connected = &status["components"]["componentCoordinator"]["connectedComponents"];
+        Ok((running == 1 && connected == 1).then_some(status))
     })
     .await?;
     let components = &status["components"];
     ensure!(components["workflowManager"]["activeWorkflows"] == 1, "{status}");
-    ensure!(components["componentCoordinator"]["connectedComponents"] == 1, "{status}");
     ensure!(components["stateManager"].is_object(), "{status}");
     ensure!(status["uptime"].as_u64().is_some_and(|ms| ms > 0), "{status}");
     gate.open(1);
