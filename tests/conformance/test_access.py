@@ -2,12 +2,14 @@
 
 import pytest
 
-from nodes import Cluster, until
+from nodes import Cluster, free_port, until
 from streams import WatchStream
 from worker import COMPLETED_ONCE
 
 # The suite does not wait this long, so a library that retries a refusal fails.
 NEVER_MS = 3_600_000
+# For calls that must use up their time. It still allows for a slow handshake.
+SHORT_MS = 10_000
 
 
 def connect(scenario, cluster, **settings):
@@ -119,6 +121,35 @@ def test_a_call_skips_a_single_node_of_an_unknown_authority(scenario, secured, f
     token = secured.create_token(scenario.name, "developer").secret
     client = scenario.connect([*foreign.urls, *secured.urls], token=token, ca=str(secured.ca))
     assert client.call("set", key=scenario.name, value=1) == {"version": 1}
+
+
+def test_a_rejected_certificate_is_named_although_other_nodes_are_down(scenario, secured):
+    down = [f"https://127.0.0.1:{free_port()}" for _ in range(2)]
+    error = scenario.connect([*secured.urls, *down], timeout=SHORT_MS).error_of("get", key=scenario.name)
+    assert "certificate" in error["detail"].lower()
+
+
+def test_new_connections_trust_only_the_authority_that_the_file_holds_now(scenario, foreign, secured):
+    def restart():
+        foreign.nodes[0].kill()
+        foreign.heal()
+
+    def replace_and_reconnect(text):
+        file.write_text(text)
+        scenario.together(restart)
+
+    file, token = scenario.folder / "ca.pem", foreign.create_token(scenario.name, "viewer").secret
+    right, wrong = foreign.ca.read_text(), secured.ca.read_text()
+    file.write_text(wrong)
+    client = connect(scenario, foreign, token=token, ca=str(file), timeout=SHORT_MS)
+    assert "certificate" in client.error_of("get", key=scenario.name)["detail"].lower()
+    file.write_text(right)
+    assert client.call("get", key=scenario.name) is None
+    # A file that is still being written changes nothing.
+    replace_and_reconnect(wrong[:100])
+    assert client.call("get", key=scenario.name) is None
+    replace_and_reconnect(wrong)
+    assert "certificate" in client.error_of("get", key=scenario.name)["detail"].lower()
 
 
 def test_a_worker_works_over_tls_until_its_token_is_revoked(scenario, secured):

@@ -89,13 +89,17 @@ export function problemError({ code, detail, title, status, hint, requestId, ret
  * The error of a request that got no complete response.
  * @param {string} node
  * @param {any} cause
+ * @param {{ node: string, cause: unknown }} [rejection] A rejected certificate, of this or an earlier request.
+ *   It explains more than the failure of a node that is down.
  */
-export function unreachable(node, cause) {
+export function unreachable(node, cause, rejection) {
   const executed = cause?.unsent ? false : undefined;
-  const hint = cause?.untrusted
+  const hint = rejection
     ? "pass the cluster's certificate authority in `ca` or ORC_CA"
     : 'check the address, and that the node is running';
-  const detail = `${node} did not answer: ${messageOf(cause)}`;
+  let detail = `${node} did not answer: ${messageOf(cause)}`;
+  if (rejection && rejection.cause !== cause)
+    detail += `; the certificate of ${rejection.node} was rejected: ${messageOf(rejection.cause)}`;
   return new OrcError('UNREACHABLE', detail, { retryable: true, executed, hint, cause });
 }
 

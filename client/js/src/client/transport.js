@@ -59,8 +59,10 @@ export class Transport {
   #slots = new Slots(CALLS_MAX);
   #hasAnswer = false;
   #preference = { position: 0 };
-  /** The nodes whose certificates were rejected. @type {Set<string>} */
+  /** The nodes whose last failure was a rejected certificate. @type {Set<string>} */
   #untrusted = new Set();
+  /** The last rejected certificate, until its node answers. @type {{ node: string, cause: unknown } | undefined} */
+  #rejection;
   /** @type {Promise<Http> | undefined} */
   #http;
 
@@ -223,6 +225,7 @@ export class Transport {
         const response = await http({ ...request, url: node + request.target, headers, signal });
         const { status } = response;
         this.#hasAnswer = true;
+        if (this.#rejection?.node === node) this.#rejection = undefined;
         if (!request.isUpgrade) this.finder?.notice(response);
         if (response.socket || (status >= 200 && status < 300)) return { response };
         const bytes = await readBytes(response);
@@ -242,8 +245,11 @@ export class Transport {
    * @param {any} cause
    */
   #noAnswer(node, cause) {
-    if (cause?.untrusted) this.#untrusted.add(node);
-    const error = unreachable(node, cause);
+    if (cause?.untrusted) {
+      this.#untrusted.add(node);
+      this.#rejection = { node, cause };
+    } else this.#untrusted.delete(node);
+    const error = unreachable(node, cause, this.#rejection);
     error.retryable = this.#hasAnswer || !this.nodes.every((other) => this.#untrusted.has(other));
     return error;
   }

@@ -3,7 +3,7 @@
 
 import fs from 'node:fs/promises';
 import http from 'node:http';
-import { messageOf, usage } from '../errors.js';
+import { messageOf } from '../errors.js';
 import { after, onAbort } from '../time.js';
 import { acceptUpgrade, upgradeHeaders } from './websocket.js';
 
@@ -26,29 +26,17 @@ export const startDevCluster = async (dataDir) => (await import('./dev-cluster.j
 /** @type {Platform['createHttp']} */
 export const createHttp = async (ca) => {
   const plain = new http.Agent(AGENT_OPTIONS);
-  /** @type {Promise<http.Agent> | undefined} */
+  /** @type {http.Agent | undefined} */
   let secure;
   return async (request) => {
     if (!request.url.startsWith('https:')) return send(request, plain);
-    secure ??= createSecureAgent(ca);
-    return send(request, await secure);
+    if (!secure) {
+      const { createSecureAgent } = await import('./tls.js');
+      secure ??= createSecureAgent(ca, AGENT_OPTIONS);
+    }
+    return send(request, secure);
   };
 };
-
-/** @param {string | undefined} ca PEM text, or the path of a PEM file. */
-async function createSecureAgent(ca) {
-  const [https, tls] = await Promise.all([import('node:https'), import('node:tls')]);
-  if (!ca) return new https.Agent(AGENT_OPTIONS);
-  const isPem = (/** @type {string} */ text) => text.includes('-----BEGIN CERTIFICATE-----');
-  const pem = ca.includes('-----BEGIN')
-    ? ca
-    : await readFile(ca).catch((error) => {
-        throw usage(`the certificate authority cannot be read: ${messageOf(error)}`, error);
-      });
-  if (!isPem(pem)) throw usage('the certificate authority (`ca` or ORC_CA) holds no PEM certificate');
-  const secureContext = tls.createSecureContext({ ca: [...tls.rootCertificates, pem] });
-  return new https.Agent({ ...AGENT_OPTIONS, secureContext });
-}
 
 /**
  * @param {HttpRequest} request

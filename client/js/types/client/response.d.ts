@@ -35,5 +35,10 @@ export declare function problemError({ code, detail, title, status, hint, reques
  * The error of a request that got no complete response.
  * @param {string} node
  * @param {any} cause
+ * @param {{ node: string, cause: unknown }} [rejection] A rejected certificate, of this or an earlier request.
+ *   It explains more than the failure of a node that is down.
  */
-export declare function unreachable(node: string, cause: any): OrcError;
+export declare function unreachable(node: string, cause: any, rejection?: {
+    node: string;
+    cause: unknown;
+}): OrcError;

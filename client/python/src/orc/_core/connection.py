@@ -22,6 +22,7 @@ from .._values import Encoder, json_bytes
 from .drivers import BlockingDriver, Driver, Response
 from .leader import LeaderFinder
 from .nodes import PAUSE_MAX, Node, Nodes
+from .tls import is_untrusted
 from .waits import Waits
 
 CONNECT_TIMEOUT = 1.0
@@ -104,7 +105,8 @@ class Connection:
         target, headers, body = self._prepare(call)
         deadline = time.monotonic() + self._timeout + call.wait
         position = self.nodes.preferred if position is None else position
-        failure_count, untrusted_count, had_no_effect = 0, 0, True
+        failure_count, had_no_effect = 0, True
+        untrusted: set[Node] = set()
         error: OrcError | None = None
         while True:
             node, token, retry_after = self.nodes[position], self.nodes.token, None
@@ -115,12 +117,14 @@ class Connection:
                 if error and isinstance(cause, httpx.PoolTimeout):
                     # This try was not made, so the previous one explains the failure.
                     raise error from None
-                error = _unreachable(node, cause)
-                untrusted_count += _is_untrusted(cause)
+                error = self.nodes.no_answer(node, cause, _unreachable(node, cause))
+                if is_untrusted(cause):
+                    untrusted.add(node)
                 # If no node was ever trusted, the settings of the client are wrong, and waiting does not help.
-                error.retryable = self._has_answer or untrusted_count < len(self.nodes)
+                error.retryable = self._has_answer or not untrusted.issuperset(self.nodes)
             else:
                 self._has_answer = True
+                self.nodes.record_answer(node)
                 is_success = 200 <= response.status < 300
                 # A call that was in flight during a search must not undo it.
                 if is_success and (failure_count or not self._finder):
@@ -225,14 +229,8 @@ def _unreachable(node: Node, cause: httpx.RequestError) -> OrcError:
     was_sent = not isinstance(cause, (httpx.ConnectError, httpx.ConnectTimeout, httpx.PoolTimeout))
     reason = "timed out" if isinstance(cause, httpx.TimeoutException) else str(cause) or "the connection broke"
     hint = "check the address (ORC_ADDR), and that the node is running"
-    if _is_untrusted(cause):
-        hint = "pass the certificate authority of the cluster as `ca` or in ORC_CA"
     detail = f"{node.url} {'did not answer' if was_sent else 'cannot be reached'}: {reason}"
     return OrcError("UNREACHABLE", detail, hint=hint, retryable=True, executed=None if was_sent else False)
-
-
-def _is_untrusted(cause: httpx.RequestError) -> bool:
-    return "CERTIFICATE_VERIFY_FAILED" in str(cause)
 
 
 def _number(response: Response, header: str) -> int | None:

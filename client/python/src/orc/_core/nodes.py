@@ -15,6 +15,7 @@ from pathlib import Path
 from urllib.parse import quote, unquote, urlsplit
 
 from .._errors import OrcError, UsageError
+from .tls import is_untrusted, trust
 
 DEFAULT_ADDRESS = "http://127.0.0.1:7420"
 TOKEN_LENGTH_MAX = 4096
@@ -49,7 +50,9 @@ class Nodes:
         self.ca = os.fspath(ca or os.environ.get("ORC_CA", ""))
         # Loading the system's authorities takes tens of milliseconds. A context without them trusts no server.
         uses_tls = any(node.uses_tls for node in self._nodes)
-        self.tls = _trust(self.ca) if uses_tls else ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        self.tls = trust(self.ca) if uses_tls else ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        # Why the certificate of a node was rejected, until that node answers.
+        self._rejections: dict[Node, str] = {}
 
         if token is not None and token_file is not None:
             raise UsageError("give either `token` or `token_file`, not both")
@@ -91,6 +94,20 @@ class Nodes:
         """Adds a hint to a 401 that is due to a withheld token."""
         if error.status == 401 and self.token and node.withhold_reason:
             error.hint = f"the token was not sent, because {node.withhold_reason}"
+        return error
+
+    def record_answer(self, node: Node) -> None:
+        """Forgets that the certificate of the node was rejected."""
+        self._rejections.pop(node, None)
+
+    def no_answer(self, node: Node, cause: Exception, error: OrcError) -> OrcError:
+        """Makes an error name a rejected certificate, which explains more than the failure of a node that is down."""
+        if is_untrusted(cause):
+            self._rejections[node] = f"the certificate of {node.url} was rejected: {cause}"
+        elif rejections := list(self._rejections.values()):
+            error.detail += f"; {rejections[-1]}"
+        if self._rejections:
+            error.hint = "pass the certificate authority of the cluster as `ca` or in ORC_CA"
         return error
 
     def pause(self, failure_count: int) -> float:
@@ -147,19 +164,6 @@ def _is_loopback(host: str) -> bool:
     except ValueError:
         return host == "localhost"
     return address.is_loopback or address.is_unspecified
-
-
-def _trust(ca: str) -> ssl.SSLContext:
-    """Trusts the system's authorities and those in `ca`, which is PEM text or the path of a PEM file."""
-    context = ssl.create_default_context()
-    is_text = "-----BEGIN" in ca
-    try:
-        if ca:
-            context.load_verify_locations(cafile=None if is_text else ca, cadata=ca if is_text else None)
-    except OSError as error:
-        origin = "its text" if is_text else ca
-        raise UsageError(f"the certificate authority (ORC_CA) cannot be read from {origin}: {error}") from error
-    return context
 
 
 def _read_token(file: Path) -> str:

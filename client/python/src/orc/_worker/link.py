@@ -54,7 +54,7 @@ class Link:
         if nodes.follows_leader:
             target += "?" + urlencode({"follow": "leader", **({"resume": last_session} if last_session else {})})
         try:
-            return cls(
+            link = cls(
                 await _DirectConnect(
                     "ws" + node.url.removeprefix("http") + target,
                     additional_headers=nodes.authorization(node),
@@ -74,7 +74,10 @@ class Link:
                 error.retryable = True
             raise error from None
         except (OSError, EOFError, asyncio.TimeoutError, WebSocketException) as cause:
-            raise broken(f"{node.url} cannot be reached: {str(cause) or 'timed out'}") from cause
+            error = broken(f"{node.url} cannot be reached: {str(cause) or 'timed out'}")
+            raise nodes.no_answer(node, cause, error) from cause
+        nodes.record_answer(node)
+        return link
 
     @property
     def silence(self) -> float:
