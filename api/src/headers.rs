@@ -17,6 +17,8 @@ pub const ORC_TERM: &str = "orc-term";
 pub const ORC_LEADER: &str = "orc-leader";
 /// The node that answered.
 pub const ORC_NODE: &str = "orc-node";
+/// The id of the cluster, on streams and on pages of events. Their positions are valid only in that cluster.
+pub const ORC_CLUSTER: &str = "orc-cluster";
 /// How far the responding node may be behind the leader, in milliseconds. Nodes do not send this header yet.
 pub const ORC_LAG_MS: &str = "orc-lag-ms";
 /// The user who decides on an approval. A user named in the request body takes precedence.

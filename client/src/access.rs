@@ -5,6 +5,7 @@ use std::time::Duration;
 use reqwest::Method;
 
 use crate::events::subscribe;
+use crate::feed::Feed;
 use crate::http::Call;
 use crate::wire::{
     self, AccessMode, AccessStatus, AuditPage, AuditQuery, CreateInvitation, CreateToken, Identity,
@@ -166,14 +167,15 @@ impl Access {
     /// # Errors
     /// Returns an [`Error`] if the call fails.
     pub async fn audit_stream(&self, query: &AuditQuery) -> Result<EventStream, Error> {
-        let since = match query.since {
-            Some(seq) => seq,
-            None if query.from.is_some() => 0,
-            None => self.client.events().last_seq().await?,
-        };
         let mut filter = query.clone();
         (filter.since, filter.limit, filter.sort) = (None, None, None);
         let target = format!("{}{}", paths::ACCESS_LOG_STREAM, wire::write_query(&filter));
-        Ok(subscribe(self.client.clone(), target, Some(since)))
+        let client = self.client.clone();
+        let (since, feed) = match query.since {
+            Some(seq) => (seq, Feed::new(client, target)),
+            None if query.from.is_some() => (0, Feed::new(client, target)),
+            None => (self.client.events().last_seq().await?, Feed::pinned(client, target)),
+        };
+        Ok(subscribe(feed, Some(since)))
     }
 }

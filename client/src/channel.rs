@@ -56,6 +56,8 @@ pub(crate) struct Answer {
     pub(crate) retry_after: Option<Duration>,
     /// The name of the leader, if a follower has answered.
     pub(crate) leader: Option<String>,
+    /// The id of the cluster, on a page of events.
+    pub(crate) cluster: Option<String>,
     pub(crate) body: Bytes,
 }
 
@@ -407,7 +409,8 @@ async fn read_answers(mut stream: SplitStream<Socket>, shared: Arc<Shared>) {
             let index = number(&headers, headers::ORC_INDEX);
             let retry_after = number(&headers, headers::RETRY_AFTER).map(Duration::from_secs);
             let leader = header(&headers, headers::ORC_LEADER).map(str::to_owned);
-            let _ = reply.send(Ok(Answer { status, index, retry_after, leader, body }));
+            let cluster = header(&headers, headers::ORC_CLUSTER).map(str::to_owned);
+            let _ = reply.send(Ok(Answer { status, index, retry_after, leader, cluster, body }));
         }
     }
 }

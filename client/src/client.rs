@@ -6,6 +6,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, SystemTime};
 
+use parking_lot::Mutex;
+
 use crate::channel::Channel;
 use crate::contexts::{Context, Contexts};
 use crate::credential::{Credential, Token, TokenSource, withhold_reason};
@@ -61,6 +63,8 @@ struct Inner {
     /// The highest log index that any write has returned. A node waits until it has applied this index before
     /// it answers a read. The client therefore sees its own writes.
     index_seen: AtomicU64,
+    /// The id of the cluster that sent the latest stream or page of events.
+    cluster_seen: Mutex<Option<String>>,
     timeout: Duration,
     attempt_timeout: Duration,
     transfer_timeout: Duration,
@@ -259,6 +263,7 @@ impl ClientBuilder {
             channels,
             leader,
             index_seen: AtomicU64::new(0),
+            cluster_seen: Mutex::default(),
             timeout,
             attempt_timeout,
             transfer_timeout: self.transfer_timeout.max(timeout),
@@ -514,6 +519,7 @@ impl Client {
             channels: Vec::new(),
             leader: self.inner.leader.clone(),
             index_seen: self.index_seen().into(),
+            cluster_seen: Mutex::default(),
             answered: true.into(),
             waits: Waits::new(),
             ..*self.inner
@@ -596,6 +602,14 @@ impl Client {
 
     pub(crate) fn record_index(&self, index: u64) {
         self.inner.index_seen.fetch_max(index, Ordering::Relaxed);
+    }
+
+    pub(crate) fn cluster_seen(&self) -> Option<String> {
+        self.inner.cluster_seen.lock().clone()
+    }
+
+    pub(crate) fn record_cluster(&self, id: String) {
+        *self.inner.cluster_seen.lock() = Some(id);
     }
 }
 

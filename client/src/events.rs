@@ -142,13 +142,13 @@ impl Events {
     /// # Errors
     /// Returns an [`Error`] if the call fails.
     pub async fn stream(self) -> Result<EventStream, Error> {
-        let since = match self.filter.since {
-            Some(seq) => seq,
-            None => self.last_seq().await?,
-        };
         let query = EventsQuery { since: None, types: self.types_text(), ..self.filter.clone() };
         let target = format!("{}{}", paths::EVENTS_STREAM, wire::write_query(&query));
-        Ok(subscribe(self.client, target, Some(since)))
+        let (since, feed) = match self.filter.since {
+            Some(seq) => (seq, Feed::new(self.client.clone(), target)),
+            None => (self.last_seq().await?, Feed::pinned(self.client.clone(), target)),
+        };
+        Ok(subscribe(feed, Some(since)))
     }
 
     fn types_text(&self) -> Option<String> {
@@ -156,10 +156,10 @@ impl Events {
     }
 }
 
-/// Opens the event stream at `target`. The stream starts after the sequence number `since`. If `since` is
-/// `None`, the query in `target` determines the start.
-pub(crate) fn subscribe(client: Client, target: String, since: Option<u64>) -> EventStream {
-    let subscription = Subscription { feed: Feed::new(client, target), last: since, ready: VecDeque::new() };
+/// Reads the events of `feed` after the sequence number `since`. If `since` is `None`, the feed's query
+/// determines the start.
+pub(crate) fn subscribe(feed: Feed, since: Option<u64>) -> EventStream {
+    let subscription = Subscription { feed, last: since, ready: VecDeque::new() };
     EventStream { inner: unfold(Some(subscription), Subscription::step).boxed() }
 }
 
@@ -180,7 +180,7 @@ pub(crate) async fn start_of_stream(client: &Client, target: String) -> Result<u
 /// A stream of events in log order. The stream reconnects automatically and delivers each event exactly once.
 ///
 /// If events were deleted before they could be read, the stream yields [`Error::EventsReset`] and continues
-/// after the gap. Any other error ends the stream.
+/// after the gap. Any other error ends the stream, such as `CLUSTER_REPLACED` after a restore from a backup.
 pub struct EventStream {
     inner: BoxStream<'static, Result<Event, Error>>,
 }

@@ -9,10 +9,10 @@ use futures::stream::BoxStream;
 use tokio::time::timeout;
 
 use crate::error::is_retryable;
-use crate::http::{is_refused, read_problem};
+use crate::http::{cluster_of, is_refused, read_problem};
 use crate::sse::{SseEvent, SseParser};
 use crate::untrusted::RejectedCertificate;
-use crate::wire::headers;
+use crate::wire::{Problem, headers};
 use crate::{Client, Error, backoff};
 
 /// A node sends a keep-alive comment line on the event stream every 15 s. The connection is considered lost
@@ -24,6 +24,8 @@ pub(crate) struct Feed {
     client: Client,
     target: String,
     position: usize,
+    /// The id of the cluster in which the event ids of this stream are valid.
+    cluster: Option<String>,
     /// The number of consecutive connections that delivered nothing.
     failures: u32,
     rejected: RejectedCertificate,
@@ -44,10 +46,17 @@ impl Feed {
             client,
             target,
             position,
+            cluster: None,
             failures: 0,
             rejected: RejectedCertificate::default(),
             connection: None,
         }
+    }
+
+    /// Creates a stream whose start the client has just read, and ties it to the cluster that answered.
+    pub(crate) fn pinned(client: Client, target: String) -> Self {
+        let cluster = client.cluster_seen();
+        Self { cluster, ..Self::new(client, target) }
     }
 
     /// Reads the next chunk from the connection and returns the events in it. If there is no connection, this
@@ -104,6 +113,12 @@ impl Feed {
         self.client.record_answer();
         let status = response.status();
         if status.is_success() {
+            if let Some(cluster) = cluster_of(response.headers()) {
+                if *self.cluster.get_or_insert_with(|| cluster.clone()) != cluster {
+                    return Err(cluster_replaced());
+                }
+                self.client.record_cluster(cluster);
+            }
             let body = response.bytes_stream().boxed();
             self.connection = Some(Connection { body, parser: SseParser::default() });
             return Ok(());
@@ -122,4 +137,10 @@ impl Feed {
         let all_tried = self.failures as usize >= self.client.nodes().len();
         all_tried && is_refused(error) && self.client.fails_when_refused(error)
     }
+}
+
+fn cluster_replaced() -> Error {
+    let detail = "the stream cannot resume, because its cluster was replaced or restored from a backup";
+    let hint = Some("read the current state again, then open a new stream".to_owned());
+    Error::Problem(Box::new(Problem { status: 410, hint, ..Problem::new("CLUSTER_REPLACED", detail) }))
 }

@@ -305,7 +305,10 @@ impl Client {
             }
         };
         self.record_answer();
-        let Answer { status, index, retry_after, leader, body } = answer;
+        let Answer { status, index, retry_after, leader, cluster, body } = answer;
+        if let Some(cluster) = cluster {
+            self.record_cluster(cluster);
+        }
         if let Some(leader) = leader {
             self.leader().note_follower(&leader);
         }
@@ -422,8 +425,15 @@ impl Client {
         let number = |name| number(response.headers(), name);
         let (index, retry_after) = (number(headers::ORC_INDEX), number(headers::RETRY_AFTER));
         let retry_after = retry_after.map(Duration::from_secs);
-        let leader = other_leader(response.headers());
-        Ok(Answer { status: response.status().as_u16(), index, retry_after, leader, body: body.into() })
+        let (leader, cluster) = (other_leader(response.headers()), cluster_of(response.headers()));
+        Ok(Answer {
+            status: response.status().as_u16(),
+            index,
+            retry_after,
+            leader,
+            cluster,
+            body: body.into(),
+        })
     }
 
     /// Returns a reqwest timeout error, because callers detect timeouts with `is_timeout`. The client runs
@@ -463,6 +473,10 @@ pub(crate) fn is_refused(error: &reqwest::Error) -> bool {
         source = cause.source();
     }
     false
+}
+
+pub(crate) fn cluster_of(answer: &HeaderMap) -> Option<String> {
+    answer.get(headers::ORC_CLUSTER)?.to_str().ok().map(str::to_owned)
 }
 
 /// Parses the value of a header as a number.

@@ -11,6 +11,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use crate::events::{start_of_stream, subscribe};
+use crate::feed::Feed;
 use crate::http::{BoxedCall, Call};
 use crate::snapshots::Snapshots;
 use crate::wire::{
@@ -134,13 +135,13 @@ impl State {
             true => start_of_stream(&self.client, watch_target(pattern, None)).await?,
             false => self.client.events().last_seq().await?,
         };
-        Ok(self.watch_since(pattern, since))
+        Ok(changes(Feed::pinned(self.client.clone(), watch_target(pattern, None)), Some(since)))
     }
 
     /// Streams the changes whose event sequence number is greater than `since`.
     #[must_use]
     pub fn watch_since(&self, pattern: &str, since: u64) -> Changes {
-        self.changes(pattern, None, Some(since))
+        changes(Feed::new(self.client.clone(), watch_target(pattern, None)), Some(since))
     }
 
     /// Streams the changes made after a log index, such as the `rev` that a read or a write returned. The
@@ -150,14 +151,12 @@ impl State {
     /// sequence number to [`State::watch_since`].
     #[must_use]
     pub fn watch_from_rev(&self, pattern: &str, rev: u64) -> Changes {
-        self.changes(pattern, Some(rev), None)
+        changes(Feed::new(self.client.clone(), watch_target(pattern, Some(rev))), None)
     }
+}
 
-    fn changes(&self, pattern: &str, rev: Option<u64>, since: Option<u64>) -> Changes {
-        let target = watch_target(pattern, rev);
-        let changes = subscribe(self.client.clone(), target, since).map(|event| Change::from_event(event?));
-        Changes { inner: changes.boxed() }
-    }
+fn changes(feed: Feed, since: Option<u64>) -> Changes {
+    Changes { inner: subscribe(feed, since).map(|event| Change::from_event(event?)).boxed() }
 }
 
 fn watch_target(pattern: &str, rev: Option<u64>) -> String {

@@ -96,3 +96,17 @@ async fn a_refused_stream_ends() {
     let items: Vec<_> = with_timeout("the end", stream.collect()).await;
     assert!(matches!(&items[..], [Err(error)] if error.code() == "EVENTS_COMPACTED"), "{items:?}");
 }
+
+#[tokio::test]
+async fn a_stream_ends_if_its_cluster_was_replaced_before_the_first_read() {
+    let start = json!({ "items": [], "firstSeq": 1, "lastSeq": 5 }).to_string();
+    let node = FakeHttp::start([
+        ScriptedAnswer::Answer(200, "orc-cluster: old\r\n", start),
+        ScriptedAnswer::Answer(200, "orc-cluster: new\r\n", events([6])),
+    ])
+    .await;
+    let client = Client::builder().nodes([&node.url]).build().expect("a node");
+    let stream = client.events().stream().await.expect("a page");
+    let items: Vec<_> = with_timeout("the end", stream.collect()).await;
+    assert!(matches!(&items[..], [Err(error)] if error.code() == "CLUSTER_REPLACED"), "{items:?}");
+}

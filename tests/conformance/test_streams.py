@@ -54,3 +54,18 @@ def test_an_item_that_arrives_in_part_is_delivered_whole(scenario, single, kind,
     stream.write(values)
     assert stream.read_rest() == values
     assert proxy.fault_count == 1
+
+
+@each_stream
+def test_a_stream_ends_with_an_error_when_its_cluster_is_replaced(scenario, single, trio, kind):
+    """In one direction the stream's position is ahead of the new log, and in the other it is behind."""
+    proxy = scenario.proxy(single.nodes[0])
+    client = scenario.connect([proxy.url])
+    for old, new in [(single, trio), (trio, single)]:
+        stream = kind(old, scenario.name)
+        stream.open(client, count=2)
+        stream.write([1])
+        assert stream.read(1) == [1]
+        proxy.point_to(new.nodes[0])
+        error = client.error()
+        assert (error["code"], error["retryable"]) == ("CLUSTER_REPLACED", False)

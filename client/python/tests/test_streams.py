@@ -67,6 +67,18 @@ def test_a_gap_is_an_error(connect, mock):
     assert raised.value.first_seq == 50
 
 
+def test_a_stream_ends_at_another_cluster_even_before_its_first_read(connect, mock):
+    old, new = answer(event(1).encode(), orc_cluster="old"), answer(event(6).encode(), orc_cluster="new")
+    start = answer({"lastSeq": 5}, orc_cluster="old")
+    for stream in (
+        connect(mock(start, new).url).events.stream(),
+        connect(mock(start, new).url).state.watch("a"),
+        connect(mock(old, events(event(2)), new).url).events.stream(since=0),
+    ):
+        with pytest.raises(OrcError, match="CLUSTER_REPLACED"):
+            list(stream)
+
+
 def test_the_events_of_a_run_start_at_the_oldest_kept_one(connect, mock):
     end = event(51, type="workflow.failed", subject="run_1")
     node = mock(

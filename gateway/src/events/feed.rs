@@ -104,12 +104,13 @@ impl Gateway {
         drop(self.subscribe(&wanted).await?);
         let (pieces, mut body) = stream_buffer::stream(self.streams.clone());
         let guard = self.metrics.sse_client();
+        let cluster = self.cluster.replica().cluster();
         let feed = Feed { gateway: self, wanted, after, names: EventNames::default(), pieces };
         tokio::spawn(async move {
             let _guard = guard;
             feed.run(opening).await;
         });
-        Ok(sse::response(move |context| body.poll_next(context)))
+        Ok(sse::response(move |context| body.poll_next(context)).cluster(cluster))
     }
 
     /// Whether `seq` is beyond the cluster's latest event. Checking the local state is not enough, because

@@ -94,7 +94,7 @@ async fn page(gateway: &Gateway, call: &Call, query: EventsQuery) -> Answered {
         event.data.get().len()
     });
     let first_seq = if last_seq == 0 { 0 } else { gateway.cluster.first_seq() };
-    Ok(Reply::json(&EventPage { items, first_seq, last_seq }))
+    Ok(Reply::json(&EventPage { items, first_seq, last_seq }).cluster(gateway.cluster.replica().cluster()))
 }
 
 impl Gateway {

@@ -10,6 +10,7 @@ use orc_api::{
 };
 use orc_domain::NodeId;
 use serde::Serialize;
+use uuid::Uuid;
 use warp::{
     Reply as _,
     http::{HeaderName, HeaderValue, StatusCode, header},
@@ -117,6 +118,11 @@ impl Reply {
             true => self.header(HeaderName::from_static(headers::IDEMPOTENT_REPLAYED), "true"),
             false => self,
         }
+    }
+
+    /// Names the cluster in which the stream positions of the answer are valid.
+    pub fn cluster(self, id: Uuid) -> Reply {
+        self.header(HeaderName::from_static(headers::ORC_CLUSTER), &id.to_string())
     }
 
     /// Replaces the response if its body is streamed.

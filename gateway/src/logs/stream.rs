@@ -80,6 +80,7 @@ fn follow(gateway: Arc<Gateway>, call: &Call, request: LogRequest) -> Answered {
     }
     let (pieces, mut body) = stream_buffer::stream(gateway.streams.clone());
     let guard = gateway.metrics.sse_client();
+    let cluster = gateway.cluster.replica().cluster();
     let follower = Follower {
         gateway,
         log,
@@ -95,7 +96,7 @@ fn follow(gateway: Arc<Gateway>, call: &Call, request: LogRequest) -> Answered {
         let _guard = guard;
         follower.run().await;
     });
-    Ok(sse::response(move |context| body.poll_next(context)))
+    Ok(sse::response(move |context| body.poll_next(context)).cluster(cluster))
 }
 
 /// The stream is over, because the log has ended or the connection was closed.

@@ -25,14 +25,15 @@ export class Events {
 
   /**
    * Opens a stream. Without `since`, it has the events that follow this call. The stream ends when the signal
-   * aborts, and throws `EVENTS_COMPACTED` rather than skip events that are no longer kept.
+   * aborts, and throws `EVENTS_COMPACTED` or `CLUSTER_REPLACED` rather than skip events.
    * @param {EventFilter & ReadOptions} [filter]
    * @returns {Promise<AsyncGenerator<ClusterEvent, void, void>>}
    */
   async stream({ since, signal, ...filter } = {}) {
     // A token that is limited to workflows may only ask for the events of a run.
     const start = since ?? (await this.page({ run: filter.run, limit: 1, signal })).lastSeq;
-    return followEvents(this.#transport, `/events/stream${writeQuery(filter)}`, start, signal);
+    const cluster = start === since ? undefined : this.#transport.cluster;
+    return followEvents(this.#transport, `/events/stream${writeQuery(filter)}`, start, signal, cluster);
   }
 
   /**

@@ -100,7 +100,8 @@ export class State {
   async watch(pattern, { since, signal } = {}) {
     const target = `/state/watch${writeQuery({ pattern })}`;
     const start = since ?? (await this.#startOfWatch(target, signal));
-    return changes(followEvents(this.#transport, target, start, signal));
+    const cluster = start === since ? undefined : this.#transport.cluster;
+    return changes(followEvents(this.#transport, target, start, signal, cluster));
   }
 
   /**

@@ -10,6 +10,7 @@ import { notFromNode, parseJson } from './response.js';
 
 /** A node sends a heartbeat every 15 s. */
 const SILENCE_MAX = 45_000;
+const REOPEN = 'read the current state again, then open a new stream';
 
 /**
  * Yields the events after `since`, until the signal aborts.
@@ -17,17 +18,17 @@ const SILENCE_MAX = 45_000;
  * @param {string} target A path with its query.
  * @param {number} since
  * @param {AbortSignal} [signal]
+ * @param {string} [cluster] The id of the cluster in which `since` is valid. Default: the first that answers.
  * @returns {AsyncGenerator<ClusterEvent, void, void>}
  */
-export async function* followEvents(transport, target, since, signal) {
+export async function* followEvents(transport, target, since, signal, cluster) {
   let last = since;
-  for await (const { id, event, data } of messages(transport, target, () => last, signal)) {
+  for await (const { id, event, data } of messages(transport, target, () => last, signal, cluster)) {
     if (event === 'reset') {
       const { firstSeq } = parseJson(data);
-      const hint = 'read the current state again, then open a new stream';
       throw new OrcError('EVENTS_COMPACTED', `events before ${firstSeq} are no longer kept`, {
         firstSeq,
-        hint,
+        hint: REOPEN,
       });
     }
     if (!(Number(id) > last)) continue;
@@ -65,9 +66,11 @@ export async function startOfStream(transport, target, signal) {
  * @param {string} target
  * @param {() => number | undefined} lastSeq Where the next connection resumes.
  * @param {AbortSignal} [signal]
+ * @param {string} [cluster]
  * @returns {AsyncGenerator<StreamMessage, void, void>}
  */
-async function* messages(transport, target, lastSeq, signal) {
+async function* messages(transport, target, lastSeq, signal, cluster) {
+  let expected = cluster;
   for (let position = transport.preferred, failures = 1; !signal?.aborted; position++, failures++) {
     const limit = new TimeLimit(transport.attemptTimeout, signal);
     try {
@@ -76,9 +79,12 @@ async function* messages(transport, target, lastSeq, signal) {
       const request = { method: 'GET', target: `/api/v1${target}`, headers };
       const response = await transport.open(position, request, limit.signal);
       const isStream = response.header('content-type')?.startsWith('text/event-stream');
+      const answering = response.header('orc-cluster') ?? expected;
+      expected ??= answering;
       const parser = new StreamParser();
       for await (const chunk of response.body) {
         if (!isStream) throw notFromNode('not an event stream');
+        if (answering !== expected) throw clusterReplaced();
         // A slow reader is not a silent node.
         limit.restart(Number.POSITIVE_INFINITY);
         for (const message of parser.push(chunk)) {
@@ -95,6 +101,11 @@ async function* messages(transport, target, lastSeq, signal) {
     }
     await sleep(backoff(failures, transport.nodes.length), signal);
   }
+}
+
+function clusterReplaced() {
+  const detail = 'the stream cannot resume, because its cluster was replaced or restored from a backup';
+  return new OrcError('CLUSTER_REPLACED', detail, { hint: REOPEN });
 }
 
 /** Parses `text/event-stream`. The input may be split at any byte. */

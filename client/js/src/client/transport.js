@@ -73,6 +73,8 @@ export class Transport {
     this.attemptTimeout = positive('attemptTimeout', options.attemptTimeout ?? 5000);
     /** The highest log index that a write has returned. Reads wait for it, on any node. */
     this.writtenIndex = 0;
+    /** The id of the cluster that sent the latest stream or page of events. @type {string | undefined} */
+    this.cluster = undefined;
     this.waits = new Waits(this);
     this.#options = { ...options, url: this.nodes, ca: options.ca ?? environment('ORC_CA') };
     this.#credential = new Credential(options);
@@ -225,6 +227,7 @@ export class Transport {
         const response = await http({ ...request, url: node + request.target, headers, signal });
         const { status } = response;
         this.#hasAnswer = true;
+        this.cluster = response.header('orc-cluster') ?? this.cluster;
         if (this.#rejection?.node === node) this.#rejection = undefined;
         if (!request.isUpgrade) this.finder?.notice(response);
         if (response.socket || (status >= 200 && status < 300)) return { response };

@@ -1,5 +1,7 @@
 // Applies the events of the cluster to the caches of an orchestrator: each event once, and in order.
 
+import { transportOf } from '../client/client.js';
+import { followEvents } from '../client/stream.js';
 import { hasCode, OrcError } from '../errors.js';
 import { sleep } from '../time.js';
 
@@ -21,6 +23,8 @@ export class Feed {
   #signal;
   /** The `seq` of the last event that was applied. */
   #position = 0;
+  /** The id of the cluster from which the caches were loaded. @type {string | undefined} */
+  #cluster;
   #isReplaced = false;
   /** Lets one job at a time change the caches. */
   #jobs = Promise.resolve();
@@ -69,7 +73,10 @@ export class Feed {
           limit: 500,
           signal: this.#signal,
         });
-        this.#isReplaced ||= lastSeq < since;
+        const { cluster } = transportOf(this.#client);
+        this.#cluster ??= cluster;
+        // An older node does not name its cluster.
+        this.#isReplaced ||= cluster !== this.#cluster || lastSeq < since;
         if (this.#isReplaced) throw replaced();
         await this.#apply(items);
         end ??= lastSeq;
@@ -83,18 +90,18 @@ export class Feed {
 
   async #follow() {
     const signal = this.#signal;
+    const transport = transportOf(this.#client);
     for (let isReported = false; !signal.aborted; await sleep(RETRY_PAUSE, signal)) {
       try {
         await this.catchUp();
         isReported = false;
-        for await (const event of await this.#client.events.stream({ since: this.#position, signal })) {
-          await this.#apply([event]);
-        }
+        const events = followEvents(transport, '/events/stream', this.#position, signal, this.#cluster);
+        for await (const event of events) await this.#apply([event]);
       } catch (error) {
         // After a compaction, `catchUp` loads the state again.
         if (signal.aborted || isReported || hasCode(error, 'EVENTS_COMPACTED')) continue;
         isReported = true;
-        this.#reader.report(error);
+        this.#reader.report(hasCode(error, 'CLUSTER_REPLACED') ? replaced() : error);
       }
     }
   }
@@ -137,7 +144,6 @@ export class Feed {
 }
 
 function replaced() {
-  const detail =
-    'the cluster lacks events that this orchestrator has seen: it was replaced, or restored from a backup';
+  const detail = 'the caches cannot follow the cluster, because it was replaced, or restored from a backup';
   return new OrcError('CLUSTER_REPLACED', detail, { hint: 'create a new orchestrator' });
 }

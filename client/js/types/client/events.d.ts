@@ -32,7 +32,7 @@ export declare class Events {
     constructor(transport: Transport);
     /**
      * Opens a stream. Without `since`, it has the events that follow this call. The stream ends when the signal
-     * aborts, and throws `EVENTS_COMPACTED` rather than skip events that are no longer kept.
+     * aborts, and throws `EVENTS_COMPACTED` or `CLUSTER_REPLACED` rather than skip events.
      * @param {EventFilter & ReadOptions} [filter]
      * @returns {Promise<AsyncGenerator<ClusterEvent, void, void>>}
      */

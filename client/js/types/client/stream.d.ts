@@ -11,9 +11,10 @@ export type StreamMessage = {
  * @param {string} target A path with its query.
  * @param {number} since
  * @param {AbortSignal} [signal]
+ * @param {string} [cluster] The id of the cluster in which `since` is valid. Default: the first that answers.
  * @returns {AsyncGenerator<ClusterEvent, void, void>}
  */
-export declare function followEvents(transport: Transport, target: string, since: number, signal?: AbortSignal): AsyncGenerator<ClusterEvent, void, void>;
+export declare function followEvents(transport: Transport, target: string, since: number, signal?: AbortSignal, cluster?: string): AsyncGenerator<ClusterEvent, void, void>;
 /**
  * The position at which a new stream starts. A node sends it first on a watch that carries a token.
  * @param {Transport} transport

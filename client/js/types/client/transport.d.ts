@@ -72,6 +72,8 @@ export declare class Transport {
     attemptTimeout: number;
     /** The highest log index that a write has returned. Reads wait for it, on any node. */
     writtenIndex: number;
+    /** The id of the cluster that sent the latest stream or page of events. @type {string | undefined} */
+    cluster: string | undefined;
     waits: Waits;
     /** Present if the client follows the leader. */
     finder: LeaderFinder | undefined;

@@ -17,4 +17,15 @@ describe('an orchestrator that outlives its cluster', BOUNDED, () => {
     assert.equal(await orchestrator.stateManager.fetchState('a'), 'new');
     await orchestrator.shutdown();
   });
+
+  it('notices a cluster that has more events than its own', async (t) => {
+    const address = await relay(t, fresh.url[0]);
+    const orchestrator = await fresh.orchestrator(t, { url: address.url });
+    const other = await old.orchestrator(t);
+    for (let count = 0; count < 40; count++) await other.stateManager.setState('b', count);
+    address.target = old.url[0];
+    address.cut();
+    await assert.rejects(orchestrator.stateManager.setState('b', 'new'), /replaced, or restored/);
+    await orchestrator.shutdown();
+  });
 });

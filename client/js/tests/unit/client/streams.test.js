@@ -5,7 +5,7 @@ import { describe, it } from 'node:test';
 import { StreamParser } from '../../../src/client/stream.js';
 import { Client } from '../../../src/orchestrator/index.js';
 import { acceptUpgrade } from '../../../src/platform/websocket.js';
-import { fakeNode, problem, text } from '../../support/servers.js';
+import { fakeNode, json, problem, text } from '../../support/servers.js';
 import { BOUNDED, eventually, take } from '../../support/waiting.js';
 
 const event = (seq) => `id: ${seq}\ndata: {"seq":${seq}}\n\n`;
@@ -49,6 +49,20 @@ describe('event streams', BOUNDED, () => {
     const read = async () => take(await new Client({ url }).events.stream({ since: 0 }));
     await assert.rejects(read, { code: 'EVENTS_COMPACTED', firstSeq: 50 });
     await assert.rejects(read, { code: 'FORBIDDEN' });
+  });
+
+  it('a stream ends at another cluster, even before its first read', async (t) => {
+    const of = (cluster, seq) => text(200, 'text/event-stream', event(seq), { 'orc-cluster': cluster });
+    const start = json({ lastSeq: 5 }, { 'orc-cluster': 'old' });
+    for (const [answers, open] of [
+      [[start], (client) => client.events.stream()],
+      [[start], (client) => client.state.watch('a')],
+      [[of('old', 1), stream(event(2))], (client) => client.events.stream({ since: 0 })],
+    ]) {
+      const client = new Client({ url: (await fakeNode(t, ...answers, of('new', 6))).url });
+      await assert.rejects(take(await open(client)), { code: 'CLUSTER_REPLACED' });
+      assert.deepEqual(await take(await client.events.stream({ since: 0 }), 1), [{ seq: 6 }]);
+    }
   });
 
   it('leaving the loop or aborting closes the connection', async (t) => {

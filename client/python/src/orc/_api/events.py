@@ -45,7 +45,10 @@ class Events(Api[Mode]):
         Raises `EventsCompactedError` if the next events are no longer kept.
         """
         feed = Feed(self._connection, "/events/stream", {"types": types, "component": component})
-        return follow_events(feed, await last_seq(self._connection) if since is None else since, lambda event: event)
+        if since is None:
+            since = await last_seq(self._connection)
+            feed.pin()
+        return follow_events(feed, since, lambda event: event)
 
 
 async def last_seq(connection: Connection) -> int:

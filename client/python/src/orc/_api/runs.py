@@ -125,6 +125,8 @@ class RunHandle(Api[Mode]):
             return event.seq == last_seq or (event.type in END_EVENTS and event.subject == self.id)
 
         feed = Feed(self._connection, "/events/stream", {"run": self.id})
+        if since is None and start:
+            feed.pin()
         return follow_events(feed, start, lambda event: event, is_last, allows_gap=since is None)
 
     @stream

@@ -99,6 +99,7 @@ class State(Api[Mode]):
         feed = Feed(self._connection, "/state/watch", {"pattern": pattern})
         if since is None:
             since = await self._start_of_watch(feed)
+            feed.pin()
         return follow_events(feed, since, _change)
 
     async def _start_of_watch(self, feed: Feed) -> int:

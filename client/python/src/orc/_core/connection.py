@@ -67,6 +67,8 @@ class Connection:
         self.driver = driver
         self.encoder = encoder
         self.blocks = isinstance(driver, BlockingDriver)
+        # The id of the cluster that sent the latest stream or page of events.
+        self.cluster: str | None = None
         self._timeout = timeout
         self._attempt_timeout = attempt_timeout
         self._finder = LeaderFinder(nodes) if nodes.follows_leader else None
@@ -133,6 +135,7 @@ class Connection:
                     self._finder.notice(response.headers)
                 if is_success:
                     self._record_write(call, response)
+                    self.cluster = response.headers.get("orc-cluster") or self.cluster
                     return Answer(response, content, position)
                 if response.status == 401 and self.nodes.renew_token(token):
                     continue

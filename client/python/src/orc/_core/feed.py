@@ -22,12 +22,18 @@ class Feed:
         self._connection = connection
         self._path = path
         self._query = query
+        # The id of the cluster in which the event ids of this stream are valid.
+        self._cluster: str | None = None
         self._response: Response | None = None
         self._parser = Parser()
         self._frames: deque[Frame] = deque()
         self._next_position: int | None = None
         # The number of connections in a row that delivered no frame.
         self._failure_count = 0
+
+    def pin(self) -> None:
+        """Ties the stream to the cluster from which the client has just read its start."""
+        self._cluster = self._connection.cluster
 
     async def next(self, last_id: str | int | None) -> Frame:
         """Returns the next frame. A new connection starts after `last_id`."""
@@ -66,3 +72,10 @@ class Feed:
             self._next_position += 1
         else:
             self._response, self._parser, self._next_position = answer.response, Parser(), answer.position + 1
+            self._check_cluster(answer.response.headers.get("orc-cluster"))
+
+    def _check_cluster(self, cluster: str | None) -> None:
+        self._cluster = self._cluster or cluster
+        if cluster and cluster != self._cluster:
+            detail = "the stream cannot resume, because its cluster was replaced or restored from a backup"
+            raise OrcError("CLUSTER_REPLACED", detail, hint="read the current state again, then open a new stream")
