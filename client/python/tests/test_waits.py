@@ -1,9 +1,11 @@
 """Waits that share a call. The conformance suite counts their connections."""
 
 import asyncio
+import threading
 
 import pytest
-from real_node import PATIENCE
+from mock_http import answer
+from real_node import PATIENCE, until
 
 from orc import OrcError, Orchestrator, UsageError
 from orc._core import waits
@@ -35,3 +37,23 @@ def test_a_cancelled_wait_leaves_the_others_and_closing_ends_them(node, name):
             await left
 
     asyncio.run(asyncio.wait_for(main(), PATIENCE))
+
+
+def test_messages_wait_for_a_connection_and_do_not_delay_other_calls(mock, monkeypatch):
+    def reply(handler):
+        if handler.command == "POST":
+            release.wait(PATIENCE)
+        answer({"payload": "ok", "lastSeq": 1})(handler)
+
+    async def main():
+        async with Orchestrator(node.url) as orc:
+            replies = asyncio.gather(*(orc.messages.send("a", "b", timeout=PATIENCE) for _ in range(5)))
+            await asyncio.to_thread(until, lambda: len(node.requests) >= 2)
+            await orc.events.last_seq()
+            sent_count = [request.method for request in node.requests].count("POST")
+            release.set()
+            assert (await replies, sent_count) == (["ok"] * 5, 2)
+
+    monkeypatch.setattr(waits, "MESSAGES_MAX", 2)
+    node, release = mock(reply), threading.Event()
+    asyncio.run(main())

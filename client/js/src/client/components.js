@@ -1,6 +1,8 @@
 import { OrcError } from '../errors.js';
 import { checkTimeout } from '../time.js';
 import { path } from './address.js';
+import { Slots } from './slots.js';
+import { toJson } from './transport.js';
 
 /** @import { ReadOptions } from './polling.js' */
 /** @import { CallOptions, Transport } from './transport.js' */
@@ -8,9 +10,13 @@ import { path } from './address.js';
 
 /** @typedef {{ timeout?: number, signal?: AbortSignal }} SendOptions `timeout` is 30,000 ms by default. */
 
+/** Each holds a connection until its reply, and a node accepts 512 from one address. */
+const MESSAGES_MAX = 256;
+
 /** Connected programs, and messages to them. */
 export class Components {
   #transport;
+  #slots = new Slots(MESSAGES_MAX);
 
   /** @param {Transport} transport */
   constructor(transport) {
@@ -88,12 +94,10 @@ export class Components {
    */
   #ask(target, body, { timeout = 30_000, signal } = {}) {
     checkTimeout(timeout);
-    return this.#transport.call('POST', target, {
-      body,
-      query: { timeout },
-      wait: timeout,
-      once: true,
-      signal,
-    });
+    signal?.throwIfAborted();
+    // The caller may change the payload while the message waits for its turn.
+    const encoded = { body: toJson(body), headers: { 'content-type': 'application/json' } };
+    const request = { ...encoded, query: { timeout }, wait: timeout, once: true, signal };
+    return this.#slots.run(() => this.#transport.call('POST', target, request), signal);
   }
 }

@@ -264,7 +264,7 @@ export class Transport {
 }
 
 /** @param {unknown} body */
-function toJson(body) {
+export function toJson(body) {
   try {
     return writeJson(body);
   } catch (error) {

@@ -24,6 +24,8 @@ export async function fakeNode(t, ...answers) {
     const count = requests.push(request);
     request.resume().on('end', () => answers[Math.min(count, answers.length) - 1](response, request));
   });
+  // A real node keeps idle connections this long, and the client relies on that.
+  server.keepAliveTimeout = 120_000;
   return { ...(await listen(t, server)), requests };
 }
 

@@ -5,10 +5,6 @@ export type SendOptions = {
     timeout?: number;
     signal?: AbortSignal;
 };
-/** @import { ReadOptions } from './polling.js' */
-/** @import { CallOptions, Transport } from './transport.js' */
-/** @import { Component, Reply } from './wire.js' */
-/** @typedef {{ timeout?: number, signal?: AbortSignal }} SendOptions `timeout` is 30,000 ms by default. */
 /** Connected programs, and messages to them. */
 export declare class Components {
     #private;

@@ -104,3 +104,5 @@ export declare class Transport {
      */
     open(position: number, request: Request, signal: AbortSignal): Promise<import("../platform/index.js").HttpResponse>;
 }
+/** @param {unknown} body */
+export declare function toJson(body: unknown): string | undefined;

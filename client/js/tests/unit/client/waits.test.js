@@ -19,3 +19,20 @@ describe('waits that share a call', BOUNDED, () => {
     await eventually(() => shared.socket.destroyed);
   });
 });
+
+describe('waits for replies', BOUNDED, () => {
+  it('600 messages leave connections for other clients, and do not delay other calls', async (t) => {
+    const held = [];
+    const reply = json({ payload: 'ok', items: [] });
+    let receive = (response) => held.push(response);
+    const node = await fakeNode(t, (response, { method }) => (method === 'GET' ? reply : receive)(response));
+    const { components } = new Client({ url: node.url, attemptTimeout: 600_000 });
+    const replies = Array.from({ length: 600 }, () => components.send('a', 'b', null, { timeout: 600_000 }));
+    await eventually(() => held.length >= 256);
+    assert.deepEqual(await components.list(), []);
+    assert.equal(held.length, 256);
+    receive = reply;
+    held.forEach(reply);
+    assert.deepEqual(await Promise.all(replies), Array(600).fill('ok'));
+  });
+});

@@ -9,7 +9,7 @@ from .._core.connection import Call
 from .._core.modes import Api, Mode, operation
 from .._core.nodes import path
 from .._errors import OrcError
-from .._values import Duration, milliseconds, seconds
+from .._values import Duration, json_bytes, milliseconds, seconds
 from ..views import Reply
 
 
@@ -19,7 +19,7 @@ class Messages(Api[Mode]):
     @operation
     async def send(self, component: str, type: str, payload: Any = None, *, timeout: Duration = 30) -> Any:
         """Returns the reply of a connected component. If the reply is an error, raises `OrcError` with its code."""
-        reply = await self._connection.call(_ask(path("/components/{}/messages", component), type, payload, timeout))
+        reply = await self._ask(path("/components/{}/messages", component), type, payload, timeout)
         if error := reply.get("error"):
             detail = f"{component} answered: {error['message']}"
             raise OrcError(error["code"], detail, retryable=bool(error.get("retryable")))
@@ -28,7 +28,7 @@ class Messages(Api[Mode]):
     @operation
     async def broadcast(self, type: str, payload: Any = None, *, timeout: Duration = 30) -> Sequence[Reply]:
         """Returns the replies of all connected components."""
-        replies = await self._connection.call(_ask("/components/broadcast", type, payload, timeout))
+        replies = await self._ask("/components/broadcast", type, payload, timeout)
         return [Reply.parse(reply) for reply in replies["responses"]]
 
     @operation
@@ -49,7 +49,8 @@ class Messages(Api[Mode]):
         queued = await self._connection.post("/components/broadcast", body, idempotency_key)
         return [message["messageId"] for message in queued["messages"]]
 
-
-def _ask(target: str, type: str, payload: Any, timeout: Duration) -> Call:
-    body, query = {"type": type, "payload": payload}, {"timeout": milliseconds(timeout)}
-    return Call("POST", target, body, query, wait=seconds(timeout), once=True)
+    async def _ask(self, target: str, type: str, payload: Any, timeout: Duration) -> Any:
+        body = json_bytes({"type": type, "payload": payload}, self._connection.encoder)
+        call = Call("POST", target, body, {"timeout": milliseconds(timeout)}, wait=seconds(timeout), once=True)
+        async with self._connection.waits.messages:
+            return await self._connection.call(call)

@@ -17,6 +17,8 @@ LONG_POLL_MAX = 20.0
 LONG_POLLS_MAX = 4
 READS_MAX = 6
 IDS_MAX = 10_000
+# Each message holds a connection until its reply, and a node accepts 512 from one address.
+MESSAGES_MAX = 256
 # How long a node holds the shared call of each lane. The short lane covers the ids that the long one lacks.
 HOLD = {"long": 5.0, "short": 0.1}
 # Limits how many ids a node must look up in a second.
@@ -32,6 +34,7 @@ class Waits:
     """The waits of one client in one process. Several threads may use it."""
 
     def __init__(self, driver: Driver, long_poll: LongPoll) -> None:
+        self.messages = driver.semaphore(MESSAGES_MAX)
         self._driver = driver
         self._long_poll = long_poll
         self._long_polls = threading.Semaphore(LONG_POLLS_MAX)
