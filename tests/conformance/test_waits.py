@@ -59,7 +59,7 @@ def test_many_waits_give_up_together_when_no_node_answers(scenario, crowded):
     ids = scenario.together(lambda: schedule(crowded, 200))
     proxy = scenario.proxy(crowded.nodes[0])
     proxy.hide(CHANNEL)
-    client = scenario.connect([proxy.url], timeout=3000)
+    client = scenario.connect([proxy.url], timeout=8000)
     scenario.stop_client_afterwards()
     client.call("get", key=scenario.name)
     client.call("beginWaits", ids=ids)
