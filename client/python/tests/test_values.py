@@ -22,7 +22,7 @@ class Deploy:
 @dataclass
 class Rollback:
     service: str
-    to: int
+    to: int = 0
 
 
 class Plain(BaseModel):
@@ -53,7 +53,10 @@ DRY = Aliased(dry_run=True, zones=["a"])
         (Union[Deploy, Rollback], Rollback("api", 3)),
         (Union[Deploy, Rollback], Deploy("api")),
         (Union[list[Deploy], list[Rollback]], [Rollback("api", 3)]),
+        (Union[Rollback, Deploy], Deploy("api")),
+        (Union[list[Rollback], list[Deploy]], [Deploy("api")]),
         (Union[Plain, Aliased], DRY),
+        (Union[Aliased, Plain], Plain(size=1)),
         (Union[float, int], 2**60 + 1),
         (Aliased, DRY),
         (Computed, Computed(size=2)),
@@ -69,6 +72,10 @@ def test_a_value_arrives_as_it_was_sent(annotation, value):
 def test_workflows_see_aliases_and_computed_fields():
     written = [{"size": 0, "dryRun": True, "zone": "a"}, {"size": 2, "twiceTheSize": 4}]
     assert json.loads(encode_json([DRY, Computed(size=2)])) == written
+
+
+def test_a_class_with_defaults_comes_before_a_later_dict():
+    assert convert(Union[Rollback, dict], {"service": "api"}) == Rollback("api")
 
 
 def test_a_union_tolerates_a_field_that_no_member_has():
@@ -124,6 +131,10 @@ def test_a_method_gets_its_instance_and_the_payload():
     assert Service("b").ask.apply(1, None) == Service("b").ask(1) == ("b", 1)
     with pytest.raises(TypeError, match="take it from an instance"):
         Worker([Service.go])
+
+
+def test_a_function_outside_a_class_may_call_its_payload_cls():
+    assert task("label")(lambda cls: cls).apply("cat", Context()) == "cat"
 
 
 @task("decorated", retries=2)

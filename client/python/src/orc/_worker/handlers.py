@@ -187,9 +187,11 @@ class MessageHandler(Handler[P, R]):
 
 
 def _is_method(function: Callable[..., Any]) -> bool:
-    """A decorator runs before the class exists, so only the name of the first parameter tells."""
+    """A decorator runs before the class exists, so only the names of the function and its first parameter tell."""
     inner = inspect.unwrap(function, stop=inspect.ismethod)
-    return inspect.isfunction(inner) and inner.__code__.co_varnames[:1] in (("self",), ("cls",))
+    scope = getattr(inner, "__qualname__", "").rpartition(".")[0]
+    is_in_class = bool(scope) and not scope.endswith(">")
+    return is_in_class and inspect.isfunction(inner) and inner.__code__.co_varnames[:1] in (("self",), ("cls",))
 
 
 def _given_parameters(function: Callable[..., Any], count_max: int) -> list[inspect.Parameter] | None:

@@ -173,16 +173,20 @@ def _parsed(parse: Callable[[Any], Any], expected: str, *kinds: type) -> Convert
 
 def _best_fitting(options: list[Converter]) -> Converter:
     def convert(value: Any, place: str) -> Any:
-        reasons, results = [], []
+        reasons = []
+        results: list[tuple[tuple[int, bool, int], Any]] = []
         for option in options:
             try:
                 result = option(value, place)
             except (ValueError, TypeError) as error:
                 reasons.append(str(error))
                 continue
-            if not (count := _loss_count(value, result)):
+            # A fallback such as `dict` needs no defaults, but must not displace an earlier class for that reason.
+            is_fallback = any(not loss for (loss, _, _), _ in results) and result == value
+            distance = _loss_count(value, result), is_fallback, _default_count(value, result)
+            if not any(distance):
                 return result
-            results.append((count, result))
+            results.append((distance, result))
         if not results:
             raise ValueError("; or ".join(reasons))
         return min(results, key=lambda each: each[0])[1]
@@ -211,6 +215,22 @@ def _loss_count(value: Any, result: Any) -> int:
     elif any(type(key) is not str for key in result):
         result = dict(zip(value, result.values()))
     return sum(_loss_count(each, result[name]) if name in result else 1 for name, each in value.items())
+
+
+def _default_count(value: Any, result: Any) -> int:
+    """Counts the fields that a conversion has added to a JSON value."""
+    if value is result:
+        return 0
+    if isinstance(value, list) and isinstance(result, (list, tuple)):
+        return sum(map(_default_count, value, result))
+    if not isinstance(value, dict):
+        return 0
+    if isinstance(result, dict):
+        return sum(_default_count(value.get(name), each) for name, each in result.items())
+    if dataclasses.is_dataclass(result):
+        names = [field.name for field in dataclasses.fields(result)]
+        return sum(_default_count(value[name], getattr(result, name, None)) if name in value else 1 for name in names)
+    return len(type(result).model_fields.keys() - result.model_fields_set) if hasattr(result, "model_dump") else 0
 
 
 def _choice(choices: list[tuple[Any, Any]]) -> Converter:
