@@ -61,7 +61,8 @@ const RESERVED_PACKAGES: [(&str, &[&str]); 13] = [
     ("openraft", &["raft"]),
     // The tests of `node` search stored rows for secrets, and make faulty certificates.
     ("rocksdb", &["raft", "node"]),
-    ("bincode", &["raft"]),
+    // The tests of `domain` replay encoded logs.
+    ("bincode", &["raft", "domain"]),
     ("actix", &["actors"]),
     ("cel", &["workflow"]),
     ("croner", &["workflow"]),
@@ -165,7 +166,8 @@ fn the_domain_cannot_differ_between_replicas() {
 
 #[test]
 fn bincode_is_named_only_in_the_codec() {
-    let elsewhere = rust_files().into_iter().filter(|file| file.path != "raft/src/codec.rs");
+    let codecs = ["raft/src/codec.rs", "domain/src/tests/recorded/codec.rs"];
+    let elsewhere = rust_files().into_iter().filter(|file| !codecs.contains(&file.path.as_str()));
     assert_none(&over(elsewhere, |file| rules::mentions(&source::code(&file.text), &["bincode"])));
 }
 
