@@ -28,6 +28,7 @@ mod random;
 mod random_runs;
 mod random_state;
 mod rate_limits;
+mod recorded;
 mod retries;
 mod rounds;
 mod runs;
@@ -44,6 +45,7 @@ use alloc::{format, string::ToString, sync::Arc, vec, vec::Vec};
 use core::time::Duration;
 use uuid::Uuid;
 
+use self::recorded::apply;
 use crate::*;
 
 pub(super) const ANN: &str = "ann";
