@@ -7,7 +7,7 @@ use std::{
 };
 
 use orc_domain::{
-    Block, Conclusion, Definition, EvalPoint, Job, OnFalse, Role, Run, Skip, StepDef, StepIx, StepKind,
+    Block, Conclusion, Definition, EvalPoint, OnFalse, Role, Run, Skip, StepDef, StepIx, StepKind,
     StepStatus, join_of,
 };
 use serde_json::{Map, Value, json};
@@ -15,6 +15,7 @@ use serde_json::{Map, Value, json};
 use super::{
     error::ExpressionError,
     scope::{RunAncestry, parsed},
+    source::list_of,
 };
 
 /// A run and the point in that run at which an expression is evaluated.
@@ -224,20 +225,16 @@ impl<'a> Frame<'a> {
     /// because a handler continues after a failure.
     pub(super) fn has_failed_need(&self, definition: &Definition) -> bool {
         let EvalPoint::Step(place) = self.point else { return false };
-        let Some(Role::Handler(job)) = self.run.parent.as_ref().map(|parent| parent.role) else {
+        if !self.is_handler() {
             return false;
-        };
+        }
         let step = &self.steps[usize::from(place)];
         let failed = || step.needs.iter().filter(|need| self.has_failed(**need));
         if step.runs_after_failure() || failed().next().is_none() {
             return false;
         }
         let source = parsed(&definition.source);
-        let is_of_block = job == Job::OnFailure && definition.handlers.on_failure != Some(self.run.block);
-        let listed = match is_of_block {
-            true => block_handler(&source, step),
-            false => source.get(job.name()).and_then(Value::as_array),
-        };
+        let listed = list_of(definition, &source, self.run.block).and_then(Value::as_array);
         let is_graph = listed.is_some_and(|steps| steps.iter().any(|step| step.get("needs").is_some()));
         is_graph || failed().any(|need| self.is_in_same_parallel_group(place, *need))
     }
@@ -268,18 +265,5 @@ impl<'a> Frame<'a> {
             | StepStatus::Waiting
             | StepStatus::Cancelled => false,
         }
-    }
-}
-
-/// Finds the `onFailure` list that contains `step` in a document.
-fn block_handler<'s>(source: &'s Value, step: &StepDef) -> Option<&'s Vec<Value>> {
-    let is_step = |written: &Value| written["id"] == *step.id || written["name"] == *step.name;
-    match source {
-        Value::Array(items) => items.iter().find_map(|item| block_handler(item, step)),
-        Value::Object(fields) => {
-            let own = source["onFailure"].as_array().filter(|steps| steps.iter().any(is_step));
-            own.or_else(|| fields.values().find_map(|field| block_handler(field, step)))
-        }
-        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => None,
     }
 }

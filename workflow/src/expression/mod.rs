@@ -22,6 +22,7 @@ mod prompt;
 mod rewrite;
 mod scope;
 mod secret;
+mod source;
 mod status;
 mod step;
 mod template;
