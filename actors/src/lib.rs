@@ -8,7 +8,6 @@ mod gauges;
 mod interfaces;
 mod options;
 mod orchestrator;
-mod planner;
 mod proposer;
 mod send_queue;
 mod state_manager;

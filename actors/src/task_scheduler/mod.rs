@@ -2,16 +2,18 @@
 //! in the state is due, and runs the schedule planner. It also reports stuck runs and tasks, which would
 //! indicate a bug.
 
+mod planner;
+
 use std::{sync::Arc, time::Duration};
 
 use actix::prelude::*;
 use orc_domain::{Command, Timestamp};
 use tokio::sync::watch;
 
+use self::planner::Planner;
 use crate::{
     gauges::{Gauges, count},
     interfaces::ReplicatedState,
-    planner::Planner,
     proposer::ProposerHandle,
     supervision::{LeadershipChanged, Ping, Stop},
 };
