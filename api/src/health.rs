@@ -33,8 +33,8 @@ pub struct HealthStatus {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct HealthCheck {
-    /// The name of the check: `leader`, `applyLag`, `diskLatency`, `diskSpace`, `memory`, `heartbeats`,
-    /// `nodes` (on the leader only), or an actor such as `workflowManager`.
+    /// The name of the check: `leader`, `applyLag`, `diskLatency`, `diskSpace`, `memory`, `jobs`,
+    /// `heartbeats`, `nodes` (on the leader only), or an actor such as `workflowManager`.
     pub name: String,
     /// Whether the check passed.
     pub status: HealthState,
@@ -44,7 +44,7 @@ pub struct HealthCheck {
     /// The maximum healthy value. For `diskSpace`, this is the minimum healthy value.
     #[serde(default)]
     pub limit: u64,
-    /// The unit of `measured` and `limit`: `ms`, `us`, `entries`, `bytes`, `components` or `nodes`.
+    /// The unit of `measured` and `limit`: `ms`, `us`, `entries`, `bytes`, `jobs`, `components` or `nodes`.
     #[serde(default)]
     pub unit: String,
     /// A one-sentence description of the result.

@@ -33,6 +33,7 @@ use std::{
 
 use orc_actors::{CoordinatorHandle, HealthHandle, NodeStatus, ProposerHandle, StateManagerHandle};
 use orc_domain::{ComponentId, Rules, Unavailable};
+use orc_runtime::jobs::Jobs;
 use tokio::sync::{Semaphore, watch as tokio_watch};
 
 pub use crate::cluster::vitals::answer as answer_about_vitals;
@@ -122,6 +123,7 @@ pub struct Actors {
     pub memory: tokio_watch::Receiver<Memory>,
     /// The newest version of the rules that this node supports.
     pub rules: Rules,
+    pub jobs: Jobs,
 }
 
 /// The phases of a node's life, in order.

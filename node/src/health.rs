@@ -1,4 +1,4 @@
-//! Periodic health checks of this node: leader, apply lag, disk, memory, actors, and sessions of components.
+//! Periodic health checks of this node: leader, apply lag, disk, memory, actors, jobs and sessions.
 
 use std::{
     sync::Arc,
@@ -7,6 +7,7 @@ use std::{
 
 use orc_actors::{HealthHandle, ProposerHandle};
 use orc_domain::{Command, HealthEvent, HealthReport, Json, Text};
+use orc_runtime::jobs::Jobs;
 use serde_json::json;
 use tokio::{
     sync::watch,
@@ -26,6 +27,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 pub struct Monitor {
     cluster: Cluster,
     actors: HealthHandle,
+    jobs: Jobs,
     disk: Disk,
     memory: watch::Receiver<Memory>,
     certificates: Option<Arc<Certificates>>,
@@ -53,10 +55,12 @@ impl Monitor {
         actors: HealthHandle,
         memory: watch::Receiver<Memory>,
         certificates: Option<Arc<Certificates>>,
+        jobs: Jobs,
     ) -> Arc<Monitor> {
         Arc::new(Monitor {
             cluster,
             actors,
+            jobs,
             disk: Disk::new(config.data_dir.clone(), config.disk),
             memory,
             certificates,
@@ -74,6 +78,7 @@ impl Monitor {
     /// Runs the checks until the node stops, and publishes the results to the cluster. The cluster
     /// configuration can change the interval or disable monitoring at any time.
     pub async fn run(self: Arc<Self>, proposer: ProposerHandle) {
+        self.update_jobs();
         let mut checked = Instant::now();
         loop {
             sleep(self.cluster.config().health_interval.min(POLL_INTERVAL)).await;
@@ -90,6 +95,17 @@ impl Monitor {
                 false => drop(self.reports.send_replace(Arc::default())),
             }
         }
+    }
+
+    /// Updates the check of the jobs alone. A monitor that panics in each round can still report itself this way.
+    fn update_jobs(&self) {
+        let jobs = checks::jobs(&self.jobs.health());
+        self.reports.send_modify(|report| {
+            if let Some(check) = Arc::make_mut(report).checks.iter_mut().find(|check| check.name == jobs.name)
+            {
+                *check = jobs;
+            }
+        });
     }
 
     /// Publishes the latest report as an event.
@@ -121,6 +137,7 @@ impl Monitor {
             checks::disk_latency(&probed, self.limits.sync),
             checks::disk_space(&probed),
             checks::memory(&self.memory.borrow()),
+            checks::jobs(&self.jobs.health()),
         ];
         found.extend(self.certificates.as_deref().map(Certificates::check));
         found.extend(self.postgres.borrow().clone());

@@ -4,6 +4,7 @@
 mod background_thread;
 mod dedicated;
 pub mod fail_point;
+pub mod jobs;
 pub mod net;
 mod permissions;
 mod proc;

@@ -44,18 +44,19 @@ impl Isolation {
         mut leadership: watch::Receiver<Leadership>,
         catch_up: impl Fn() -> F,
     ) {
-        while leadership.wait_for(|now| now.leader.is_none()).await.is_ok() {
-            if timeout(GRACE, leadership.wait_for(|now| now.leader.is_some()))
-                .await
-                .is_ok_and(|found| found.is_ok())
-            {
-                continue;
-            }
-            self.0.store(true, Ordering::Relaxed);
-            while !catch_up().await {
+        loop {
+            // This comes first, because the job may restart while the node is isolated.
+            while self.0.load(Ordering::Relaxed) && !catch_up().await {
                 sleep(RETRY_DELAY).await;
             }
             self.0.store(false, Ordering::Relaxed);
+            if leadership.wait_for(|now| now.leader.is_none()).await.is_err() {
+                return;
+            }
+            let has_leader = timeout(GRACE, leadership.wait_for(|now| now.leader.is_some()))
+                .await
+                .is_ok_and(|found| found.is_ok());
+            self.0.store(!has_leader, Ordering::Relaxed);
         }
     }
 }
@@ -65,6 +66,18 @@ mod tests {
     use orc_domain::NodeId;
 
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn an_isolation_ends_even_if_the_job_has_restarted() {
+        let isolation = Isolation(AtomicBool::new(true));
+        let (_sender, leadership) =
+            watch::channel(Leadership { leader: Some(NodeId(1)), ..Leadership::default() });
+        for is_current in [false, true] {
+            let job = isolation.follow(leadership.clone(), || std::future::ready(is_current));
+            assert!(timeout(GRACE, job).await.is_err());
+            assert_eq!(isolation.0.load(Ordering::Relaxed), !is_current);
+        }
+    }
 
     #[tokio::test(start_paused = true)]
     async fn tokens_are_refused_from_a_minute_without_a_leader_until_the_node_has_caught_up() {

@@ -217,6 +217,7 @@ impl Gateway {
 
     async fn reset_observed(&self) {
         let mut rows = self.cluster.watch_access();
+        rows.mark_changed();
         while rows.changed().await.is_ok() {
             if self.cluster.access_mode() != AccessMode::Observe {
                 self.authorizer.refusals.observed.lock().0.clear();

@@ -6,6 +6,7 @@ use std::time::Duration;
 use orc_actors::{ActorHealth, HealthReport, Heartbeats, NoAnswer};
 use orc_domain::NodeId;
 use orc_raft::{replica::Leadership, status::Progress};
+use orc_runtime::jobs::JobHealth;
 
 use crate::health::{
     disk::DiskProbe,
@@ -160,6 +161,15 @@ fn of_actor(actor: &ActorHealth, deadline: Duration) -> Check {
     }
 }
 
+/// Fails while a job has panicked recently. The message names every job that has ever panicked.
+pub fn jobs(found: &[JobHealth]) -> Check {
+    let failing = count(found.iter().filter(|job| job.is_failing).count());
+    let mut parts = vec![format!("{failing} of {} jobs panicked in the last minute", found.len())];
+    let panicked = found.iter().filter(|job| job.is_failing || job.restarts > 0);
+    parts.extend(panicked.map(|job| format!("{} started again {} times", job.name, job.restarts)));
+    Subject::new("jobs", 0, "jobs").at_most(failing, parts.join(", "))
+}
+
 /// Converts a name such as `WorkflowManager` to the spelling of the public API, `workflowManager`.
 fn camel_case(name: &str) -> String {
     let mut letters = name.chars();
@@ -255,6 +265,14 @@ mod tests {
         check(&heartbeats(&of(2, &["ann"])), true, Some(1), "1 of 2 components connected here are overdue");
         check(&heartbeats(&of(3, &["ann", "bob"])), false, Some(2), "1.0s: ann, bob");
         check(&heartbeats(&of(1, &["ann"])), false, Some(1), "ann");
+    }
+
+    #[test]
+    fn a_recovered_job_passes_the_check_and_is_still_named() {
+        let of = |restarts, is_failing| jobs(&[JobHealth { name: "backups", restarts, is_failing }]);
+        check(&of(0, false), true, Some(0), "0 of 1 jobs");
+        check(&of(2, true), false, Some(1), "backups started again 2 times");
+        check(&of(2, false), true, Some(0), "backups started again 2 times");
     }
 
     #[test]

@@ -8,6 +8,7 @@ use std::{
     time::Duration,
 };
 
+use orc_runtime::jobs::Jobs;
 use tokio::{sync::watch, time::sleep};
 
 /// The interval between measurements of free space. A node stops while some space is still free. On most
@@ -107,10 +108,10 @@ impl fmt::Display for DiskSpace {
 
 /// Measures the free space repeatedly until all receivers are dropped. The first measurement is done before
 /// the function returns. If a measurement fails, receivers keep the last value.
-pub async fn follow(folder: PathBuf, limits: DiskLimits) -> watch::Receiver<DiskSpace> {
+pub async fn follow(jobs: &Jobs, folder: PathBuf, limits: DiskLimits) -> watch::Receiver<DiskSpace> {
     let (sender, room) = watch::channel(DiskSpace::default());
     refresh(&sender, &folder, limits).await;
-    tokio::spawn(async move {
+    jobs.spawn("diskSpace", (sender, folder), move |(sender, folder)| async move {
         while !sender.is_closed() {
             sleep(POLL_INTERVAL).await;
             refresh(&sender, &folder, limits).await;
@@ -170,7 +171,7 @@ mod tests {
     #[tokio::test]
     async fn free_space_is_measured_before_the_folder_exists() {
         let folder = tempfile::tempdir().expect("a folder");
-        let room = *follow(folder.path().join("a/b"), DiskLimits::default()).await.borrow();
+        let room = *follow(&Jobs::default(), folder.path().join("a/b"), DiskLimits::default()).await.borrow();
         assert!(room.free > 0 && room.free <= room.total, "{room:?}");
     }
 

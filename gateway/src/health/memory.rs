@@ -3,6 +3,7 @@
 use std::{fmt, fs::read_to_string, path::Path, time::Duration};
 
 use orc_runtime::SIMULATED;
+use orc_runtime::jobs::Jobs;
 use orc_runtime::proc_bytes;
 use tokio::{sync::watch, time::sleep};
 
@@ -83,9 +84,9 @@ fn group_limit(mounts: &Path, line: &str) -> Option<u64> {
 
 /// Measures the memory use repeatedly until all receivers are dropped. The first measurement is done before
 /// the function returns.
-pub fn follow(max: u64) -> watch::Receiver<Memory> {
+pub fn follow(jobs: &Jobs, max: u64) -> watch::Receiver<Memory> {
     let (sender, memory) = watch::channel(Memory::of(max).measure());
-    tokio::spawn(async move {
+    jobs.spawn("memory", sender, |sender| async move {
         while !sender.is_closed() {
             sleep(POLL_INTERVAL).await;
             let before = *sender.borrow();

@@ -12,6 +12,7 @@ use hyper::{
 };
 use hyper_util::{rt::TokioIo, service::TowerToHyperService};
 use orc_runtime::{
+    jobs::Jobs,
     net::{TcpListener, TcpStream},
     tls::{Stream, starts_with_tls},
 };
@@ -69,12 +70,29 @@ pub struct ConnectionSettings {
 
 /// Accepts connections until the gateway closes, then waits until the open connections have ended. That wait
 /// is unbounded, so the caller must apply a timeout.
-pub async fn run(socket: TcpListener, gateway: Arc<Gateway>, settings: ConnectionSettings) {
+pub async fn run(socket: TcpListener, gateway: Arc<Gateway>, settings: ConnectionSettings, jobs: Jobs) {
     let slots = Slots::new(settings.total_max, settings.per_peer_max);
+    let listener =
+        Listener { socket: Arc::new(socket), gateway, settings: Arc::new(settings), slots: slots.clone() };
+    jobs.supervise("http", listener, accept).await;
+    slots.all_released().await;
+}
+
+/// The parts that survive a restart of the accept loop. The socket closes when the job ends.
+#[derive(Clone)]
+struct Listener {
+    socket: Arc<TcpListener>,
+    gateway: Arc<Gateway>,
+    settings: Arc<ConnectionSettings>,
+    slots: Arc<Slots>,
+}
+
+async fn accept(listener: Listener) {
+    let Listener { socket, gateway, settings, slots } = listener;
     let spare = Slots::new(SPARE_MAX, SPARE_MAX / 2);
     let refusals = Arc::new(Semaphore::new(SPARE_MAX));
     let service = TowerToHyperService::new(warp::service(everything(gateway.clone())));
-    let (settings, mut acceptor) = (Arc::new(settings), Acceptor::default());
+    let mut acceptor = Acceptor::default();
     let mut closing = pin!(gateway.closed());
     loop {
         let (stream, peer) = tokio::select! {
@@ -98,8 +116,6 @@ pub async fn run(socket: TcpListener, gateway: Arc<Gateway>, settings: Connectio
         let connection = Connection { stream, peer, slot, settings: settings.clone() };
         tokio::spawn(connection.serve(service.clone(), gateway.closed()));
     }
-    drop(socket);
-    slots.all_released().await;
 }
 
 struct Connection {

@@ -124,6 +124,7 @@ pub static PAGES: &[(&str, &str)] = pages![
     "internals/decisions/049-a-removal-moves-the-files-first.md",
     "internals/decisions/050-secrets-are-hidden-before-a-cut.md",
     "internals/decisions/051-agents-share-a-home-and-the-leader-guards-prompts.md",
+    "internals/decisions/052-background-loops-are-supervised-jobs.md",
     "internals/decisions/053-many-waits-share-two-calls.md",
     "internals/decisions/README.md",
     "internals/javascript-api.md",

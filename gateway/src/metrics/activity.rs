@@ -78,8 +78,11 @@ impl ActivityCounts {
         self.components.get(component).copied().unwrap_or_default()
     }
 
+    /// Only the first call counts, so that a restart of the job hides no activity.
     pub(super) fn begin(&mut self, now: Timestamp) {
-        self.since = now;
+        if self.since == Timestamp::default() {
+            self.since = now;
+        }
     }
 
     pub(super) fn run_ended(&mut self, at: Timestamp, status: RunStatus) {

@@ -207,6 +207,10 @@ impl Metrics {
             gauges.memory_limit.set(number(memory.limit));
         }
         gauges.set_health(&gateway.health());
+        for job in gateway.actors.get().map(|actors| actors.jobs.health()).unwrap_or_default() {
+            let counter = self.job_restarts.with_label_values(&[job.name]);
+            counter.inc_by(job.restarts.saturating_sub(counter.get()));
+        }
         gauges.applied.set(number(progress.applied));
         if let Some(committed) = progress.committed {
             gauges.commit.set(number(committed));

@@ -25,7 +25,7 @@ use std::{
     time::Duration,
 };
 
-use orc_domain::ComponentId;
+use orc_domain::{ComponentId, NodeId};
 use orc_raft::replica::Leadership;
 use prometheus::{Histogram, HistogramVec, IntCounter, IntCounterVec, IntGaugeVec, Registry};
 use tokio::sync::{Mutex, watch};
@@ -48,8 +48,11 @@ pub struct Metrics {
     sse_clients: Arc<AtomicI64>,
     replies: HistogramVec,
     leader_changes: IntCounter,
+    /// The leader and term that were counted last.
+    counted_leader: parking_lot::Mutex<Option<(NodeId, u64)>>,
     access_refused: IntCounterVec,
     tls_ends: IntGaugeVec,
+    job_restarts: IntCounterVec,
     event_counters: EventCounters,
     gauges: Gauges,
     /// Prevents concurrent scrapes, because each scrape clears and refills the labelled gauges.
@@ -98,6 +101,8 @@ impl Metrics {
             "Unix time at which the HTTPS certificate expires.",
             &["source"],
         );
+        let job_restarts =
+            make.counters("orc_job_restarts_total", "Restarts of a job after a panic.", &["name"]);
         let (event_counters, gauges) = (EventCounters::new(&make, actions.clone()), Gauges::new(&make));
         let artifacts = artifacts::ArtifactMetrics::new(&make);
         let postgres = postgres::PostgresMetrics::new(&make);
@@ -115,8 +120,10 @@ impl Metrics {
             sse_clients: Arc::default(),
             replies,
             leader_changes,
+            counted_leader: parking_lot::Mutex::default(),
             access_refused,
             tls_ends,
+            job_restarts,
             event_counters,
             gauges,
             scrape: Mutex::new(()),
@@ -181,11 +188,11 @@ impl Metrics {
 
     /// Counts the leader changes that this node observes.
     pub async fn follow_leadership(self: Arc<Self>, mut leadership: watch::Receiver<Leadership>) {
-        let mut known = None;
         loop {
             let seen = *leadership.borrow_and_update();
-            if seen.leader.is_some() && known != Some((seen.leader, seen.term)) {
-                known = Some((seen.leader, seen.term));
+            if let Some(leader) = seen.leader.map(|node| (node, seen.term))
+                && self.counted_leader.lock().replace(leader) != Some(leader)
+            {
                 self.leader_changes.inc();
             }
             if leadership.changed().await.is_err() {

@@ -84,6 +84,8 @@ impl Drop for EndWaiter {
 
 /// Wakes waiting calls as events arrive, until the node stops.
 pub async fn follow(gateway: Arc<Gateway>, mut events: broadcast::Receiver<Arc<[Arc<Recorded>]>>) {
+    // After a restart, the events of the pause are missing.
+    gateway.waiters.wake_all();
     loop {
         match events.recv().await {
             Ok(batch) if batch.is_empty() => gateway.waiters.wake_all(),

@@ -12,6 +12,7 @@ use std::{
     time::Duration,
 };
 
+use orc_runtime::jobs::Jobs;
 use parking_lot::Mutex;
 use tokio::{
     sync::{oneshot, watch},
@@ -23,7 +24,7 @@ use crate::task_logs::{
     index::Index,
     merge::{Source, merge},
     read,
-    writer::{LogWriter, WriteCommand},
+    writer::{JOB, LogWriter, WriteCommand},
 };
 
 /// The write queue limits both the number of batches and their total size in bytes.
@@ -52,20 +53,21 @@ impl LogStore {
     ///
     /// # Errors
     /// Fails if the folder cannot be read or the thread cannot be started.
-    pub fn open(folder: PathBuf, limits: LogLimits) -> io::Result<Arc<LogStore>> {
+    pub fn open(folder: PathBuf, limits: LogLimits, jobs: &Jobs) -> io::Result<Arc<LogStore>> {
         let index = Arc::new(Mutex::new(Index::open(&folder)?));
         let queued = Arc::new(AtomicUsize::new(0));
         let (commands, given) = sync_channel(QUEUE_MAX);
         let (grown, growth) = watch::channel(());
-        let writer = LogWriter {
+        let mut writer = LogWriter {
             folder: folder.clone(),
             limits,
             index: index.clone(),
             queued: queued.clone(),
             grown,
             failing: false,
+            charged: 0,
         };
-        std::thread::Builder::new().name("logs".to_owned()).spawn(move || writer.run(&given))?;
+        jobs.spawn_thread(JOB, move || writer.run(&given))?;
         Ok(Arc::new(LogStore { folder, index, commands, queued, grown: growth }))
     }
 

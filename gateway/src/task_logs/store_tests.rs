@@ -16,7 +16,7 @@ fn limits(owner_bytes: u64, total_bytes: u64) -> LogLimits {
 }
 
 fn store(folder: &TempDir, limits: LogLimits) -> Arc<LogStore> {
-    LogStore::open(folder.path().join("logs"), limits).expect("a folder")
+    LogStore::open(folder.path().join("logs"), limits, &Jobs::default()).expect("a folder")
 }
 
 fn record(at: u64, step: StepIx, text: &str) -> Record {
@@ -232,7 +232,8 @@ async fn a_follower_of_a_cut_or_deleted_log_waits_for_the_next_line() {
         let folder = tempfile::tempdir().expect("a folder");
         let path = folder.path().join(format!("{RUN}.0.0.log"));
         std::fs::write(&path, br#"{"at":9,"att"#).expect("written");
-        let store = LogStore::open(folder.path().to_owned(), LogLimits::default()).expect("a folder");
+        let store = LogStore::open(folder.path().to_owned(), LogLimits::default(), &Jobs::default())
+            .expect("a folder");
         if deleted {
             std::fs::remove_file(&path).expect("deleted");
         }

@@ -14,6 +14,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use orc_runtime::jobs::panic_if_requested;
 use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
 
@@ -22,6 +23,7 @@ use crate::task_logs::{
     index::{Index, LogFile, now_ms},
 };
 
+pub(super) const JOB: &str = "taskLogs";
 /// Interval between searches for expired logs.
 const SWEEP: Duration = Duration::from_secs(60);
 /// The maximum number of commands to process before readers are notified.
@@ -46,11 +48,17 @@ pub(super) struct LogWriter {
     pub(super) grown: watch::Sender<()>,
     /// Whether the last write failed. Repeated failures are logged only once.
     pub(super) failing: bool,
+    /// The bytes of the queue that belong to the batch being written.
+    pub(super) charged: usize,
 }
 
 impl LogWriter {
-    /// Processes commands until all senders are dropped.
-    pub(super) fn run(mut self, commands: &Receiver<WriteCommand>) {
+    /// Processes commands until all senders are dropped. A panic loses only the batch being written.
+    pub(super) fn run(&mut self, commands: &Receiver<WriteCommand>) {
+        if self.charged > 0 {
+            self.release();
+            self.grown.send_replace(());
+        }
         self.sweep(now_ms());
         let mut swept = Instant::now();
         loop {
@@ -63,8 +71,10 @@ impl LogWriter {
             for command in burst {
                 match command {
                     WriteCommand::Append(batch, bytes) => {
+                        self.charged = bytes;
+                        panic_if_requested(JOB);
                         let appended = self.append(&batch);
-                        self.queued.fetch_sub(bytes, Ordering::AcqRel);
+                        self.release();
                         self.log_failure(batch.owner, appended);
                     }
                     WriteCommand::Flush(notify) => {
@@ -79,6 +89,10 @@ impl LogWriter {
                 swept = Instant::now();
             }
         }
+    }
+
+    fn release(&mut self) {
+        self.queued.fetch_sub(std::mem::take(&mut self.charged), Ordering::AcqRel);
     }
 
     fn log_failure(&mut self, owner: Owner, appended: io::Result<()>) {

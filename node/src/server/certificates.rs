@@ -37,7 +37,7 @@ pub struct Certificates {
 
 enum Source {
     Issued { trust: Trust, names: Vec<String> },
-    Files { files: CertificateFiles, first: Content },
+    Files { files: CertificateFiles, used: watch::Sender<Content> },
 }
 
 #[derive(Clone, PartialEq, Eq)]
@@ -81,7 +81,7 @@ impl Certificates {
                 let first = read(files).await?;
                 (
                     HttpCertificate::from_pem(&first.chain, &first.key)?,
-                    Source::Files { files: files.clone(), first },
+                    Source::Files { files: files.clone(), used: watch::Sender::new(first) },
                 )
             }
         };
@@ -102,7 +102,7 @@ impl Certificates {
     pub async fn run(self: Arc<Self>, metrics: Arc<Metrics>) {
         match &self.source {
             Source::Issued { trust, names } => self.issue_daily(trust, names, &metrics).await,
-            Source::Files { files, first } => self.follow_files(files, first.clone(), &metrics).await,
+            Source::Files { files, used } => self.follow_files(files, used, &metrics).await,
         }
     }
 
@@ -120,22 +120,22 @@ impl Certificates {
     }
 
     /// Uses new content only after reading it twice, because the first half of a chain is a valid file too.
-    async fn follow_files(&self, files: &CertificateFiles, mut used: Content, metrics: &Metrics) {
-        let mut seen = used.clone();
+    async fn follow_files(&self, files: &CertificateFiles, used: &watch::Sender<Content>, metrics: &Metrics) {
+        let mut seen = used.borrow().clone();
         loop {
             metrics.certificate_ends("file", self.ends_seconds());
             sleep(POLL_INTERVAL).await;
             match read(files).await {
                 Err(error) => self.report(Err(error)),
                 Ok(content) if content != seen => seen = content,
-                Ok(content) if content == used => self.report(Ok(())),
+                Ok(content) if content == *used.borrow() => self.report(Ok(())),
                 Ok(content) => {
                     let parsed =
                         HttpCertificate::from_pem(&content.chain, &content.key).map_err(ServerError::from);
                     let installed = parsed.and_then(|certificate| self.install(certificate));
                     if installed.is_ok() {
                         info!(file = %files.chain.display(), "loaded a new certificate");
-                        used = content;
+                        used.send_replace(content);
                     }
                     self.report(installed);
                 }

@@ -10,7 +10,8 @@ use orc_integrations::{
     source::{Events, Ids, Listing, Recorded, Run, Source, Stopped},
 };
 use orc_raft::store::EventsError;
-use tokio::{task::JoinHandle, time::sleep};
+use orc_runtime::jobs::Jobs;
+use tokio::time::sleep;
 
 use crate::{config::ServerConfig, health::Monitor};
 
@@ -18,28 +19,21 @@ use crate::{config::ServerConfig, health::Monitor};
 const MEASURE_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Starts the exporters that the settings ask for.
-pub(super) fn start(
-    config: &ServerConfig,
-    gateway: &Arc<Gateway>,
-    monitor: &Arc<Monitor>,
-) -> Vec<JoinHandle<()>> {
-    let mut tasks = Vec::new();
+pub(super) fn start(jobs: &Jobs, config: &ServerConfig, gateway: &Arc<Gateway>, monitor: &Arc<Monitor>) {
     if let Some(database) = config.postgres.clone() {
-        let (source, monitor) = (NodeSource(gateway.clone()), monitor.clone());
-        tasks.push(tokio::spawn(async move {
-            let projection = Projection::new(database);
+        // The projection survives a restart of the job, because its counts must not fall below the metrics.
+        let context = (Arc::new(Projection::new(database)), NodeSource(gateway.clone()), monitor.clone());
+        jobs.spawn("postgres", context, |(projection, source, monitor)| async move {
             let project = while_leader(&source.0, |term| projection.run(&source, term));
             tokio::join!(project, measure_projection(&projection, &source, &monitor));
-        }));
+        });
     }
     if let Some(settings) = config.otlp.clone() {
-        let source = NodeSource(gateway.clone());
-        tasks.push(tokio::spawn(async move {
+        jobs.spawn("otlp", (NodeSource(gateway.clone()), settings), |(source, settings)| async move {
             let report = |progress| count_traces(&source.0, progress);
             while_leader(&source.0, |_| otlp::export(source.clone(), settings.clone(), report)).await;
-        }));
+        });
     }
-    tasks
 }
 
 /// Runs `export` for each term in which this node leads, and drops it when the leadership ends.

@@ -9,6 +9,7 @@ use std::{
 use orc_domain::AccessMode;
 use orc_gateway::access::redeem;
 use orc_raft::store::{create_folder, replace_file};
+use orc_runtime::jobs::Jobs;
 use orc_runtime::tls::{ClusterKey, KEY_FILE, KeySource, Trust};
 
 use super::{ServerError, with_file};
@@ -78,23 +79,21 @@ impl LocalKey {
         LocalKey { path: config.data_dir.join("local.key"), fields, names_authority }
     }
 
-    /// Writes the file. The returned future rewrites it whenever the cluster key changes.
-    pub async fn publish(
-        self,
-        trust: Option<&Trust>,
-    ) -> Result<impl Future<Output = ()> + use<>, ServerError> {
+    /// Writes the file, and starts the job that rewrites it whenever the cluster key changes.
+    pub async fn publish(self, trust: Option<&Trust>, jobs: &Jobs) -> Result<(), ServerError> {
         let trust = trust.filter(|_| self.names_authority);
         let changes = trust.map(Trust::changes);
         self.write(trust.map(Trust::key)).await?;
-        Ok(async move {
-            let Some(mut changes) = changes else { return };
+        let Some(changes) = changes else { return Ok(()) };
+        jobs.spawn("localKey", (Arc::new(self), changes), |(file, mut changes)| async move {
             while changes.changed().await.is_ok() {
                 let key = changes.borrow_and_update().clone();
-                if let Err(error) = self.write(Some(key)).await {
+                if let Err(error) = file.write(Some(key)).await {
                     tracing::warn!(%error, "the local key still names the previous authority");
                 }
             }
-        })
+        });
+        Ok(())
     }
 
     async fn write(&self, key: Option<Arc<ClusterKey>>) -> Result<(), ServerError> {

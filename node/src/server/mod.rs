@@ -9,6 +9,7 @@ mod error;
 #[cfg(feature = "integrations")]
 mod exporters;
 mod file_limit;
+mod jobs;
 mod keys;
 mod replica_adapter;
 mod retention;
@@ -21,7 +22,7 @@ use orc_actors::{Handles, Options, Orchestrator, ReplyListener};
 use orc_domain::{AccessMode, ClusterConfig};
 use orc_raft::identity::Identity;
 use orc_raft::replica::{Limits, Mode, Replica, ReplicaOptions, StartFailure, Timings};
-use orc_runtime::{DedicatedRuntime, net::TcpListener};
+use orc_runtime::{DedicatedRuntime, jobs::Jobs, net::TcpListener};
 use tokio::{
     sync::watch,
     task::JoinHandle,
@@ -35,7 +36,7 @@ pub use error::ServerError;
 use crate::config::{ServerConfig, Start};
 use crate::health::Monitor;
 use keys::LocalKey;
-use orc_gateway::artifacts::{self, ArtifactStore};
+use orc_gateway::artifacts::ArtifactStore;
 use orc_gateway::dashboard::Files;
 use orc_gateway::health::{DiskSpace, Stage, follow_memory, watch_disk_space};
 use orc_gateway::listen::Encryption;
@@ -43,9 +44,7 @@ use orc_gateway::metrics::Metrics;
 use orc_gateway::replica::Cluster;
 use orc_gateway::settings::{PublicUrl, Secrets};
 use orc_gateway::task_logs::{self, LogStore};
-use orc_gateway::{
-    Actors, BodyLimits, Gateway, GatewaySettings, Phase, follow_events, follow_triggers, listen, starting,
-};
+use orc_gateway::{Actors, BodyLimits, Gateway, GatewaySettings, Phase, listen, starting};
 use replica_adapter::ReplicaAdapter;
 
 /// How long a stopping node waits for open connections after its pending writes are answered. A stalled
@@ -87,7 +86,8 @@ async fn run_with(
     let bound = socket.local_addr().unwrap_or(address);
     let http_addr = advertised_address(&config, bound);
     backups::remove_unfinished(&config.data_dir, config.node_id).await;
-    let room = watch_disk_space(config.data_dir.clone(), config.disk).await;
+    let jobs = Jobs::default();
+    let room = watch_disk_space(&jobs, config.data_dir.clone(), config.disk).await;
     check_disk_space(&config, *room.borrow())?;
     let mut disk_full = std::pin::pin!(disk_full(&config, room.clone()));
     let is_first_start = matches!(Identity::read(&config.data_dir), Ok(None));
@@ -109,6 +109,7 @@ async fn run_with(
     let certificates = Certificates::open(&config, trust.as_ref()).await?;
     let encryption = certificates::encryption(&config, certificates.as_deref());
     let mut options = replica_options(&config, http_addr.clone(), room.clone());
+    options.jobs = jobs.clone();
     (options.trust, options.founds_with_access) = (trust, pending_mode == Some(AccessMode::On));
     let replica = tokio::select! {
         started = consensus.run(Replica::start(options)) => started.map_err(consensus_failed)?.map_err(ServerError::Replica)?,
@@ -116,13 +117,13 @@ async fn run_with(
         full = &mut disk_full => return Err(full),
         () = &mut shutdown => return Ok(()),
     };
-    let logs = open_logs(&config).await?;
+    let logs = open_logs(&config, jobs.clone()).await?;
     let artifacts = open_artifacts(&config, room.clone()).await?;
     let excluded = replica.excluded();
     let public_url =
         config.public_url.clone().unwrap_or_else(|| PublicUrl::of_node(&http_addr, encryption.is_offered()));
-    let parts = Parts { replica, socket, room, logs, artifacts, certificates, public_url };
-    let mut node = Node::start(&config, secrets, parts)?;
+    let parts = Parts { replica, socket, room, logs, artifacts, certificates, public_url, jobs };
+    let node = Node::start(&config, secrets, parts)?;
     let url = format!("{}://{http_addr}", if encryption.is_offered() { "https" } else { "http" });
     let ready = async {
         node.announce(&config, is_first_start, bound, &url).await?;
@@ -172,10 +173,10 @@ async fn disk_full(config: &ServerConfig, mut room: watch::Receiver<DiskSpace>) 
 }
 
 /// Opens the store of task logs on a blocking thread, since an old folder may have many files.
-async fn open_logs(config: &ServerConfig) -> Result<Arc<LogStore>, ServerError> {
+async fn open_logs(config: &ServerConfig, jobs: Jobs) -> Result<Arc<LogStore>, ServerError> {
     let (folder, limits) = (task_logs::folder(&config.data_dir), config.task_logs);
     let failed = |source| ServerError::Logs { folder: task_logs::folder(&config.data_dir), source };
-    let opened = orc_runtime::blocking(move || LogStore::open(folder, limits)).await;
+    let opened = orc_runtime::blocking(move || LogStore::open(folder, limits, &jobs)).await;
     opened.unwrap_or_else(|error| Err(std::io::Error::other(error))).map_err(failed)
 }
 
@@ -259,6 +260,7 @@ struct Parts {
     artifacts: ArtifactStore,
     certificates: Option<Arc<Certificates>>,
     public_url: PublicUrl,
+    jobs: Jobs,
 }
 
 struct Node {
@@ -266,12 +268,12 @@ struct Node {
     handles: Handles,
     monitor: Arc<Monitor>,
     http: JoinHandle<()>,
-    background_tasks: Vec<JoinHandle<()>>,
+    jobs: Jobs,
 }
 
 impl Node {
     fn start(config: &ServerConfig, secrets: Secrets, parts: Parts) -> Result<Node, ServerError> {
-        let Parts { replica, socket, room, logs, artifacts, certificates, public_url } = parts;
+        let Parts { replica, socket, room, logs, artifacts, certificates, public_url, jobs } = parts;
         let cluster = Cluster::new(replica.clone());
         let metrics = Arc::new(Metrics::new(config.data_dir.clone()));
         let settings = gateway_settings(config, secrets.clone(), public_url);
@@ -287,30 +289,22 @@ impl Node {
             trusted_proxies: config.trusted_proxies.clone(),
             encryption: certificates::encryption(config, certificates.as_deref()),
         };
-        let mut background_tasks = vec![
-            tokio::spawn(orc_gateway::access::supervise(gateway.clone())),
-            tokio::spawn(orc_gateway::secrets::follow(gateway.clone())),
-            tokio::spawn(artifacts::run(gateway.clone())),
-            tokio::spawn(follow_events(gateway.clone(), gateway.cluster.events())),
-            tokio::spawn(metrics.clone().follow_leadership(replica.leadership())),
-            tokio::spawn(metrics.clone().follow_events(gateway.cluster.clone(), gateway.cluster.events())),
-        ];
-        background_tasks
-            .extend(certificates.clone().map(|renewed| tokio::spawn(renewed.run(metrics.clone()))));
-        let http = tokio::spawn(listen::run(socket, gateway.clone(), connections));
-        let replica_adapter = ReplicaAdapter::new(&gateway);
+        jobs::start_before_http(&jobs, &gateway, certificates.clone());
+        let http = tokio::spawn(listen::run(socket, gateway.clone(), connections, jobs.clone()));
+        let replica_adapter = ReplicaAdapter::new(&gateway, &jobs);
         let replied = ReplyListener::new(move |component, took| metrics.replied(component, took));
         let options = Options { replied, ..Options::new(tokio::runtime::Handle::current()) };
         let handles = Orchestrator::start(replica_adapter.clone(), replica_adapter.clone(), options)
             .map_err(ServerError::Actors)?;
         replica_adapter.answer_with(handles.coordinator.downgrade(), &gateway, config.rules, secrets);
-        let memory = follow_memory(config.memory_max);
+        let memory = follow_memory(&jobs, config.memory_max);
         let monitor = Monitor::new(
             config,
             gateway.cluster.clone(),
             handles.health.clone(),
             memory.clone(),
             certificates,
+            jobs.clone(),
         );
         gateway.set_actors(Actors {
             proposer: handles.proposer.clone(),
@@ -321,24 +315,20 @@ impl Node {
             room: room.clone(),
             memory,
             rules: config.rules,
+            jobs: jobs.clone(),
         });
         orc_gateway::access::redeem::serve(&gateway);
-        background_tasks
-            .push(tokio::spawn(retention::enforce(gateway.cluster.clone(), handles.proposer.clone())));
-        let folder = backups::folder(&config.data_dir);
-        background_tasks.push(tokio::spawn(backups::run(gateway.cluster.clone(), folder, room)));
-        background_tasks
-            .push(tokio::spawn(snapshots::run(gateway.cluster.clone(), handles.proposer.clone())));
-        background_tasks.push(tokio::spawn(follow_triggers(gateway.clone())));
-        background_tasks.push(tokio::spawn(monitor.clone().run(handles.proposer.clone())));
+        jobs::start_after_actors(&jobs, &gateway, &handles.proposer, &config.data_dir, room);
+        let proposer = handles.proposer.clone();
+        jobs.spawn("health", monitor.clone(), move |monitor| monitor.run(proposer.clone()));
         #[cfg(feature = "integrations")]
-        background_tasks.extend(exporters::start(config, &gateway, &monitor));
-        Ok(Node { gateway, handles, monitor, http, background_tasks })
+        exporters::start(&jobs, config, &gateway, &monitor);
+        Ok(Node { gateway, handles, monitor, http, jobs })
     }
 
     /// Writes the local key, and then prints the node's addresses.
     async fn announce(
-        &mut self,
+        &self,
         config: &ServerConfig,
         is_first_start: bool,
         bound: SocketAddr,
@@ -346,7 +336,7 @@ impl Node {
     ) -> Result<(), ServerError> {
         let cluster = &self.gateway.cluster;
         let local_key = LocalKey::new(config, bound, url.to_owned(), self.gateway.create_local_key());
-        self.background_tasks.push(tokio::spawn(local_key.publish(cluster.replica().trust()).await?));
+        local_key.publish(cluster.replica().trust(), &self.jobs).await?;
         let offers_https = url.starts_with("https:");
         let expects_access = config.access.mode == AccessMode::On || config.access.invite.is_some();
         if offers_https && is_first_start && !expects_access {
@@ -395,7 +385,7 @@ impl Node {
 
     /// Refuses new work, ends sessions, transfers leadership, completes pending requests, then stops.
     async fn stop(self) {
-        let Node { gateway, handles, http, background_tasks, .. } = self;
+        let Node { gateway, handles, http, jobs, .. } = self;
         info!("shutting down");
         service_manager::report_stop();
         gateway.enter(Phase::Draining);
@@ -405,7 +395,7 @@ impl Node {
         if timeout(DRAIN_WITHIN, http).await.is_err() {
             warn!("requests were still in progress: closing their connections");
         }
-        background_tasks.iter().for_each(JoinHandle::abort);
+        jobs.stop();
         gateway.logs.flush().await;
         info!("stopped");
     }

@@ -11,6 +11,7 @@ use orc_domain::{
     outstanding,
 };
 use orc_raft::replica::Replica;
+use orc_runtime::jobs::Jobs;
 use orc_workflow::expression::WorkflowCall;
 use tokio::sync::{broadcast, watch};
 
@@ -29,8 +30,8 @@ pub struct ReplicaAdapter {
 }
 
 impl ReplicaAdapter {
-    /// Spawns a task that forwards leadership changes. The task runs until the node stops.
-    pub fn new(gateway: &Gateway) -> Arc<ReplicaAdapter> {
+    /// Starts the job that forwards leadership changes.
+    pub fn new(gateway: &Gateway, jobs: &Jobs) -> Arc<ReplicaAdapter> {
         let (cluster, catalog, links) =
             (gateway.cluster.clone(), gateway.catalog.clone(), gateway.links.clone());
         let replica = cluster.replica().clone();
@@ -41,7 +42,7 @@ impl ReplicaAdapter {
             is_leader: leadership.is_leader,
         };
         let (ours, leadership) = watch::channel(translate(&theirs.borrow_and_update()));
-        tokio::spawn(async move {
+        jobs.spawn("leadership", (ours, theirs), move |(ours, mut theirs)| async move {
             while theirs.changed().await.is_ok() {
                 ours.send_replace(translate(&theirs.borrow_and_update()));
             }

@@ -7,12 +7,13 @@ use serde_json::{Value, json};
 
 use crate::node::{Answer, server, shared, start, until};
 
-const CHECKS: [&str; 12] = [
+const CHECKS: [&str; 13] = [
     "applyLag",
     "componentCoordinator",
     "diskLatency",
     "diskSpace",
     "heartbeats",
+    "jobs",
     "leader",
     "memory",
     "nodes",

@@ -22,6 +22,9 @@ mod examples;
 mod exposition;
 mod health;
 mod invalid_requests;
+// Only a debug build can make a job panic.
+#[cfg(debug_assertions)]
+mod jobs;
 mod leak_check;
 #[path = "../../../tests/src/leaks.rs"]
 mod leaks;

@@ -33,6 +33,7 @@ const LAG_MIN: Duration = Duration::from_secs(60);
 /// connection when they receive an unknown variant of [`Request`].
 const WALL_CLOCK: &[u8] = b"orc wall clock";
 
+#[derive(Clone)]
 pub(crate) struct Correction {
     pub raft: Raft,
     pub peers: Peers,

@@ -5,6 +5,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use openraft::ServerState;
 use orc_domain::NodeId;
+use orc_runtime::jobs::Jobs;
 use tokio::{sync::watch, task::JoinSet, time::sleep};
 
 use crate::{
@@ -46,10 +47,10 @@ pub(super) struct Observer {
 }
 
 impl Observer {
-    pub(super) async fn run(mut self) {
+    pub(super) async fn run(mut self, jobs: Jobs) {
         // The clock correction stops when this function ends and drops the task set.
         let mut tasks = JoinSet::new();
-        tasks.spawn(self.correction().run());
+        tasks.spawn(jobs.supervise("clockCorrection", self.correction(), Correction::run));
         let mut server = self.raft.server_metrics();
         let mut gate = self.gate.watch();
         loop {

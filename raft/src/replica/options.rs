@@ -4,7 +4,7 @@ use std::{net::SocketAddr, path::PathBuf, sync::Arc, time::Duration};
 
 use openraft::{Config, SnapshotPolicy};
 use orc_domain::NodeId;
-use orc_runtime::tls::Trust;
+use orc_runtime::{jobs::Jobs, tls::Trust};
 
 use super::Exclusion;
 use crate::{
@@ -38,6 +38,8 @@ pub struct ReplicaOptions {
     pub limits: Limits,
     /// Called with the error that stops this node.
     pub fatal: FatalHandler,
+    /// Supervises the loops that can restart after a panic.
+    pub jobs: Jobs,
     pub disk_room: DiskRoom,
     pub disk_is_low: DiskIsLow,
     /// The cluster key. Without it, all peer connections are plain.
@@ -59,6 +61,7 @@ impl ReplicaOptions {
             timings: Timings::default(),
             limits: Limits::default(),
             fatal: exit_when_fatal(),
+            jobs: Jobs::default(),
             disk_room: Arc::new(|| None),
             disk_is_low: Arc::new(|| false),
             trust: None,

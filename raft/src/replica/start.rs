@@ -71,9 +71,8 @@ pub(super) async fn start(options: ReplicaOptions) -> Result<Replica, StartFailu
 /// Returns a node that answers its peers' survey requests, but does not vote or accept log entries yet.
 async fn assemble(options: &ReplicaOptions, security: Security) -> Result<Replica, StartFailure> {
     let config = raft_config(&options.timings, &options.limits)?;
-    let address = options.peer_listen;
-    let listen = |source| StartFailure::Listen { address, source };
-    let listener = TcpListener::bind(address).await.map_err(listen)?;
+    let listen = |source| StartFailure::Listen { address: options.peer_listen, source };
+    let listener = TcpListener::bind(options.peer_listen).await.map_err(listen)?;
     let address = listener.local_addr().map_err(listen)?;
     let opened = open(options, &security).await?;
     tls_policy::load(&security, &opened.reader, &options.data_dir)?;
@@ -133,11 +132,11 @@ async fn assemble(options: &ReplicaOptions, security: Security) -> Result<Replic
     let (log, applied) = (core.log.clone(), core.reader.applied());
     let leader_silent = core.elections.leader_silent();
     let observer = Observer { raft, log, gate, peers, clock, applied, leader_silent, leadership: observed };
-    tasks.spawn(observer.run());
+    tasks.spawn(observer.run(options.jobs.clone()));
     tasks.spawn(Dispatcher::new(core.clone()).run());
     let (service, barrier) = spawn_shared_reads(&core, &mut tasks);
     let server = Server::start(listener, local, security, Arc::new(PeerService(service.clone())));
-    tasks.spawn(service.clone().discard_abandoned(ABANDONED_AFTER));
+    tasks.spawn(options.jobs.supervise("snapshotCleanup", service.clone(), discard_abandoned));
     let alive = Mutex::new(Some(BackgroundTasks { _server: server, tasks }));
     Ok(Replica { inner: Arc::new(Inner { core, barrier, service, address, alive }) })
 }
@@ -205,20 +204,29 @@ fn spawn_shared_reads(core: &Arc<Core>, tasks: &mut JoinSet<()>) -> (Arc<NodeSer
 fn spawn_background_tasks(core: &Arc<Core>, options: &ReplicaOptions, tasks: &mut JoinSet<()>) {
     let gate_limit = 2 * options.timings.election_max;
     tasks.spawn(core.gate.clone().run(core.raft.clone(), core.peers.clone(), gate_limit));
-    tasks.spawn(core.members.clone().maintain(core.leadership.clone()));
     tasks.spawn(watch_consensus(core.clone(), options.fatal.clone()));
-    tasks.spawn(make_snapshots(core.clone(), options.limits.clone()));
+    let jobs = &options.jobs;
+    tasks.spawn(jobs.supervise("membership", core.clone(), |core| {
+        core.members.clone().maintain(core.leadership.clone())
+    }));
+    let limited = (core.clone(), options.limits.clone());
+    tasks.spawn(
+        jobs.supervise("raftSnapshots", limited.clone(), |(core, limits)| make_snapshots(core, limits)),
+    );
     // The timing of RocksDB's threads decides which files exist, and must not affect a simulation.
     if !SIMULATED {
-        tasks.spawn(verify_files(core.clone()));
-        tasks.spawn(Reclaimer::new(core.clone(), options.limits.clone()).run());
+        tasks.spawn(jobs.supervise("verification", core.clone(), verify_files));
+        tasks.spawn(
+            jobs.supervise("compaction", limited, |(core, limits)| Reclaimer::new(core, limits).run()),
+        );
     }
-    tasks.spawn(catch_up(core.clone()));
-    tasks.spawn(tls_policy::follow(core.clone(), options.data_dir.clone()));
+    tasks.spawn(jobs.supervise("catchUp", core.clone(), catch_up));
+    let (data, joins) = (options.data_dir.clone(), options.mode.joins().to_vec());
+    tasks.spawn(jobs.supervise("peerTls", core.clone(), move |core| tls_policy::follow(core, data.clone())));
     if let Some(trust) = options.trust.clone().filter(|trust| trust.source() == KeySource::External) {
-        tasks.spawn(keys::reload(core.clone(), trust));
+        tasks.spawn(jobs.supervise("keyFile", core.clone(), move |core| keys::reload(core, trust.clone())));
     }
-    tasks.spawn(join::announce(core.clone(), options.mode.joins().to_vec()));
+    tasks.spawn(jobs.supervise("announce", core.clone(), move |core| join::announce(core, joins.clone())));
 }
 
 async fn bootstrap_or_join(core: &Core, options: &ReplicaOptions) -> Result<(), StartFailure> {
@@ -231,6 +239,10 @@ async fn bootstrap_or_join(core: &Core, options: &ReplicaOptions) -> Result<(), 
         Mode::Join(addresses) => join::join(core, addresses, options.timings.join_timeout).await,
         Mode::Restart => Err(StartFailure::NoData(options.data_dir.clone())),
     }
+}
+
+async fn discard_abandoned(service: Arc<NodeService>) {
+    service.discard_abandoned(ABANDONED_AFTER).await;
 }
 
 async fn verify_files(core: Arc<Core>) {
