@@ -82,6 +82,10 @@ impl Dispatcher {
                 biased;
                 changed = leadership.changed() => if changed.is_err() { return },
                 Some(answered) = self.answers.join_next() => {
+                    // The runtime cancels its tasks when it stops.
+                    if answered.as_ref().is_err_and(|error| error.is_cancelled()) {
+                        return;
+                    }
                     let Answered { sent_under, refused } = answered.expect("waiting for outcomes cannot panic");
                     if sent_under == self.leadership {
                         self.in_flight = self.in_flight.saturating_sub(1);

@@ -43,7 +43,7 @@ use crate::{
     network::Network,
     promises::Promises,
     reads::{SharedRead, prove_leadership},
-    store::{self, OpenOptions, Opened},
+    store::{self, OpenOptions, Opened, guard::essential},
     ticker::CLOCK_READ_INTERVAL,
     transport::{
         Local, Peers, Security, Server,
@@ -132,9 +132,9 @@ async fn assemble(options: &ReplicaOptions, security: Security) -> Result<Replic
     let (log, applied) = (core.log.clone(), core.reader.applied());
     let leader_silent = core.elections.leader_silent();
     let observer = Observer { raft, log, gate, peers, clock, applied, leader_silent, leadership: observed };
-    tasks.spawn(observer.run(options.jobs.clone()));
-    tasks.spawn(Dispatcher::new(core.clone()).run());
-    let (service, barrier) = spawn_shared_reads(&core, &mut tasks);
+    tasks.spawn(essential(&options.fatal, observer.run(options.jobs.clone())));
+    tasks.spawn(essential(&options.fatal, Dispatcher::new(core.clone()).run()));
+    let (service, barrier) = spawn_shared_reads(&core, &options.fatal, &mut tasks);
     let server = Server::start(listener, local, security, Arc::new(PeerService(service.clone())));
     tasks.spawn(options.jobs.supervise("snapshotCleanup", service.clone(), discard_abandoned));
     let alive = Mutex::new(Some(BackgroundTasks { _server: server, tasks }));
@@ -153,7 +153,7 @@ async fn take_part(inner: &Inner, options: &ReplicaOptions, is_new: bool) -> Res
     }
     core.checked.store(true, Ordering::Relaxed);
     if let Some(BackgroundTasks { tasks, .. }) = &mut *inner.alive.lock() {
-        tasks.spawn(run_elections(core.clone(), checks));
+        tasks.spawn(essential(&options.fatal, run_elections(core.clone(), checks)));
         spawn_background_tasks(core, options, tasks);
     }
     if is_member { Ok(()) } else { bootstrap_or_join(core, options).await }
@@ -188,7 +188,11 @@ async fn open(options: &ReplicaOptions, security: &Security) -> Result<Opened, S
 
 /// Starts the two tasks that batch read requests. One confirms leadership for other nodes, and the other
 /// serves this node's read barriers.
-fn spawn_shared_reads(core: &Arc<Core>, tasks: &mut JoinSet<()>) -> (Arc<NodeService>, SharedRead) {
+fn spawn_shared_reads(
+    core: &Arc<Core>,
+    fatal: &FatalHandler,
+    tasks: &mut JoinSet<()>,
+) -> (Arc<NodeService>, SharedRead) {
     let (raft, gate) = (core.raft.clone(), core.gate.clone());
     let (proofs, proving) = SharedRead::new(move || {
         let (raft, gate) = (raft.clone(), gate.clone());
@@ -196,14 +200,15 @@ fn spawn_shared_reads(core: &Arc<Core>, tasks: &mut JoinSet<()>) -> (Arc<NodeSer
     });
     let asking = core.clone();
     let (barrier, reading) = SharedRead::new(move || asking.clone().barrier());
-    tasks.spawn(proving);
-    tasks.spawn(reading);
+    tasks.spawn(essential(fatal, proving));
+    tasks.spawn(essential(fatal, reading));
     (NodeService::new(core.clone(), proofs), barrier)
 }
 
 fn spawn_background_tasks(core: &Arc<Core>, options: &ReplicaOptions, tasks: &mut JoinSet<()>) {
     let gate_limit = 2 * options.timings.election_max;
-    tasks.spawn(core.gate.clone().run(core.raft.clone(), core.peers.clone(), gate_limit));
+    let gate = core.gate.clone().run(core.raft.clone(), core.peers.clone(), gate_limit);
+    tasks.spawn(essential(&options.fatal, gate));
     tasks.spawn(watch_consensus(core.clone(), options.fatal.clone()));
     let jobs = &options.jobs;
     tasks.spawn(jobs.supervise("membership", core.clone(), |core| {
