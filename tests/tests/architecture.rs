@@ -75,6 +75,26 @@ const RESERVED_PACKAGES: [(&str, &[&str]); 13] = [
     ("tokio-rustls", &["client", "runtime"]),
 ];
 
+/// Every place where the gateway or the server starts a task or thread that is not a job, with the work whose
+/// end also ends that task. A loop that lasts as long as the node must be a job instead.
+const UNSUPERVISED_TASKS: [(&str, &[&str]); 15] = [
+    ("gateway/src/artifacts/handover.rs", &["the removal of a node"]),
+    ("gateway/src/artifacts/peer.rs", &["a repair", "an access to the disk"]),
+    ("gateway/src/artifacts/upload.rs", &["an upload", "the rest of a refused body"]),
+    ("gateway/src/cluster/backup.rs", &["a download"]),
+    ("gateway/src/components/orders.rs", &["a proposal"]),
+    ("gateway/src/components/session.rs", &["the drain of a session"]),
+    ("gateway/src/components/session_results.rs", &["a proposal", "a proposal"]),
+    ("gateway/src/events/feed.rs", &["a stream"]),
+    ("gateway/src/http/listen.rs", &["a refusal", "a refusal", "a connection"]),
+    ("gateway/src/http/starting.rs", &["a connection"]),
+    ("gateway/src/http/websocket.rs", &["a connection"]),
+    ("gateway/src/logs/stream.rs", &["a stream"]),
+    ("gateway/src/runs/batch_work.rs", &["a batch"]),
+    ("gateway/src/state/history.rs", &["an export"]),
+    ("node/src/server/mod.rs", &["the job `http` and its connections"]),
+];
+
 /// The document that maps each supported part of the JavaScript API to its test.
 const JAVASCRIPT_API: &str = "docs/internals/javascript-api.md";
 
@@ -184,6 +204,23 @@ fn only_raft_names_the_disk() {
     let elsewhere = rust_files().into_iter().filter(|file| !is_allowed(&file.path));
     assert_none(&over(elsewhere, |file| {
         rules::mentions(&source::code(&file.text), &["rocksdb", "openraft"])
+    }));
+}
+
+#[test]
+fn the_gateway_and_the_server_start_no_background_loop_outside_the_supervisor() {
+    let is_checked = |file: &File| {
+        (file.path.starts_with("gateway/src/") || file.path.starts_with("node/src/server/"))
+            && !file.path.ends_with("tests.rs")
+    };
+    assert_none(&over(rust_files().into_iter().filter(is_checked), |file| {
+        let code = source::without_tests(&source::code(&file.text)).replace("jobs.spawn(", "(");
+        let found = rules::mentions(&code, &["spawn", "spawn_on", "spawn_local", "BackgroundThread"]);
+        let listed = UNSUPERVISED_TASKS.iter().find(|(path, _)| *path == file.path);
+        if found.len() == listed.map_or(0, |(_, tasks)| tasks.len()) {
+            return Vec::new();
+        }
+        vec![format!(" {found:?}: make a loop a job, or correct UNSUPERVISED_TASKS for a task that ends")]
     }));
 }
 
