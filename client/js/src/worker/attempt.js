@@ -27,8 +27,8 @@ import { takeTurn } from './turns.js';
 /**
  * @typedef {object} TaskContext
  * @property {AbortSignal} signal Aborts when the attempt is cancelled, times out or is given to another worker.
- * @property {(text: any, ...more: any[]) => void} log Adds lines to the log of the task. Objects are
- *   written as JSON, and errors with their stacks and causes.
+ * @property {{ (...values: any[]): void, (text: string): void }} log Adds lines to the log of the task.
+ *   Objects are written as JSON, and errors with their stacks and causes.
  * @property {() => void} heartbeat Reports progress, and is cheap. A task with a `heartbeatTimeout` fails
  *   without these calls.
  * @property {number} attempt The number of this attempt, from 1.

@@ -46,3 +46,8 @@ orchestrator.registerTask<{ text: string }>('count', (task) => task.payload.word
 (await orchestrator.waitForWorkflow(id)).state === 'done';
 // @ts-expect-error: the key may have no value
 (await client.state.get('a')).value;
+
+// A test's own context may take only text, and a handler may log any values.
+type Log = import('orc-client').TaskContext['log'];
+const logs: Log[] = [(text) => void text.length, (text: string) => void text];
+for (const log of logs) log({ rows: 3 }, 'more');

@@ -20,10 +20,13 @@ export type TaskContext = {
      */
     signal: AbortSignal;
     /**
-     * Adds lines to the log of the task. Objects are
-     * written as JSON, and errors with their stacks and causes.
+     * Adds lines to the log of the task.
+     * Objects are written as JSON, and errors with their stacks and causes.
      */
-    log: (text: any, ...more: any[]) => void;
+    log: {
+        (...values: any[]): void;
+        (text: string): void;
+    };
     /**
      * Reports progress, and is cheap. A task with a `heartbeatTimeout` fails
      * without these calls.
