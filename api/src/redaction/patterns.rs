@@ -36,9 +36,16 @@ impl Pattern {
         match end {
             End::Complete => false,
             End::Cut => rest.len() < self.bytes.len() + ESCAPE_BYTES_MAX,
-            End::Open => begins() && self.has_room_for(rest),
+            End::Open => begins() && self.has_room_for(rest) && self.fits_first_line(rest),
             End::Growing => begins() && rest.len() < self.bytes.len() + STATUS_BYTES_MAX,
         }
+    }
+
+    /// Many documents share their first bytes, as a certificate does with a private key. The line in which these
+    /// bytes end must therefore match too, if it is complete.
+    fn fits_first_line(&self, piece: &[u8]) -> bool {
+        let line_end = piece.iter().skip(PIECE_BYTES).position(|byte| *byte == b'\n');
+        line_end.is_none_or(|at| self.bytes.starts_with(&piece[..=PIECE_BYTES + at]))
     }
 
     fn has_room_for(&self, piece: &[u8]) -> bool {

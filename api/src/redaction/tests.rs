@@ -203,6 +203,22 @@ fn the_pieces_beside_a_cut_mark_are_hidden() {
 }
 
 #[test]
+fn a_failed_program_keeps_a_document_that_only_begins_like_a_secret() {
+    let finder = finder(&[
+        "-----BEGIN KEY-----\n0123456789\n-----END KEY-----",
+        "{\n  \"type\": \"account\",\n  \"key\": 1\n}",
+    ]);
+    for (text, expected) in [
+        ("-----BEGIN CERTIFICATE-----\nit has expired\n", None),
+        ("{\n  \"type\": \"error\"\n}\n", None),
+        ("a\n-----BEGIN KEY-----\n01234", Some("a\n***")),
+    ] {
+        let redacted = finder.0.redact_message(text, End::Open, &|_, part| part != Part::Line);
+        assert_eq!(redacted.map(|redacted| redacted.text).as_deref(), expected, "{text:?}");
+    }
+}
+
+#[test]
 fn a_secret_is_found_wherever_a_terminal_wraps_it() {
     let token = credential::compose(Kind::Token, &"x".repeat(42));
     let redactor = ScreenRedactor::new([("A", "the pass phräse"), ("B", "line-one\nline-two")]);
