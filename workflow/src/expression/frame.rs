@@ -15,7 +15,7 @@ use serde_json::{Map, Value, json};
 use super::{
     error::ExpressionError,
     scope::{RunAncestry, parsed},
-    source::list_of,
+    source::explicit_needs,
 };
 
 /// A run and the point in that run at which an expression is evaluated.
@@ -229,23 +229,10 @@ impl<'a> Frame<'a> {
             return false;
         }
         let step = &self.steps[usize::from(place)];
-        let failed = || step.needs.iter().filter(|need| self.has_failed(**need));
-        if step.runs_after_failure() || failed().next().is_none() {
+        if step.runs_after_failure() || !step.needs.iter().any(|need| self.has_failed(*need)) {
             return false;
         }
-        let source = parsed(&definition.source);
-        let listed = list_of(definition, &source, self.run.block).and_then(Value::as_array);
-        let is_graph = listed.is_some_and(|steps| steps.iter().any(|step| step.get("needs").is_some()));
-        is_graph || failed().any(|need| self.is_in_same_parallel_group(place, *need))
-    }
-
-    /// Whether two steps are in the same parallel group. Such steps have no implicit order, so any dependency
-    /// between them must come from an explicit `needs`.
-    fn is_in_same_parallel_group(&self, one: StepIx, other: StepIx) -> bool {
-        self.steps.iter().any(|group| match &group.kind {
-            StepKind::Parallel { children } => children.contains(&one) && children.contains(&other),
-            _ => false,
-        })
+        explicit_needs(definition, self.run.block, place).iter().any(|need| self.has_failed(*need))
     }
 
     /// Whether the step failed, or was skipped because an earlier one had failed.

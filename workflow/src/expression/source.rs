@@ -1,17 +1,44 @@
-//! Finds the list of steps in a document that a block was compiled from. Ids and names cannot identify it,
+//! Finds the `needs` that the document gives to a compiled step. Ids and names cannot identify the step,
 //! because they are optional and may repeat. The search pairs written and compiled steps by their positions.
 
 use std::collections::BTreeSet;
 
-use orc_domain::{BlockIx, Definition, StepDef, StepKind};
+use orc_domain::{BlockIx, Definition, StepDef, StepIx, StepKind};
 use serde_json::Value;
 
+use super::scope::parsed;
+
+/// The dependencies of a step, without those that only come from the order of a sequence.
+pub(super) fn explicit_needs(definition: &Definition, block: BlockIx, place: StepIx) -> Vec<StepIx> {
+    let (source, steps) = (parsed(&definition.source), definition.block(block));
+    let mut needs = steps[usize::from(place)].needs.clone();
+    let is_sequence = |list: &&Value| items(list).iter().all(|step| step.get("needs").is_none());
+    if let Some(list) = list_of(definition, &source, block).filter(is_sequence) {
+        let named = named_needs(list, steps, ungrouped(steps), usize::from(place)).unwrap_or_default();
+        needs.retain(|need| named.contains(&&*steps[usize::from(*need)].id));
+    }
+    needs
+}
+
+/// The ids in the `needs` of the step at `wanted` and of the groups around it.
+fn named_needs<'s>(
+    list: &'s Value,
+    steps: &[StepDef],
+    places: Vec<usize>,
+    wanted: usize,
+) -> Option<Vec<&'s str>> {
+    items(list).iter().zip(places).find_map(|(written, place)| {
+        let mut named = match place == wanted {
+            true => Vec::new(),
+            false => named_needs(written_members(written), steps, members(&steps[place]), wanted)?,
+        };
+        named.extend(items(&written["needs"]).iter().filter_map(Value::as_str));
+        Some(named)
+    })
+}
+
 /// `source` is the parsed source of `definition`. Returns `None` for a block that was written as one step.
-pub(super) fn list_of<'s>(
-    definition: &'s Definition,
-    source: &'s Value,
-    wanted: BlockIx,
-) -> Option<&'s Value> {
+fn list_of<'s>(definition: &'s Definition, source: &'s Value, wanted: BlockIx) -> Option<&'s Value> {
     let (search, handlers) = (Search { definition, source, wanted }, &definition.handlers);
     let lists = [
         ("onFailure", handlers.on_failure),
@@ -34,8 +61,7 @@ impl<'s> Search<'s> {
             return Some(written);
         }
         let steps = self.definition.block(block);
-        let grouped: BTreeSet<usize> = steps.iter().flat_map(members).collect();
-        self.in_steps(written, steps, (0..steps.len()).filter(|place| !grouped.contains(place)).collect())
+        self.in_steps(written, steps, ungrouped(steps))
     }
 
     fn in_steps(&self, written: &'s Value, steps: &[StepDef], places: Vec<usize>) -> Option<&'s Value> {
@@ -45,9 +71,7 @@ impl<'s> Search<'s> {
 
     fn in_step(&self, written: &'s Value, steps: &[StepDef], step: &StepDef) -> Option<&'s Value> {
         let found = match &step.kind {
-            StepKind::Parallel { .. } => {
-                self.in_steps(written.get("parallel").unwrap_or(&written["steps"]), steps, members(step))
-            }
+            StepKind::Parallel { .. } => self.in_steps(written_members(written), steps, members(step)),
             StepKind::ForEach { block, .. } => self.in_single(written, *block),
             StepKind::Block(block) => {
                 let in_body = match &block.template {
@@ -67,6 +91,20 @@ impl<'s> Search<'s> {
         let steps = self.definition.block(block);
         self.in_step(written, steps, steps.last()?)
     }
+}
+
+/// A single value counts as a list of one.
+fn items(value: &Value) -> &[Value] {
+    value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice)
+}
+
+fn written_members(group: &Value) -> &Value {
+    group.get("parallel").unwrap_or(&group["steps"])
+}
+
+fn ungrouped(steps: &[StepDef]) -> Vec<usize> {
+    let grouped: BTreeSet<usize> = steps.iter().flat_map(members).collect();
+    (0..steps.len()).filter(|place| !grouped.contains(place)).collect()
 }
 
 fn members(step: &StepDef) -> Vec<usize> {

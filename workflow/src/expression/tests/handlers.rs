@@ -1,4 +1,4 @@
-//! A handler step is skipped after a failure only if its own list has `needs`.
+//! A handler step is skipped after a failure only if it `needs` the failed step.
 
 use orc_domain::{BlockIx, ClusterConfig};
 
@@ -34,6 +34,23 @@ fn a_handler_step_without_a_name_is_skipped_if_it_needs_a_failed_step() {
 #[test]
 fn a_step_of_the_same_name_in_another_handler_changes_nothing() {
     check_places("id: wipe, name: Clean up,");
+}
+
+#[test]
+fn a_member_of_a_group_is_skipped_only_by_needs_that_apply_to_it() {
+    for (list, is_skipped) in [
+        ("{ id: backup, run: x }, { parallel: [{ needs: [backup], run: x }] }", true),
+        ("{ id: backup, run: x }, { parallel: [{ needs: backup, parallel: [{ run: x }] }] }", true),
+        ("{ id: backup, run: x }, { parallel: [{ run: x }, { needs: [backup], run: x }] }", false),
+        ("{ parallel: [{ id: backup, run: x }, { needs: [backup], run: x }] }", true),
+        ("{ parallel: [{ id: backup, run: x }, { parallel: [{ needs: [backup], run: x }] }] }", true),
+    ] {
+        let text = format!("name: W\nsteps: [{{ run: x }}]\nfinally: [{list}]");
+        assert_eq!(is_skipped_after_backup_fails(&text), is_skipped, "{list}");
+    }
+    let group = "{ parallel: [{ id: backup, run: x }, { needs: [backup], run: x }] }";
+    let text = format!("name: W\nsteps: [{{ run: x, compensate: {group} }}]");
+    assert!(is_skipped_after_backup_fails(&text));
 }
 
 /// `naming` holds the fields that name the second step of the tested handler.
