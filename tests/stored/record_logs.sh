@@ -28,7 +28,7 @@ unset SEED
 # The tests of properties inject bugs, so their logs cannot be replayed.
 ORC_CAPTURE_TO=$PWD/captured HISTORIES=8 run_tests --skip properties:: --skip recorded_logs
 # Large logs replay slowly. Only those that cover a command or an old rule of their own are kept.
-find captured -type f -size +19k ! -name '*::random_*' ! -name '*::a_rewrap_*' \
+find captured -type f -size +19k ! -name '*::random_*' ! -name '*::a_rewrap_*' ! -name '*::recorded::*' \
   ! -name '*::long_printed_output_*' ! -name '*_never_fails_for_its_output' -delete
 ORC_RECORD_FROM=$PWD/captured ORC_RECORD_RULES="$*" run_tests recorded_logs
 for version in "$@"; do

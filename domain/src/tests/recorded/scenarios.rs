@@ -166,3 +166,45 @@ fn the_task_of_an_agent_waits_for_its_evaluated_scheduling() {
     cluster.evaluated(1, 0, Evaluation::Scheduled { found, scheduling });
     assert!(cluster.state.tasks.contains(&step_task(1, 0)));
 }
+
+fn with_outputs(definition: Definition) -> Definition {
+    Definition { outputs: vec![("x".into(), "1".into())], ..definition }
+}
+
+#[test]
+fn only_version_0_skips_the_handler_after_outputs_that_fail() {
+    for rules in [Rules::V0, Rules::V4] {
+        let (mut cluster, mut definition) = (staffed(rules), with_outputs(workflow(vec![work()])));
+        (definition.blocks, definition.handlers.on_failure) = (vec![vec![work()]], Some(1));
+        cluster.start(1, definition);
+        cluster.complete(step_task(1, 0), "1");
+        let evaluation = Evaluation::Failed(Failure::new("EXPRESSION_FAILED", "unknown name"));
+        cluster.ok(Command::RecordEvaluation { run: run_id(1), point: EvalPoint::Outputs, evaluation });
+        assert_eq!(cluster.children(1).is_empty(), rules == Rules::V0);
+    }
+}
+
+#[test]
+fn only_version_0_ends_a_failed_run_without_its_outputs() {
+    for rules in [Rules::V0, Rules::V4] {
+        let mut cluster = staffed(rules);
+        cluster.start(1, with_outputs(workflow(vec![work()])));
+        cluster.fail(step_task(1, 0), "BROKEN");
+        assert_eq!(cluster.run(1).status.is_terminal(), rules == Rules::V0);
+    }
+}
+
+#[test]
+fn only_version_0_fails_a_foreach_whose_items_print_much() {
+    let output = format!("{{\"exitCode\":0,\"stdout\":\"{}\",\"stderr\":\"\"}}", "x".repeat(132_000));
+    // Two items exceed the limit of the list, and a third is not stored.
+    for (rules, count) in [(Rules::V0, 2), (Rules::V0, 3), (Rules::V1, 3)] {
+        let (mut cluster, blocks) = (staffed(rules), vec![vec![work()]]);
+        cluster.start(1, Definition { blocks, ..workflow(vec![step("each", &[], each("x", 3, true))]) });
+        cluster.evaluated(1, 0, Evaluation::Items(vec![Item::new("0"); count]));
+        for item in cluster.children(1) {
+            cluster.complete_child(item, &output);
+        }
+        assert_eq!(cluster.steps(1), [if rules == Rules::V0 { "failed" } else { "completed" }]);
+    }
+}
