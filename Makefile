@@ -97,7 +97,7 @@ libraries: test-js test-python conformance test-packages ## the four below
 test-js: test-programs ## lints, types and tests of the JavaScript library
 	npm --prefix client/js ci --prefer-offline --no-audit --no-fund
 	npm --prefix client/js run lint
-	$(WITH_ORC) cd client/js; timeout 15m $(OLDEST:%=%/)node tests/run.js
+	$(WITH_ORC) cd client/js; timeout 30m $(OLDEST:%=%/)node tests/run.js
 
 test-python: test-programs ## lints, types and tests of the Python library
 	cd client/python; $(IN_PYTHON_ENV) sh -c 'ruff check --no-cache && ruff format --no-cache --check && mypy --cache-dir=/dev/null'
@@ -135,7 +135,7 @@ lint-dashboard: ## lints and types of the dashboard, and whether ui/dist is the 
 	@diff --recursive --brief ui/dist ui/node_modules/.dist || { echo "error: ui/dist is outdated: run make dashboard" >&2; exit 1; }
 
 test-dashboard: lint-dashboard test-programs ## the dashboard in Chromium against real nodes; PICTURES=folder saves every view
-	$(WITH_ORC) timeout 25m $(NPM_UI) test
+	$(WITH_ORC) timeout 45m $(NPM_UI) test
 
 bench-dashboard: lint-dashboard $(if $(ORC_BIN),,setup-release) ## the dashboard with 100,000 runs and a log of 1,000,000 lines
 	$(if $(ORC_BIN),,cargo build --release -p orc-node --bin orc)

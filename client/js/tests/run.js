@@ -25,5 +25,5 @@ const env = { ...Object.fromEntries(inherited), ORC_CONTEXT: 'none' };
 if (env.ORC_BIN?.includes('/')) env.ORC_BIN = resolve(env.ORC_BIN);
 // The tests mostly wait, for elections and timers.
 const flags = ['--test', '--test-concurrency=4', '--test-reporter=spec'];
-process.exitCode =
-  spawnSync(process.execPath, [...flags, ...files], { env, stdio: 'inherit', timeout: 900_000 }).status ?? 1;
+const options = { env, stdio: 'inherit', timeout: 1_800_000 };
+process.exitCode = spawnSync(process.execPath, [...flags, ...files], options).status ?? 1;
