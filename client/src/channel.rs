@@ -206,9 +206,11 @@ async fn drive(
             }
             Err(error) => {
                 let why = classify_open_error(&error);
-                let _ = first.reply.send(Err(why.clone()));
-                while let Ok(next) = waiting.try_recv() {
-                    let _ = next.reply.send(Err(why.clone()));
+                // The queue is emptied before any reply, so that a caller's next call gets a new connection.
+                let mut failed = vec![first];
+                failed.extend(std::iter::from_fn(|| waiting.try_recv().ok()));
+                for call in failed {
+                    let _ = call.reply.send(Err(why.clone()));
                 }
             }
         }
