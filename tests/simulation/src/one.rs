@@ -5,7 +5,10 @@ use std::{
     fmt, fs,
     path::{Path, PathBuf},
     rc::Rc,
-    sync::mpsc,
+    sync::{
+        atomic::{AtomicBool, Ordering},
+        mpsc,
+    },
     time::Duration,
 };
 
@@ -29,8 +32,12 @@ use crate::{
     workflows,
 };
 
-/// A simulation counts as hung if it takes longer than this, in simulated or in real time.
+/// A simulation counts as hung if it takes longer than this in simulated time, or if one step does in real time.
+/// The real time of all steps has no limit, because it depends on the load of the machine.
 const LONGEST: Duration = Duration::from_secs(600);
+
+/// Set after each step of the simulation.
+static HAS_ADVANCED: AtomicBool = AtomicBool::new(false);
 
 /// The result of a successful seed.
 pub struct Passed {
@@ -75,10 +82,16 @@ pub fn run(args: &Args, seed: u64) -> Result<Passed> {
     // numbers that do not come from the seed.
     let (done, simulated) = mpsc::sync_channel(1);
     std::thread::Builder::new().spawn(move || done.send(simulate(&place, seed, lasts, &only)))?;
-    let simulated = simulated.recv_timeout(LONGEST).map_err(|error| match error {
-        mpsc::RecvTimeoutError::Timeout => anyhow!("the simulation hangs: it took longer than {LONGEST:?}"),
-        mpsc::RecvTimeoutError::Disconnected => anyhow!("the simulation panicked"),
-    })?;
+    let simulated = loop {
+        match simulated.recv_timeout(LONGEST) {
+            Ok(simulated) => break simulated,
+            Err(mpsc::RecvTimeoutError::Disconnected) => bail!("the simulation panicked"),
+            Err(mpsc::RecvTimeoutError::Timeout) => ensure!(
+                HAS_ADVANCED.swap(false, Ordering::Relaxed),
+                "the simulation hangs: one step took longer than {LONGEST:?}"
+            ),
+        }
+    };
     let Simulated { faults, lasted: simulated, member, interrupted } = simulated?;
     let trace = trace.end()?;
     rules::check(&folder, member, &interrupted)?;
@@ -160,6 +173,7 @@ fn simulate(folder: &Path, seed: u64, lasts: Duration, only: &[Kind]) -> Result<
     let mut faults = Faults::new(harness.clone(), nodes, rng.fork(), lasts, only);
     loop {
         let over = sim.step();
+        HAS_ADVANCED.store(true, Ordering::Relaxed);
         if let Some(panic) = panics::first() {
             bail!("a part of the simulation {panic}");
         }
