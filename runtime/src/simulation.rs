@@ -3,7 +3,11 @@
 
 #[cfg(feature = "simulation")]
 mod hooks {
-    use std::{cell::RefCell, collections::BTreeMap, time::Duration};
+    use std::{
+        cell::{Cell, RefCell},
+        collections::BTreeMap,
+        time::Duration,
+    };
 
     use tokio::runtime::{Handle, Id};
 
@@ -11,6 +15,7 @@ mod hooks {
         static VOTES: RefCell<BTreeMap<u64, (u64, u64)>> = const { RefCell::new(BTreeMap::new()) };
         static GIVEN: RefCell<Vec<u64>> = const { RefCell::new(Vec::new()) };
         static RECORDS: RefCell<BTreeMap<u64, (u64, u64)>> = const { RefCell::new(BTreeMap::new()) };
+        static TOKEN_MAX: Cell<u64> = const { Cell::new(0) };
         static BROKEN: RefCell<Option<String>> = const { RefCell::new(None) };
         static DISK: RefCell<Option<Box<dyn Fn(Id) -> Duration>>> = const { RefCell::new(None) };
     }
@@ -36,12 +41,22 @@ mod hooks {
     }
 
     /// Reports that a node has applied the log entry at `index`. `leader` is the term and node id of the
-    /// leader that proposed the entry.
-    pub fn applied(index: u64, leader: (u64, u64)) {
+    /// leader that proposed the entry, and `token` is the latest fencing token after it.
+    pub fn applied(index: u64, leader: (u64, u64), token: u64) {
+        TOKEN_MAX.set(TOKEN_MAX.get().max(token));
         let first = RECORDS.with_borrow_mut(|records| *records.entry(index).or_insert(leader));
         if first != leader {
             BROKEN.set(Some(format!(
                 "P5: at {index} one node applied a record of {first:?}, one of {leader:?}"
+            )));
+        }
+    }
+
+    /// Reports that a worker has received the attempt with this fencing token.
+    pub fn attempt_received(token: u64) {
+        if token > TOKEN_MAX.get() {
+            BROKEN.set(Some(format!(
+                "a worker received the token {token} before its assignment was committed"
             )));
         }
     }
@@ -76,7 +91,7 @@ mod hooks {
     pub fn vote_found(_node: u64, _found: Option<(u64, u64)>) {}
 
     /// Reports that a node has applied the log entry at `index`.
-    pub fn applied(_index: u64, _leader: (u64, u64)) {}
+    pub fn applied(_index: u64, _leader: (u64, u64), _token: u64) {}
 
     /// Waits for the simulated duration of a disk write.
     pub async fn disk_write() {}

@@ -143,7 +143,7 @@ impl Applier {
             let outcome = apply_entry(&mut self.state, entry, &mut effects);
             outcomes.push(outcome.map_err(|error| self.corrupt(error))?);
             self.applied_position.applied = Some(id);
-            simulation::applied(id.index, (id.leader_id.term, id.leader_id.node_id));
+            simulation::applied(id.index, (id.leader_id.term, id.leader_id.node_id), self.state.meta.token.0);
             let events = self.state.journal.events.len();
             if outcomes.len() == entries.len() || events - events_before >= GROUP_EVENTS_MAX {
                 self.published.publish(&mut self.state, id, events_before, std::mem::take(&mut effects));

@@ -202,6 +202,7 @@ impl Harness {
 
     /// Records that a component received an attempt.
     pub fn record_attempt(&self, component: &str, task: String, token: u64) -> Result<()> {
+        orc_runtime::simulation::attempt_received(token);
         Ok(self.receipts.record(component, self.now(), Delivery::Attempt { task, token })?)
     }
 
