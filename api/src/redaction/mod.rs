@@ -13,7 +13,7 @@ use serde::de::IgnoredAny;
 
 use crate::credential;
 use decode::{DecodedText, ESC, colour_codes, end_of_string, read_string};
-use patterns::{Matcher, PIECE_BYTES, Pattern, SECRET_BYTES_MIN, as_parsed, in_base64};
+use patterns::{Matcher, PIECE_BYTES, Pattern, SECRET_BYTES_MIN, as_parsed, fields, in_base64};
 pub use screen::ScreenRedactor;
 
 /// Marks the place at which a log line or an error message was cut.
@@ -31,9 +31,9 @@ const GROWTH_MAX: usize = 64;
 /// The part of a secret that a text contains.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Part {
-    /// The complete value.
+    /// The complete value, or a credential within a JSON value.
     Whole,
-    /// One line of a multi-line value. Such a line, as in a certificate, is often not confidential.
+    /// One line of a multi-line value, or another field of a JSON value. Such a part is often not confidential.
     Line,
     /// The first or last bytes of a value or line, so close to a cut that the rest does not fit.
     Piece,
@@ -110,11 +110,11 @@ impl Redactor {
             if value.len() >= DIGITS_MIN && value.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.') {
                 redactor.numbers.insert(value.to_owned());
             }
-            let lines = value.lines().filter(|line| line.len() < value.len()).map(str::trim);
-            let lines = lines.filter(|line| line.len() >= LINE_BYTES_MIN).map(|line| (line, Part::Line));
-            let parsed = as_parsed(value);
-            let wholes = [value].into_iter().chain(parsed.as_deref()).map(|text| (text, Part::Whole));
-            for (text, part) in lines.chain(wholes) {
+            let mut texts = fields(value);
+            texts.extend(
+                [value.to_owned()].into_iter().chain(as_parsed(value)).map(|text| (text, Part::Whole)),
+            );
+            for (text, part) in texts.iter().flat_map(|(text, part)| with_lines(text, *part)) {
                 let pattern = |bytes| Pattern { bytes, secret, part };
                 plain.push(pattern(text.as_bytes().to_vec()));
                 unquoted.push(pattern(DecodedText::of(text).unescaped().bytes));
@@ -299,6 +299,13 @@ impl Redacted {
         let secrets: Vec<String> = self.names.iter().map(describe).collect();
         format!("{place} contained {}, so later steps read {HIDDEN} there", secrets.join(" and "))
     }
+}
+
+/// Returns a text and its lines, as far as they are long enough to be searched for.
+fn with_lines(text: &str, part: Part) -> impl Iterator<Item = (&str, Part)> {
+    let lines = text.lines().filter(|line| line.len() < text.len()).map(|line| (line.trim(), Part::Line));
+    let bytes_min = |part| if part == Part::Line { LINE_BYTES_MIN } else { SECRET_BYTES_MIN };
+    lines.chain([(text, part)]).filter(move |(text, part)| text.len() >= bytes_min(*part))
 }
 
 /// Returns the occurrence at `start` if it is a whole object or array of `json`.

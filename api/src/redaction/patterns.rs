@@ -8,6 +8,19 @@ use super::{Cuts, End, Found, Part};
 
 /// Secrets shorter than this are not redacted, because they would match ordinary text.
 pub(super) const SECRET_BYTES_MIN: usize = 4;
+/// A field of a JSON secret counts as a credential if its name ends with one of these words, or their plural.
+const CREDENTIAL_NAMES: [&str; 10] = [
+    "auth",
+    "authorization",
+    "credential",
+    "key",
+    "pass",
+    "passphrase",
+    "passwd",
+    "password",
+    "secret",
+    "token",
+];
 /// Base64 fragments shorter than this are not redacted, because long texts contain them by chance.
 const BASE64_MIN: usize = 6;
 /// The columns at which programs wrap lines of base64.
@@ -155,6 +168,32 @@ pub(super) fn as_parsed(value: &str) -> Option<String> {
         _ => value.trim_end_matches('=').to_owned(),
     };
     (parsed != value && parsed.len() >= PIECE_BYTES).then_some(parsed)
+}
+
+/// Returns the texts within a value that is a JSON object or array. Only credentials count as whole secrets,
+/// because other fields, such as the name of a project, also appear in ordinary results.
+pub(super) fn fields(value: &str) -> Vec<(String, Part)> {
+    let Ok(document @ (Value::Object(_) | Value::Array(_))) = serde_json::from_str(value) else {
+        return Vec::new();
+    };
+    let part_of = |name: &str| {
+        let name = name.to_ascii_lowercase();
+        let forms = [name.as_str(), name.trim_end_matches('s')];
+        let is_credential = CREDENTIAL_NAMES.iter().any(|word| forms.iter().any(|form| form.ends_with(word)));
+        if is_credential { Part::Whole } else { Part::Line }
+    };
+    let (mut pending, mut texts) = (vec![(document, Part::Line)], Vec::new());
+    while let Some((value, part)) = pending.pop() {
+        match value {
+            Value::Object(object) => {
+                pending.extend(object.into_iter().map(|(name, value)| (value, part_of(&name))))
+            }
+            Value::Array(items) => pending.extend(items.into_iter().map(|item| (item, part))),
+            Value::String(text) => texts.push((text.trim().to_owned(), part)),
+            Value::Null | Value::Bool(_) | Value::Number(_) => {}
+        }
+    }
+    texts
 }
 
 /// Returns all base64 forms of a value. They cover the three possible alignments within a longer text, the

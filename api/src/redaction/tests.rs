@@ -240,6 +240,17 @@ fn a_growing_screen_ends_at_a_begun_secret() {
 }
 
 #[test]
+fn the_fields_of_a_json_secret_are_hidden() {
+    let account = r#"{"project":"orchard-7","user":"ann","apiKeys":["plum-1"],"password":"",
+        "login":{"private_key":"first line\nsecond line\n"}}"#;
+    check(account, &["orchard-7", "plum-1", "first line\nsecond line", "second line"]);
+    assert_eq!(finder(&[account]).redact("ann has a project and a private_key"), None);
+    let result = r#"{"image":"orchard-7/app","a":"plum-1","b":"first line\nsecond line"}"#;
+    let expected = r#"{"image":"orchard-7/app","a":"***","b":"***"}"#;
+    assert_eq!(finder(&[account]).redact_json(result).as_deref(), Some(expected));
+}
+
+#[test]
 fn a_secret_is_hidden_after_it_was_parsed_as_an_output() {
     let account = "{\n  \"user\": \"ann\",\n  \"key\": [\"pine\\napple\"]\n}";
     let parsed = serde_json::from_str::<serde_json::Value>(account).unwrap();
