@@ -30,6 +30,8 @@ const JWT_AFTER: Duration = Duration::from_secs(300);
 const RENEWAL_MARGIN: Duration = Duration::from_secs(300);
 /// The rate limit of calls with a JWT. No owner has this name.
 const BUDGET: &str = "/app";
+/// The number of tokens that are kept. Further owners get a new token for each use.
+const INSTALLATIONS_MAX: usize = 10_000;
 
 pub(super) struct App {
     pub(super) id: u64,
@@ -89,7 +91,10 @@ impl App {
         };
         let expires = Duration::from_millis(expires.0);
         let installation = Installation { owner: owner.to_owned(), token: token.to_owned(), expires };
-        self.installations.lock().insert(owner.to_owned(), installation.clone());
+        let mut installations = self.installations.lock();
+        if installations.len() < INSTALLATIONS_MAX {
+            installations.insert(owner.to_owned(), installation.clone());
+        }
         Ok(installation)
     }
 
