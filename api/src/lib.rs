@@ -95,6 +95,8 @@ mod queue;
 #[doc(hidden)]
 pub mod redaction;
 mod related_runs;
+#[doc(hidden)]
+pub mod routes;
 mod run_report;
 mod runs;
 mod scalars;

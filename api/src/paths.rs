@@ -1,313 +1,360 @@
-//! The paths of the HTTP API as route templates, and functions to fill in and read their parameters. A
+//! The table of routes of the HTTP API, and functions to fill in and read the parameters of a path. A
 //! parameter such as `{id}` stands for one percent-encoded segment.
 
 use std::borrow::Cow;
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
-/// `GET` upgrades the connection to a WebSocket and opens a call channel (see [`super::calls`]).
-pub const CALLS: &str = "/api/v1/calls";
+use crate::routes::{Endpoint, Need, Scope};
 
-/// `POST` starts a run. `GET` lists runs.
-pub const RUNS: &str = "/api/v1/runs";
-/// `GET` reads a run. `DELETE` deletes a run that has ended.
-pub const RUN: &str = "/api/v1/runs/{id}";
-/// `GET` waits for a run to end. If `timeout` expires first, the answer is the current state of the run.
-pub const RUN_WAIT: &str = "/api/v1/runs/{id}/wait";
-/// `POST` waits until one of many runs and tasks has ended.
-pub const WAIT: &str = "/api/v1/wait";
-/// `POST` cancels a run.
-pub const RUN_CANCEL: &str = "/api/v1/runs/{id}/cancel";
-/// `POST` pauses a run.
-pub const RUN_PAUSE: &str = "/api/v1/runs/{id}/pause";
-/// `POST` resumes a paused run.
-pub const RUN_RESUME: &str = "/api/v1/runs/{id}/resume";
-/// `POST` ends a run and its children immediately, without running their handlers (such as `onCancel` or
-/// `finally`).
-pub const RUN_TERMINATE: &str = "/api/v1/runs/{id}/terminate";
-/// `POST` sends a signal to a run. The signal is stored until a step consumes it.
-pub const RUN_SIGNAL: &str = "/api/v1/runs/{id}/signals/{name}";
-/// `POST` retries a run that has ended. The retry is a new run that starts from the failed steps.
-pub const RUN_RETRY: &str = "/api/v1/runs/{id}/retry";
-/// `POST` repeats a run that has ended. The new run starts from the beginning or from a given step.
-pub const RUN_RERUN: &str = "/api/v1/runs/{id}/rerun";
-/// `POST` starts a manual step. If the run has ended, a new run reuses its results and executes the step.
-pub const RUN_PLAY: &str = "/api/v1/runs/{id}/steps/{step}/play";
-/// `POST` sets variables of a run. The body is an object with their new values.
-pub const RUN_VARS: &str = "/api/v1/runs/{id}/vars";
-/// `GET` lists the children of a run. Each child executes a `foreach` item, another workflow, or a handler
-/// such as `onFailure`.
-pub const RUN_CHILDREN: &str = "/api/v1/runs/{id}/children";
-/// `GET` reads the steps of a run and their dependencies as a graph.
-pub const RUN_GRAPH: &str = "/api/v1/runs/{id}/graph";
-/// `GET` reads the definition that a run executes.
-pub const RUN_DEFINITION: &str = "/api/v1/runs/{id}/definition";
-/// `GET` the steps of a run.
-pub const RUN_STEPS: &str = "/api/v1/runs/{id}/steps";
-/// `GET` reads one step of a run.
-pub const RUN_STEP: &str = "/api/v1/runs/{id}/steps/{step}";
-/// `GET` lists the items of a `foreach` step.
-pub const RUN_ITEMS: &str = "/api/v1/runs/{id}/steps/{step}/items";
+/// Declares each path as a constant, and each of its methods as an entry of `ENDPOINTS`:
+/// `METHOD [Need | Need, Scope] @adds "command"`. Only the method and one need are required.
+macro_rules! routes {
+    (@is adds) => { true };
+    (@is) => { false };
+    (@scope $scope:ident) => { Scope::$scope };
+    (@scope) => { Scope::Cluster };
+    (@command $command:literal) => { Some($command) };
+    (@command) => { None };
+    ($($(#[$doc:meta])+ $name:ident = $path:literal: $(
+        $method:ident [$($need:ident)|+ $(, $scope:ident)?] $(@$adds:ident)? $($command:literal)?
+    ),+;)+) => {
+        $($(#[$doc])+ pub const $name: &str = $path;)+
 
-/// `GET` lists the pending approvals of all runs.
-pub const APPROVALS: &str = "/api/v1/approvals";
-/// `POST` grants a pending approval.
-pub const APPROVAL_APPROVE: &str = "/api/v1/approvals/{id}/approve";
-/// `POST` rejects a pending approval.
-pub const APPROVAL_REJECT: &str = "/api/v1/approvals/{id}/reject";
-/// `GET` reads one page of a run's log lines, collected from all nodes.
-pub const RUN_LOGS: &str = "/api/v1/runs/{id}/logs";
-/// `GET` streams the log lines of a run until the run ends.
-pub const RUN_LOGS_STREAM: &str = "/api/v1/runs/{id}/logs/stream";
-/// `GET` explains why a run is waiting or how it ended.
-pub const RUN_EXPLAIN: &str = "/api/v1/runs/{id}/explain";
+        /// Every endpoint of the API. Those of one path are adjacent.
+        #[doc(hidden)]
+        pub static ENDPOINTS: &[Endpoint] = &[$($(Endpoint {
+            method: stringify!($method),
+            path: $name,
+            needs: &[$(Need::$need),+],
+            scope: routes!(@scope $($scope)?),
+            adds_data: routes!(@is $($adds)?),
+            command: routes!(@command $($command)?),
+        }),+),+];
+    };
+}
 
-/// `POST` stores a workflow or a new version of it. `GET` lists the stored workflows.
-pub const WORKFLOWS: &str = "/api/v1/workflows";
-/// `POST` validates a workflow without storing it.
-pub const WORKFLOWS_VALIDATE: &str = "/api/v1/workflows/validate";
-/// `GET` reads a workflow. `PUT` stores a new version. `DELETE` deletes all its versions.
-pub const WORKFLOW: &str = "/api/v1/workflows/{name}";
-/// `GET` lists the versions of a workflow.
-pub const WORKFLOW_VERSIONS: &str = "/api/v1/workflows/{name}/versions";
-/// `GET` reads one version of a workflow, including its definition.
-pub const WORKFLOW_VERSION: &str = "/api/v1/workflows/{name}/versions/{version}";
-/// `GET` compares two versions of a workflow.
-pub const WORKFLOW_DIFF: &str = "/api/v1/workflows/{name}/versions/{version}/diff/{other}";
-/// `GET` reads the steps of a workflow and their dependencies as a graph.
-pub const WORKFLOW_GRAPH: &str = "/api/v1/workflows/{name}/graph";
-/// `POST` pauses a workflow. A paused workflow cannot be started by name, schedule, webhook or event.
-pub const WORKFLOW_PAUSE: &str = "/api/v1/workflows/{name}/pause";
-/// `POST` resumes a paused workflow.
-pub const WORKFLOW_RESUME: &str = "/api/v1/workflows/{name}/resume";
-/// `GET` reads the JSON Schema of workflow files.
-pub const WORKFLOW_SCHEMA: &str = "/api/v1/schemas/workflow.json";
+routes! {
+    /// `GET` upgrades the connection to a WebSocket and opens a call channel (see [`super::calls`]).
+    CALLS = "/api/v1/calls": GET [Any];
 
-/// `GET` lists the stored secrets, without their values.
-pub const SECRETS: &str = "/api/v1/secrets";
-/// `PUT` creates or replaces a secret. `DELETE` deletes it.
-pub const SECRET: &str = "/api/v1/secrets/{name}";
+    /// `POST` starts a run. `GET` lists runs.
+    RUNS = "/api/v1/runs": GET [Read, RunList] "orc runs list", POST [Write, Start] @adds "orc run";
+    /// `GET` reads a run. `DELETE` deletes a run that has ended.
+    RUN = "/api/v1/runs/{id}": GET [Read, Run] "orc runs get {}", DELETE [Operate] "orc runs delete {}";
+    /// `GET` waits for a run to end. If `timeout` expires first, the answer is the current state of the run.
+    RUN_WAIT = "/api/v1/runs/{id}/wait": GET [Read, Run] "orc runs watch {}";
+    /// `POST` waits until one of many runs and tasks has ended.
+    WAIT = "/api/v1/wait": POST [Read, Awaited];
+    /// `POST` cancels a run.
+    RUN_CANCEL = "/api/v1/runs/{id}/cancel": POST [Write, Run] "orc runs cancel {}";
+    /// `POST` pauses a run.
+    RUN_PAUSE = "/api/v1/runs/{id}/pause": POST [Write, Run] "orc runs pause {}";
+    /// `POST` resumes a paused run.
+    RUN_RESUME = "/api/v1/runs/{id}/resume": POST [Write, Run] "orc runs resume {}";
+    /// `POST` ends a run and its children immediately, without running their handlers (such as `onCancel` or
+    /// `finally`).
+    RUN_TERMINATE = "/api/v1/runs/{id}/terminate": POST [Write, Run] "orc runs terminate {}";
+    /// `POST` sends a signal to a run. The signal is stored until a step consumes it.
+    RUN_SIGNAL = "/api/v1/runs/{id}/signals/{name}": POST [Write, Signal] "orc runs signal {} {}";
+    /// `POST` retries a run that has ended. The retry is a new run that starts from the failed steps.
+    RUN_RETRY = "/api/v1/runs/{id}/retry": POST [Write, Run] @adds "orc runs retry {}";
+    /// `POST` repeats a run that has ended. The new run starts from the beginning or from a given step.
+    RUN_RERUN = "/api/v1/runs/{id}/rerun": POST [Write, Rerun] @adds "orc runs rerun {}";
+    /// `POST` starts a manual step. If the run has ended, a new run reuses its results and executes the step.
+    RUN_PLAY = "/api/v1/runs/{id}/steps/{step}/play": POST [Write, Run] @adds "orc runs play {} {}";
+    /// `POST` sets variables of a run. The body is an object with their new values.
+    RUN_VARS = "/api/v1/runs/{id}/vars": POST [Write, Run] "orc runs set {} NAME=VALUE";
+    /// `GET` lists the children of a run. Each child executes a `foreach` item, another workflow, or a
+    /// handler such as `onFailure`.
+    RUN_CHILDREN = "/api/v1/runs/{id}/children": GET [Read, Run];
+    /// `GET` reads the steps of a run and their dependencies as a graph.
+    RUN_GRAPH = "/api/v1/runs/{id}/graph": GET [Read, Run];
+    /// `GET` reads the definition that a run executes.
+    RUN_DEFINITION = "/api/v1/runs/{id}/definition": GET [Read, Run];
+    /// `GET` the steps of a run.
+    RUN_STEPS = "/api/v1/runs/{id}/steps": GET [Read, Run] "orc runs get {}";
+    /// `GET` reads one step of a run.
+    RUN_STEP = "/api/v1/runs/{id}/steps/{step}": GET [Read, Run] "orc runs get {}";
+    /// `GET` lists the items of a `foreach` step.
+    RUN_ITEMS = "/api/v1/runs/{id}/steps/{step}/items": GET [Read, Run] "orc runs get {}";
 
-/// `POST` creates a schedule. `GET` lists schedules.
-pub const SCHEDULES: &str = "/api/v1/schedules";
-/// `GET` reads a schedule. `PUT` creates or changes it. `DELETE` deletes it.
-pub const SCHEDULE: &str = "/api/v1/schedules/{id}";
-/// `POST` pauses a schedule. A paused schedule starts no runs.
-pub const SCHEDULE_PAUSE: &str = "/api/v1/schedules/{id}/pause";
-/// `POST` resumes a paused schedule.
-pub const SCHEDULE_RESUME: &str = "/api/v1/schedules/{id}/resume";
-/// `POST` makes a schedule start a run immediately.
-pub const SCHEDULE_TRIGGER: &str = "/api/v1/schedules/{id}/trigger";
-/// `GET` lists the upcoming start times of a schedule.
-pub const SCHEDULE_NEXT: &str = "/api/v1/schedules/{id}/next";
+    /// `GET` lists the pending approvals of all runs.
+    // The command has JSON output, because its table truncates the requests.
+    APPROVALS = "/api/v1/approvals": GET [Read, ApprovalList] "orc approval list -o json";
+    /// `POST` grants a pending approval.
+    APPROVAL_APPROVE = "/api/v1/approvals/{id}/approve": POST [Approve, Approval];
+    /// `POST` rejects a pending approval.
+    APPROVAL_REJECT = "/api/v1/approvals/{id}/reject": POST [Approve, Approval];
+    /// `GET` reads one page of a run's log lines, collected from all nodes.
+    RUN_LOGS = "/api/v1/runs/{id}/logs": GET [Read, Run] "orc runs logs {}";
+    /// `GET` streams the log lines of a run until the run ends.
+    RUN_LOGS_STREAM = "/api/v1/runs/{id}/logs/stream": GET [Read, Run];
+    /// `GET` explains why a run is waiting or how it ended.
+    RUN_EXPLAIN = "/api/v1/runs/{id}/explain": GET [Read, Run] "orc runs explain {}";
 
-/// `POST` receives a signed webhook request from another system. The request may start a run.
-pub const HOOK: &str = "/api/v1/hooks/{workflow}/{hook}";
+    /// `POST` stores a workflow or a new version of it. `GET` lists the stored workflows.
+    WORKFLOWS = "/api/v1/workflows":
+        GET [Read] "orc workflow list", POST [Write] @adds "orc workflow apply FILE";
+    /// `POST` validates a workflow without storing it.
+    WORKFLOWS_VALIDATE = "/api/v1/workflows/validate": POST [Read];
+    /// `GET` reads a workflow. `PUT` stores a new version. `DELETE` deletes all its versions.
+    WORKFLOW = "/api/v1/workflows/{name}":
+        GET [Read, Workflow] "orc workflow get {}",
+        PUT [Write] @adds "orc workflow apply FILE",
+        DELETE [Write] "orc workflow delete {}";
+    /// `GET` lists the versions of a workflow.
+    WORKFLOW_VERSIONS = "/api/v1/workflows/{name}/versions": GET [Read, Workflow] "orc workflow versions {}";
+    /// `GET` reads one version of a workflow, including its definition.
+    WORKFLOW_VERSION = "/api/v1/workflows/{name}/versions/{version}": GET [Read, Workflow];
+    /// `GET` compares two versions of a workflow.
+    WORKFLOW_DIFF = "/api/v1/workflows/{name}/versions/{version}/diff/{other}": GET [Read, Workflow];
+    /// `GET` reads the steps of a workflow and their dependencies as a graph.
+    WORKFLOW_GRAPH = "/api/v1/workflows/{name}/graph": GET [Read, Workflow];
+    /// `POST` pauses a workflow. A paused workflow cannot be started by name, schedule, webhook or event.
+    WORKFLOW_PAUSE = "/api/v1/workflows/{name}/pause": POST [Write, Workflow] "orc workflow pause {}";
+    /// `POST` resumes a paused workflow.
+    WORKFLOW_RESUME = "/api/v1/workflows/{name}/resume": POST [Write, Workflow] "orc workflow resume {}";
+    /// `GET` reads the JSON Schema of workflow files.
+    WORKFLOW_SCHEMA = "/api/v1/schemas/workflow.json": GET [Any];
 
-/// `POST` starts a batch. `GET` lists the batches of the responding node.
-pub const BATCHES: &str = "/api/v1/batches";
-/// `GET` reads a batch. The request must go to the node that executes the batch.
-pub const BATCH: &str = "/api/v1/batches/{id}";
-/// `POST` cancels a batch.
-pub const BATCH_CANCEL: &str = "/api/v1/batches/{id}/cancel";
+    /// `GET` lists the stored secrets, without their values.
+    SECRETS = "/api/v1/secrets": GET [Read];
+    /// `PUT` creates or replaces a secret. `DELETE` deletes it.
+    SECRET = "/api/v1/secrets/{name}": PUT [Operate], DELETE [Operate];
 
-/// `POST` schedules one task or a list of tasks. `GET` lists tasks.
-pub const TASKS: &str = "/api/v1/tasks";
-/// `GET` reads a task. `PATCH` changes its priority.
-pub const TASK: &str = "/api/v1/tasks/{id}";
-/// `GET` waits for a task to end. If `timeout` expires first, the answer is the current state of the task.
-pub const TASK_WAIT: &str = "/api/v1/tasks/{id}/wait";
-/// `POST` cancels a task.
-pub const TASK_CANCEL: &str = "/api/v1/tasks/{id}/cancel";
-/// `POST` replaces a dead-lettered task with a new one.
-pub const TASK_RETRY: &str = "/api/v1/tasks/{id}/retry";
-/// `GET` explains why a task is waiting or how it ended.
-pub const TASK_EXPLAIN: &str = "/api/v1/tasks/{id}/explain";
-/// `GET` counts the waiting and running tasks of each action.
-pub const TASKS_BACKLOG: &str = "/api/v1/tasks/backlog";
-/// `GET` lists the dead-lettered tasks.
-pub const TASKS_DEAD: &str = "/api/v1/tasks/dead";
-/// `POST` replaces several dead-lettered tasks with new ones.
-pub const TASKS_DEAD_REQUEUE: &str = "/api/v1/tasks/dead/requeue";
-/// `POST` removes tasks from the dead-letter list without replacing them.
-pub const TASKS_DEAD_DROP: &str = "/api/v1/tasks/dead/drop";
-/// `POST` pauses an action: its tasks are not assigned to workers.
-pub const ACTION_PAUSE: &str = "/api/v1/actions/{action}/pause";
-/// `PUT` sets the rate limit of an action, and `DELETE` removes it.
-pub const ACTION_LIMIT: &str = "/api/v1/actions/{action}/limit";
-/// `GET` lists the rate limits of actions.
-pub const ACTION_LIMITS: &str = "/api/v1/actions/limits";
-/// `GET` lists the workspaces whose folders are still needed.
-pub const WORKSPACES: &str = "/api/v1/workspaces";
-/// `POST` resumes a paused action.
-pub const ACTION_RESUME: &str = "/api/v1/actions/{action}/resume";
-/// `POST` reports the output of an attempt.
-pub const TASK_COMPLETE: &str = "/api/v1/tasks/{id}/complete";
-/// `POST` reports the failure of an attempt.
-pub const TASK_FAIL: &str = "/api/v1/tasks/{id}/fail";
-/// `POST` reports that an attempt is alive.
-pub const TASK_HEARTBEAT: &str = "/api/v1/tasks/{id}/heartbeat";
-/// `POST` reports what an attempt has spent, and reads its budgets.
-pub const TASK_SPENDING: &str = "/api/v1/tasks/{id}/spending";
-/// `POST` uploads log lines of an attempt. `GET` reads a page of the task's log.
-pub const TASK_LOGS: &str = "/api/v1/tasks/{id}/logs";
-/// `GET` streams the log lines of a task until the task ends.
-pub const TASK_LOGS_STREAM: &str = "/api/v1/tasks/{id}/logs/stream";
+    /// `POST` creates a schedule. `GET` lists schedules.
+    SCHEDULES = "/api/v1/schedules": GET [Read] "orc schedule list", POST [Write] @adds;
+    /// `GET` reads a schedule. `PUT` creates or changes it. `DELETE` deletes it.
+    SCHEDULE = "/api/v1/schedules/{id}":
+        GET [Read, Schedule] "orc schedule get {}",
+        PUT [Write] @adds,
+        DELETE [Write] "orc schedule delete {}";
+    /// `POST` pauses a schedule. A paused schedule starts no runs.
+    SCHEDULE_PAUSE = "/api/v1/schedules/{id}/pause": POST [Write, Schedule];
+    /// `POST` resumes a paused schedule.
+    SCHEDULE_RESUME = "/api/v1/schedules/{id}/resume": POST [Write, Schedule] "orc schedule resume {}";
+    /// `POST` makes a schedule start a run immediately.
+    SCHEDULE_TRIGGER = "/api/v1/schedules/{id}/trigger": POST [Write, Schedule] @adds;
+    /// `GET` lists the upcoming start times of a schedule.
+    SCHEDULE_NEXT = "/api/v1/schedules/{id}/next": GET [Read, Schedule];
 
-/// `GET` lists components.
-pub const COMPONENTS: &str = "/api/v1/components";
-/// `PUT` registers a component. `GET` reads it. `DELETE` removes it.
-pub const COMPONENT: &str = "/api/v1/components/{id}";
-/// `GET` upgrades the connection to a WebSocket and opens a component session (see [`super::session`]).
-pub const COMPONENT_CONNECT: &str = "/api/v1/components/{id}/connect";
-/// `POST` fetches work by long polling, for components without a WebSocket session.
-pub const COMPONENT_POLL: &str = "/api/v1/components/{id}/poll";
-/// `POST` reports that a polling component is alive.
-pub const COMPONENT_HEARTBEAT: &str = "/api/v1/components/{id}/heartbeat";
-/// `POST` drains a component, which then receives no new tasks.
-pub const COMPONENT_DRAIN: &str = "/api/v1/components/{id}/drain";
-/// `POST` sends a message to a component and waits for the reply. `GET` lists the durable messages in the
-/// component's queue.
-pub const COMPONENT_MESSAGES: &str = "/api/v1/components/{id}/messages";
-/// `POST` sends a message to all connected components.
-pub const COMPONENTS_BROADCAST: &str = "/api/v1/components/broadcast";
-/// `POST` replies to a message. Polling components use this path.
-pub const MESSAGE_REPLY: &str = "/api/v1/messages/{id}/reply";
-/// `GET` reads a durable message.
-pub const MESSAGE: &str = "/api/v1/messages/{id}";
-/// `POST` acknowledges a durable message that was handled.
-pub const MESSAGE_ACK: &str = "/api/v1/messages/{id}/ack";
-/// `POST` reports that a durable message could not be handled. The message is then delivered again.
-pub const MESSAGE_NACK: &str = "/api/v1/messages/{id}/nack";
-/// `GET` lists the dead-lettered messages.
-pub const MESSAGES_DEAD: &str = "/api/v1/messages/dead";
-/// `POST` puts dead-lettered messages back into their queues.
-pub const MESSAGES_DEAD_REQUEUE: &str = "/api/v1/messages/dead/requeue";
-/// `POST` deletes dead-lettered messages.
-pub const MESSAGES_DEAD_DROP: &str = "/api/v1/messages/dead/drop";
+    /// `POST` receives a signed webhook request from another system. The request may start a run.
+    HOOK = "/api/v1/hooks/{workflow}/{hook}": POST [Open];
 
-/// `GET` lists state keys.
-pub const STATE_KEYS: &str = "/api/v1/state/keys";
-/// `GET` reads a key. `PUT` writes it. `DELETE` deletes it.
-pub const STATE_KEY: &str = "/api/v1/state/keys/{key}";
-/// `GET` lists the stored versions of a key.
-pub const STATE_VERSIONS: &str = "/api/v1/state/keys/{key}/versions";
-/// `GET` one version of a state key.
-pub const STATE_VERSION: &str = "/api/v1/state/keys/{key}/versions/{version}";
-/// `GET` streams key changes as events.
-pub const STATE_WATCH: &str = "/api/v1/state/watch";
-/// `POST` writes several keys in one transaction.
-pub const STATE_TXN: &str = "/api/v1/state/txn";
-/// `GET` exports all keys, one JSON document per line.
-pub const STATE_EXPORT: &str = "/api/v1/state/export";
-/// `POST` restores an earlier version of a key.
-pub const STATE_RESTORE: &str = "/api/v1/state/keys/{key}/versions/{version}/restore";
-/// `GET` compares two versions of a key.
-pub const STATE_DIFF: &str = "/api/v1/state/keys/{key}/diff";
-/// `GET` lists the snapshots of the state keys. `POST` creates one.
-pub const SNAPSHOTS: &str = "/api/v1/state/snapshots";
-/// `GET` reads a snapshot. `DELETE` deletes it. `{id}` is the id or the name of the snapshot.
-pub const SNAPSHOT: &str = "/api/v1/state/snapshots/{id}";
-/// `GET` lists the keys of a snapshot.
-pub const SNAPSHOT_KEYS: &str = "/api/v1/state/snapshots/{id}/keys";
-/// `GET` compares a snapshot with a newer one, or with the current state.
-pub const SNAPSHOT_DIFF: &str = "/api/v1/state/snapshots/{id}/diff";
-/// `POST` restores the keys of a snapshot.
-pub const SNAPSHOT_RESTORE: &str = "/api/v1/state/snapshots/{id}/restore";
+    /// `POST` starts a batch. `GET` lists the batches of the responding node.
+    BATCHES = "/api/v1/batches": GET [Read] "orc batch list", POST [Operate];
+    /// `GET` reads a batch. The request must go to the node that executes the batch.
+    BATCH = "/api/v1/batches/{id}": GET [Read] "orc batch get {}";
+    /// `POST` cancels a batch.
+    BATCH_CANCEL = "/api/v1/batches/{id}/cancel": POST [Operate] "orc batch cancel {}";
 
-/// `GET` lists the artifacts of a run.
-pub const RUN_ARTIFACTS: &str = "/api/v1/runs/{id}/artifacts";
-/// `POST` stores the body as an artifact of a running attempt.
-pub const TASK_ARTIFACTS: &str = "/api/v1/tasks/{id}/artifacts";
-/// `POST` stores the body as a cache of the task's workflow.
-pub const TASK_CACHES: &str = "/api/v1/tasks/{id}/caches";
-/// `POST` finds the cache that a task should restore.
-pub const TASK_CACHE_FIND: &str = "/api/v1/tasks/{id}/caches/find";
-/// `GET` describes an artifact or a cache.
-pub const ARTIFACT: &str = "/api/v1/artifacts/{id}";
-/// `GET` downloads an artifact or a cache, or one `Range` of it.
-pub const ARTIFACT_CONTENT: &str = "/api/v1/artifacts/{id}/content";
-/// `GET` lists the caches of files.
-pub const CACHES: &str = "/api/v1/caches";
-/// `DELETE` deletes a cache.
-pub const CACHE: &str = "/api/v1/caches/{id}";
+    /// `POST` schedules one task or a list of tasks. `GET` lists tasks.
+    TASKS = "/api/v1/tasks": GET [Read] "orc task list", POST [Write] @adds "orc task schedule";
+    /// `GET` reads a task. `PATCH` changes its priority.
+    TASK = "/api/v1/tasks/{id}": GET [Read] "orc task get {}", PATCH [Write];
+    /// `GET` waits for a task to end. If `timeout` expires first, the answer is its current state.
+    TASK_WAIT = "/api/v1/tasks/{id}/wait": GET [Read];
+    /// `POST` cancels a task.
+    TASK_CANCEL = "/api/v1/tasks/{id}/cancel": POST [Write] "orc task cancel {}";
+    /// `POST` replaces a dead-lettered task with a new one.
+    TASK_RETRY = "/api/v1/tasks/{id}/retry": POST [Write] @adds "orc task retry {}";
+    /// `GET` explains why a task is waiting or how it ended.
+    TASK_EXPLAIN = "/api/v1/tasks/{id}/explain": GET [Read];
+    /// `GET` counts the waiting and running tasks of each action.
+    TASKS_BACKLOG = "/api/v1/tasks/backlog": GET [Read] "orc task backlog";
+    /// `GET` lists the dead-lettered tasks.
+    TASKS_DEAD = "/api/v1/tasks/dead": GET [Read] "orc task dead list";
+    /// `POST` replaces several dead-lettered tasks with new ones.
+    TASKS_DEAD_REQUEUE = "/api/v1/tasks/dead/requeue": POST [Operate] @adds;
+    /// `POST` removes tasks from the dead-letter list without replacing them.
+    TASKS_DEAD_DROP = "/api/v1/tasks/dead/drop": POST [Operate];
+    /// `POST` pauses an action: its tasks are not assigned to workers.
+    ACTION_PAUSE = "/api/v1/actions/{action}/pause": POST [Operate];
+    /// `PUT` sets the rate limit of an action, and `DELETE` removes it.
+    ACTION_LIMIT = "/api/v1/actions/{action}/limit": PUT [Operate], DELETE [Operate];
+    /// `GET` lists the rate limits of actions.
+    ACTION_LIMITS = "/api/v1/actions/limits": GET [Read];
+    /// `GET` lists the workspaces whose folders are still needed.
+    WORKSPACES = "/api/v1/workspaces": GET [Read | Work];
+    /// `POST` resumes a paused action.
+    ACTION_RESUME = "/api/v1/actions/{action}/resume": POST [Operate] "orc task backlog resume {}";
+    /// `POST` reports the output of an attempt.
+    TASK_COMPLETE = "/api/v1/tasks/{id}/complete": POST [Work];
+    /// `POST` reports the failure of an attempt.
+    TASK_FAIL = "/api/v1/tasks/{id}/fail": POST [Work];
+    /// `POST` reports that an attempt is alive.
+    TASK_HEARTBEAT = "/api/v1/tasks/{id}/heartbeat": POST [Work, Attempt];
+    /// `POST` reports what an attempt has spent, and reads its budgets.
+    TASK_SPENDING = "/api/v1/tasks/{id}/spending": POST [Work];
+    /// `POST` uploads log lines of an attempt. `GET` reads a page of the task's log.
+    TASK_LOGS = "/api/v1/tasks/{id}/logs": GET [Read], POST [Work, Attempt];
+    /// `GET` streams the log lines of a task until the task ends.
+    TASK_LOGS_STREAM = "/api/v1/tasks/{id}/logs/stream": GET [Read];
 
-/// `GET` reads a page of events. `POST` publishes a custom event.
-pub const EVENTS: &str = "/api/v1/events";
-/// `GET` reads events as an event stream.
-pub const EVENTS_STREAM: &str = "/api/v1/events/stream";
-/// `GET` reads one event.
-pub const EVENT: &str = "/api/v1/events/{seq}";
-/// `GET` reads a page of the events of a run.
-pub const RUN_EVENTS: &str = "/api/v1/runs/{id}/events";
+    /// `GET` lists components.
+    COMPONENTS = "/api/v1/components": GET [Read] "orc component list";
+    /// `PUT` registers a component. `GET` reads it. `DELETE` removes it.
+    COMPONENT = "/api/v1/components/{id}":
+        GET [Read] "orc component get {}", PUT [Work] "orc component register {}", DELETE [Operate | Work];
+    /// `GET` upgrades the connection to a WebSocket and opens a component session (see [`super::session`]).
+    COMPONENT_CONNECT = "/api/v1/components/{id}/connect": GET [Work];
+    /// `POST` fetches work by long polling, for components without a WebSocket session.
+    COMPONENT_POLL = "/api/v1/components/{id}/poll": POST [Work] "orc worker --name {}";
+    /// `POST` reports that a polling component is alive.
+    COMPONENT_HEARTBEAT = "/api/v1/components/{id}/heartbeat": POST [Work];
+    /// `POST` drains a component, which then receives no new tasks.
+    COMPONENT_DRAIN = "/api/v1/components/{id}/drain": POST [Operate | Work];
+    /// `POST` sends a message to a component and waits for the reply. `GET` lists the durable messages in the
+    /// component's queue.
+    COMPONENT_MESSAGES = "/api/v1/components/{id}/messages":
+        GET [Read] "orc component queue {}", POST [Write];
+    /// `POST` sends a message to all connected components.
+    COMPONENTS_BROADCAST = "/api/v1/components/broadcast": POST [Write];
+    /// `POST` replies to a message. Polling components use this path.
+    MESSAGE_REPLY = "/api/v1/messages/{id}/reply": POST [Work];
+    /// `GET` reads a durable message.
+    MESSAGE = "/api/v1/messages/{id}": GET [Read];
+    /// `POST` acknowledges a durable message that was handled.
+    MESSAGE_ACK = "/api/v1/messages/{id}/ack": POST [Work];
+    /// `POST` reports that a durable message could not be handled. The message is then delivered again.
+    MESSAGE_NACK = "/api/v1/messages/{id}/nack": POST [Work];
+    /// `GET` lists the dead-lettered messages.
+    MESSAGES_DEAD = "/api/v1/messages/dead": GET [Read] "orc component dead list";
+    /// `POST` puts dead-lettered messages back into their queues.
+    MESSAGES_DEAD_REQUEUE = "/api/v1/messages/dead/requeue": POST [Operate];
+    /// `POST` deletes dead-lettered messages.
+    MESSAGES_DEAD_DROP = "/api/v1/messages/dead/drop": POST [Operate];
 
-/// `GET` reads the status of the cluster as seen by the responding node.
-pub const CLUSTER: &str = "/api/v1/cluster";
-/// `GET` counts the artifacts and caches, and those that lack a copy.
-pub const CLUSTER_ARTIFACTS: &str = "/api/v1/cluster/artifacts";
-/// `GET` lists the nodes. `POST` checks that a node has joined.
-pub const CLUSTER_NODES: &str = "/api/v1/cluster/nodes";
-/// `DELETE` removes a node.
-pub const CLUSTER_NODE: &str = "/api/v1/cluster/nodes/{id}";
-/// `POST` promotes a learner to a voter.
-pub const CLUSTER_PROMOTE: &str = "/api/v1/cluster/nodes/{id}/promote";
-/// `GET` reads the configuration of the cluster. `PUT` changes it.
-pub const CLUSTER_CONFIG: &str = "/api/v1/cluster/config";
-/// `POST` transfers the leadership to another node.
-pub const CLUSTER_TRANSFER: &str = "/api/v1/cluster/transfer-leadership";
-/// `POST` makes the responding node take a snapshot of its state.
-pub const CLUSTER_SNAPSHOT: &str = "/api/v1/cluster/snapshot";
-/// `POST` completes an upgrade. It switches the state machine to the newest rules version that all nodes
-/// support.
-pub const CLUSTER_UPGRADE: &str = "/api/v1/cluster/upgrade";
-/// `GET` downloads a backup of the state as one file.
-pub const CLUSTER_BACKUP: &str = "/api/v1/cluster/backup";
-/// `GET` counts the runs and attempts of the last hour or day.
-pub const ACTIVITY: &str = "/api/v1/activity";
-/// `GET` reads the status of the system.
-pub const STATUS: &str = "/api/v1/status";
+    /// `GET` lists state keys.
+    STATE_KEYS = "/api/v1/state/keys": GET [Read, KeyList] "orc state list";
+    /// `GET` reads a key. `PUT` writes it. `DELETE` deletes it.
+    STATE_KEY = "/api/v1/state/keys/{key}":
+        GET [Read, Key] "orc state get {}",
+        PUT [Write, Key] @adds "orc state set {}",
+        DELETE [Write, Key] "orc state delete {}";
+    /// `GET` lists the stored versions of a key.
+    STATE_VERSIONS = "/api/v1/state/keys/{key}/versions": GET [Read, Key] "orc state versions {}";
+    /// `GET` one version of a state key.
+    STATE_VERSION = "/api/v1/state/keys/{key}/versions/{version}": GET [Read, Key];
+    /// `GET` streams key changes as events.
+    STATE_WATCH = "/api/v1/state/watch": GET [Read, Watch];
+    /// `POST` writes several keys in one transaction.
+    STATE_TXN = "/api/v1/state/txn": POST [Write, Transaction] @adds;
+    /// `GET` exports all keys, one JSON document per line.
+    STATE_EXPORT = "/api/v1/state/export": GET [Read];
+    /// `POST` restores an earlier version of a key.
+    STATE_RESTORE = "/api/v1/state/keys/{key}/versions/{version}/restore": POST [Write, Key] @adds;
+    /// `GET` compares two versions of a key.
+    STATE_DIFF = "/api/v1/state/keys/{key}/diff": GET [Read, Key];
+    /// `GET` lists the snapshots of the state keys. `POST` creates one.
+    SNAPSHOTS = "/api/v1/state/snapshots": GET [Read] "orc state snapshot list", POST [Operate] @adds;
+    /// `GET` reads a snapshot. `DELETE` deletes it. `{id}` is the id or the name of the snapshot.
+    SNAPSHOT = "/api/v1/state/snapshots/{id}":
+        GET [Read] "orc state snapshot get {}", DELETE [Operate] "orc state snapshot delete {}";
+    /// `GET` lists the keys of a snapshot.
+    SNAPSHOT_KEYS = "/api/v1/state/snapshots/{id}/keys": GET [Read];
+    /// `GET` compares a snapshot with a newer one, or with the current state.
+    SNAPSHOT_DIFF = "/api/v1/state/snapshots/{id}/diff": GET [Read];
+    /// `POST` restores the keys of a snapshot.
+    SNAPSHOT_RESTORE = "/api/v1/state/snapshots/{id}/restore": POST [Operate] @adds;
 
-/// `GET` reads the access mode and what each member reports about its links. `PUT` changes the mode.
-pub const ACCESS: &str = "/api/v1/access";
-/// `GET` reads the certificate of the cluster's authority.
-pub const ACCESS_CA: &str = "/api/v1/access/ca.pem";
-/// `GET` describes the caller.
-pub const ACCESS_ME: &str = "/api/v1/access/me";
-/// `POST` exchanges a token for the cookie of a browser session. `DELETE` ends the session.
-pub const ACCESS_SESSION: &str = "/api/v1/access/session";
-/// `POST` creates a token. `GET` lists the valid tokens.
-pub const ACCESS_TOKENS: &str = "/api/v1/access/tokens";
-/// `GET` describes a token. `DELETE` revokes it.
-pub const ACCESS_TOKEN: &str = "/api/v1/access/tokens/{id}";
-/// `POST` creates an invitation for a new node.
-pub const ACCESS_INVITES: &str = "/api/v1/access/invites";
-/// `GET` reads a page of the audit log.
-pub const ACCESS_LOG: &str = "/api/v1/access/log";
-/// `GET` reads the audit log as an event stream.
-pub const ACCESS_LOG_STREAM: &str = "/api/v1/access/log/stream";
-/// `POST` replaces the cluster key on all members, or continues an interrupted rotation.
-pub const ACCESS_KEY_ROTATE: &str = "/api/v1/access/key/rotate";
+    /// `GET` lists the artifacts of a run.
+    RUN_ARTIFACTS = "/api/v1/runs/{id}/artifacts": GET [Read, Run];
+    /// `POST` stores the body as an artifact of a running attempt.
+    TASK_ARTIFACTS = "/api/v1/tasks/{id}/artifacts": POST [Work];
+    /// `POST` stores the body as a cache of the task's workflow.
+    TASK_CACHES = "/api/v1/tasks/{id}/caches": POST [Work];
+    /// `POST` finds the cache that a task should restore.
+    TASK_CACHE_FIND = "/api/v1/tasks/{id}/caches/find": POST [Work];
+    /// `GET` describes an artifact or a cache.
+    ARTIFACT = "/api/v1/artifacts/{id}": GET [Read | Work, Artifact];
+    /// `GET` downloads an artifact or a cache, or one `Range` of it.
+    ARTIFACT_CONTENT = "/api/v1/artifacts/{id}/content": GET [Read | Work, Artifact];
+    /// `GET` lists the caches of files.
+    CACHES = "/api/v1/caches": GET [Read];
+    /// `DELETE` deletes a cache.
+    CACHE = "/api/v1/caches/{id}": DELETE [Operate];
 
-/// `GET` succeeds as long as the process is alive.
-pub const HEALTHZ: &str = "/healthz";
-/// `GET` answers with status 200 if the node can serve requests.
-pub const READYZ: &str = "/readyz";
-/// `GET` reads the metrics of a node in the Prometheus text format.
-pub const METRICS: &str = "/metrics";
-/// `GET` the name, version and cluster of a node.
-pub const INFO: &str = "/api/v1/info";
-/// `GET` the OpenAPI document of this API.
-pub const OPENAPI: &str = "/api/v1/openapi.json";
+    /// `GET` reads a page of events. `POST` publishes a custom event.
+    EVENTS = "/api/v1/events": GET [Read, EventList] "orc event list", POST [Write, Event] @adds;
+    /// `GET` reads events as an event stream.
+    EVENTS_STREAM = "/api/v1/events/stream": GET [Read, EventList];
+    /// `GET` reads one event.
+    EVENT = "/api/v1/events/{seq}": GET [Read];
+    /// `GET` reads a page of the events of a run.
+    RUN_EVENTS = "/api/v1/runs/{id}/events": GET [Read, RunEvents];
+
+    /// `GET` reads the status of the cluster as seen by the responding node.
+    CLUSTER = "/api/v1/cluster": GET [Read] "orc cluster status";
+    /// `GET` counts the artifacts and caches, and those that lack a copy.
+    CLUSTER_ARTIFACTS = "/api/v1/cluster/artifacts": GET [Read];
+    /// `GET` lists the nodes. `POST` checks that a node has joined.
+    CLUSTER_NODES = "/api/v1/cluster/nodes": GET [Read] "orc cluster status", POST [Operate];
+    /// `DELETE` removes a node.
+    CLUSTER_NODE = "/api/v1/cluster/nodes/{id}": GET [Read], DELETE [Operate] "orc cluster remove {}";
+    /// `POST` promotes a learner to a voter.
+    CLUSTER_PROMOTE = "/api/v1/cluster/nodes/{id}/promote": POST [Operate] "orc cluster promote {}";
+    /// `GET` reads the configuration of the cluster. `PUT` changes it.
+    CLUSTER_CONFIG = "/api/v1/cluster/config":
+        GET [Read] "orc cluster config", PUT [Operate] "orc cluster config --set NAME=VALUE";
+    /// `POST` transfers the leadership to another node.
+    CLUSTER_TRANSFER = "/api/v1/cluster/transfer-leadership": POST [Operate] "orc cluster transfer-leader";
+    /// `POST` makes the responding node take a snapshot of its state.
+    CLUSTER_SNAPSHOT = "/api/v1/cluster/snapshot": POST [Operate];
+    /// `POST` completes an upgrade. It switches the state machine to the newest rules version that all nodes
+    /// support.
+    CLUSTER_UPGRADE = "/api/v1/cluster/upgrade": POST [Operate];
+    /// `GET` downloads a backup of the state as one file.
+    CLUSTER_BACKUP = "/api/v1/cluster/backup": GET [Operate];
+    /// `GET` counts the runs and attempts of the last hour or day.
+    ACTIVITY = "/api/v1/activity": GET [Read];
+    /// `GET` reads the status of the system.
+    STATUS = "/api/v1/status": GET [Read] "orc status";
+
+    /// `GET` reads the access mode and what each member reports about its links. `PUT` changes the mode.
+    ACCESS = "/api/v1/access": GET [Admin], PUT [Admin];
+    /// `GET` reads the certificate of the cluster's authority.
+    ACCESS_CA = "/api/v1/access/ca.pem": GET [Open];
+    /// `GET` describes the caller.
+    ACCESS_ME = "/api/v1/access/me": GET [Identified];
+    /// `POST` exchanges a token for the cookie of a browser session. `DELETE` ends the session.
+    ACCESS_SESSION = "/api/v1/access/session": POST [Identified], DELETE [Identified];
+    /// `POST` creates a token. `GET` lists the valid tokens.
+    ACCESS_TOKENS = "/api/v1/access/tokens": GET [Admin], POST [Admin];
+    /// `GET` describes a token. `DELETE` revokes it.
+    ACCESS_TOKEN = "/api/v1/access/tokens/{id}": GET [Admin], DELETE [Admin];
+    /// `POST` creates an invitation for a new node.
+    ACCESS_INVITES = "/api/v1/access/invites": POST [Admin];
+    /// `GET` reads a page of the audit log.
+    ACCESS_LOG = "/api/v1/access/log": GET [Admin];
+    /// `GET` reads the audit log as an event stream.
+    ACCESS_LOG_STREAM = "/api/v1/access/log/stream": GET [Admin];
+    /// `POST` replaces the cluster key on all members, or continues an interrupted rotation.
+    ACCESS_KEY_ROTATE = "/api/v1/access/key/rotate": POST [Admin];
+
+    /// `GET` succeeds as long as the process is alive.
+    HEALTHZ = "/healthz": GET [Open];
+    /// `GET` answers with status 200 if the node can serve requests.
+    READYZ = "/readyz": GET [Open];
+    /// `GET` reads the metrics of a node in the Prometheus text format.
+    METRICS = "/metrics": GET [Metrics];
+    /// `GET` the name, version and cluster of a node.
+    INFO = "/api/v1/info": GET [Any];
+    /// `GET` the OpenAPI document of this API.
+    OPENAPI = "/api/v1/openapi.json": GET [Open];
+    /// `GET` the manual.
+    DOCS = "/docs/": GET [Open];
+    /// `GET` a page of the manual. The parameter may have several segments.
+    DOCS_PAGE = "/docs/{*page}": GET [Open];
+    /// `GET` the explanation of an error. The error's `type` field contains this path.
+    DOCS_PROBLEM = "/docs/problems/{code}": GET [Open];
+}
+
 /// `GET` the dashboard.
 pub const UI: &str = "/ui/";
 /// `GET` the page of a run in the dashboard.
 pub const UI_RUN: &str = "/ui/runs/{id}";
-/// `GET` the manual.
-pub const DOCS: &str = "/docs/";
-/// `GET` a page of the manual. The parameter may have several segments.
-pub const DOCS_PAGE: &str = "/docs/{*page}";
-/// `GET` the explanation of an error. The error's `type` field contains this path.
-pub const DOCS_PROBLEM: &str = "/docs/problems/{code}";
 
 const SEGMENT: &AsciiSet =
     &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~').remove(b'*').remove(b':');

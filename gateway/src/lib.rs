@@ -53,7 +53,6 @@ use crate::{
     task_logs::LogStore,
 };
 
-pub use http::routes::endpoints;
 /// The parts of the gateway that a node uses directly, in addition to the handlers.
 pub use http::{listen, starting};
 pub use runs::progress;

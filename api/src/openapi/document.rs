@@ -101,7 +101,7 @@ struct Builder {
 
 impl Builder {
     fn operation(&mut self, area: &Area, operation: &Operation) -> Value {
-        let need = manual::need(operation.method, operation.path);
+        let need = manual::need(operation.endpoint());
         let mut value = json!({
             "operationId": operation.id,
             "summary": operation.summary,
@@ -164,6 +164,7 @@ impl Builder {
         }
         let mut errors = BTreeSet::from_iter(COMMON_ERRORS.iter().chain(&operation.errors));
         errors.extend(operation.path.contains('{').then_some(&404));
+        errors.extend(operation.endpoint().adds_data.then_some(&507));
         errors.extend(BODY_ERRORS.iter().filter(|_| !operation.body.is_empty()));
         for status in errors {
             all[status.to_string()] = reference("responses", error_name(*status));

@@ -1,10 +1,35 @@
-//! Reads the tables of the manual that the document repeats. Other tests compare these tables with the server.
+//! Writes the manual's table of routes, and reads the tables that the document repeats. Other tests compare
+//! those tables with the server.
+
+use crate::{
+    paths::ENDPOINTS,
+    routes::{Endpoint, Scope},
+};
+
+/// The page on access, which ends with the table of routes.
+pub fn access_page() -> String {
+    const HEAD: &str = "| route | need | limited tokens |\n|---|---|---|\n";
+    let row = |endpoint: &Endpoint| {
+        let limit = match endpoint.scope {
+            _ if !endpoint.needs[0].requires_role() => "yes",
+            Scope::Cluster | Scope::Event | Scope::Attempt => "no",
+            Scope::Key | Scope::KeyList | Scope::Watch | Scope::Transaction => "keys",
+            _ => "workflows",
+        };
+        let (method, path) = (endpoint.method, endpoint.path.trim_start_matches("/api/v1"));
+        (path, format!("| `{method} {path}` | {} | {limit} |\n", need(endpoint)))
+    };
+    let mut rows: Vec<_> = ENDPOINTS.iter().map(row).collect();
+    rows.sort();
+    let page = read("access.md");
+    let (prose, _) = page.split_once(HEAD).expect("the page has the table");
+    rows.iter().fold(format!("{prose}{HEAD}"), |page, (_, row)| page + row)
+}
 
 /// What a route requires of its caller, such as `read or work`.
-pub fn need(method: &str, path: &str) -> String {
-    let route = format!("`{method} {}`", path.trim_start_matches("/api/v1"));
-    let row = rows("access.md", "## Routes").into_iter().find(|row| row[0] == route);
-    row.unwrap_or_else(|| panic!("docs/reference/access.md has no row for {route}")).swap_remove(1)
+pub fn need(endpoint: &Endpoint) -> String {
+    let needs: Vec<_> = endpoint.needs.iter().map(|need| format!("{need:?}")).collect();
+    needs.join(" or ").to_lowercase()
 }
 
 pub struct ErrorCode {
@@ -45,10 +70,13 @@ pub fn cluster_settings() -> Vec<ClusterSetting> {
 
 /// The cells of the table rows in one section of a page. Only rows that begin with a code span count.
 fn rows(page: &str, heading: &str) -> Vec<Vec<String>> {
-    let text = std::fs::read_to_string(super::repository().join("docs/reference").join(page));
-    let text = text.expect("the page is there");
+    let text = read(page);
     let (_, rest) = text.split_once(heading).unwrap_or_else(|| panic!("{page} has no section {heading}"));
     let section = rest.split("\n## ").next().unwrap_or(rest);
     let cells = |line: &str| line.trim_matches('|').split('|').map(|cell| cell.trim().to_owned()).collect();
     section.lines().filter(|line| line.starts_with("| `")).map(cells).collect()
+}
+
+fn read(page: &str) -> String {
+    std::fs::read_to_string(super::repository().join("docs/reference").join(page)).expect("the page is there")
 }

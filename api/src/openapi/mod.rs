@@ -29,6 +29,7 @@ fn the_document_and_its_pages_are_current() {
     let document = document::build();
     let mut files = vec![("api/openapi.json".to_owned(), pretty(&document, "") + "\n")];
     files.extend(pages::all(&document).into_iter().map(|(name, text)| (format!("docs/api/{name}.md"), text)));
+    files.push(("docs/reference/access.md".to_owned(), manual::access_page()));
     for (path, text) in files {
         let file = repository().join(&path);
         let is_current = std::fs::read_to_string(&file).is_ok_and(|stored| stored == text);
@@ -53,6 +54,15 @@ fn pretty(value: &Value, indent: &str) -> String {
         _ => return compact,
     };
     format!("{open}\n{inner}{}\n{indent}{close}", lines.join(&format!(",\n{inner}")))
+}
+
+#[test]
+fn the_document_has_every_route() {
+    let document = document::build();
+    for endpoint in crate::paths::ENDPOINTS {
+        let operation = &document["paths"][endpoint.path.replace("{*", "{")][endpoint.method.to_lowercase()];
+        assert!(operation.is_object(), "describe this route in api/src/openapi/operations: {endpoint:?}");
+    }
 }
 
 #[test]

@@ -6,7 +6,7 @@ use super::{
     parameters::Shared,
     schemas::{self, SchemaFn},
 };
-use crate::headers;
+use crate::{headers, paths::ENDPOINTS, routes::Endpoint};
 
 #[derive(Default)]
 pub struct Operation {
@@ -23,7 +23,7 @@ pub struct Operation {
     pub body: Vec<Content>,
     pub is_body_optional: bool,
     pub responses: Vec<Response>,
-    /// Error statuses beyond those that follow from the path, the parameters and the body.
+    /// Error statuses beyond those that follow from the route, the parameters and the body.
     pub errors: Vec<u16>,
     pub has_etag: bool,
     pub example: Example,
@@ -70,8 +70,13 @@ pub fn delete(path: &'static str, id: &'static str, summary: &'static str) -> Op
     Operation { method: "DELETE", ..get(path, id, summary) }
 }
 
-/// The parameters and the body.
+/// The route, the parameters and the body.
 impl Operation {
+    pub fn endpoint(&self) -> &'static Endpoint {
+        let found = ENDPOINTS.iter().find(|one| (one.method, one.path) == (self.method, self.path));
+        found.unwrap_or_else(|| panic!("api/src/paths.rs lacks the route of {}", self.id))
+    }
+
     pub fn about(self, description: &'static str) -> Self {
         Self { description, ..self }
     }
@@ -103,11 +108,6 @@ impl Operation {
     /// The operation proposes a command, so an idempotency key makes it safe to repeat.
     pub fn writes(self) -> Self {
         self.takes(Shared::IdempotencyKey).fails(&[409, 422])
-    }
-
-    /// The operation writes, and is refused while the node is short of disk space or memory.
-    pub fn adds_data(self) -> Self {
-        self.writes().fails(&[507])
     }
 
     pub fn conditional(self) -> Self {

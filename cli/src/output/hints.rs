@@ -3,78 +3,7 @@
 
 use orc_client::wire::paths;
 
-/// API routes and their equivalent commands. Each `{}` is replaced by the next path parameter.
-const COMMANDS: [(&str, &str, &str); 66] = [
-    ("GET", paths::RUNS, "orc runs list"),
-    ("POST", paths::RUNS, "orc run"),
-    ("GET", paths::RUN, "orc runs get {}"),
-    ("DELETE", paths::RUN, "orc runs delete {}"),
-    ("GET", paths::RUN_WAIT, "orc runs watch {}"),
-    ("POST", paths::RUN_CANCEL, "orc runs cancel {}"),
-    ("POST", paths::RUN_PAUSE, "orc runs pause {}"),
-    ("POST", paths::RUN_RESUME, "orc runs resume {}"),
-    ("POST", paths::RUN_TERMINATE, "orc runs terminate {}"),
-    ("POST", paths::RUN_SIGNAL, "orc runs signal {} {}"),
-    ("POST", paths::RUN_RETRY, "orc runs retry {}"),
-    ("POST", paths::RUN_PLAY, "orc runs play {} {}"),
-    ("POST", paths::RUN_VARS, "orc runs set {} NAME=VALUE"),
-    ("POST", paths::RUN_RERUN, "orc runs rerun {}"),
-    ("GET", "/api/v1/runs/{id}/steps", "orc runs get {}"),
-    ("GET", paths::RUN_STEP, "orc runs get {}"),
-    ("GET", paths::RUN_ITEMS, "orc runs get {}"),
-    ("GET", paths::RUN_LOGS, "orc runs logs {}"),
-    ("GET", paths::RUN_EXPLAIN, "orc runs explain {}"),
-    ("GET", paths::BATCHES, "orc batch list"),
-    ("GET", paths::BATCH, "orc batch get {}"),
-    ("POST", paths::BATCH_CANCEL, "orc batch cancel {}"),
-    // Suggest JSON output, because the table truncates the approval requests.
-    ("GET", paths::APPROVALS, "orc approval list -o json"),
-    ("GET", paths::WORKFLOWS, "orc workflow list"),
-    ("POST", paths::WORKFLOWS, "orc workflow apply FILE"),
-    ("GET", paths::WORKFLOW, "orc workflow get {}"),
-    ("PUT", paths::WORKFLOW, "orc workflow apply FILE"),
-    ("DELETE", paths::WORKFLOW, "orc workflow delete {}"),
-    ("GET", paths::WORKFLOW_VERSIONS, "orc workflow versions {}"),
-    ("POST", paths::WORKFLOW_PAUSE, "orc workflow pause {}"),
-    ("POST", paths::WORKFLOW_RESUME, "orc workflow resume {}"),
-    ("GET", paths::SCHEDULES, "orc schedule list"),
-    ("GET", paths::SCHEDULE, "orc schedule get {}"),
-    ("DELETE", paths::SCHEDULE, "orc schedule delete {}"),
-    ("POST", paths::SCHEDULE_RESUME, "orc schedule resume {}"),
-    ("GET", paths::TASKS, "orc task list"),
-    ("POST", paths::TASKS, "orc task schedule"),
-    ("GET", paths::TASK, "orc task get {}"),
-    ("POST", paths::TASK_CANCEL, "orc task cancel {}"),
-    ("POST", paths::TASK_RETRY, "orc task retry {}"),
-    ("GET", paths::TASKS_BACKLOG, "orc task backlog"),
-    ("GET", paths::TASKS_DEAD, "orc task dead list"),
-    ("POST", paths::ACTION_RESUME, "orc task backlog resume {}"),
-    ("GET", paths::COMPONENTS, "orc component list"),
-    ("GET", paths::COMPONENT, "orc component get {}"),
-    ("PUT", paths::COMPONENT, "orc component register {}"),
-    ("POST", paths::COMPONENT_POLL, "orc worker --name {}"),
-    ("GET", paths::COMPONENT_MESSAGES, "orc component queue {}"),
-    ("GET", paths::MESSAGES_DEAD, "orc component dead list"),
-    ("GET", paths::STATE_KEYS, "orc state list"),
-    ("GET", paths::STATE_KEY, "orc state get {}"),
-    ("PUT", paths::STATE_KEY, "orc state set {}"),
-    ("DELETE", paths::STATE_KEY, "orc state delete {}"),
-    ("GET", paths::STATE_VERSIONS, "orc state versions {}"),
-    ("GET", paths::SNAPSHOTS, "orc state snapshot list"),
-    ("GET", paths::SNAPSHOT, "orc state snapshot get {}"),
-    ("DELETE", paths::SNAPSHOT, "orc state snapshot delete {}"),
-    ("GET", paths::EVENTS, "orc event list"),
-    ("GET", paths::CLUSTER, "orc cluster status"),
-    ("GET", paths::CLUSTER_NODES, "orc cluster status"),
-    ("POST", paths::CLUSTER_PROMOTE, "orc cluster promote {}"),
-    ("DELETE", paths::CLUSTER_NODE, "orc cluster remove {}"),
-    ("POST", paths::CLUSTER_TRANSFER, "orc cluster transfer-leader"),
-    ("GET", paths::CLUSTER_CONFIG, "orc cluster config"),
-    ("PUT", paths::CLUSTER_CONFIG, "orc cluster config --set NAME=VALUE"),
-    ("GET", paths::STATUS, "orc status"),
-];
-
-/// Other phrases about the API and their equivalents on the command line.
+/// Phrases about the API and their equivalents on the command line.
 const PHRASES: [(&str, &str); 10] = [
     ("POST a document there to keep one", "`orc workflow apply FILE` keeps one"),
     ("create it with If-None-Match: *", "create it with --if-absent"),
@@ -140,12 +69,12 @@ fn next_call(text: &str) -> Option<(&str, &str, &str)> {
 /// The command that is equivalent to a request.
 fn command(call: &str) -> Option<String> {
     let (method, path) = call.split_once(' ')?;
-    let of_method = COMMANDS.iter().filter(|(known, ..)| *known == method);
+    let of_method = paths::ENDPOINTS.iter().filter(|endpoint| endpoint.method == method);
     // A path can match several templates: `/tasks/dead` also matches `/tasks/{id}`. Choose the template with
     // the fewest parameters.
-    let fitting = of_method.filter_map(|(_, template, command)| Some((parts(template, path)?, command)));
+    let fitting = of_method.filter_map(|endpoint| Some((parts(endpoint.path, path)?, endpoint.command?)));
     let (parts, command) = fitting.min_by_key(|(parts, _)| parts.len())?;
-    Some(parts.iter().fold((*command).to_owned(), |command, part| command.replacen("{}", part, 1)))
+    Some(parts.iter().fold(command.to_owned(), |command, part| command.replacen("{}", part, 1)))
 }
 
 /// Matches a path against the template and returns the path parameters.
@@ -201,7 +130,7 @@ mod tests {
     #[test]
     fn every_suggested_command_exists() {
         let tree = Cli::command();
-        for (_, _, command) in COMMANDS {
+        for command in paths::ENDPOINTS.iter().filter_map(|endpoint| endpoint.command) {
             let mut at = &tree;
             for word in command
                 .split(' ')
@@ -248,7 +177,7 @@ mod tests {
             let translation = translated(&text);
             assert!(
                 !translation.contains("/api/v1"),
-                "give this call its command in `COMMANDS`: {translation}"
+                "give this call its command in api/src/paths.rs: {translation}"
             );
         }
     }

@@ -23,7 +23,7 @@ use crate::{
         limits,
         refusals::{Reason, RefusalLog},
     },
-    http::{problem::Refusal, routes::ROUTES},
+    http::problem::Refusal,
 };
 
 /// This node's own part of access control. The rest is in the replicated state.
@@ -56,12 +56,12 @@ impl Gateway {
         channel: Option<&Caller>,
     ) -> Result<(), Refusal> {
         // A hook is authenticated by its signature, and its run has no user.
-        if caller.route == paths::HOOK {
+        if caller.endpoint.path == paths::HOOK {
             return self.check_transport(caller);
         }
         // A cookie does not count here, because it can be left over from another cluster on the same host.
         caller.may_be_anonymous =
-            caller.route == paths::ACCESS_ME && channel.is_none() && !has_bearer(headers);
+            caller.endpoint.path == paths::ACCESS_ME && channel.is_none() && !has_bearer(headers);
         // The order matters: a mode that is read first could predate the moment at which it became known.
         let is_mode_known = self.is_mode_known();
         let is_required = self.is_checked(caller);
@@ -113,8 +113,7 @@ impl Gateway {
 
     /// Whether the caller could make some call that has exactly this need.
     pub(super) fn permits(&self, caller: &Caller, need: Need) -> bool {
-        let endpoints = ROUTES.iter().flat_map(|route| route.endpoints);
-        endpoints.filter(|endpoint| endpoint.needs == [need]).any(|endpoint| {
+        paths::ENDPOINTS.iter().filter(|endpoint| endpoint.needs == [need]).any(|endpoint| {
             let mut caller = caller.clone();
             (caller.endpoint, caller.may_be_anonymous) = (endpoint, false);
             !self.is_checked(&caller) || (check_need(&caller).is_ok() && limits::reaches_scope(&caller))

@@ -5,12 +5,13 @@ use std::sync::{
     atomic::{AtomicBool, Ordering},
 };
 
-use orc_domain::{AccessToken, LOCAL_NAME, Text};
+use orc_api::routes::Endpoint;
+use orc_domain::{AccessRole, AccessToken, LOCAL_NAME, Text};
 
 pub use crate::access::task::TaskGrant;
 use crate::{
     access::{Need, patterns},
-    http::{remote::Remote, routes::Endpoint},
+    http::remote::Remote,
 };
 
 /// The holder of a valid credential, if there is one.
@@ -29,7 +30,6 @@ pub enum Principal {
 pub struct Caller {
     pub(super) principal: Principal,
     pub(super) remote: Remote,
-    pub(super) route: &'static str,
     pub(super) endpoint: &'static Endpoint,
     request_id: Text,
     /// Set if the call passed a check only because access is not on. Such a call ends when access is switched
@@ -41,16 +41,10 @@ pub struct Caller {
 
 impl Caller {
     /// A caller whose credential has not been checked yet.
-    pub(crate) fn new(
-        remote: Remote,
-        route: &'static str,
-        endpoint: &'static Endpoint,
-        request_id: Text,
-    ) -> Caller {
+    pub(crate) fn new(remote: Remote, endpoint: &'static Endpoint, request_id: Text) -> Caller {
         Caller {
             principal: Principal::Anonymous,
             remote,
-            route,
             endpoint,
             request_id,
             waived: None,
@@ -100,7 +94,7 @@ impl Caller {
         match &self.principal {
             Principal::Anonymous => need == Need::Open,
             Principal::Token(_) if need == Need::Admin && self.is_limited() => false,
-            Principal::Token(token) => token.roles.iter().any(|role| need.is_covered_by(*role)),
+            Principal::Token(token) => token.roles.iter().any(|role| covers(*role, need)),
             Principal::Task(_) => !need.requires_role(),
             Principal::Local => true,
         }
@@ -133,4 +127,17 @@ impl Caller {
     pub(super) fn is_waived(&self) -> bool {
         self.waived.as_ref().is_some_and(|waived| waived.load(Ordering::SeqCst))
     }
+}
+
+pub(super) fn covers(role: AccessRole, need: Need) -> bool {
+    let needs: &[Need] = match role {
+        AccessRole::Viewer => &[Need::Read],
+        AccessRole::Developer => &[Need::Read, Need::Write],
+        AccessRole::Operator => &[Need::Read, Need::Write, Need::Operate, Need::Metrics],
+        AccessRole::Approver => &[Need::Read, Need::Approve],
+        AccessRole::Worker => &[Need::Work],
+        AccessRole::Metrics => &[Need::Metrics],
+        AccessRole::Admin => return true,
+    };
+    !need.requires_role() || needs.contains(&need)
 }

@@ -27,7 +27,7 @@ impl Isolation {
         if !self.0.load(Ordering::Relaxed)
             || caller.is_local()
             || caller.is_anonymous()
-            || caller.route == paths::METRICS
+            || caller.endpoint.path == paths::METRICS
         {
             return Ok(());
         }

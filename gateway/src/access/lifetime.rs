@@ -28,7 +28,7 @@ const WAIT_HORIZON: Duration = Duration::from_secs(3_600);
 
 /// Whether a handler may take long, because it waits for a run, a task or a reply.
 pub fn may_wait(call: &Call) -> bool {
-    match call.caller.route {
+    match call.caller.endpoint.path {
         paths::RUNS => call.method == Method::POST && !call.query.is_empty(),
         paths::RUN_WAIT
         | paths::TASK_WAIT

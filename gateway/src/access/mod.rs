@@ -13,7 +13,6 @@ pub(crate) mod lifetime;
 mod limits;
 pub mod members;
 pub(crate) mod mode;
-mod needs;
 mod notes;
 mod ownership;
 mod patterns;
@@ -26,5 +25,5 @@ pub(crate) mod task;
 pub(crate) mod tokens;
 
 pub use caller::{Caller, Principal, TaskGrant};
-pub use needs::{Need, Scope};
+pub use orc_api::routes::{Need, Scope};
 pub use refusals::supervise;

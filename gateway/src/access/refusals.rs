@@ -10,7 +10,7 @@ use tracing::warn;
 
 use crate::{
     Gateway,
-    access::{Caller, limits},
+    access::{Caller, caller::covers, limits},
     http::problem::Refusal,
     render,
 };
@@ -87,7 +87,7 @@ impl Reason {
                 .hint("a task's credential ends with its attempt; a program that runs longer needs a token"),
             Reason::Role => missing_role(caller),
             Reason::Limit => {
-                limits::beyond(caller, &format!("call {} {}", caller.endpoint.method, caller.route))
+                limits::beyond(caller, &format!("call {} {}", caller.endpoint.method, caller.endpoint.path))
             }
             Reason::Forbidden => {
                 Refusal::new(codes::FORBIDDEN, "access was switched on, and does not allow this call")
@@ -98,12 +98,12 @@ impl Reason {
 }
 
 fn missing_role(caller: &Caller) -> Refusal {
-    let is_enough = |role: &AccessRole| caller.endpoint.needs.iter().any(|need| need.is_covered_by(*role));
+    let is_enough = |role: &AccessRole| caller.endpoint.needs.iter().any(|need| covers(*role, *need));
     let roles: Vec<&str> = AccessRole::ALL.into_iter().filter(is_enough).map(AccessRole::name).collect();
-    let (name, method) = (caller.name().unwrap_or_default(), &caller.endpoint.method);
+    let (name, method) = (caller.name().unwrap_or_default(), caller.endpoint.method);
     let detail = format!(
         "the token of {name} may not call {method} {}: that needs the role {}",
-        caller.route,
+        caller.endpoint.path,
         roles.join(" or ")
     );
     Refusal::new(codes::FORBIDDEN, detail)
@@ -139,7 +139,7 @@ impl Group {
             (_, Some(grant)) => Some(format!("task:{}", grant.task).into()),
             _ => caller.name().map(Text::from),
         };
-        let route = Some((caller.endpoint.method.as_str(), caller.route));
+        let route = Some((caller.endpoint.method, caller.endpoint.path));
         Group { reason: reason.label(), name, address: Some(caller.remote.address), route }
     }
 

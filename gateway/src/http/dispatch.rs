@@ -10,7 +10,7 @@ use std::{
 
 use bytes::Bytes;
 use futures::FutureExt;
-use orc_api::{codes, credential, headers, paths};
+use orc_api::{codes, credential, headers, paths, routes::Endpoint};
 use orc_domain::{Text, Unavailable};
 use tracing::{debug, error, warn};
 use uuid::Uuid;
@@ -31,7 +31,7 @@ use crate::{
         problem::Refusal,
         remote::Remote,
         reply::{Answered, Reply},
-        routes::{Endpoint, Found},
+        routes::{Found, Handler},
         sse,
         websocket::Upgrade,
     },
@@ -134,9 +134,9 @@ impl Gateway {
             (Err(refusal), _) => Break(Err(refusal)),
             (Ok(Some(preflight)), _) => Break(Ok(preflight)),
             (Ok(None), _) if is_over_limit => Break(Err(too_many_connections())),
-            (Ok(None), Found::Handler { endpoint, params, .. }) => {
+            (Ok(None), Found::Handler { endpoint, handler, params }) => {
                 let limits = if label == paths::HOOK { self.limits.for_hooks() } else { self.limits };
-                Continue(Prepared { route: label, endpoint, limits, params, request_id, channel })
+                Continue(Prepared { endpoint, handler, limits, params, request_id, channel })
             }
             (Ok(None), Found::WrongMethod { allow, .. }) => Break(Err(wrong_method(&method, &path, &allow))),
             (Ok(None), Found::Nothing) if dashboard::is_visit_of_root(&method, &path, &arrived.headers) => {
@@ -161,12 +161,12 @@ impl Gateway {
             return Err(Unavailable::Overloaded { retry_after: Duration::from_secs(1) }.into());
         }
         let remote = prepared.channel.map_or_else(|| arrived.remote(), Caller::remote);
-        let mut caller = Caller::new(remote, prepared.route, prepared.endpoint, prepared.request_id.clone());
+        let mut caller = Caller::new(remote, prepared.endpoint, prepared.request_id.clone());
         if let Err(refusal) = self.admit(&mut caller, &arrived.headers, prepared.channel).await {
             Box::pin(self.limits.discard(arrived.body)).await;
             return Err(refusal);
         }
-        let (body, unread) = arrived.body.split_for(prepared.route);
+        let (body, unread) = arrived.body.split_for(prepared.endpoint.path);
         // `_held` counts the body against the memory budget until the call has been handled.
         let (body, _held) = prepared.limits.read(&arrived.headers, body, &self.calls).await?;
         if prepared.channel.is_none() && !body.is_empty() {
@@ -197,7 +197,7 @@ impl Gateway {
             self.refuse_if_full_for(&call).await?;
         }
         let may_wait = lifetime::may_wait(&call);
-        let handler = AssertUnwindSafe((prepared.endpoint.handler)(self.clone(), call)).catch_unwind();
+        let handler = AssertUnwindSafe((prepared.handler)(self.clone(), call)).catch_unwind();
         let handler = handler
             .map(|handled| handled.unwrap_or_else(|panic| Err(panicked(&*panic, prepared.request_id))));
         let answered = if may_wait { self.while_allowed(&caller, handler).await } else { handler.await };
@@ -233,8 +233,8 @@ impl Gateway {
 }
 
 struct Prepared<'a> {
-    route: &'static str,
     endpoint: &'static Endpoint,
+    handler: Handler,
     limits: BodyLimits,
     params: Vec<(String, String)>,
     request_id: &'a Text,

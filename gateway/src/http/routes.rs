@@ -1,15 +1,16 @@
-//! The route table of the HTTP API: each path with its methods and handlers. The 404 and 405 responses are
-//! derived from this table.
+//! Binds a handler to each endpoint of the table in `orc_api::paths`, and finds the endpoint of a request.
 
 use std::{future::Future, pin::Pin, sync::Arc};
 
-use orc_api::paths;
+use orc_api::{
+    paths::{self, ENDPOINTS},
+    routes::{Endpoint, Need, Scope},
+};
 use warp::http::Method;
 
 use crate::{
     Gateway,
-    access::{Need, Scope, session as browser},
-    access::{identity, invitations, mode, rotation, tokens},
+    access::{identity, invitations, mode, rotation, session as browser, tokens},
     artifacts, budgets,
     cluster::{self, backup, config, nodes, system},
     components::{self, attempts, durable, messages, poll, session},
@@ -26,224 +27,189 @@ use crate::{
 
 pub type Handler = fn(Arc<Gateway>, Call) -> Pin<Box<dyn Future<Output = Answered> + Send>>;
 
-/// The handler for one HTTP method on a path.
-pub struct Endpoint {
-    pub method: Method,
-    /// The caller's roles must cover one of these needs.
-    pub needs: &'static [Need],
-    pub scope: Scope,
-    pub handler: Handler,
-    /// Whether the call adds data. A node whose disk or memory is nearly full refuses such calls.
-    pub adds_data: bool,
-}
-
-pub struct Route {
-    /// The path with placeholders; also the route's label in metrics.
-    pub template: &'static str,
-    pub endpoints: &'static [Endpoint],
-}
-
-macro_rules! routes {
-    (@is adds) => { true };
-    (@is) => { false };
-    (@scope $scope:ident) => { Scope::$scope };
-    (@scope) => { Scope::Cluster };
-    ($($path:expr => $(
-        $method:ident [$($need:ident)|+ $(, $scope:ident)?] $(@$adds:ident)? $($handler:ident)::+
-    ),+;)+) => {
-        &[$(Route {
-            template: $path,
-            endpoints: &[$(Endpoint {
-                method: Method::$method,
-                handler: |gateway, call| Box::pin($($handler)::+(gateway, call)),
-                needs: &[$(Need::$need),+],
-                scope: routes!(@scope $($scope)?),
-                adds_data: routes!(@is $($adds)?),
-            }),+],
-        }),+]
+macro_rules! handlers {
+    ($($path:ident => $($method:ident $($handler:ident)::+),+;)+) => {
+        &[$($((
+            (stringify!($method), paths::$path),
+            |gateway, call| Box::pin($($handler)::+(gateway, call)),
+        )),+),+]
     };
 }
 
-pub static ROUTES: &[Route] = routes! {
-    paths::CALLS => GET [Any] calls::connect;
-    paths::RUNS => GET [Read, RunList] runs::list, POST [Write, Start] @adds runs_start::start;
-    paths::RUN => GET [Read, Run] runs::get, DELETE [Operate] runs::delete;
-    paths::RUN_WAIT => GET [Read, Run] runs::wait;
-    paths::WAIT => POST [Read, Awaited] runs::wait_any::wait;
-    paths::RUN_STEPS => GET [Read, Run] runs::steps;
-    paths::RUN_CANCEL => POST [Write, Run] runs::cancel;
-    paths::RUN_PAUSE => POST [Write, Run] runs::pause;
-    paths::RUN_RESUME => POST [Write, Run] runs::resume;
-    paths::BATCHES => GET [Read] batches::list, POST [Operate] batches::start;
-    paths::BATCH => GET [Read] batches::get;
-    paths::BATCH_CANCEL => POST [Operate] batches::cancel;
-    paths::RUN_TERMINATE => POST [Write, Run] runs::terminate;
-    paths::RUN_SIGNAL => POST [Write, Signal] runs::signal;
-    paths::RUN_RETRY => POST [Write, Run] @adds repeats::retry;
-    paths::RUN_RERUN => POST [Write, Rerun] @adds repeats::rerun;
-    paths::RUN_PLAY => POST [Write, Run] @adds runs::manual::play;
-    paths::RUN_VARS => POST [Write, Run] runs::manual::set_vars;
-    paths::RUN_CHILDREN => GET [Read, Run] family::children;
-    paths::RUN_GRAPH => GET [Read, Run] family::graph;
-    paths::RUN_DEFINITION => GET [Read, Run] runs::definition;
-    paths::RUN_STEP => GET [Read, Run] steps::get;
-    paths::RUN_ITEMS => GET [Read, Run] steps::items;
-    paths::APPROVALS => GET [Read, ApprovalList] approvals::list;
-    paths::APPROVAL_APPROVE => POST [Approve, Approval] approvals::approve;
-    paths::APPROVAL_REJECT => POST [Approve, Approval] approvals::reject;
-    paths::RUN_LOGS => GET [Read, Run] logs::of_run;
-    paths::RUN_LOGS_STREAM => GET [Read, Run] logs_stream::of_run;
-    paths::RUN_EXPLAIN => GET [Read, Run] explain::run;
-    paths::TASKS => GET [Read] tasks::list, POST [Write] @adds tasks_create::create;
-    paths::TASK => GET [Read] tasks::get, PATCH [Write] tasks_backlog::change;
-    paths::TASK_WAIT => GET [Read] tasks::wait;
-    paths::TASK_CANCEL => POST [Write] tasks::cancel;
-    paths::TASK_RETRY => POST [Write] @adds tasks_dead::retry;
-    paths::TASK_EXPLAIN => GET [Read] explain::task;
-    paths::TASKS_BACKLOG => GET [Read] tasks_backlog::list;
-    paths::TASKS_DEAD => GET [Read] tasks_dead::list;
-    paths::TASKS_DEAD_REQUEUE => POST [Operate] @adds tasks_dead::requeue;
-    paths::TASKS_DEAD_DROP => POST [Operate] tasks_dead::drop_dead;
-    paths::ACTION_PAUSE => POST [Operate] tasks_backlog::pause;
-    paths::ACTION_RESUME => POST [Operate] tasks_backlog::resume;
-    paths::ACTION_LIMIT => PUT [Operate] tasks::limits::set, DELETE [Operate] tasks::limits::remove;
-    paths::ACTION_LIMITS => GET [Read] tasks::limits::list;
-    paths::WORKSPACES => GET [Read | Work] tasks::workspaces::list;
-    paths::TASK_COMPLETE => POST [Work] attempts::complete;
-    paths::TASK_FAIL => POST [Work] attempts::fail;
-    paths::TASK_HEARTBEAT => POST [Work, Attempt] attempts::heartbeat;
-    paths::TASK_SPENDING => POST [Work] budgets::report;
-    paths::TASK_LOGS => GET [Read] logs::of_task, POST [Work, Attempt] logs_take::post;
-    paths::TASK_LOGS_STREAM => GET [Read] logs_stream::of_task;
-    paths::COMPONENTS => GET [Read] components::list;
-    paths::COMPONENT =>
-        GET [Read] components::get,
-        PUT [Work] components::register,
-        DELETE [Operate | Work] components::deregister;
-    paths::COMPONENT_CONNECT => GET [Work] session::connect;
-    paths::COMPONENT_POLL => POST [Work] poll::poll;
-    paths::COMPONENT_HEARTBEAT => POST [Work] poll::heartbeat;
-    paths::COMPONENT_DRAIN => POST [Operate | Work] components::drain;
-    paths::COMPONENT_MESSAGES => GET [Read] durable::queue, POST [Write] messages::send;
-    paths::COMPONENTS_BROADCAST => POST [Write] messages::broadcast;
-    paths::MESSAGE_REPLY => POST [Work] messages::reply;
-    paths::MESSAGE => GET [Read] durable::get;
-    paths::MESSAGE_ACK => POST [Work] durable::acknowledge;
-    paths::MESSAGE_NACK => POST [Work] durable::give_back;
-    paths::MESSAGES_DEAD => GET [Read] durable::list_dead;
-    paths::MESSAGES_DEAD_REQUEUE => POST [Operate] durable::requeue;
-    paths::MESSAGES_DEAD_DROP => POST [Operate] durable::drop_dead;
-    paths::STATE_KEYS => GET [Read, KeyList] state::list;
-    paths::STATE_TXN => POST [Write, Transaction] @adds state_kept::transact;
-    paths::STATE_EXPORT => GET [Read] state_kept::export;
-    paths::STATE_RESTORE => POST [Write, Key] @adds state_kept::restore;
-    paths::STATE_DIFF => GET [Read, Key] state_kept::diff;
-    paths::SNAPSHOTS => GET [Read] snapshots::list, POST [Operate] @adds snapshots::create;
-    paths::SNAPSHOT => GET [Read] snapshots::get, DELETE [Operate] snapshots::delete;
-    paths::SNAPSHOT_KEYS => GET [Read] snapshots::keys;
-    paths::SNAPSHOT_DIFF => GET [Read] snapshots::diff;
-    paths::SNAPSHOT_RESTORE => POST [Operate] @adds snapshots::restore;
-    paths::STATE_KEY =>
-        GET [Read, Key] state::get,
-        PUT [Write, Key] @adds state_write::set,
-        DELETE [Write, Key] state_write::delete;
-    paths::STATE_VERSIONS => GET [Read, Key] state::versions;
-    paths::STATE_VERSION => GET [Read, Key] state::version;
-    paths::STATE_WATCH => GET [Read, Watch] watch::watch;
-    paths::EVENTS => GET [Read, EventList] events::list, POST [Write, Event] @adds events::post;
-    paths::EVENT => GET [Read] events::get;
-    paths::RUN_EVENTS => GET [Read, RunEvents] events::of_run;
-    paths::EVENTS_STREAM => GET [Read, EventList] events::stream;
-    paths::CLUSTER => GET [Read] cluster::status;
-    paths::CLUSTER_ARTIFACTS => GET [Read] artifacts::census::get;
-    paths::CLUSTER_NODES => GET [Read] nodes::list, POST [Operate] nodes::add;
-    paths::CLUSTER_NODE => GET [Read] nodes::get, DELETE [Operate] nodes::remove;
-    paths::CLUSTER_PROMOTE => POST [Operate] nodes::promote;
-    paths::CLUSTER_CONFIG => GET [Read] config::get, PUT [Operate] config::put;
-    paths::CLUSTER_TRANSFER => POST [Operate] nodes::transfer;
-    paths::CLUSTER_SNAPSHOT => POST [Operate] cluster::snapshot;
-    paths::CLUSTER_UPGRADE => POST [Operate] cluster::upgrade;
-    paths::CLUSTER_BACKUP => GET [Operate] backup::backup;
-    paths::WORKFLOWS_VALIDATE => POST [Read] validate::validate;
-    paths::WORKFLOWS => GET [Read] workflows::list, POST [Write] @adds workflows::apply;
-    paths::WORKFLOW =>
-        GET [Read, Workflow] workflows::get,
-        PUT [Write] @adds workflows::put,
-        DELETE [Write] workflows::delete;
-    paths::WORKFLOW_VERSIONS => GET [Read, Workflow] workflow_versions::list;
-    paths::WORKFLOW_VERSION => GET [Read, Workflow] workflow_versions::get;
-    paths::WORKFLOW_DIFF => GET [Read, Workflow] workflow_versions::diff;
-    paths::WORKFLOW_GRAPH => GET [Read, Workflow] workflow_versions::graph;
-    paths::WORKFLOW_PAUSE => POST [Write, Workflow] workflows::pause;
-    paths::WORKFLOW_RESUME => POST [Write, Workflow] workflows::resume;
-    paths::WORKFLOW_SCHEMA => GET [Any] workflow_versions::schema;
-    paths::SCHEDULES => GET [Read] schedules::list, POST [Write] @adds schedules::create;
-    paths::SCHEDULE =>
-        GET [Read, Schedule] schedules::get,
-        PUT [Write] @adds schedules::put,
-        DELETE [Write] schedules::delete;
-    paths::SCHEDULE_PAUSE => POST [Write, Schedule] schedules::pause;
-    paths::SCHEDULE_RESUME => POST [Write, Schedule] schedules::resume;
-    paths::SCHEDULE_TRIGGER => POST [Write, Schedule] @adds schedules::trigger;
-    paths::SCHEDULE_NEXT => GET [Read, Schedule] schedules::next;
-    paths::SECRETS => GET [Read] secrets::list;
-    paths::SECRET => PUT [Operate] secrets::put, DELETE [Operate] secrets::delete;
-    paths::RUN_ARTIFACTS => GET [Read, Run] artifacts::lists::of_run;
-    paths::TASK_ARTIFACTS => POST [Work] artifacts::upload::artifact;
-    paths::TASK_CACHES => POST [Work] artifacts::upload::cache;
-    paths::TASK_CACHE_FIND => POST [Work] artifacts::lists::find_cache;
-    paths::ARTIFACT => GET [Read | Work, Artifact] artifacts::download::get;
-    paths::ARTIFACT_CONTENT => GET [Read | Work, Artifact] artifacts::download::content;
-    paths::CACHES => GET [Read] artifacts::lists::caches;
-    paths::CACHE => DELETE [Operate] artifacts::lists::delete_cache;
-    paths::ACCESS_LOG => GET [Admin] events::audit::list;
-    paths::ACCESS_LOG_STREAM => GET [Admin] events::audit::stream;
-    paths::ACCESS => GET [Admin] mode::get, PUT [Admin] mode::put;
-    paths::ACCESS_TOKENS => GET [Admin] tokens::list, POST [Admin] tokens::create;
-    paths::ACCESS_TOKEN => GET [Admin] tokens::get, DELETE [Admin] tokens::revoke;
-    paths::ACCESS_INVITES => POST [Admin] invitations::create;
-    paths::ACCESS_KEY_ROTATE => POST [Admin] rotation::rotate;
-    paths::ACCESS_ME => GET [Identified] identity::me;
-    paths::ACCESS_CA => GET [Open] identity::authority;
-    paths::ACCESS_SESSION => POST [Identified] browser::sign_in, DELETE [Identified] browser::sign_out;
-    paths::HOOK => POST [Open] hooks::receive;
-    paths::STATUS => GET [Read] system::status;
-    paths::ACTIVITY => GET [Read] system::activity;
-    paths::INFO => GET [Any] system::info;
-    paths::HEALTHZ => GET [Open] system::healthz;
-    paths::READYZ => GET [Open] system::readyz;
-    paths::METRICS => GET [Metrics] system::metrics;
-    paths::OPENAPI => GET [Open] manual::openapi::document;
-    paths::DOCS => GET [Open] manual::contents;
-    paths::DOCS_PROBLEM => GET [Open] manual::problem;
-    paths::DOCS_PAGE => GET [Open] manual::page;
+static HANDLERS: &[((&str, &str), Handler)] = handlers! {
+    CALLS => GET calls::connect;
+    RUNS => GET runs::list, POST runs_start::start;
+    RUN => GET runs::get, DELETE runs::delete;
+    RUN_WAIT => GET runs::wait;
+    WAIT => POST runs::wait_any::wait;
+    RUN_STEPS => GET runs::steps;
+    RUN_CANCEL => POST runs::cancel;
+    RUN_PAUSE => POST runs::pause;
+    RUN_RESUME => POST runs::resume;
+    BATCHES => GET batches::list, POST batches::start;
+    BATCH => GET batches::get;
+    BATCH_CANCEL => POST batches::cancel;
+    RUN_TERMINATE => POST runs::terminate;
+    RUN_SIGNAL => POST runs::signal;
+    RUN_RETRY => POST repeats::retry;
+    RUN_RERUN => POST repeats::rerun;
+    RUN_PLAY => POST runs::manual::play;
+    RUN_VARS => POST runs::manual::set_vars;
+    RUN_CHILDREN => GET family::children;
+    RUN_GRAPH => GET family::graph;
+    RUN_DEFINITION => GET runs::definition;
+    RUN_STEP => GET steps::get;
+    RUN_ITEMS => GET steps::items;
+    APPROVALS => GET approvals::list;
+    APPROVAL_APPROVE => POST approvals::approve;
+    APPROVAL_REJECT => POST approvals::reject;
+    RUN_LOGS => GET logs::of_run;
+    RUN_LOGS_STREAM => GET logs_stream::of_run;
+    RUN_EXPLAIN => GET explain::run;
+    TASKS => GET tasks::list, POST tasks_create::create;
+    TASK => GET tasks::get, PATCH tasks_backlog::change;
+    TASK_WAIT => GET tasks::wait;
+    TASK_CANCEL => POST tasks::cancel;
+    TASK_RETRY => POST tasks_dead::retry;
+    TASK_EXPLAIN => GET explain::task;
+    TASKS_BACKLOG => GET tasks_backlog::list;
+    TASKS_DEAD => GET tasks_dead::list;
+    TASKS_DEAD_REQUEUE => POST tasks_dead::requeue;
+    TASKS_DEAD_DROP => POST tasks_dead::drop_dead;
+    ACTION_PAUSE => POST tasks_backlog::pause;
+    ACTION_RESUME => POST tasks_backlog::resume;
+    ACTION_LIMIT => PUT tasks::limits::set, DELETE tasks::limits::remove;
+    ACTION_LIMITS => GET tasks::limits::list;
+    WORKSPACES => GET tasks::workspaces::list;
+    TASK_COMPLETE => POST attempts::complete;
+    TASK_FAIL => POST attempts::fail;
+    TASK_HEARTBEAT => POST attempts::heartbeat;
+    TASK_SPENDING => POST budgets::report;
+    TASK_LOGS => GET logs::of_task, POST logs_take::post;
+    TASK_LOGS_STREAM => GET logs_stream::of_task;
+    COMPONENTS => GET components::list;
+    COMPONENT => GET components::get, PUT components::register, DELETE components::deregister;
+    COMPONENT_CONNECT => GET session::connect;
+    COMPONENT_POLL => POST poll::poll;
+    COMPONENT_HEARTBEAT => POST poll::heartbeat;
+    COMPONENT_DRAIN => POST components::drain;
+    COMPONENT_MESSAGES => GET durable::queue, POST messages::send;
+    COMPONENTS_BROADCAST => POST messages::broadcast;
+    MESSAGE_REPLY => POST messages::reply;
+    MESSAGE => GET durable::get;
+    MESSAGE_ACK => POST durable::acknowledge;
+    MESSAGE_NACK => POST durable::give_back;
+    MESSAGES_DEAD => GET durable::list_dead;
+    MESSAGES_DEAD_REQUEUE => POST durable::requeue;
+    MESSAGES_DEAD_DROP => POST durable::drop_dead;
+    STATE_KEYS => GET state::list;
+    STATE_TXN => POST state_kept::transact;
+    STATE_EXPORT => GET state_kept::export;
+    STATE_RESTORE => POST state_kept::restore;
+    STATE_DIFF => GET state_kept::diff;
+    SNAPSHOTS => GET snapshots::list, POST snapshots::create;
+    SNAPSHOT => GET snapshots::get, DELETE snapshots::delete;
+    SNAPSHOT_KEYS => GET snapshots::keys;
+    SNAPSHOT_DIFF => GET snapshots::diff;
+    SNAPSHOT_RESTORE => POST snapshots::restore;
+    STATE_KEY => GET state::get, PUT state_write::set, DELETE state_write::delete;
+    STATE_VERSIONS => GET state::versions;
+    STATE_VERSION => GET state::version;
+    STATE_WATCH => GET watch::watch;
+    EVENTS => GET events::list, POST events::post;
+    EVENT => GET events::get;
+    RUN_EVENTS => GET events::of_run;
+    EVENTS_STREAM => GET events::stream;
+    CLUSTER => GET cluster::status;
+    CLUSTER_ARTIFACTS => GET artifacts::census::get;
+    CLUSTER_NODES => GET nodes::list, POST nodes::add;
+    CLUSTER_NODE => GET nodes::get, DELETE nodes::remove;
+    CLUSTER_PROMOTE => POST nodes::promote;
+    CLUSTER_CONFIG => GET config::get, PUT config::put;
+    CLUSTER_TRANSFER => POST nodes::transfer;
+    CLUSTER_SNAPSHOT => POST cluster::snapshot;
+    CLUSTER_UPGRADE => POST cluster::upgrade;
+    CLUSTER_BACKUP => GET backup::backup;
+    WORKFLOWS_VALIDATE => POST validate::validate;
+    WORKFLOWS => GET workflows::list, POST workflows::apply;
+    WORKFLOW => GET workflows::get, PUT workflows::put, DELETE workflows::delete;
+    WORKFLOW_VERSIONS => GET workflow_versions::list;
+    WORKFLOW_VERSION => GET workflow_versions::get;
+    WORKFLOW_DIFF => GET workflow_versions::diff;
+    WORKFLOW_GRAPH => GET workflow_versions::graph;
+    WORKFLOW_PAUSE => POST workflows::pause;
+    WORKFLOW_RESUME => POST workflows::resume;
+    WORKFLOW_SCHEMA => GET workflow_versions::schema;
+    SCHEDULES => GET schedules::list, POST schedules::create;
+    SCHEDULE => GET schedules::get, PUT schedules::put, DELETE schedules::delete;
+    SCHEDULE_PAUSE => POST schedules::pause;
+    SCHEDULE_RESUME => POST schedules::resume;
+    SCHEDULE_TRIGGER => POST schedules::trigger;
+    SCHEDULE_NEXT => GET schedules::next;
+    SECRETS => GET secrets::list;
+    SECRET => PUT secrets::put, DELETE secrets::delete;
+    RUN_ARTIFACTS => GET artifacts::lists::of_run;
+    TASK_ARTIFACTS => POST artifacts::upload::artifact;
+    TASK_CACHES => POST artifacts::upload::cache;
+    TASK_CACHE_FIND => POST artifacts::lists::find_cache;
+    ARTIFACT => GET artifacts::download::get;
+    ARTIFACT_CONTENT => GET artifacts::download::content;
+    CACHES => GET artifacts::lists::caches;
+    CACHE => DELETE artifacts::lists::delete_cache;
+    ACCESS_LOG => GET events::audit::list;
+    ACCESS_LOG_STREAM => GET events::audit::stream;
+    ACCESS => GET mode::get, PUT mode::put;
+    ACCESS_TOKENS => GET tokens::list, POST tokens::create;
+    ACCESS_TOKEN => GET tokens::get, DELETE tokens::revoke;
+    ACCESS_INVITES => POST invitations::create;
+    ACCESS_KEY_ROTATE => POST rotation::rotate;
+    ACCESS_ME => GET identity::me;
+    ACCESS_CA => GET identity::authority;
+    ACCESS_SESSION => POST browser::sign_in, DELETE browser::sign_out;
+    HOOK => POST hooks::receive;
+    STATUS => GET system::status;
+    ACTIVITY => GET system::activity;
+    INFO => GET system::info;
+    HEALTHZ => GET system::healthz;
+    READYZ => GET system::readyz;
+    METRICS => GET system::metrics;
+    OPENAPI => GET manual::openapi::document;
+    DOCS => GET manual::contents;
+    DOCS_PROBLEM => GET manual::problem;
+    DOCS_PAGE => GET manual::page;
 };
 
 /// The routes of the dashboard. They are not part of the API, and change with the dashboard.
-static DASHBOARD: &[Route] = routes! {
-    "/ui" => GET [Open] dashboard::add_slash;
-    "/ui/" => GET [Open] dashboard::get;
-    "/ui/{*path}" => GET [Open] dashboard::get;
-};
+static DASHBOARD: [(Endpoint, Handler); 3] = [
+    (page("/ui"), |gateway, call| Box::pin(dashboard::add_slash(gateway, call))),
+    (page("/ui/"), |gateway, call| Box::pin(dashboard::get(gateway, call))),
+    (page("/ui/{*path}"), |gateway, call| Box::pin(dashboard::get(gateway, call))),
+];
 
-/// The method and the path template of every endpoint of the API.
-pub fn endpoints() -> impl Iterator<Item = (&'static str, &'static str)> {
-    ROUTES
-        .iter()
-        .flat_map(|route| route.endpoints.iter().map(|endpoint| (endpoint.method.as_str(), route.template)))
+const fn page(path: &'static str) -> Endpoint {
+    let needs = &[Need::Open];
+    Endpoint { method: "GET", path, needs, scope: Scope::Cluster, adds_data: false, command: None }
+}
+
+/// The endpoints of one path, with their handlers.
+type Route = Vec<(&'static Endpoint, Handler)>;
+
+fn bind(endpoint: &'static Endpoint) -> (&'static Endpoint, Handler) {
+    let found = HANDLERS.iter().find(|(key, _)| *key == (endpoint.method, endpoint.path));
+    (endpoint, found.unwrap_or_else(|| panic!("{endpoint:?} has no handler")).1)
 }
 
 /// The result of looking up a path and a method.
 pub enum Found {
     Handler {
-        route: &'static Route,
         endpoint: &'static Endpoint,
+        handler: Handler,
         /// Placeholders with their values, still percent-encoded.
         params: Vec<(String, String)>,
     },
     /// The path exists, but it does not support this method.
     WrongMethod {
-        route: &'static Route,
+        template: &'static str,
         /// The allowed methods, as in the `Allow` header.
         allow: String,
     },
@@ -255,7 +221,8 @@ impl Found {
     /// The template of the route that matches the path, regardless of the method.
     pub fn template(&self) -> Option<&'static str> {
         match self {
-            Found::Handler { route, .. } | Found::WrongMethod { route, .. } => Some(route.template),
+            Found::Handler { endpoint, .. } => Some(endpoint.path),
+            Found::WrongMethod { template, .. } => Some(template),
             Found::Nothing => None,
         }
     }
@@ -263,11 +230,11 @@ impl Found {
 
 /// Finds routes by path.
 pub struct Router {
-    all: matchit::Router<&'static Route>,
+    all: matchit::Router<Route>,
     /// A fallback router with only the routes that have placeholders. It is used if the best-matching route
     /// does not support the request's method. For example, `GET /workflows/validate` must find a workflow
     /// named `validate`, although `POST /workflows/validate` is a route of its own.
-    named: matchit::Router<&'static Route>,
+    named: matchit::Router<Route>,
 }
 
 impl Router {
@@ -275,10 +242,13 @@ impl Router {
     pub fn new() -> Self {
         let (mut all, mut named) = (matchit::Router::new(), matchit::Router::new());
         let none_excluded = "no two templates of the table exclude each other";
-        for route in ROUTES.iter().chain(DASHBOARD) {
-            all.insert(route.template, route).expect(none_excluded);
-            if route.template.contains('{') {
-                named.insert(route.template, route).expect(none_excluded);
+        let pages = DASHBOARD.iter().map(|(endpoint, handler)| (endpoint, *handler));
+        let bound: Vec<_> = ENDPOINTS.iter().map(bind).chain(pages).collect();
+        for route in bound.chunk_by(|one, next| one.0.path == next.0.path) {
+            let template = route[0].0.path;
+            all.insert(template, route.to_vec()).expect(none_excluded);
+            if template.contains('{') {
+                named.insert(template, route.to_vec()).expect(none_excluded);
             }
         }
         Router { all, named }
@@ -286,18 +256,17 @@ impl Router {
 
     /// Looks up a percent-encoded path. `HEAD` uses the handler of `GET`.
     pub fn find(&self, method: &Method, path: &str) -> Found {
-        let wanted = if *method == Method::HEAD { &Method::GET } else { method };
+        let wanted = if *method == Method::HEAD { "GET" } else { method.as_str() };
         let mut wrong = Found::Nothing;
         for found in [&self.all, &self.named].into_iter().filter_map(|router| router.at(path).ok()) {
-            let route = *found.value;
-            if let Some(endpoint) = route.endpoints.iter().find(|endpoint| endpoint.method == wanted) {
+            let route = found.value;
+            if let Some(&(endpoint, handler)) = route.iter().find(|(endpoint, _)| endpoint.method == wanted) {
                 let params = found.params.iter().map(|(name, value)| (name.to_owned(), value.to_owned()));
-                return Found::Handler { route, endpoint, params: params.collect() };
+                return Found::Handler { endpoint, handler, params: params.collect() };
             }
             if matches!(wrong, Found::Nothing) {
-                let names: Vec<&str> =
-                    route.endpoints.iter().map(|endpoint| endpoint.method.as_str()).collect();
-                wrong = Found::WrongMethod { route, allow: names.join(", ") };
+                let names: Vec<&str> = route.iter().map(|(endpoint, _)| endpoint.method).collect();
+                wrong = Found::WrongMethod { template: route[0].0.path, allow: names.join(", ") };
             }
         }
         wrong
@@ -312,15 +281,25 @@ impl Default for Router {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use super::*;
 
     fn check(method: Method, path: &str, expected: Result<&str, &str>) {
         match (Router::new().find(&method, path), expected) {
-            (Found::Handler { route, .. }, Ok(template)) => assert_eq!(route.template, template),
+            (Found::Handler { endpoint, .. }, Ok(template)) => assert_eq!(endpoint.path, template),
             (Found::WrongMethod { allow, .. }, Err(methods)) => assert_eq!(allow, methods),
             (Found::Nothing, Err("")) => {}
             (_, expected) => panic!("{method} {path} is not {expected:?}"),
         }
+    }
+
+    #[test]
+    fn every_endpoint_has_exactly_one_handler() {
+        let mut bound: Vec<_> = HANDLERS.iter().map(|(key, _)| *key).collect();
+        bound.sort_unstable();
+        let declared = BTreeSet::from_iter(ENDPOINTS.iter().map(|one| (one.method, one.path)));
+        assert_eq!(bound, Vec::from_iter(declared));
     }
 
     #[test]

@@ -29,7 +29,7 @@ pub fn events() -> Area {
             ),
         post(EVENTS, "postEvent", "Record an event")
             .about("The event can [start runs and end waits](/docs/guides/events).")
-            .adds_data()
+            .writes()
             .body::<PostEvent>(r#"{"type": "dataset.updated", "data": {"rows": 1200}}"#)
             .answers::<EventPosted>(202, "The event is recorded."),
     ];

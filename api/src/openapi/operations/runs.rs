@@ -22,7 +22,7 @@ fn start_and_read() -> Vec<Operation> {
         post(RUNS, "startRun", "Start a run")
             .about("Starts a stored workflow, or the `definition` in the body.")
             .query::<StartQuery>()
-            .adds_data()
+            .writes()
             .continues_trace()
             .takes(Shared::Prefer)
             .body::<StartRun>(r#"{"workflow": "release", "inputs": {"version": "1.4.0"}}"#)
@@ -110,7 +110,7 @@ fn inspect() -> Vec<Operation> {
 fn control() -> Vec<Operation> {
     let changed = |operation: Operation| operation.writes().ok::<RunChanged>("The new status of the run.");
     let repeated = |operation: Operation| {
-        let operation = operation.adds_data().continues_trace().example_ids(&["$ENDED_RUN"]);
+        let operation = operation.writes().continues_trace().example_ids(&["$ENDED_RUN"]);
         operation
             .answers::<LinkedRun>(201, "The new run.")
             .ok::<LinkedRun>("A run with the same `dedupe` key is active already.")
@@ -133,7 +133,7 @@ fn control() -> Vec<Operation> {
             .about("The body has new values for variables that the workflow declares.")
             .body::<Object>(r#"{"channel": "beta"}"#),
         post(RUN_PLAY, "playStep", "Start a manual step")
-            .adds_data()
+            .writes()
             .example_ids(&["$RUN", "deploy"])
             .ok::<LinkedRun>("The step has started in the live run.")
             .answers::<LinkedRun>(201, "The run had ended, so a new run executes the step."),

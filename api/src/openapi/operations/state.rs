@@ -20,7 +20,7 @@ pub fn state() -> Area {
 fn keys() -> Vec<Operation> {
     vec![
         put(STATE_KEY, "setState", "Set a key")
-            .adds_data()
+            .writes()
             .conditional()
             .body::<SetState>(r#"{"value": "1.4.0"}"#)
             .ok::<StateEntry>("The new version."),
@@ -40,7 +40,7 @@ fn keys() -> Vec<Operation> {
             .fails(&[412])
             .ok::<StateDeleted>("The version that records the deletion."),
         post(STATE_TXN, "transact", "Write several keys at once")
-            .adds_data()
+            .writes()
             .body::<StateTransaction>(
                 r#"{"compare": [{"key": "app.version", "exists": true}], "ops": [{"op": "set", "key": "app.live", "value": true}]}"#,
             )
@@ -72,7 +72,7 @@ fn versions() -> Vec<Operation> {
             .example_query("from=1&to=2")
             .ok::<StateDiff>("The difference."),
         post(STATE_RESTORE, "restoreStateVersion", "Restore a version")
-            .adds_data()
+            .writes()
             .conditional()
             .ok::<StateEntry>("A new version with the old value."),
     ]
@@ -81,7 +81,7 @@ fn versions() -> Vec<Operation> {
 fn snapshots() -> Vec<Operation> {
     vec![
         post(SNAPSHOTS, "createSnapshot", "Create a snapshot")
-            .adds_data()
+            .writes()
             .optional_body::<CreateSnapshot>(r#"{"description": "before the update"}"#)
             .answers::<SnapshotView>(201, "The new snapshot.")
             .fails(&[404]),
@@ -100,7 +100,7 @@ fn snapshots() -> Vec<Operation> {
             "One page of the keys that differ.",
         ),
         post(SNAPSHOT_RESTORE, "restoreSnapshot", "Restore a snapshot")
-            .adds_data()
+            .writes()
             .optional_body::<RestoreSnapshot>(r#"{"prefix": "app.", "dryRun": true}"#)
             .ok::<SnapshotRestored>("The keys that have changed, or that would change."),
         delete(SNAPSHOT, "deleteSnapshot", "Delete a snapshot")

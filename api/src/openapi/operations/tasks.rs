@@ -21,7 +21,7 @@ pub fn tasks() -> Area {
 fn single() -> Vec<Operation> {
     vec![
         post(TASKS, "scheduleTasks", "Schedule tasks")
-            .adds_data()
+            .writes()
             .body::<NewTasks>(r#"{"name": "Train", "action": "train_model", "payload": {"epochs": 3}}"#)
             .answers::<TaskScheduled>(201, "The new task, or the new tasks in the order of the list.")
             .or(headers::JSON, of::<TasksScheduled>),
@@ -74,12 +74,12 @@ fn dead_letters() -> Vec<Operation> {
             "One page of tasks whose attempts have all failed.",
         ),
         post(TASK_RETRY, "retryTask", "Retry a dead-lettered task")
-            .adds_data()
+            .writes()
             .example_ids(&["$DEAD_TASK"])
             .optional_body::<Reason>("")
             .answers::<TaskRequeued>(201, "The task that replaces it."),
         post(TASKS_DEAD_REQUEUE, "requeueDeadTasks", "Requeue dead-lettered tasks")
-            .adds_data()
+            .writes()
             .body::<SelectDead>(r#"{"ids": ["$DEAD_TASK"]}"#)
             .ok::<TasksRequeued>("The tasks that replace them.")
             .fails(&[404]),

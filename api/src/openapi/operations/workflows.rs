@@ -21,7 +21,7 @@ pub fn workflows() -> Area {
 
 fn stored() -> Vec<Operation> {
     let applied = |operation: Operation| {
-        let operation = operation.adds_data().conditional().body::<WorkflowDefinition>(EXAMPLE);
+        let operation = operation.writes().conditional().body::<WorkflowDefinition>(EXAMPLE);
         operation
             .body_as(headers::YAML, of::<WorkflowDefinition>)
             .answers::<WorkflowApplied>(201, "The new version.")
@@ -109,12 +109,12 @@ pub fn triggers() -> Area {
     let changed = |operation: Operation| operation.writes().optional_body::<Reason>("");
     let operations = vec![
         post(SCHEDULES, "createSchedule", "Create a schedule").etag()
-            .adds_data()
+            .writes()
             .body::<SetSchedule>(r#"{"id": "weekly", "workflow": "release", "cron": "0 6 * * 1"}"#)
             .answers::<ScheduleView>(201, "The new schedule.")
             .fails(&[404, 412]),
         put(SCHEDULE, "putSchedule", "Create or replace a schedule")
-            .adds_data()
+            .writes()
             .conditional()
             .body::<SetSchedule>(example)
             .ok::<ScheduleView>("The schedule existed.")
@@ -134,7 +134,6 @@ pub fn triggers() -> Area {
         changed(post(SCHEDULE_RESUME, "resumeSchedule", "Resume a schedule")).etag()
             .ok::<ScheduleView>("The schedule."),
         changed(post(SCHEDULE_TRIGGER, "triggerSchedule", "Start a scheduled run now"))
-            .fails(&[507])
             .answers::<LinkedRun>(201, "The new run."),
         delete(SCHEDULE, "deleteSchedule", "Delete a schedule").about("This call ignores `If-Match`.")
             .writes()

@@ -154,7 +154,8 @@ fn the_list_has_every_route_of_the_gateway() {
         format!("{method} {}", segments.join("/"))
     };
     let listed: BTreeSet<_> = all().iter().map(|route| shape(route.method, &route.absolute())).collect();
-    let served: BTreeSet<_> = orc_gateway::endpoints().map(|(method, path)| shape(method, path)).collect();
+    let served: BTreeSet<_> =
+        orc_client::wire::paths::ENDPOINTS.iter().map(|one| shape(one.method, one.path)).collect();
     let differences: Vec<_> = listed.symmetric_difference(&served).collect();
     assert!(differences.is_empty(), "only one of the two tables has {differences:?}");
     println!("matrix: {} routes", listed.len());
