@@ -7,6 +7,7 @@ use serde::de::{self, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 const DAY_MS: u64 = 86_400_000;
+const UNITS: [(&str, u64); 5] = [("ms", 1), ("s", 1_000), ("m", 60_000), ("h", 3_600_000), ("d", DAY_MS)];
 /// The last millisecond of the year 9999, where RFC 3339 ends.
 const LAST_MS: u64 = 253_402_300_799_999;
 
@@ -50,6 +51,7 @@ impl fmt::Display for Timestamp {
 impl std::str::FromStr for Timestamp {
     type Err = &'static str;
 
+    // The parser of `jiff` rejects times that callers send, such as `2027-1-5T9:00:00Z`.
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         const WRONG: &str = "expected a time like 2026-11-22T04:11:08.250Z or 2026-11-22T05:11:08+01:00";
         let (date, time) = text.split_once(['T', 't']).ok_or(WRONG)?;
@@ -131,8 +133,8 @@ impl<'de> Deserialize<'de> for Timestamp {
     }
 }
 
-/// A duration. It is serialized as a number of milliseconds. Deserialization also accepts text with a unit
-/// (`"250ms"`, `"30s"`, `"20m"`, `"1h"`, `"2d"`).
+/// A duration. It is serialized as a number of milliseconds. Deserialization also accepts text with units
+/// (`"250ms"`, `"1.5s"`, `"1h30m"`, `"2d"`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Millis(
     /// The number of milliseconds.
@@ -156,19 +158,28 @@ impl std::str::FromStr for Millis {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         const WRONG: &str = "expected milliseconds or a number with a unit: ms, s, m, h, d";
-        let digits = text.bytes().take_while(u8::is_ascii_digit).count();
-        let (number, unit) = text.split_at(digits);
-        let factor = match unit.trim_start() {
-            "" | "ms" => 1,
-            "s" => 1000,
-            "m" => 60_000,
-            "h" => 3_600_000,
-            "d" => DAY_MS,
-            _ => return Err(WRONG),
-        };
-        let number: u64 = number.parse().map_err(|_| WRONG)?;
-        number.checked_mul(factor).map(Self).ok_or("the duration is too long")
+        let number = text.trim_end();
+        if number.bytes().all(|byte| byte.is_ascii_digit()) {
+            return number.parse().map(Self).map_err(|_| WRONG);
+        }
+        let millis = millis_of_units(text).ok_or(WRONG)?.round();
+        if millis < u64::MAX as f64 { Ok(Self(millis as u64)) } else { Err("the duration is too long") }
     }
+}
+
+/// Adds up numbers with units, such as `1h30m` or `1.5 s`. Workflow files, flags and settings use this
+/// grammar too.
+#[doc(hidden)]
+pub fn millis_of_units(mut text: &str) -> Option<f64> {
+    let mut sum = None;
+    while !text.is_empty() {
+        let (number, rest) = text.split_at(text.find(|c: char| !c.is_ascii_digit() && c != '.')?);
+        let strip = |(unit, factor)| Some((rest.trim_start().strip_prefix(unit)?, factor));
+        let (rest, factor) = UNITS.into_iter().find_map(strip)?;
+        *sum.get_or_insert(0.0) += number.parse::<f64>().ok()? * factor as f64;
+        text = rest.trim_start();
+    }
+    sum
 }
 
 impl Serialize for Millis {
@@ -421,11 +432,23 @@ mod tests {
     }
 
     #[test]
+    fn a_duration_may_have_several_units_and_fractions() {
+        for text in ["1h30m", "1h 30m", "1.5h", "90 m", "89m59s1000ms", "5400000 "] {
+            assert_eq!(text.parse(), Ok(When::In(Millis(5_400_000))), "{text}");
+        }
+        assert_eq!(["1.001s", "3650d"].map(str::parse), [Ok(Millis(1001)), Ok(Millis(3650 * DAY_MS))]);
+        for wrong in ["", " ", "1.5", "1h30", "1hm", "1min", "1h-5m", "1e3s", ".s", "1é", "213503982335d"] {
+            assert!(wrong.parse::<Millis>().is_err(), "{wrong}");
+        }
+    }
+
+    #[test]
     fn a_time_may_have_any_offset() {
         for (text, utc) in [
             ("2027-01-01T00:00:00+00:00", "2027-01-01T00:00:00.000Z"),
             ("2027-01-01T00:00:00.123456+05:45", "2026-12-31T18:15:00.123Z"),
             ("2028-02-28T23:30:00-00:30", "2028-02-29T00:00:00.000Z"),
+            ("2027-1-5T9:00:00Z", "2027-01-05T09:00:00.000Z"),
             ("2027-01-01t00:00:00z", "2027-01-01T00:00:00.000Z"),
             ("1969-12-31T23:00:00-02:00", "1970-01-01T01:00:00.000Z"),
             ("0000-01-01T00:00:00+23:59", "1970-01-01T00:00:00.000Z"),

@@ -102,7 +102,7 @@ def reason_for_invalid_body(route: str, body: object, problem: dict[str, Any]) -
     number = re.match(r"invalid type: floating point `(.+?)`", problem["detail"])
     if number and float(number[1]) >= 2**53:
         return "422: an integer from 2^53 on must be written without a fraction or exponent"
-    if re.search(UNREADABLE_DURATION, problem["detail"]) and re.search(r"'\d{12,} *[a-z]*'", ascii(body)):
+    if re.search(UNREADABLE_DURATION, problem["detail"]) and re.search(r"\d{11,}[.\d]* *[mshd']", ascii(body)):
         return "422: a duration must fit into 64 bits"
     for rule, routes, details in INVALID_BODIES:
         if re.fullmatch(routes, route) and re.search(details, problem["detail"]):

@@ -21,7 +21,7 @@ const ALLOWED_DEPENDENCIES: [(&str, &[&str], &[&str]); 16] = [
     ("domain", &[], &[]),
     ("runtime", &[], &[]),
     ("raft", &["orc-domain", "orc-runtime"], &[]),
-    ("workflow", &["orc-domain"], &[]),
+    ("workflow", &["orc-api", "orc-domain"], &[]),
     ("api", &[], &[]),
     ("actors", &["orc-domain", "orc-runtime", "orc-workflow"], &[]),
     ("gateway", &["orc-actors", "orc-api", "orc-domain", "orc-raft", "orc-runtime", "orc-workflow"], &[]),

@@ -71,7 +71,7 @@ schemas! {
             "description": "A duration: milliseconds, or text with the unit `ms`, `s`, `m`, `h` or `d`.",
             "anyOf": [
                 generator.subschema_for::<u64>(),
-                {"type": "string", "pattern": "^[0-9]+ *(ms|s|m|h|d)?$"},
+                {"type": "string", "pattern": "^([0-9]+ *|(([0-9]+([.][0-9]*)?|[.][0-9]+) *(ms|s|m|h|d) *)+)$"},
             ],
         }),
     };

@@ -156,8 +156,9 @@ def test_the_context_does_not_replace_the_default_of_another_parameter():
 @pytest.mark.parametrize(
     ("timeout", "sent"), [(90, 90_000), (timedelta(seconds=1.5), 1500), ("2m", "2m"), (None, 5_400_000)]
 )
-def test_the_timeout_of_a_step_is_in_seconds_like_every_duration(timeout, sent):
-    assert task("a", timeout="1h30m")(lambda _: 1).step("b", timeout=timeout)["timeout"] == sent
+@pytest.mark.parametrize("default", ["1h30m", "1h 30m", "1.5h"])
+def test_the_timeout_of_a_step_is_in_seconds_like_every_duration(default, timeout, sent):
+    assert task("a", timeout=default)(lambda _: 1).step("b", timeout=timeout)["timeout"] == sent
 
 
 def test_methods_partial_functions_and_objects_are_handlers():

@@ -7,29 +7,13 @@ use serde_json::{Number, Value};
 /// The upper limit for every duration: one year.
 pub const DURATION_MAX: Duration = Duration::from_secs(365 * 86_400);
 
-const UNITS: [(&str, u64); 5] = [("ms", 1), ("s", 1_000), ("m", 60_000), ("h", 3_600_000), ("d", 86_400_000)];
-
 /// Parses a duration. A number without a unit means milliseconds.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
     let trimmed = text.trim();
     if let Ok(millis) = trimmed.parse::<u64>() {
         return bounded(Duration::from_millis(millis));
     }
-    let mut rest = trimmed;
-    let mut millis = 0f64;
-    while !rest.is_empty() {
-        let digits = rest.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(rest.len());
-        let amount: f64 = rest[..digits].parse().map_err(|_| not_a_duration(text))?;
-        rest = &rest[digits..];
-        let letters = rest.find(|c: char| !c.is_ascii_alphabetic()).unwrap_or(rest.len());
-        let unit =
-            UNITS.iter().find(|(unit, _)| *unit == &rest[..letters]).ok_or_else(|| not_a_duration(text))?;
-        millis += amount * unit.1 as f64;
-        rest = rest[letters..].trim_start();
-    }
-    if trimmed.is_empty() {
-        return Err(not_a_duration(text));
-    }
+    let millis = orc_api::millis_of_units(trimmed).ok_or_else(|| not_a_duration(text))?;
     bounded(Duration::try_from_secs_f64(millis / 1_000.0).map_err(|_| too_long())?)
 }
 
@@ -88,7 +72,7 @@ mod tests {
 
     #[test]
     fn durations_are_read() {
-        let cases: [(&str, Option<u64>); 17] = [
+        let cases: [(&str, Option<u64>); 18] = [
             ("0", Some(0)),
             ("1500", Some(1_500)),
             ("250ms", Some(250)),
@@ -99,6 +83,7 @@ mod tests {
             ("1.5s", Some(1_500)),
             ("1h30m", Some(5_400_000)),
             ("1h 30m", Some(5_400_000)),
+            ("2 s", Some(2_000)),
             (" 2s ", Some(2_000)),
             ("", None),
             ("s", None),

@@ -27,7 +27,7 @@ SECRET_REFUSAL = (
 )
 SECONDS_MAX = 1e12
 UNIT_MS = {"ms": 1, "s": 1000, "m": 60_000, "h": 3_600_000, "d": 86_400_000}
-DURATION_PART = r"([0-9]{1,10}) ?(ms|s|m|h|d)"
+DURATION_PART = r"([0-9]{1,10}(?:\.[0-9]+)?) *(ms|s|m|h|d) *"
 
 
 class Priority(IntEnum):
@@ -49,7 +49,7 @@ def milliseconds(duration: Duration | None) -> int | None:
     if duration is None:
         return None
     if isinstance(duration, str) and re.fullmatch(f"({DURATION_PART})+", duration):
-        return sum(int(count) * UNIT_MS[unit] for count, unit in re.findall(DURATION_PART, duration))
+        return round(sum(float(count) * UNIT_MS[unit] for count, unit in re.findall(DURATION_PART, duration)))
     number = duration.total_seconds() if isinstance(duration, timedelta) else duration
     if isinstance(number, (int, float)) and 0 <= number < SECONDS_MAX:
         return round(number * 1000)
