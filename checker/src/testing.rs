@@ -1,11 +1,8 @@
 //! Helpers for tests: short constructors for histories, logs and folders, and a random generator with a seed.
 
-use std::{
-    env, fs,
-    path::{Path, PathBuf},
-    process,
-    sync::atomic::{AtomicU32, Ordering},
-};
+use std::{fs, path::Path};
+
+use tempfile::TempDir;
 
 use crate::{
     history::{Answer, Call, History, Op, Outcome, Started},
@@ -15,29 +12,19 @@ use crate::{
 };
 
 /// A temporary folder, removed when it is dropped.
-pub struct Folder(PathBuf);
+pub struct Folder(TempDir);
 
 impl Folder {
     pub fn new(name: &str) -> Folder {
-        static MADE: AtomicU32 = AtomicU32::new(0);
-        let number = MADE.fetch_add(1, Ordering::Relaxed);
-        let path = env::temp_dir().join(format!("orc-check-{name}-{}-{number}", process::id()));
-        fs::create_dir_all(&path).expect("a temporary folder");
-        Folder(path)
+        Folder(TempDir::with_prefix(format!("orc-check-{name}-")).expect("a temporary folder"))
     }
 
     pub fn path(&self) -> &Path {
-        &self.0
+        self.0.path()
     }
 
     pub fn write(&self, name: &str, text: &str) {
-        fs::write(self.0.join(name), text).expect("a temporary file");
-    }
-}
-
-impl Drop for Folder {
-    fn drop(&mut self) {
-        let _ = fs::remove_dir_all(&self.0);
+        fs::write(self.path().join(name), text).expect("a temporary file");
     }
 }
 

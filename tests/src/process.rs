@@ -5,7 +5,6 @@ use std::{
     fs::{self, File},
     path::{Path, PathBuf},
     process::{Child, Command, ExitStatus, Stdio},
-    sync::atomic::{AtomicU32, Ordering},
 };
 
 use anyhow::{Context, Result, bail, ensure};
@@ -50,11 +49,7 @@ pub struct TempDir(PathBuf);
 impl TempDir {
     /// Creates a folder in the system's temporary folder.
     pub fn new(name: &str) -> Result<Self> {
-        static COUNT: AtomicU32 = AtomicU32::new(0);
-        let number = COUNT.fetch_add(1, Ordering::Relaxed);
-        let path = std::env::temp_dir().join(format!("orc-test-{name}-{}-{number}", std::process::id()));
-        fs::create_dir_all(&path)?;
-        Ok(TempDir(path))
+        Ok(TempDir(tempfile::TempDir::with_prefix(format!("orc-test-{name}-"))?.keep()))
     }
 
     pub fn path(&self) -> &Path {

@@ -1,14 +1,11 @@
 //! The environment of a benchmark: nodes, one client per node, workers, cluster limits and a folder.
 //! Everything is cleaned up afterwards.
 
-use std::{
-    path::{Path, PathBuf},
-    sync::Arc,
-    time::Duration,
-};
+use std::{path::Path, sync::Arc, time::Duration};
 
 use orc_client::{Client, ClientBuilder};
 use serde_json::{Map, Value};
+use tempfile::TempDir;
 use tokio::process::Child;
 
 use super::{
@@ -36,29 +33,20 @@ pub(super) struct Environment {
     component_ids: Vec<String>,
     /// The cluster's limits before the benchmark raised them.
     limits: Map<String, Value>,
-    folder: Folder,
-}
-
-/// A temporary folder that is removed on drop.
-struct Folder(PathBuf);
-
-impl Drop for Folder {
-    fn drop(&mut self) {
-        // If the removal fails, the operating system will eventually clean up the temporary folder.
-        std::fs::remove_dir_all(&self.0).ok();
-    }
+    folder: TempDir,
 }
 
 impl Environment {
     /// Creates the folder. If a temporary cluster is needed, its nodes are started but may
     /// not be ready yet.
     pub(super) fn new(options: &Options) -> Result<Environment, BenchError> {
-        let path = std::env::temp_dir().join(format!("orc-bench-{}", std::process::id()));
+        let name = format!("orc-bench-{}", std::process::id());
+        let path = std::env::temp_dir().join(&name);
         std::fs::remove_dir_all(&path).ok(); // left behind by a killed process with the same id
-        std::fs::create_dir_all(&path).map_err(BenchError::io(path.display().to_string()))?;
-        let folder = Folder(path);
+        let folder = tempfile::Builder::new().prefix(&name).rand_bytes(0).tempdir();
+        let folder = folder.map_err(BenchError::io(path.display().to_string()))?;
         let temporary = match options.addresses.is_empty() {
-            true => Some(TemporaryCluster::launch(options, &folder.0)?),
+            true => Some(TemporaryCluster::launch(options, folder.path())?),
             false => None,
         };
         let urls = temporary.as_ref().map_or_else(|| options.addresses.clone(), TemporaryCluster::urls);
@@ -127,7 +115,8 @@ impl Environment {
             return workers::require_echo_worker(&self.clients[0]).await;
         }
         let mut ids = Vec::new();
-        for (id, process) in workers::start(&self.urls, options, &self.folder.0, self.temporary.as_ref())? {
+        for (id, process) in workers::start(&self.urls, options, self.folder.path(), self.temporary.as_ref())?
+        {
             self.component_ids.push(id.clone());
             self.workers.push(process);
             ids.push(id);
@@ -182,7 +171,7 @@ impl Environment {
     /// Attaches the last log lines of each child process to an error.
     pub(super) async fn with_logs(&self, error: BenchError) -> BenchError {
         let mut paths = self.temporary.as_ref().map(TemporaryCluster::logs).unwrap_or_default();
-        paths.extend(self.component_ids.iter().map(|id| self.folder.0.join(format!("{id}.log"))));
+        paths.extend(self.component_ids.iter().map(|id| self.folder.path().join(format!("{id}.log"))));
         let mut logs = String::new();
         for path in paths {
             // Skip missing files, because components inside the benchmark process have no log file.

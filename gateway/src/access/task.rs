@@ -15,7 +15,6 @@ use crate::{Gateway, http::problem::Refusal};
 
 const PREFIX: &str = "orck_";
 const PURPOSE: &str = "task credentials";
-const DIGITS: &[u8; 16] = b"0123456789abcdef";
 /// The UUID of the task or its run, the step's index plus one (0 without a run), and the fencing token.
 const CLAIM_BYTES: usize = 16 + 4 + 8;
 const TAG_BYTES: usize = 16;
@@ -130,20 +129,12 @@ fn sign(mac: Hmac<Sha256>, task: TaskId, token: Token) -> TaskCredential {
     claim[16..20].copy_from_slice(&step.to_be_bytes());
     claim[20..].copy_from_slice(&token.0.to_be_bytes());
     tag.copy_from_slice(&mac.chain_update(claim).finalize().into_bytes()[..TAG_BYTES]);
-    let mut text = [0; LENGTH];
-    let (prefix, body) = text.split_at_mut(PREFIX.len());
-    prefix.copy_from_slice(PREFIX.as_bytes());
-    for (pair, byte) in body.as_chunks_mut().0.iter_mut().zip(bytes) {
-        *pair = [DIGITS[usize::from(byte >> 4)], DIGITS[usize::from(byte & 15)]];
-    }
-    TaskCredential::new(str::from_utf8(&text).expect("the digits are ASCII"))
+    TaskCredential::new(&format!("{PREFIX}{}", hex::encode(bytes)))
 }
 
 fn verify(mac: Hmac<Sha256>, text: &str) -> Option<(TaskId, Token)> {
     let body = text.strip_prefix(PREFIX).filter(|_| text.len() == LENGTH)?;
-    let digit = |digit: u8| char::from(digit).to_digit(16).filter(|_| !digit.is_ascii_uppercase());
-    let byte = |pair: &[u8]| u8::try_from(digit(pair[0])? * 16 + digit(pair[1])?).ok();
-    let bytes: Vec<u8> = body.as_bytes().chunks(2).map(byte).collect::<Option<_>>()?;
+    let bytes = hex::decode(body).ok().filter(|_| !body.bytes().any(|digit| digit.is_ascii_uppercase()))?;
     let (claim, tag) = bytes.split_at(CLAIM_BYTES);
     mac.chain_update(claim).verify_truncated_left(tag).ok()?;
     let id = Uuid::from_bytes(*claim.first_chunk()?);

@@ -121,9 +121,9 @@ async fn transfer(
     let place = write(gateway, id, announced, &mut incoming).await?;
     let sha256: [u8; 32] = incoming.hash.finalize().into();
     if let Some(expected) =
-        query.sha256.as_ref().filter(|text| !text.eq_ignore_ascii_case(&view::hex(&sha256)))
+        query.sha256.as_ref().filter(|text| !text.eq_ignore_ascii_case(&hex::encode(sha256)))
     {
-        let detail = format!("the body has the SHA-256 hash {}, not {expected}", view::hex(&sha256));
+        let detail = format!("the body has the SHA-256 hash {}, not {expected}", hex::encode(sha256));
         return Err(Refusal::new(codes::VALIDATION_FAILED, detail).hint("send the file again"));
     }
     if gateway.enforces() {

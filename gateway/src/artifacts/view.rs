@@ -8,7 +8,7 @@ use crate::{
 };
 
 pub(super) fn artifact(file: &Artifact) -> orc_api::Artifact {
-    let sha256 = file.content.as_ref().map(|content| hex(&content.sha256)).unwrap_or_default();
+    let sha256 = file.content.as_ref().map(|content| hex::encode(content.sha256)).unwrap_or_default();
     let reference = orc_api::ArtifactRef::new(file.id().to_string(), sha256, file.bytes());
     let mut view = orc_api::Artifact::new(reference, &*file.upload.name, time(file.at));
     view.workflow = file.workflow.to_string();
@@ -16,10 +16,6 @@ pub(super) fn artifact(file: &Artifact) -> orc_api::Artifact {
     view.step = file.upload.step.to_string();
     view.nodes = if file.is_lost() { Some(Vec::new()) } else { file.nodes().map(numbers) };
     view
-}
-
-pub(super) fn hex(hash: &[u8; 32]) -> String {
-    hash.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 fn numbers(nodes: &[NodeId]) -> Vec<u64> {
@@ -72,7 +68,7 @@ pub(crate) fn describe(event: &ArtifactEvent) -> (String, Data) {
                 .text("runId", file.run)
                 .text("step", &file.upload.step)
                 .maybe("bytes", file.content.as_ref().map(|content| content.bytes))
-                .maybe("sha256", file.content.as_ref().map(|content| hex(&content.sha256)))
+                .maybe("sha256", file.content.as_ref().map(|content| hex::encode(content.sha256)))
                 .maybe("nodes", file.nodes().map(numbers));
             (file.id().to_string(), data)
         }

@@ -116,7 +116,7 @@ pub(crate) struct EventContent(pub String, pub Data);
 #[expect(clippy::too_many_lines, reason = "a table: one entry for each event")]
 fn describe(event: &Event, names: &dyn Names) -> EventContent {
     match event {
-        Event::DefinitionAdded(definition) => EventContent(hex(&definition.id.0), {
+        Event::DefinitionAdded(definition) => EventContent(hex::encode(definition.id.0), {
             let steps = definition.steps.iter().map(|step| step.id.to_string()).collect::<Vec<_>>();
             Data::default().text("workflow", &definition.name).with("steps", steps)
         }),
@@ -249,7 +249,7 @@ fn describe(event: &Event, names: &dyn Names) -> EventContent {
             of_step(run, step, names).and(|data| match event {
                 CacheEvent::Hit { from, .. } => data.text("fromRunId", from),
                 CacheEvent::Missed { key, .. } | CacheEvent::Kept { key, .. } => {
-                    data.text("key", hex(&key.0))
+                    data.text("key", hex::encode(key.0))
                 }
             })
         }
@@ -341,7 +341,8 @@ fn preferred(task: TaskId, priority: Priority, names: &dyn Names) -> EventConten
 
 fn created(create: &CreateRun, names: &dyn Names) -> EventContent {
     of_run(create.id, names).and(|data| {
-        let data = data.text("definition", hex(&create.definition.0)).carry("inputs", Some(&create.inputs));
+        let data =
+            data.text("definition", hex::encode(create.definition.0)).carry("inputs", Some(&create.inputs));
         let data = data
             .with("labels", serde_json::json!(labels(&create.labels)))
             .with("priority", create.priority.level())
@@ -431,10 +432,6 @@ fn session_ended(end: SessionEnd) -> &'static str {
         SessionEnd::Lost => "component.lost",
         SessionEnd::Closed => "component.closed",
     }
-}
-
-pub fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 /// Returns the event type for the start or end of a child run that executes a `foreach` item or a handler.
@@ -672,9 +669,8 @@ fn schedule_kind(event: &ScheduleEvent) -> &'static str {
 
 fn describe_workflow(event: &WorkflowEvent) -> EventContent {
     match event {
-        WorkflowEvent::Applied { name, version, definition } => {
-            of_workflow(name).and(|data| data.with("version", *version).text("digest", hex(&definition.0)))
-        }
+        WorkflowEvent::Applied { name, version, definition } => of_workflow(name)
+            .and(|data| data.with("version", *version).text("digest", hex::encode(definition.0))),
         WorkflowEvent::Deleted { name }
         | WorkflowEvent::Paused { name }
         | WorkflowEvent::Resumed { name } => of_workflow(name),

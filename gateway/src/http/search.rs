@@ -204,7 +204,7 @@ impl Parameters<'_> {
         let added = [self.started_by, self.origin, self.component];
         added.into_iter().flatten().for_each(|text| hash.update(text));
         let hash = hash.finalize();
-        Ok(format!("{}{:02x}{:02x}{:02x}{:02x}", self.order()?.1, hash[0], hash[1], hash[2], hash[3]))
+        Ok(format!("{}{}", self.order()?.1, hex::encode(&hash[..4])))
     }
 
     fn place<V: Searched>(&self) -> Result<Option<Place<V::Key>>, Refusal> {

@@ -2,33 +2,24 @@
 
 use std::net::{IpAddr, SocketAddr};
 
+use ipnet::IpNet;
 use warp::http::HeaderMap;
 
 /// A range of IP addresses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Network {
-    address: IpAddr,
-    /// The number of host bits, which follow the network prefix.
-    host_bits: u32,
-}
+pub struct Network(IpNet);
 
 impl Network {
     /// Parses one address (`10.0.0.7`) or a network (`10.0.0.0/8`, `fd00::/8`).
     pub fn parse(text: &str) -> Option<Network> {
-        let (address, prefix) = text.split_once('/').map_or((text, None), |(one, other)| (one, Some(other)));
-        let address: IpAddr = address.parse().ok()?;
-        let bits: u32 = if address.is_ipv4() { 32 } else { 128 };
-        let prefix = prefix.map_or(Ok(bits), str::parse).ok()?;
-        Some(Network { address: address.to_canonical(), host_bits: bits.checked_sub(prefix)? })
+        let given = text.parse::<IpAddr>().map(IpNet::from).or_else(|_| text.parse()).ok()?;
+        let address = given.addr().to_canonical();
+        let mapping_bits = if address == given.addr() { 0 } else { 96 };
+        IpNet::new(address, given.prefix_len().saturating_sub(mapping_bits)).ok().map(Network)
     }
 
     pub fn contains(&self, address: IpAddr) -> bool {
-        let difference = match (self.address, address.to_canonical()) {
-            (IpAddr::V4(own), IpAddr::V4(other)) => u128::from(own.to_bits() ^ other.to_bits()),
-            (IpAddr::V6(own), IpAddr::V6(other)) => own.to_bits() ^ other.to_bits(),
-            _ => return false,
-        };
-        difference.unbounded_shr(self.host_bits) == 0
+        self.0.contains(&address.to_canonical())
     }
 }
 
@@ -56,6 +47,7 @@ mod tests {
         for (text, inside, outside) in [
             ("10.0.0.7", "10.0.0.7", "10.0.0.6"),
             ("10.0.0.0/8", "::ffff:10.255.0.1", "11.0.0.0"),
+            ("::ffff:10.1.2.3/104", "10.0.0.1", "11.0.0.0"),
             ("fd00::/8", "fdff::1", "fc00::1"),
             ("::/0", "ffff::1", "10.0.0.1"),
         ] {

@@ -19,7 +19,6 @@ use warp::http::header;
 
 use crate::{
     Gateway,
-    events::view::hex,
     http::{
         access::{Accepted, unexpected},
         call::Call,
@@ -146,7 +145,7 @@ impl Gateway {
         let Answer::Version { version, made } = accepted.answer else {
             return Err(unexpected(&accepted.answer));
         };
-        let digest = hex(&compiled.definition.id.0);
+        let digest = hex::encode(compiled.definition.id.0);
         let applied = WorkflowApplied { name: name.to_string(), version, created: made, digest, warnings };
         let reply = Reply::json(&applied).header(header::ETAG, &headers::entity_tag(version));
         let reply = if made { reply.created(&paths::fill(paths::WORKFLOW, name.as_str())) } else { reply };

@@ -3,10 +3,7 @@
 use orc_api::{WorkflowGraph, WorkflowStep, WorkflowVersionView, WorkflowView, paths};
 use orc_domain::{Definition, Workflow, WorkflowName, WorkflowVersion};
 
-use crate::{
-    events::view::hex,
-    render::{raw, time},
-};
+use crate::render::{raw, time};
 use orc_workflow::definition::{
     outline::{self, StepOutline},
     triggers::Triggers,
@@ -19,7 +16,7 @@ pub fn view(workflow: &Workflow, definition: Option<&Definition>) -> WorkflowVie
         name: workflow.name.to_string(),
         title: definition.map(|definition| definition.name.to_string()).unwrap_or_default(),
         version: workflow.version,
-        digest: hex(&workflow.definition.0),
+        digest: hex::encode(workflow.definition.0),
         paused: workflow.paused,
         steps: definition.map_or(0, |definition| u32::try_from(definition.steps.len()).unwrap_or(u32::MAX)),
         created_at: time(workflow.created_at),
@@ -40,7 +37,7 @@ pub fn hooks(name: &str, triggers: &Triggers) -> Vec<String> {
 pub fn version(version: &WorkflowVersion, definition: Option<&Definition>) -> WorkflowVersionView {
     WorkflowVersionView {
         version: version.version,
-        digest: hex(&version.definition.0),
+        digest: hex::encode(version.definition.0),
         created_at: time(version.created_at),
         rev: version.rev,
         definition: definition.map(|definition| raw(&definition.source)),

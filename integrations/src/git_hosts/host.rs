@@ -61,8 +61,7 @@ impl Shown {
 }
 
 pub(super) fn digest(parts: &[&str]) -> String {
-    let hash = Sha256::digest(parts.join("\0"));
-    hash[..16].iter().map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(&Sha256::digest(parts.join("\0"))[..16])
 }
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]

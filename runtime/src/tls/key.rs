@@ -132,7 +132,7 @@ impl ClusterKey {
     /// The SHA-256 hash of [`ClusterKey::authority_pem`], as `orc login` prints it.
     pub fn fingerprint(&self) -> String {
         let hash = digest(&SHA256, &self.published().der);
-        format!("sha256:{}", hash.as_ref().iter().map(|byte| format!("{byte:02x}")).collect::<String>())
+        format!("sha256:{}", hex::encode(hash))
     }
 
     /// During a rotation, only the old authority is valid for all nodes.

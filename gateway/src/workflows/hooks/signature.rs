@@ -138,7 +138,7 @@ fn is_among(expected: &Hmac<Sha256>, signatures: impl IntoIterator<Item = Vec<u8
 }
 
 fn from_hex(text: &str) -> Option<Vec<u8>> {
-    (0..text.len()).step_by(2).map(|at| u8::from_str_radix(text.get(at..at + 2)?, 16).ok()).collect()
+    hex::decode(text).ok()
 }
 
 fn from_base64(text: &str) -> Option<Vec<u8>> {
