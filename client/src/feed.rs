@@ -15,6 +15,8 @@ use crate::untrusted::RejectedCertificate;
 use crate::wire::{Problem, headers};
 use crate::{Client, Error, backoff};
 
+/// The client closes a connection that sends a longer line or event.
+const EVENT_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// A node sends a keep-alive comment line on the event stream every 15 s. The connection is considered lost
 /// if nothing arrives for three such intervals.
 const SILENCE_MAX: Duration = Duration::from_secs(45);
@@ -34,7 +36,7 @@ pub(crate) struct Feed {
 
 struct Connection {
     body: BoxStream<'static, reqwest::Result<Bytes>>,
-    parser: SseParser,
+    parser: SseParser<EVENT_BYTES_MAX>,
 }
 
 impl Feed {

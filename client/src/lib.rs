@@ -26,12 +26,15 @@ mod logs;
 mod parked_waits;
 mod ping;
 mod progress;
+#[doc(hidden)]
+pub mod retry_after;
 mod runs;
 mod schedules;
 mod secrets;
 mod snapshots;
 mod socket;
-mod sse;
+#[doc(hidden)]
+pub mod sse;
 mod state;
 mod tasks;
 #[cfg(feature = "tls")]

@@ -1,25 +1,23 @@
 //! A parser for event streams (`text/event-stream`, WHATWG HTML 9.2). Its input may be split at any byte.
 
-/// The maximum size of a line or event in bytes. The client closes the connection if this limit is exceeded.
-const BYTES_MAX: usize = 4 * 1024 * 1024;
-
 /// One event of a stream.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct SseEvent {
-    pub(crate) event: String,
+pub struct SseEvent {
+    pub event: String,
     /// The content of the event. An event with empty content is a progress marker: it means that the node has
     /// sent all events up to `id`.
-    pub(crate) data: String,
-    pub(crate) id: String,
+    pub data: String,
+    pub id: String,
 }
 
 /// The stream contains a line or an event that is too long.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct TooLong;
+pub struct TooLong;
 
-/// The state that the parser keeps between chunks. The parser ignores `retry` lines.
+/// The state that the parser keeps between chunks. The parser ignores `retry` lines. `BYTES_MAX` limits the
+/// size of a line or event.
 #[derive(Debug, Default)]
-pub(crate) struct SseParser {
+pub struct SseParser<const BYTES_MAX: usize> {
     line: Vec<u8>,
     event: SseEvent,
     has_data: bool,
@@ -27,9 +25,9 @@ pub(crate) struct SseParser {
     after_cr: bool,
 }
 
-impl SseParser {
+impl<const BYTES_MAX: usize> SseParser<BYTES_MAX> {
     /// Parses a chunk and appends each completed event to `events`.
-    pub(crate) fn push(&mut self, chunk: &[u8], events: &mut Vec<SseEvent>) -> Result<(), TooLong> {
+    pub fn push(&mut self, chunk: &[u8], events: &mut Vec<SseEvent>) -> Result<(), TooLong> {
         for &byte in chunk {
             match byte {
                 b'\n' if self.after_cr => {}
@@ -82,7 +80,7 @@ mod tests {
             .map(|&(id, event, data)| SseEvent { id: id.into(), event: event.into(), data: data.into() })
             .collect();
         for size in 1..=stream.len() {
-            let (mut parser, mut events) = (SseParser::default(), Vec::new());
+            let (mut parser, mut events) = (SseParser::<100>::default(), Vec::new());
             for chunk in stream.as_bytes().chunks(size) {
                 parser.push(chunk, &mut events).expect("short enough");
             }
@@ -102,8 +100,8 @@ mod tests {
 
     #[test]
     fn a_line_that_is_too_long_is_refused() {
-        let (mut parser, mut events) = (SseParser::default(), Vec::new());
-        let chunk = vec![b'x'; BYTES_MAX];
+        let (mut parser, mut events) = (SseParser::<100>::default(), Vec::new());
+        let chunk = vec![b'x'; 100];
         assert_eq!(parser.push(&chunk, &mut events), Ok(()));
         assert_eq!(parser.push(b"y", &mut events), Err(TooLong));
     }

@@ -8,6 +8,7 @@ mod error;
 pub mod git_hosts;
 mod http;
 pub mod linear;
+mod markdown;
 pub mod mcp;
 pub mod otlp;
 pub mod postgres;

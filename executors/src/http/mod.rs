@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::error::Error;
 use std::net::IpAddr;
 use std::sync::LazyLock;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use encoding_rs::{Encoding, UTF_8};
 use orc_api::redaction::End;
@@ -191,18 +191,10 @@ fn check(answer: Answer, expect: &[u16], ctx: &TaskCtx) -> Result<Answer, TaskEr
     let start = cut::head(&body, QUOTE_BYTES_MAX);
     let mut error = TaskError::new("UNEXPECTED_STATUS", format!("status {status}: {start}"));
     error.retryable = matches!(status, 408 | 425 | 429 | 500..);
-    error.retry_after = retry_after(&answer.headers);
+    let headers = answer.headers.iter().filter_map(|(name, value)| name.parse().ok().zip(value.parse().ok()));
+    let pause = orc_client::retry_after::retry_after(&headers.collect());
+    error.retry_after = pause.filter(|pause| !pause.is_zero()).map(|pause| pause.min(RETRY_AFTER_MAX));
     Err(error)
-}
-
-/// Reads `Retry-After`, which holds seconds or a date. A date is compared with the server's own clock.
-fn retry_after(headers: &BTreeMap<String, String>) -> Option<Duration> {
-    let date = |name: &str| httpdate::parse_http_date(headers.get(name)?).ok();
-    let pause = match headers.get("retry-after")?.parse() {
-        Ok(seconds) => Duration::from_secs(seconds),
-        Err(_) => date("retry-after")?.duration_since(date("date").unwrap_or_else(SystemTime::now)).ok()?,
-    };
-    (!pause.is_zero()).then_some(pause.min(RETRY_AFTER_MAX))
 }
 
 fn failed(error: &reqwest::Error) -> TaskError {

@@ -10,11 +10,10 @@ use super::{
     failure::Failure,
     issues::{self, Creation, Issue},
     keys::{Filed, Key, Report},
-    markdown,
     payloads::{Line, NewComment, NewIssue, Update},
     runs::Run,
 };
-use crate::backoff::Backoff;
+use crate::{backoff::Backoff, markdown};
 
 /// How often an attempt repeats its action while Linear is unavailable. Longer outages are left to `retry`.
 const REPEATS_MAX: usize = 3;

@@ -10,7 +10,6 @@ mod failure;
 mod handlers;
 mod issues;
 mod keys;
-mod markdown;
 mod names;
 mod payloads;
 mod runs;

@@ -7,9 +7,9 @@ use uuid::Uuid;
 use super::{
     api::shorten,
     failure::Failure,
-    markdown::{code_block, code_span},
     payloads::{Line, NewIssue},
 };
+use crate::markdown::{code_block, code_span};
 
 /// More than the nesting that a workflow may have.
 const PARENTS_MAX: usize = 64;

@@ -2,7 +2,10 @@
 
 use orc_client::wire::StepView;
 
-use crate::git_hosts::status::{Status, duration, name, one_line};
+use crate::{
+    git_hosts::status::{Status, duration, name, one_line},
+    markdown::code_span,
+};
 
 /// Together, these limits keep a summary below GitHub's 65,535 bytes.
 const STEPS_MAX: usize = 100;
@@ -20,25 +23,19 @@ pub(super) fn summary(status: &Status) -> String {
 }
 
 fn line(step: &StepView) -> String {
-    let mut line =
-        format!("- {}: {}", literal(name(step), NAME_LENGTH_MAX), step.status.to_string().replace('_', " "));
+    let mut line = format!(
+        "- {}: {}",
+        code_span(&one_line(name(step), NAME_LENGTH_MAX)),
+        step.status.to_string().replace('_', " ")
+    );
     // The duration of an active step would make every summary differ from the last one.
     if let Some(ms) = step.duration_ms.filter(|_| step.status.is_terminal()) {
         line += &format!(" after {}", duration(ms));
     }
     if let Some(error) = &step.error {
-        line += &format!(" ({})", literal(&error.code, CODE_LENGTH_MAX));
+        line += &format!(" ({})", code_span(&one_line(&error.code, CODE_LENGTH_MAX)));
     }
     line
-}
-
-/// Puts text into a code span. Escapes would not do, because GitHub finds mentions and links after them.
-fn literal(text: &str, length_max: usize) -> String {
-    let text = one_line(text, length_max);
-    let longest = text.split(|character| character != '`').map(str::len).max().unwrap_or(0);
-    let fence = "`".repeat(longest + 1);
-    let padding = if longest > 0 || text.is_empty() { " " } else { "" };
-    format!("{fence}{padding}{text}{padding}{fence}")
 }
 
 #[cfg(test)]
@@ -46,19 +43,6 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-
-    #[test]
-    fn the_name_of_a_step_stays_text() {
-        let table = [
-            ("@ann [a](b) <i>", "`@ann [a](b) <i>`"),
-            ("a\n\n# b", "`a  # b`"),
-            ("`a`` *b*", "``` `a`` *b* ```"),
-            ("", "`  `"),
-        ];
-        for (text, expected) in table {
-            assert_eq!(literal(text, 20), expected);
-        }
-    }
 
     #[test]
     fn the_summary_of_a_huge_run_fits_the_limit() {

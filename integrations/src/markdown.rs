@@ -1,13 +1,13 @@
 //! Puts text into Markdown so that it stays text.
 
-/// Returns one line. Escapes would not do, because Linear turns a bare URL into a link or a mention.
-pub(super) fn code_span(text: &str) -> String {
+/// Returns one line. Escapes would not do, because GitHub and Linear find links and mentions after them.
+pub(crate) fn code_span(text: &str) -> String {
     let (text, fence) = (text.replace(char::is_control, " "), fence(text, 1));
-    let padding = if fence.len() > 1 { " " } else { "" };
+    let padding = if fence.len() > 1 || text.is_empty() { " " } else { "" };
     format!("{fence}{padding}{text}{padding}{fence}")
 }
 
-pub(super) fn code_block(text: &str) -> String {
+pub(crate) fn code_block(text: &str) -> String {
     let fence = fence(text, 3);
     format!("{fence}\n{text}\n{fence}")
 }
@@ -29,6 +29,7 @@ mod tests {
             "`@ann  https://linear.app/a/profiles/b`"
         );
         assert_eq!(code_span("`a`` *b*"), "``` `a`` *b* ```");
+        assert_eq!(code_span(""), "`  `");
         assert_eq!(code_block("plain"), "```\nplain\n```");
         assert_eq!(code_block("a\n````\n[b](c)"), "`````\na\n````\n[b](c)\n`````");
     }
