@@ -18,6 +18,7 @@ mod ports;
 mod process;
 mod script_worker;
 mod turns;
+mod waits;
 
 pub use check::{counted_once, equal_hashes, every_run_completed, started_once};
 pub use cluster::{Cluster, Options};
@@ -27,5 +28,6 @@ pub use examples::{example, run_example};
 pub use load::{Load, Probe, Report, three_echo_steps};
 pub use ports::free_ports;
 pub use process::{Process, TempDir, binary};
-pub use script_worker::{ScriptWorker, containers, eventually, test_engine, test_image};
+pub use script_worker::{ScriptWorker, containers, test_engine, test_image};
 pub use turns::run_alone;
+pub use waits::{eventually, until};

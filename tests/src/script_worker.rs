@@ -5,11 +5,9 @@ use std::{
     fs,
     path::{Path, PathBuf},
     process::Command,
-    time::Duration,
 };
 
 use anyhow::{Context, Result, ensure};
-use tokio::time::{Instant, sleep};
 
 use crate::{Process, binary, needs};
 
@@ -36,17 +34,6 @@ pub fn containers(task: Option<&str>) -> Result<Vec<String>> {
         names.extend(String::from_utf8(output.stdout)?.lines().map(str::to_owned));
     }
     Ok(names)
-}
-
-/// Repeats a check until it passes. After 90 seconds, its last error is returned.
-pub async fn eventually<T>(mut check: impl AsyncFnMut() -> Result<T>) -> Result<T> {
-    let deadline = Instant::now() + Duration::from_secs(90);
-    loop {
-        match check().await {
-            Err(_) if Instant::now() < deadline => sleep(Duration::from_millis(200)).await,
-            outcome => return outcome,
-        }
-    }
 }
 
 pub struct ScriptWorker {

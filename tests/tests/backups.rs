@@ -12,10 +12,10 @@ use anyhow::{Context, Result, ensure};
 use orc_client::{Client, RunHandle, Workflow, wire::RunsQuery};
 use orc_tests::{
     Cluster, Load, Options, Process, binary, counted_once, equal_hashes, every_run_completed,
-    three_echo_steps,
+    three_echo_steps, until,
 };
 use serde_json::{Value, json};
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 fn orc(arguments: &[&str]) -> Result<Output> {
     let mut command = Command::new(binary()?);
@@ -46,11 +46,8 @@ fn worker(cluster: &Cluster, name: &str, action: &str, node: u64) -> Result<Proc
 async fn start_slow_run(client: &Client) -> Result<RunHandle> {
     let nap = json!({"name": "nap", "steps": [{"name": "nap", "action": "sleep", "config": {"ms": 6000}}]});
     let run = client.runs().start(Workflow::definition(nap)).send().await?;
-    let deadline = Instant::now() + Duration::from_secs(20);
-    while run.get().await?.steps[0].component.as_deref() != Some("far") {
-        ensure!(Instant::now() < deadline, "the task was not assigned");
-        sleep(Duration::from_millis(10)).await;
-    }
+    until("an assignment", async || Ok(run.get().await?.steps[0].component.as_deref() == Some("far")))
+        .await?;
     Ok(run)
 }
 

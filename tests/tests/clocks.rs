@@ -1,13 +1,11 @@
 //! Restarts a whole cluster while one of its nodes has a wrong wall clock.
 
-use std::time::Duration;
-
 use anyhow::{Context, Result, ensure};
 use orc_tests::{
     Cluster, Options,
     machines::clock::{self, Clocks},
+    until,
 };
-use tokio::time::{Instant, sleep};
 
 const OUTAGE_SECONDS: i64 = 10 * 3_600;
 
@@ -35,10 +33,7 @@ async fn one_wrong_clock_does_not_lose_the_time_of_an_outage() -> Result<()> {
     cluster.ready(1).await?;
     ensure!(cluster_time(&cluster).await? < before + OUTAGE_SECONDS, "one of two clocks moved the time");
     cluster.start_node(3)?;
-    let deadline = Instant::now() + Duration::from_secs(40);
-    while cluster_time(&cluster).await? < before + OUTAGE_SECONDS {
-        ensure!(Instant::now() < deadline, "the cluster time is still behind");
-        sleep(Duration::from_millis(200)).await;
-    }
+    until("the time catches up", async || Ok(cluster_time(&cluster).await? >= before + OUTAGE_SECONDS))
+        .await?;
     Ok(())
 }

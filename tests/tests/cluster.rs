@@ -7,7 +7,7 @@ use futures::StreamExt;
 use orc_client::{RunStatus, Workflow, wire::LogsQuery};
 use orc_tests::{
     Cluster, DurableLoad, Load, Options, Probe, counted_once, equal_hashes, every_run_completed,
-    started_once, three_echo_steps,
+    started_once, three_echo_steps, until,
 };
 use serde_json::json;
 use tokio::{
@@ -67,11 +67,7 @@ async fn the_leader_is_killed_under_load_and_nothing_is_lost() -> Result<()> {
 async fn durable_messages_come_once_and_in_order_though_the_leader_is_killed() -> Result<()> {
     let mut cluster = Cluster::start("durable", 3, Options::default()).await?;
     let load = DurableLoad::start(cluster.client()?, cluster.client()?, 16, 250).await?;
-    let deadline = Instant::now() + Duration::from_secs(60);
-    while load.handled() < 1_000 {
-        ensure!(Instant::now() < deadline, "{} handled", load.handled());
-        tokio::time::sleep(Duration::from_millis(10)).await;
-    }
+    until("1,000 messages are handled", async || Ok(load.handled() >= 1_000)).await?;
     let leader = cluster.leader().await?;
     cluster.kill_node(leader)?;
     let report = load.finish(Duration::from_secs(60)).await?;
@@ -292,21 +288,17 @@ async fn a_worker_that_dies_loses_its_attempt_and_another_takes_it() -> Result<(
     let mut cluster = Cluster::start("worker", 1, Options::default()).await?;
     cluster.start_worker("w-1", 1)?;
     let client = cluster.client()?;
-    let deadline = Instant::now() + Duration::from_secs(20);
-    while !client.components().get("w-1").await.is_ok_and(|worker| worker.node.is_some()) {
-        ensure!(Instant::now() < deadline, "the worker did not connect");
-        tokio::time::sleep(Duration::from_millis(10)).await;
-    }
+    until("the worker connects", async || {
+        Ok(client.components().get("w-1").await.is_ok_and(|worker| worker.node.is_some()))
+    })
+    .await?;
     // A stopped worker cannot complete its attempt before it is killed.
     cluster.worker("w-1")?.signal("STOP")?;
     let definition =
         json!({"name": "nap", "steps": [{"name": "nap", "action": "sleep", "config": {"ms": 400}}]});
     let run = client.runs().start(Workflow::definition(definition)).send().await?;
-    let deadline = Instant::now() + Duration::from_secs(20);
-    while run.get().await?.steps[0].component.as_deref() != Some("w-1") {
-        ensure!(Instant::now() < deadline, "the task was not assigned");
-        tokio::time::sleep(Duration::from_millis(10)).await;
-    }
+    until("an assignment", async || Ok(run.get().await?.steps[0].component.as_deref() == Some("w-1")))
+        .await?;
     cluster.kill_worker("w-1")?;
     cluster.start_worker("w-2", 1)?;
     let result = run.wait().timeout(Duration::from_secs(30)).await?;

@@ -10,7 +10,7 @@ use std::{
 
 use anyhow::{Context, Result, ensure};
 use orc_client::{Client, Workflow};
-use orc_tests::{Cluster, Options};
+use orc_tests::{Cluster, Options, until};
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
@@ -100,11 +100,7 @@ async fn a_node_with_a_full_disk_rejects_work_then_exits_and_recovers() -> Resul
     let script = format!("while [ ! -e {} ]; do sleep 0.02; done", gate.display());
     let definition = json!({"name": "waits", "steps": [{"name": "waits", "run": script}]});
     let run = client.runs().start(Workflow::definition(definition)).send().await?;
-    let deadline = Instant::now() + Duration::from_secs(20);
-    while run.get().await?.steps[0].component.is_none() {
-        ensure!(Instant::now() < deadline, "the task was not assigned");
-        sleep(Duration::from_millis(10)).await;
-    }
+    until("an assignment", async || Ok(run.get().await?.steps[0].component.is_some())).await?;
     client.state().set("disk", 1).await?;
 
     disk.leave(150)?;
@@ -162,11 +158,7 @@ async fn a_node_that_is_not_ready_yet_stops_before_its_disk_is_full() -> Result<
     cluster.kill_node(1)?;
     // Node 1 cannot become ready while node 2 is down, so wait for its startup message instead.
     cluster.start_node(1)?;
-    let deadline = Instant::now() + Duration::from_secs(30);
-    while cluster.output(1)?.matches(", peers ").count() < 2 {
-        ensure!(Instant::now() < deadline, "the node does not start");
-        sleep(Duration::from_millis(20)).await;
-    }
+    until("the node starts", async || Ok(cluster.output(1)?.matches(", peers ").count() >= 2)).await?;
 
     disks[0].leave(60)?;
     let ended = cluster.process(1)?.ended(Duration::from_secs(30)).await?;

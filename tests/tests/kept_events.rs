@@ -4,9 +4,8 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use orc_client::{RunStatus, Workflow};
-use orc_tests::{Cluster, Options, equal_hashes};
+use orc_tests::{Cluster, Options, equal_hashes, until};
 use serde_json::json;
-use tokio::time::{Instant, sleep};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn kept_events_survive_a_change_of_leader() -> Result<()> {
@@ -23,22 +22,16 @@ async fn kept_events_survive_a_change_of_leader() -> Result<()> {
     steps.push(json!({"id": "rounds", "steps": [take, check], "repeat": {"max": 20, "every": "50ms"}}));
     let (leader, burst) = (cluster.leader().await?, json!({"name": "burst", "steps": steps}));
     let run = client.runs().start(Workflow::definition(&burst)).send().await?.id().to_owned();
-    let deadline = Instant::now() + Duration::from_secs(60);
     let merged = async || {
         anyhow::Ok(client.workflows().debounced("listener").await?.debounced.first().map(|held| held.count))
     };
-    while merged().await? < Some(20) {
-        ensure!(Instant::now() < deadline, "the events reach the trigger");
-        sleep(Duration::from_millis(10)).await;
-    }
+    until("the events reach the trigger", async || Ok(merged().await? >= Some(20))).await?;
     cluster.kill_node(leader)?;
     cluster.leader().await?;
     cluster.start_node(leader)?;
     cluster.ready(leader).await?;
-    while client.runs().get(&run).await?.status != RunStatus::Completed {
-        ensure!(Instant::now() < deadline, "{:?}", client.runs().get(&run).await?);
-        sleep(Duration::from_millis(50)).await;
-    }
+    until("the run completes", async || Ok(client.runs().get(&run).await?.status == RunStatus::Completed))
+        .await?;
     ensure!(merged().await? == Some(20));
     equal_hashes(&client, 3, Duration::from_secs(30)).await?;
     Ok(())

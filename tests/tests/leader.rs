@@ -11,9 +11,8 @@ use std::{
 use anyhow::{Result, ensure};
 use futures::future::try_join_all;
 use orc_client::{Client, ClientBuilder, RunningWorker, TaskCtx, TaskError, Worker};
-use orc_tests::{Cluster, Options};
+use orc_tests::{Cluster, Options, until};
 use serde_json::Value;
-use tokio::time::{Instant, sleep};
 
 /// After a failed move, a worker stays at its node for 30 s.
 const WITHIN: Duration = Duration::from_secs(60);
@@ -23,15 +22,6 @@ async fn followers_first(cluster: &Cluster) -> Result<ClientBuilder> {
     let (leader, mut ids) = (cluster.leader().await?, cluster.ids());
     ids.sort_by_key(|id| *id == leader);
     Ok(Client::builder().nodes(ids.into_iter().map(|id| cluster.url(id))))
-}
-
-async fn until(what: &str, mut holds: impl AsyncFnMut() -> Result<bool>) -> Result<()> {
-    let deadline = Instant::now() + WITHIN;
-    while !holds().await? {
-        ensure!(Instant::now() < deadline, "not within {WITHIN:?}: {what}");
-        sleep(Duration::from_millis(20)).await;
-    }
-    Ok(())
 }
 
 async fn is_answered_by_leader(client: &Client) -> Result<bool> {
