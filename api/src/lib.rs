@@ -82,6 +82,8 @@ mod debounce;
 mod events;
 pub mod headers;
 mod health;
+#[doc(hidden)]
+pub mod json_text;
 mod links;
 mod logs;
 mod messages;

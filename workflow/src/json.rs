@@ -1,28 +1,19 @@
 //! Parses JSON without rounding long integers. Such integers are usually ids, so they become strings that
 //! keep every digit. Script outputs follow the same rule.
 
+use orc_api::json_text::token_length;
 use serde::de::IgnoredAny;
 use serde_json::Value;
 
 /// Parses JSON. An integer becomes a string if parsing would change its digits.
 pub fn parse(text: &str) -> serde_json::Result<Value> {
-    let bytes = text.as_bytes();
-    let (mut quoted, mut copied) = (String::new(), 0);
-    let (mut at, mut in_string) = (0, false);
-    while let Some(byte) = bytes.get(at) {
+    let (mut quoted, mut copied, mut at) = (String::new(), 0, 0);
+    while let Some(byte) = text.as_bytes().get(at) {
         let start = at;
-        at += 1;
-        match byte {
-            b'"' => in_string = !in_string,
-            b'\\' => at += 1,
-            b'-' | b'0'..=b'9' if !in_string => {
-                at += bytes[at..].iter().take_while(|byte| b"0123456789+-.eE".contains(byte)).count();
-                if is_long_integer(&text[start..at]) {
-                    quoted.extend([&text[copied..start], "\"", &text[start..at], "\""]);
-                    copied = at;
-                }
-            }
-            _ => {}
+        at += token_length(&text[at..]);
+        if matches!(byte, b'-' | b'0'..=b'9') && is_long_integer(&text[start..at]) {
+            quoted.extend([&text[copied..start], "\"", &text[start..at], "\""]);
+            copied = at;
         }
     }
     if copied == 0 {

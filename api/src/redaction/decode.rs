@@ -173,17 +173,6 @@ fn decode_escape<'l>(text: &[u8], letter: &'l mut [u8; 4]) -> Option<(usize, &'l
     Some((length, char::from_u32(code)?.encode_utf8(letter).as_bytes()))
 }
 
-/// The length of the JSON string at the start of `text`.
-pub(super) fn end_of_string(text: &str) -> usize {
-    let mut is_escaped = false;
-    let end = text.bytes().skip(1).position(|byte| {
-        let ends = byte == b'"' && !is_escaped;
-        is_escaped = byte == b'\\' && !is_escaped;
-        ends
-    });
-    end.map_or(text.len(), |end| end + 2)
-}
-
 /// Decodes a JSON string. A lone surrogate, which UTF-8 cannot represent, becomes U+FFFD.
 pub(super) fn read_string(token: &str) -> String {
     if let Ok(text) = serde_json::from_str(token) {

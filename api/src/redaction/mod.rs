@@ -12,7 +12,7 @@ use std::{collections::BTreeSet, fmt, ops::Range};
 use serde::de::IgnoredAny;
 
 use crate::credential;
-use decode::{DecodedText, ESC, colour_codes, end_of_string, read_string};
+use decode::{DecodedText, ESC, colour_codes, read_string};
 use patterns::{Matcher, PIECE_BYTES, Pattern, SECRET_BYTES_MIN, as_parsed, fields, in_base64};
 pub use screen::ScreenRedactor;
 
@@ -177,14 +177,7 @@ impl Redactor {
                 rest = &json[place.end..];
                 continue;
             }
-            let length = match first {
-                '"' => end_of_string(rest),
-                '-' | '0'..='9' => rest
-                    .find(|c: char| !matches!(c, '-' | '+' | '.' | 'e' | 'E' | '0'..='9'))
-                    .unwrap_or(rest.len()),
-                _ => first.len_utf8(),
-            };
-            let (token, after) = rest.split_at(length);
+            let (token, after) = rest.split_at(crate::json_text::token_length(rest));
             let changed = match first {
                 '"' => self.redact(&read_string(token), wanted),
                 _ => self.secret_number(token).and_then(|number| self.redact(number, wanted)),

@@ -2,6 +2,8 @@
 
 use std::borrow::Cow;
 
+use orc_client::wire::json_text::token_length;
+
 /// The type `numeric` allows more, but `1e100000` would be returned to readers with all its digits.
 const NUMBER_DIGITS_MAX: usize = 1_000;
 /// The server's parser is recursive, and its stack is limited.
@@ -35,7 +37,7 @@ pub(super) fn storable(json: &str) -> Cow<'_, str> {
             b'[' | b'{' => depth += 1,
             b']' | b'}' => depth -= 1,
             b'-' | b'0'..=b'9' => {
-                at += bytes[at..].iter().take_while(|byte| b"0123456789.eE+-".contains(byte)).count();
+                at = start + token_length(&json[start..]);
                 if is_huge(&json[start..at]) {
                     replace(start, at, &quoted(start, at));
                 }
@@ -73,12 +75,11 @@ fn nested_end(json: &str, start: usize) -> usize {
     let (mut at, mut depth) = (start + 1, 1);
     while let Some(byte) = json.as_bytes().get(at).filter(|_| depth > 0) {
         match byte {
-            b'"' => at = string_end(json, at, |_| {}) - 1,
             b'[' | b'{' => depth += 1,
             b']' | b'}' => depth -= 1,
             _ => {}
         }
-        at += 1;
+        at += token_length(&json[at..]);
     }
     at
 }
