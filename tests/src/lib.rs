@@ -5,7 +5,6 @@
 pub mod chaos;
 mod check;
 mod cluster;
-mod dev;
 mod durable;
 mod examples;
 pub mod leaks;
@@ -22,7 +21,6 @@ mod waits;
 
 pub use check::{counted_once, equal_hashes, every_run_completed, started_once};
 pub use cluster::{Cluster, Options};
-pub use dev::DevCluster;
 pub use durable::{DurableLoad, DurableReport};
 pub use examples::{example, run_example};
 pub use load::{Load, Probe, Report, three_echo_steps};

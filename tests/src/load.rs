@@ -29,8 +29,6 @@ pub struct Report {
     pub accepted: Vec<String>,
     /// The errors of calls that failed after all retries.
     pub failed: Vec<String>,
-    pub latencies: Vec<Duration>,
-    pub lasted: Duration,
 }
 
 /// A load generator that keeps starting runs at a fixed rate until it is stopped.
@@ -59,36 +57,30 @@ async fn drive(client: Client, rate: u32, definition: Value, stop: Arc<AtomicBoo
     let mut calls = JoinSet::new();
     let mut ticks = interval(Duration::from_secs(1) / rate);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Burst);
-    let began = Instant::now();
     while !stop.load(Ordering::Relaxed) {
         ticks.tick().await;
         let (client, definition) = (client.clone(), definition.clone());
         calls.spawn(async move {
-            let start = Instant::now();
             let answer = client.runs().start(Workflow::definition(definition)).send().await;
-            (start.elapsed(), answer.map(|run| run.id().to_owned()))
+            answer.map(|run| run.id().to_owned())
         });
         while let Some(call) = calls.try_join_next() {
             report.take(call);
         }
     }
-    report.lasted = began.elapsed();
     while let Some(call) = calls.join_next().await {
         report.take(call);
     }
     report
 }
 
-type Call = Result<(Duration, Result<String, orc_client::Error>), tokio::task::JoinError>;
+type Call = Result<Result<String, orc_client::Error>, tokio::task::JoinError>;
 
 impl Report {
     fn take(&mut self, call: Call) {
         match call {
-            Ok((took, Ok(id))) => {
-                self.latencies.push(took);
-                self.accepted.push(id);
-            }
-            Ok((_, Err(error))) => self.failed.push(error.to_string()),
+            Ok(Ok(id)) => self.accepted.push(id),
+            Ok(Err(error)) => self.failed.push(error.to_string()),
             Err(error) => self.failed.push(error.to_string()),
         }
     }

@@ -93,7 +93,7 @@ impl Process {
         for (variable, _) in std::env::vars().filter(|(variable, _)| variable.starts_with("ORC_")) {
             command.env_remove(variable);
         }
-        if CHECKS_LEAKS && command.get_args().any(|argument| argument == "server" || argument == "dev") {
+        if CHECKS_LEAKS && command.get_args().any(|argument| argument == "server") {
             command.env(leaks::SECRET_VARIABLE, leaks::SECRET);
         }
         let child = command.spawn().with_context(|| format!("starting {name}"))?;
