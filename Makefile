@@ -20,6 +20,7 @@ MUTANTS := $(TARGET_DIR)/mutants
 # The debug build with the allocator of the packages.
 BUILD_WITH_JEMALLOC := cargo quick-build --features orc-node/jemalloc
 PYTHON ?= python3
+BENCH_PYTHON = PYTHONPATH=tools $(PYTHON)
 NODES ?= 3
 # Runs a program of the Python environment of the tests, with the Python library of this checkout.
 IN_PYTHON_ENV = bin=$$(PYTHON=$(PYTHON) $(CURDIR)/tools/python_env.sh); PATH=$$bin:$$PATH PYTHONPATH=$(CURDIR)/client/python/src
@@ -58,24 +59,24 @@ CLIPPY_OTHER = cargo clippy --config Cargo.toml --target-dir $(TARGET_DIR) --man
 lint: setup lint-python ## format, lints and docs
 	cargo fmt --all --check
 	cargo fmt --manifest-path $(SIMULATION)/Cargo.toml --check
-	cargo fmt --manifest-path fuzz/Cargo.toml --check
+	cargo fmt --manifest-path tests/fuzz/Cargo.toml --check
 	cargo fmt --manifest-path benches/libraries/Cargo.toml --check
 	tests/mutants/plant.sh --check
 	cargo clippy --workspace --all-targets -- -D warnings
 	cargo clippy -p orc-client -- -D warnings # without the feature `tls`
 	$(CLIPPY_OTHER) $(SIMULATION)/Cargo.toml -- -D warnings
-	$(CLIPPY_OTHER) fuzz/Cargo.toml --all-features -- -D warnings
+	$(CLIPPY_OTHER) tests/fuzz/Cargo.toml --all-features -- -D warnings
 	$(CLIPPY_OTHER) benches/libraries/Cargo.toml -- -D warnings
 	RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --features tokio/test-util
 
 lint-python: ## Ruff and mypy on the Python code of tests, tools and examples
-	$(IN_PYTHON_ENV) ruff check --no-cache tests examples/app benches/libraries tools/bench_artifacts.py tools/bench_libraries.py \
-	  tools/{build,soak}.py packaging
+	$(IN_PYTHON_ENV) ruff check --no-cache tests examples/app benches/libraries benches/bench_artifacts.py benches/bench_libraries.py \
+	  tools/build.py benches/soak.py deploy/packaging
 	$(IN_PYTHON_ENV) mypy --strict --cache-dir=/dev/null tests/manual/*.py tests/stored/*.py examples/app/src
-	$(IN_PYTHON_ENV) mypy --strict --cache-dir=/dev/null --follow-imports=silent tools/bench_artifacts.py \
-	  tests/kubernetes/{manifests,pods}.py tools/{build,soak}.py packaging/licenses.py
+	$(IN_PYTHON_ENV) mypy --strict --cache-dir=/dev/null --follow-imports=silent benches/bench_artifacts.py \
+	  tests/kubernetes/{manifests,pods}.py tools/build.py benches/soak.py deploy/packaging/licenses.py
 	$(IN_PYTHON_ENV) MYPYPATH=tests/manual mypy --strict --cache-dir=/dev/null --follow-imports=silent \
-	  tools/bench_libraries.py benches/libraries/*.py tests/install/systems.py \
+	  benches/bench_libraries.py benches/libraries/*.py tests/install/systems.py \
 	  $$(ls tests/{conformance,conformance/drivers,contract,packages}/*.py | grep -v '/test_\|/conftest')
 	$(IN_PYTHON_ENV) mypy --strict --cache-dir=/dev/null $$(ls tests/interfaces/*.py | grep -v '/test_\|/conftest')
 
@@ -113,12 +114,12 @@ test-kubernetes: test-programs ## the manifests against the published schemas, a
 	$(WITH_ORC) $(IN_PYTHON_ENV) timeout 10m pytest --quiet tests/kubernetes
 
 packages: ## a .deb, a portable .tar.gz and an image, in target/dist; ONLY="deb tarball image" selects
-	packaging/build.sh $(TARGET_DIR)/dist $(ONLY)
+	deploy/packaging/build.sh $(TARGET_DIR)/dist $(ONLY)
 
 # ORC_BIN=path packs that program, and ONLY leaves packages out. BEFORE=path adds an upgrade from another version.
 test-install: ## builds the packages, then installs and uses each on a clean Debian; root
 	rm -rf $(TARGET_DIR)/dist
-	packaging/build.sh $(TARGET_DIR)/dist $(ONLY)
+	deploy/packaging/build.sh $(TARGET_DIR)/dist $(ONLY)
 	export ORC_PACKAGES=$(abspath $(TARGET_DIR))/dist ORC_BIN_BEFORE=$(abspath $(BEFORE)); \
 	  $(IN_PYTHON_ENV) tools/with_docker.sh timeout 20m pytest --quiet --capture=no -rs tests/install
 
@@ -144,26 +145,26 @@ bench-dashboard: lint-dashboard $(if $(ORC_BIN),,setup-release) ## the dashboard
 fix: setup ## format and apply the lints' suggestions
 	cargo fmt --all
 	cargo fmt --manifest-path $(SIMULATION)/Cargo.toml
-	cargo fmt --manifest-path fuzz/Cargo.toml
+	cargo fmt --manifest-path tests/fuzz/Cargo.toml
 	cargo fmt --manifest-path benches/libraries/Cargo.toml
 	cargo clippy --workspace --all-targets --fix --allow-dirty --allow-staged
 	cargo fmt --all
 
 bench: setup-release ## throughput and latency of every workload and of single components, as a dated report; ARGS="--rounds 1 --skip-parts"
-	@$(PYTHON) tools/bench.py $(ARGS)
+	@$(BENCH_PYTHON) benches/bench.py $(ARGS)
 
 bench-growth: setup-release ## the same with up to 100,000 live and 1,000,000 ended runs, about 5 minutes; ARGS="--ended 20000"
-	@$(PYTHON) tools/bench_growth.py $(ARGS)
+	@$(BENCH_PYTHON) benches/bench_growth.py $(ARGS)
 
 bench-bursts: setup-release ## a foreach over 10,000 items beside state writes, and 10,000 timers at one instant, about 2 minutes
-	@$(PYTHON) tools/bench_bursts.py $(ARGS)
+	@$(BENCH_PYTHON) benches/bench_bursts.py $(ARGS)
 
 bench-peers: setup-release ## orc and its peers (Restate, etcd, NATS, BullMQ) in turn on this machine; ARGS="--only w3 --rounds 1"
-	@$(PYTHON) tools/bench_peers.py $(ARGS)
+	@$(BENCH_PYTHON) benches/bench_peers.py $(ARGS)
 
 bench-libraries: setup-release ## workers in Rust, JavaScript and Python: tasks a second, and time to the first result; ARGS="--rounds 1"
 	cargo build --release -p orc-node --bin orc
-	@$(PYTHON) tools/bench_libraries.py --binary $(TARGET_DIR)/release/orc $(ARGS)
+	@$(BENCH_PYTHON) benches/bench_libraries.py --binary $(TARGET_DIR)/release/orc $(ARGS)
 
 coverage: setup ## line coverage of the Rust tests and of `interop`, by package, about 30 minutes; fails below 90 %
 	@tools/with_docker.sh $(PYTHON) tools/coverage.py $(ARGS)
@@ -241,7 +242,7 @@ limits: setup-release ## MINUTES=30 at every limit at once; fails above 1 GiB a 
 
 soak: setup-release ## five nodes for an hour at 70 % of their peak, one restarted every five minutes; ARGS="--rate 100 --minutes 5"
 	cargo build --release -p orc-node --bin orc
-	@$(PYTHON) tools/soak.py --binary $(TARGET_DIR)/release/orc --logs $(TARGET_DIR)/soak $(ARGS)
+	@$(BENCH_PYTHON) benches/soak.py --binary $(TARGET_DIR)/release/orc --logs $(TARGET_DIR)/soak $(ARGS)
 
 SEEDS ?= 64
 FROM ?= 1

@@ -26,10 +26,10 @@ COPY ui/Cargo.toml ui/
 COPY node/Cargo.toml node/
 COPY tests/Cargo.toml tests/
 COPY benches/Cargo.toml benches/
-COPY checker/Cargo.toml checker/
-RUN for crate in */; do mkdir -p "$crate/src" && touch "$crate/src/lib.rs" "$crate/src/main.rs"; done \
+COPY tests/checker/Cargo.toml tests/checker/
+RUN for crate in */ tests/checker; do mkdir -p "$crate/src" && touch "$crate/src/lib.rs" "$crate/src/main.rs"; done \
  && tools/compilers.sh --install && tools/rocksdb.sh optimized \
- && rm -r */src
+ && rm -r */src tests/checker/src
 COPY . .
 RUN cargo build --release --locked -p orc-node --bin orc \
  && strip --strip-debug target/release/orc -o /orc

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Fuzzes the given targets (default: all) for SECONDS_EACH seconds each, starting from fuzz/corpus and the
-# inputs found by earlier runs. On a crash, the fuzzer stops, saves the input in fuzz/artifacts and prints a
-# command that replays it. After fixing the bug, move the input to fuzz/corpus.
+# Fuzzes the given targets (default: all) for SECONDS_EACH seconds each, starting from tests/fuzz/corpus and the
+# inputs found by earlier runs. On a crash, the fuzzer stops, saves the input in tests/fuzz/artifacts and prints a
+# command that replays it. After fixing the bug, move the input to tests/fuzz/corpus.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -13,14 +13,14 @@ command -v cargo-fuzz >/dev/null || cargo install cargo-fuzz --locked
 export RUSTC_BOOTSTRAP=1
 fuzz() {
   case "$1" in workflow | body | credential) node=(--features node) ;; *) node=() ;; esac
-  cargo fuzz run --sanitizer none ${node[@]+"${node[@]}"} "$@"
+  cargo fuzz run --fuzz-dir tests/fuzz --sanitizer none ${node[@]+"${node[@]}"} "$@"
 }
 
 for target in "${targets[@]}"; do
-  found="fuzz/target/corpus/$target"
+  found="tests/fuzz/target/corpus/$target"
   mkdir -p "$found"
   # Inputs of a few hundred bytes can reach every branch. An input that takes 10 s counts as a hang.
-  fuzz "$target" "$found" "fuzz/corpus/$target" -- -max_total_time="$seconds" -timeout=10 -rss_limit_mb=2048 -max_len=4096 \
+  fuzz "$target" "$found" "tests/fuzz/corpus/$target" -- -max_total_time="$seconds" -timeout=10 -rss_limit_mb=2048 -max_len=4096 \
     -verbosity=0 -print_final_stats=1
   echo "fuzz: $target: no crash in $seconds s, $(ls "$found" | wc -l) inputs that added coverage"
 done

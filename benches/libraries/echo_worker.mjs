@@ -1,4 +1,4 @@
-// The JavaScript worker of tools/bench_libraries.py, which describes the arguments and the output.
+// The JavaScript worker of benches/bench_libraries.py, which describes the arguments and the output.
 // The package.json in the root of the repository gives the library its name.
 
 const started = performance.now();

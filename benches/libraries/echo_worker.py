@@ -1,4 +1,4 @@
-"""The Python workers of tools/bench_libraries.py, which describes the arguments and the output.
+"""The Python workers of benches/bench_libraries.py, which describes the arguments and the output.
 
 A further argument comes first: `async` for an async handler, or `threads` for a plain function.
 """

@@ -1,4 +1,4 @@
-//! The Rust worker of `tools/bench_libraries.py`, which describes the arguments and the output.
+//! The Rust worker of `benches/bench_libraries.py`, which describes the arguments and the output.
 
 use std::error::Error;
 use std::time::Instant;

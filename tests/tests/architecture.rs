@@ -53,7 +53,7 @@ const ALLOWED_DEPENDENCIES: [(&str, &[&str], &[&str]); 16] = [
     ),
     ("tests", &["orc-client", "orc-check"], &["orc-domain", "orc-workflow"]),
     ("benches", &["orc-client", "orc-tests"], &["orc-domain", "orc-raft"]),
-    ("checker", &[], &[]),
+    ("tests/checker", &[], &[]),
 ];
 
 /// External packages that only certain crates may use, with the folders of those crates.

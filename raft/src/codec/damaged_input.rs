@@ -96,7 +96,7 @@ fn damaged_rows_do_not_crash_a_node() {
 #[tokio::test]
 async fn inputs_found_by_fuzzing_do_not_crash_a_node() {
     let corpus = |target: &str| {
-        let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../fuzz/corpus/");
+        let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/fuzz/corpus/");
         let files = std::fs::read_dir(format!("{folder}{target}")).expect("the corpus is there");
         let files: Vec<_> = files.map(|file| std::fs::read(file.unwrap().path()).unwrap()).collect();
         assert!(!files.is_empty(), "{target}");

@@ -73,7 +73,7 @@ fn exponential_aliases_are_rejected() {
 /// Replays the corpus of `make fuzz`. The corpus includes every input that has caused a crash.
 #[test]
 fn inputs_from_the_fuzzing_corpus_do_not_crash() {
-    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../fuzz/corpus/");
+    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/fuzz/corpus/");
     let corpus = |target: &str| {
         let files = std::fs::read_dir(format!("{folder}{target}")).expect("the corpus is there");
         let files: Vec<_> = files.map(|file| std::fs::read(file.unwrap().path()).unwrap()).collect();

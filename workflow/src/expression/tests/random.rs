@@ -140,7 +140,7 @@ fn random_text_cannot_crash_the_cron_parser() {
 #[test]
 fn inputs_from_the_fuzzing_corpus_do_not_crash() {
     let corpus = |target: &str| {
-        let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../fuzz/corpus/");
+        let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/fuzz/corpus/");
         let files = std::fs::read_dir(format!("{folder}{target}")).expect("the corpus is there");
         let texts = files.map(|file| std::fs::read_to_string(file.unwrap().path()).unwrap_or_default());
         let texts: Vec<String> = texts.collect();

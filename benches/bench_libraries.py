@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Compares workers in Rust, JavaScript and Python: their throughput, and the time until their first result.
 
 The workers are in benches/libraries. Each takes the arguments MODE ACTION SLOTS, and returns the payload of a task.

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """make bench-peers: compares orc with other systems (peers), alternating between them on each workload.
 
 Installs the peers from their registries into target/peers, and builds the drivers and orc. Prints medians,

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Measures how a large artifact travels between two workers through three nodes, and compares it with scp.
 
 Each row uses a new cluster. One row kills the receiving node halfway through the upload, and another kills the

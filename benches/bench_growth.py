@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Measures how the cost of a workload grows with the number of live and ended runs. Prints two tables.
 
 Live: all rows use the same three-node cluster. Each live run has a single task that no worker accepts.

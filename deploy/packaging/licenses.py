@@ -6,7 +6,7 @@ import subprocess
 from collections import defaultdict
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parent.parent
+ROOT = Path(__file__).resolve().parents[2]
 LICENSE_FILE = re.compile(r"licen[sc]e|copying|notice|unlicense", re.IGNORECASE)
 
 

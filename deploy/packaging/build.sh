@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Usage: packaging/build.sh FOLDER [deb] [tarball] [image]
+# Usage: deploy/packaging/build.sh FOLDER [deb] [tarball] [image]
 # Builds the named packages, or all three, into FOLDER. docs/internals/decisions/045 explains their design.
 # ORC_BIN names a program to pack into the .deb and the image, instead of a release build.
 set -euo pipefail
@@ -10,7 +10,7 @@ out=$(realpath "$1")
 shift
 [ $# -gt 0 ] || set -- deb tarball image
 binary=${ORC_BIN:+$(realpath "$ORC_BIN")}
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 
 version=$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml)
 release="${CARGO_TARGET_DIR:-target}/release/orc"
@@ -30,7 +30,7 @@ build_dynamic() {
 # Leaves the program in $work/orc-static. Only the last crate is compiled again.
 build_static() {
   make --silent setup-release
-  cc -O2 -fPIC -c packaging/static_lookup.c -o "$work/static_lookup.o"
+  cc -O2 -fPIC -c deploy/packaging/static_lookup.c -o "$work/static_lookup.o"
   # The bindings of RocksDB ask for the shared libstdc++. This linker script answers with the static one.
   echo "INPUT($(c++ -print-file-name=libstdc++.a))" >"$work/libstdc++.so"
   cargo rustc --release --locked -p orc-node --bin orc -- \
@@ -53,7 +53,7 @@ install_files() {
   install -m 644 LICENSE "$share/doc/orc/copyright"
   install -m 644 docs/operations/install.md "$share/doc/orc"
   install -D -m 644 -t "$share/doc/orc/examples" examples/*.yaml
-  [ -e "$work/licenses.gz" ] || python3 packaging/licenses.py | gzip --best --no-name >"$work/licenses.gz"
+  [ -e "$work/licenses.gz" ] || python3 deploy/packaging/licenses.py | gzip --best --no-name >"$work/licenses.gz"
   install -m 644 "$work/licenses.gz" "$share/doc/orc/third-party-licenses.gz"
 }
 
@@ -63,14 +63,14 @@ deb() {
   local root=$work/deb architecture libraries
   install_files "$work/orc" "$root/usr"
   mv "$root"/usr/share/zsh/{site-functions,vendor-completions}
-  install -D -m 644 -t "$root/lib/systemd/system" packaging/systemd/*.service
-  install -D -m 755 -t "$root/DEBIAN" packaging/debian/{postinst,prerm,postrm}
+  install -D -m 644 -t "$root/lib/systemd/system" deploy/packaging/systemd/*.service
+  install -D -m 755 -t "$root/DEBIAN" deploy/packaging/debian/{postinst,prerm,postrm}
   # dpkg-shlibdeps runs only beside a file debian/control.
   install -D /dev/null "$work/debian/control"
   libraries=$(cd "$work" && dpkg-shlibdeps -O deb/usr/bin/orc | sed 's/^shlibs:Depends=//')
   architecture=$(dpkg --print-architecture)
   sed -e "s/@VERSION@/$version/; s/@ARCHITECTURE@/$architecture/; s/@LIBRARIES@/$libraries/" \
-    -e "s/@SIZE@/$(du -sk "$root" | cut -f1)/" packaging/debian/control >"$root/DEBIAN/control"
+    -e "s/@SIZE@/$(du -sk "$root" | cut -f1)/" deploy/packaging/debian/control >"$root/DEBIAN/control"
   (cd "$root" && find lib usr -type f -exec md5sum {} + >DEBIAN/md5sums)
   dpkg-deb --root-owner-group --build "$root" "$out/orc_${version}_$architecture.deb" >/dev/null
 }
@@ -81,7 +81,7 @@ tarball() {
   name=orc-$version-linux-$(uname -m)
   install_files "$work/orc-static" "$work/$name"
   mkdir -p "$work/$name/lib/systemd/system"
-  for unit in packaging/systemd/*.service; do
+  for unit in deploy/packaging/systemd/*.service; do
     sed 's|/usr/bin/orc|/usr/local/bin/orc|' "$unit" >"$work/$name/lib/systemd/system/${unit##*/}"
   done
   tar -C "$work" --owner=0 --group=0 --numeric-owner --sort=name -czf "$out/$name.tar.gz" "$name"

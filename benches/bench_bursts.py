@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Measures whether bursts delay other work on a cluster of three nodes.
 
 Items: times paced state writes, first alone and then during a large `foreach`. The outputs of the `foreach`

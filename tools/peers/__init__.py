@@ -1,1 +1,0 @@
-"""Modules of tools/bench_peers.py for installation, processes, peer servers, workloads and the report."""
