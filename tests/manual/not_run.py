@@ -51,7 +51,7 @@ def check_workflow(session: Session, text: str) -> None:
 
 
 def check_make(arguments: list[str]) -> None:
-    makefile = source("Makefile")
+    makefile = source("Makefile") + source("*/*.mk")
     for argument in arguments:
         name, is_variable, _ = argument.partition("=")
         require((f"$({name})" if is_variable else f"\n{name}:") in makefile, f"the Makefile has no `{name}`")

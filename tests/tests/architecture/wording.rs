@@ -46,7 +46,7 @@ fn prose<'a>(path: &str, line: &'a str) -> Option<&'a str> {
             comment.or_else(|| after("fn ")?.split('(').next())
         }
         "py" => after("# ").or_else(|| after("\"\"\"")),
-        "toml" | "sh" | "yaml" | "Makefile" => after("# "),
+        "toml" | "sh" | "yaml" | "mk" | "Makefile" => after("# "),
         _ => None,
     }
 }

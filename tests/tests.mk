@@ -1,0 +1,153 @@
+# The test suites beyond `make test`. The Makefile in the root includes this file.
+
+# A copy of the source with the planted bugs of tests/mutants/bugs.patch.
+MUTANTS := $(TARGET_DIR)/mutants
+# The debug build with the allocator of the packages.
+BUILD_WITH_JEMALLOC := cargo quick-build --features orc-node/jemalloc
+
+## Test the rules and parsers
+
+histories: ## the tests of the rules with all their random histories, in an optimized build
+	ALL_HISTORIES=1 cargo test --quiet --profile histories -p orc-domain --lib
+
+fuzz: setup-release ## every parser of external input, SECONDS=60 each, starting from the corpus; TARGET=workflow for one
+	SECONDS_EACH=$(or $(SECONDS),60) timeout 2h tools/fuzz.sh $(TARGET)
+
+coverage: setup ## line coverage of the Rust tests and of `interop`, by package, about 30 minutes; fails below 90 %
+	@tools/with_docker.sh $(PYTHON) tools/coverage.py $(ARGS)
+
+## Test the interfaces
+
+test-programs: $(if $(ORC_BIN),,setup)
+	$(if $(ORC_BIN),,cargo quick-build)
+
+contract: test-programs ## the OpenAPI document against real nodes: every curl example, and Schemathesis; EXAMPLES=10 SEED=1
+	$(WITH_ORC) $(IN_PYTHON_ENV) timeout 90m pytest --quiet --capture=no tests/contract
+
+interfaces: test-programs ## whether programs for the last release still work: libraries, commands, OpenAPI document
+	$(WITH_ORC) $(IN_PYTHON_ENV) timeout 20m pytest --quiet tests/interfaces
+
+libraries: test-js test-python conformance test-packages ## the four below
+
+# OLDEST=folder names the `node` and `python` of the oldest supported versions, for the libraries' own tests.
+test-js: test-programs ## lints, types and tests of the JavaScript library
+	npm --prefix client/js ci --prefer-offline --no-audit --no-fund
+	npm --prefix client/js run lint
+	$(WITH_ORC) cd client/js; timeout 30m $(OLDEST:%=%/)node tests/run.js
+
+test-python: test-programs ## lints, types and tests of the Python library
+	cd client/python; $(IN_PYTHON_ENV) sh -c 'ruff check --no-cache && ruff format --no-cache --check && mypy --cache-dir=/dev/null'
+	$(WITH_ORC) cd client/python; $(IN_PYTHON_ENV) timeout 15m $(OLDEST:%=%/)python -m pytest --quiet
+
+conformance: test-programs ## the scenarios that the Rust, JavaScript and Python libraries must all pass
+	$(WITH_ORC) $(IN_PYTHON_ENV) timeout 20m pytest --quiet tests/conformance
+
+test-packages: test-programs ## installs each library in an empty folder and runs its quick start
+	$(WITH_ORC) $(IN_PYTHON_ENV) ORC_PACKAGES_TARGET=$(abspath $(TARGET_DIR))/packages timeout 30m pytest --quiet tests/packages
+
+test-dashboard: lint-dashboard test-programs ## the dashboard in Chromium against real nodes; PICTURES=folder saves every view
+	$(WITH_ORC) timeout 45m $(NPM_UI) test
+
+interop: test-programs ## nodes with the systems around them: nginx, PostgreSQL, brokers, Claude Code and more; ONLY=postgres for one
+	npm --prefix tests/interop ci --no-audit --no-fund
+	npm --prefix tests/interop run lint
+	$(WITH_ORC) $(IN_PYTHON_ENV) timeout 20m npm --prefix tests/interop test -- $(ONLY:%=%.test.js)
+
+## Test the installation
+
+test-build: setup ## how a first build gets RocksDB, and how it stops without a compiler; needs micromamba, mamba or conda
+	$(IN_PYTHON_ENV) timeout 10m pytest --quiet -p no:cacheprovider tests/build
+
+# ORC_BIN=path packs that program, and ONLY leaves packages out. BEFORE=path adds an upgrade from another version.
+test-install: ## builds the packages, then installs and uses each on a clean Debian; root
+	rm -rf $(TARGET_DIR)/dist
+	deploy/packaging/build.sh $(TARGET_DIR)/dist $(ONLY)
+	export ORC_PACKAGES=$(abspath $(TARGET_DIR))/dist ORC_BIN_BEFORE=$(abspath $(BEFORE)); \
+	  $(IN_PYTHON_ENV) tools/with_docker.sh timeout 20m pytest --quiet --capture=no -rs tests/install
+
+test-kubernetes: test-programs ## the manifests against the published schemas, and their pods in namespaces (root)
+	$(WITH_ORC) $(IN_PYTHON_ENV) timeout 10m pytest --quiet tests/kubernetes
+
+## Test real nodes under faults
+
+chaos-programs: setup-release
+	@tools/chaos_needs.sh
+	cargo build --release --bin orc --bin chaos
+
+chaos: chaos-programs ## real faults on real nodes under load, checked, about 55 minutes; root; FAULT=power-all for one, ARGS="--rounds 10 --seed 7"
+	tools/with_docker.sh timeout 90m $(TARGET_DIR)/release/chaos $(FAULT) --no-failed-calls --no-write-max 100=15 $(ARGS)
+
+campaigns: power-cuts leader-kills rolling-restarts ## the three below, about 22 minutes
+
+power-cuts: chaos-programs ## ROUNDS=100 power cuts of all nodes under load, states compared after each, about 8 minutes; root
+	timeout 30m $(TARGET_DIR)/release/chaos power-all --rounds $(or $(ROUNDS),100) --calm-ms 500 --alike --no-failed-calls
+
+leader-kills: chaos-programs ## ROUNDS=60 kills of the leader under load; fails if writes stop for too long, about 12 minutes; root
+	timeout 20m $(TARGET_DIR)/release/chaos kill-leader --rounds $(or $(ROUNDS),60) --calm-ms 1000 --no-failed-calls \
+	  --no-write-max 50=2,99=3,100=5
+
+rolling-restarts: chaos-programs ## ROUNDS=10 times every node restarted by SIGTERM; fails if a retried call fails, about 2 minutes; root
+	timeout 15m $(TARGET_DIR)/release/chaos rolling-restart --rounds $(or $(ROUNDS),10) --calm-ms 2000 --no-failed-calls
+
+rolling-upgrade: chaos-programs ## every node restarted with the program BEFORE=path of another version, and back, under load; root; ROUNDS=3
+	ORC_BIN_BEFORE=$(abspath $(BEFORE)) timeout 15m $(TARGET_DIR)/release/chaos rolling-upgrade --rounds $(or $(ROUNDS),3) --no-failed-calls
+
+fail-points: setup ## nodes that end in the middle of writing, at every place that has a name, in a program built for it; root; ROUNDS=3
+	@tools/chaos_needs.sh
+	cargo build --bin orc --bin chaos --features orc-node/fail-points
+	timeout 30m $(TARGET_DIR)/debug/chaos fail-points --rounds $(or $(ROUNDS),3)
+
+chaos-mutants: setup ## whether faults of real nodes find planted bugs, in a program built for it, about 5 minutes; root
+	@tools/chaos_needs.sh
+	tests/mutants/plant.sh $(MUTANTS)
+	cargo build --manifest-path $(MUTANTS)/source/Cargo.toml --target-dir $(MUTANTS) --bin orc --bin chaos
+	$(MUTANTS)/debug/chaos power-all pause-follower kill-leader --rounds 3 --out $(TARGET_DIR)/chaos-mutants
+	@for planted in bug_no_fsync:power-all bug_no_fencing:pause-follower bug_idem_not_atomic:kill-leader; do \
+	  PLANTED_BUG=$${planted%:*} timeout 10m $(MUTANTS)/debug/chaos $${planted#*:} --rounds 3 --out $(TARGET_DIR)/chaos-mutants || exit 1; \
+	done
+
+# CI injects each of these faults once, into the debug build.
+SMOKE := kill-leader pause-leader power-all io-error-follower isolate-leader bridge rolling-restart membership-replace rotate-key
+
+chaos-smoke: setup ## nine of the faults once, with the programs that the tests use, about 3 minutes
+	@tools/chaos_needs.sh
+	$(BUILD_WITH_JEMALLOC)
+	timeout 10m $(TARGET_DIR)/debug/chaos $(SMOKE) --rounds 1
+
+chaos-pipelines: setup ## a cancel, killed workers and a killed leader in the middle of every form of a pipeline, 1 to 2 minutes; root
+	$(BUILD_WITH_JEMALLOC)
+	tools/with_docker.sh timeout 15m $(TARGET_DIR)/debug/chaos pipelines-cancel pipelines-kill-workers pipelines-kill-leader --rounds 1
+
+MINUTES ?= 30
+
+limits: setup-release ## MINUTES=30 at every limit at once; fails above 1 GiB a node, p99 above 5 times that without, or if work is lost
+	cargo build --release --bin orc --bin limits
+	timeout $$(($(MINUTES) + 30))m $(TARGET_DIR)/release/limits --minutes $(MINUTES)
+
+## Simulate
+
+SEEDS ?= 64
+FROM ?= 1
+
+# With PATCHED=1 the simulation contains the planted bugs. They stay inactive unless --bug names one.
+# With FAST=1 it is optimized. A seed takes a third less time, which makes up for the longer build after about 500 seeds.
+SIMULATOR_PROFILE = $(if $(FAST),fast,light)
+SIMULATOR = $(TARGET_DIR)/$(SIMULATOR_PROFILE)/orc-simulation
+
+simulator: setup
+	$(if $(PATCHED),tests/mutants/plant.sh $(MUTANTS))
+	cargo build --locked --manifest-path $(if $(PATCHED),$(MUTANTS)/source/)$(SIMULATION)/Cargo.toml --target-dir $(TARGET_DIR) \
+	  --profile $(SIMULATOR_PROFILE)
+
+sim: simulator ## simulated clusters under faults, checked: SEED=7 for one, SEEDS=1000 FAST=1 for many, ARGS="--faults Power,Isolate"
+	timeout 7200 $(SIMULATOR) $(if $(SEED),--seed $(SEED) --keep,--seeds $(SEEDS) --from $(FROM)) \
+	  --out $(TARGET_DIR)/simulation $(ARGS)
+
+sim-ci:
+	@$(MAKE) --no-print-directory simulator PATCHED=1
+	timeout --foreground 80m .ci/simulate
+
+# As a prerequisite, `simulator` would be built only once for `make sim mutants`, and without the planted bugs.
+mutants: ## whether the simulation finds sixteen planted bugs, each within SEEDS=64, about 15 minutes
+	@$(MAKE) --no-print-directory simulator PATCHED=1
+	timeout 7200 $(SIMULATOR) --mutants $(SEEDS) --from $(FROM) --out $(TARGET_DIR)/simulation $(ARGS)
