@@ -79,16 +79,15 @@ lint: setup lint-python ## format, lints and docs
 	$(CLIPPY_OTHER) benches/libraries/Cargo.toml -- -D warnings
 	RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --features tokio/test-util
 
+TYPED_SCRIPTS := tools/{build,machine,nodes,processes}.py benches/{bench_artifacts,bench_libraries,soak,libraries/*}.py deploy/packaging/*.py
+MYPY = $(IN_PYTHON_ENV) MYPYPATH=tools:tests/manual mypy --strict --cache-dir=/dev/null
+
 lint-python: ## Ruff and mypy on the Python code of tests, tools and examples
-	$(IN_PYTHON_ENV) ruff check --no-cache tests examples/app benches/libraries benches/bench_artifacts.py benches/bench_libraries.py \
-	  tools/build.py benches/soak.py deploy/packaging
-	$(IN_PYTHON_ENV) mypy --strict --cache-dir=/dev/null tests/manual/*.py tests/stored/*.py examples/app/src
-	$(IN_PYTHON_ENV) mypy --strict --cache-dir=/dev/null --follow-imports=silent benches/bench_artifacts.py \
-	  tests/kubernetes/{manifests,pods}.py tools/build.py benches/soak.py deploy/packaging/licenses.py
-	$(IN_PYTHON_ENV) MYPYPATH=tests/manual mypy --strict --cache-dir=/dev/null --follow-imports=silent \
-	  benches/bench_libraries.py benches/libraries/*.py tests/install/systems.py \
+	$(IN_PYTHON_ENV) ruff check --no-cache tests examples/app $(TYPED_SCRIPTS)
+	$(MYPY) tests/manual/*.py tests/stored/*.py examples/app/src
+	$(MYPY) --follow-imports=silent $(TYPED_SCRIPTS) tests/kubernetes/{manifests,pods}.py tests/install/systems.py \
 	  $$(ls tests/{conformance,conformance/drivers,contract,packages}/*.py | grep -v '/test_\|/conftest')
-	$(IN_PYTHON_ENV) mypy --strict --cache-dir=/dev/null $$(ls tests/interfaces/*.py | grep -v '/test_\|/conftest')
+	$(MYPY) $$(ls tests/interfaces/*.py | grep -v '/test_\|/conftest')
 
 lint-dashboard: ## lints and types of the dashboard, and whether ui/dist is the build of ui/web
 	$(NPM_UI) ci --prefer-offline --no-audit --no-fund

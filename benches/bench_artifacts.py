@@ -13,17 +13,16 @@ import hashlib
 import os
 import re
 import shutil
-import signal
 import subprocess
 import sys
 import time
 from pathlib import Path
 from typing import Any
 
-from bench_bursts import three_nodes
+from bench_growth import three_nodes
 from machine import free_ports
 from peers import install
-from peers.processes import Failed, Processes, call, is_open
+from processes import Failed, Processes, is_open, temporary_processes
 
 WITHIN_S = 600
 # The worker of each phase, and the counter of its connection that shows the progress.
@@ -36,11 +35,9 @@ def main() -> int:
     parser.add_argument("--mib", type=int, default=1024, help="the size of the file (default: 1024)")
     parser.add_argument("--folder", type=Path, default=install.ROOT / "target", help="the place for temporary data")
     arguments = parser.parse_args()
-    for name in (signal.SIGTERM, signal.SIGHUP):
-        signal.signal(name, lambda *_: sys.exit(143))
     try:
         orc = arguments.binary.resolve() if arguments.binary else install.orc()
-        with Processes(arguments.folder.resolve()) as processes:
+        with temporary_processes(arguments.folder.resolve()) as processes:
             source = processes.folder / "source"
             with source.open("wb") as file:
                 file.writelines(os.urandom(2**20) for _ in range(arguments.mib))
@@ -64,10 +61,9 @@ class Transfer:
     def __init__(self, processes: Processes, orc: Path, source: Path) -> None:
         self.processes, self.source, self.peaks = processes, source, dict[str, int]()
         self.cluster = three_nodes(processes, orc)
-        addresses = ",".join(f"127.0.0.1:{port}" for port in self.cluster.http.values())
         for name, _ in PHASES.values():
             flags = ["--allow", "run", "--label", f"role={name}", "--workspaces", processes.data(name)]
-            processes.start(name, [orc, "worker", "--name", name, "--addr", addresses, *flags])
+            self.cluster.start_worker(name, *flags)
 
     def measure(self, kill_during: str | None, digest: str) -> dict[str, object]:
         # The scripts report the times, because the log lines on a killed node cannot be read.
@@ -79,7 +75,7 @@ class Transfer:
             {"id": "between", "run": now, **receiver},
             {"id": "receive", "run": f"{now}; sha256sum data", "files": ["send.data"], **receiver},
         ]
-        run = self.cluster.call("POST", "/api/v1/runs", {"definition": {"name": "artifact", "steps": steps}})["runId"]
+        run = self.cluster.call_first("POST", "/api/v1/runs", {"definition": {"name": "artifact", "steps": steps}})["runId"]
         killed = self.kill_halfway(kill_during, run) if kill_during else "none"
         view = self.processes.wait_for("the run", lambda: self.ended(run), WITHIN_S, every=0.2)
         began, uploaded, downloaded = (float(step["output"]["at"]) for step in view["steps"])
@@ -88,8 +84,8 @@ class Transfer:
         self.record_peaks()
         self.processes.stop(["sender", "receiver"])
         self.processes.stop(list(self.processes.running))
-        for node in self.cluster.http:
-            shutil.rmtree(self.cluster.folder(node))
+        for node in self.cluster.nodes:
+            shutil.rmtree(node.data)
         return {
             "killed": killed,
             "hash": "equal",
@@ -101,8 +97,7 @@ class Transfer:
         }
 
     def ended(self, run: str) -> Any:
-        port = self.cluster.http[self.cluster.running()[0]]
-        view = call("GET", f"http://127.0.0.1:{port}/api/v1/runs/{run}")
+        view = self.cluster.call("GET", f"/runs/{run}")
         if view.get("error"):
             raise Failed(f"the run failed: {view['error']}")
         return view if view.get("endedAt") else None
@@ -114,15 +109,13 @@ class Transfer:
         done, node = self.progress(phase)
         if not size / 2 < done < size:
             raise Failed(f"the {phase} ended before the kill: use a larger --mib")
-        victim = self.processes.running.pop(f"node-{node}")
-        victim.kill()
-        victim.wait()
+        self.processes.kill(f"node-{node}")
         return f"node-{node} at {done / size:.0%} of the {phase}"
 
     def progress(self, phase: str) -> tuple[int, int]:
         """Returns the bytes on the worker's busiest connection, and the node at its other end."""
         worker, counter = PHASES[phase]
-        nodes = {port: node for node, port in self.cluster.http.items()}
+        nodes = {node.port: node.number for node in self.cluster.nodes}
         sockets = subprocess.check_output(
             ["ss", "-HOtinp", " or ".join(f"dport = :{port}" for port in nodes)], text=True
         )

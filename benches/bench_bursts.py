@@ -9,7 +9,6 @@ Exits with status 1 if an operation or a check fails.
 
 import argparse
 import json
-import signal
 import sys
 import threading
 import time
@@ -18,9 +17,9 @@ from datetime import datetime, timezone
 from pathlib import Path
 from statistics import median, quantiles
 
-from bench_growth import CREATORS, LIMITS, Cluster, ask, say
+from bench_growth import CREATORS, ask, say, three_nodes
 from peers import install
-from peers.processes import Failed, Processes
+from processes import Failed, temporary_processes
 
 PACE_S = 0.01  # interval between state writes
 STALL_MS = 100  # allowed increase in the p99 write latency
@@ -29,13 +28,11 @@ END_WITHIN_S = 240
 
 def main():
     arguments = parse_arguments()
-    for name in (signal.SIGTERM, signal.SIGHUP):
-        signal.signal(name, lambda *_: sys.exit(143))
     try:
         orc = arguments.binary.resolve() if arguments.binary else install.orc()
-        with Processes(install.ROOT / "target") as processes:
+        with temporary_processes(install.ROOT / "target") as processes:
             cluster = three_nodes(processes, orc)
-            items(cluster, orc, arguments)
+            items(cluster, arguments)
             timers(cluster, arguments)
     except (Failed, OSError) as reason:
         print(f"error: {reason}", file=sys.stderr)
@@ -43,25 +40,12 @@ def main():
     return 0
 
 
-def three_nodes(processes, orc):
-    cluster = Cluster(processes, orc, 3)
-    for node in cluster.http:
-        cluster.start(node)
-        processes.wait_for("the first node to accept a write", lambda: cluster.write(0), 30)
-    processes.wait_for("three voters", lambda: len(cluster.voters()) == 3, 60)
-    cluster.call("PUT", "/api/v1/cluster/config", LIMITS)
-    return cluster
-
-
 # Items.
 
 
-def items(cluster, orc, arguments):
-    for node in cluster.http:
-        address = f"http://127.0.0.1:{cluster.http[node]}"
-        name = f"worker-{node}"
-        command = [orc, "worker", "--allow", "echo", "--slots", 100, "--name", name, "--addr", address, "-q"]
-        cluster.processes.start(name, command)
+def items(cluster, arguments):
+    for node in cluster.nodes:
+        cluster.start_worker(f"worker-{node.number}", "--allow", "echo", "--slots", 100, "--addr", node.url, "-q")
     say(f"state writes alone for {arguments.seconds} s, one each {1e3 * PACE_S:.0f} ms")
     alone = Writes(cluster)
     time.sleep(arguments.seconds)
@@ -74,7 +58,7 @@ def items(cluster, orc, arguments):
     definition = {"name": "fan out", "inputs": {"items": {"type": "array"}}, "steps": [step]}
     say(f"foreach over {arguments.items:,} items, {arguments.parallel} at once, while the writes continue")
     beside, began = Writes(cluster), time.monotonic()
-    run = cluster.call("POST", "/api/v1/runs", {"definition": definition, "inputs": {"items": whole}})["runId"]
+    run = cluster.call_first("POST", "/api/v1/runs", {"definition": definition, "inputs": {"items": whole}})["runId"]
     view = ended(cluster, run)
     took = time.monotonic() - began
     beside = beside.stop()
@@ -124,7 +108,7 @@ class Writes(threading.Thread):
 def ended(cluster, run):
     deadline = time.monotonic() + END_WITHIN_S
     while time.monotonic() < deadline:
-        view = cluster.call("GET", f"/api/v1/runs/{run}/wait?timeout=20000", within=30)
+        view = cluster.call_first("GET", f"/api/v1/runs/{run}/wait?timeout=20000", within=30)
         if view.get("endedAt"):
             return view
     raise Failed(f"run {run} has not ended after {END_WITHIN_S} s")
@@ -143,7 +127,7 @@ def timers(cluster, arguments):
     say(f"{arguments.timers:,} runs wait for {text}")
 
     def create(place):
-        connection = cluster.connect(1 + place % len(cluster.http))
+        connection = cluster.connect(1 + place % len(cluster.nodes))
         for _ in range(place, arguments.timers, CREATORS):
             ask(connection, "POST", "/api/v1/runs", body)
         connection.close()
@@ -174,17 +158,17 @@ def timers(cluster, arguments):
 
 
 def leader(cluster):
-    view = cluster.call("GET", "/api/v1/cluster")
+    view = cluster.call_first("GET", "/api/v1/cluster")
     return next(node["id"] for node in view["nodes"] if node["role"] == "leader"), view["term"]
 
 
 def every(cluster, path):
-    page, items = cluster.call("GET", path, within=30), []
+    page, items = cluster.call_first("GET", path, within=30), []
     while True:
         items += page["items"]
         if not page.get("nextCursor"):
             return items
-        page = cluster.call("GET", f"{path}&cursor={page['nextCursor']}", within=30)
+        page = cluster.call_first("GET", f"{path}&cursor={page['nextCursor']}", within=30)
 
 
 def moment(text):

@@ -7,7 +7,6 @@ Exits with status 1 on any failure.
 
 import argparse
 import json
-import signal
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -15,9 +14,10 @@ from http.client import HTTPConnection
 from pathlib import Path
 from statistics import median
 
-from machine import disk_mib, free_ports, resident_mib
+from machine import disk_mib, resident_mib
+from nodes import Cluster
 from peers import install
-from peers.processes import Failed, Processes, call
+from processes import Failed, call, temporary_processes
 
 FEW_ENDED = 1_000
 RARE = 20  # this many of the oldest runs are cancelled and have a special label
@@ -29,7 +29,7 @@ LIMITS = {
     "workflow": {"workflowTimeout": DAY_MS, "stepTimeout": DAY_MS},
 }  # fmt: skip
 # Keeping no log entries before the snapshot forces a joining node to receive the snapshot, however small.
-ENDED_FLAGS = ["--set", "snapshot.keep-entries=0"]
+ENDED_SETTINGS = {"snapshot.keep-entries": "0"}
 PAGES = {
     "page ms": "",
     "completed ms": "&status=completed",
@@ -49,8 +49,6 @@ STARTED = time.monotonic()
 
 def main():
     arguments = parse_arguments()
-    for name in (signal.SIGTERM, signal.SIGHUP):
-        signal.signal(name, lambda *_: sys.exit(143))
     try:
         orc = arguments.binary.resolve() if arguments.binary else install.orc()
         print_table("Live runs beside the load, three nodes", live_rows(orc, arguments) if arguments.live else [])
@@ -65,43 +63,27 @@ def main():
     return 0
 
 
-class Cluster:
-    """Manages the processes and addresses of a cluster's nodes."""
+def three_nodes(processes, orc):
+    cluster = MeasuredCluster(processes, 3, binary=orc)
+    cluster.start()
+    cluster.call("PUT", "/cluster/config", LIMITS)
+    return cluster
 
-    def __init__(self, processes, orc, nodes, flags=()):
-        self.processes, self.orc, self.flags = processes, orc, flags
-        ports = free_ports(2 * nodes)
-        self.http, self.peer = dict(enumerate(ports[:nodes], 1)), dict(enumerate(ports[nodes:], 1))
 
-    def start(self, node):
-        joining = ["--bootstrap"] if node == 1 else ["--join", f"127.0.0.1:{self.peer[1]}"]
-        command = [
-            self.orc, "server", "--node-id", node, "--data-dir", self.folder(node), *self.flags, *joining,
-            "--listen", f"127.0.0.1:{self.http[node]}", "--peer-listen", f"127.0.0.1:{self.peer[node]}",
-        ]  # fmt: skip
-        self.processes.start(f"node-{node}", command)
-
-    def stop(self, node):
-        self.processes.stop([f"node-{node}"])
-
-    def running(self):
-        return [node for node in self.http if f"node-{node}" in self.processes.running]
-
-    def folder(self, node):
-        return self.processes.folder / f"data-{node}"
-
-    def call(self, method, path, body=None, within=5):
-        return call(method, f"http://127.0.0.1:{self.http[1]}{path}", body, within)
+class MeasuredCluster(Cluster):
+    def call_first(self, method, path, body=None, within=5):
+        """Calls the first node once, so that no retry hides in a measurement."""
+        return call(method, f"{self.nodes[0].url}{path}", body, within)
 
     def voters(self):
         """Returns the voters that have caught up with the leader."""
-        nodes = {node["id"]: node for node in self.call("GET", "/api/v1/cluster")["nodes"]}
+        nodes = {node["id"]: node for node in self.call_first("GET", "/api/v1/cluster")["nodes"]}
         leader = next((node for node in nodes.values() if node["role"] == "leader"), {})
         same = lambda node: all(node.get(field) == leader.get(field) for field in ("applied", "stateHash"))
         return [name for name, node in nodes.items() if node["role"] in ("leader", "follower") and same(node)]
 
     def write(self, value):
-        return self.call("PUT", "/api/v1/state/keys/growth.probe", {"value": value}, within=1)
+        return self.call_first("PUT", "/api/v1/state/keys/growth.probe", {"value": value}, within=1)
 
     def metric(self, name):
         """Returns a metric of the first node, summed over all its labels."""
@@ -115,7 +97,7 @@ class Cluster:
         return self.metric("orc_workflow_runs_total")
 
     def connect(self, node):
-        return HTTPConnection("127.0.0.1", self.http[node], timeout=30)
+        return HTTPConnection("127.0.0.1", self.nodes[node - 1].port, timeout=30)
 
     def median_ms(self, path):
         """Returns the median latency of a GET, excluding the first request, which opens the connection."""
@@ -129,12 +111,11 @@ class Cluster:
 
     def memory_mib(self):
         """Returns the highest resident memory of any node."""
-        return max(resident_mib(self.processes.running[f"node-{node}"].pid) for node in self.running())
+        return max(resident_mib(node.process.pid) for node in self.nodes if node.is_running)
 
     def bench(self, work, seconds, *more):
-        addresses = ",".join(f"http://127.0.0.1:{self.http[node]}" for node in self.running())
-        command = [self.orc, "bench", work, "--seconds", seconds, *more, "--addr", addresses, "-q", "-o", "json"]
-        figures = self.processes.run("orc-bench", command, seconds + BENCH_PATIENCE_S)
+        command = [self.binary, "bench", work, "--seconds", seconds, *more, "-q", "-o", "json"]
+        figures = self.processes.run("orc-bench", command, seconds + BENCH_PATIENCE_S, self.variables())
         if figures["errors"]:
             raise Failed(f"orc bench {work}: {figures['errors']} failed, the first one: {figures.get('firstError')}")
         return figures
@@ -144,13 +125,8 @@ class Cluster:
 
 
 def live_rows(orc, arguments):
-    with Processes(install.ROOT / "target") as processes:
-        cluster, rows, live = Cluster(processes, orc, 3), [], 0
-        for node in cluster.http:
-            cluster.start(node)
-            processes.wait_for("the first node to accept a write", lambda: cluster.write(0), 30)
-        processes.wait_for("three voters", lambda: len(cluster.voters()) == 3, 60)
-        cluster.call("PUT", "/api/v1/cluster/config", LIMITS)
+    with temporary_processes(install.ROOT / "target") as processes:
+        cluster, rows, live = three_nodes(processes, orc), [], 0
         for count in sorted(arguments.live):
             say(f"creating {count - live:,} live runs, then orc bench w1, w3")
             rate = create_runs(cluster, count - live)
@@ -180,7 +156,7 @@ def create_runs(cluster, count):
     body, began = json.dumps({"definition": BYSTANDER}), time.monotonic()
 
     def create(place):
-        connection = cluster.connect(1 + place % len(cluster.http))
+        connection = cluster.connect(1 + place % len(cluster.nodes))
         for _ in range(place, count, CREATORS):
             ask(connection, "POST", "/api/v1/runs", body)
         connection.close()
@@ -198,16 +174,16 @@ def ended_counts(arguments):
 
 
 def ended_row(orc, count, arguments):
-    with Processes(install.ROOT / "target") as processes:
-        cluster = Cluster(processes, orc, 2, ENDED_FLAGS)  # the second node joins at the end
-        cluster.start(1)
+    with temporary_processes(install.ROOT / "target") as processes:
+        cluster = MeasuredCluster(processes, 2, settings=ENDED_SETTINGS, binary=orc)  # the second node joins at the end
+        cluster.nodes[0].start()
         processes.wait_for("node-1 to accept a write", lambda: cluster.write(0), 30)
         old = fill(cluster, count)
         row = {"ended": cluster.ended(), "MiB after load": cluster.memory_mib()}
-        row["data MiB"] = disk_mib(cluster.folder(1))
+        row["data MiB"] = disk_mib(cluster.nodes[0].data)
         say("lists, restarts")
         row |= {name: cluster.median_ms(f"/api/v1/runs?limit=50{query}") for name, query in PAGES.items()}
-        found = cluster.call("GET", "/api/v1/runs?limit=50&label=growth:rare")
+        found = cluster.call_first("GET", "/api/v1/runs?limit=50&label=growth:rare")
         if (len(found["items"]), found["total"]) != (RARE, RARE):
             raise Failed(f"{len(found['items'])} runs have the rare label, not {RARE}")
         row |= {
@@ -225,11 +201,11 @@ def fill(cluster, count):
     """Completes about `count` runs and returns the id of an early one."""
     for _ in range(RARE):
         body = {"definition": BYSTANDER, "labels": {"growth": "rare"}}
-        run = cluster.call("POST", "/api/v1/runs", body)["runId"]
-        cluster.call("POST", f"/api/v1/runs/{run}/cancel", {})
+        run = cluster.call_first("POST", "/api/v1/runs", body)["runId"]
+        cluster.call_first("POST", f"/api/v1/runs/{run}/cancel", {})
     say(f"completing {count:,} runs")
     cluster.bench("w1", 1, "--rate", min(count, FEW_ENDED), "--warm-up", "0s")
-    old = cluster.call("GET", "/api/v1/runs?limit=50")["items"][-1]["id"]
+    old = cluster.call_first("GET", "/api/v1/runs?limit=50")["items"][-1]["id"]
     rate = count  # overestimates the unknown rate, which keeps the first round short
     while (missing := count - cluster.ended()) > count // 100:
         seconds = max(1, min(CHUNK_S, int(missing / rate)))
@@ -240,9 +216,9 @@ def fill(cluster, count):
 
 def restart_ms(cluster):
     """Restarts the node and returns the time from its start to its first accepted write."""
-    cluster.stop(1)
+    cluster.nodes[0].stop()
     began = time.monotonic()
-    cluster.start(1)
+    cluster.nodes[0].start()
     cluster.processes.wait_for("a write after the restart", lambda: cluster.write(began), 120, every=0.002)
     return 1e3 * (time.monotonic() - began)
 
@@ -251,21 +227,21 @@ def snapshot_ms(cluster):
     """Times a snapshot of the whole state. The node checks for completion every 50 ms."""
     cluster.write("before the snapshot")
     began = time.monotonic()
-    cluster.call("POST", "/api/v1/cluster/snapshot", within=70)
+    cluster.call_first("POST", "/api/v1/cluster/snapshot", within=70)
     return 1e3 * (time.monotonic() - began)
 
 
 def join_ms(cluster):
     """Measures how long a second node takes to become a voter and catch up, then removes it."""
     began = time.monotonic()
-    cluster.start(2)
+    cluster.nodes[1].start()
     cluster.processes.wait_for("node-2 to become a voter", lambda: "node-2" in cluster.voters(), 300, every=0.005)
     took = 1e3 * (time.monotonic() - began)
-    if "a snapshot arrives" not in (cluster.processes.folder / "node-2.log").read_text(errors="replace"):
+    if "a snapshot arrives" not in cluster.nodes[1].log.read_text(errors="replace"):
         raise Failed("the second node was sent the log, not a snapshot")
-    cluster.call("DELETE", "/api/v1/cluster/nodes/node-2", within=30)
+    cluster.call_first("DELETE", "/api/v1/cluster/nodes/node-2", within=30)
     cluster.processes.wait_for("a cluster of one", lambda: cluster.voters() == ["node-1"], 30)
-    cluster.stop(2)
+    cluster.nodes[1].kill()
     return took
 
 

@@ -15,7 +15,6 @@ import argparse
 import json
 import os
 import select
-import signal
 import subprocess
 import sys
 import time
@@ -27,10 +26,9 @@ from pathlib import Path
 from statistics import median
 from typing import Any
 
-from bench_bursts import three_nodes
-from bench_growth import say
+from bench_growth import say, three_nodes
 from peers import install
-from peers.processes import Failed, Processes
+from processes import Failed, Processes, temporary_processes
 
 PROGRAMS = install.ROOT / "benches" / "libraries"
 ACTION = "bench_echo"
@@ -59,13 +57,11 @@ def main() -> int:
     parser.add_argument("--starts", type=positive, default=20, help="measurements of each first result (default: 20)")
     parser.add_argument("--folder", type=Path, default=install.ROOT / "target", help="the place for builds and data")
     arguments = parser.parse_args()
-    for name in (signal.SIGTERM, signal.SIGHUP):
-        signal.signal(name, lambda *_: sys.exit(143))
     folder = arguments.folder.resolve() / "bench-libraries"
     try:
         orc = arguments.binary.resolve() if arguments.binary else install.orc()
         workers = build_workers(folder)
-        with Processes(folder) as processes:
+        with temporary_processes(folder) as processes:
             bench = Bench(processes, orc)
             for worker in in_turns(workers, arguments.starts):
                 bench.measure_first_result(worker)
@@ -135,7 +131,7 @@ class Bench:
         self.work_off()
 
         ids = self.queue(count)
-        since = self.cluster.call("GET", "/api/v1/events?limit=1")["lastSeq"]
+        since = self.cluster.call_first("GET", "/api/v1/events?limit=1")["lastSeq"]
         cpu_before = cpu_seconds(pid)
         self.work_off()
         worker.cpu_us_per_task.append((cpu_seconds(pid) - cpu_before) / count * 1e6)
@@ -144,15 +140,15 @@ class Bench:
         say(f"{worker.name}: {worker.rates[-1]:,.0f} tasks/s")
 
     def start(self, worker: Worker, mode: str) -> Any:
-        variables = {"ORC_ADDR": f"http://127.0.0.1:{self.cluster.http[1]}", "ORC_CONTEXT": "none"}
+        variables = {"ORC_ADDR": self.cluster.nodes[0].url}
         return self.processes.start("worker", [*worker.command, mode, ACTION, SLOTS], variables, subprocess.PIPE)
 
     def queue(self, count: int) -> list[str]:
         """Creates tasks while their action is paused, so that creating them is not part of the measurement."""
-        self.cluster.call("POST", f"/api/v1/actions/{ACTION}/pause")
+        self.cluster.call_first("POST", f"/api/v1/actions/{ACTION}/pause")
         tasks = [{"name": "Echo", "action": ACTION, "payload": {"n": number}} for number in range(count)]
         batches = (tasks[first : first + BATCH_MAX] for first in range(0, count, BATCH_MAX))
-        answers = (self.cluster.call("POST", "/api/v1/tasks", batch, WITHIN_S) for batch in batches)
+        answers = (self.cluster.call_first("POST", "/api/v1/tasks", batch, WITHIN_S) for batch in batches)
         return [task["taskId"] for answer in answers for task in answer["tasks"]]
 
     def work_off(self) -> None:
@@ -160,16 +156,16 @@ class Bench:
             backlog = self.backlog()
             return not any(backlog.get(status) for status in ("queued", "running", "retrying"))
 
-        self.cluster.call("POST", f"/api/v1/actions/{ACTION}/resume")
+        self.cluster.call_first("POST", f"/api/v1/actions/{ACTION}/resume")
         self.processes.wait_for("the tasks to end", is_empty, WITHIN_S, every=0.1)
 
     def backlog(self) -> dict[str, Any]:
-        actions = self.cluster.call("GET", "/api/v1/tasks/backlog")["items"]
+        actions = self.cluster.call_first("GET", "/api/v1/tasks/backlog")["items"]
         return next((action for action in actions if action["action"] == ACTION), {})
 
     def attempt_events(self, since: int) -> Iterator[dict[str, Any]]:
         path = "/api/v1/events?types=task.assigned,task.completed&limit=500"
-        while events := self.cluster.call("GET", f"{path}&since={since}", within=WITHIN_S)["items"]:
+        while events := self.cluster.call_first("GET", f"{path}&since={since}", within=WITHIN_S)["items"]:
             yield from events
             since = events[-1]["seq"]
 

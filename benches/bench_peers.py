@@ -8,14 +8,13 @@ standard library.
 """
 
 import argparse
-import signal
 import sys
 import time
 from pathlib import Path
 from statistics import median
 
 from peers import install, plan, report
-from peers.processes import Failed, Processes
+from processes import Failed, temporary_processes
 
 OUTPUT = install.ROOT / "target" / "bench-peers.json"
 OURS_PATIENCE_S = 150  # extra time allowed for cluster startup, warm-up, the leader kill and shutdown
@@ -24,8 +23,6 @@ STARTED = time.monotonic()
 
 def main():
     arguments = parse_arguments()
-    for name in (signal.SIGTERM, signal.SIGHUP):
-        signal.signal(name, lambda *_: sys.exit(143))
     groups = [group for group in plan.GROUPS if group.work in arguments.only]
     wanted = dict.fromkeys(
         against.peer for group in groups for against in group.against if against.peer in arguments.peers
@@ -36,7 +33,7 @@ def main():
     bench = Bench(arguments)
     try:
         bench.prepare(wanted)
-        with Processes(install.FOLDER, arguments.keep) as processes:
+        with temporary_processes(install.FOLDER, arguments.keep) as processes:
             for number in range(1, arguments.rounds + 1):
                 for group in groups:
                     bench.compare(processes, group, f"round {number} of {arguments.rounds}")

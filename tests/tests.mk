@@ -56,7 +56,7 @@ interop: test-programs ## nodes with the systems around them: nginx, PostgreSQL,
 ## Test the installation
 
 test-build: setup ## how a first build gets RocksDB, and how it stops without a compiler; needs micromamba, mamba or conda
-	$(IN_PYTHON_ENV) timeout 10m pytest --quiet -p no:cacheprovider tests/build
+	$(IN_PYTHON_ENV) timeout 10m pytest --quiet tests/build
 
 # ORC_BIN=path packs that program, and ONLY leaves packages out. BEFORE=path adds an upgrade from another version.
 test-install: ## builds the packages, then installs and uses each on a clean Debian; root

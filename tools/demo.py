@@ -6,141 +6,47 @@ The demo checks every step and exits with status 0 only if all succeed. Needs on
 
 import argparse
 import json
-import os
 import shlex
-import shutil
-import signal
 import subprocess
 import sys
-import tempfile
 import time
 import uuid
 from pathlib import Path
-from urllib.error import HTTPError
-from urllib.request import Request, urlopen
 
 from build import BuildFailed, build
-from machine import free_ports, resident_mib
+from machine import resident_mib
+from nodes import Cluster
+from processes import Failed, call, environment, temporary_processes, until
 
 ROOT = Path(__file__).resolve().parent.parent
 ML = ROOT / "examples" / "ml-training"
 WORKFLOW = ROOT / "examples" / "ml-training.yaml"
-BUDGET_S = 300
 STARTED = time.monotonic()
-DEADLINE = float("inf")  # set once the build is done
-
-
-class Failed(Exception):
-    """A step of the demo failed. The message gives the reason."""
-
-
-class Cluster:
-    """Manages the processes, ports and logs of three nodes and two workers."""
-
-    def __init__(self, binary, folder):
-        self.binary, self.folder = binary, folder
-        self.temporary = folder / "tmp"  # TMPDIR for the programs that the steps run
-        self.temporary.mkdir()
-        ports = free_ports(6)
-        self.http, self.peer = dict(zip((1, 2, 3), ports[:3])), dict(zip((1, 2, 3), ports[3:]))
-        self.processes = {}
-
-    @property
-    def addresses(self):
-        return ",".join(self.url(node) for node in self.http)
-
-    def url(self, node):
-        return f"http://127.0.0.1:{self.http[node]}"
-
-    def start_node(self, node):
-        joining = ["--bootstrap"] if node == 1 else ["--join", f"127.0.0.1:{self.peer[1]}"]
-        return self.start(
-            f"node-{node}", "server", "--node-id", str(node), "--data-dir", str(self.folder / f"node-{node}"),
-            "--listen", f"127.0.0.1:{self.http[node]}", "--peer-listen", f"127.0.0.1:{self.peer[node]}", *joining,
-        )  # fmt: skip
-
-    def start_worker(self, name):
-        actions = {"prepare_data": "prepare.py", "train_model": "train.py", "deploy_model": "deploy.py"}
-        program = lambda file: shlex.join([sys.executable, str(ML / file)])
-        execs = [part for action, file in actions.items() for part in ("--exec", f"{action}={program(file)}")]
-        allow = ["--allow", "echo,sleep,run,http"]
-        return self.start(name, "worker", "--name", name, "--slots", "4", *allow, *execs, "--addr", self.addresses)
-
-    def start(self, name, *arguments):
-        with open(self.folder / f"{name}.log", "ab") as log:
-            # With a separate session, Ctrl-C reaches only the demo, which then stops its children in order.
-            process = subprocess.Popen(
-                [self.binary, *arguments], stdin=subprocess.DEVNULL, stdout=log, stderr=log, cwd=self.folder,
-                env=clean_environment() | {"TMPDIR": str(self.temporary)}, start_new_session=True,
-            )  # fmt: skip
-        self.processes[name] = process
-        return process.pid
-
-    def kill(self, name):
-        process = self.processes.pop(name)
-        process.kill()
-        process.wait()
-
-    def check_alive(self):
-        for name, process in self.processes.items():
-            if process.poll() is not None:
-                raise Failed(f"{name} exited unexpectedly with status {process.returncode}")
-
-    def stop(self):
-        """Stops the workers before the nodes, so that no worker tries to reconnect to a stopped node."""
-        for name in sorted(self.processes, reverse=True):
-            process = self.processes[name]
-            if process.poll() is None:
-                process.terminate()
-        deadline = time.monotonic() + 8
-        for process in self.processes.values():
-            try:
-                process.wait(max(0.1, deadline - time.monotonic()))
-            except subprocess.TimeoutExpired:
-                process.kill()
-                process.wait()
-            end_session(process.pid)
-
-    def tails(self):
-        for log in sorted(self.folder.glob("*.log")):
-            lines = log.read_text(errors="replace").splitlines()[-12:]
-            yield f"--- {log.name}\n" + "\n".join(lines)
 
 
 def main():
     arguments = parse_arguments()
-    for name in (signal.SIGTERM, signal.SIGHUP):
-        signal.signal(name, lambda *_: sys.exit(143))
     summary = []
-    folder = Path(tempfile.mkdtemp(prefix="orc-demo-"))
-    cluster = None
-    try:
-        binary = arguments.binary or build_program(summary)
-        cluster = Cluster(binary, folder)
-        show(cluster, summary)
-    except (Failed, OSError) as reason:
-        print_log_tails(cluster)
-        print(f"\ndemo FAILED after {clock()}: {reason}", file=sys.stderr)
-        return 1
-    except KeyboardInterrupt:
-        print("\ninterrupted: stopping nodes and workers", file=sys.stderr)
-        return 130
-    finally:
-        signal.signal(signal.SIGINT, signal.SIG_IGN)
-        if cluster:
-            cluster.stop()
-        if arguments.keep:
-            print(f"data and logs are kept in {folder}", file=sys.stderr)
-        else:
-            shutil.rmtree(folder, ignore_errors=True)
+    with temporary_processes(keep=arguments.keep) as processes:
+        try:
+            show(Cluster(processes, 3, binary=Path(arguments.binary or build_program(summary))), summary)
+        except (Failed, OSError) as reason:
+            for log in sorted(processes.folder.glob("*.log")):
+                print(f"--- {log.name}{processes.tail(log.stem)}", file=sys.stderr)
+            print(f"\ndemo FAILED after {clock()}: {reason}", file=sys.stderr)
+            return 1
+        except KeyboardInterrupt:
+            print("\ninterrupted: stopping nodes and workers", file=sys.stderr)
+            return 130
+        finally:
+            if arguments.keep:
+                print(f"data and logs are kept in {processes.folder}", file=sys.stderr)
     print_summary(summary)
     return 0
 
 
 def show(cluster, summary):
     """Runs the stages of the demo in order. Each stage adds to the summary or raises `Failed`."""
-    global DEADLINE
-    DEADLINE = time.monotonic() + BUDGET_S
     start_cluster(cluster, summary)
     start_workers(cluster)
 
@@ -148,10 +54,10 @@ def show(cluster, summary):
     began = time.monotonic()
     watching = start_run(cluster)
     try:
-        run = wait_for("the run to be accepted", lambda: newest_run(cluster, seen=()), 30)
-        wait_for("the model to train", lambda: step_of(cluster, run, "model_training")["status"] == "running", 60)
+        run = until("the run to be accepted", lambda: newest_run(cluster, seen=()), 30)
+        until("the model to train", lambda: step_of(cluster, run, "model_training")["status"] == "running", 60)
         killed = kill_leader(cluster, run, summary)
-        status = watching.wait(timeout=min(120, left()))
+        status = watching.wait(timeout=120)
     except subprocess.TimeoutExpired:
         raise Failed("the run did not end within 120 s of the kill") from None
     finally:
@@ -167,52 +73,54 @@ def show(cluster, summary):
 
 def start_cluster(cluster, summary):
     began = time.monotonic()
-    for node in cluster.http:
-        pid = cluster.start_node(node)
-        say(f"node-{node} started: {cluster.url(node)} pid {pid}")
-        if node == 1:
-            wait_for("node-1 to be ready", lambda: is_ready(cluster, 1), 60)
-            ready = time.monotonic() - began
-    for node in cluster.http:
-        wait_for(f"node-{node} to be ready", lambda node=node: is_ready(cluster, node), 60)
-    members = wait_for("three voters", lambda: three_voters(cluster), 60)
-    say(f"three voters, leader node-{number(members['leader'])} (term {members['term']})")
+    first = cluster.nodes[0]
+    first.start()
+    first.await_ready()
+    ready = time.monotonic() - began
+    cluster.start()
+    for node in cluster.nodes:
+        say(f"{node.name} started: {node.url} pid {node.process.pid}")
+    members = cluster.call("GET", "/cluster")
+    say(f"three voters, leader {members['leader']} (term {members['term']})")
     summary.append(("first node ready", f"{ready:.2f} s", "from its start"))
     summary.append(("three voters", f"{time.monotonic() - began:.1f} s", "from the first start"))
-    sizes = [resident_mib(process.pid) for process in cluster.processes.values()]
+    sizes = [resident_mib(node.process.pid) for node in cluster.nodes]
     summary.append(("memory of an idle node", f"{max(sizes):.0f} MiB", "resident, the largest of three"))
 
 
 def start_workers(cluster):
+    actions = {"prepare_data": "prepare.py", "train_model": "train.py", "deploy_model": "deploy.py"}
+    flags = [f"--exec={action}={shlex.join([sys.executable, str(ML / file)])}" for action, file in actions.items()]
+    flags += ["--slots=4", "--allow=echo,sleep,run,http"]
     for name in ("w-1", "w-2"):
-        say(f"worker {name} started: pid {cluster.start_worker(name)}")
-    wait_for("two connected workers", lambda: connected(cluster) >= 2, 30)
+        say(f"worker {name} started: pid {cluster.start_worker(name, *flags)}")
+    until("two connected workers", lambda: connected(cluster) >= 2, 30)
 
 
 def kill_leader(cluster, run, summary):
     """Kills the leader and measures the time until a surviving node acknowledges a write."""
-    leader = number(status_of(cluster)["leader"])
+    leader = cluster.leader()
     killed_at = time.monotonic()
-    cluster.kill(f"node-{leader}")
-    say(f"leader node-{leader} killed with SIGKILL while Model Training runs", mark="✕")
+    leader.kill()
+    say(f"leader {leader.name} killed with SIGKILL while Model Training runs", mark="✕")
 
-    survivors = [node for node in cluster.http if node != leader]
-    key, value = str(uuid.uuid4()), f"after-{leader}"
-    written = wait_for("a write to be acknowledged", lambda: put_probe(cluster, survivors, key, value), 30, every=0.02)
+    survivors = [node for node in cluster.nodes if node is not leader]
+    key, value = str(uuid.uuid4()), f"after-{leader.name}"
+    written = until("a write to be acknowledged", lambda: put_probe(survivors, key, value), 30, every=0.02)
     gap = time.monotonic() - killed_at
-    state = wait_for("a new leader to be known", lambda: new_leader(cluster, survivors, leader), 30)
-    say(f"write acknowledged {gap:.2f} s after the kill; new leader node-{number(state['leader'])} (term {state['term']})")
-    summary.append(("leader killed, next write", f"{gap:.2f} s", f"node-{leader} to node-{number(state['leader'])}"))
+    state = until("a new leader to be known", lambda: new_leader(cluster, leader), 30)
+    say(f"write acknowledged {gap:.2f} s after the kill; new leader {state['leader']} (term {state['term']})")
+    summary.append(("leader killed, next write", f"{gap:.2f} s", f"{leader.name} to {state['leader']}"))
 
     for node in survivors:
-        read = lambda node=node: call("GET", f"{cluster.url(node)}/api/v1/state/keys/demo.probe")
-        wait_for(f"node-{node} to show the write", lambda: read()["version"] == written["version"], 10)
+        read = lambda node=node: call("GET", f"{node.url}/api/v1/state/keys/demo.probe")
+        until(f"{node.name} to show the write", lambda: read()["version"] == written["version"], 10)
     return leader
 
 
 def check_run(cluster, run, summary):
     """Checks that every step has exactly one result, even if it was retried."""
-    record = get(cluster, f"/runs/{run}")
+    record = cluster.call("GET", f"/runs/{run}")
     if (record["status"], record.get("conclusion")) != ("completed", "success"):
         raise Failed(f"the run is {record['status']} ({record.get('conclusion')}), not completed (success)")
     open_steps = [step["id"] for step in record["steps"] if step["status"] != "completed"]
@@ -237,13 +145,13 @@ def run_hard_input(cluster, seen, summary):
     say("the same workflow on data whose classes cannot be separated: the condition must stop it")
     watching = start_run(cluster, "--input-file", str(ML / "hard.json"))
     try:
-        run = wait_for("the second run", lambda: newest_run(cluster, seen), 30)
-        watching.wait(timeout=min(120, left()))
+        run = until("the second run", lambda: newest_run(cluster, seen), 30)
+        watching.wait(timeout=120)
     except subprocess.TimeoutExpired:
         raise Failed("the run with the hard input did not end within 120 s") from None
     finally:
         end_watch(watching)
-    record = get(cluster, f"/runs/{run}")
+    record = cluster.call("GET", f"/runs/{run}")
     if (record["status"], record.get("conclusion")) != ("completed", "gated"):
         raise Failed(f"the hard input ended {record['status']} ({record.get('conclusion')}), not completed (gated)")
     steps = {step["id"]: step for step in record["steps"]}
@@ -255,58 +163,43 @@ def run_hard_input(cluster, seen, summary):
 
 def bring_back(cluster, node, summary):
     began = time.monotonic()
-    say(f"node-{node} started again: pid {cluster.start_node(node)}")
-    same = wait_for(f"node-{node} to catch up", lambda: caught_up(cluster, node), 60)
+    node.start()
+    say(f"{node.name} started again: pid {node.process.pid}")
+    same = until(f"{node.name} to catch up", lambda: caught_up(cluster, node), 60)
     took = time.monotonic() - began
-    say(f"node-{node} has applied {same['applied']} and its state hash {same['stateHash']} equals the leader's")
+    say(f"{node.name} has applied {same['applied']} and its state hash {same['stateHash']} equals the leader's")
     summary.append(("killed node back", f"{took:.1f} s", "same state hash as the leader"))
 
 
 # Cluster queries.
 
 
-def is_ready(cluster, node):
-    cluster.check_alive()
-    call("GET", f"{cluster.url(node)}/readyz")
-    return True
-
-
-def status_of(cluster, nodes=None):
-    return get(cluster, "/cluster", nodes)
-
-
-def three_voters(cluster):
-    status = status_of(cluster)
-    roles = sorted(node["role"] for node in status["nodes"])
-    return status if roles == ["follower", "follower", "leader"] else None
-
-
-def new_leader(cluster, survivors, old):
-    status = status_of(cluster, survivors)
-    return status if status.get("leader") and number(status["leader"]) != old else None
+def new_leader(cluster, old):
+    status = cluster.call("GET", "/cluster")
+    return status if status.get("leader") not in (None, old.name) else None
 
 
 def caught_up(cluster, node):
-    status = status_of(cluster)
+    status = cluster.call("GET", "/cluster")
     if not status.get("leader"):
         return None  # the node that answers has just started
-    nodes = {number(entry["id"]): entry for entry in status["nodes"]}
-    leader, back = nodes[number(status["leader"])], nodes[node]
+    nodes = {entry["id"]: entry for entry in status["nodes"]}
+    leader, back = nodes[status["leader"]], nodes[node.name]
     same = back["applied"] == leader["applied"] and back["stateHash"] == leader["stateHash"]
     return back if same and back["stateHash"] and back["role"] == "follower" else None
 
 
 def connected(cluster):
-    return sum(1 for component in get(cluster, "/components")["items"] if component.get("status") == "connected")
+    return sum(1 for component in cluster.call("GET", "/components")["items"] if component.get("status") == "connected")
 
 
 def newest_run(cluster, seen):
-    new = [run["id"] for run in get(cluster, "/runs")["items"] if run["id"] not in seen]
+    new = [run["id"] for run in cluster.call("GET", "/runs")["items"] if run["id"] not in seen]
     return new[0] if new else None
 
 
 def step_of(cluster, run, step):
-    return next(entry for entry in get(cluster, f"/runs/{run}")["steps"] if entry["id"] == step)
+    return next(entry for entry in cluster.call("GET", f"/runs/{run}")["steps"] if entry["id"] == step)
 
 
 def attempt_count(step):
@@ -317,46 +210,24 @@ def attempt_count(step):
 def completed_events(cluster, run):
     """Counts the `step.completed` events of each step of the run."""
     counts = {}
-    for event in get(cluster, "/events?types=step.completed&since=0&limit=500")["items"]:
+    for event in cluster.call("GET", "/events?types=step.completed&since=0&limit=500")["items"]:
         if run in json.dumps(event):
             step = event["data"].get("stepId") or event["data"].get("step")
             counts[step] = counts.get(step, 0) + 1
     return counts
 
 
-def put_probe(cluster, survivors, key, value):
+def put_probe(survivors, key, value):
     for node in survivors:
-        url = f"{cluster.url(node)}/api/v1/state/keys/demo.probe"
+        url = f"{node.url}/api/v1/state/keys/demo.probe"
         try:
-            return call("PUT", url, {"value": value}, {"Idempotency-Key": key}, timeout=1)
+            return call("PUT", url, {"value": value}, within=1, headers={"Idempotency-Key": key})
         except OSError:
             continue
     return None
 
 
-def get(cluster, path, nodes=None):
-    """Tries the nodes in turn and returns the first successful response."""
-    problem = "no node is running"
-    for node in nodes or [node for node in cluster.http if f"node-{node}" in cluster.processes]:
-        try:
-            return call("GET", f"{cluster.url(node)}/api/v1{path}")
-        except OSError as error:
-            problem = error
-    raise OSError(f"GET {path}: {problem}")
-
-
-def call(method, url, body=None, headers=None, timeout=3):
-    data = None if body is None else json.dumps(body).encode()
-    request = Request(url, data, {"Content-Type": "application/json", **(headers or {})}, method=method)
-    try:
-        with urlopen(request, timeout=timeout) as answer:
-            text = answer.read()
-    except HTTPError as error:
-        raise OSError(f"{error.code}: {error.read(400).decode(errors='replace')}") from None
-    return json.loads(text) if text[:1] in (b"{", b"[") else {}
-
-
-# Processes, waiting and output.
+# Processes and output.
 
 
 def build_program(summary):
@@ -374,54 +245,16 @@ def start_run(cluster, *arguments):
     """Starts `orc run --watch` on this terminal, so that the user sees its live view."""
     sys.stdout.flush()
     inputs = ["-i", f"workdir={cluster.folder / 'ml'}"]
-    command = [cluster.binary, "run", str(WORKFLOW), "--watch", *inputs, *arguments, "--addr", cluster.addresses]
+    command = [cluster.binary, "run", str(WORKFLOW), "--watch", *inputs, *arguments]
     # A separate state folder keeps the demo from overwriting the user's `@last` run.
-    environment = clean_environment() | {"XDG_STATE_HOME": str(cluster.folder)}
-    return subprocess.Popen(command, stdin=subprocess.DEVNULL, env=environment)
+    variables = environment() | cluster.variables() | {"XDG_STATE_HOME": str(cluster.folder)}
+    return subprocess.Popen(command, stdin=subprocess.DEVNULL, env=variables)
 
 
 def end_watch(process):
     if process.poll() is None:
         process.terminate()
         process.wait(5)
-
-
-def end_session(leader):
-    """Kills any processes left in a child's session, such as the programs of a killed worker."""
-    for stat in Path("/proc").glob("[0-9]*/stat"):
-        try:
-            fields = stat.read_text().rsplit(")", 1)[1].split()
-            if int(fields[3]) == leader:
-                os.kill(int(stat.parent.name), signal.SIGKILL)
-        except OSError:
-            continue  # the process has already exited
-
-
-def wait_for(what, condition, within, every=0.1):
-    """Polls `condition` and returns its first truthy value. Connection errors are retried."""
-    deadline, last = min(time.monotonic() + within, DEADLINE), None
-    while time.monotonic() < deadline:
-        try:
-            value = condition()
-        except OSError as error:
-            value, last = None, error
-        if value:
-            return value
-        time.sleep(every)
-    raise Failed(f"waited {within} s for {what}" + (f"; last answer: {last}" if last else ""))
-
-
-def left():
-    return max(1.0, DEADLINE - time.monotonic())
-
-
-def clean_environment():
-    """Returns the environment without the user's `ORC_*` settings, which must not affect the demo."""
-    return {name: value for name, value in os.environ.items() if not name.startswith("ORC_")}
-
-
-def number(node_id):
-    return int(str(node_id).rsplit("-", 1)[-1])
 
 
 def clock():
@@ -432,11 +265,6 @@ def say(text, mark="•"):
     if "utf" not in (sys.stdout.encoding or "").lower():
         mark = "*"
     print(f"{mark} {clock():>8}  {text}", flush=True)
-
-
-def print_log_tails(cluster):
-    for tail in cluster.tails() if cluster else ():
-        print(tail, file=sys.stderr)
 
 
 def print_summary(summary):

@@ -1,20 +1,33 @@
 """Finds free ports and measures the memory of processes and the disk space of folders."""
 
 import os
+import random
 import socket
 from contextlib import suppress
 from pathlib import Path
 
+# Below the ports of outgoing connections, so that the port of a killed node is still free when it restarts.
+PORTS = range(10_000, 32_000)
+
+_ports_given: set[int] = set()
+
+
+def free_port() -> int:
+    """Returns a loopback port on which no program listens. A process gets each port only once."""
+    for port in random.sample(PORTS, 100):
+        with socket.socket() as probe:
+            try:
+                probe.bind(("127.0.0.1", port))
+            except OSError:
+                continue
+            if port not in _ports_given:
+                _ports_given.add(port)
+                return port
+    raise RuntimeError(f"found no free port from {PORTS.start} to {PORTS.stop}")
+
 
 def free_ports(count: int) -> list[int]:
-    """Returns free ports. All sockets stay bound until the end, which keeps the ports distinct."""
-    sockets = [socket.socket() for _ in range(count)]
-    for one in sockets:
-        one.bind(("127.0.0.1", 0))
-    ports = [one.getsockname()[1] for one in sockets]
-    for one in sockets:
-        one.close()
-    return ports
+    return [free_port() for _ in range(count)]
 
 
 def resident_mib(pid: int) -> float:

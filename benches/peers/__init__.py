@@ -1,1 +1,1 @@
-"""Modules of benches/bench_peers.py for installation, processes, peer servers, workloads and the report."""
+"""Modules of benches/bench_peers.py for installation, peer servers, workloads and the report."""

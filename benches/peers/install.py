@@ -12,7 +12,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from .processes import Failed
+from processes import Failed
 
 ROOT = Path(__file__).resolve().parent.parent.parent
 FOLDER = ROOT / "target" / "peers"

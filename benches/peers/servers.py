@@ -7,8 +7,7 @@ which stores nothing. All servers listen on free loopback ports.
 import time
 
 from machine import free_ports, resident_mib
-
-from .processes import call, is_open
+from processes import call, is_open
 
 WARM_S = 2  # warm-up time before measuring, the same for both sides
 CRASH_BEFORE_S, CRASH_AFTER_S = 5, 10  # duration of the w5 load before and after the kill

@@ -10,7 +10,8 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from nodes import PATIENCE, environment, program
+from nodes import program
+from processes import PATIENCE, environment
 
 DRIVERS = Path(__file__).parent / "drivers"
 DRIVER_NAMES = ["rust", "javascript", "python-sync", "python-async"]

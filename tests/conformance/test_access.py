@@ -2,7 +2,9 @@
 
 import pytest
 
-from nodes import Cluster, free_port, until
+from machine import free_port
+from nodes import Cluster
+from processes import until
 from streams import WatchStream
 from worker import COMPLETED_ONCE
 

@@ -1,6 +1,7 @@
 """Calls and workers move to another node when theirs fails."""
 
-from nodes import free_port, until
+from machine import free_port
+from processes import until
 from worker import COMPLETED_ONCE
 
 

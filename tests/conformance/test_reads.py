@@ -2,7 +2,8 @@
 
 import pytest
 
-from nodes import Cluster, until
+from nodes import Cluster
+from processes import until
 
 
 def test_a_read_on_a_lagging_node_waits_for_the_clients_own_write(scenario, trio):

@@ -4,7 +4,8 @@ import time
 
 import pytest
 
-from nodes import PATIENCE, Cluster
+from nodes import Cluster
+from processes import PATIENCE
 
 CONNECTIONS_MAX = 16
 CHANNEL, SHARED_WAIT = "/api/v1/calls", "/api/v1/wait"

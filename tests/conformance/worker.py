@@ -7,7 +7,8 @@ from pathlib import Path
 from typing import Any
 
 from driver_process import DriverProcess
-from nodes import Cluster, until
+from nodes import Cluster
+from processes import until
 
 SLOTS = 2
 

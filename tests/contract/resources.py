@@ -15,7 +15,7 @@ from typing import Any
 import httpx
 
 from document import Json, Operation
-from nodes import PATIENCE, until
+from processes import PATIENCE, until
 
 Variables = dict[str, str]
 

@@ -12,7 +12,8 @@ import pytest
 import document
 import resources
 from document import Json, Operation
-from nodes import PATIENCE, Cluster, until
+from nodes import Cluster
+from processes import PATIENCE, until
 
 DOCUMENT = json.loads(document.PATH.read_text(encoding="utf-8"))
 document.forbid_undocumented_fields(DOCUMENT)

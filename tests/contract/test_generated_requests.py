@@ -7,7 +7,8 @@ from pathlib import Path
 
 import document
 import resources
-from nodes import Cluster, environment
+from nodes import Cluster
+from processes import environment
 
 HERE = Path(__file__).resolve().parent
 
@@ -22,7 +23,7 @@ def test_schemathesis_finds_no_failure(tmp_path: Path) -> None:
             "ORC_TOKEN": cluster.admin_token,
             "ORC_CA": str(cluster.ca),
             "SCHEMATHESIS_HOOKS": "hooks",
-            "PYTHONPATH": os.pathsep.join([str(HERE), str(HERE.parent / "conformance")]),
+            "PYTHONPATH": os.pathsep.join([str(HERE), str(HERE.parents[1] / "tools")]),
         }
         command = [Path(sys.executable).with_name("schemathesis"), "run", document.PATH, "--url", url]
         command += ["--tls-verify", cluster.ca, "--header", f"Authorization: Bearer {cluster.admin_token}"]

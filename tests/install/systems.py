@@ -3,16 +3,18 @@
 import os
 import re
 import subprocess
-import time
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
+from functools import partial
 from pathlib import Path
 from typing import Protocol
 
+import processes
 from pages import ROOT, read_page
 
 PACKAGES = Path(os.environ["ORC_PACKAGES"])
 IMAGE, NETWORK = "localhost/orc-systemd:latest", "machines"
 TIMEOUT_SECONDS = 180
+until = partial(processes.until, within=TIMEOUT_SECONDS, every=0.3)
 # systemd needs a writable hierarchy of control groups. The container has its own namespace of them.
 BOOT = """
 if [ -e /sys/fs/cgroup/cgroup.controllers ]; then
@@ -90,13 +92,6 @@ def follow(page: str, heading: str, shells: Mapping[str, Shell], part: slice = s
 def for_this_architecture(command: str) -> str:
     debian = execute("dpkg", "--print-architecture").strip()
     return command.replace("_amd64.", f"_{debian}.").replace("-x86_64.", f"-{os.uname().machine}.")
-
-
-def until(what: str, holds: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + TIMEOUT_SECONDS
-    while not holds():
-        assert time.monotonic() < deadline, f"timed out waiting until {what}"
-        time.sleep(0.3)
 
 
 def execute(*command: str) -> str:

@@ -5,17 +5,19 @@ import os
 import re
 import shlex
 import subprocess
-import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import ExitStack
+from functools import partial
 from pathlib import Path
 
 import pytest
 
 from manifests import find
 from pods import TIMEOUT_SECONDS, Cluster, Pod
+from processes import until
 
 PAGE = Path(__file__).resolve().parents[2] / "docs/operations/kubernetes.md"
+wait_until = partial(until, within=TIMEOUT_SECONDS, every=0.2)
 CAN_ISOLATE = subprocess.run(["unshare", "--net", "--mount", "true"], capture_output=True, check=False).returncode == 0
 pytestmark = pytest.mark.skipif(not CAN_ISOLATE and os.environ.get("CI") != "true", reason="the pods need root and namespaces")
 
@@ -117,10 +119,3 @@ def voters(pod: Pod) -> list[str]:
 
 def wait_until_ready(pods: list[Pod]) -> None:
     wait_until("the pods are ready", lambda: all(pod.passes("readinessProbe") for pod in pods))
-
-
-def wait_until(what: str, holds: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + TIMEOUT_SECONDS
-    while not holds():
-        assert time.monotonic() < deadline, f"timed out waiting until {what}; the pods' logs are in the test's folder"
-        time.sleep(0.2)

@@ -11,8 +11,8 @@ from contextlib import suppress
 from pathlib import Path
 
 from compare import output_matches
-from nodes import environment
 from pages import ROOT, Example, Page
+from processes import environment
 
 VERSION = tomllib.loads((ROOT / "Cargo.toml").read_text())["workspace"]["package"]["version"]
 LICENSE = (ROOT / "LICENSE").read_text()

@@ -6,18 +6,16 @@ Fills a new node with ended and unfinished work, and saves its data folder, a ba
 
 import json
 import os
-import socket
-import subprocess
 import sys
 import tarfile
-import tempfile
 import time
-import tomllib
-import urllib.request
-from collections.abc import Iterator
-from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
+
+sys.path.append(str(Path(__file__).resolve().parents[2] / "tools"))
+
+from nodes import Cluster
+from processes import temporary_processes
 
 Steps = list[dict[str, Any]]
 
@@ -67,60 +65,29 @@ PATHS = [
     "/access/log?limit=20",
 ]
 
-
-def free_address() -> str:
-    with socket.socket() as listener:
-        listener.bind(("127.0.0.1", 0))
-        return f"127.0.0.1:{listener.getsockname()[1]}"
-
-
-ADDRESS = free_address()
+cluster: Cluster
 
 
 def main(folder: Path) -> None:
+    global cluster
     folder.mkdir()
-    with tempfile.TemporaryDirectory() as temporary:
-        data = Path(temporary) / "data"
-        addresses = [f"--listen={ADDRESS}", f"--peer-listen={free_address()}"]
-        with running("server", "--node-id=1", "--bootstrap", "--access=on", f"--data-dir={data}", *addresses):
-            wait_until_ready()
-            store_access(data, Path(temporary) / "token")
-            store_state_and_workflows()
-            with running("worker", "--allow=echo,run", f"--workspaces={temporary}/work", f"--addr={ADDRESS}"):
-                ended = finish_work()
-            recorded = leave_work_and_read(ended)
-            backup = ["cluster", "backup", str(folder / "backup"), f"--addr={ADDRESS}"]
-            subprocess.run([os.environ["ORC_BIN"], *backup], check=True, timeout=30)
+    with temporary_processes() as processes, Cluster(processes, access=True, key_file=False) as cluster:
+        store_access()
+        store_state_and_workflows()
+        cluster.start_worker("worker", "--allow=echo,run", "--workspaces", processes.data("work"))
+        ended = finish_work()
+        processes.stop(["worker"], within=60)
+        recorded = leave_work_and_read(ended)
+        cluster.orc("cluster", "backup", folder / "backup")
+        cluster.nodes[0].stop()
+        (cluster.folder / "token").write_text(str(cluster.admin_token))
         with tarfile.open(folder / "data.tar.gz", "w:gz") as archive:
-            archive.add(data, "data")
-            archive.add(Path(temporary) / "token", "token")
+            archive.add(cluster.nodes[0].data, "data")
+            archive.add(cluster.folder / "token", "token")
     (folder / "answers.json").write_text(json.dumps(recorded, indent=1) + "\n")
 
 
-@contextmanager
-def running(*arguments: str) -> Iterator[None]:
-    process = subprocess.Popen([os.environ["ORC_BIN"], *arguments])
-    try:
-        yield
-    finally:
-        process.terminate()
-        process.wait(60)
-
-
-def wait_until_ready() -> None:
-    for _ in range(300):
-        try:
-            urllib.request.urlopen(f"http://{ADDRESS}/readyz", timeout=5).close()
-            return
-        except OSError:
-            time.sleep(0.1)
-    sys.exit("error: the node is not ready after 30 s. Its log is above.")
-
-
-def store_access(data: Path, token_file: Path) -> None:
-    os.environ["ORC_TOKEN"] = tomllib.loads((data / "local.key").read_text())["token"]
-    os.environ["ORC_TOKEN"] = call("POST", "/access/tokens", {"name": "admin", "roles": ["admin"]})["token"]
-    token_file.write_text(os.environ["ORC_TOKEN"])
+def store_access() -> None:
     limited = {"name": "ci", "roles": ["developer"], "workflows": ["deploy.*"], "keys": ["ci.**"]}
     call("POST", "/access/tokens", limited)
     call("DELETE", f"/access/tokens/{call('POST', '/access/tokens', limited)['id']}")
@@ -176,11 +143,7 @@ def schedule(name: str, action: str, **fields: object) -> str:
 
 
 def call(method: str, path: str, body: object = None) -> Any:
-    data = None if body is None else json.dumps(body).encode()
-    headers = {"content-type": "application/json", "authorization": f"Bearer {os.environ['ORC_TOKEN']}"}
-    request = urllib.request.Request(f"http://{ADDRESS}/api/v1{path}", data, headers, method=method)
-    with urllib.request.urlopen(request, timeout=30) as answer:
-        return json.loads(answer.read() or "null")
+    return cluster.call(method, path, body)
 
 
 if __name__ == "__main__":

@@ -9,51 +9,53 @@ with Cluster(folder, size=3, access=True) as cluster:
 import http.client
 import json
 import os
-import random
 import signal
-import socket
 import ssl
 import subprocess
-import time
 import uuid
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, Self, TypeVar
+from typing import Any, Self
 
-T = TypeVar("T")
+from machine import free_port
+from processes import PATIENCE, Failed, Processes, environment, until
 
-# The longest wait for a condition, in seconds. It allows for a debug build on a busy machine.
-PATIENCE = 45.0
-# Below the ports of outgoing connections, so that the port of a killed node is still free when it restarts.
-PORTS = range(10_000, 32_000)
-# Tests must not depend on the free space of the machine.
+# Results must not depend on the free space of the machine.
 DISK_SETTINGS = {"disk.low-percent": "0", "disk.low-bytes": "0", "disk.full-percent": "0"}
-
-_ports_given: set[int] = set()
 
 
 class Cluster:
-    """Nodes with their data and logs in `folder`. They run while the `with` block does.
+    """Nodes with their data and logs in a folder, or beside other processes. They run while the `with` block does.
 
     `settings` are those of `orc server --set`. With `access`, the addresses are `https://`, `ca` is the file of the
-    cluster's authority, and `call` uses `admin_token`.
+    cluster's authority, and `call` uses `admin_token`. Without `key_file`, a single node keeps the cluster's key in its
+    data folder. The default `binary` is ORC_BIN.
     """
 
     def __init__(
-        self, folder: Path, size: int = 1, *, access: bool = False, settings: Mapping[str, str] | None = None
+        self,
+        place: Path | Processes,
+        size: int = 1,
+        *,
+        access: bool = False,
+        key_file: bool = True,
+        settings: Mapping[str, str] | None = None,
+        binary: Path | None = None,
     ) -> None:
-        self.folder = folder
+        self.processes = Processes(place) if isinstance(place, Path) else place
+        self.folder = folder = self.processes.folder
+        self.binary = binary.resolve() if binary else program()
         self.access = access
         self.settings = {**DISK_SETTINGS, **(settings or {})}
-        self.key = folder / "cluster.pem"
+        self.key = folder / "cluster.pem" if access and key_file else None
         self.ca = folder / "ca.pem"
         self.admin_token: str | None = None
         self.nodes = [Node(self, number) for number in range(1, size + 1)]
 
     def __enter__(self) -> Self:
         try:
-            self._start()
+            self.start()
         except BaseException:
             self.__exit__()
             raise
@@ -77,7 +79,7 @@ class Cluster:
 
         answer = until(f"an answer to {method} {path}", from_any_node)
         if answer.status >= 300:
-            raise RuntimeError(f"{method} {path} failed with {answer.status}: {answer.body.decode()}")
+            raise Failed(f"{method} {path} failed with {answer.status}: {answer.body.decode()}")
         return answer.json()
 
     def create_token(self, name: str, *roles: str) -> "Token":
@@ -98,14 +100,35 @@ class Cluster:
         for node in self.nodes:
             node.await_ready()
 
-    def _start(self) -> None:
+    def start(self) -> None:
+        """Returns when all nodes are voters."""
         self.folder.mkdir(parents=True, exist_ok=True)
-        if self.access:
-            orc("cluster", "key", "new", str(self.key))
+        if self.key:
+            self.orc("cluster", "key", "new", self.key)
+        # The first node founds the cluster, so the others need not repeat their requests to join.
+        self.nodes[0].start()
+        self.nodes[0].await_ready()
         self.heal()
         if self.access:
             self._log_in()
         until("all nodes to become voters", lambda: self._count_voters() == len(self.nodes))
+
+    def variables(self) -> dict[str, str]:
+        """The variables that point a command at the running nodes, as an administrator."""
+        login = {"ORC_TOKEN": self.admin_token, "ORC_CA": str(self.ca)} if self.admin_token else {}
+        return {"ORC_ADDR": ",".join(node.url for node in self.nodes if node.is_running), **login}
+
+    def start_worker(self, name: str, *flags: object) -> int:
+        """Returns the process id, without waiting for the worker."""
+        return self.processes.start(name, [self.binary, "worker", "--name", name, *flags], self.variables()).pid
+
+    def orc(self, *arguments: str | Path) -> str:
+        """Runs a command of `orc` and returns its output."""
+        command, variables = [self.binary, *arguments], environment() | self.variables()
+        done = subprocess.run(command, env=variables, capture_output=True, text=True, timeout=PATIENCE, check=False)
+        if done.returncode != 0:
+            raise Failed(f"`orc {' '.join(map(str, arguments))}` exited with {done.returncode}: {done.stderr}")
+        return done.stdout
 
     def _count_voters(self) -> int:
         return sum(node["role"] in ("leader", "follower") for node in self.call("GET", "/cluster")["nodes"])
@@ -113,7 +136,7 @@ class Cluster:
     def _log_in(self) -> None:
         first = self.nodes[0]
         self.ca.write_bytes(until("the authority", lambda: first.request("GET", "/api/v1/access/ca.pem")).body)
-        created = orc("--local", str(first.data), "token", "create", "admin", "--role", "admin", "-o", "json")
+        created = self.orc("--local", first.data, "token", "create", "admin", "--role", "admin", "-o", "json")
         self.admin_token = json.loads(created)["token"]
 
 
@@ -129,44 +152,49 @@ class Node:
         self.url = f"{'https' if cluster.access else 'http'}://127.0.0.1:{self.port}"
         self.data = cluster.folder / self.name
         self.log = cluster.folder / f"{self.name}.log"
-        self._process: subprocess.Popen[bytes] | None = None
+        self._processes = cluster.processes
         self._is_paused = False
 
     @property
+    def process(self) -> subprocess.Popen[bytes]:
+        """Fails if the node has exited."""
+        self._processes.check_alive(self.name)
+        return self._processes.running[self.name]
+
+    @property
     def is_running(self) -> bool:
-        return self._process is not None and not self._is_paused
+        return self.name in self._processes.running and not self._is_paused
 
     def start(self) -> None:
         """Starts or resumes the node, without waiting for it."""
-        if self._process is None:
-            with self.log.open("ab") as log:
-                self._process = subprocess.Popen(
-                    self._command(), env=environment(), stdin=subprocess.DEVNULL, stdout=log, stderr=log
-                )
+        if self.name not in self._processes.running:
+            self._processes.start(self.name, self._command())
         elif self._is_paused:
-            self._process.send_signal(signal.SIGCONT)
+            self.process.send_signal(signal.SIGCONT)
         self._is_paused = False
 
     def pause(self) -> None:
         """Freezes the node. Its connections stay open, but it answers nothing."""
-        if self._process is not None:
-            self._process.send_signal(signal.SIGSTOP)
-            self._is_paused = True
+        self.process.send_signal(signal.SIGSTOP)
+        self._is_paused = True
+
+    def stop(self, within: float = PATIENCE) -> None:
+        """Sends SIGTERM, and fails unless the node exits with 0."""
+        process = self.process
+        self._processes.stop([self.name], within)
+        if process.returncode != 0:
+            raise Failed(f"{self.name} stopped with status {process.returncode}{self._processes.tail(self.name)}")
 
     def kill(self) -> None:
-        if self._process is not None:
-            self._process.kill()
-            self._process.wait()
-            self._process = None
+        self._processes.kill(self.name)
 
-    def await_ready(self) -> None:
+    def await_ready(self, within: float = PATIENCE) -> None:
         def is_ready() -> bool:
-            if self._process is None or self._process.poll() is not None:
-                raise RuntimeError(f"{self.name} does not run. Its log:\n{self.log.read_text()[-4000:]}")
+            self._processes.check_alive(self.name)
             answer = self.request("GET", "/readyz")
             return answer is not None and answer.status == 200
 
-        until(f"{self.name} to be ready (see {self.log})", is_ready)
+        until(f"{self.name} to be ready (see {self.log})", is_ready, within)
 
     def is_leader(self) -> bool:
         answer = self.request("GET", "/api/v1/state/keys?limit=1") if self.is_running else None
@@ -193,11 +221,13 @@ class Node:
 
     def _command(self) -> list[str]:
         cluster = self.cluster
-        command = [str(program()), "server", f"--node-id={self.number}", f"--data-dir={self.data}"]
+        command = [str(cluster.binary), "server", f"--node-id={self.number}", f"--data-dir={self.data}"]
         command += [f"--listen=127.0.0.1:{self.port}", f"--peer-listen=127.0.0.1:{self.peer_port}"]
         command.append("--bootstrap" if self.number == 1 else f"--join=127.0.0.1:{cluster.nodes[0].peer_port}")
         if cluster.access:
-            command += ["--access=on", f"--cluster-key={cluster.key}"]
+            command.append("--access=on")
+        if cluster.key:
+            command.append(f"--cluster-key={cluster.key}")
         return command + [f"--set={name}={value}" for name, value in cluster.settings.items()]
 
 
@@ -217,47 +247,7 @@ class Token:
     secret: str
 
 
-def until(what: str, probe: Callable[[], T | None]) -> T:
-    """Returns the first true result of `probe`."""
-    deadline = time.monotonic() + PATIENCE
-    while time.monotonic() < deadline:
-        if result := probe():
-            return result
-        time.sleep(0.03)
-    raise TimeoutError(f"waited {PATIENCE:.0f} s for {what}")
-
-
-def free_port() -> int:
-    """Returns a loopback port on which no program listens. A process gets each port only once."""
-    for port in random.sample(PORTS, 100):
-        with socket.socket() as probe:
-            try:
-                probe.bind(("127.0.0.1", port))
-            except OSError:
-                continue
-            if port not in _ports_given:
-                _ports_given.add(port)
-                return port
-    raise RuntimeError(f"found no free port from {PORTS.start} to {PORTS.stop}")
-
-
-def orc(*arguments: str) -> str:
-    """Runs a command of `orc` and returns its output."""
-    done = subprocess.run(
-        [program(), *arguments], env=environment(), capture_output=True, text=True, timeout=PATIENCE, check=False
-    )
-    if done.returncode != 0:
-        raise RuntimeError(f"`orc {' '.join(arguments)}` exited with {done.returncode}: {done.stderr}")
-    return done.stdout
-
-
 def program() -> Path:
     if not os.environ.get("ORC_BIN"):
-        raise RuntimeError("ORC_BIN is not set: set it to the program under test, such as target/debug/orc")
+        raise Failed("ORC_BIN is not set: set it to the program under test, such as target/debug/orc")
     return Path(os.environ["ORC_BIN"]).resolve()
-
-
-def environment() -> dict[str, str]:
-    """The variables of this process, without those that would point `orc` or a library at the user's own cluster."""
-    kept = {name: value for name, value in os.environ.items() if not name.startswith("ORC_")}
-    return {**kept, "ORC_CONTEXT": "none"}
