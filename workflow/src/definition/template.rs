@@ -1,5 +1,7 @@
 //! Finds `${{ expression }}` in strings. `$${{` stands for a literal `${{`.
 
+use crate::expression::template::{length_of, outside_literals};
+
 /// Returns the trimmed expressions in a string. An unclosed or empty expression yields an error.
 pub(super) fn expressions(text: &str) -> impl Iterator<Item = Result<&str, String>> {
     let mut rest = Some(text);
@@ -8,7 +10,7 @@ pub(super) fn expressions(text: &str) -> impl Iterator<Item = Result<&str, Strin
         while before.ends_with('$') {
             (before, after) = after.split_once("${{")?;
         }
-        match end_of(after) {
+        match length_of(after) {
             Some(end) => {
                 rest = Some(&after[end + 2..]);
                 let expression = after[..end].trim();
@@ -46,56 +48,25 @@ pub(super) fn has_any(text: &str) -> bool {
 /// If a string consists of a single `${{ … }}`, returns the expression inside.
 pub(super) fn unwrap_whole(text: &str) -> Option<&str> {
     let inside = text.strip_prefix("${{")?;
-    let end = end_of(inside)?;
+    let end = length_of(inside)?;
     (end + 2 == inside.len()).then(|| inside[..end].trim())
-}
-
-/// Finds the `}}` that closes an expression. Quoted braces and balanced braces inside the expression are
-/// skipped.
-fn end_of(text: &str) -> Option<usize> {
-    let bytes = text.as_bytes();
-    let mut braces = 0usize;
-    let mut quote = None;
-    let mut at = 0;
-    while at < bytes.len() {
-        match (quote, bytes[at]) {
-            (Some(_), b'\\') => at += 1,
-            (Some(open), byte) if byte == open => quote = None,
-            (Some(_), _) => {}
-            (None, byte @ (b'"' | b'\'')) => quote = Some(byte),
-            (None, b'{') => braces += 1,
-            (None, b'}') if braces > 0 => braces -= 1,
-            (None, b'}') if bytes.get(at + 1) == Some(&b'}') => return Some(at),
-            (None, _) => {}
-        }
-        at += 1;
-    }
-    None
 }
 
 /// Splits an expression at its top-level `&&` operators. If the outermost operator is not `&&`, returns the
 /// whole expression.
 pub(super) fn conjuncts(expression: &str) -> Vec<&str> {
-    let bytes = expression.as_bytes();
-    let (mut parts, mut from, mut at) = (Vec::new(), 0, 0);
-    let (mut quote, mut depth) = (None, 0usize);
-    while at < bytes.len() {
-        match (quote, bytes[at]) {
-            (Some(_), b'\\') => at += 1,
-            (Some(open), byte) if byte == open => quote = None,
-            (Some(_), _) => {}
-            (None, byte @ (b'"' | b'\'')) => quote = Some(byte),
-            (None, b'(' | b'[' | b'{') => depth += 1,
-            (None, b')' | b']' | b'}') => depth = depth.saturating_sub(1),
-            (None, b'?') if depth == 0 => return vec![expression],
-            (None, b'|') if depth == 0 => return vec![expression],
-            (None, b'&') if depth == 0 && bytes.get(at + 1) == Some(&b'&') => {
+    let (mut parts, mut from, mut depth) = (Vec::new(), 0, 0usize);
+    for (at, letter) in outside_literals(expression) {
+        match letter {
+            '(' | '[' | '{' => depth += 1,
+            ')' | ']' | '}' => depth = depth.saturating_sub(1),
+            '?' | '|' if depth == 0 => return vec![expression],
+            '&' if depth == 0 && at >= from && expression[at..].starts_with("&&") => {
                 parts.push(expression[from..at].trim());
-                (from, at) = (at + 2, at + 1);
+                from = at + 2;
             }
-            (None, _) => {}
+            _ => {}
         }
-        at += 1;
     }
     parts.push(expression[from..].trim());
     parts

@@ -154,7 +154,7 @@ pub(super) fn user_message(error: &ExecutionError) -> Option<&str> {
     }
 }
 
-fn only<'b, 'v>(args: Vec<CowVal<'b, 'v>>) -> CowVal<'b, 'v> {
+pub(super) fn only<'b, 'v>(args: Vec<CowVal<'b, 'v>>) -> CowVal<'b, 'v> {
     args.into_iter().next().expect("declared with one argument")
 }
 

@@ -25,7 +25,7 @@ mod secret;
 mod source;
 mod status;
 mod step;
-mod template;
+pub(crate) mod template;
 mod text;
 mod time;
 mod trigger;

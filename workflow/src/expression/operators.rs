@@ -15,7 +15,7 @@ use cel::{
 use super::{
     budget,
     convert::{self, Number},
-    functions::{Outcome, user_error, weight},
+    functions::{Outcome, only, user_error, weight},
     value::{kind, to_json},
 };
 
@@ -303,10 +303,6 @@ fn written(value: &dyn Val) -> Option<String> {
         Some(text) => Some(text.inner().to_owned()),
         None => to_json(&plain(value)).ok().map(|json| convert::text_of(&json)),
     }
-}
-
-fn only<'b, 'v>(args: Vec<CowVal<'b, 'v>>) -> CowVal<'b, 'v> {
-    args.into_iter().next().expect("declared with one argument")
 }
 
 /// Converts an argument to a string. Lists and objects are left unchanged, because some functions accept them

@@ -72,22 +72,33 @@ impl<'a> Template<'a> {
 
 /// Returns the length of the expression at the start of `text`. The expression ends at the first `}}` outside
 /// string literals and nested braces.
-fn length_of(text: &str) -> Option<usize> {
-    let (mut quote, mut braces, mut escaped) = (None, 0usize, false);
-    for (at, letter) in text.char_indices() {
+pub(crate) fn length_of(text: &str) -> Option<usize> {
+    let mut braces = 0usize;
+    for (at, letter) in outside_literals(text) {
+        match letter {
+            '{' => braces += 1,
+            '}' if braces > 0 => braces -= 1,
+            '}' if text[at..].starts_with(CLOSE) => return Some(at),
+            _ => {}
+        }
+    }
+    None
+}
+
+/// The characters of an expression that are not part of a string literal, with their offsets.
+pub(crate) fn outside_literals(text: &str) -> impl Iterator<Item = (usize, char)> {
+    let (mut quote, mut escaped) = (None, false);
+    text.char_indices().filter(move |&(_, letter)| {
         match (quote, letter) {
             (Some(_), _) if escaped => escaped = false,
             (Some(_), '\\') => escaped = true,
             (Some(open), _) if letter == open => quote = None,
             (Some(_), _) => {}
             (None, '\'' | '"') => quote = Some(letter),
-            (None, '{') => braces += 1,
-            (None, '}') if braces > 0 => braces -= 1,
-            (None, '}') if text[at..].starts_with(CLOSE) => return Some(at),
-            (None, _) => {}
+            (None, _) => return true,
         }
-    }
-    None
+        false
+    })
 }
 
 /// Fills in every string of a value; object keys are unchanged.
