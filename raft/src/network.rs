@@ -49,6 +49,7 @@ const ACKNOWLEDGEMENT_AGE_MAX: Duration = Duration::from_millis(10);
 type CallFailed = RPCError<u64, Member, RaftError<u64>>;
 type Appended = Result<AppendEntriesResponse<u64>, CallFailed>;
 
+#[derive(Clone)]
 pub struct Network {
     pub peers: Peers,
     pub gate: Gate,
@@ -68,13 +69,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
         Route {
             node: target,
             incarnation: node.incarnation,
-            peers: self.peers.clone(),
-            gate: self.gate.clone(),
-            log: self.log.clone(),
-            batcher: self.batcher.clone(),
-            fatal: self.fatal.clone(),
-            promises: self.promises.clone(),
-            heartbeat: self.heartbeat,
+            network: self.clone(),
             sent: None,
             acknowledged: None,
             was_declined: false,
@@ -86,13 +81,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
 pub struct Route {
     node: u64,
     incarnation: Uuid,
-    peers: Peers,
-    gate: Gate,
-    log: LogStore,
-    batcher: Arc<Batcher>,
-    fatal: FatalHandler,
-    promises: Promises,
-    heartbeat: Duration,
+    network: Network,
     sent: Option<Sent>,
     acknowledged: Option<Acknowledged>,
     /// Whether the node declined the last snapshot.
@@ -149,10 +138,10 @@ impl Route {
     /// even though the next leader may have changed the log. The new leader's vote is stored before any such
     /// change. It is therefore enough to check the vote after reading the entries.
     fn check_leads(&self, vote: Vote) -> Result<(), Unreachable> {
-        if self.gate.is_closed() {
+        if self.network.gate.is_closed() {
             return Err(Unreachable::new(&HeldBack::QuorumGateClosed));
         }
-        if self.log.vote().is_some_and(|stored| stored.leader_id > vote.leader_id) {
+        if self.network.log.vote().is_some_and(|stored| stored.leader_id > vote.leader_id) {
             return Err(Unreachable::new(&HeldBack::SteppedDown));
         }
         Ok(())
@@ -165,14 +154,14 @@ impl Route {
         let is_recent = self.acknowledged.take().is_some_and(|Acknowledged { vote, last, at }| {
             (vote, Some(last)) == (notice.vote, notice.prev_log_id) && at.elapsed() < ACKNOWLEDGEMENT_AGE_MAX
         });
-        is_recent && !self.batcher.is_empty()
+        is_recent && !self.network.batcher.is_empty()
     }
 
     /// Sends heartbeats during a snapshot transfer, because openraft does not. Returns if the receiver has a
     /// higher vote.
     async fn send_heartbeats(&self, vote: Vote) -> Vote {
         loop {
-            sleep(self.heartbeat).await;
+            sleep(self.network.heartbeat).await;
             let beat = AppendRequest { vote, prev_log_id: None, entries: Vec::new(), leader_commit: None };
             if self.check_leads(vote).is_ok()
                 && let Ok(Response::Append(AppendEntriesResponse::HigherVote(higher))) =
@@ -187,33 +176,33 @@ impl Route {
     /// it installs a snapshot.
     async fn hold_gate(&self) -> Infallible {
         loop {
-            sleep(self.heartbeat).await;
-            self.peers.ping(self.node, self.heartbeat).await;
+            sleep(self.network.heartbeat).await;
+            self.network.peers.ping(self.node, self.network.heartbeat).await;
             // A leader whose own disk hangs must still be replaced.
-            self.log.synced(self.log.last().map_or(0, |id| id.index)).await;
-            self.gate.note_transfer(self.node);
+            self.network.log.synced(self.network.log.last().map_or(0, |id| id.index)).await;
+            self.network.gate.note_transfer(self.node);
         }
     }
 
     async fn ask(&self, request: &Request, time_limit: Duration) -> Result<Response, CallFailed> {
-        receive(self.peers.call(self.node, request, time_limit)).await
+        receive(self.network.peers.call(self.node, request, time_limit)).await
     }
 
     /// Stops this node if its own snapshot is damaged, because no other node could ever install it.
     async fn check_own(&self, snapshot: &Snapshot) {
         let folder = snapshot.snapshot.path.clone();
         if let Ok(Some(damage)) = blocking(move || snapshot_damage(&folder)).await {
-            (self.fatal)(&error::Fatal::Snapshot(damage));
+            (self.network.fatal)(&error::Fatal::Snapshot(damage));
         }
     }
 
     /// Sends the request immediately. The returned future waits for the answer.
     fn send(&self, rpc: AppendRequest) -> BoxFuture<Appended> {
-        let (node, incarnation, promises) = (self.node, self.incarnation, self.promises.clone());
+        let (node, incarnation, promises) = (self.node, self.incarnation, self.network.promises.clone());
         let (promised, asked) = (promises.of(incarnation), Promise::new(rpc.vote, last_id(&rpc)));
         let has_previous = promised.leader == asked.leader && promised.entry >= rpc.prev_log_id;
         let (records, last_index) = (rpc.entries.len() as u64, last_id(&rpc).map_or(0, |id| id.index));
-        let (sent, log) = (self.peers.send(node, &Request::Append(rpc)), self.log.clone());
+        let (sent, log) = (self.network.peers.send(node, &Request::Append(rpc)), self.network.log.clone());
         Box::pin(async move {
             let answer = match sent {
                 Err(CallError::TooLong { .. }) if records > 1 => {
@@ -287,7 +276,7 @@ impl RaftNetwork<TypeConfig> for Route {
             if response.is_success() {
                 // Hold back the heartbeat's response until the pending entries are on the leader's own disk.
                 // Otherwise heartbeats would keep confirming a leader whose disk hangs.
-                self.log.synced(last.index).await;
+                self.network.log.synced(last.index).await;
             }
             Appended::Ok(response)
         };
@@ -336,7 +325,7 @@ impl RaftNetwork<TypeConfig> for Route {
         self.check_leads(vote)?;
         let sent = tokio::select! {
             closed = cancel => return Err(closed.into()),
-            sent = snapshot::send(&self.peers, self.node, vote, &snapshot) => sent,
+            sent = snapshot::send(&self.network.peers, self.node, vote, &snapshot) => sent,
             higher = self.send_heartbeats(vote) => Ok(higher),
             never = self.hold_gate() => match never {},
         };
@@ -435,7 +424,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let (mut route, slow, _server) = route(folder.path()).await;
         slow.answers.add_permits(4);
-        let mut log = route.log.clone();
+        let mut log = route.network.log.clone();
         let mut is_sent = async |entry: LogId| {
             let (vote, prev_log_id) = (Vote::new_committed(1, 1), Some(id(0)));
             let rpc = AppendRequest { vote, prev_log_id, entries: vec![blank(entry)], leader_commit: None };
@@ -462,7 +451,7 @@ mod tests {
         };
         let fresh = Instant::now() + RESPONSE_TIMEOUT;
         assert!(!omits(&mut route, id(1), fresh), "no proposal is queued");
-        let _queued = route.batcher.push(vec![Default::default()], crate::batcher::Origin::Local);
+        let _queued = route.network.batcher.push(vec![Default::default()], crate::batcher::Origin::Local);
         assert!(omits(&mut route, id(1), fresh));
         assert!(!route.can_omit(&notice), "an acknowledgement counts once, and a new route has none");
         assert!(!omits(&mut route, id(0), fresh), "another entry was acknowledged");

@@ -168,18 +168,9 @@ impl ClusterKey {
 
     /// Derives a key from each key in the file: first the current key, and last the retired keys.
     pub fn derive_all(&self, purpose: &str) -> impl Iterator<Item = DerivedKey> {
-        self.all().map(move |(authority, retired_at_ms)| authority.derive(purpose, retired_at_ms))
-    }
-
-    /// Derives a key from the key `id`, which may be retired.
-    pub fn derive_for(&self, id: KeyId, purpose: &str) -> Option<DerivedKey> {
-        let (authority, retired_at_ms) = self.all().find(|(authority, _)| authority.id == id)?;
-        Some(authority.derive(purpose, retired_at_ms))
-    }
-
-    fn all(&self) -> impl Iterator<Item = (&Arc<Authority>, Option<u64>)> {
-        let retired = self.retired.iter().map(|(authority, at_ms)| (authority, Some(*at_ms)));
-        self.trusted().map(|authority| (authority, None)).chain(retired)
+        let retired =
+            self.retired.iter().map(move |(authority, at_ms)| authority.derive(purpose, Some(*at_ms)));
+        self.trusted().map(move |authority| authority.derive(purpose, None)).chain(retired)
     }
 
     /// Returns the key after the next step of a rotation. Three steps complete it.

@@ -73,7 +73,7 @@ fn derived_keys_survive_a_rotation_and_differ_by_purpose() {
     let (old, new) = (keys[0].derive("a"), keys[3].derive("a"));
     assert_ne!(old.bytes, new.bytes);
     assert_ne!(old.bytes, keys[0].derive("b").bytes);
-    assert_eq!(keys[1].derive_for(new.id, "a").unwrap().bytes, new.bytes);
+    assert_eq!(keys[1].derive_all("a").find(|key| key.id == new.id).unwrap().bytes, new.bytes);
     let all: Vec<_> = keys[3].derive_all("a").map(|key| (key.bytes, key.retired_at_ms)).collect();
     assert_eq!(all, [(new.bytes, None), (old.bytes, Some(7))]);
 }
