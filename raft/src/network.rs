@@ -405,7 +405,7 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let member = Member { peer_addr: listener.local_addr().unwrap().to_string(), ..Member::default() };
         let slow = Arc::new(Slow { taken: AtomicUsize::new(0), answers: Arc::new(Semaphore::new(0)) });
-        let server = Server::start(listener, local(2), Default::default(), slow.clone());
+        let server = Server::start(listener, local(2), Default::default(), slow.clone(), &Default::default());
         let fatal: FatalHandler = Arc::new(|fatal| panic!("{fatal}"));
         let mut network = Network {
             peers: Peers::new(local(1), Default::default()),

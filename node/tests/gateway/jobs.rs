@@ -1,9 +1,11 @@
 //! Makes each job of a node panic. The job must restart, show in health and metrics, and continue its work.
+//! The tests of `raft` check the work of its jobs where the API cannot show it.
 
 use std::{collections::BTreeSet, fs};
 
 use futures::future::join_all;
 use orc_runtime::tls::{ClusterKey, KEY_FILE};
+use reqwest::Method;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::{net::TcpListener, time::timeout};
@@ -18,10 +20,12 @@ use crate::{
 
 /// The jobs that always run on a node with a key. `taskLogs` is missing, because it panics only on a write.
 const JOBS: &str = "access artifacts backups catchUp certificates compaction diskSpace eventMetrics health \
-    http leaderMetrics leadership localKey membership memory peerTls raftSnapshots retention secrets \
+    http leaderMetrics leadership localKey membership memory peerListener peerTls raftSnapshots retention secrets \
     snapshotCleanup stateSnapshots triggers verification waits";
-/// On a new node, these jobs finish at once.
+/// On a new node, these jobs finish at once, so they can panic only at their start.
 const FINISHED: [&str; 2] = ["announce", "clockCorrection"];
+/// Keeps a busy machine from causing elections.
+const SLOW_ELECTIONS: [&str; 2] = ["--set=raft.election-min=4s", "--set=raft.election-max=5s"];
 
 struct Fixture {
     cluster: Secured,
@@ -31,7 +35,12 @@ struct Fixture {
 
 impl Fixture {
     async fn start(flags: &[&str]) -> Fixture {
+        Fixture::start_with_panics(&[], flags).await
+    }
+
+    async fn start_with_panics(jobs: &[&str], flags: &[&str]) -> Fixture {
         let panics = tempfile::tempdir().expect("a folder");
+        jobs.iter().for_each(|job| fs::write(panics.path().join(job), "").expect("written"));
         let cluster = Secured::start_with(1, |command| {
             command
                 .env("JOB_PANICS", panics.path())
@@ -40,6 +49,25 @@ impl Fixture {
         })
         .await;
         Fixture { api: cluster.local(0), cluster, panics }
+    }
+
+    /// Adds a node whose jobs do not panic.
+    async fn grow(&mut self) {
+        let (key, address) = (self.cluster.data(0).join(KEY_FILE), self.cluster.peer_address(0).await);
+        let mut command = self.cluster.server(self.cluster.nodes.len());
+        command.args(SLOW_ELECTIONS).args(["--access", "on", "--join", &address, "--cluster-key"]).arg(key);
+        self.cluster.nodes.push(start(command).await);
+        self.await_text("/cluster/nodes", r#""role":"follower""#).await;
+    }
+
+    /// The transfer is refused until the node has caught up.
+    async fn transfer_leadership(&self, to: &str) {
+        let body = json!({"to": to}).to_string();
+        until(|| async {
+            self.api.post("/cluster/transfer-leadership", &body).await;
+            (self.api.read("/cluster").await.json()["leader"] == to).then_some(())
+        })
+        .await;
     }
 
     async fn crash(&self, job: &str, restarts: u32) {
@@ -92,9 +120,9 @@ async fn every_job_restarts_after_each_panic_and_is_reported() {
         .collect();
     let listed: BTreeSet<&str> = JOBS.split(' ').chain(FINISHED).chain(["taskLogs"]).collect();
     assert_eq!(started, listed);
-    let manual = include_str!("../../../docs/internals/architecture.md");
-    for job in listed {
-        assert!(manual.contains(&format!("`{job}`")), "the manual lacks the job {job}");
+    let manual = Answer::of(node.api.get("/docs/internals/architecture").await).await.text;
+    for job in listed.into_iter().chain(["keyFile", "otlp", "peerLinks", "postgres"]) {
+        assert!(manual.contains(&format!("<code>{job}</code>")), "the manual lacks the job {job}");
     }
     // Only a job that is running again can panic a second time.
     for restarts in 1..=2 {
@@ -157,7 +185,7 @@ async fn refusals_are_audited_and_a_new_key_is_used_after_a_panic() {
     let (data, old) = (node.cluster.data(0), node.cluster.ca.trim());
     let new = until(|| async { Some(local_key(&data, "ca")).filter(|ca| !ca.contains(old)) }).await;
     let client = http_client(node.cluster.url(0), Some(&new), None);
-    until(|| async { client.request(reqwest::Method::GET, "/healthz").send().await.ok() }).await;
+    until(|| async { client.request(Method::GET, "/healthz").send().await.ok() }).await;
 }
 
 #[tokio::test]
@@ -177,17 +205,64 @@ async fn the_key_file_is_reloaded_after_a_panic() {
 }
 
 #[tokio::test]
-async fn learners_are_promoted_after_a_panic() {
-    let mut node = Fixture::start(&[]).await;
-    node.crash("membership", 1).await;
-    let (key, address) = (node.cluster.data(0).join(KEY_FILE), node.cluster.peer_address(0).await);
-    for index in 1..=2 {
-        let mut command = node.cluster.server(index);
-        command.args(["--access", "on", "--join", address.as_str(), "--cluster-key"]).arg(&key);
-        let joined = start(command).await;
-        node.cluster.nodes.push(joined);
+async fn jobs_that_finish_at_once_restart_and_are_reported() {
+    let node = Fixture::start_with_panics(&FINISHED, &[]).await;
+    join_all(FINISHED.map(|job| node.await_restarts(job, 1))).await;
+}
+
+#[tokio::test]
+async fn a_node_joins_and_the_leadership_moves_after_a_panic() {
+    let mut node = Fixture::start(&SLOW_ELECTIONS).await;
+    join_all(["membership", "peerListener", "leaderMetrics"].map(|job| node.crash(job, 1))).await;
+    node.grow().await;
+    node.transfer_leadership("node-2").await;
+    node.crash("peerLinks", 1).await;
+    node.transfer_leadership("node-1").await;
+    until(|| async { (node.metrics().await.sum("orc_raft_leader_changes_total") >= 3.0).then_some(()) })
+        .await;
+}
+
+#[tokio::test]
+async fn an_idle_node_decrypts_secrets_after_a_panic() {
+    let mut node = Fixture::start(&SLOW_ELECTIONS).await;
+    node.grow().await;
+    node.crash("secrets", 1).await;
+    let other = node.cluster.local(1);
+    assert!(other.put("/secrets/KEY", r#"{"value": "short-lived"}"#).await.status < 300);
+    // A call that showed the job's progress would decrypt the value itself. Between two panics, the job has run.
+    node.crash("secrets", 2).await;
+    node.crash("secrets", 3).await;
+    assert_eq!(other.call(Method::DELETE, "/secrets/KEY", "").await.status, 204);
+    node.api.post("/tasks", r#"{"name": "talks", "action": "talk"}"#).await.ok(201);
+    let (task, token) = polled(&node.api, "talker", "talk").await;
+    assert_eq!(post_lines(&node.api, &task, token, r#"{"text":"it was short-lived"}"#).await.status, 204);
+    node.await_text(&format!("/tasks/{task}/logs"), "it was ***").await;
+}
+
+#[tokio::test]
+async fn the_peer_port_follows_the_access_mode_after_a_panic() {
+    let node = Fixture::start(&[]).await;
+    let marker = node.cluster.data(0).join("tls-required");
+    node.crash("peerTls", 1).await;
+    for (mode, is_on) in [("open", false), ("on", true)] {
+        node.cluster.admin(0).put("/access", &json!({"mode": mode}).to_string()).await.ok(200);
+        until(|| async { (marker.exists() == is_on).then_some(()) }).await;
     }
-    node.await_text("/cluster/nodes", r#""role":"follower""#).await;
+}
+
+#[tokio::test]
+async fn the_artifacts_of_a_deleted_run_are_removed_after_a_panic() {
+    let node = Fixture::start(&[]).await;
+    node.crash("artifacts", 1).await;
+    let run = start_run(&node.api, &json!({"name": "make", "steps": [{"action": "build"}]})).await;
+    let (task, token) = polled(&node.api, "builder", "build").await;
+    let file = node.api.post(&format!("/tasks/{task}/artifacts?token={token}&name=dist"), "{}").await.ok(201);
+    let copy = node.cluster.data(0).join("artifacts").join(file["id"].as_str().expect("an id"));
+    assert!(copy.exists());
+    node.api.post(&format!("/tasks/{task}/complete"), &json!({"token": token}).to_string()).await.ok(200);
+    ended(&node.api, &run).await;
+    assert!(node.api.call(Method::DELETE, &format!("/runs/{run}"), "").await.status < 300);
+    until(|| async { (!copy.exists()).then_some(()) }).await;
 }
 
 #[tokio::test]

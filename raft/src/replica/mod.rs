@@ -15,6 +15,8 @@ mod start;
 mod status;
 mod submit;
 mod survey;
+#[cfg(test)]
+pub(crate) mod tests;
 mod tls_policy;
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};

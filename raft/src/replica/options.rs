@@ -104,6 +104,8 @@ pub struct Timings {
     pub join_timeout: Duration,
     /// The pause before each check of the stored files.
     pub verify_interval: Duration,
+    /// A partly received snapshot is deleted when its sender has been silent for this long.
+    pub transfer_idle_max: Duration,
 }
 
 impl Default for Timings {
@@ -115,6 +117,7 @@ impl Default for Timings {
             leader_timeout: Duration::from_secs(1),
             join_timeout: Duration::from_secs(60),
             verify_interval: Duration::from_secs(600),
+            transfer_idle_max: crate::transport::snapshot::ABANDONED_AFTER,
         }
     }
 }

@@ -275,8 +275,9 @@ impl NodeService {
         Err(io::Error::new(io::ErrorKind::StorageFull, why))
     }
 
-    /// Deletes the files of any transfer that has been idle for the duration `after`. Never returns.
-    pub(super) async fn discard_abandoned(self: Arc<Self>, after: Duration) {
+    /// Deletes the files of any transfer that has been idle for too long. Never returns.
+    pub(super) async fn discard_abandoned(self: Arc<Self>) {
+        let after = self.core.timings.transfer_idle_max;
         loop {
             sleep(after / 10).await;
             let abandoned = self.receiving.lock().await.take_if(|receiving| receiving.idle_for() >= after);
@@ -316,27 +317,25 @@ async fn verified(folder: &std::path::Path, meta: &SnapshotMeta) -> io::Result<(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::replica::{Mode, Replica, ReplicaOptions};
+    use crate::replica::{
+        Mode, Replica, ReplicaOptions,
+        tests::{crash, options, until},
+    };
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn the_files_of_an_abandoned_transfer_are_deleted() {
-        let folder = tempfile::tempdir().unwrap();
-        let mut options = ReplicaOptions::new(NodeId(1), folder.path().to_owned(), Mode::Bootstrap);
-        options.peer_listen = ([127, 0, 0, 1], 0).into();
-        let replica = Replica::start(options).await.unwrap();
-        let service = &replica.inner.service;
-        let (vote, files) = (Vote::new_committed(1_000, 2), [("table".to_owned(), 10)].into());
-        let offer = Offer { transfer: Uuid::new_v4(), vote, meta: SnapshotMeta::default(), files };
-        service.begin_snapshot(offer).await.unwrap();
-        let folders = || folder.path().join("group-0/snapshots").read_dir().unwrap().count();
-        assert_eq!(folders(), 1);
-        tokio::spawn(service.clone().discard_abandoned(Duration::from_millis(100)));
-        let deleted = async {
-            while folders() > 0 {
-                sleep(Duration::from_millis(20)).await;
-            }
-        };
-        tokio::time::timeout(Duration::from_secs(20), deleted).await.expect("the folder is deleted");
+    async fn the_files_of_an_abandoned_transfer_are_deleted_even_after_a_panic() {
+        for (idle_max, kept) in [(Duration::from_secs(3_600), 1), (Duration::from_millis(100), 0)] {
+            let folder = tempfile::tempdir().unwrap();
+            let mut options = options(1, folder.path(), Mode::Bootstrap);
+            options.timings.transfer_idle_max = idle_max;
+            let replica = Replica::start(options).await.unwrap();
+            crash(folder.path(), "snapshotCleanup").await;
+            let (vote, files) = (Vote::new_committed(1_000, 2), [("table".to_owned(), 10)].into());
+            let offer = Offer { transfer: Uuid::new_v4(), vote, meta: SnapshotMeta::default(), files };
+            replica.inner.service.begin_snapshot(offer).await.unwrap();
+            let snapshots = folder.path().join("group-0/snapshots");
+            until(async || (snapshots.read_dir().unwrap().count() == kept).then_some(())).await;
+        }
     }
 
     #[tokio::test(flavor = "multi_thread")]

@@ -48,7 +48,6 @@ use crate::{
     transport::{
         Local, Peers, Security, Server,
         message::{Request, Response},
-        snapshot::ABANDONED_AFTER,
     },
     types::{Member, Raft},
 };
@@ -81,8 +80,8 @@ async fn assemble(options: &ReplicaOptions, security: Security) -> Result<Replic
     let peer_addr = options.peer_advertise.clone().unwrap_or_else(|| address.to_string());
     let me = Member { peer_addr, http_addr: options.http_addr.clone(), incarnation };
 
-    let (peers, gate, promises) = (Peers::new(local, security.clone()), Gate::new(), Promises::default());
-    let log = opened.log.clone();
+    let peers = Peers::with_jobs(local, security.clone(), options.jobs.clone());
+    let (gate, promises, log) = (Gate::new(), Promises::default(), opened.log.clone());
     let batcher = Arc::new(Batcher::new(options.limits.batch.clone()));
     let network = Network {
         peers: peers.clone(),
@@ -95,7 +94,7 @@ async fn assemble(options: &ReplicaOptions, security: Security) -> Result<Replic
     };
     let raft = Raft::new(node_id, config, network, opened.log, opened.machine).await;
     let raft = raft.map_err(|error| StartFailure::Raft(error.to_string()))?;
-    let mut tasks = JoinSet::new();
+    let (mut tasks, jobs) = (JoinSet::new(), &options.jobs);
     let (observed, leadership) = watch::channel(Leadership::default());
     let clock = Arc::new(Clock::new(opened.reader.clone()));
     let core = Arc::new(Core {
@@ -132,11 +131,11 @@ async fn assemble(options: &ReplicaOptions, security: Security) -> Result<Replic
     let (log, applied) = (core.log.clone(), core.reader.applied());
     let leader_silent = core.elections.leader_silent();
     let observer = Observer { raft, log, gate, peers, clock, applied, leader_silent, leadership: observed };
-    tasks.spawn(essential(&options.fatal, observer.run(options.jobs.clone())));
+    tasks.spawn(essential(&options.fatal, observer.run(jobs.clone())));
     tasks.spawn(essential(&options.fatal, Dispatcher::new(core.clone()).run()));
     let (service, barrier) = spawn_shared_reads(&core, &options.fatal, &mut tasks);
-    let server = Server::start(listener, local, security, Arc::new(PeerService(service.clone())));
-    tasks.spawn(options.jobs.supervise("snapshotCleanup", service.clone(), discard_abandoned));
+    let server = Server::start(listener, local, security, Arc::new(PeerService(service.clone())), jobs);
+    tasks.spawn(jobs.supervise("snapshotCleanup", service.clone(), NodeService::discard_abandoned));
     let alive = Mutex::new(Some(BackgroundTasks { _server: server, tasks }));
     Ok(Replica { inner: Arc::new(Inner { core, barrier, service, address, alive }) })
 }
@@ -244,10 +243,6 @@ async fn bootstrap_or_join(core: &Core, options: &ReplicaOptions) -> Result<(), 
         Mode::Join(addresses) => join::join(core, addresses, options.timings.join_timeout).await,
         Mode::Restart => Err(StartFailure::NoData(options.data_dir.clone())),
     }
-}
-
-async fn discard_abandoned(service: Arc<NodeService>) {
-    service.discard_abandoned(ABANDONED_AFTER).await;
 }
 
 async fn verify_files(core: Arc<Core>) {

@@ -12,6 +12,7 @@ use std::{
 };
 
 use bytes::{Bytes, BytesMut};
+use orc_runtime::jobs::Jobs;
 use parking_lot::{Mutex, RwLock};
 use tokio::{
     sync::{mpsc, oneshot},
@@ -92,11 +93,17 @@ pub struct Link {
 }
 
 impl Link {
-    /// The connection is opened at the first request.
-    pub fn start(target: Arc<Target>, class: Class, local: Local) -> Link {
+    /// The connection is opened at the first request. A panic closes it, but keeps the queued requests.
+    pub fn start(target: Arc<Target>, class: Class, local: Local, jobs: &Jobs) -> Link {
         let (queue, requests) = mpsc::channel(QUEUE);
         let hello = Hello::new(local, class, Some(target.node));
-        tokio::spawn(Driver { target, hello, requests, logged_refusal: None, logged_denial: false }.run());
+        let driver = Driver { target, hello, requests, logged_refusal: None, logged_denial: false };
+        let driver = Arc::new(tokio::sync::Mutex::new(driver));
+        tokio::spawn(jobs.supervise(
+            "peerLinks",
+            driver,
+            |driver| async move { driver.lock().await.run().await },
+        ));
         Link { queue }
     }
 
@@ -117,7 +124,7 @@ struct Driver {
 }
 
 impl Driver {
-    async fn run(mut self) {
+    async fn run(&mut self) {
         let mut pause = PAUSE_MIN;
         while let Some(first) = self.requests.recv().await {
             match self.open().await {

@@ -11,6 +11,7 @@ use std::{
 };
 
 use bytes::Bytes;
+use orc_runtime::jobs::Jobs;
 use parking_lot::{Mutex, RwLock};
 use tokio::{
     sync::oneshot,
@@ -42,6 +43,7 @@ struct Inner {
     epoch: Instant,
     peers: RwLock<BTreeMap<u64, Arc<Peer>>>,
     transfers: tokio::sync::RwLock<()>,
+    jobs: Jobs,
 }
 
 struct Peer {
@@ -82,8 +84,13 @@ impl Answer {
 impl Peers {
     /// Creates an empty set of peers.
     pub fn new(local: Local, security: Security) -> Peers {
+        Peers::with_jobs(local, security, Jobs::default())
+    }
+
+    /// Like [`Peers::new`], but `jobs` reports the panics of the links.
+    pub fn with_jobs(local: Local, security: Security, jobs: Jobs) -> Peers {
         let (peers, transfers) = Default::default();
-        Peers { inner: Arc::new(Inner { local, security, epoch: Instant::now(), peers, transfers }) }
+        Peers { inner: Arc::new(Inner { local, security, epoch: Instant::now(), peers, transfers, jobs }) }
     }
 
     /// Each outgoing snapshot transfer holds a read guard on this lock until the snapshot is installed.
@@ -229,7 +236,7 @@ impl Peers {
         let mut links = peer.links.lock();
         let link = links
             .entry((class, is_long))
-            .or_insert_with(|| Link::start(peer.target.clone(), class, self.inner.local));
+            .or_insert_with(|| Link::start(peer.target.clone(), class, self.inner.local, &self.inner.jobs));
         if !link.send(Outgoing { kind, body, reply }) {
             return Err(CallError::Busy { node });
         }

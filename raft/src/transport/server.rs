@@ -4,7 +4,10 @@
 use std::{collections::BTreeSet, future::Future, io, net::SocketAddr, pin::Pin, sync::Arc};
 
 use bytes::{Bytes, BytesMut};
-use orc_runtime::net::{TcpListener, TcpStream};
+use orc_runtime::{
+    jobs::Jobs,
+    net::{TcpListener, TcpStream},
+};
 use parking_lot::Mutex;
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore, mpsc},
@@ -50,15 +53,22 @@ pub struct Server {
 }
 
 impl Server {
-    /// Starts accepting connections on a bound socket.
+    /// Starts accepting connections on a bound socket. A panic closes the connections, but not the socket.
     pub fn start(
         listener: TcpListener,
         local: Local,
         security: Security,
         service: Arc<dyn Service>,
+        jobs: &Jobs,
     ) -> Server {
         let server = Arc::new(PeerServer { local, security, service, logged_refusals: Mutex::default() });
-        Server { task: tokio::spawn(accept(listener, server)) }
+        Server {
+            task: tokio::spawn(jobs.supervise(
+                "peerListener",
+                (Arc::new(listener), server),
+                |(listener, server)| accept(listener, server),
+            )),
+        }
     }
 }
 
@@ -75,7 +85,7 @@ struct PeerServer {
     logged_refusals: Mutex<BTreeSet<(u64, Refusal)>>,
 }
 
-async fn accept(listener: TcpListener, server: Arc<PeerServer>) {
+async fn accept(listener: Arc<TcpListener>, server: Arc<PeerServer>) {
     let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     let mut connections = JoinSet::new();
     loop {

@@ -11,6 +11,7 @@ use std::{
 };
 
 use bytes::Bytes;
+use orc_runtime::jobs::Jobs;
 use tokio::{
     io::AsyncReadExt,
     net::TcpListener,
@@ -23,6 +24,7 @@ use super::{
     BoxFuture, CallError, Hello, Local, Peers, Refusal, Server, Service,
     message::{Request, Response},
 };
+use crate::replica::tests::{crash, until};
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 const US: u64 = 1;
@@ -65,7 +67,7 @@ impl Service for Echo {
 async fn served_by(service: Arc<Echo>) -> (Server, Peers, String) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
-    let server = Server::start(listener, local(THEM), Default::default(), service);
+    let server = Server::start(listener, local(THEM), Default::default(), service, &Default::default());
     let peers = Peers::new(local(US), Default::default());
     peers.set_address(THEM, &address);
     (server, peers, address)
@@ -95,6 +97,25 @@ async fn answers_find_their_requests_in_any_order() {
     gate.add_permits(1);
     assert!(matches!(slow.within(TIMEOUT).await, Ok(Response::Ask(text)) if text == "slow"));
     assert!(peers.ping(THEM, TIMEOUT).await);
+}
+
+#[tokio::test]
+async fn a_panic_on_either_side_loses_only_the_pending_requests() {
+    let folder = tempfile::tempdir().unwrap();
+    let (jobs, listener) =
+        (Jobs::with_panics(folder.path()), TcpListener::bind("127.0.0.1:0").await.unwrap());
+    let peers = Peers::with_jobs(local(US), Default::default(), jobs.clone());
+    peers.set_address(THEM, &listener.local_addr().unwrap().to_string());
+    let service = Arc::new(Echo { gate: Some(Arc::new(Semaphore::new(0))), ..Echo::default() });
+    let _server = Server::start(listener, local(THEM), Default::default(), service, &jobs);
+    for job in ["peerLinks", "peerListener"] {
+        let lost = peers.send(THEM, &ask("slow")).unwrap();
+        assert_eq!(echo(&peers, "before").await, Ok("before".into()));
+        crash(folder.path(), job).await;
+        assert_eq!(lost.within(TIMEOUT).await.err(), Some(CallError::Lost { node: THEM }));
+        assert_eq!(until(async || echo(&peers, "after").await.ok()).await, "after");
+        assert!(jobs.health().iter().any(|found| (found.name, found.restarts) == (job, 1)));
+    }
 }
 
 #[tokio::test]
@@ -136,7 +157,7 @@ async fn unsent_requests_are_distinguished_from_lost_ones() {
     );
 
     let listener = TcpListener::bind(&address).await.unwrap();
-    let _server = Server::start(listener, local(THEM), Default::default(), service);
+    let _server = Server::start(listener, local(THEM), Default::default(), service, &Default::default());
     let until = Instant::now() + TIMEOUT;
     while echo(&peers, "again").await.is_err() {
         assert!(Instant::now() < until, "the connection is opened again");

@@ -149,7 +149,7 @@ async fn a_leader_whose_successor_stalls_lets_another_voter_stand() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let member = Member { peer_addr: listener.local_addr().unwrap().to_string(), ..Member::default() };
     let local = Local { node: 2, incarnation: member.incarnation, cluster: Some(leader.cluster()) };
-    let _server = Server::start(listener, local, Default::default(), Arc::new(Stalled));
+    let _server = Server::start(listener, local, Default::default(), Arc::new(Stalled), &Default::default());
     leader.add(Joiner { node: 2, member }).await.unwrap();
     eventually("the successor votes", async || leader.promote(NodeId(2)).await.ok()).await;
 

@@ -126,7 +126,8 @@ async fn silent_learners_do_not_count_against_the_majority() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let member = Member { peer_addr: listener.local_addr().unwrap().to_string(), ..Member::default() };
         let local = Local { node, incarnation: member.incarnation, cluster: Some(leader.cluster()) };
-        let _server = Server::start(listener, local, Default::default(), Arc::new(NeverCatchesUp));
+        let _server =
+            Server::start(listener, local, Default::default(), Arc::new(NeverCatchesUp), &Default::default());
         leader.add(Joiner { node, member }).await.unwrap();
         let answers = async || leader.ask(NodeId(node), Vec::new(), Duration::from_secs(5)).await.ok();
         eventually("the learner has answered once", answers).await;

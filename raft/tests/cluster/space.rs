@@ -5,6 +5,8 @@ use std::sync::{
     atomic::{AtomicBool, Ordering},
 };
 
+use orc_runtime::jobs::Jobs;
+
 use super::harness::{Cluster, done, eventually, set};
 
 /// Rewrites a key with 500 kB that cannot be compressed.
@@ -24,8 +26,14 @@ fn megabytes(folder: &std::path::Path) -> Option<u64> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_quiet_node_frees_the_space_of_deleted_versions() {
-    let cluster = Cluster::tuned(1, |options| options.limits.event_retention.count = 1).await;
+    let cluster = Cluster::tuned(1, |options| {
+        (options.limits.event_retention.count, options.jobs) = (1, Jobs::with_panics(&options.data_dir));
+    })
+    .await;
     let place = &cluster.places[0];
+    let request = place.folder.join("compaction");
+    std::fs::write(&request, "").expect("written");
+    eventually("the job panics, which must not end it", async || (!request.exists()).then_some(())).await;
     rewrite(&cluster, 10).await;
     place.node().trigger_snapshot().await;
     let snapshot = async || megabytes(&place.node().reader().snapshot_folder()?);

@@ -1,31 +1,57 @@
-//! Lets tests make a job panic, in debug builds only. The variable `JOB_PANICS` names a folder, and a job
+//! Lets tests make a job panic. In a debug build, the variable `JOB_PANICS` names a folder, and a job
 //! panics once when a file with its name appears there.
 
-use std::{path::PathBuf, sync::LazyLock, time::Duration};
+use std::{
+    path::Path,
+    sync::{Arc, LazyLock},
+    time::Duration,
+};
 
 use futures::future::BoxFuture;
 use tokio::time::timeout;
 
+use super::Jobs;
+
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-static FOLDER: LazyLock<Option<PathBuf>> = LazyLock::new(|| {
-    if cfg!(debug_assertions) { std::env::var_os("JOB_PANICS").map(PathBuf::from) } else { None }
+static FOLDER: LazyLock<Option<Arc<Path>>> = LazyLock::new(|| {
+    let folder = if cfg!(debug_assertions) { std::env::var_os("JOB_PANICS") } else { None };
+    folder.map(|folder| Path::new(&folder).into())
 });
+
+impl Jobs {
+    /// Uses `folder` in place of `JOB_PANICS`, for a test that runs the jobs in its own process.
+    pub fn with_panics(folder: &Path) -> Jobs {
+        Jobs { panics: Some(folder.into()), ..Jobs::default() }
+    }
+
+    /// Makes `work` panic on request, where it is waiting. Some jobs never wait, so the first start can also
+    /// panic before it does anything.
+    pub(super) fn inject(
+        &self,
+        job: &'static str,
+        mut work: BoxFuture<'static, ()>,
+    ) -> BoxFuture<'static, ()> {
+        let Some(folder) = self.panics.as_ref().or(FOLDER.as_ref()).cloned() else { return work };
+        let is_first = self.records.lock().get(job).is_none_or(|record| record.restarts == 0);
+        Box::pin(async move {
+            if is_first {
+                check(&folder, job);
+            }
+            while timeout(POLL_INTERVAL, &mut work).await.is_err() {
+                check(&folder, job);
+            }
+        })
+    }
+}
 
 /// A blocking job calls this function itself, because the supervisor cannot interrupt a thread.
 pub fn panic_if_requested(job: &str) {
-    let is_requested = FOLDER.as_ref().is_some_and(|folder| std::fs::remove_file(folder.join(job)).is_ok());
-    assert!(!is_requested, "a test has requested a panic of the job {job}");
+    if let Some(folder) = &*FOLDER {
+        check(folder, job);
+    }
 }
 
-/// Makes `work` panic on request, at the point where it is waiting.
-pub(super) fn inject(job: &'static str, mut work: BoxFuture<'static, ()>) -> BoxFuture<'static, ()> {
-    if FOLDER.is_none() {
-        return work;
-    }
-    Box::pin(async move {
-        while timeout(POLL_INTERVAL, &mut work).await.is_err() {
-            panic_if_requested(job);
-        }
-    })
+fn check(folder: &Path, job: &str) {
+    assert!(std::fs::remove_file(folder.join(job)).is_err(), "a test has requested a panic of the job {job}");
 }

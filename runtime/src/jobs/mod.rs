@@ -9,6 +9,7 @@ use std::{
     collections::BTreeMap,
     io,
     panic::{AssertUnwindSafe, catch_unwind},
+    path::Path,
     sync::Arc,
     thread,
     time::Duration,
@@ -33,6 +34,7 @@ const RECOVERED_AFTER: Duration = Duration::from_secs(60);
 pub struct Jobs {
     records: Arc<Mutex<BTreeMap<&'static str, Record>>>,
     tasks: Arc<Mutex<Vec<AbortHandle>>>,
+    panics: Option<Arc<Path>>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -77,15 +79,15 @@ impl Jobs {
         F: Future<Output = ()> + Send + 'static,
     {
         let jobs = self.register(name);
-        let start = move || fault::inject(name, Box::pin(work(context.clone())));
-        let first = start();
+        let start = move || -> BoxFuture<'static, ()> { Box::pin(work(context.clone())) };
+        let first = jobs.inject(name, start());
         Box::pin(async move {
             let mut has_panicked = AssertUnwindSafe(first).catch_unwind().await.is_err();
             while has_panicked {
                 sleep(jobs.record_panic(name)).await;
                 jobs.record_restart(name);
                 has_panicked = match catch_unwind(AssertUnwindSafe(&start)) {
-                    Ok(next) => AssertUnwindSafe(next).catch_unwind().await.is_err(),
+                    Ok(next) => AssertUnwindSafe(jobs.inject(name, next)).catch_unwind().await.is_err(),
                     Err(_) => true,
                 };
             }

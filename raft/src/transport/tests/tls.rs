@@ -60,7 +60,8 @@ impl Pair {
         let address = socket.local_addr().unwrap().to_string();
         let echo = Echo { gate: Some(Arc::new(Semaphore::new(0))), ..Echo::default() };
         let service = Arc::new(Recorder { echo, received: Mutex::default() });
-        let server = Server::start(socket, local(THEM), listener.clone(), service.clone());
+        let server =
+            Server::start(socket, local(THEM), listener.clone(), service.clone(), &Default::default());
         let peers = Peers::new(local(US), caller);
         peers.set_address(THEM, &address);
         Pair { peers, listener, address, service, _running: (server, folders) }
