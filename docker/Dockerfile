@@ -17,6 +17,7 @@ COPY raft/Cargo.toml raft/
 COPY workflow/Cargo.toml workflow/
 COPY api/Cargo.toml api/
 COPY actors/Cargo.toml actors/
+COPY services/Cargo.toml services/
 COPY gateway/Cargo.toml gateway/
 COPY client/Cargo.toml client/
 COPY executors/Cargo.toml executors/

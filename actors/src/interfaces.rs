@@ -4,27 +4,29 @@
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use futures::future::BoxFuture;
+pub use orc_domain::Leadership;
 use orc_domain::{
-    ClusterConfig, Component, ComponentId, ContinuedBlock, Definition, DefinitionId, Effect, Evaluation,
-    Failure, Json, KeyRecord, NodeId, Outcome, Proposal, QueuedMessage, Recorded, Rules, Run, RunId,
-    Schedule, ScheduleId, ScheduleSpec, StateKey, StepIx, Task, TaskId, Text, Timestamp, Unavailable,
+    ChildStart, ClusterConfig, Component, ComponentId, Definition, DefinitionId, DeleteEnded, Effect, Event,
+    EventPage, Failure, ForEachItems, KeyRecord, NodeId, Outcome, Proposal, QueuedMessage, Recorded,
+    RetentionCursor, RetentionLimits, Rules, Run, RunId, Schedule, ScheduleId, ScheduleSpec, Snapshot, State,
+    StateKey, StepIx, Task, TaskId, Text, Timestamp, Unavailable, Unreadable, Workflow, WorkflowName,
+    WorkflowVersion,
 };
-use orc_workflow::expression::WorkflowCall;
-use tokio::sync::{broadcast, watch};
+use orc_workflow::{definition::Definitions, expression::WorkflowCall};
+use serde_json::Value;
+use tokio::sync::{broadcast, oneshot, watch};
 
 /// The effects of one or more log entries, in order.
 pub type Effects = Arc<[Effect]>;
 /// The events of one or more log entries, in order.
 pub type Events = Arc<[Arc<Recorded>]>;
 
-/// This node's view of the cluster's leadership.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Leadership {
-    pub leader: Option<NodeId>,
-    pub term: u64,
-    /// This node is the leader, and has applied everything that was committed before its term.
-    pub is_leader: bool,
-}
+/// A read that may wait for the disk or the state machine.
+pub type Read<'a, T> = BoxFuture<'a, Result<T, Unreadable>>;
+pub type Inspection = Box<dyn FnOnce(&State) + Send>;
+pub type EventFilter = Box<dyn Fn(&Recorded) -> bool + Send>;
+/// Converts an event to the JSON that the API shows.
+pub type EventRenderer = Box<dyn Fn(&Recorded) -> Value + Send + Sync>;
 
 /// One node's view of the replicated state, as used by its actors. Reads are local. All methods complete
 /// immediately, except those that return a future, such as `propose`.
@@ -63,14 +65,8 @@ pub trait ReplicatedState: Send + Sync + 'static {
     fn key(&self, key: &StateKey) -> Option<Arc<KeyRecord>>;
     /// Resolves the child run of a `workflow` step, and checks the run's inputs against the workflow's
     /// declarations.
-    fn child(&self, call: WorkflowCall) -> BoxFuture<'static, Result<Evaluation, Failure>>;
-    /// Finds the work that a block reuses from the run that `run` retries. `inputs` are those of a template.
-    fn continued_block(
-        &self,
-        run: RunId,
-        step: StepIx,
-        inputs: Option<Json>,
-    ) -> BoxFuture<'static, Option<ContinuedBlock>>;
+    fn child<'a>(&'a self, call: &'a WorkflowCall) -> BoxFuture<'a, Result<ChildStart, Failure>>;
+    fn archive(&self) -> &dyn Archive;
     fn schedule(&self, id: &ScheduleId) -> Option<Arc<Schedule>>;
     /// The title for the run of an occurrence, and the definition that gives it. Requires [`Rules::V3`].
     fn scheduled_title(
@@ -98,6 +94,91 @@ pub trait ReplicatedState: Send + Sync + 'static {
     fn now(&self) -> Timestamp;
     /// The link to a run in the dashboard. It can differ between nodes.
     fn run_url(&self, run: RunId) -> String;
+}
+
+/// Finds rows whether they are live or archived.
+pub trait Archive: Send + Sync + 'static {
+    fn find_run(&self, id: RunId) -> Read<'_, Option<Arc<Run>>>;
+    fn find_definition(&self, id: DefinitionId) -> Read<'_, Option<Arc<Definition>>>;
+    /// The run that stores the items of a `foreach` step, which may be an earlier run, and their number.
+    fn run_with_items<'a>(&'a self, run: &'a Run, step: StepIx) -> Read<'a, Option<(RunId, u32)>>;
+    /// One row of the items of a `foreach` step.
+    fn chunk(&self, run: RunId, step: StepIx, number: u32) -> Read<'_, Option<Arc<ForEachItems>>>;
+    /// Calls a function between two log entries.
+    fn with_state(&self, inspection: Inspection) -> Read<'_, ()>;
+}
+
+impl dyn Archive {
+    pub(crate) async fn inspect<T: Send + 'static>(
+        &self,
+        read: impl FnOnce(&State) -> T + Send + 'static,
+    ) -> Result<T, Unreadable> {
+        let (answer, answered) = oneshot::channel();
+        self.with_state(Box::new(move |state| drop(answer.send(read(state))))).await?;
+        answered.await.map_err(|_| Unreadable::Stopped)
+    }
+}
+
+/// The events before `first_seq` have been deleted.
+pub struct Compacted {
+    pub first_seq: u64,
+}
+
+/// The stored events and workflows, as the triggers read them.
+pub trait TriggerSource: ReplicatedState {
+    fn first_seq(&self) -> u64;
+    fn last_seq(&self) -> u64;
+    /// The matching events after number `after`. The first event may exceed `bytes_max`.
+    fn events_within(
+        &self,
+        after: u64,
+        limit: usize,
+        bytes_max: usize,
+        filter: EventFilter,
+    ) -> Read<'_, Result<EventPage, Compacted>>;
+    /// The public type of an event. `None` for changes of the keys in which nodes record traces and spending:
+    /// a run that such a change starts would cause the next change, without end.
+    fn event_type<'e>(&self, event: &'e Event) -> Option<&'e str>;
+    /// Loads the names that the JSON of these events contains.
+    fn renderer<'a>(&'a self, events: &'a [Arc<Recorded>]) -> BoxFuture<'a, EventRenderer>;
+    fn workflows(&self) -> Vec<Arc<Workflow>>;
+    /// The versions older than `before`, newest first.
+    fn workflow_versions(
+        &self,
+        name: WorkflowName,
+        before: Option<u64>,
+        limit: usize,
+    ) -> Read<'_, Vec<Arc<WorkflowVersion>>>;
+    /// The node's cache of compiled workflows.
+    fn definitions(&self) -> &Definitions;
+    /// Describes a secret that the workflow declares and that no node has.
+    fn missing_secret<'a>(
+        &'a self,
+        name: &'a WorkflowName,
+        definition: &'a Definition,
+    ) -> BoxFuture<'a, Option<String>>;
+}
+
+/// The reads for retention and for snapshots of the state keys.
+pub trait UpkeepSource: ReplicatedState {
+    /// Waits until the applied changes are in the database.
+    fn flush(&self) -> Read<'_, ()>;
+    fn overdue_runs(
+        &self,
+        kept: RetentionLimits,
+        from: RetentionCursor<RunId>,
+        limit: usize,
+    ) -> Read<'_, (Vec<RunId>, RetentionCursor<RunId>)>;
+    fn overdue_tasks(
+        &self,
+        kept: RetentionLimits,
+        from: RetentionCursor<TaskId>,
+        limit: usize,
+    ) -> Read<'_, (Vec<TaskId>, RetentionCursor<TaskId>)>;
+    fn is_dead_letter(&self, task: &TaskId) -> bool;
+    /// The commands that delete ended runs with their children and items, in order.
+    fn deletion<'a>(&'a self, runs: &'a [RunId]) -> Read<'a, Vec<DeleteEnded>>;
+    fn snapshots(&self) -> Vec<Arc<Snapshot>>;
 }
 
 /// Sends requests to other nodes without going through consensus. An example is a message for a component

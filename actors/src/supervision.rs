@@ -184,6 +184,24 @@ impl<A: Actor> ActorRef<A> {
     }
 }
 
+/// Runs `work` for each term in which this node leads, and drops it when the leadership ends. Returns when
+/// `work` does.
+pub async fn while_leader<F: Future>(
+    mut leadership: tokio::sync::watch::Receiver<Leadership>,
+    mut work: impl FnMut(u64) -> F,
+) {
+    loop {
+        let Ok(term) = leadership.wait_for(|now| now.is_leader).await.map(|now| now.term) else { return };
+        tokio::select! {
+            biased;
+            ended = leadership.wait_for(|now| !now.is_leader || now.term != term) => if ended.is_err() {
+                return;
+            },
+            _ = work(term) => return,
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use futures::FutureExt;

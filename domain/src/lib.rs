@@ -16,6 +16,7 @@ mod event;
 mod evolve;
 mod model;
 mod react;
+mod replica;
 mod rules;
 mod state;
 #[cfg(test)]
@@ -94,6 +95,7 @@ pub use crate::model::workflow::{
     Origin, RunLabels, StartedBy, TITLE_LABEL, Workflow, WorkflowEvent, WorkflowRef, WorkflowVersion,
 };
 pub use crate::model::workspace::{TaskWorkspace, WORKSPACE_LOST, Workspace, WorkspaceKey, WorkspaceStatus};
+pub use crate::replica::{EventPage, Leadership, RetentionCursor, RetentionLimits, Unreadable};
 pub use crate::rules::Rules;
 pub use crate::state::backlog::ActionBacklog;
 pub use crate::state::indexes::Counts;

@@ -2,16 +2,10 @@
 //! owns routes, request limits, and streams.
 
 pub mod access;
-pub mod artifacts;
 pub mod dashboard;
-pub mod export;
-pub mod health;
-pub mod metrics;
-pub mod replica;
-pub mod secrets;
 pub mod settings;
-pub mod task_logs;
 
+mod artifacts;
 mod budgets;
 mod cluster;
 mod components;
@@ -19,11 +13,10 @@ mod events;
 mod http;
 mod logs;
 mod manual;
-pub mod render;
 mod runs;
+mod secrets;
 mod state;
 mod tasks;
-mod triggers;
 mod workflows;
 
 use std::{
@@ -31,31 +24,31 @@ use std::{
     time::Instant,
 };
 
-use orc_actors::{CoordinatorHandle, HealthHandle, NodeStatus, ProposerHandle, StateManagerHandle};
-use orc_domain::{ComponentId, Rules, Unavailable};
+use orc_actors::{CoordinatorHandle, HealthHandle, NodeStatus, StateManagerHandle};
+use orc_domain::{Rules, Unavailable};
 use orc_runtime::jobs::Jobs;
+use orc_services::{
+    Proposer, Services, access::AccessMonitor, artifacts::ArtifactStore, events::waiters::Waiters, health,
+    manual::Manual, metrics, render, replica, secrets::SecretStore, task_logs,
+};
 use tokio::sync::{Semaphore, watch as tokio_watch};
 
-pub use crate::cluster::vitals::answer as answer_about_vitals;
-use crate::health::{DiskSpace, Memory, Report};
 pub use crate::http::body::BodyLimits;
 #[cfg(any(test, feature = "fuzzing"))]
 pub use crate::http::json::read as read_body;
-use crate::http::{budget::Budget, guard::Guard};
-pub use crate::runs::waiters::follow as follow_events;
-pub use crate::triggers::follow as follow_triggers;
 use crate::{
-    http::{problem::Refusal, routes::Router},
+    health::{DiskSpace, Memory, Report},
+    http::{budget::Budget, guard::Guard, problem::Refusal, routes::Router},
     metrics::Metrics,
     replica::{Catalog, Cluster},
-    runs::{batch_work::Batches, waiters::Waiters},
-    settings::{Browsers, PublicUrl, Secrets},
+    runs::batch_work::Batches,
+    settings::{Browsers, PublicUrl},
     task_logs::LogStore,
 };
 
 /// The parts of the gateway that a node uses directly, in addition to the handlers.
 pub use http::{listen, starting};
-pub use runs::progress;
+pub use state::view::entry as state_entry;
 
 /// The maximum memory for pending requests and large answers of all connections, in bytes.
 const CALLS_BYTES_MAX: usize = 64 << 20;
@@ -76,7 +69,8 @@ pub struct Gateway {
     pub logs: Arc<LogStore>,
     pub links: dashboard::Links,
     dashboard: dashboard::Files,
-    artifacts: artifacts::ArtifactStore,
+    manual: Manual,
+    artifacts: Arc<ArtifactStore>,
     router: Router,
     guard: Guard,
     authorizer: access::authorize::Authorizer,
@@ -88,7 +82,8 @@ pub struct Gateway {
     exports: Arc<Semaphore>,
     waiters: Waiters,
     task_signer: access::task::TaskSigner,
-    secrets: secrets::SecretStore,
+    pub secrets: Arc<SecretStore>,
+    access: Arc<AccessMonitor>,
     batches: Batches,
     exports_traces: bool,
     actors: OnceLock<Actors>,
@@ -100,17 +95,16 @@ pub struct GatewaySettings {
     pub limits: BodyLimits,
     /// Origins and host names that the guard accepts.
     pub browsers: Browsers,
-    /// Secrets for webhook signatures and for use by tasks.
-    pub secrets: Secrets,
     pub public_url: PublicUrl,
     pub dashboard: dashboard::Files,
+    pub manual: Manual,
     /// Whether the node sends spans to an OTLP receiver while it leads.
     pub exports_traces: bool,
 }
 
 /// The handles of the actors, which exist once the node has started.
 pub struct Actors {
-    pub proposer: ProposerHandle,
+    pub proposer: Proposer,
     /// Manages sessions of components and delivers messages to them.
     pub coordinator: CoordinatorHandle,
     pub state_manager: StateManagerHandle,
@@ -139,18 +133,12 @@ pub enum Phase {
 
 impl Gateway {
     /// A gateway that answers liveness checks and refuses all other calls until the node is ready.
-    pub fn new(
-        cluster: Cluster,
-        metrics: Arc<Metrics>,
-        logs: Arc<LogStore>,
-        artifacts: artifacts::ArtifactStore,
-        settings: GatewaySettings,
-    ) -> Arc<Gateway> {
-        let catalog = Catalog::new(cluster.replica().clone());
-        let secrets = secrets::SecretStore::new(settings.secrets, cluster.clone());
+    pub fn new(services: Services, settings: GatewaySettings) -> Arc<Gateway> {
+        let Services { cluster, catalog, metrics, logs, artifacts, secrets, access, waiters } = services;
         Arc::new(Gateway {
             links: dashboard::Links::new(settings.public_url, cluster.clone()),
             dashboard: settings.dashboard,
+            manual: settings.manual,
             cluster,
             metrics,
             logs,
@@ -162,7 +150,8 @@ impl Gateway {
             calls: Budget::new(CALLS_BYTES_MAX),
             streams: Budget::new(STREAMS_BYTES_MAX),
             exports: Arc::new(Semaphore::new(EXPORTS_MAX)),
-            waiters: Waiters::default(),
+            waiters,
+            access,
             task_signer: access::task::TaskSigner::default(),
             catalog,
             secrets,
@@ -218,11 +207,6 @@ impl Gateway {
     /// Status and pending work of the actors, once they have started.
     pub fn work(&self) -> Option<NodeStatus> {
         self.actors.get().map(|actors| actors.health.status())
-    }
-
-    /// The number of messages that wait for a reply, for each component connected to this node.
-    pub fn message_queues(&self) -> Vec<(ComponentId, usize)> {
-        self.actors.get().map(|actors| actors.coordinator.message_queues()).unwrap_or_default()
     }
 
     /// The results of the latest health checks. The report is empty until the checks have run once.

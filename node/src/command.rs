@@ -11,8 +11,8 @@ use orc_cli::{
 };
 use orc_client::wire::Timestamp;
 use orc_domain::NodeId;
-use orc_gateway::settings::Secrets;
 use orc_raft::backup::{self, BackupError, BackupManifest};
+use orc_services::settings::Secrets;
 use orc_workflow::text;
 use serde_json::Value;
 

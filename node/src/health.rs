@@ -8,6 +8,7 @@ use std::{
 use orc_actors::{HealthHandle, ProposerHandle};
 use orc_domain::{Command, HealthEvent, HealthReport, Json, Text};
 use orc_runtime::jobs::Jobs;
+use orc_services::replica::Cluster;
 use serde_json::json;
 use tokio::{
     sync::watch,
@@ -16,10 +17,7 @@ use tokio::{
 use tracing::{debug, info, warn};
 
 use crate::{config::ServerConfig, server::Certificates};
-use orc_gateway::{
-    health::{Check, Disk, DiskProbe, Memory, Report, checks},
-    replica::Cluster,
-};
+use orc_services::health::{Check, Disk, DiskProbe, Memory, Report, checks};
 
 /// How often the monitor wakes up to see whether the configured check interval has changed.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);

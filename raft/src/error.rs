@@ -151,6 +151,15 @@ pub enum ReadError {
     Stopped,
 }
 
+impl From<ReadError> for orc_domain::Unreadable {
+    fn from(error: ReadError) -> Self {
+        match error {
+            ReadError::Stopped => Self::Stopped,
+            ReadError::Disk(_) | ReadError::Corrupt(_) => Self::Failed(error.into()),
+        }
+    }
+}
+
 impl From<rocksdb::Error> for ReadError {
     fn from(error: rocksdb::Error) -> Self {
         ReadError::Disk(error)

@@ -14,7 +14,7 @@ mod session;
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Weak, atomic::Ordering},
+    sync::{Arc, atomic::Ordering},
     time::{Duration, Instant},
 };
 
@@ -43,25 +43,9 @@ pub struct CoordinatorHandle {
     registry: Arc<SessionRegistry>,
 }
 
-/// A weak handle to the coordinator. Objects that the coordinator owns use this handle to avoid a reference
-/// cycle.
-#[derive(Clone)]
-pub struct WeakCoordinator(Weak<SessionRegistry>);
-
-impl WeakCoordinator {
-    /// Returns `None` after the node has stopped.
-    pub fn upgrade(&self) -> Option<CoordinatorHandle> {
-        self.0.upgrade().map(CoordinatorHandle::new)
-    }
-}
-
 impl CoordinatorHandle {
     pub(crate) fn new(registry: Arc<SessionRegistry>) -> Self {
         CoordinatorHandle { registry }
-    }
-
-    pub fn downgrade(&self) -> WeakCoordinator {
-        WeakCoordinator(Arc::downgrade(&self.registry))
     }
 
     /// Registers and connects a component. When this returns, the session is in the replicated state. `held`

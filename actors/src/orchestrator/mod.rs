@@ -6,7 +6,7 @@ mod health;
 use std::{cell::RefCell, rc::Rc, sync::Arc, time::Duration};
 
 use actix::prelude::*;
-use orc_runtime::BackgroundThread;
+use orc_runtime::{BackgroundThread, jobs::Jobs};
 use tokio::sync::{oneshot, watch};
 
 pub use health::{ActorHealth, HealthHandle, HealthReport, NodeStatus};
@@ -15,12 +15,12 @@ use crate::{
     Options,
     component_coordinator::{ComponentCoordinator, CoordinatorHandle, SessionRegistry},
     gauges::Gauges,
-    interfaces::{Leadership, Peers, ReplicatedState},
+    interfaces::{Leadership, Peers, ReplicatedState, TriggerSource, UpkeepSource},
     proposer::ProposerHandle,
-    state_manager::{StateManager, StateManagerHandle},
-    supervision::{ActorRef, SupervisedActor, every, with_address, with_leadership},
+    state_manager::{StateManager, StateManagerHandle, retention, snapshots},
+    supervision::{ActorRef, SupervisedActor, every, while_leader, with_address, with_leadership},
     task_scheduler::TaskScheduler,
-    workflow_manager::WorkflowManager,
+    workflow_manager::{WorkflowManager, triggers},
 };
 
 #[derive(Debug, thiserror::Error)]
@@ -40,6 +40,28 @@ pub struct Handles {
 }
 
 impl Handles {
+    /// Starts the jobs of the [`WorkflowManager`] and the [`StateManager`]. See docs/internals/decisions/055.
+    pub fn start_jobs(&self, jobs: &Jobs, events: Arc<dyn TriggerSource>, rows: Arc<dyn UpkeepSource>) {
+        self.spawn_for_leader(jobs, "triggers", events, triggers::follow);
+        self.spawn_for_leader(jobs, "retention", rows.clone(), retention::enforce);
+        self.spawn_for_leader(jobs, "stateSnapshots", rows, snapshots::run);
+    }
+
+    fn spawn_for_leader<S, F>(
+        &self,
+        jobs: &Jobs,
+        name: &'static str,
+        state: Arc<S>,
+        work: fn(Arc<S>, ProposerHandle) -> F,
+    ) where
+        S: ReplicatedState + ?Sized,
+        F: Future<Output = ()> + Send + 'static,
+    {
+        jobs.spawn(name, (state, self.proposer.clone()), move |(state, proposer)| {
+            while_leader(state.leadership(), move |_| work(state.clone(), proposer.clone()))
+        });
+    }
+
     /// Stops gracefully. Components receive a goodbye and keep their attempts for the grace period. Pending
     /// proposals are answered, new ones are rejected, and then the actors stop.
     pub async fn shutdown(self) {

@@ -1,7 +1,9 @@
 //! Manages event subscriptions on every node. Each event is checked once against all subscriptions. If a
 //! subscriber reads too slowly, its subscription ends and reports the position to resume from. No event is
-//! skipped silently.
+//! skipped silently. On the leader, two jobs delete ended work and make snapshots of the state keys.
 
+pub(crate) mod retention;
+pub(crate) mod snapshots;
 mod subscription;
 
 use std::{sync::Arc, time::Duration};

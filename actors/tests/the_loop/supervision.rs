@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use orc_actors::{Options, Order};
+use orc_actors::{Leadership, Options, Order, while_leader};
 use orc_domain::{ClusterConfig, Command, Event, Labels, NodeId, RegisterComponent, SessionId, Text};
 
 use crate::support::{Cluster, World, component_id, echo, next, next_task, options, single_task, until};
@@ -173,4 +173,31 @@ async fn stuck_work_is_reported_once_and_when_it_is_resolved() {
     });
     assert_eq!(detections, ["task 1 sleeps".into()], "the deadlock is reported only once");
     cluster.shutdown().await;
+}
+
+#[tokio::test]
+async fn a_job_of_the_leader_ends_with_its_term_and_begins_anew_in_the_next() {
+    let (leadership, observed) = tokio::sync::watch::channel(Leadership::default());
+    let started = std::cell::RefCell::new(Vec::new());
+    let mut job = Box::pin(while_leader(observed, |term| {
+        let term = Arc::new(term);
+        started.borrow_mut().push(Arc::downgrade(&term));
+        async move { (term, std::future::pending::<()>().await) }
+    }));
+    // Each row lists all starts so far, with the term of the one that still runs.
+    for (term, is_leader, expected) in [
+        (1, false, &[][..]),
+        (2, true, &[Some(2)]),
+        (2, true, &[Some(2)]),
+        (4, true, &[None, Some(4)]),
+        (4, false, &[None, None]),
+        (4, true, &[None, None, Some(4)]),
+    ] {
+        leadership.send_replace(Leadership { leader: None, term, is_leader });
+        assert!(futures::poll!(&mut job).is_pending());
+        let running: Vec<_> = started.borrow().iter().map(|term| Some(*term.upgrade()?)).collect();
+        assert_eq!(running, expected);
+    }
+    drop(leadership);
+    assert!(futures::poll!(&mut job).is_ready(), "the job ends with the replica");
 }

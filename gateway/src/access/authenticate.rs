@@ -4,12 +4,13 @@ use std::{sync::Arc, time::Duration};
 
 use orc_api::credential::{Credential, Kind};
 use orc_domain::{AccessToken, Rules, TokenId, TokenKind};
+use orc_services::access::credentials;
 use tokio::time::timeout;
 use warp::http::{HeaderMap, header};
 
 use crate::{
     Gateway,
-    access::{Caller, Principal, credentials, refusals::Reason, session},
+    access::{Caller, Principal, refusals::Reason, session},
     http::{problem::Refusal, remote::Remote},
 };
 

@@ -19,9 +19,8 @@ use crate::{
     access::{
         Caller, Need, Principal, Scope,
         authenticate::{has_bearer, presented},
-        isolation::Isolation,
         limits,
-        refusals::{Reason, RefusalLog},
+        refusals::Reason,
     },
     http::problem::Refusal,
 };
@@ -31,8 +30,6 @@ use crate::{
 pub struct Authorizer {
     /// The hash of the local key.
     pub(super) local_key: Mutex<Option<[u8; 32]>>,
-    pub(super) refusals: RefusalLog,
-    pub(super) isolation: Isolation,
     is_mode_unknown: AtomicBool,
 }
 
@@ -78,7 +75,7 @@ impl Gateway {
             return Ok(());
         }
         if is_required {
-            self.authorizer.isolation.check(caller)?;
+            self.check_isolation(caller)?;
         } else if !is_mode_known && !caller.is_local() {
             return Err(mode_unknown());
         } else if identified.is_ok() {
@@ -96,6 +93,22 @@ impl Gateway {
     pub(crate) fn check_transport(&self, caller: &Caller) -> Result<(), Refusal> {
         let is_refused = !caller.remote.is_protected && self.refuses(caller, &Reason::PlainText);
         if is_refused { Err(Reason::PlainText.refusal(caller)) } else { Ok(()) }
+    }
+
+    /// Metrics stay available, because operators need them most during an outage.
+    fn check_isolation(&self, caller: &Caller) -> Result<(), Refusal> {
+        if !self.access.isolation.is_isolated()
+            || caller.is_local()
+            || caller.is_anonymous()
+            || caller.endpoint.path == paths::METRICS
+        {
+            return Ok(());
+        }
+        let detail =
+            "this node has had no leader for a minute, so it cannot tell whether a token was revoked";
+        Err(Refusal::new(codes::NO_LEADER, detail)
+            .hint("ask another node, or use this node's local key: orc --local DIR")
+            .retry_after(Duration::from_secs(1)))
     }
 
     fn is_mode_known(&self) -> bool {

@@ -5,9 +5,10 @@ use std::{sync::Arc, time::Duration};
 use orc_api::{CreateInvitation, InvitationCreated, codes, credential::Kind};
 use orc_domain::{AccessCommand, TokenHash};
 use orc_runtime::tls::Trust;
+use orc_services::access::credentials::generate;
 use warp::http::{StatusCode, header::CACHE_CONTROL};
 
-use super::{credentials::generate, tokens::TTL_MIN};
+use super::tokens::TTL_MIN;
 use crate::{
     Gateway,
     http::{

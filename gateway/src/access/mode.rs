@@ -4,8 +4,9 @@ use std::{cmp::Reverse, sync::Arc, time::Duration};
 
 use orc_api::{AccessStatus, AuditLevel, NodeAccess, SetAccess, codes};
 use orc_domain::{AccessCommand, AccessMode, Rules};
+use orc_services::access::members;
 
-use super::{members, tokens::is_valid_token};
+use super::tokens::is_valid_token;
 use crate::{
     Gateway,
     http::{
@@ -65,7 +66,7 @@ fn parse(request: &SetAccess) -> Result<(AccessMode, Option<bool>), Refusal> {
 
 async fn status(gateway: &Gateway, rev: u64) -> AccessStatus {
     let mut status = AccessStatus::default();
-    for report in members::reports(gateway, rev).await {
+    for report in members::reports(&gateway.access, rev).await {
         status.nodes.push(report.node);
         status.would_refuse.extend(report.observed);
     }

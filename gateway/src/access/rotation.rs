@@ -108,7 +108,9 @@ impl Rotation<'_> {
         }
         if matches!(state, KeyState::Signing { .. }) {
             self.wait_for_links().await?;
-            self.answer.secrets += self.gateway.rewrap_secrets().await?;
+            let (cluster, proposer) = (&self.gateway.cluster, &self.gateway.actors()?.proposer);
+            cluster.read_barrier().await?;
+            self.answer.secrets += self.gateway.cipher()?.rewrap(cluster, proposer).await?;
         }
         if members.values().any(|status| status.is_external) {
             return Ok(Some(state));

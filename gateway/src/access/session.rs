@@ -5,11 +5,12 @@ use std::{sync::Arc, time::Duration};
 
 use orc_api::{codes, credential::Kind};
 use orc_domain::{AccessCommand, TokenHash, TokenKind};
+use orc_services::access::credentials;
 use warp::http::{HeaderMap, header};
 
 use crate::{
     Gateway,
-    access::{Principal, credentials, refusals::Reason},
+    access::{Principal, refusals::Reason},
     http::{
         call::Call,
         guard::FETCH_SITE,

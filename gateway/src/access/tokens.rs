@@ -7,10 +7,10 @@ use orc_domain::{
     AccessCommand, AccessRole, AccessToken, NewToken, Text, Timestamp, TokenHash, TokenId, TokenKind,
     TokenLimits,
 };
+use orc_services::access::credentials::generate;
 use orc_workflow::pattern::Pattern;
 use warp::http::header::CACHE_CONTROL;
 
-use super::credentials::generate;
 use crate::{
     Gateway,
     http::{

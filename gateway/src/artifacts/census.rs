@@ -1,16 +1,7 @@
-//! Counts the files that lack a copy. The counts come from the rows, so they include repairs that still wait.
+//! Reports how many files lack a copy.
 
 use std::sync::Arc;
 
-use orc_api::ArtifactCounts;
-use orc_domain::{Artifact, NodeId};
-use orc_raft::status::Role;
-use tokio::time::sleep;
-
-use super::{
-    copies::COPIES,
-    upkeep::{Cursor, INTERVAL, reachable_nodes, stored_files},
-};
 use crate::{
     Gateway,
     http::{
@@ -21,49 +12,5 @@ use crate::{
 
 /// `GET /cluster/artifacts`: works even if there is no leader.
 pub async fn get(gateway: Arc<Gateway>, _: Call) -> Answered {
-    let nodes = gateway.cluster.replica().status().await.nodes;
-    let up: Vec<NodeId> =
-        nodes.iter().filter(|node| node.role != Role::Down).map(|node| NodeId(node.id)).collect();
-    Ok(Reply::json(&count(&gateway, &stored_files(&gateway).await?, &up)))
-}
-
-/// On the leader, keeps the metric of files that are lost or due for a repair. It reads one page per round,
-/// and does not wait for repairs.
-pub(super) async fn count_forever(gateway: &Gateway) {
-    let (mut cursor, mut unrepaired) = (Cursor::default(), 0_u64);
-    loop {
-        sleep(INTERVAL).await;
-        if gateway.cluster.leadership().is_leader {
-            let Ok(files) = cursor.stored_files(gateway).await else { continue };
-            let counts = count(gateway, &files, &reachable_nodes(gateway));
-            unrepaired += counts.degraded + counts.lost;
-        } else {
-            (cursor, unrepaired) = (Cursor::default(), 0);
-        }
-        if cursor.is_at_start() {
-            gateway.metrics.artifacts.degraded.set(std::mem::take(&mut unrepaired).cast_signed());
-        }
-    }
-}
-
-fn count(gateway: &Gateway, files: &[Arc<Artifact>], up: &[NodeId]) -> ArtifactCounts {
-    let (me, members, disk) = (gateway.cluster.node(), gateway.cluster.members(), &gateway.artifacts.disk);
-    let mut counts = ArtifactCounts::default();
-    for file in files {
-        counts.files += 1;
-        let Some(listed) = file.nodes() else {
-            counts.lost += u64::from(file.is_lost() && !file.is_cache());
-            continue;
-        };
-        // After a restore, the rows still list the nodes of the old cluster, so this node asks its disk.
-        let others = || listed.iter().filter(|node| **node != me && members.contains(node));
-        if others().next().is_none() && !disk.has(file.id()) {
-            counts.lost += u64::from(!file.is_cache());
-        } else {
-            let copies =
-                others().filter(|node| up.contains(node)).count() + usize::from(disk.is_intact(file.id()));
-            counts.degraded += u64::from(copies < COPIES.min(members.len()));
-        }
-    }
-    counts
+    Ok(Reply::json(&gateway.artifacts.census().await?))
 }

@@ -2,24 +2,16 @@
 
 use std::{io, ops::Range, sync::Arc};
 
-use bytes::Bytes;
-use futures::{
-    StreamExt, TryStreamExt,
-    stream::{self, BoxStream},
-};
+use futures::{StreamExt, stream};
 use orc_api::codes;
-use orc_domain::{Artifact, ArtifactCommand, ArtifactPlace};
+use orc_domain::Artifact;
+use orc_services::artifacts::view;
 use warp::{
     Reply as _,
     http::{StatusCode, header},
 };
 
-use super::{
-    copies::{Reader, WINDOW},
-    disk::{self, BLOCK},
-    error::unavailable,
-    id_of, inspect, propose, view,
-};
+use super::id_of;
 use crate::{
     Gateway,
     access::{Caller, Need},
@@ -29,8 +21,6 @@ use crate::{
         reply::{Answered, Reply},
     },
 };
-
-type Pieces = BoxStream<'static, Result<Bytes, Refusal>>;
 
 /// `GET /artifacts/{id}`
 pub async fn get(gateway: Arc<Gateway>, call: Call) -> Answered {
@@ -49,17 +39,9 @@ pub async fn content(gateway: Arc<Gateway>, call: Call) -> Answered {
         return Err(refusal.status(416).header(header::CONTENT_RANGE, &format!("bytes */{bytes}")));
     }
     let range = asked.clone().unwrap_or(0..bytes);
-    let turn = gateway.artifacts.turn(1).await?;
-    let opened = open(&gateway, &file, range.clone()).await;
-    if !file.is_lost() && opened.as_ref().is_err_and(|refusal| refusal.code() == codes::ARTIFACT_LOST) {
-        record_loss(&gateway, &file).await?;
-    }
-    let pieces = opened?.take_until(gateway.draining());
-    let mut pieces = parking_lot::Mutex::new(pieces.boxed());
-    let body = stream::poll_fn(move |context| {
-        let _held = &turn;
-        pieces.get_mut().poll_next_unpin(context).map_err(|refusal| io::Error::other(refusal.detail()))
-    });
+    let mut pieces = parking_lot::Mutex::new(gateway.artifacts.download(&file, range.clone()).await?);
+    let body =
+        stream::poll_fn(move |context| pieces.get_mut().poll_next_unpin(context).map_err(io::Error::other));
     let reply = Reply::ready(warp::reply::stream(body).into_response())
         .header(header::CONTENT_TYPE, "application/octet-stream")
         .header(header::CONTENT_DISPOSITION, &format!("attachment; filename=\"{id}.tar\""))
@@ -89,7 +71,7 @@ async fn find(gateway: &Gateway, call: &Call) -> Result<Arc<Artifact>, Refusal> 
 async fn check_worker(gateway: &Gateway, caller: &Caller, file: Arc<Artifact>) -> Result<(), Refusal> {
     let Some(name) = gateway.claimant(caller).filter(|_| !caller.has(Need::Read)) else { return Ok(()) };
     let (owner, id) = (name.to_owned(), file.id());
-    if inspect(gateway, move |state| state.worker_needs_artifact(&owner, &file)).await? {
+    if gateway.cluster.inspect(move |state| state.worker_needs_artifact(&owner, &file)).await? {
         return Ok(());
     }
     let refusal = Refusal::new(codes::FORBIDDEN, format!("no running task of {name} needs {id}"));
@@ -97,47 +79,6 @@ async fn check_worker(gateway: &Gateway, caller: &Caller, file: Arc<Artifact>) -
         caller,
         refusal.hint("name the artifact in the step's `files`, or use a token with the role `viewer`"),
     )
-}
-
-/// Reads the first piece at once. A client that resumes at an unreadable block then receives the reason
-/// instead of another broken body.
-async fn open(gateway: &Arc<Gateway>, file: &Artifact, range: Range<u64>) -> Result<Pieces, Refusal> {
-    let mut pieces = read(gateway, file, range).await?.fuse();
-    let first = pieces.try_next().await?;
-    Ok(stream::iter(first.map(Ok)).chain(pieces).boxed())
-}
-
-/// Records the loss before the client learns of it, so that an immediate retry of the run makes the file again.
-async fn record_loss(gateway: &Gateway, file: &Artifact) -> Result<(), Refusal> {
-    let command = match file.nodes() {
-        Some(nodes) => ArtifactCommand::Move { id: file.id(), add: None, remove: nodes.to_vec() },
-        None => ArtifactCommand::MarkMissing(file.id()),
-    };
-    propose(gateway, command).await
-}
-
-async fn read(gateway: &Arc<Gateway>, file: &Artifact, range: Range<u64>) -> Result<Pieces, Refusal> {
-    if range.is_empty() {
-        return Ok(stream::empty().boxed());
-    }
-    if let Some(ArtifactPlace::Bucket { cluster, .. }) = file.content.as_ref().map(|content| &content.place) {
-        let bucket = gateway.artifacts.bucket.as_ref().ok_or_else(|| {
-            unavailable(format!("{} is in an object store, but this node has none", file.id()))
-                .hint("give all nodes the same artifacts.store")
-        })?;
-        return bucket.read(*cluster, file.id(), range).await;
-    }
-    let (Range { start, end }, size) = (range, BLOCK as u64);
-    let (reader, gateway) = (Arc::new(Reader::new(gateway, file)), gateway.clone());
-    let pieces = stream::iter(start / size..end.div_ceil(size)).map(move |index| {
-        let (reader, gateway) = (reader.clone(), gateway.clone());
-        async move {
-            let content = disk::content(&reader.block(&gateway, index).await?);
-            let within = |offset: u64| offset.saturating_sub(index * size).min(content.len() as u64) as usize;
-            Ok(content.slice(within(start)..within(end)))
-        }
-    });
-    Ok(pieces.buffered(WINDOW).boxed())
 }
 
 /// Parses a header with one range. Other forms are ignored, as RFC 9110 allows.

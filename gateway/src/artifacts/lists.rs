@@ -4,8 +4,9 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use orc_api::{ArtifactsQuery, FindCache};
 use orc_domain::{Artifact, ArtifactCommand, ArtifactRejection, Command, Rejection, Rules, State, Text};
+use orc_services::artifacts::view;
 
-use super::{id_of, inspect, view};
+use super::id_of;
 use crate::{
     Gateway,
     http::{
@@ -28,7 +29,7 @@ pub async fn of_run(gateway: Arc<Gateway>, call: Call) -> Answered {
         run = parent.run;
     }
     gateway.check_readable(&call, run).await?;
-    let mut files = inspect(&gateway, move |state| state.artifacts_of(&run)).await?;
+    let mut files = gateway.cluster.inspect(move |state| state.artifacts_of(&run)).await?;
     // If a retry has repeated a step, the earlier run's artifact of that step is outdated.
     let name = |file: &Artifact| (file.upload.step.clone(), file.upload.name.clone());
     let newest: BTreeMap<_, _> = files.iter().map(|file| (name(file), file.run)).collect();
@@ -39,7 +40,7 @@ pub async fn of_run(gateway: Arc<Gateway>, call: Call) -> Answered {
 /// `GET /caches`
 pub async fn caches(gateway: Arc<Gateway>, call: Call) -> Answered {
     gateway.await_consistency(&call).await?;
-    page(&call, inspect(&gateway, State::caches).await?)
+    page(&call, gateway.cluster.inspect(State::caches).await?)
 }
 
 /// `POST /tasks/{id}/caches/find`: the answer is `null` if no cache matches.
@@ -55,7 +56,8 @@ pub async fn find_cache(gateway: Arc<Gateway>, call: Call) -> Answered {
     gateway.check_attempt(&call.caller, task, None)?;
     let (key, prefixes) =
         (Text::from(wanted.key), Vec::from_iter(wanted.restore_keys.into_iter().map(Text::from)));
-    let found = inspect(&gateway, move |state| state.find_cache(task, &key, &prefixes).cloned()).await?;
+    let found =
+        gateway.cluster.inspect(move |state| state.find_cache(task, &key, &prefixes).cloned()).await?;
     Ok(Reply::json(&found.as_ref().map(view::artifact)))
 }
 

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use orc_api::{ProblemError, codes};
 use orc_domain::Command;
+use orc_services::settings::{SettingError, cluster_config_to_json, merge_cluster_config};
 use serde_json::Value;
 
 use crate::{
@@ -13,7 +14,6 @@ use crate::{
         problem::Refusal,
         reply::{Answered, Reply},
     },
-    settings::{SettingError, cluster_config_to_json, merge_cluster_config},
 };
 
 /// `GET /cluster/config`

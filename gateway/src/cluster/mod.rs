@@ -5,7 +5,6 @@ pub mod config;
 pub mod nodes;
 pub mod system;
 mod upgrade;
-pub mod vitals;
 
 use std::{sync::Arc, time::Duration};
 

@@ -12,14 +12,18 @@ use orc_raft::{
     replica::TransferError,
     status::{NodeStatus, Role},
 };
+use orc_services::{
+    artifacts::handover,
+    peers::{
+        PeerRequest,
+        vitals::{self, Vitals},
+    },
+};
 
 use crate::{
     Gateway,
-    artifacts::handover,
-    cluster::{
-        node_id, show_node,
-        vitals::{self, Question},
-    },
+    artifacts::error::unfinished_removal,
+    cluster::{node_id, show_node},
     http::{
         call::Call,
         problem::Refusal,
@@ -65,7 +69,8 @@ fn changing() -> Refusal {
 }
 
 async fn reports(gateway: &Gateway) -> Vec<NodeReport> {
-    let disks = vitals::ask(gateway, gateway.cluster.members(), Question::DiskSpace);
+    let own = gateway.room().map(Vitals::of_disk);
+    let disks = vitals::ask(&gateway.cluster, gateway.cluster.members(), &PeerRequest::DiskSpace, own);
     let (seen, disks) = tokio::join!(gateway.cluster.replica().status(), disks);
     let leader_log =
         seen.nodes.iter().find(|node| Some(node.id) == seen.leader).and_then(|node| node.last_log);
@@ -113,7 +118,7 @@ pub async fn promote(gateway: Arc<Gateway>, call: Call) -> Answered {
 pub async fn remove(gateway: Arc<Gateway>, call: Call) -> Answered {
     let id = node_id(&call.param("id")?)?;
     let is_forced = call.added_query::<RemoveNodeQuery>()?.force;
-    let needed = if is_forced { None } else { handover::prepare_removal(&gateway, id).await? };
+    let needed = if is_forced { None } else { handover::prepare_removal(&gateway.artifacts, id).await? };
     gateway.note(&call, "cluster.remove", &id.to_string()).await?;
     match needed {
         Some(needed) => gateway.cluster.replica().remove_relying_on(id, &needed).await?,
@@ -166,7 +171,7 @@ impl From<MembershipError> for Refusal {
                 .hint("the majority would need this node, so wait for it: GET /api/v1/cluster shows its lag")
                 .retry_after(Duration::from_secs(1)),
             MembershipError::Left { .. } => {
-                handover::unfinished(format!("{detail}, so the copies of artifacts must be checked again"))
+                unfinished_removal(format!("{detail}, so the copies of artifacts must be checked again"))
             }
             MembershipError::Busy => {
                 Refusal::new(codes::INVALID_TRANSITION, detail).retry_after(Duration::from_secs(1))

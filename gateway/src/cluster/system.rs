@@ -4,22 +4,19 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use orc_api::{
-    ActivityQuery, ComponentCoordinatorStatus, HealthCheck, HealthState, HealthStatus, NodeInfo,
-    StateManagerStatus, StatusComponents, StatusWithAccess, SystemStatus, TaskSchedulerStatus,
-    WorkflowManagerStatus, codes,
+    ActivityQuery, ComponentCoordinatorStatus, NodeInfo, StateManagerStatus, StatusComponents,
+    StatusWithAccess, SystemStatus, TaskSchedulerStatus, WorkflowManagerStatus, codes,
 };
+use orc_services::settings::switched_off;
 
 use crate::{
     Gateway, Phase,
-    health::{self, Check, Report, Stage},
     http::{
         call::Call,
         problem::Refusal,
         reply::{Answered, Reply},
     },
-    metrics::activity::Window,
-    render,
-    settings::switched_off,
+    metrics::{Readings, activity::Window},
 };
 
 const TEXT: &str = "text/plain; charset=utf-8";
@@ -42,28 +39,12 @@ pub async fn readyz(gateway: Arc<Gateway>, call: Call) -> Answered {
         let code = if gateway.phase() >= Phase::Draining { codes::SHUTTING_DOWN } else { codes::NO_LEADER };
         return refuse(code, reason);
     }
-    let behind = health::apply_lag(&gateway.cluster.replica().progress().await);
-    let mut reasons = readiness_failures(&behind, &gateway.health());
-    // The periodic health report may be outdated, so also check the latest measurement of free disk space.
-    let tight = gateway.room().filter(|room| room.stage() != Stage::Plenty);
-    reasons.extend(tight.map(|room| format!("{}: {room}: new work is refused", health::DISK_SPACE)));
+    let progress = gateway.cluster.replica().progress().await;
+    let reasons = gateway.health().readiness_failures(&progress, gateway.room());
     match reasons.is_empty() {
         true => Ok(Reply::bytes(TEXT, Bytes::from_static(b"ready\n"))),
         false => refuse(codes::NOT_READY, reasons.join("; ")),
     }
-}
-
-/// Returns the reasons why callers should use another node. A slow disk is not such a reason: the node still
-/// works, and the other nodes' disks may be just as slow.
-fn readiness_failures(behind: &Check, report: &Report) -> Vec<String> {
-    let cannot_write = |check: &&Check| {
-        [health::DISK_SPACE, health::DISK_LATENCY].contains(&check.name.as_str()) && check.measured.is_none()
-    };
-    // If the apply lag could not be measured, it does not affect readiness. Other checks cover that case:
-    // consensus has its own health check, and `Gateway::not_ready_reason` reports a missing leader.
-    let lags = Some(behind).filter(|check| !check.is_ok && check.measured.is_some());
-    let readiness_failures = lags.into_iter().chain(report.unhealthy().filter(cannot_write));
-    readiness_failures.map(|check| format!("{}: {}", check.name, check.message)).collect()
 }
 
 /// `GET /metrics`
@@ -72,7 +53,17 @@ pub async fn metrics(gateway: Arc<Gateway>, _: Call) -> Answered {
         let refusal = Refusal::not_found("monitoring is off (enableMonitoring)");
         return Err(refusal.hint("switch it on: orc cluster config --set enableMonitoring=true"));
     }
-    let text = gateway.metrics.render(&gateway).await;
+    let actors = gateway.actors.get();
+    let readings = Readings {
+        work: gateway.work(),
+        message_queues: actors.map(|actors| actors.coordinator.message_queues()).unwrap_or_default(),
+        room: gateway.room(),
+        memory: gateway.memory(),
+        health: gateway.health(),
+        jobs: actors.map(|actors| actors.jobs.health()).unwrap_or_default(),
+        artifact_disk_bytes: gateway.artifacts.disk_bytes(),
+    };
+    let text = gateway.metrics.render(&gateway.cluster, readings).await;
     Ok(Reply::bytes(PROMETHEUS, Bytes::from(text)))
 }
 
@@ -141,28 +132,11 @@ pub async fn status(gateway: Arc<Gateway>, call: Call) -> Answered {
                 rev: gateway.cluster.applied(),
             },
         },
-        health: show_health(&report),
+        health: report.show(),
         disabled: switched_off(&gateway.cluster.config()),
         cluster,
     };
     Ok(Reply::json(&StatusWithAccess::new(status, gateway.cluster.access_mode().name().into())))
-}
-
-fn show_health(report: &Report) -> HealthStatus {
-    let show = |check: &Check| HealthCheck {
-        name: check.name.clone(),
-        status: if check.is_ok { HealthState::Ok } else { HealthState::Unhealthy },
-        measured: check.measured,
-        limit: check.limit,
-        unit: check.unit.to_owned(),
-        message: check.message.clone(),
-    };
-    HealthStatus {
-        healthy: report.is_healthy(),
-        checked_at: report.checked_at.map(render::time),
-        checks: report.checks.iter().map(show).collect(),
-        unhealthy_components: report.unhealthy().map(|check| check.name.clone()).collect(),
-    }
 }
 
 impl Gateway {

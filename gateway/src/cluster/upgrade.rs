@@ -23,7 +23,7 @@ pub const UPGRADE_HINT: &str = "upgrade all nodes, then run `orc cluster upgrade
 pub async fn upgrade(gateway: Arc<Gateway>, call: Call) -> Answered {
     let actors = gateway.actors()?;
     gateway.note(&call, "cluster.upgrade", "cluster").await?;
-    let rules = raise(&gateway.cluster, &actors.proposer, actors.rules).await?;
+    let rules = raise(&gateway.cluster, &actors.proposer.handle, actors.rules).await?;
     call.effect.happened();
     Ok(Reply::json(&RulesRaised { rules: rules.number() }))
 }
@@ -56,7 +56,7 @@ impl Gateway {
             return Ok(None);
         }
         let actors = self.actors()?;
-        let raised = self.cluster.raise_rules_to(&actors.proposer, actors.rules, Rules::V4).await?;
+        let raised = self.cluster.raise_rules_to(&actors.proposer.handle, actors.rules, Rules::V4).await?;
         Ok(raised.then(|| Rules::V4.number()))
     }
 }

@@ -8,6 +8,7 @@ use orc_api::{
     TaskStatus, codes, redaction::End,
 };
 use orc_domain::{Command, Failure, HeldAttempt, Json, Rejection, Rules, Task, TaskId, Text, Token};
+use orc_services::secrets::Redaction;
 use orc_workflow::surrogates;
 use serde_json::{Value, value::RawValue};
 
@@ -22,7 +23,6 @@ use crate::{
         reply::{Answered, Reply},
     },
     render,
-    secrets::Redaction,
     tasks::create::PAYLOAD_MAX,
 };
 
@@ -130,7 +130,7 @@ impl Gateway {
         output: &str,
         vars: Option<&RawValue>,
     ) -> Command {
-        let mut redaction = self.redaction(Some(task));
+        let mut redaction = self.secrets.redaction(Some(task));
         let result = storable(output)
             .map(|output| redaction.output(&output, End::Complete))
             .and_then(|output| Ok((output, self.storable_vars(task, vars, &mut redaction)?)));
@@ -177,7 +177,7 @@ impl Gateway {
         retry_after: Option<Duration>,
         output: Option<&str>,
     ) -> Command {
-        let mut redaction = self.redaction(Some(task));
+        let mut redaction = self.secrets.redaction(Some(task));
         let failure = redacted_failure(&redaction, error);
         let retryable = error.retryable.unwrap_or(true);
         let output = output.and_then(|output| Some(redaction.output(&storable(output).ok()?, End::Open)));

@@ -108,7 +108,7 @@ pub async fn give_back(gateway: Arc<Gateway>, call: Call) -> Answered {
     let command = MessageCommand::Return {
         message,
         token: Token(token),
-        failure: redacted_failure(&gateway.redaction(None), &error),
+        failure: redacted_failure(&gateway.secrets.redaction(None), &error),
         retry_after: retry_after.map(Into::into),
     };
     let accepted = gateway.command(&call, Command::Message(command)).await?;

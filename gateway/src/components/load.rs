@@ -4,13 +4,12 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use orc_api::{ComponentLoad, ComponentReport, Millis, Timestamp};
 use orc_domain::Component;
-
-use crate::{
-    Gateway,
-    cluster::vitals::{self, Question},
-    components::view::view,
-    http::problem::Refusal,
+use orc_services::peers::{
+    PeerRequest,
+    vitals::{self, Vitals},
 };
+
+use crate::{Gateway, components::view::view, http::problem::Refusal};
 
 impl Gateway {
     pub(super) async fn component_reports(
@@ -21,7 +20,8 @@ impl Gateway {
         let nodes: BTreeSet<_> = rows.iter().filter_map(node_of).collect();
         let census = self.cluster.census().await?;
         let now = self.cluster.now();
-        let heartbeats = vitals::ask(self, nodes, Question::Heartbeats).await;
+        let own = self.actors().ok().map(|actors| Vitals::of_sessions(&actors.coordinator));
+        let heartbeats = vitals::ask(&self.cluster, nodes, &PeerRequest::Heartbeats, own).await;
         let queue_max = self.cluster.config().messages_waiting_max;
         let report = |row: &Arc<Component>| {
             let silence = node_of(row).and_then(|node| heartbeats.get(&node)?.silences.get(&row.id));

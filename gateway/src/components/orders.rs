@@ -13,10 +13,11 @@ use orc_domain::{
     Command, Failure, Json, QueuedMessage, Repeat, Role, Run, Step, StepDef, StepKind, StepStatus, TaskId,
     Token,
 };
+use orc_services::{budgets, secrets::Absence};
 use orc_workflow::expression::fill_secrets;
 use serde_json::{Map, Value};
 
-use crate::{Gateway, render, secrets::Absence};
+use crate::{Gateway, http::problem::Refusal, render};
 
 impl Gateway {
     /// Builds the message that delivers an attempt to its component, with secrets filled in. Returns `None`
@@ -37,12 +38,15 @@ impl Gateway {
             return None;
         }
         if let Some((definition, run, _)) = &place
-            && let Some(failure) = self.check_first_task(run, definition).await
+            && let Some(failure) = self.secrets.check_first_task(run, definition).await
         {
             self.fail_attempt(id, delivery.token, failure, false);
             return None;
         }
-        if let Err(failure) = self.check_keeps_budgets(&delivery.task).await {
+        let unread = |error| Some(Failure::new(codes::NOT_READY, Refusal::from(error).detail()));
+        if let Some(failure) =
+            budgets::check_worker(&self.cluster, &delivery.task).await.unwrap_or_else(unread)
+        {
             self.fail_undeliverable(id, delivery.token, failure);
             return None;
         }
@@ -129,7 +133,7 @@ impl Gateway {
 
     fn fail_attempt(&self, task: TaskId, token: Token, failure: Failure, retryable: bool) {
         let Ok(actors) = self.actors() else { return };
-        let proposer = actors.proposer.clone();
+        let proposer = actors.proposer.handle.clone();
         let command = Command::FailTask { task, token, failure, retryable, retry_after: None };
         tokio::spawn(async move { proposer.decide(command, || true).await });
     }

@@ -40,7 +40,7 @@ use crate::{
         reply::Answered,
         websocket::{self, Message, Upgrade, WebSocket},
     },
-    logs::store::LogIntake,
+    task_logs::LogIntake,
 };
 
 /// The maximum size of a frame from a component, in bytes.
@@ -112,7 +112,8 @@ async fn serve(
     let (answers, answered) = mpsc::channel(ANSWERS_MAX);
     let results = Results::new(gateway.clone(), caller.clone(), id, answers.clone());
     let reports = report_leadership(&gateway, answers.clone());
-    let mut reader = Reader { link, results, answers, logs: LogIntake::new(gateway.clone(), caller.clone()) };
+    let logs = LogIntake::new(gateway.cluster.clone(), gateway.secrets.clone(), gateway.logs.clone());
+    let mut reader = Reader { link, results, answers, logs };
     let read = async {
         for message in first {
             reader.take(message).await?;
@@ -282,7 +283,10 @@ impl Reader {
             ComponentMessage::Hello(_) => return Err(Broken),
             ComponentMessage::Complete(complete) => self.results.complete(complete, vars.as_deref()).await,
             ComponentMessage::Fail(fail) => self.results.fail(fail).await,
-            ComponentMessage::Log(log) => self.logs.take(log).await,
+            ComponentMessage::Log(log) => {
+                let Results { gateway, caller, .. } = &self.results;
+                self.logs.take(log, |task, token| gateway.attempt(caller, task, token).ok()).await;
+            }
             ComponentMessage::Heartbeat(beat) => {
                 held(&beat.attempts)?.iter().for_each(|attempt| self.link.attempt_heartbeat(attempt));
             }

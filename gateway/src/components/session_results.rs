@@ -22,8 +22,8 @@ const IN_FLIGHT_MAX: usize = 256;
 
 /// Proposes the results of one session.
 pub struct Results {
-    gateway: Arc<Gateway>,
-    caller: Caller,
+    pub(super) gateway: Arc<Gateway>,
+    pub(super) caller: Caller,
     component: ComponentId,
     answers: mpsc::Sender<NodeMessage>,
     permits: Arc<Semaphore>,
@@ -71,7 +71,7 @@ impl Results {
     /// Returns a durable message to its queue.
     pub async fn give_back(&self, nack: Nack) {
         let Nack { message_id, token, error, retry_after } = nack;
-        let why = redacted_failure(&self.gateway.redaction(None), &error);
+        let why = redacted_failure(&self.gateway.secrets.redaction(None), &error);
         let retry_after = retry_after.map(Duration::from_millis);
         let command =
             |message| MessageCommand::Return { message, token: Token(token), failure: why, retry_after };
@@ -87,7 +87,7 @@ impl Results {
         let command = self.gateway.attributed(&self.caller, Command::Message(command(message)));
         let (gateway, answers) = (self.gateway.clone(), self.answers.clone());
         tokio::spawn(async move {
-            let Ok(proposer) = gateway.actors().map(|actors| actors.proposer.clone()) else { return };
+            let Ok(proposer) = gateway.actors().map(|actors| actors.proposer.handle.clone()) else { return };
             let outcome = proposer.decide(command, || !answers.is_closed()).await;
             let Some(outcome) = outcome else { return };
             // If the cluster no longer knows the message, report success. The message may have been
@@ -150,10 +150,7 @@ impl Gateway {
             Ok(actors) => &actors.proposer,
             Err(_) => return retry(named, &Unavailable::ShuttingDown),
         };
-        let started = std::time::Instant::now();
-        let outcome = proposer.propose(command).await;
-        self.metrics.proposal(started.elapsed(), outcome.is_ok());
-        match outcome {
+        match proposer.propose(command).await {
             Ok(Outcome { result: Ok(_), .. }) => {
                 NodeMessage::Accepted(Accepted { task_id: named.task_id, token: named.token })
             }

@@ -6,12 +6,13 @@ use std::sync::Arc;
 use orc_api::{AuditQuery, EventPage};
 use orc_domain::Recorded;
 use orc_raft::{error::ReadError, store};
+use orc_services::events::{EventNames, view::envelope};
 use orc_workflow::pattern::Pattern;
 
 use crate::{
     Gateway,
     access::Need,
-    events::{feed::EventFilter, is_newest_first, names::EventNames, resume, type_patterns, view::envelope},
+    events::{feed::EventFilter, is_newest_first, resume, type_patterns},
     http::{
         call::Call,
         paging,

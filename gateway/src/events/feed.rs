@@ -8,16 +8,16 @@ use orc_actors::{Filter, SubscribeError, Subscription};
 use orc_api::{codes, headers};
 use orc_domain::{ComponentId, Event, Recorded, RunId, Unavailable};
 use orc_raft::store::{EventPage, EventsError};
+use orc_services::events::{
+    EventNames,
+    view::{component_of, envelope, kind},
+};
 use orc_workflow::pattern::Pattern;
 use tokio::time::{Instant, timeout};
 
 use crate::{
     Gateway,
-    events::{
-        audit::{self, AuditView},
-        names::EventNames,
-        view::{component_of, envelope, kind},
-    },
+    events::audit::{self, AuditView},
     http::{
         call::{Call, Consistency},
         problem::Refusal,
@@ -306,7 +306,7 @@ impl Feed {
         events: &[Arc<Recorded>],
     ) -> Result<(), StreamEnd> {
         let (mut text, mut count) = (String::new(), 0);
-        self.gateway.load_event_names(events, &mut self.names).await;
+        self.names.load(&self.gateway.cluster, events).await;
         for recorded in events.iter().filter(|recorded| self.wanted.sends(recorded)) {
             sse::event(&mut text, &envelope(recorded, &self.names));
             count += 1;

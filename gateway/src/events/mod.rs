@@ -1,24 +1,21 @@
 //! `/events`: reads events from any position, as pages or as a stream, and records events posted by clients.
 
-mod access_view;
 pub mod audit;
 pub mod feed;
-mod flow_view;
-pub mod names;
-pub mod view;
 
 use std::sync::Arc;
 
 use orc_api::{EventPage, EventPosted, EventsQuery, PostEvent, codes, headers};
 use orc_domain::{BadId, Command, Json, Recorded};
 use orc_raft::store::EventsError;
+use orc_services::events::{EventNames, view::envelope};
 use orc_workflow::pattern::{BadPattern, Pattern};
 use warp::http::StatusCode;
 
 use crate::{
     Gateway,
     access::Need,
-    events::{audit::AuditView, feed::EventFilter, names::EventNames, view::envelope},
+    events::{audit::AuditView, feed::EventFilter},
     http::{
         call::Call,
         paging,
@@ -60,7 +57,7 @@ pub async fn get(gateway: Arc<Gateway>, call: Call) -> Answered {
         return Err(Refusal::not_found(detail).hint("use a token with the role `admin`"));
     }
     let mut names = EventNames::default();
-    gateway.load_event_names(std::slice::from_ref(event), &mut names).await;
+    names.load(&gateway.cluster, std::slice::from_ref(event)).await;
     Ok(Reply::json(&envelope(event, &names)))
 }
 
@@ -89,7 +86,7 @@ async fn page(gateway: &Gateway, call: &Call, query: EventsQuery) -> Answered {
         true => gateway.newest_events(query.since, limit, &wanted).await?,
     };
     let mut names = EventNames::default();
-    gateway.load_event_names(&found, &mut names).await;
+    names.load(&gateway.cluster, &found).await;
     let items = paging::within_bytes(found.iter().map(|recorded| envelope(recorded, &names)), |event| {
         event.data.get().len()
     });

@@ -1,10 +1,7 @@
 //! Gives handlers access to the replicated state. Each read has the consistency that the caller requested,
 //! and each proposal names its caller and carries the idempotency key.
 
-use std::{
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::{sync::Arc, time::Duration};
 
 use orc_api::codes;
 use orc_domain::{Answer, Command, Idempotency, Outcome, Proposal, Rejection, Run, RunId, Task, TaskId};
@@ -96,10 +93,7 @@ impl Gateway {
         command: Command,
     ) -> Result<Outcome, Refusal> {
         let proposer = &self.actors()?.proposer;
-        let started = Instant::now();
-        let outcome = proposer.propose(Proposal { command, idempotency }).await;
-        self.metrics.proposal(started.elapsed(), outcome.is_ok());
-        Ok(outcome?)
+        Ok(proposer.propose(Proposal { command, idempotency }).await?)
     }
 
     /// Turns the outcome of a proposal into an answer or a refusal. If the command was accepted, the call is

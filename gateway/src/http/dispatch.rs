@@ -152,7 +152,7 @@ impl Gateway {
             }
         };
         let reply = answered.unwrap_or_else(|refusal| refused(refusal, path, request_id.to_string()));
-        self.metrics.http(label, &method, reply.status_code(), started.elapsed());
+        self.metrics.http(label, method.as_str(), reply.status_code(), started.elapsed());
         reply
     }
 

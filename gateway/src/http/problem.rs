@@ -4,8 +4,9 @@
 use std::time::Duration;
 
 use orc_api::{Problem, ProblemError, codes, headers};
-use orc_domain::{Limited, Rejection, Unavailable};
+use orc_domain::{Limited, Rejection, Unavailable, Unreadable};
 use orc_raft::error::{Chain, ReadError};
+use orc_services::CommandError;
 use warp::http::{HeaderName, HeaderValue};
 
 use crate::replica::CatalogError;
@@ -151,6 +152,15 @@ impl From<CatalogError> for Refusal {
     }
 }
 
+impl From<CommandError> for Refusal {
+    fn from(error: CommandError) -> Self {
+        match error {
+            CommandError::Unavailable(error) => error.into(),
+            CommandError::Rejected(error) => error.into(),
+        }
+    }
+}
+
 impl From<Unavailable> for Refusal {
     fn from(unavailable: Unavailable) -> Self {
         let detail = unavailable.to_string();
@@ -174,9 +184,15 @@ impl From<Unavailable> for Refusal {
 
 impl From<ReadError> for Refusal {
     fn from(error: ReadError) -> Self {
+        Unreadable::from(error).into()
+    }
+}
+
+impl From<Unreadable> for Refusal {
+    fn from(error: Unreadable) -> Self {
         match error {
-            ReadError::Stopped => Unavailable::ShuttingDown.into(),
-            ReadError::Disk(_) | ReadError::Corrupt(_) => {
+            Unreadable::Stopped => Unavailable::ShuttingDown.into(),
+            Unreadable::Failed(_) => {
                 tracing::error!(error = %Chain(&error), "a read failed");
                 Refusal::new(codes::INTERNAL, "this node cannot read its data").hint("ask another node")
             }

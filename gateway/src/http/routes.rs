@@ -19,7 +19,7 @@ use crate::{
     logs::{self, store as logs_take, stream as logs_stream},
     manual,
     runs::{self, approvals, batches, explain, family, repeat as repeats, start as runs_start, steps},
-    secrets::handlers as secrets,
+    secrets,
     state::{self, history as state_kept, snapshots, watch, write as state_write},
     tasks::{self, backlog as tasks_backlog, create as tasks_create, dead_letters as tasks_dead},
     workflows::{self, hooks, schedules, validate, versions as workflow_versions},

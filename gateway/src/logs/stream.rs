@@ -19,8 +19,8 @@ use crate::{
         sse,
         stream_buffer::{self, StreamWriter},
     },
-    logs::{Log, LogRequest},
-    task_logs::{Answer, Gathered, LineFilter, LogCursor, Request, ask, gather, merge_nodes},
+    logs::{LogRequest, Subject},
+    task_logs::{Answer, Gathered, LineFilter, Log, LogCursor, Request, ask, gather, merge_nodes},
 };
 
 const HEARTBEAT: Duration = Duration::from_secs(15);
@@ -63,7 +63,7 @@ fn refuse_pages(call: &Call) -> Result<(), Refusal> {
 }
 
 fn follow(gateway: Arc<Gateway>, call: &Call, request: LogRequest) -> Answered {
-    let LogRequest { log, mut wanted, mut cursor } = request;
+    let LogRequest { log, subject, mut wanted, mut cursor } = request;
     let is_event_source = sse::is_event_source(&call.headers);
     // The `Last-Event-ID` header overrides the cursor in the query, because a reconnecting client sends its
     // latest position in that header.
@@ -84,6 +84,7 @@ fn follow(gateway: Arc<Gateway>, call: &Call, request: LogRequest) -> Answered {
     let follower = Follower {
         gateway,
         log,
+        subject,
         wanted,
         cursor,
         pieces,
@@ -105,6 +106,7 @@ struct StreamEnd;
 struct Follower {
     gateway: Arc<Gateway>,
     log: Log,
+    subject: Subject,
     wanted: LineFilter,
     /// The position up to which each node's lines have been sent.
     cursor: LogCursor,
@@ -135,8 +137,8 @@ impl Follower {
         loop {
             // Subscribe to the end of the run or task before checking its status. Otherwise, an end right
             // after the check would be missed.
-            let end = self.gateway.waiters.listen(self.log.subject).ended();
-            let Ok(ended) = self.gateway.log_has_ended(&self.log).await else { return StreamEnd };
+            let end = self.gateway.waiters.listen(self.subject).ended();
+            let Ok(ended) = self.gateway.log_has_ended(self.subject).await else { return StreamEnd };
             if let Err(over) = self.catch_up(ended).await {
                 return over;
             }
@@ -221,7 +223,7 @@ impl Follower {
             return Ok(());
         }
         gathered.missing = missing;
-        if self.gateway.load_part_names(&mut self.log, &gathered).await.is_err() {
+        if self.log.load_part_names(&self.gateway.cluster, &gathered).await.is_err() {
             return Err(StreamEnd);
         }
         let report = self.log.show(&gathered, &self.cursor, ended);

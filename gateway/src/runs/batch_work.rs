@@ -247,7 +247,10 @@ impl Gateway {
         self.has_room().map_err(refused)?;
         let (create, definition) = self.plan_retry(run, true).await.map_err(refused)?;
         let stored = create.origin.workflow.as_ref().map(|stored| &stored.name);
-        self.refuse_without_secrets(&definition, stored).await.map_err(refused)?;
+        self.secrets
+            .require(&definition, stored)
+            .await
+            .map_err(|error| CommandError::Refused(error.detail))?;
         // The proposal may be repeated, so an idempotency key ensures that only one new run starts. The key
         // is derived from the caller's key, if there is one. This lets the caller safely repeat the batch on
         // another node.

@@ -1,6 +1,7 @@
 //! Converts a run's relations to their API form: its parent, the earlier run that it repeats, its handlers
 //! and its `foreach` items. Also describes what its steps are waiting for.
 
+use orc_actors::plan::reuse::last_round;
 use orc_api::{HandlerView, ItemCounts, ItemView, OriginView, ParentView, RoleView, StepStatus, StepView};
 use orc_domain::{
     Definition, Earlier, ForEachItem, Job, Parent, Repeat, Role, Run, StepIx, StepOutcome,
@@ -9,7 +10,7 @@ use orc_domain::{
 
 use crate::{
     render::{error, raw},
-    runs::{approval_view::ApprovalId, paths::last_round},
+    runs::approval_view::ApprovalId,
 };
 
 /// Returns the id of a step. If the definition has been deleted, the id is `step_<index>`.

@@ -2,10 +2,13 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use orc_actors::plan::{
+    files,
+    manual::{self, is_playable, lacks_workspace, was_undone},
+};
 use orc_api::{Raw, RunStarted, codes};
 use orc_domain::{
-    Answer, Command, CreateRun, Definition, Failure, Job, Manual, Rejection, Repeat, Run, RunId, Skip, Step,
-    StepDef, StepIx, StepStatus, Text,
+    Answer, Command, CreateRun, Definition, Manual, Rejection, Repeat, Run, RunId, StepIx, StepStatus, Text,
 };
 use orc_workflow::definition::suggest::did_you_mean;
 
@@ -18,7 +21,7 @@ use crate::{
         reply::{Answered, Reply},
     },
     render,
-    runs::{files, progress::Progress, relatives, repeat::again, reuse, start::created, within},
+    runs::{relatives, repeat::again, start::created, within},
 };
 
 /// `POST /runs/{id}/steps/{step}/play`
@@ -62,21 +65,6 @@ pub async fn play(gateway: Arc<Gateway>, call: Call) -> Answered {
     Ok(reply.rev(accepted.rev).replayed(accepted.replayed))
 }
 
-/// Whether a person can start this step, either in its live run or in a new one.
-pub fn is_playable(run: &Run, step: &Step) -> bool {
-    if !run.status.is_terminal() {
-        return step.is_offered();
-    }
-    step.extension.manual == Some(Manual::Offered) && run.parent.is_none() && !was_undone(run)
-}
-
-fn was_undone(run: &Run) -> bool {
-    run.handling
-        .iter()
-        .flat_map(|handling| &handling.started)
-        .any(|(job, _)| matches!(job, Job::Compensate(_)))
-}
-
 fn not_playable(run: &Run, step: StepIx, path: &str) -> Refusal {
     let (id, step) = (run.id, &run.steps[usize::from(step)]);
     let (why, hint) = match step.extension.manual {
@@ -111,36 +99,6 @@ fn conflict(detail: String) -> Refusal {
     Refusal::new(codes::INVALID_TRANSITION, detail)
 }
 
-/// Whether a manual step of an ended run needs a workspace that a new run cannot take over.
-pub fn lacks_workspace(gone: &files::Gone, run: &Run, definition: &Definition, step: StepIx) -> bool {
-    !gone.steps_to_repeat(definition, &results_around(run, &definition.steps, step)).is_empty()
-}
-
-/// A manual step does not turn an unsuccessful run into a success.
-fn failure_to_inherit(run: &Run) -> Option<Failure> {
-    run.inherited_failure().cloned().or_else(|| {
-        let Failure { code, message } = run.error.as_ref()?;
-        Some(Failure::new(code, format!("the earlier run {} did not complete: {message}", run.id)))
-    })
-}
-
-/// Keeps every result of an ended run, except for the manual step and the steps that waited for it.
-fn results_around(run: &Run, steps: &[StepDef], played: StepIx) -> Vec<(StepIx, Step)> {
-    let was_waiting = |place: &&StepIx| run.steps[usize::from(**place)].skip == Some(Skip::Manual);
-    let open = reuse::reached(vec![played], steps, |step, open| {
-        open.extend(step.followers.iter().filter(was_waiting))
-    });
-    let closed = |step: &Step| match step.status.is_terminal() {
-        true => step.clone(),
-        // A terminated run leaves pending steps behind.
-        false => Step { status: StepStatus::Skipped, skip: Some(Skip::Failure), ..step.clone() },
-    };
-    let others = (0..).zip(&run.steps).filter(|(place, _)| !open.contains(place));
-    let mut carried = others.map(|(place, step)| (place, closed(step))).collect();
-    reuse::mark_played(&mut carried, played);
-    carried
-}
-
 /// `POST /runs/{id}/vars`
 pub async fn set_vars(gateway: Arc<Gateway>, call: Call) -> Answered {
     let id = call.run_id()?;
@@ -166,16 +124,7 @@ impl Gateway {
         if lacks_workspace(&files::Gone::of(&self.cluster, run, definition).await?, run, definition, step) {
             return Err(self.explain_missing_workspace(run, step, path).await?);
         }
-        let mut progress =
-            Progress { carried: results_around(run, &definition.steps, step), kept: Vec::new() };
-        progress.fit()?;
-        let mut create = CreateRun { carried: progress.carried, dedupe: None, ..again(run, Repeat::Rerun) };
-        create.extension.flow = run.flow_for_retry();
-        create.extension.inbox = run.extension.inbox.clone();
-        if let Some(failure) = failure_to_inherit(run) {
-            create.extension.flow.get_or_insert_default().inherited_failure = Some(failure);
-        }
-        Ok(create)
+        Ok(manual::play(run, definition, step, again(run, Repeat::Rerun))?)
     }
 
     /// Refuses to reuse steps that another run has compensated, or may still compensate.

@@ -9,23 +9,19 @@ pub mod explain;
 pub mod explain_view;
 pub mod family;
 pub mod family_view;
-pub mod files;
 pub mod manual;
 pub mod paths;
 pub mod pipeline_view;
 pub mod placement_view;
-pub mod progress;
 pub mod relatives;
 pub mod repeat;
 pub mod report;
-pub mod reuse;
 pub mod start;
 mod step_task;
 pub mod steps;
 pub mod trace;
 pub mod view;
 pub mod wait_any;
-pub mod waiters;
 pub mod waiting_view;
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
@@ -35,6 +31,7 @@ use orc_api::{
     Page, Raw, Reason, RunCauseQuery, RunChanged, RunReport, RunSummary, RunsQuery, WaitQuery, codes,
 };
 use orc_domain::{Answer, Command, Definition, Json, Run, RunId, RunStatus, StepStatus, TaskId, Text, Work};
+use orc_services::events::waiters::Subject;
 use tokio::time::{Instant, timeout_at};
 
 use crate::{
@@ -47,7 +44,7 @@ use crate::{
         search::{Parameters, narrowed},
     },
     render,
-    runs::{view::summary, waiters::Subject, waiting_view::WaitContext},
+    runs::{view::summary, waiting_view::WaitContext},
     tasks::create::PAYLOAD_MAX,
     workflows::versions,
 };

@@ -2,33 +2,11 @@
 
 use std::sync::Arc;
 
-use orc_domain::{Definition, Run, RunId, StepDef, StepIx, StepKind};
+use orc_actors::plan::reuse::last_round;
+use orc_domain::{Definition, Run, RunId, StepDef, StepIx};
 use orc_workflow::definition::suggest::did_you_mean;
 
-use crate::{Gateway, http::problem::Refusal};
-
-/// The child run of the latest round or attempt of a block.
-pub fn last_round(run: &Run, step_index: StepIx) -> Option<RunId> {
-    let progress = run.steps.get(usize::from(step_index))?.block_progress()?;
-    let handlers = || run.handling.iter().flat_map(|handling| &handling.started);
-    // The child that executes the block's compensations is not a round.
-    progress
-        .children(step_index)
-        .map(|(child, _)| child)
-        .rfind(|child| handlers().all(|(_, handler)| handler != child))
-}
-
-/// Returns the block that the compiler nested in a step, such as the template of a `foreach` with `uses`. It
-/// has the id of that step, so paths leave it out.
-pub fn implied_block<'a>(definition: &'a Definition, step: &StepDef) -> Option<&'a StepDef> {
-    let body = match &step.kind {
-        StepKind::ForEach { block, .. } => *block,
-        StepKind::Block(block) if block.is_wrapper => block.body,
-        _ => return None,
-    };
-    let [inner] = definition.block(body) else { return None };
-    (inner.id == step.id && inner.as_block().is_some()).then_some(inner)
-}
+use crate::{Gateway, http::problem::Refusal, render::implied_block};
 
 impl Gateway {
     /// Follows a path from `run`. The step is `None` if the path ends with an item or a round, such as

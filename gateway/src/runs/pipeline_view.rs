@@ -1,16 +1,15 @@
 //! Converts the pipeline settings of a run's steps, and the steps inside its blocks, to their API form.
 
+use orc_actors::plan::manual::is_playable;
 use orc_api::{CountOf, PipelineView, RunReport, StepDetails, StepRateLimit, StepView};
-use orc_domain::{Definition, Json, Round, Step, StepDef, StepKind, StopAs, Task, TaskId};
+use orc_domain::{Definition, Json, Round, Step, StepDef, StepKind, Task, TaskId};
+use orc_workflow::definition::SETUP_FIELD;
 use serde_json::Value;
 
 use crate::{
-    render::raw,
-    runs::{manual::is_playable, view::RunDetails},
+    render::{raw, stop_result},
+    runs::view::RunDetails,
 };
-
-/// The field of a task's config that describes its files, caches and containers.
-pub const SETUP_FIELD: &str = "orc.setup";
 
 /// Describes the pipeline of a run. The caller adds the workspaces.
 pub fn of(shown: &RunDetails<'_>, definition: &Definition) -> PipelineView {
@@ -96,15 +95,6 @@ fn add_flow(details: &mut StepDetails, def: &StepDef, step: &Step, latest: Optio
     details.attempt =
         block.retry.as_ref().map(|retry| CountOf::new(attempt, retry.limit)).or(details.attempt.take());
     details.group = progress.group.as_ref().map(|group| group.name.to_string());
-}
-
-/// The keyword in workflow files.
-pub fn stop_result(ends_as: StopAs) -> &'static str {
-    match ends_as {
-        StopAs::Completed => "completed",
-        StopAs::Failed => "failed",
-        StopAs::Cancelled => "cancelled",
-    }
 }
 
 fn add_scheduling(details: &mut StepDetails, def: &StepDef, task: Option<&Task>) {

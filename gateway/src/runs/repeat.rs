@@ -1,14 +1,15 @@
 //! `POST /runs/{id}/retry` and `POST /runs/{id}/rerun` start a new run that reuses results of an ended run.
-//! The modules `reuse` and `progress` select these results.
+//! [`orc_actors::plan`] selects these results.
 
 use std::sync::Arc;
 
-use orc_api::{Raw, RerunRun, RetryRun, codes};
-use orc_domain::{
-    CreateRun, Definition, Earlier, Group, Json, Labels, Origin, Repeat, Rules, Run, RunId, RunStatus,
-    StartedBy, Step, StepDef,
+use orc_actors::plan::{
+    progress,
+    request::edit_inputs,
+    reuse::{Start, with_input},
 };
-use serde_json::Value;
+use orc_api::{RerunRun, RetryRun, codes};
+use orc_domain::{CreateRun, Definition, Earlier, Origin, Repeat, Run, RunId, RunStatus, StartedBy, StepDef};
 use uuid::Uuid;
 
 use crate::{
@@ -18,15 +19,8 @@ use crate::{
         problem::Refusal,
         reply::{Answered, Reply},
     },
-    runs::{
-        files::has_workspaces,
-        progress::Progress,
-        reuse::{Start, uncached_steps, with_input},
-        start::{created, group, resolve},
-        trace::leave_trace,
-    },
+    runs::{start::created, trace::leave_trace},
 };
-use orc_workflow::definition::{Compiled, TITLE_LABEL};
 
 /// `POST /runs/{id}/retry`
 pub async fn retry(gateway: Arc<Gateway>, call: Call) -> Answered {
@@ -78,13 +72,6 @@ pub fn again(run: &Run, how: Repeat) -> CreateRun {
     }
 }
 
-/// Computes the concurrency group for the new inputs. If the caller chose the group of the earlier run, the
-/// new run stays in that group.
-fn group_for_inputs(run: &Run, definition: &Definition, inputs: &Json) -> Result<Option<Group>, Refusal> {
-    let same = group(definition, &run.inputs, &run.origin).is_ok_and(|group| group == run.group);
-    if same { group(definition, inputs, &run.origin) } else { Ok(run.group.clone()) }
-}
-
 impl Gateway {
     /// Looks up a run that can be repeated. It must have ended and must not have a parent.
     async fn ended_root_run(&self, id: RunId) -> Result<(Arc<Run>, Arc<Definition>), Refusal> {
@@ -116,21 +103,8 @@ impl Gateway {
             return Err(refusal.hint(format!("to do it again: POST /api/v1/runs/{id}/rerun")));
         }
         let mut create = again(&run, Repeat::Retry);
-        if failed_only {
-            let start = Start::retry(&run, &definition.steps);
-            let progress = Progress::of(&self.cluster, &run, &definition, start).await?;
-            (create.carried, create.kept) = (progress.carried, progress.kept);
-            create.extension.flow = run.flow_for_retry();
-            create.extension.inbox = run.extension.inbox.clone();
-        }
-        if self.cluster.rules() >= Rules::V1 {
-            let open = uncached_steps(&run, &definition.steps, &create.carried);
-            create.carried.extend(open);
-        }
-        if failed_only && create.carried.is_empty() && has_workspaces(&definition) {
-            // A retry that carries no step counts as starting over, and would get empty workspaces.
-            create.carried.push((0, Step::pending()));
-        }
+        progress::retry(&self.cluster, self.cluster.rules(), &run, &definition, failed_only, &mut create)
+            .await?;
         Ok((create, definition))
     }
 
@@ -139,7 +113,7 @@ impl Gateway {
         let (run, definition) = self.ended_root_run(id).await?;
         let start = body.from_step.as_deref().map(|text| Start::at(text, &definition.steps)).transpose()?;
         let executed = match (&body.step_input, start.as_ref().and_then(|start| start.step)) {
-            (Some(input), Some(step_index)) => with_input(&definition, step_index, input)?,
+            (Some(input), Some(step_index)) => with_input(&definition, step_index, input.get())?,
             (Some(_), None) => {
                 let detail = "`stepInput` is for the step that `fromStep` names";
                 return Err(Refusal::invalid("/stepInput", detail));
@@ -148,61 +122,14 @@ impl Gateway {
         };
         let mut create = CreateRun { definition: executed.id, ..again(&run, Repeat::Rerun) };
         if let Some(edits) = &body.inputs {
-            create.inputs = self.edited_inputs(&run, &definition, edits)?;
-            create.labels = self.labels_with_title(&run, &definition, &create.inputs)?;
-            create.group = group_for_inputs(&run, &definition, &create.inputs)?;
+            let compiled =
+                self.catalog.definitions.stored(definition.source.as_str(), &self.cluster.config());
+            edit_inputs(&mut create, &*compiled.map_err(Refusal::definition)?, &definition, edits.get())?;
         }
         if let Some(start) = start {
-            self.refuse_missing_item(&run, &start).await?;
-            let progress = Progress::of(&self.cluster, &run, &definition, start).await?;
-            (create.carried, create.kept) = (progress.carried, progress.kept);
-            create.extension.flow = run.flow_for_retry();
+            progress::continue_at(&self.cluster, &run, &definition, start, &mut create).await?;
         }
         Ok((create, executed))
-    }
-
-    async fn refuse_missing_item(&self, run: &Arc<Run>, start: &Start) -> Result<(), Refusal> {
-        let (Some(step_index), Some(index)) = (start.step, start.item) else { return Ok(()) };
-        let total = self.cluster.run_with_items(run, step_index).await?.map_or(0, |(_, total)| total);
-        if index < total {
-            return Ok(());
-        }
-        Err(Refusal::invalid("/fromStep", format!("the step had {total} items: there is no item {index}")))
-    }
-
-    /// Applies `edits` to the inputs of the earlier run and validates the result.
-    fn edited_inputs(&self, run: &Run, definition: &Definition, edits: &Raw) -> Result<Json, Refusal> {
-        let object = |text: &str| match orc_workflow::json::parse(text) {
-            Ok(Value::Object(fields)) => Ok(fields),
-            Ok(_) | Err(_) => Err(Refusal::invalid("/inputs", "inputs must be an object")),
-        };
-        let mut inputs = object(run.inputs.as_str())?;
-        inputs.extend(object(edits.get())?);
-        resolve(&*self.compiled(definition)?, &Value::Object(inputs))
-    }
-
-    /// Copies the labels of the earlier run and recomputes the title from the new inputs. A title that the
-    /// caller chose is not changed.
-    fn labels_with_title(
-        &self,
-        run: &Run,
-        definition: &Definition,
-        inputs: &Json,
-    ) -> Result<Labels, Refusal> {
-        let (compiled, trigger) = (self.compiled(definition)?, run.origin.trigger.as_ref());
-        let mut labels = run.labels.clone();
-        leave_trace(&mut labels);
-        if labels.get(TITLE_LABEL) == compiled.title_of_run(&run.inputs, trigger).as_ref() {
-            labels.remove(TITLE_LABEL);
-            let title = compiled.title_of_run(inputs, trigger);
-            labels.extend(title.map(|title| (TITLE_LABEL.into(), title)));
-        }
-        Ok(labels)
-    }
-
-    fn compiled(&self, definition: &Definition) -> Result<Arc<Compiled>, Refusal> {
-        let compiled = self.catalog.definitions.stored(definition.source.as_str(), &self.cluster.config());
-        compiled.map_err(Refusal::definition)
     }
 
     async fn repeat(&self, call: &Call, wanted: Result<(CreateRun, Arc<Definition>), Refusal>) -> Answered {

@@ -3,13 +3,14 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use futures::{FutureExt, future::BoxFuture};
+use orc_actors::plan::{files, manual, reuse::last_round};
 use orc_api::{PipelineView, RunReport, RunView};
 use orc_domain::{Definition, Rules, Run, RunId, RunStatus, Step, StepIx};
 
 use crate::{
     Gateway,
     http::problem::Refusal,
-    runs::{files, manual, paths::last_round, pipeline_view, view::RunDetails, waiting_view::WaitContext},
+    runs::{pipeline_view, view::RunDetails, waiting_view::WaitContext},
 };
 
 /// Once an answer has this many inner steps, or this many bytes of their outputs, it leaves out further blocks.

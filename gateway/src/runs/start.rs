@@ -2,15 +2,14 @@
 
 use std::sync::Arc;
 
+use orc_actors::plan::{PlanError, request::RunRequest};
 use orc_api::{Raw, RunStarted, StartQuery, StartRun, codes, paths};
 use orc_domain::{
-    Answer, BadId, Command, CreateRun, Definition, Group, Idempotency, Json, Labels, Origin, Priority,
-    Rejection, RunId, ScheduleId, StartedBy, Text, WorkflowName, WorkflowRef,
+    Answer, BadId, Command, CreateRun, Definition, Idempotency, Json, Priority, Rejection, StartedBy, Text,
+    WorkflowName,
 };
-use orc_workflow::expression::group_of;
-use serde_json::{Value, json};
+use serde_json::Value;
 use tokio::time::Instant;
-use uuid::Uuid;
 use warp::http::header;
 
 use crate::{
@@ -18,13 +17,12 @@ use crate::{
     http::{
         access::{Accepted, unexpected},
         call::Call,
-        problem::Refusal,
+        problem::{Refusal, definition_errors},
         reply::{Answered, Reply},
     },
     render,
     runs::{trace::continue_trace, wait_time},
 };
-use orc_workflow::definition::{Compiled, DefinitionErrors};
 
 /// The maximum length of a `dedupe` value or a group name.
 const KEY_BYTES_MAX: usize = 256;
@@ -53,77 +51,33 @@ pub fn created(reply: Reply, started: &RunStarted) -> Reply {
     if started.deduplicated { reply.header(header::LOCATION, &location) } else { reply.created(&location) }
 }
 
-/// The parameters of a new run.
-#[derive(Default)]
-pub struct RunRequest {
-    /// The inputs as the caller sent them, not yet validated and without defaults.
-    pub inputs: serde_json::Value,
-    /// These labels are added to the labels of the workflow.
-    pub labels: Labels,
-    /// Overrides the priority of the workflow.
-    pub priority: Option<Priority>,
-    /// The stored workflow and its version.
-    pub workflow: Option<(WorkflowName, u64)>,
-    pub by: StartedBy,
-    /// The event, webhook or other cause of the run. Expressions read it as `trigger`.
-    pub trigger: Option<Json>,
-    /// The deduplication key. If a live run of the same definition has this key, that run is returned and no
-    /// new run starts.
-    pub dedupe: Option<Text>,
-    /// Overrides the name of the concurrency group that the workflow defines.
-    pub group: Option<Text>,
-}
-
-impl RunRequest {
-    fn of(body: &StartRun) -> Result<RunRequest, Refusal> {
-        let inputs = match &body.inputs {
-            Some(raw) => orc_workflow::json::parse(raw.get())
-                .map_err(|error| Refusal::bad_request(error.to_string()))?,
-            None => serde_json::Value::Null,
-        };
-        let by = match body.started_by.as_deref() {
-            None | Some("api") => StartedBy::Api,
-            Some("cli") => StartedBy::Cli,
-            Some(other) => {
-                let detail = format!("`startedBy` must be `api` or `cli`, not `{other}`");
-                return Err(Refusal::invalid("/startedBy", detail));
-            }
-        };
-        if body.version.is_some() && body.workflow.is_none() {
-            return Err(Refusal::invalid("/version", "`version` goes with `workflow`"));
+fn run_request(body: &StartRun) -> Result<RunRequest, Refusal> {
+    let inputs = match &body.inputs {
+        Some(raw) => {
+            orc_workflow::json::parse(raw.get()).map_err(|error| Refusal::bad_request(error.to_string()))?
         }
-        let text = |text: &String| Text::from(text.as_str());
-        let labels = body.labels.iter().map(|(name, value)| (text(name), text(value))).collect();
-        let level = body.priority.map(|priority| u64::from(priority.level()));
-        let priority = level.and_then(Priority::from_level);
-        let dedupe = body.dedupe.as_deref().map(|text| checked_key("dedupe", text)).transpose()?;
-        let group =
-            body.concurrency_key.as_deref().map(|name| checked_key("concurrencyKey", name)).transpose()?;
-        let trigger = body.trigger.as_ref().map(manual_trigger).transpose()?;
-        Ok(RunRequest { inputs, labels, priority, by, dedupe, group, trigger, ..RunRequest::default() })
+        None => serde_json::Value::Null,
+    };
+    let by = match body.started_by.as_deref() {
+        None | Some("api") => StartedBy::Api,
+        Some("cli") => StartedBy::Cli,
+        Some(other) => {
+            let detail = format!("`startedBy` must be `api` or `cli`, not `{other}`");
+            return Err(Refusal::invalid("/startedBy", detail));
+        }
+    };
+    if body.version.is_some() && body.workflow.is_none() {
+        return Err(Refusal::invalid("/version", "`version` goes with `workflow`"));
     }
-
-    /// Builds the command: validates inputs and fills in defaults, labels, title and group.
-    pub fn create(self, compiled: &Compiled, definition: &Definition) -> Result<CreateRun, Refusal> {
-        let inputs = resolve(compiled, &self.inputs)?;
-        let mut labels = compiled.labels_of_run(&inputs, self.trigger.as_ref());
-        labels.extend(self.labels);
-        let workflow = self.workflow.map(|(name, version)| WorkflowRef { name, version });
-        let origin = Origin { by: self.by, workflow, trigger: self.trigger };
-        let group = match self.group {
-            Some(name) => Some(named_group(definition, name)?),
-            None => group(definition, &inputs, &origin)?,
-        };
-        Ok(CreateRun {
-            inputs,
-            labels,
-            priority: self.priority.unwrap_or(definition.priority),
-            origin,
-            group,
-            dedupe: self.dedupe,
-            ..CreateRun::new(RunId(Uuid::now_v7()), definition.id)
-        })
-    }
+    let text = |text: &String| Text::from(text.as_str());
+    let labels = body.labels.iter().map(|(name, value)| (text(name), text(value))).collect();
+    let level = body.priority.map(|priority| u64::from(priority.level()));
+    let priority = level.and_then(Priority::from_level);
+    let dedupe = body.dedupe.as_deref().map(|text| checked_key("dedupe", text)).transpose()?;
+    let group =
+        body.concurrency_key.as_deref().map(|name| checked_key("concurrencyKey", name)).transpose()?;
+    let trigger = body.trigger.as_ref().map(manual_trigger).transpose()?;
+    Ok(RunRequest { inputs, labels, priority, by, dedupe, group, trigger, ..RunRequest::default() })
 }
 
 /// Parses the `trigger` object that a caller sent, and sets its type to `manual`.
@@ -138,34 +92,6 @@ fn manual_trigger(given: &Raw) -> Result<Json, Refusal> {
     Ok(Json::from(Value::Object(trigger).to_string()))
 }
 
-/// The concurrency group that the definition assigns to a run.
-pub fn group(definition: &Definition, inputs: &Json, origin: &Origin) -> Result<Option<Group>, Refusal> {
-    let trigger = origin.trigger.as_ref().and_then(|trigger| serde_json::from_str(trigger.as_str()).ok());
-    group_of(definition, inputs, &trigger.unwrap_or(Value::Null))
-        .map_err(|error| Refusal::invalid("/inputs", format!("the concurrency group: {error}")))
-}
-
-/// Computes the concurrency group for the runs of a schedule. The group expression can read the schedule's id
-/// but not the scheduled time, so all runs share one group.
-pub fn schedule_group(
-    definition: &Definition,
-    schedule: &ScheduleId,
-    inputs: &Json,
-) -> Result<Option<Group>, Refusal> {
-    let trigger = Some(Json::from(json!({"type": "cron", "schedule": schedule.as_str()}).to_string()));
-    group(definition, inputs, &Origin { trigger, ..Origin::default() })
-}
-
-/// Builds a concurrency group from the name that the caller chose and the workflow's limit.
-fn named_group(definition: &Definition, name: Text) -> Result<Group, Refusal> {
-    let Some(concurrency) = &definition.concurrency else {
-        let refusal = Refusal::invalid("/concurrencyKey", "the workflow has no `concurrency`, so no groups");
-        return Err(refusal.hint("say how many runs may be active together: `concurrency: { limit: 1 }`"));
-    };
-    let (limit, on_conflict) = (concurrency.limit, concurrency.on_conflict);
-    Ok(Group { name, limit, on_conflict })
-}
-
 fn checked_key(name: &str, text: &str) -> Result<Text, Refusal> {
     match text.len() {
         1..=KEY_BYTES_MAX => Ok(Text::from(text)),
@@ -173,24 +99,33 @@ fn checked_key(name: &str, text: &str) -> Result<Text, Refusal> {
     }
 }
 
-/// Validates the inputs of a run and adds defaults.
-pub fn resolve(compiled: &Compiled, given: &Value) -> Result<Json, Refusal> {
-    let inputs = compiled.inputs.resolve(given).map_err(|errors| refuse_inputs(errors.under("/inputs")))?;
-    if inputs.as_str().len() > crate::tasks::create::PAYLOAD_MAX {
-        let detail = format!("the inputs are longer than {} bytes", crate::tasks::create::PAYLOAD_MAX);
-        return Err(Refusal::new(codes::PAYLOAD_TOO_LARGE, detail));
+impl From<PlanError> for Refusal {
+    fn from(error: PlanError) -> Self {
+        let detail = error.to_string();
+        match error {
+            PlanError::Invalid { pointer, .. } => Refusal::invalid(pointer, detail),
+            PlanError::Malformed(_) => Refusal::bad_request(detail),
+            PlanError::Inputs(errors) => {
+                Refusal::new(codes::VALIDATION_FAILED, detail).errors(definition_errors(errors))
+            }
+            PlanError::InputsTooLarge => Refusal::new(codes::PAYLOAD_TOO_LARGE, detail),
+            PlanError::ResultsTooLarge => Refusal::new(codes::PAYLOAD_TOO_LARGE, detail)
+                .hint("repeat more steps: `failedOnly: false`, or an earlier `fromStep`"),
+            PlanError::NoGroups => Refusal::invalid("/concurrencyKey", detail)
+                .hint("say how many runs may be active together: `concurrency: { limit: 1 }`"),
+            PlanError::NoTask(_) => {
+                Refusal::invalid("/stepInput", detail).hint("change its `inputs` instead")
+            }
+            PlanError::DebounceKey(_) => Refusal::new(codes::VALIDATION_FAILED, detail)
+                .hint("change the key, or exclude such events with the trigger's `filter`"),
+            PlanError::Read(error) => error.into(),
+        }
     }
-    Ok(inputs)
-}
-
-fn refuse_inputs(errors: DefinitionErrors) -> Refusal {
-    let detail = errors.to_string();
-    Refusal::new(codes::VALIDATION_FAILED, detail).errors(crate::http::problem::definition_errors(errors))
 }
 
 impl Gateway {
     async fn plan_run(&self, call: &Call, body: &StartRun) -> Result<(CreateRun, Arc<Definition>), Refusal> {
-        let mut wanted = RunRequest::of(body)?;
+        let mut wanted = run_request(body)?;
         let (compiled, definition) = match (&body.definition, &body.workflow) {
             (Some(definition), None) => {
                 let compiled = self.definition(&call.body, definition)?;
@@ -230,8 +165,8 @@ impl Gateway {
             Ok((mut create, definition)) => {
                 continue_trace(call, &mut create.labels);
                 let stored = create.origin.workflow.as_ref().map(|stored| &stored.name);
-                let may_start = self.refuse_without_secrets(&definition, stored).await;
-                may_start.map(|()| (create, definition))
+                let may_start = self.secrets.require(&definition, stored).await;
+                may_start.map(|()| (create, definition)).map_err(Refusal::from)
             }
             Err(refusal) => Err(refusal),
         };

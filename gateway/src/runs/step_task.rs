@@ -3,16 +3,13 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use orc_actors::plan::reuse::last_round;
 use orc_api::{Raw, StepTask};
 use orc_domain::{Definition, Event, Json, Recorded, Run, StepCache, StepIx, StepKind, TaskId, Timestamp};
 use orc_raft::store::EventsError;
+use orc_workflow::definition::SETUP_FIELD;
 
-use crate::{
-    Gateway,
-    http::problem::Refusal,
-    render::raw,
-    runs::{paths::last_round, pipeline_view::SETUP_FIELD},
-};
+use crate::{Gateway, http::problem::Refusal, render::raw};
 
 /// The maximum number of wrappers and earlier runs through which a step is followed.
 const HOPS_MAX: usize = 100;

@@ -4,6 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use orc_api::{ReadyIds, WAIT_IDS_MAX, WaitForAny, WaitQuery};
 use orc_raft::store::Events;
+use orc_services::events::waiters::Subject;
 use tokio::{
     sync::broadcast,
     time::{Instant, sleep_until},
@@ -16,7 +17,7 @@ use crate::{
         problem::Refusal,
         reply::{Answered, Reply},
     },
-    runs::{wait_time, waiters::Subject},
+    runs::wait_time,
 };
 
 pub async fn wait(gateway: Arc<Gateway>, call: Call) -> Answered {

@@ -61,6 +61,11 @@ impl PublicUrl {
     }
 }
 
+/// Whether a text is an `http://` or `https://` URL.
+pub fn is_http_url(text: &str) -> bool {
+    text.parse::<warp::http::Uri>().is_ok_and(|url| matches!(url.scheme_str(), Some("http" | "https")))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

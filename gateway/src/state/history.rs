@@ -252,7 +252,7 @@ fn line(piece: &mut BytesMut, row: &KeyRecord) {
 
 impl Gateway {
     async fn stored_version(&self, key: &StateKey, number: u64) -> Result<Arc<VersionRecord>, Refusal> {
-        let found = self.cluster.version(key.clone(), number).await?;
+        let found = self.cluster.find_version(key.clone(), number).await?;
         found.ok_or_else(|| {
             Refusal::not_found(format!("{key} has no version {number}, or it is no longer kept"))
                 .hint(format!("GET /api/v1/state/keys/{key}/versions lists those that are"))

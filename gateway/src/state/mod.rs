@@ -84,7 +84,7 @@ pub async fn version(gateway: Arc<Gateway>, call: Call) -> Answered {
     let text = call.param("version")?;
     let number = text.parse().map_err(|_| Refusal::bad_request(format!("`{text}` is not a version")))?;
     gateway.await_consistency(&call).await?;
-    let found = gateway.cluster.version(key.clone(), number).await?;
+    let found = gateway.cluster.find_version(key.clone(), number).await?;
     let record = found.ok_or_else(|| {
         Refusal::not_found(format!("{key} has no version {number}, or it is no longer kept"))
             .hint(format!("GET /api/v1/state/keys/{key}/versions lists those that are"))

@@ -36,7 +36,7 @@ pub async fn list(gateway: Arc<Gateway>, call: Call) -> Answered {
     let cursor = paging::cursor::<TaskId>(query.cursor.as_deref())?;
     gateway.await_consistency(&call).await?;
     let is_selected = |action: &str| query.action.as_ref().is_none_or(|wanted| wanted == action);
-    let mut dead = gateway.cluster.list_dead(|dead| is_selected(&dead.action), cursor, limit + 1);
+    let mut dead = gateway.cluster.list_dead(cursor, limit + 1, |dead| is_selected(&dead.action));
     let next = (dead.len() > limit).then(|| dead[limit - 1].task);
     dead.truncate(limit);
     let mut views: Vec<TaskView> = Vec::new();

@@ -4,7 +4,6 @@ pub mod backlog;
 pub mod batch;
 pub mod create;
 pub mod dead_letters;
-pub mod events;
 pub mod limits;
 pub mod view;
 pub mod workspaces;
@@ -13,6 +12,7 @@ use std::sync::Arc;
 
 use orc_api::{TaskChanged, TaskComponentQuery, TaskView, TasksQuery, WaitQuery};
 use orc_domain::{Answer, BlockIx, Command, Definition, StepIx, Task, TaskId};
+use orc_services::events::waiters::Subject;
 use tokio::time::{Instant, timeout_at};
 
 use crate::{
@@ -25,7 +25,7 @@ use crate::{
         search::Parameters,
     },
     render,
-    runs::{reason, wait_time, waiters::Subject},
+    runs::{reason, wait_time},
     tasks::view::view,
 };
 
@@ -108,7 +108,7 @@ impl Gateway {
         })
     }
 
-    pub(crate) async fn show_task(&self, task: &Task) -> Result<TaskView, Refusal> {
+    pub async fn show_task(&self, task: &Task) -> Result<TaskView, Refusal> {
         let wait_context = if task.status.is_terminal() { None } else { Some(self.wait_context().await?) };
         let mut view = view(task, wait_context.as_ref(), true);
         view.step_id = self.step_name(task.id);

@@ -7,8 +7,10 @@ mod signature;
 
 use std::{sync::Arc, time::UNIX_EPOCH};
 
+use orc_actors::plan::{debounce, request::RunRequest};
 use orc_api::{self, HookAnswered, HookNotStarted, RunCauseQuery, RunsQuery, codes, paths};
 use orc_domain::{Answer, Command, Idempotency, Json, RunId, StartedBy, WorkflowName};
+use orc_services::secrets::Absence;
 use orc_workflow::{
     definition::triggers::WebhookTrigger,
     expression::{self, ExpressionError},
@@ -25,9 +27,7 @@ use crate::{
         reply::{Answered, Reply},
         search::Parameters,
     },
-    runs::{start::RunRequest, trace::continue_trace},
-    secrets::Absence,
-    triggers::debounce,
+    runs::trace::continue_trace,
 };
 use delivery::Delivery;
 use payload::Payload;
@@ -82,7 +82,7 @@ pub async fn receive(gateway: Arc<Gateway>, call: Call) -> Answered {
                 .hint("check the types that the filter expects; a large body lacks its largest fields"));
         }
     }
-    gateway.refuse_without_secrets(&stored.definition, Some(&name)).await?;
+    gateway.secrets.require(&stored.definition, Some(&name)).await?;
     let wanted = RunRequest {
         workflow: Some((name.clone(), stored.version)),
         by: StartedBy::Webhook(hook.id.as_str().into()),

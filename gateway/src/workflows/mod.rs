@@ -11,6 +11,7 @@ pub mod view;
 
 use std::sync::Arc;
 
+use orc_actors::plan::request::schedule_group;
 use orc_api::{WorkflowApplied, WorkflowView, WorkflowsQuery, codes, headers, paths};
 use orc_domain::{
     Answer, ApplyWorkflow, Command, Expect, Group, Json, Rules, ScheduleId, Workflow, WorkflowName,
@@ -28,7 +29,6 @@ use crate::{
     },
     render::raw,
     replica::Stored,
-    runs::start::schedule_group,
     workflows::view as render,
 };
 use orc_workflow::definition::{Compiled, Storable};
@@ -69,7 +69,8 @@ pub async fn get(gateway: Arc<Gateway>, call: Call) -> Answered {
     let mut view = render::view(&workflow, Some(&stored.definition));
     view.hooks = render::hooks(name.as_str(), &stored.compiled.triggers);
     view.definition = Some(raw(&stored.definition.source));
-    let view = gateway.with_debounced(name, view).await?;
+    let held = gateway.cluster.reader().inspect(move |state| state.debounced_runs(&name)).await?;
+    let view = render::report(view, held);
     Ok(Reply::json(&view).header(header::ETAG, &headers::entity_tag(workflow.version)))
 }
 
@@ -128,8 +129,9 @@ impl Gateway {
             // to be still unused, so that such a workflow is not overwritten.
             let expect = if !is_named && is_new && given == Expect::Any { Expect::Absent } else { given };
             warnings.clone_from(&compiled.warnings);
-            warnings
-                .extend(self.lacking(&compiled.secrets, Some(&name)).await.iter().map(ToString::to_string));
+            warnings.extend(
+                self.secrets.lacking(&compiled.secrets, Some(&name)).await.iter().map(ToString::to_string),
+            );
             let others = self.others(&name, &compiled, &mut warnings);
             let (definition, schedules) = (compiled.definition.clone(), schedules.clone());
             let apply = Box::new(ApplyWorkflow { name: name.clone(), definition, expect, schedules, others });
@@ -184,7 +186,7 @@ impl Gateway {
             let resolved = compiled.inputs.resolve(&given).map_err(|errors| errors.to_string());
             let resolved = resolved.and_then(|inputs| {
                 let group = schedule_group(&compiled.definition, &spec.id, &inputs);
-                Ok((spec.id.clone(), inputs, group.map_err(|refusal| refusal.detail().to_owned())?))
+                Ok((spec.id.clone(), inputs, group.map_err(|error| error.to_string())?))
             });
             match resolved {
                 Ok(other) => others.push(other),

@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use orc_actors::plan::request::{resolve, schedule_group};
 use orc_api::{NextInstants, NextQuery, Reason, RunStarted, SchedulesQuery, SetSchedule, headers, paths};
 use orc_domain::{
     Answer, BadId, Command, Expect, Json, RunId, Schedule, ScheduleId, ScheduleSpec, Timestamp, WorkflowName,
@@ -21,7 +22,7 @@ use crate::{
         reply::{Answered, Reply},
     },
     render,
-    runs::start::{created, resolve, schedule_group},
+    runs::start::created,
     workflows::schedule_view::view,
 };
 use orc_workflow::definition::triggers::{CATCH_UP, overlap_of};
@@ -149,9 +150,8 @@ impl Gateway {
             self.cluster.schedule(schedule).and_then(|row| self.cluster.workflow(&row.spec.workflow));
         let definition = workflow.as_ref().and_then(|workflow| self.cluster.definition(&workflow.definition));
         let Some(definition) = definition else { return Ok(()) };
-        match self.refuse_without_secrets(&definition, workflow.as_ref().map(|workflow| &workflow.name)).await
-        {
-            Err(refusal) if !self.was_answered(call).await? => Err(refusal),
+        match self.secrets.require(&definition, workflow.as_ref().map(|workflow| &workflow.name)).await {
+            Err(error) if !self.was_answered(call).await? => Err(error.into()),
             Ok(()) | Err(_) => Ok(()),
         }
     }

@@ -36,7 +36,7 @@ pub async fn validate(gateway: Arc<Gateway>, call: Call) -> Answered {
             return Ok(Reply::json(&report));
         }
     };
-    let lacking = gateway.lacking(&compiled.secrets, stored.as_ref()).await;
+    let lacking = gateway.secrets.lacking(&compiled.secrets, stored.as_ref()).await;
     let upgrade = gateway.missing_rules(&compiled.definition);
     report.valid = true;
     report.warnings.extend(compiled.warnings.iter().cloned().chain(lacking.iter().map(ToString::to_string)));

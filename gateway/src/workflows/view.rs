@@ -1,7 +1,12 @@
 //! Stored workflows as the API shows them.
 
-use orc_api::{WorkflowGraph, WorkflowStep, WorkflowVersionView, WorkflowView, paths};
-use orc_domain::{Definition, Workflow, WorkflowName, WorkflowVersion};
+use std::sync::Arc;
+
+use orc_api::{
+    DebouncedRunView, DebouncedRuns, WorkflowGraph, WorkflowReport, WorkflowStep, WorkflowVersionView,
+    WorkflowView, paths,
+};
+use orc_domain::{DebouncedRun, Definition, Workflow, WorkflowName, WorkflowVersion};
 
 use crate::render::{raw, time};
 use orc_workflow::definition::{
@@ -66,4 +71,15 @@ pub fn step(outline: StepOutline<'_>) -> WorkflowStep {
         each: outline.each.into_iter().map(step).collect(),
         compensate: outline.compensate.into_iter().map(step).collect(),
     }
+}
+
+/// Adds the runs that `debounce` holds back to the view of a workflow.
+pub fn report(workflow: WorkflowView, mut held: Vec<Arc<DebouncedRun>>) -> WorkflowReport {
+    held.sort_by_key(|held| held.due_at);
+    let mut runs = DebouncedRuns::default();
+    runs.debounced.extend(held.iter().map(|held| {
+        let (trigger, key) = (held.last.trigger.to_string(), held.last.key.to_string());
+        DebouncedRunView::new(trigger, key, held.count, time(held.due_at))
+    }));
+    WorkflowReport::new(workflow, runs)
 }

@@ -3,11 +3,11 @@
 
 use std::{collections::BTreeMap, fmt};
 
+use orc_services::settings::CLUSTER_SETTINGS;
 use serde_json::Value;
 
 use super::ConfigErrors;
 use orc_cli::logging::LogFormat;
-use orc_gateway::settings::CLUSTER_SETTINGS;
 use orc_workflow::definition::suggest::did_you_mean;
 
 /// Names of the server settings, as in the configuration file. Command-line flags have the same names with

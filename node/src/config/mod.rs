@@ -16,7 +16,7 @@ mod template;
 pub use access::{AccessConfig, CertificateFiles, HttpTls, Invitation};
 pub use layer::{Layer, Layers};
 pub(crate) use masking::without_credentials;
-pub use orc_gateway::settings::{ConfigErrors, Secrets};
+pub use orc_services::settings::{ConfigErrors, Secrets};
 pub use preset::Preset;
 pub use server::{Limits, ServerConfig, Start};
 pub(crate) use template::commented_file;

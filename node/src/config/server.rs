@@ -13,12 +13,13 @@ use uuid::Uuid;
 
 use super::{AccessConfig, ConfigErrors, Layers, Preset, reader::Reader, storage::SnapshotPolicy};
 use orc_cli::logging::LogFormat;
-use orc_gateway::artifacts::{ArtifactSettings, BucketAddress};
-use orc_gateway::health::{DiskLimits, default_memory_max};
-use orc_gateway::settings::{
-    Browsers, Network, PublicUrl, canonical_origin, host_name, merge_cluster_config,
+use orc_gateway::settings::{Browsers, Network, PublicUrl, canonical_origin, host_name};
+use orc_services::health::{DiskLimits, default_memory_max};
+use orc_services::task_logs::LogLimits;
+use orc_services::{
+    artifacts::{ArtifactSettings, BucketAddress},
+    settings::merge_cluster_config,
 };
-use orc_gateway::task_logs::LogLimits;
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct ServerConfig {
@@ -419,7 +420,7 @@ impl Reader<'_> {
     fn artifacts(&mut self) -> ArtifactSettings {
         let default = ArtifactSettings::default();
         let endpoint = self.text("artifacts.endpoint");
-        if let Some(text) = endpoint.as_ref().filter(|text| !BucketAddress::is_endpoint(text)) {
+        if let Some(text) = endpoint.as_ref().filter(|text| !orc_gateway::settings::is_http_url(text)) {
             self.errors
                 .push(format!("artifacts.endpoint: `{text}` is not a URL such as https://s3.example.com"));
         }
@@ -761,7 +762,7 @@ mod tests {
         let tables = KEYS.iter().filter(|key| key.contains('.')).filter_map(|key| key.split('.').next());
         let tables: Vec<&str> = tables.collect();
         let own = KEYS.iter().filter(|key| !tables.contains(*key)).map(|key| (*key).to_owned());
-        let of_cluster = orc_gateway::settings::CLUSTER_SETTINGS.iter().map(|setting| setting.path());
+        let of_cluster = orc_services::settings::CLUSTER_SETTINGS.iter().map(|setting| setting.path());
         let missing: Vec<String> =
             own.chain(of_cluster).filter(|key| !page.contains(&format!("`{key}`"))).collect();
         assert_eq!(missing, [""; 0], "docs/reference/settings.md");

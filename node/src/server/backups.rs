@@ -8,10 +8,10 @@ use std::{
 
 use orc_domain::NodeId;
 use orc_raft::{backup, replica::Replica};
+use orc_services::replica::Cluster;
 use tokio::{fs, sync::watch, time::sleep};
 
-use orc_gateway::health::DiskSpace;
-use orc_gateway::replica::Cluster;
+use orc_services::health::DiskSpace;
 
 /// How often to check whether a backup is due.
 const INTERVAL: Duration = Duration::from_secs(1);

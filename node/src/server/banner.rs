@@ -8,8 +8,8 @@ use std::{
 use orc_api::Timestamp;
 use orc_cli::logging::LogFormat;
 use orc_domain::AccessMode;
-use orc_gateway::replica::Cluster;
 use orc_raft::replica::Replica;
+use orc_services::replica::Cluster;
 use serde_json::json;
 use tracing::{info, warn};
 

@@ -8,11 +8,11 @@ use orc_domain::{
     AccessCommand, AccessMode, Command, Idempotency, IdempotencyKey, Proposal, Rules, Unavailable,
 };
 use orc_raft::store::{create_folder, replace_file, sync_folder};
+use orc_services::replica::Cluster;
 use tokio::time::sleep;
 
 use super::{ServerError, with_file};
 use crate::config::{ServerConfig, Start};
-use orc_gateway::replica::Cluster;
 
 /// A fixed idempotency key ensures that the initial configuration is applied only once, even if the node
 /// restarts.

@@ -9,12 +9,12 @@ use std::{
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
-use orc_gateway::{
+use orc_gateway::listen::Encryption;
+use orc_runtime::tls::{Acceptor, HttpCertificate, Trust};
+use orc_services::{
     health::{Check, checks},
-    listen::Encryption,
     metrics::Metrics,
 };
-use orc_runtime::tls::{Acceptor, HttpCertificate, Trust};
 use tokio::{
     sync::watch,
     time::{sleep, timeout},

@@ -5,8 +5,8 @@ use std::{net::SocketAddr, path::PathBuf};
 use orc_domain::Rejection;
 use orc_raft::replica::{Exclusion, StartFailure};
 
-use orc_gateway::health::DiskSpace;
 use orc_runtime::tls::{CertificateError, KeyError};
+use orc_services::health::DiskSpace;
 
 #[derive(Debug, thiserror::Error)]
 pub enum ServerError {

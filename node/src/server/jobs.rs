@@ -1,48 +1,44 @@
-//! Starts the jobs that work on the gateway and the replicated state.
+//! Starts the jobs of the services and the node.
 
 use std::{path::Path, sync::Arc};
 
-use orc_actors::ProposerHandle;
-use orc_gateway::{Gateway, access, artifacts, follow_events, follow_triggers, health::DiskSpace, secrets};
 use orc_runtime::jobs::Jobs;
+use orc_services::{Proposer, Services, artifacts, events::waiters, health::DiskSpace, secrets};
 use tokio::sync::watch;
 
-use super::{Certificates, backups, retention, snapshots};
+use super::{Certificates, backups};
 
 /// Starts the jobs that must run before the first request.
-pub(super) fn start_before_http(
-    jobs: &Jobs,
-    gateway: &Arc<Gateway>,
-    certificates: Option<Arc<Certificates>>,
-) {
-    jobs.spawn("access", gateway.clone(), access::supervise);
-    jobs.spawn("secrets", gateway.clone(), secrets::follow);
-    jobs.spawn("artifacts", gateway.clone(), artifacts::run);
-    jobs.spawn("waits", gateway.clone(), |gateway| follow_events(gateway.clone(), gateway.cluster.events()));
-    jobs.spawn("leaderMetrics", gateway.clone(), |gateway| {
-        gateway.metrics.clone().follow_leadership(gateway.cluster.replica().leadership())
+pub(super) fn start_before_http(jobs: &Jobs, services: &Services, certificates: Option<Arc<Certificates>>) {
+    jobs.spawn("secrets", services.secrets.clone(), secrets::follow);
+    jobs.spawn("artifacts", services.artifacts.clone(), artifacts::run);
+    jobs.spawn("waits", services.clone(), |services| {
+        waiters::follow(services.waiters, services.cluster.events())
     });
-    jobs.spawn("eventMetrics", gateway.clone(), |gateway| {
-        gateway.metrics.clone().follow_events(gateway.cluster.clone(), gateway.cluster.events())
+    jobs.spawn("leaderMetrics", services.clone(), |services| {
+        services.metrics.clone().follow_leadership(services.cluster.replica().leadership())
+    });
+    jobs.spawn("eventMetrics", services.clone(), |services| {
+        services.metrics.clone().follow_events(services.cluster.clone(), services.cluster.events())
     });
     if let Some(certificates) = certificates {
-        let metrics = gateway.metrics.clone();
+        let metrics = services.metrics.clone();
         jobs.spawn("certificates", certificates, move |certificates| certificates.run(metrics.clone()));
     }
 }
 
 pub(super) fn start_after_actors(
     jobs: &Jobs,
-    gateway: &Arc<Gateway>,
-    proposer: &ProposerHandle,
+    services: &Services,
+    proposer: &Proposer,
     data_dir: &Path,
     room: watch::Receiver<DiskSpace>,
 ) {
-    let (context, folder) = ((gateway.cluster.clone(), proposer.clone()), backups::folder(data_dir));
-    jobs.spawn("retention", context.clone(), |(cluster, proposer)| retention::enforce(cluster, proposer));
-    jobs.spawn("backups", gateway.cluster.clone(), move |cluster| {
+    let folder = backups::folder(data_dir);
+    jobs.spawn("access", (services.access.clone(), proposer.clone()), |(access, proposer)| {
+        access.run(proposer)
+    });
+    jobs.spawn("backups", services.cluster.clone(), move |cluster| {
         backups::run(cluster, folder.clone(), room.clone())
     });
-    jobs.spawn("stateSnapshots", context, |(cluster, proposer)| snapshots::run(cluster, proposer));
-    jobs.spawn("triggers", gateway.clone(), follow_triggers);
 }

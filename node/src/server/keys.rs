@@ -7,10 +7,10 @@ use std::{
 };
 
 use orc_domain::AccessMode;
-use orc_gateway::access::redeem;
 use orc_raft::store::{create_folder, replace_file};
 use orc_runtime::jobs::Jobs;
 use orc_runtime::tls::{ClusterKey, KEY_FILE, KeySource, Trust};
+use orc_services::access::redeem;
 
 use super::{ServerError, with_file};
 use crate::config::{HttpTls, ServerConfig, Start};

@@ -12,17 +12,35 @@ mod file_limit;
 mod jobs;
 mod keys;
 mod replica_adapter;
-mod retention;
 mod service_manager;
-mod snapshots;
 
 use std::{future::Future, net::SocketAddr, path::Path, sync::Arc, time::Duration};
 
 use orc_actors::{Handles, Options, Orchestrator, ReplyListener};
 use orc_domain::{AccessMode, ClusterConfig};
+use orc_gateway::{
+    Actors, BodyLimits, Gateway, GatewaySettings, Phase,
+    dashboard::Files,
+    listen::{self, Encryption},
+    settings::PublicUrl,
+    starting,
+};
 use orc_raft::identity::Identity;
 use orc_raft::replica::{Limits, Mode, Replica, ReplicaOptions, StartFailure, Timings};
 use orc_runtime::{DedicatedRuntime, jobs::Jobs, net::TcpListener};
+use orc_services::{
+    Proposer, Services,
+    access::AccessMonitor,
+    artifacts::ArtifactStore,
+    health::{DiskSpace, Stage, follow_memory, watch_disk_space},
+    manual::Manual,
+    metrics::Metrics,
+    peers::Responder,
+    replica::{Catalog, Cluster},
+    secrets::SecretStore,
+    settings::Secrets,
+    task_logs::{self, LogStore},
+};
 use tokio::{
     sync::watch,
     task::JoinHandle,
@@ -36,15 +54,6 @@ pub use error::ServerError;
 use crate::config::{ServerConfig, Start};
 use crate::health::Monitor;
 use keys::LocalKey;
-use orc_gateway::artifacts::ArtifactStore;
-use orc_gateway::dashboard::Files;
-use orc_gateway::health::{DiskSpace, Stage, follow_memory, watch_disk_space};
-use orc_gateway::listen::Encryption;
-use orc_gateway::metrics::Metrics;
-use orc_gateway::replica::Cluster;
-use orc_gateway::settings::{PublicUrl, Secrets};
-use orc_gateway::task_logs::{self, LogStore};
-use orc_gateway::{Actors, BodyLimits, Gateway, GatewaySettings, Phase, listen, starting};
 use replica_adapter::ReplicaAdapter;
 
 /// How long a stopping node waits for open connections after its pending writes are answered. A stalled
@@ -117,13 +126,12 @@ async fn run_with(
         full = &mut disk_full => return Err(full),
         () = &mut shutdown => return Ok(()),
     };
-    let logs = open_logs(&config, jobs.clone()).await?;
-    let artifacts = open_artifacts(&config, room.clone()).await?;
+    let services = open_services(&config, secrets, replica.clone(), room.clone(), jobs.clone()).await?;
     let excluded = replica.excluded();
     let public_url =
         config.public_url.clone().unwrap_or_else(|| PublicUrl::of_node(&http_addr, encryption.is_offered()));
-    let parts = Parts { replica, socket, room, logs, artifacts, certificates, public_url, jobs };
-    let node = Node::start(&config, secrets, parts)?;
+    let parts = Parts { services, socket, room, certificates, public_url, jobs };
+    let node = Node::start(&config, parts)?;
     let url = format!("{}://{http_addr}", if encryption.is_offered() { "https" } else { "http" });
     let ready = async {
         node.announce(&config, is_first_start, bound, &url).await?;
@@ -149,9 +157,15 @@ async fn with_file<T: Send + 'static>(
     work: impl FnOnce(&Path) -> std::io::Result<T> + Send + 'static,
 ) -> Result<T, ServerError> {
     let owned = path.to_owned();
-    let done = orc_runtime::blocking(move || work(&owned)).await;
-    done.unwrap_or_else(|error| Err(std::io::Error::other(error)))
+    blocking_io(move || work(&owned))
+        .await
         .map_err(|error| ServerError::File { path: path.to_owned(), error })
+}
+
+async fn blocking_io<T: Send + 'static>(
+    work: impl FnOnce() -> std::io::Result<T> + Send + 'static,
+) -> std::io::Result<T> {
+    orc_runtime::blocking(work).await.map_err(std::io::Error::other)?
 }
 
 /// Fails if the disk is full, because the next write would terminate the process.
@@ -172,21 +186,28 @@ async fn disk_full(config: &ServerConfig, mut room: watch::Receiver<DiskSpace>) 
     std::future::pending().await
 }
 
-/// Opens the store of task logs on a blocking thread, since an old folder may have many files.
-async fn open_logs(config: &ServerConfig, jobs: Jobs) -> Result<Arc<LogStore>, ServerError> {
+async fn open_services(
+    config: &ServerConfig,
+    secrets: Secrets,
+    replica: Replica,
+    room: watch::Receiver<DiskSpace>,
+    jobs: Jobs,
+) -> Result<Services, ServerError> {
+    let (cluster, catalog) = (Cluster::new(replica.clone()), Catalog::new(replica));
+    let metrics = Arc::new(Metrics::new(config.data_dir.clone()));
+    // The stores open on blocking threads, since an old folder may have many files.
     let (folder, limits) = (task_logs::folder(&config.data_dir), config.task_logs);
     let failed = |source| ServerError::Logs { folder: task_logs::folder(&config.data_dir), source };
-    let opened = orc_runtime::blocking(move || LogStore::open(folder, limits, &jobs)).await;
-    opened.unwrap_or_else(|error| Err(std::io::Error::other(error))).map_err(failed)
-}
-
-async fn open_artifacts(
-    config: &ServerConfig,
-    room: watch::Receiver<DiskSpace>,
-) -> Result<ArtifactStore, ServerError> {
-    let (folder, settings) = (config.data_dir.clone(), config.artifacts.clone());
-    let opened = orc_runtime::blocking(move || ArtifactStore::open(&folder, settings, room)).await;
-    opened.unwrap_or_else(|error| Err(std::io::Error::other(error))).map_err(ServerError::Artifacts)
+    let logs = blocking_io(move || LogStore::open(folder, limits, &jobs)).await.map_err(failed)?;
+    let open_artifacts = {
+        let (folder, settings) = (config.data_dir.clone(), config.artifacts.clone());
+        let (cluster, metrics) = (cluster.clone(), metrics.clone());
+        move || ArtifactStore::open(&folder, settings, room, cluster, metrics)
+    };
+    let artifacts = blocking_io(open_artifacts).await.map_err(ServerError::Artifacts)?;
+    let secrets = Arc::new(SecretStore::new(secrets, cluster.clone(), catalog.clone()));
+    let (access, waiters) = (Arc::new(AccessMonitor::new(cluster.clone())), Default::default());
+    Ok(Services { cluster, catalog, metrics, logs, artifacts, secrets, access, waiters })
 }
 
 /// Returns the HTTP address to advertise. A configured port of 0 is replaced by the port that was actually
@@ -236,7 +257,7 @@ fn replica_options(
     options
 }
 
-fn gateway_settings(config: &ServerConfig, secrets: Secrets, public_url: PublicUrl) -> GatewaySettings {
+fn gateway_settings(config: &ServerConfig, public_url: PublicUrl) -> GatewaySettings {
     let limits = BodyLimits {
         length_max: config.limits.body,
         total_max: config.limits.body_timeout,
@@ -247,17 +268,15 @@ fn gateway_settings(config: &ServerConfig, secrets: Secrets, public_url: PublicU
     let exports_traces = config.otlp.is_some();
     #[cfg(not(feature = "integrations"))]
     let exports_traces = false;
-    let browsers = config.browsers.clone();
-    GatewaySettings { limits, browsers, secrets, public_url, dashboard, exports_traces }
+    let (browsers, manual) = (config.browsers.clone(), Manual(orc_ui::MANUAL));
+    GatewaySettings { limits, browsers, public_url, dashboard, manual, exports_traces }
 }
 
 /// The parts of a node that are prepared before its gateway exists.
 struct Parts {
-    replica: Replica,
+    services: Services,
     socket: TcpListener,
     room: watch::Receiver<DiskSpace>,
-    logs: Arc<LogStore>,
-    artifacts: ArtifactStore,
     certificates: Option<Arc<Certificates>>,
     public_url: PublicUrl,
     jobs: Jobs,
@@ -265,6 +284,7 @@ struct Parts {
 
 struct Node {
     gateway: Arc<Gateway>,
+    responder: Arc<Responder>,
     handles: Handles,
     monitor: Arc<Monitor>,
     http: JoinHandle<()>,
@@ -272,14 +292,11 @@ struct Node {
 }
 
 impl Node {
-    fn start(config: &ServerConfig, secrets: Secrets, parts: Parts) -> Result<Node, ServerError> {
-        let Parts { replica, socket, room, logs, artifacts, certificates, public_url, jobs } = parts;
-        let cluster = Cluster::new(replica.clone());
-        let metrics = Arc::new(Metrics::new(config.data_dir.clone()));
-        let settings = gateway_settings(config, secrets.clone(), public_url);
-        let gateway = Gateway::new(cluster, metrics.clone(), logs, artifacts, settings);
+    fn start(config: &ServerConfig, parts: Parts) -> Result<Node, ServerError> {
+        let Parts { services, socket, room, certificates, public_url, jobs } = parts;
+        let gateway = Gateway::new(services.clone(), gateway_settings(config, public_url));
         // Access may have been switched on while this node was away. That is impossible without a key.
-        gateway.set_mode_known(replica.trust().is_none());
+        gateway.set_mode_known(services.cluster.replica().trust().is_none());
         let connections = listen::ConnectionSettings {
             total_max: config.limits.connections,
             per_peer_max: config.limits.connections_per_peer,
@@ -289,14 +306,24 @@ impl Node {
             trusted_proxies: config.trusted_proxies.clone(),
             encryption: certificates::encryption(config, certificates.as_deref()),
         };
-        jobs::start_before_http(&jobs, &gateway, certificates.clone());
+        jobs::start_before_http(&jobs, &services, certificates.clone());
         let http = tokio::spawn(listen::run(socket, gateway.clone(), connections, jobs.clone()));
-        let replica_adapter = ReplicaAdapter::new(&gateway, &jobs);
+        let replica_adapter = ReplicaAdapter::new(&services, gateway.links.clone());
+        let metrics = services.metrics.clone();
         let replied = ReplyListener::new(move |component, took| metrics.replied(component, took));
         let options = Options { replied, ..Options::new(tokio::runtime::Handle::current()) };
         let handles = Orchestrator::start(replica_adapter.clone(), replica_adapter.clone(), options)
             .map_err(ServerError::Actors)?;
-        replica_adapter.answer_with(handles.coordinator.downgrade(), &gateway, config.rules, secrets);
+        let proposer = Proposer { handle: handles.proposer.clone(), metrics: services.metrics.clone() };
+        let responder = Arc::new(Responder {
+            services: services.clone(),
+            proposer: proposer.clone(),
+            coordinator: handles.coordinator.clone(),
+            room: room.clone(),
+            rules: config.rules,
+        });
+        responder.serve();
+        services.artifacts.start(proposer.clone());
         let memory = follow_memory(&jobs, config.memory_max);
         let monitor = Monitor::new(
             config,
@@ -307,7 +334,7 @@ impl Node {
             jobs.clone(),
         );
         gateway.set_actors(Actors {
-            proposer: handles.proposer.clone(),
+            proposer: proposer.clone(),
             coordinator: handles.coordinator.clone(),
             state_manager: handles.state_manager.clone(),
             health: handles.health.clone(),
@@ -317,13 +344,12 @@ impl Node {
             rules: config.rules,
             jobs: jobs.clone(),
         });
-        orc_gateway::access::redeem::serve(&gateway);
-        jobs::start_after_actors(&jobs, &gateway, &handles.proposer, &config.data_dir, room);
-        let proposer = handles.proposer.clone();
-        jobs.spawn("health", monitor.clone(), move |monitor| monitor.run(proposer.clone()));
+        handles.start_jobs(&jobs, replica_adapter.clone(), replica_adapter);
+        jobs::start_after_actors(&jobs, &services, &proposer, &config.data_dir, room);
+        jobs.spawn("health", monitor.clone(), move |monitor| monitor.run(proposer.handle.clone()));
         #[cfg(feature = "integrations")]
         exporters::start(&jobs, config, &gateway, &monitor);
-        Ok(Node { gateway, handles, monitor, http, jobs })
+        Ok(Node { gateway, responder, handles, monitor, http, jobs })
     }
 
     /// Writes the local key, and then prints the node's addresses.
@@ -385,10 +411,11 @@ impl Node {
 
     /// Refuses new work, ends sessions, transfers leadership, completes pending requests, then stops.
     async fn stop(self) {
-        let Node { gateway, handles, http, jobs, .. } = self;
+        let Node { gateway, responder, handles, http, jobs, .. } = self;
         info!("shutting down");
         service_manager::report_stop();
         gateway.enter(Phase::Draining);
+        responder.services.artifacts.drain();
         handles.shutdown().await;
         gateway.enter(Phase::Closed);
         gateway.cluster.replica().shutdown().await;

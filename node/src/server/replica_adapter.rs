@@ -1,24 +1,30 @@
-//! Connects the actors to the Raft replica: implements the traits `ReplicatedState` and `Peers`.
+//! Connects the actors to the Raft replica: implements the traits through which they reach the cluster.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use futures::future::BoxFuture;
-use orc_actors::{Effects, Events, Leadership, Peers, ReplicatedState, WeakCoordinator};
-use orc_domain::{
-    ClusterConfig, Component, ComponentId, ContinuedBlock, Definition, DefinitionId, Effect, Evaluation,
-    Failure, Json, KeyRecord, NodeId, Outcome, Proposal, QueuedMessage, Rules, Run, RunId, Schedule,
-    ScheduleId, ScheduleSpec, State, StateKey, StepIx, Task, TaskId, Text, Timestamp, Unavailable,
-    outstanding,
+use futures::{FutureExt, TryFutureExt, future::BoxFuture};
+use orc_actors::{
+    Archive, Compacted, Effects, EventFilter, EventRenderer, Events, Leadership, Peers, Read,
+    ReplicatedState, TriggerSource, UpkeepSource,
 };
-use orc_raft::replica::Replica;
-use orc_runtime::jobs::Jobs;
-use orc_workflow::expression::WorkflowCall;
-use tokio::sync::{broadcast, watch};
-
+use orc_api::trace::POSITION_KEY;
+use orc_domain::{
+    ChildStart, ClusterConfig, Component, ComponentId, Definition, DefinitionId, DeleteEnded, Effect, Event,
+    EventPage, Failure, KeyRecord, NodeId, Outcome, Proposal, QueuedMessage, Recorded, RetentionCursor,
+    RetentionLimits, Rules, Run, RunId, Schedule, ScheduleId, ScheduleSpec, Snapshot, State, StateKey, Task,
+    TaskId, Text, Timestamp, Unavailable, Workflow, WorkflowName, WorkflowVersion, outstanding,
+};
 use orc_gateway::dashboard::Links;
-use orc_gateway::replica::{Catalog, Cluster, answer_about_rules};
-use orc_gateway::settings::Secrets;
-use orc_gateway::{Gateway, access::members, answer_about_vitals, progress, secrets, task_logs};
+use orc_raft::{replica::Replica, store::EventsError};
+use orc_services::{
+    Services,
+    budgets::KEY_PREFIX,
+    events::{EventNames, view},
+    replica::{Catalog, Cluster},
+    secrets::SecretStore,
+};
+use orc_workflow::{definition::Definitions, expression::WorkflowCall};
+use tokio::sync::{broadcast, watch};
 
 /// The replica as the actors see it.
 pub struct ReplicaAdapter {
@@ -26,64 +32,13 @@ pub struct ReplicaAdapter {
     cluster: Cluster,
     catalog: Arc<Catalog>,
     links: Links,
-    leadership: watch::Receiver<Leadership>,
+    secrets: Arc<SecretStore>,
 }
 
 impl ReplicaAdapter {
-    /// Starts the job that forwards leadership changes.
-    pub fn new(gateway: &Gateway, jobs: &Jobs) -> Arc<ReplicaAdapter> {
-        let (cluster, catalog, links) =
-            (gateway.cluster.clone(), gateway.catalog.clone(), gateway.links.clone());
-        let replica = cluster.replica().clone();
-        let mut theirs = replica.leadership();
-        let translate = |leadership: &orc_raft::replica::Leadership| Leadership {
-            leader: leadership.leader,
-            term: leadership.term,
-            is_leader: leadership.is_leader,
-        };
-        let (ours, leadership) = watch::channel(translate(&theirs.borrow_and_update()));
-        jobs.spawn("leadership", (ours, theirs), move |(ours, mut theirs)| async move {
-            while theirs.changed().await.is_ok() {
-                ours.send_replace(translate(&theirs.borrow_and_update()));
-            }
-        });
-        Arc::new(ReplicaAdapter { replica, cluster, catalog, links, leadership })
-    }
-
-    /// Installs the handler for requests from other nodes. Those nodes can contact the components connected
-    /// here, read this node's task logs, and ask which rules, secrets and access mode this node has.
-    pub fn answer_with(
-        &self,
-        coordinator: WeakCoordinator,
-        gateway: &Arc<Gateway>,
-        agreed: Rules,
-        known: Secrets,
-    ) {
-        let (logs, gateway) = (gateway.logs.clone(), Arc::downgrade(gateway));
-        self.replica.set_ask_handler(Arc::new(move |_, request| {
-            let (coordinator, logs, gateway) = (coordinator.clone(), logs.clone(), gateway.upgrade());
-            let about_secrets = secrets::answer(&known, &request);
-            Box::pin(async move {
-                if let Some(answer) = answer_about_rules(&request, agreed).or(about_secrets) {
-                    return answer;
-                }
-                if let Some(gateway) = gateway
-                    && let Some(answer) = members::answer(&gateway, &request)
-                        .await
-                        .or_else(|| answer_about_vitals(&gateway, &request))
-                {
-                    return answer;
-                }
-                match task_logs::Request::of_bytes(&request) {
-                    Some(request) => logs.read(request).await.to_bytes(),
-                    // If the coordinator is gone, this node is stopping and sends an empty answer.
-                    None => match coordinator.upgrade() {
-                        Some(coordinator) => coordinator.handle_ask(&request).await,
-                        None => Vec::new(),
-                    },
-                }
-            })
-        }));
+    pub fn new(services: &Services, links: Links) -> Arc<ReplicaAdapter> {
+        let Services { cluster, catalog, secrets, .. } = services.clone();
+        Arc::new(ReplicaAdapter { replica: cluster.replica().clone(), cluster, catalog, links, secrets })
     }
 }
 
@@ -97,19 +52,8 @@ impl ReplicatedState for ReplicaAdapter {
         Box::pin(async move { catalog.scheduled_title(&spec, instant, false).await })
     }
 
-    fn continued_block(
-        &self,
-        run: RunId,
-        step: StepIx,
-        inputs: Option<Json>,
-    ) -> BoxFuture<'static, Option<ContinuedBlock>> {
-        let cluster = self.cluster.clone();
-        Box::pin(async move {
-            progress::continued_block(&cluster, run, step, inputs.as_ref()).await.unwrap_or_else(|refusal| {
-                tracing::warn!(%run, why = refusal.detail(), "a block starts over");
-                None
-            })
-        })
+    fn archive(&self) -> &dyn Archive {
+        &self.cluster
     }
 
     fn node(&self) -> NodeId {
@@ -138,7 +82,7 @@ impl ReplicatedState for ReplicaAdapter {
     }
 
     fn leadership(&self) -> watch::Receiver<Leadership> {
-        self.leadership.clone()
+        self.replica.leadership()
     }
 
     fn next_due(&self) -> watch::Receiver<Option<Timestamp>> {
@@ -187,21 +131,8 @@ impl ReplicatedState for ReplicaAdapter {
         self.replica.reader().key(key)
     }
 
-    fn child(&self, call: WorkflowCall) -> BoxFuture<'static, Result<Evaluation, Failure>> {
-        let (catalog, cluster) = (self.catalog.clone(), self.cluster.clone());
-        Box::pin(async move {
-            let start = catalog.child(&call.name, call.version, &call.inputs).await?;
-            if cluster.rules() >= Rules::V2 {
-                match progress::continued_call(&cluster, call.run, call.step, &start).await {
-                    Ok(Some(child)) => return Ok(Evaluation::ContinuedChild(Box::new(child))),
-                    Ok(None) => {}
-                    Err(refusal) => {
-                        tracing::warn!(run = %call.run, why = refusal.detail(), "a called workflow starts over");
-                    }
-                }
-            }
-            Ok(Evaluation::Child(Box::new(start)))
-        })
+    fn child<'a>(&'a self, call: &'a WorkflowCall) -> BoxFuture<'a, Result<ChildStart, Failure>> {
+        Box::pin(self.catalog.child(&call.name, call.version, &call.inputs))
     }
 
     fn schedule(&self, id: &ScheduleId) -> Option<Arc<Schedule>> {
@@ -242,6 +173,110 @@ impl ReplicatedState for ReplicaAdapter {
 
     fn run_url(&self, run: RunId) -> String {
         self.links.run(&run.to_string())
+    }
+}
+
+impl TriggerSource for ReplicaAdapter {
+    fn first_seq(&self) -> u64 {
+        self.cluster.first_seq()
+    }
+
+    fn last_seq(&self) -> u64 {
+        self.cluster.last_seq()
+    }
+
+    fn events_within(
+        &self,
+        after: u64,
+        limit: usize,
+        bytes_max: usize,
+        filter: EventFilter,
+    ) -> Read<'_, Result<EventPage, Compacted>> {
+        Box::pin(self.cluster.events_within(after, limit, bytes_max, filter).map(|page| match page {
+            Ok(page) => Ok(Ok(page)),
+            Err(EventsError::Compacted { first_seq }) => Ok(Err(Compacted { first_seq })),
+            Err(EventsError::Read(error)) => Err(error.into()),
+        }))
+    }
+
+    fn event_type<'e>(&self, event: &'e Event) -> Option<&'e str> {
+        let is_internal = |key: &str| key == POSITION_KEY || key.starts_with(KEY_PREFIX);
+        match event {
+            Event::StateChanged(change) if is_internal(change.key.as_str()) => None,
+            event => Some(view::kind(event)),
+        }
+    }
+
+    fn renderer<'a>(&'a self, events: &'a [Arc<Recorded>]) -> BoxFuture<'a, EventRenderer> {
+        Box::pin(async move {
+            let mut names = EventNames::default();
+            names.load(&self.cluster, events).await;
+            Box::new(move |event: &Recorded| {
+                let text = serde_json::to_string(&view::envelope(event, &names));
+                text.ok().and_then(|text| orc_workflow::json::parse(&text).ok()).unwrap_or_default()
+            }) as EventRenderer
+        })
+    }
+
+    fn workflows(&self) -> Vec<Arc<Workflow>> {
+        self.cluster.workflows(None, usize::MAX)
+    }
+
+    fn workflow_versions(
+        &self,
+        name: WorkflowName,
+        before: Option<u64>,
+        limit: usize,
+    ) -> Read<'_, Vec<Arc<WorkflowVersion>>> {
+        Box::pin(self.cluster.list_workflow_versions(name, before, limit).map_ok(|page| page.rows).err_into())
+    }
+
+    fn definitions(&self) -> &Definitions {
+        &self.catalog.definitions
+    }
+
+    fn missing_secret<'a>(
+        &'a self,
+        name: &'a WorkflowName,
+        definition: &'a Definition,
+    ) -> BoxFuture<'a, Option<String>> {
+        Box::pin(async move { Some(self.secrets.require(definition, Some(name)).await.err()?.detail) })
+    }
+}
+
+impl UpkeepSource for ReplicaAdapter {
+    fn flush(&self) -> Read<'_, ()> {
+        Box::pin(self.cluster.flush().map_ok(drop).err_into())
+    }
+
+    fn overdue_runs(
+        &self,
+        kept: RetentionLimits,
+        from: RetentionCursor<RunId>,
+        limit: usize,
+    ) -> Read<'_, (Vec<RunId>, RetentionCursor<RunId>)> {
+        Box::pin(self.cluster.overdue_runs(kept, from, limit).err_into())
+    }
+
+    fn overdue_tasks(
+        &self,
+        kept: RetentionLimits,
+        from: RetentionCursor<TaskId>,
+        limit: usize,
+    ) -> Read<'_, (Vec<TaskId>, RetentionCursor<TaskId>)> {
+        Box::pin(self.cluster.overdue_tasks(kept, from, limit).err_into())
+    }
+
+    fn is_dead_letter(&self, task: &TaskId) -> bool {
+        self.cluster.dead(task).is_some()
+    }
+
+    fn deletion<'a>(&'a self, runs: &'a [RunId]) -> Read<'a, Vec<DeleteEnded>> {
+        Box::pin(self.cluster.deletion(runs).err_into())
+    }
+
+    fn snapshots(&self) -> Vec<Arc<Snapshot>> {
+        self.cluster.snapshots()
     }
 }
 

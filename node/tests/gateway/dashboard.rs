@@ -173,3 +173,15 @@ async fn no_other_answer_can_pass_for_a_script() {
         );
     }
 }
+
+#[tokio::test]
+async fn the_manual_is_served_with_its_folders_and_pictures() {
+    let node = shared().await;
+    for path in ["", "start", "reference/errors.md", "internals/decisions/"] {
+        let page = Answer::of(node.get(&format!("/docs/{path}")).await).await;
+        assert!(page.status == 200 && page.text.contains("<h1"), "{path}: {}", page.text);
+    }
+    let picture = node.get("/docs/pictures/run.png").await.bytes().await.expect("a body");
+    assert!(picture.starts_with(b"\x89PNG"));
+    Answer::of(node.get("/docs/absent").await).await.problem(404, "NOT_FOUND");
+}

@@ -4,7 +4,7 @@
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use openraft::ServerState;
-use orc_domain::NodeId;
+use orc_domain::{Leadership, NodeId};
 use orc_runtime::jobs::Jobs;
 use tokio::{sync::watch, task::JoinSet, time::sleep};
 
@@ -22,15 +22,6 @@ use crate::{
 
 /// How long a node waits for a peer to report the time. This also limits how stale the reported time can be.
 pub(super) const TIME_REQUEST_TIMEOUT: Duration = Duration::from_millis(200);
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Leadership {
-    /// `None` if the leader is unknown or silent, or if this node is cut off from the majority.
-    pub leader: Option<NodeId>,
-    pub term: u64,
-    /// Whether this node is the leader and has applied everything that was committed before its term.
-    pub is_leader: bool,
-}
 
 /// Watches Raft's state, and updates the known leader, the peer addresses and the log's list of voters. Runs
 /// until Raft stops.

@@ -35,12 +35,13 @@ use self::{
     core::{Core, LeaderRoute},
     service::NodeService,
 };
+pub use orc_domain::Leadership;
+
 pub use self::{
     exclusion::Exclusion,
     handover::TransferError,
     join::redeem,
     keys::{InvitationHandler, KeyCallError, KeyRequest, KeyStatus},
-    leadership::Leadership,
     options::{DiskIsLow, DiskRoom, Limits, Mode, ReplicaOptions, StartFailure, Timings},
     survey::{Report, Standing},
 };

@@ -2,7 +2,7 @@
 
 use std::{collections::VecDeque, sync::Arc, sync::atomic::Ordering};
 
-use orc_domain::Recorded;
+use orc_domain::{EventPage, Recorded};
 use rocksdb::{Direction, IteratorMode, ReadOptions};
 
 use super::{disk::StateDisk, keys, published::Published};
@@ -72,15 +72,6 @@ impl Ring {
         let skip = usize::try_from(seq.checked_sub(self.first())?).ok()?;
         Some(self.events.iter().skip(skip).take(COPY_MAX).cloned().collect())
     }
-}
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct EventPage {
-    pub events: Vec<Arc<Recorded>>,
-    /// The number of the last examined event. The next page begins after it.
-    pub upto: u64,
-    /// Whether there may be more events.
-    pub more: bool,
 }
 
 #[derive(Debug, thiserror::Error)]

@@ -47,10 +47,12 @@ use tokio::sync::{
 
 use crate::error::{FatalHandler, ReadError};
 
+pub use orc_domain::{EventPage, RetentionCursor, RetentionLimits};
+
 pub use self::{
     audit::{AuditPage, AuditQuery},
     deferred::PromptApply,
-    events::{EventPage, EventsError},
+    events::EventsError,
     files::{create_folder, replace as replace_file, sync_folder},
     flusher::FlusherHandle,
     index::Group,
@@ -59,7 +61,6 @@ pub use self::{
     open::{EventRetention, OpenOptions, Opened, open},
     published::{Effects, Events},
     reader::StateReader,
-    retention::{RetentionCursor, RetentionLimits},
     search::{Found, Order, Place, Query},
     snapshot::{MANIFEST, snapshot_damage, verify_snapshot},
     state_keys::{KeyDifference, Keys},

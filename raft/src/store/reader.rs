@@ -4,19 +4,19 @@
 use std::{ops::Bound, sync::Arc};
 
 use orc_domain::{
-    ClusterConfig, Component, ComponentId, DeadMessage, DeadTask, Definition, DefinitionId, ForEachItems,
-    ForEachItemsKey, KeyRecord, Listed, MessageId, QueuedMessage, Recorded, Rules, Run, RunId, Schedule,
-    ScheduleId, Snapshot, SnapshotId, StateKey, Task, TaskId, VersionRecord, Workflow, WorkflowName,
-    WorkflowVersion,
+    ClusterConfig, Component, ComponentId, DeadMessage, DeadTask, Definition, DefinitionId, EventPage,
+    ForEachItems, ForEachItemsKey, KeyRecord, Listed, MessageId, QueuedMessage, Recorded, RetentionCursor,
+    RetentionLimits, Rules, Run, RunId, Schedule, ScheduleId, Snapshot, SnapshotId, StateKey, Task, TaskId,
+    VersionRecord, Workflow, WorkflowName, WorkflowVersion,
 };
 
 use super::{
     Core,
     disk::StateDisk,
-    events::{self, EventPage, EventsError},
+    events::{self, EventsError},
     keys::{self, RowKey, Rows},
     lists::{self, Page},
-    retention::{self, RetentionCursor, RetentionLimits},
+    retention,
     search::{self, Found, Query, Sources},
     snapshot::Snapshots,
     view::{Ledger, Shards, Span, View},

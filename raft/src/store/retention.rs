@@ -1,8 +1,8 @@
 //! Finds archived rows whose retention has expired.
 
-use std::{marker::PhantomData, ops::Bound};
+use std::ops::Bound;
 
-use orc_domain::{Listed, Timestamp};
+use orc_domain::{Listed, RetentionCursor, RetentionLimits};
 
 use super::{
     disk::StateDisk,
@@ -12,32 +12,6 @@ use super::{
     walk::{Branch, Walk},
 };
 use crate::{codec::Stored, error::ReadError};
-
-/// The retention limits for archived rows.
-#[derive(Debug, Clone, Copy)]
-pub struct RetentionLimits {
-    /// Rows that ended before this time have expired, unless they have their own retention time.
-    pub ended_since: Timestamp,
-    /// The maximum number of rows to keep. Above this limit, the rows with the earliest end times expire.
-    pub max: u64,
-    /// The current time, used for rows that have their own retention time.
-    pub now: Timestamp,
-}
-
-/// The position at which the last search stopped. The next search continues there, because RocksDB is slow to
-/// skip recently deleted rows.
-#[derive(Debug)]
-pub struct RetentionCursor<K> {
-    ends: Option<Vec<u8>>,
-    expiries: Option<Vec<u8>>,
-    key: PhantomData<K>,
-}
-
-impl<K> Default for RetentionCursor<K> {
-    fn default() -> Self {
-        RetentionCursor { ends: None, expiries: None, key: PhantomData }
-    }
-}
 
 /// Returns the keys of expired rows, ordered by end time.
 pub(super) fn overdue<K: RowKey, V: Stored + Listed>(

@@ -14,7 +14,7 @@ use tracing_subscriber::{EnvFilter, fmt::MakeWriter, fmt::format::Writer, fmt::t
 
 /// The default log filter; `ORC_SIM_LOG` overrides it.
 const LOG_FILTER: &str =
-    "info,orc_raft=debug,orc_actors=debug,orc_gateway=debug,orc_node=debug,openraft=info";
+    "info,orc_raft=debug,orc_actors=debug,orc_services=debug,orc_gateway=debug,orc_node=debug,openraft=info";
 
 /// The trace of this process.
 #[derive(Clone)]

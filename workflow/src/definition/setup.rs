@@ -18,7 +18,7 @@ use super::{
 };
 
 /// The field of a task's config. The workers that understand the field have a label of the same name.
-const SETUP: &str = "orc.setup";
+pub const SETUP: &str = "orc.setup";
 
 #[derive(Clone, Default)]
 pub(super) struct Setup {

@@ -10,12 +10,13 @@ use std::{
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
-use futures::future::BoxFuture;
-use orc_actors::{Effects, Events, Leadership, ReplicatedState};
+use futures::future::{BoxFuture, ok};
+use orc_actors::{Archive, Effects, Events, Inspection, Leadership, Read, ReplicatedState};
 use orc_domain::{
-    ClusterConfig, Command, Component, ComponentId, Definition, DefinitionId, Effect, Entry, Evaluation,
-    Event, Failure, KeyRecord, NodeId, Outcome, Proposal, QueuedMessage, Recorded, Rules, Run, RunId,
-    Schedule, ScheduleId, State, StateKey, Task, TaskId, Text, Timestamp, Unavailable, apply, outstanding,
+    ChildStart, ClusterConfig, Command, Component, ComponentId, Definition, DefinitionId, Effect, Entry,
+    Event, Failure, ForEachItems, KeyRecord, NodeId, Outcome, Proposal, QueuedMessage, Recorded, Rules, Run,
+    RunId, Schedule, ScheduleId, State, StateKey, StepIx, Task, TaskId, Text, Timestamp, Unavailable, apply,
+    outstanding,
 };
 use orc_workflow::expression::WorkflowCall;
 use parking_lot::Mutex;
@@ -176,14 +177,33 @@ pub(crate) struct View {
     leadership: watch::Sender<Leadership>,
 }
 
+/// This world forgets ended runs, and no test retries a `foreach` in it.
+impl Archive for View {
+    fn find_run(&self, id: RunId) -> Read<'_, Option<Arc<Run>>> {
+        Box::pin(ok(self.run(&id)))
+    }
+
+    fn find_definition(&self, id: DefinitionId) -> Read<'_, Option<Arc<Definition>>> {
+        Box::pin(ok(self.definition(&id)))
+    }
+
+    fn run_with_items<'a>(&'a self, _: &'a Run, _: StepIx) -> Read<'a, Option<(RunId, u32)>> {
+        Box::pin(ok(None))
+    }
+
+    fn chunk(&self, _: RunId, _: StepIx, _: u32) -> Read<'_, Option<Arc<ForEachItems>>> {
+        Box::pin(ok(None))
+    }
+
+    fn with_state(&self, inspection: Inspection) -> Read<'_, ()> {
+        inspection(&self.world.state.lock());
+        Box::pin(ok(()))
+    }
+}
+
 impl ReplicatedState for View {
-    fn continued_block(
-        &self,
-        _: RunId,
-        _: orc_domain::StepIx,
-        _: Option<orc_domain::Json>,
-    ) -> BoxFuture<'static, Option<orc_domain::ContinuedBlock>> {
-        Box::pin(async { None })
+    fn archive(&self) -> &dyn Archive {
+        self
     }
 
     fn scheduled_title(
@@ -286,7 +306,7 @@ impl ReplicatedState for View {
         self.world.read(|state| state.keys.share(key))
     }
 
-    fn child(&self, call: WorkflowCall) -> BoxFuture<'static, Result<Evaluation, Failure>> {
+    fn child<'a>(&'a self, call: &'a WorkflowCall) -> BoxFuture<'a, Result<ChildStart, Failure>> {
         let failure = Failure::new("WORKFLOW_UNKNOWN", format!("there is no workflow `{}`", call.name));
         Box::pin(async move { Err(failure) })
     }

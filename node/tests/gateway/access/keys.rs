@@ -5,7 +5,6 @@ use std::{cell::Cell, fs, process::Command};
 use futures::future::join_all;
 use orc_api::credential::{Credential, Kind, compose};
 use orc_domain::NodeId;
-use orc_gateway::access::redeem::fetch_key;
 use orc_raft::{
     replica::{KeyRequest, StartFailure},
     transport::{
@@ -15,6 +14,7 @@ use orc_raft::{
     },
 };
 use orc_runtime::tls::{ClusterKey, KEY_FILE, KeySource, KeyState, Trust};
+use orc_services::access::redeem::fetch_key;
 
 use super::support::{Secured, refused_start};
 use crate::node::{self, Answer, WAIT_TIMEOUT, until};

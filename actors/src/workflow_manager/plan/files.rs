@@ -1,0 +1,129 @@
+//! Finds the completed steps that a new run must repeat, because their workspace or their artifacts are gone.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use orc_domain::{
+    BlockIx, Definition, Json, Manual, Run, Step, StepDef, StepIx, StepKind, StepStatus, Text, Unreadable,
+    WorkspaceStatus,
+};
+
+use super::reuse::last_round;
+use crate::Archive;
+
+/// Workspaces, each identified by its owner and its name.
+type Workspaces = BTreeSet<(BlockIx, Text)>;
+
+pub fn has_workspaces(definition: &Definition) -> bool {
+    definition
+        .steps
+        .iter()
+        .chain(definition.blocks.iter().flatten())
+        .any(|step| step.options.workspace.is_some())
+}
+
+/// For each step of a workflow's run, the workspaces that it filled and that a new run cannot take over.
+#[derive(Default)]
+pub struct Gone(BTreeMap<StepIx, Workspaces>);
+
+impl Gone {
+    /// The result is empty for the run of a block, because the enclosing run has checked its workspaces.
+    ///
+    /// # Errors
+    /// Fails if the state cannot be read.
+    pub async fn of(archive: &dyn Archive, run: &Run, definition: &Definition) -> Result<Gone, Unreadable> {
+        let mut gone = Gone::default();
+        if run.block > 0 || !has_workspaces(definition) {
+            return Ok(gone);
+        }
+        let id = run.id;
+        let rows = archive.inspect(move |state| state.workspaces_of(id)).await?.into_iter();
+        let ready = rows.filter(|(_, status)| *status == WorkspaceStatus::Ready);
+        let ready: Workspaces = ready.map(|(row, _)| (row.key.owner, row.key.name)).collect();
+        for (place, _) in (0..).zip(&run.steps) {
+            gone.0.insert(place, &filled(archive, run, definition, place).await? - &ready);
+        }
+        Ok(gone)
+    }
+
+    /// The steps that filled a missing workspace, if a run that reuses `carried` still needs it.
+    pub fn steps_to_repeat(&self, definition: &Definition, carried: &[(StepIx, Step)]) -> Vec<StepIx> {
+        if self.0.is_empty() {
+            return Vec::new();
+        }
+        let runs = |(place, def): &(StepIx, &StepDef)| match carried.iter().find(|(at, _)| at == place) {
+            Some((_, step)) => !step.status.is_terminal() && step.extension.manual == Some(Manual::Played),
+            None => !def.options.manual,
+        };
+        let open = (0..).zip(&definition.steps).filter(runs).map(|(_, def)| def);
+        let finally = definition.handlers.finally.into_iter().flat_map(|block| definition.block(block));
+        let needed: Workspaces = open.chain(finally).flat_map(|def| used(definition, def)).collect();
+        self.0.iter().filter(|(_, gone)| !gone.is_disjoint(&needed)).map(|(place, _)| *place).collect()
+    }
+}
+
+/// The workspaces of the completed tasks in a step.
+async fn filled(
+    archive: &dyn Archive,
+    run: &Run,
+    definition: &Definition,
+    place: StepIx,
+) -> Result<Workspaces, Unreadable> {
+    let step = &run.steps[usize::from(place)];
+    let used = used(definition, &definition.block(run.block)[usize::from(place)]);
+    let has_items = step.foreach_progress().is_some_and(|items| items.ended > items.failed);
+    let has_inherited = step.work.is_none() && run.kept.iter().any(|kept| kept.step == place);
+    if used.is_empty() || step.status == StepStatus::Completed || has_items || has_inherited {
+        return Ok(used);
+    }
+    let mut found = Workspaces::new();
+    if let Some(child) = last_round(run, place)
+        && let Some(child) = archive.find_run(child).await?
+    {
+        for (place, _) in (0..).zip(&child.steps) {
+            found.extend(Box::pin(filled(archive, &child, definition, place)).await?);
+        }
+    }
+    Ok(found)
+}
+
+/// The workspaces of a step and its inner steps. The private workspaces of items are left out, because an
+/// item is either reused or repeated as a whole.
+fn used(definition: &Definition, step: &StepDef) -> Workspaces {
+    let (mut found, mut in_items, mut open) = (Workspaces::new(), BTreeSet::new(), vec![(step, false)]);
+    while let Some((step, is_in_item)) = open.pop() {
+        found
+            .extend(step.options.workspace.iter().map(|workspace| (workspace.owner, workspace.name.clone())));
+        let (body, is_in_item) = match &step.kind {
+            StepKind::Block(block) => (block.body, is_in_item),
+            StepKind::ForEach { block, .. } => (*block, true),
+            _ => continue,
+        };
+        in_items.extend(is_in_item.then_some(body));
+        open.extend(definition.block(body).iter().map(|inner| (inner, is_in_item)));
+    }
+    found.retain(|(owner, _)| !in_items.contains(owner));
+    found
+}
+
+/// The ids of a run's artifacts that have no copy left.
+pub struct LostArtifacts(Vec<String>);
+
+impl LostArtifacts {
+    /// # Errors
+    /// Fails if the state cannot be read.
+    pub async fn of(archive: &dyn Archive, run: &Run) -> Result<LostArtifacts, Unreadable> {
+        let mut top = run.id;
+        while let Some(parent) = archive.find_run(top).await?.and_then(|run| Some(run.parent.as_ref()?.run)) {
+            top = parent;
+        }
+        let files = archive.inspect(move |state| state.artifacts_of(&top)).await?;
+        Ok(LostArtifacts(
+            files.iter().filter(|file| file.is_lost()).map(|file| file.id().to_string()).collect(),
+        ))
+    }
+
+    /// Whether an output refers to one of these artifacts.
+    pub fn are_in(&self, output: &Json) -> bool {
+        self.0.iter().any(|id| output.as_str().contains(id))
+    }
+}

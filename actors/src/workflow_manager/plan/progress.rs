@@ -1,0 +1,274 @@
+//! Collects the results that a retry reuses from an earlier run.
+
+use std::sync::Arc;
+
+use orc_domain::{
+    CHUNK_ITEMS, ChildStart, Conclusion, ContinuedBlock, ContinuedChild, CreateRun, Definition, ForEachItem,
+    Item, Json, ReusedItems, Rules, Run, RunExtension, RunId, Step, StepIx, StepKind, Work, shorten_printed,
+};
+
+use super::{
+    PlanError,
+    files::{Gone, LostArtifacts, has_workspaces},
+    reuse::{Start, carried, keeps_items, last_round, reusable_items, size_of, uncached_steps},
+};
+use crate::Archive;
+
+/// The maximum total size of the reused results, which must fit into one log entry.
+pub(super) const REUSED_BYTES_MAX: usize = 2 * 1024 * 1024;
+
+/// How many earlier runs to search when a retried `workflow` step looks for its previous child run.
+const EARLIER_MAX: usize = 100;
+
+/// Completes `create`, which retries `run`. With `failed_only`, the new run reuses the completed steps.
+pub async fn retry(
+    archive: &dyn Archive,
+    rules: Rules,
+    run: &Run,
+    definition: &Definition,
+    failed_only: bool,
+    create: &mut CreateRun,
+) -> Result<(), PlanError> {
+    if failed_only {
+        let start = Start::retry(run, &definition.steps);
+        continue_at(archive, run, definition, start, create).await?;
+        create.extension.inbox = run.extension.inbox.clone();
+    }
+    if rules >= Rules::V1 {
+        let open = uncached_steps(run, &definition.steps, &create.carried);
+        create.carried.extend(open);
+    }
+    if failed_only && create.carried.is_empty() && has_workspaces(definition) {
+        // A retry that carries no step counts as starting over, and would get empty workspaces.
+        create.carried.push((0, Step::pending()));
+    }
+    Ok(())
+}
+
+/// Gives `create` the variables of `run`, and its results before `start`.
+pub async fn continue_at(
+    archive: &dyn Archive,
+    run: &Run,
+    definition: &Definition,
+    start: Start,
+    create: &mut CreateRun,
+) -> Result<(), PlanError> {
+    if let (Some(step_index), Some(index)) = (start.step, start.item) {
+        let total = archive.run_with_items(run, step_index).await?.map_or(0, |(_, total)| total);
+        if index >= total {
+            let detail = format!("the step had {total} items: there is no item {index}");
+            return Err(PlanError::invalid("/fromStep", detail));
+        }
+    }
+    let progress = Progress::of(archive, run, definition, start).await?;
+    (create.carried, create.kept) = (progress.carried, progress.kept);
+    create.extension.flow = run.flow_for_retry();
+    Ok(())
+}
+
+/// The results that a new run reuses from an earlier run.
+pub struct Progress {
+    /// The steps that do not run again.
+    pub carried: Vec<(StepIx, Step)>,
+    /// The completed items of the steps that run again. An entry without items marks a block or a
+    /// `workflow` step that continues its earlier child run.
+    pub kept: Vec<ReusedItems>,
+}
+
+impl Progress {
+    /// Collects the reusable results of `run` for a new run that begins at `start`.
+    ///
+    /// # Errors
+    /// Fails if the results cannot be read or do not fit into a log entry.
+    pub async fn of(
+        archive: &dyn Archive,
+        run: &Run,
+        definition: &Definition,
+        mut start: Start,
+    ) -> Result<Progress, PlanError> {
+        let steps = definition.block(run.block);
+        let (gone, lost) =
+            (Gone::of(archive, run, definition).await?, LostArtifacts::of(archive, run).await?);
+        let spoiled =
+            (0..).zip(&run.steps).filter(|(_, step)| step.output.iter().any(|output| lost.are_in(output)));
+        start.repeat(spoiled.map(|(step_index, _)| step_index).collect(), steps);
+        // A repeated step may need another workspace that is gone.
+        while start.repeat(gone.steps_to_repeat(definition, &carried(run, steps, &start)), steps) {}
+        let start = &start;
+        let mut progress = Progress { carried: carried(run, steps, start), kept: Vec::new() };
+        for (step_index, step) in (0..).zip(steps) {
+            let is_open =
+                progress.carried.iter().all(|(at, step)| *at != step_index || !step.status.is_terminal());
+            if !is_open || !keeps_items(start, step_index) {
+                continue;
+            }
+            let has_begun =
+                last_round(run, step_index).is_some() || run.kept.iter().any(|kept| kept.step == step_index);
+            let continues = has_begun && step.as_block().is_some_and(|block| block.repeat.is_none());
+            if continues || matches!(step.kind, StepKind::Workflow { detach: false, .. }) {
+                progress.kept.push(ReusedItems { step: step_index, items: Vec::new() });
+            } else if matches!(step.kind, StepKind::ForEach { .. }) {
+                let mut items = completed_items(archive, run, step_index, start).await?;
+                items.retain(|(.., output)| !lost.are_in(output));
+                progress.kept.extend((!items.is_empty()).then_some(ReusedItems { step: step_index, items }));
+                progress.fit()?;
+            }
+        }
+        progress.fit()?;
+        Ok(progress)
+    }
+
+    /// Collects the results of a child run whose step is retried.
+    async fn of_child(
+        archive: &dyn Archive,
+        run: &Run,
+        definition: &Definition,
+    ) -> Result<Progress, PlanError> {
+        let steps = definition.block(run.block);
+        let mut progress = Progress::of(archive, run, definition, Start::retry(run, steps)).await?;
+        let open = uncached_steps(run, steps, &progress.carried);
+        progress.carried.extend(open);
+        Ok(progress)
+    }
+
+    fn bytes(&self) -> usize {
+        let items = self.kept.iter().flat_map(|kept| &kept.items);
+        self.carried.iter().map(|(_, step)| size_of(step)).sum::<usize>()
+            + items.map(|(_, item, output)| size_of_item(item, output)).sum::<usize>()
+    }
+
+    /// If the reused results are too large for a log entry, shortens the captured program output in them.
+    /// Fails if they are still too large.
+    pub(super) fn fit(&mut self) -> Result<(), PlanError> {
+        let bytes = self.bytes();
+        if bytes <= REUSED_BYTES_MAX {
+            return Ok(());
+        }
+        let of_steps = self.carried.iter_mut().filter_map(|(_, step)| step.output.as_mut());
+        let of_items = self.kept.iter_mut().flat_map(|kept| &mut kept.items).map(|(_, _, output)| output);
+        let mut outputs: Vec<&mut Json> = of_steps.chain(of_items).collect();
+        let others = bytes - outputs.iter().map(|output| output.as_str().len()).sum::<usize>();
+        shorten_printed(&mut outputs, REUSED_BYTES_MAX.saturating_sub(others));
+        if self.bytes() > REUSED_BYTES_MAX {
+            return Err(PlanError::ResultsTooLarge);
+        }
+        Ok(())
+    }
+}
+
+fn size_of_item(item: &Item, output: &Json) -> usize {
+    16 + item.value.as_str().len() + output.as_str().len()
+}
+
+/// Reads the completed items of a step. If `run` never started the step, returns the items that `run` itself
+/// inherited from an earlier run.
+async fn completed_items(
+    archive: &dyn Archive,
+    run: &Run,
+    step_index: StepIx,
+    start: &Start,
+) -> Result<Vec<(u32, Item, Json)>, PlanError> {
+    let Some((owner, total)) = archive.run_with_items(run, step_index).await? else {
+        let earlier = run.kept.iter().find(|kept| kept.step == step_index);
+        return Ok(earlier.map_or_else(Vec::new, |kept| kept.items.clone()));
+    };
+    let is_gate = run.steps[usize::from(step_index)].is_false();
+    let mut items = Vec::new();
+    for number in 0..total.div_ceil(CHUNK_ITEMS) {
+        let Some(chunk) = archive.chunk(owner, step_index, number).await? else { break };
+        let mut chunk = chunk.items.clone();
+        if is_gate {
+            reopen_gated_items(archive, &mut chunk).await?;
+        }
+        items.extend(reusable_items(start, step_index, number * CHUNK_ITEMS, &chunk));
+    }
+    Ok(items)
+}
+
+/// Finds the `foreach` items that a false condition ended early, and marks them as unfinished. The new run
+/// must execute these items again, because reusing them would bypass the condition.
+async fn reopen_gated_items(archive: &dyn Archive, items: &mut [ForEachItem]) -> Result<(), PlanError> {
+    for item in items {
+        let Some(run) = item.run.filter(|_| item.outcome.is_some()) else { continue };
+        let run = archive.find_run(run).await?;
+        if run.is_none_or(|run| run.conclusion == Some(Conclusion::Gated)) {
+            item.outcome = None;
+        }
+    }
+    Ok(())
+}
+
+/// Finds the earlier child run that a retried `workflow` step can continue. The child must have ended, and
+/// must have the same definition and inputs. Returns `None` if the step has to start over.
+///
+/// # Errors
+/// Fails if the child's results cannot be read or do not fit into a log entry.
+pub async fn continued_call(
+    archive: &dyn Archive,
+    run: RunId,
+    step_index: StepIx,
+    start: &ChildStart,
+) -> Result<Option<ContinuedChild>, PlanError> {
+    let Some(earlier) = earlier_child(archive, run, step_index).await? else { return Ok(None) };
+    let is_same = earlier.definition == start.definition && earlier.inputs == start.inputs;
+    // The new child begins with the initial variables, so the steps that changed them must run again.
+    let is_same = is_same && earlier.flow_for_retry().is_none();
+    let Some(definition) = start.body.as_ref().filter(|_| is_same) else { return Ok(None) };
+    let Progress { carried, kept } = Progress::of_child(archive, &earlier, definition).await?;
+    Ok(Some(ContinuedChild { start: start.clone(), earlier: earlier.id, carried, kept }))
+}
+
+/// Finds the earlier child run that a retried block can continue. A template must have the same `inputs`.
+/// Returns `None` if the block has to start over.
+///
+/// # Errors
+/// Fails if the child's results cannot be read or do not fit into a log entry.
+pub async fn continued_block(
+    archive: &dyn Archive,
+    run: RunId,
+    step_index: StepIx,
+    inputs: Option<&Json>,
+) -> Result<Option<ContinuedBlock>, PlanError> {
+    let earlier = earlier_child(archive, run, step_index).await?;
+    let Some(earlier) = earlier.filter(|earlier| inputs.is_none_or(|inputs| earlier.inputs == *inputs))
+    else {
+        return Ok(None);
+    };
+    let Some(definition) = archive.find_definition(earlier.definition).await? else { return Ok(None) };
+    let Progress { carried, kept } = Progress::of_child(archive, &earlier, &definition).await?;
+    Ok(Some(ContinuedBlock { earlier: earlier.id, carried, kept, extension: RunExtension::default() }))
+}
+
+/// Reads the ended child run that this step started in an earlier run.
+async fn earlier_child(
+    archive: &dyn Archive,
+    run: RunId,
+    step_index: StepIx,
+) -> Result<Option<Arc<Run>>, PlanError> {
+    let Some(run) = archive.find_run(run).await? else { return Ok(None) };
+    let Some(earlier) = earlier_call(archive, &run, step_index).await? else { return Ok(None) };
+    Ok(archive.find_run(earlier).await?.filter(|run| run.status.is_terminal()))
+}
+
+/// Searches the earlier runs, newest first, for a child run that this step started.
+async fn earlier_call(
+    archive: &dyn Archive,
+    run: &Run,
+    step_index: StepIx,
+) -> Result<Option<RunId>, PlanError> {
+    let (mut kept, mut earlier) = (run.kept.iter().any(|kept| kept.step == step_index), run.earlier);
+    for _ in 0..EARLIER_MAX {
+        let Some(id) = earlier.filter(|_| kept) else { return Ok(None) };
+        let Some(run) = archive.find_run(id.run).await? else { return Ok(None) };
+        if let Some(child) = last_round(&run, step_index) {
+            return Ok(Some(child));
+        }
+        if let Some(Work::Child(child)) =
+            run.steps.get(usize::from(step_index)).and_then(|step| step.work.as_deref())
+        {
+            return Ok(Some(*child));
+        }
+        (kept, earlier) = (run.kept.iter().any(|kept| kept.step == step_index), run.earlier);
+    }
+    Ok(None)
+}

@@ -1,0 +1,122 @@
+//! Validates the inputs of a new run, and computes its labels, title and concurrency group.
+
+use orc_domain::{
+    CreateRun, Definition, Group, Json, Labels, Origin, Priority, RunId, ScheduleId, StartedBy, TITLE_LABEL,
+    Text, WorkflowName, WorkflowRef,
+};
+use orc_workflow::{definition::Compiled, expression::group_of};
+use serde_json::{Value, json};
+use uuid::Uuid;
+
+use super::PlanError;
+
+pub(super) const INPUTS_BYTES_MAX: usize = 256 * 1024;
+
+/// The parameters of a new run.
+#[derive(Default)]
+pub struct RunRequest {
+    /// The inputs as the caller sent them, not yet validated and without defaults.
+    pub inputs: serde_json::Value,
+    /// These labels are added to the labels of the workflow.
+    pub labels: Labels,
+    /// Overrides the priority of the workflow.
+    pub priority: Option<Priority>,
+    /// The stored workflow and its version.
+    pub workflow: Option<(WorkflowName, u64)>,
+    pub by: StartedBy,
+    /// The event, webhook or other cause of the run. Expressions read it as `trigger`.
+    pub trigger: Option<Json>,
+    /// The deduplication key. If a live run of the same definition has this key, that run is returned and no
+    /// new run starts.
+    pub dedupe: Option<Text>,
+    /// Overrides the name of the concurrency group that the workflow defines.
+    pub group: Option<Text>,
+}
+
+impl RunRequest {
+    /// Builds the command: validates inputs and fills in defaults, labels, title and group.
+    pub fn create(self, compiled: &Compiled, definition: &Definition) -> Result<CreateRun, PlanError> {
+        let inputs = resolve(compiled, &self.inputs)?;
+        let mut labels = compiled.labels_of_run(&inputs, self.trigger.as_ref());
+        labels.extend(self.labels);
+        let workflow = self.workflow.map(|(name, version)| WorkflowRef { name, version });
+        let origin = Origin { by: self.by, workflow, trigger: self.trigger };
+        let group = match self.group {
+            Some(name) => Some(named_group(definition, name)?),
+            None => group(definition, &inputs, &origin)?,
+        };
+        Ok(CreateRun {
+            inputs,
+            labels,
+            priority: self.priority.unwrap_or(definition.priority),
+            origin,
+            group,
+            dedupe: self.dedupe,
+            ..CreateRun::new(RunId(Uuid::now_v7()), definition.id)
+        })
+    }
+}
+
+/// The concurrency group that the definition assigns to a run.
+fn group(definition: &Definition, inputs: &Json, origin: &Origin) -> Result<Option<Group>, PlanError> {
+    let trigger = origin.trigger.as_ref().and_then(|trigger| serde_json::from_str(trigger.as_str()).ok());
+    group_of(definition, inputs, &trigger.unwrap_or(Value::Null))
+        .map_err(|error| PlanError::invalid("/inputs", format!("the concurrency group: {error}")))
+}
+
+/// Computes the concurrency group for the runs of a schedule. The group expression can read the schedule's id
+/// but not the scheduled time, so all runs share one group.
+pub fn schedule_group(
+    definition: &Definition,
+    schedule: &ScheduleId,
+    inputs: &Json,
+) -> Result<Option<Group>, PlanError> {
+    let trigger = Some(Json::from(json!({"type": "cron", "schedule": schedule.as_str()}).to_string()));
+    group(definition, inputs, &Origin { trigger, ..Origin::default() })
+}
+
+/// Builds a concurrency group from the name that the caller chose and the workflow's limit.
+fn named_group(definition: &Definition, name: Text) -> Result<Group, PlanError> {
+    let concurrency = definition.concurrency.as_ref().ok_or(PlanError::NoGroups)?;
+    let (limit, on_conflict) = (concurrency.limit, concurrency.on_conflict);
+    Ok(Group { name, limit, on_conflict })
+}
+
+/// Validates the inputs of a run and adds defaults.
+pub fn resolve(compiled: &Compiled, given: &Value) -> Result<Json, PlanError> {
+    let inputs =
+        compiled.inputs.resolve(given).map_err(|errors| PlanError::Inputs(errors.under("/inputs")))?;
+    if inputs.as_str().len() > INPUTS_BYTES_MAX {
+        return Err(PlanError::InputsTooLarge);
+    }
+    Ok(inputs)
+}
+
+/// Applies `edits` to the inputs of a rerun. The title and the concurrency group follow the new inputs, unless
+/// the caller of the earlier run chose them.
+pub fn edit_inputs(
+    create: &mut CreateRun,
+    compiled: &Compiled,
+    definition: &Definition,
+    edits: &str,
+) -> Result<(), PlanError> {
+    let object = |text: &str| match orc_workflow::json::parse(text) {
+        Ok(Value::Object(fields)) => Ok(fields),
+        Ok(_) | Err(_) => Err(PlanError::invalid("/inputs", "inputs must be an object")),
+    };
+    let mut inputs = object(create.inputs.as_str())?;
+    inputs.extend(object(edits)?);
+    let inputs = resolve(compiled, &Value::Object(inputs))?;
+    let trigger = create.origin.trigger.as_ref();
+    if create.labels.get(TITLE_LABEL) == compiled.title_of_run(&create.inputs, trigger).as_ref() {
+        create.labels.remove(TITLE_LABEL);
+        create
+            .labels
+            .extend(compiled.title_of_run(&inputs, trigger).map(|title| (TITLE_LABEL.into(), title)));
+    }
+    if group(definition, &create.inputs, &create.origin).is_ok_and(|group| group == create.group) {
+        create.group = group(definition, &inputs, &create.origin)?;
+    }
+    create.inputs = inputs;
+    Ok(())
+}

@@ -1,0 +1,95 @@
+//! Follows parent runs and earlier triggers to find the chain of workflows that led to an event. The chain is
+//! used to stop workflows from starting each other endlessly.
+
+use orc_domain::{Event, Recorded, Repeat, Run, RunId, StepIx, StepKind, Unreadable};
+use serde_json::Value;
+
+use super::Leader;
+
+/// The maximum length of a chain of runs that trigger each other.
+pub(super) const CHAIN_MAX: usize = 16;
+/// The maximum number of a run's ancestors to search.
+const ANCESTORS_MAX: usize = 64;
+/// The maximum number of earlier events to examine when looking for the step that changed a state key.
+const WRITES_MAX: u64 = 256;
+
+impl Leader {
+    /// Returns the chain of triggers that caused an event, as workflow names from first to last.
+    pub(super) async fn chain(&self, recorded: &Recorded) -> Result<Vec<String>, Unreadable> {
+        let run = match recorded.event.run() {
+            None if matches!(recorded.event, Event::StateChanged(_) | Event::Snapshot(_)) => {
+                self.writer(recorded).await?
+            }
+            run => run,
+        };
+        match run {
+            Some(run) => self.chain_of(run).await,
+            None => Ok(Vec::new()),
+        }
+    }
+
+    /// Returns the workflows that led to a run, including the run's own workflow. All events of the run share
+    /// this chain.
+    async fn chain_of(&self, run: RunId) -> Result<Vec<String>, Unreadable> {
+        let (mut next, mut names, mut before) = (Some(run), Vec::new(), Vec::new());
+        for _ in 0..ANCESTORS_MAX {
+            let Some(run) = next else { break };
+            let Some(run) = self.state.archive().find_run(run).await? else { break };
+            if let Some(workflow) = &run.origin.workflow
+                && names.last().is_none_or(|last| last != workflow.name.as_str())
+            {
+                names.push(workflow.name.to_string());
+            }
+            next = starter(&run);
+            if next.is_none() {
+                before = stored_chain(&run);
+            }
+        }
+        names.reverse();
+        before.append(&mut names);
+        Ok(before)
+    }
+
+    /// Finds the run whose step changed a state key. The search goes backwards within the log entry, because
+    /// a step's start event directly precedes the events for the keys that it changed.
+    async fn writer(&self, changed: &Recorded) -> Result<Option<RunId>, Unreadable> {
+        let first = changed.seq.saturating_sub(WRITES_MAX + 1);
+        let first = first.max(self.state.first_seq().saturating_sub(1));
+        let seq = changed.seq;
+        let before = move |event: &Recorded| event.seq < seq;
+        let limit = usize::try_from(seq - first).unwrap_or(0).saturating_sub(1);
+        let page = self.state.events_within(first, limit, usize::MAX, Box::new(before)).await?;
+        let Ok(page) = page else { return Ok(None) };
+        for event in page.events.iter().rev().take_while(|event| event.rev == changed.rev) {
+            if matches!(event.event, Event::StateChanged(_) | Event::Snapshot(_)) {
+                continue;
+            }
+            let Event::StepStarted { run, step, .. } = &event.event else { break };
+            return self.writes(*run, *step).await;
+        }
+        Ok(None)
+    }
+
+    /// Returns `id` if the given step is a `state` step.
+    async fn writes(&self, id: RunId, step: StepIx) -> Result<Option<RunId>, Unreadable> {
+        let Some(run) = self.state.archive().find_run(id).await? else { return Ok(None) };
+        let definition = self.state.archive().find_definition(run.definition).await?;
+        let kind = definition.as_ref().and_then(|def| def.block(run.block).get(usize::from(step)));
+        Ok(kind.is_some_and(|step| matches!(step.kind, StepKind::State { .. })).then_some(id))
+    }
+}
+
+/// Returns the parent of a run. For a detached child, returns the run that started the child.
+fn starter(run: &Run) -> Option<RunId> {
+    let parent = run.parent.as_ref().map(|parent| parent.run);
+    parent
+        .or_else(|| run.earlier.filter(|earlier| earlier.how == Repeat::Detached).map(|earlier| earlier.run))
+}
+
+/// Reads the chain from the `trigger` of a run. A run has a chain only if an event started the run.
+fn stored_chain(run: &Run) -> Vec<String> {
+    let trigger = run.origin.trigger.as_ref();
+    let trigger: Option<Value> = trigger.and_then(|trigger| serde_json::from_str(trigger.as_str()).ok());
+    let chain = trigger.as_ref().and_then(|trigger| trigger.get("chain")?.as_array());
+    chain.into_iter().flatten().filter_map(|name| Some(name.as_str()?.to_owned())).collect()
+}

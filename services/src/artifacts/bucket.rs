@@ -1,0 +1,151 @@
+//! Files in an S3 object store. Each cluster writes to, and deletes from, only its own folder. A cluster that
+//! was restored from a backup therefore cannot harm the original cluster.
+
+use std::{collections::BTreeSet, ops::Range, time::Duration};
+
+use bytes::Bytes;
+use futures::{
+    StreamExt, TryStreamExt,
+    stream::{self, BoxStream},
+};
+use object_store::{
+    ClientConfigKey, GetOptions, ObjectStore, ObjectStoreExt, PutPayload, RetryConfig,
+    aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey},
+    path::Path,
+};
+use orc_domain::ArtifactId;
+use parking_lot::Mutex;
+use uuid::Uuid;
+
+use super::{ArtifactError, copies::Blocks, disk, error::lost};
+
+/// The number of blocks in one part of a multipart upload. S3 accepts up to 10,000 parts of 5 MiB or more.
+const PART_BLOCKS: usize = 32;
+const PARTS_IN_FLIGHT: usize = 2;
+/// The time limit of a whole request.
+const REQUEST_TIMEOUT: &str = "24h";
+/// An upload buffers as much memory as this many transfers between nodes.
+pub(super) const UPLOAD_WEIGHT: u32 = 12;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct BucketAddress {
+    pub bucket: String,
+    pub prefix: String,
+    /// The URL of the server, if it is not AWS.
+    pub endpoint: Option<String>,
+}
+
+impl BucketAddress {
+    /// Parses `s3://BUCKET` or `s3://BUCKET/PREFIX`.
+    pub fn parse(url: &str, endpoint: Option<String>) -> Option<BucketAddress> {
+        let rest = url.strip_prefix("s3://")?;
+        let (bucket, prefix) = rest.split_once('/').unwrap_or((rest, ""));
+        let is_name = bucket.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._".contains(&byte));
+        let prefix = Path::parse(prefix).ok()?.to_string();
+        (is_name && !bucket.is_empty()).then(|| BucketAddress { bucket: bucket.to_owned(), prefix, endpoint })
+    }
+}
+
+pub(super) struct Bucket {
+    store: AmazonS3,
+    prefix: Path,
+    /// The objects that this node has written or listed. The node deletes them once their rows are gone.
+    pub(super) known: Mutex<BTreeSet<ArtifactId>>,
+}
+
+impl Bucket {
+    /// Reads the region and the credentials from the `AWS_` variables. Sends no request.
+    pub(super) fn open(address: &BucketAddress) -> object_store::Result<Bucket> {
+        let retry =
+            RetryConfig { max_retries: 3, retry_timeout: Duration::from_secs(20), ..Default::default() };
+        let mut builder = AmazonS3Builder::from_env().with_bucket_name(&address.bucket).with_retry(retry);
+        // A download lasts as long as its reader needs, so the usual time limit applies only to silence.
+        let [total, silence] =
+            [ClientConfigKey::Timeout, ClientConfigKey::ReadTimeout].map(AmazonS3ConfigKey::Client);
+        if let Some(limit) = builder.get_config_value(&silence).or_else(|| builder.get_config_value(&total)) {
+            builder = builder.with_config(silence, limit).with_config(total, REQUEST_TIMEOUT);
+        }
+        if let Some(endpoint) = &address.endpoint {
+            builder = builder.with_endpoint(endpoint).with_allow_http(endpoint.starts_with("http://"));
+        }
+        Ok(Bucket { store: builder.build()?, prefix: Path::parse(&address.prefix)?, known: Mutex::default() })
+    }
+
+    pub(super) async fn write(
+        &self,
+        cluster: Uuid,
+        id: ArtifactId,
+        blocks: Blocks<'_>,
+    ) -> Result<(), ArtifactError> {
+        let written = self.put(&self.path(cluster, id), blocks).await;
+        // The object may exist even after an error.
+        self.known.lock().insert(id);
+        written
+    }
+
+    async fn put(&self, path: &Path, blocks: Blocks<'_>) -> Result<(), ArtifactError> {
+        let parts = blocks.map_ok(|block| disk::content(&block)).try_chunks(PART_BLOCKS);
+        let mut parts = parts.map_ok(PutPayload::from_iter).map_err(|error| error.1).boxed();
+        let first = parts.try_next().await?.unwrap_or_default();
+        if first.content_length() < PART_BLOCKS * disk::BLOCK {
+            self.store.put(path, first).await?;
+            return Ok(());
+        }
+        let mut upload = self.store.put_multipart(path).await?;
+        let parts = stream::iter([Ok(first)]).chain(parts).boxed();
+        let sending = parts.try_for_each_concurrent(PARTS_IN_FLIGHT, |part| {
+            let sent = upload.put_part(part);
+            async { Ok(sent.await?) }
+        });
+        let result = match sending.await {
+            Ok(()) => upload.complete().await.map(drop).map_err(ArtifactError::from),
+            Err(error) => Err(error),
+        };
+        if result.is_err()
+            && let Err(error) = upload.abort().await
+        {
+            tracing::warn!(%path, %error, "the parts of a failed upload stay in the object store");
+        }
+        result
+    }
+
+    pub(super) async fn read(
+        &self,
+        cluster: Uuid,
+        id: ArtifactId,
+        range: Range<u64>,
+    ) -> Result<BoxStream<'static, Result<Bytes, ArtifactError>>, ArtifactError> {
+        match self.store.get_opts(&self.path(cluster, id), GetOptions::new().with_range(Some(range))).await {
+            Ok(object) => Ok(object.into_stream().map_err(ArtifactError::from).boxed()),
+            Err(object_store::Error::NotFound { .. }) => Err(lost(id, "the object store does not have it")),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// Adds all objects of the cluster to `known`.
+    pub(super) async fn list(&self, cluster: Uuid) -> Result<(), ArtifactError> {
+        let mut objects = self.store.list(Some(&self.folder(cluster)));
+        while let Some(object) = objects.try_next().await? {
+            let id = object.location.filename().and_then(|name| name.parse::<ArtifactId>().ok());
+            self.known.lock().extend(id);
+        }
+        Ok(())
+    }
+
+    pub(super) async fn remove(&self, cluster: Uuid, id: ArtifactId) -> Result<(), ArtifactError> {
+        // After a failure, the leader's next listing finds the object again.
+        self.known.lock().remove(&id);
+        match self.store.delete(&self.path(cluster, id)).await {
+            Ok(()) | Err(object_store::Error::NotFound { .. }) => Ok(()),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    fn folder(&self, cluster: Uuid) -> Path {
+        self.prefix.clone().join(cluster.to_string())
+    }
+
+    fn path(&self, cluster: Uuid, id: ArtifactId) -> Path {
+        self.folder(cluster).join(id.to_string())
+    }
+}

@@ -1,0 +1,135 @@
+//! Finds the accounts that a task's spending counts towards. An account is a state key, and has the same key
+//! in every retry.
+
+use std::{sync::Arc, time::Duration};
+
+use orc_api::Budget;
+use orc_domain::{Repeat, Role, Run, RunId, StateKey, Task, TaskId};
+use orc_workflow::definition::{BUDGET_FIELD, Budgets};
+use serde_json::Value;
+use sha2::{Digest, Sha256};
+
+use super::{BudgetError, KEY_PREFIX, ledger::Balance};
+use crate::{artifacts::view::step_path, replica::Cluster};
+
+/// How many retries lie between a run and the first run, at most.
+const RETRIES_MAX: usize = 1_000;
+/// The maximum length of a name inside a key, in bytes.
+const NAME_BYTES_MAX: usize = 256;
+
+pub(super) struct Account {
+    scope: &'static str,
+    name: String,
+    pub(super) key: StateKey,
+    limit_usd: Option<f64>,
+    pub(super) period: Option<Duration>,
+}
+
+impl Account {
+    fn new(scope: &'static str, name: &str, key: &str, limit_usd: Option<f64>) -> Account {
+        let key = format!("{KEY_PREFIX}{key}").parse().expect("ids and escaped names form a key");
+        Account { scope, name: name.to_owned(), key, limit_usd, period: None }
+    }
+
+    /// Returns `None` if the account has no limit.
+    pub(super) fn view(&self, balance: &Balance) -> Option<Budget> {
+        let mut view = Budget::default();
+        (view.scope, view.name, view.key) = (self.scope.to_owned(), self.name.clone(), self.key.to_string());
+        (view.limit_usd, view.spent_usd, view.until) = (self.limit_usd?, balance.spent_usd, balance.until);
+        Some(view)
+    }
+}
+
+/// Returns the step's own account, followed by the budgets of its workflow and of the workflows that call it.
+pub(super) async fn of(cluster: &Cluster, task: &Task) -> Result<Vec<Account>, BudgetError> {
+    let workflows = workflows_around(cluster, task).await?;
+    let Some((root, _)) = workflows.last() else {
+        return Ok(vec![Account::new("step", &task.name, &task.id.to_string(), step_limit(task))]);
+    };
+    let (first, path) = (first_run(cluster, root.clone()).await?, step_path(cluster, task.id));
+    let step = Account::new("step", &path, &format!("{first}.step.{}", escaped(&path)), step_limit(task));
+    let mut accounts = vec![step];
+    for (run, budgets) in &workflows {
+        let name = run.workflow_name();
+        if budgets.run.is_some() {
+            let call = calling_step(run).map(|step| format!(".{}", escaped(&step_path(cluster, step))));
+            let key = format!("{first}.run{}", call.unwrap_or_default());
+            accounts.push(Account::new("run", &name, &key, budgets.run));
+        }
+        if let Some((usd, period)) = budgets.workflow {
+            let account = Account::new("workflow", &name, &format!("workflow.{}", escaped(&name)), Some(usd));
+            // A workflow that calls itself pays only once.
+            accounts.retain(|other| other.key != account.key);
+            accounts.push(Account { period: Some(period), ..account });
+        }
+    }
+    Ok(accounts)
+}
+
+pub(super) async fn has_budget(cluster: &Cluster, task: &Task) -> Result<bool, BudgetError> {
+    let workflows = workflows_around(cluster, task).await?;
+    Ok(step_limit(task).is_some() || workflows.iter().any(|(_, budgets)| *budgets != Budgets::default()))
+}
+
+fn step_limit(task: &Task) -> Option<f64> {
+    serde_json::from_str::<Value>(task.payload.as_str()).ok()?[BUDGET_FIELD]["step"].as_f64()
+}
+
+/// Returns the run of the task's workflow and the runs that call it, from the inside out.
+async fn workflows_around(cluster: &Cluster, task: &Task) -> Result<Vec<(Arc<Run>, Budgets)>, BudgetError> {
+    let unknown = || BudgetError::UnknownRun(cluster.node());
+    let (mut workflows, mut next) = (Vec::new(), task.id.step().map(|(run, _)| run));
+    while let Some(id) = next {
+        let run = cluster.find_run(id).await?.ok_or_else(unknown)?;
+        next = run.parent.as_ref().map(|parent| parent.run);
+        if run.block == 0 {
+            let definition = cluster.find_definition(run.definition).await?.ok_or_else(unknown)?;
+            workflows.push((run, Budgets::of(&definition)));
+        }
+    }
+    Ok(workflows)
+}
+
+/// Follows the retries back to the run that they continue.
+async fn first_run(cluster: &Cluster, mut run: Arc<Run>) -> Result<RunId, BudgetError> {
+    for _ in 0..=RETRIES_MAX {
+        let Some(earlier) = run.earlier.filter(|earlier| earlier.how == Repeat::Retry) else {
+            return Ok(run.id);
+        };
+        let Some(found) = cluster.find_run(earlier.run).await? else { return Ok(earlier.run) };
+        run = found;
+    }
+    Err(BudgetError::TooManyRetries(RETRIES_MAX))
+}
+
+fn calling_step(run: &Run) -> Option<TaskId> {
+    let parent = run.parent.as_ref()?;
+    let Role::Step(step) = parent.role else { return None };
+    Some(TaskId::Step(parent.run, step))
+}
+
+/// Makes a name fit into a key. An item such as `files[2]` becomes `files:2`. If more has to change, a hash
+/// keeps different names apart.
+fn escaped(name: &str) -> String {
+    let plain = name.replace('[', ":").replace(']', "");
+    if plain.len() <= NAME_BYTES_MAX && plain.parse::<StateKey>().is_ok() {
+        return plain;
+    }
+    let legible = |c: char| if c.is_ascii_alphanumeric() { c } else { '-' };
+    let hash = u64::from_be_bytes(*Sha256::digest(name).first_chunk().expect("a hash has 32 bytes"));
+    format!("{}-{hash:016x}", name.chars().take(64).map(legible).collect::<String>())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn any_name_becomes_its_own_part_of_a_key() {
+        assert_eq!(escaped("files[2].review"), "files:2.review");
+        let long = "x".repeat(600);
+        let names = ["", "a b", "a-b", "a..b", "Prüfung", "Prufung", &long, &format!("{long}y")];
+        let keys = names.map(|name| Account::new("step", name, &escaped(name), None).key);
+        assert_eq!(std::collections::BTreeSet::from(keys).len(), names.len());
+    }
+}

@@ -1,0 +1,10 @@
+//! The public form of events, which streams, triggers and exporters share, and waits for events.
+
+mod access_view;
+mod flow_view;
+mod names;
+mod scheduling_view;
+pub mod view;
+pub mod waiters;
+
+pub use names::EventNames;

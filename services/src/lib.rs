@@ -1,0 +1,34 @@
+//! The services of a node: everything that the gateway calls and that is not about HTTP. The node constructs
+//! them and starts their jobs.
+
+pub mod access;
+pub mod artifacts;
+pub mod budgets;
+pub mod events;
+pub mod health;
+pub mod manual;
+pub mod metrics;
+pub mod peers;
+mod proposer;
+pub mod render;
+pub mod replica;
+pub mod secrets;
+pub mod settings;
+pub mod task_logs;
+
+use std::sync::Arc;
+
+pub use proposer::{CommandError, Proposer};
+
+/// The services of one node. A clone is cheap.
+#[derive(Clone)]
+pub struct Services {
+    pub cluster: replica::Cluster,
+    pub catalog: Arc<replica::Catalog>,
+    pub metrics: Arc<metrics::Metrics>,
+    pub logs: Arc<task_logs::LogStore>,
+    pub artifacts: Arc<artifacts::ArtifactStore>,
+    pub secrets: Arc<secrets::SecretStore>,
+    pub access: Arc<access::AccessMonitor>,
+    pub waiters: events::waiters::Waiters,
+}

@@ -1,0 +1,27 @@
+//! Reads the access mode, tokens and stored secrets from this node's replica.
+
+use std::sync::Arc;
+
+use orc_domain::{AccessMode, AccessRows, AccessToken, StoredSecret, TokenId};
+
+use crate::replica::cluster::Cluster;
+
+impl Cluster {
+    /// The mode after the last log entry that this node has applied. See `access_is_known`.
+    pub fn access_mode(&self) -> AccessMode {
+        self.reader().access().settings.mode
+    }
+
+    /// Looks up a token, session or invitation, which may have ended.
+    pub fn token(&self, id: &TokenId) -> Option<Arc<AccessToken>> {
+        self.reader().access().tokens.get(id).cloned()
+    }
+
+    pub fn secret(&self, name: &str) -> Option<Arc<StoredSecret>> {
+        self.reader().access().secrets.get(name).cloned()
+    }
+
+    pub fn access(&self) -> Arc<AccessRows> {
+        self.reader().access().clone()
+    }
+}

@@ -1,0 +1,14 @@
+//! Gives handlers and the node access to the replicated state, to stored workflows and to other nodes.
+
+mod access;
+mod archive;
+mod catalog;
+mod census;
+mod cluster;
+pub(crate) mod rules;
+mod scheduling;
+
+pub use catalog::{Catalog, CatalogError, Stored};
+pub use census::Census;
+pub use cluster::Cluster;
+pub use rules::{RaiseError, raise};

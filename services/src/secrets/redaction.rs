@@ -1,0 +1,188 @@
+//! Decides which secrets are hidden in the logs, errors and results of a task. Hiding the secrets of other
+//! workflows would corrupt values, and would confirm guesses of these secrets. See decision 050.
+
+use std::{
+    cell::OnceCell,
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use orc_api::{
+    LOG_LINE_BYTES_MAX,
+    redaction::{Cuts, End, Part, Redacted},
+};
+use orc_domain::{Json, StepKind, TaskId, WorkflowName};
+use orc_workflow::expression::fill_secrets;
+use serde_json::value::{RawValue, to_raw_value};
+
+use super::{Absence, SecretStore, store::KnownSecrets};
+use crate::replica::Cluster;
+
+/// The JavaScript library cuts an error message at this many UTF-16 units.
+const JAVASCRIPT_MESSAGE_UNITS: usize = 4096;
+/// The log names at most this many changed outputs of an attempt, and as many variables.
+const NOTICES_MAX: usize = 20;
+/// The outputs in which scripts and agents keep the end of a stream.
+const STREAM_OUTPUTS: [&str; 3] = ["stdout", "stderr", "text"];
+/// `truncated` does not say which stream was cut, but a cut one is longer than this.
+const TAIL_BYTES_MIN: usize = 1024;
+
+/// Hides secrets in the texts of one task.
+pub struct Redaction<'g> {
+    cluster: &'g Cluster,
+    known: Arc<KnownSecrets>,
+    task: Option<TaskId>,
+    /// Determined at the first match, because most texts have none. Without a scope, all secrets are hidden.
+    scope: OnceCell<Option<Scope>>,
+    /// The lines for the attempt's log that name the values that were changed.
+    pub notices: Vec<String>,
+}
+
+#[derive(Default)]
+struct Scope {
+    workflow: Option<WorkflowName>,
+    /// The names of the secrets that the task can have received, directly or through the files of other steps.
+    received: BTreeSet<String>,
+}
+
+impl SecretStore {
+    /// `task` is `None` for the error of a message.
+    pub fn redaction(&self, task: Option<TaskId>) -> Redaction<'_> {
+        let known = self.current();
+        Redaction { cluster: &self.cluster, known, task, scope: OnceCell::new(), notices: Vec::new() }
+    }
+}
+
+impl Redaction<'_> {
+    /// Redacts a log line or an error message. It also hides the secrets that the workflow may use but does not.
+    pub fn text(&self, text: String) -> String {
+        let wanted = |name: &str, part: Part| {
+            self.scope().is_none_or(|scope| {
+                let may_use = || self.known.get(name, scope.workflow.as_ref()) != Err(Absence::OutOfScope);
+                scope.received.contains(name) || (part != Part::Piece && may_use())
+            })
+        };
+        let end = if may_be_cut(&text) { End::Cut } else { End::Complete };
+        let redacted = self.known.redactor.redact_message(&text, end, &wanted);
+        redacted.map_or(text, |redacted| redacted.text)
+    }
+
+    /// Redacts the output of an attempt. `end` says how its streams have ended.
+    pub fn output(&mut self, json: &str, end: End) -> Json {
+        let changed = self.streams(json, end);
+        self.result(changed.as_deref().unwrap_or(json), "output")
+    }
+
+    /// Hides pieces at both ends of the streams. A worker does not know a secret from another step's file.
+    fn streams(&mut self, json: &str, end: End) -> Option<String> {
+        let is_truncated = json.contains(r#""truncated":true"#);
+        if !is_truncated && end == End::Complete {
+            return None;
+        }
+        let mut fields: BTreeMap<String, Box<RawValue>> = serde_json::from_str(json).ok()?;
+        let mut is_changed = false;
+        for name in STREAM_OUTPUTS {
+            let Some(value) = fields.get_mut(name) else { continue };
+            let Ok(text) = serde_json::from_str::<String>(value.get()) else { continue };
+            let cuts = Cuts { start: is_truncated && text.len() > TAIL_BYTES_MIN, end };
+            let redacted = self
+                .known
+                .redactor
+                .redact_excerpt(&text, cuts, &|name, part| self.hides_in_results(name, part));
+            if let Some(redacted) = redacted {
+                self.notices.push(redacted.notice(&format!("the output `{name}`")));
+                *value = to_raw_value(&redacted.text).expect("a text serializes");
+                is_changed = true;
+            }
+        }
+        is_changed.then(|| serde_json::to_string(&fields).expect("JSON values serialize"))
+    }
+
+    /// Redacts a result, and adds a notice for each changed field. `noun` says what the fields are.
+    pub fn result(&mut self, json: &str, noun: &str) -> Json {
+        let Some(redacted) = self.json(json) else { return Json::from(json) };
+        let fields: BTreeMap<String, &RawValue> = serde_json::from_str(json).unwrap_or_default();
+        let notice = |(name, value): (String, &RawValue)| {
+            Some(self.json(value.get())?.notice(&format!("the {noun} `{}`", self.text(name))))
+        };
+        let notices: Vec<String> = fields.into_iter().filter_map(notice).take(NOTICES_MAX).collect();
+        if notices.is_empty() {
+            self.notices.push(redacted.notice("the result"));
+        }
+        self.notices.extend(notices);
+        Json::from(redacted.text)
+    }
+
+    fn json(&self, json: &str) -> Option<Redacted> {
+        self.known.redactor.redact_json(json, &|name, part| self.hides_in_results(name, part))
+    }
+
+    fn hides_in_results(&self, name: &str, part: Part) -> bool {
+        part != Part::Line && self.scope().is_none_or(|scope| scope.received.contains(name))
+    }
+
+    fn scope(&self) -> Option<&Scope> {
+        self.scope.get_or_init(|| Scope::of(self.cluster, &self.known, self.task?)).as_ref()
+    }
+}
+
+impl Scope {
+    /// Covers the task's run, the runs that called it, and the workflows that these runs can call. Returns `None`
+    /// if the run has ended, or if this node has not applied its start yet.
+    fn of(cluster: &Cluster, known: &KnownSecrets, task: TaskId) -> Option<Scope> {
+        let Some((run, _)) = task.step() else { return Some(Scope::default()) };
+        let run = cluster.run(&run)?;
+        let workflow = run.origin.workflow.as_ref().map(|stored| stored.name.clone());
+        let runs: Vec<_> =
+            std::iter::successors(Some(run), |run| cluster.run(&run.parent.as_ref()?.run)).collect();
+        let begun = runs.last()?.created_at;
+        let mut pending: Vec<_> =
+            runs.iter().map(|run| cluster.definition(&run.definition)).collect::<Option<_>>()?;
+        let (mut visited, mut received) = (BTreeSet::new(), BTreeSet::new());
+        while let Some(definition) = pending.pop() {
+            if !visited.insert(definition.id) {
+                continue;
+            }
+            for step in definition.steps.iter().chain(definition.blocks.iter().flatten()) {
+                if let StepKind::Task { config, .. } = &step.kind {
+                    add_secrets_of(config, &mut received);
+                } else if let StepKind::Workflow { name, version, .. } = &step.kind
+                    && let Some(called) = name.parse().ok().and_then(|name| cluster.workflow(&name))
+                {
+                    pending.extend(cluster.definition(&called.definition));
+                    // An earlier version is not in memory. It can have used any secret that its workflow may use.
+                    if version.map_or(called.applied_at > begun, |pinned| u64::from(pinned) != called.version)
+                    {
+                        let usable = known.hidden().filter(|(name, _)| {
+                            known.get(name, Some(&called.name)) != Err(Absence::OutOfScope)
+                        });
+                        received.extend(usable.map(|(name, _)| name.to_owned()));
+                    }
+                }
+            }
+        }
+        Some(Scope { workflow, received })
+    }
+}
+
+/// Adds the names of the secrets that the delivery of a step fills in.
+fn add_secrets_of(config: &Json, names: &mut BTreeSet<String>) {
+    // Many steps inherit the same secrets, and a text search is much faster than parsing.
+    let ends_name = |letter: char| !letter.is_ascii_alphanumeric() && letter != '_';
+    let mut mentioned =
+        config.as_str().split("secrets.").skip(1).filter_map(|rest| rest.split(ends_name).next());
+    if mentioned.all(|name| names.contains(name)) {
+        return;
+    }
+    let record = |name: &str| {
+        names.insert(name.to_owned());
+        Some("")
+    };
+    fill_secrets(config, &Json::from("null"), record).expect("every name has a value");
+}
+
+/// Whether the text has a length at which a worker library cuts log lines or error messages.
+fn may_be_cut(text: &str) -> bool {
+    text.len() >= LOG_LINE_BYTES_MAX
+        || (text.len() >= JAVASCRIPT_MESSAGE_UNITS && text.encode_utf16().count() == JAVASCRIPT_MESSAGE_UNITS)
+}

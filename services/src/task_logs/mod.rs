@@ -1,0 +1,120 @@
+//! Task logs. Each node stores the logs of its connected components. The logs are kept in size-limited files,
+//! outside the replicated state. Readers merge the logs of all nodes.
+
+mod gather;
+mod index;
+mod intake;
+mod merge;
+mod peer;
+mod read;
+mod store;
+mod view;
+mod writer;
+
+use std::{fmt, path::PathBuf, str::FromStr, time::Duration};
+
+use orc_api::LogStream;
+use orc_domain::{BadId, RunId, StepIx, TaskId};
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+pub use self::{
+    gather::{Gathered, LogCursor, ask, gather, merge_nodes},
+    intake::{LogIntake, step_of},
+    peer::{Answer, Request},
+    read::{FoundLine, LineFilter},
+    store::LogStore,
+    view::Log,
+};
+
+/// Limits for the logs stored on a node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct LogLimits {
+    /// The maximum size of the log of one run or task. The oldest lines are deleted first.
+    pub owner_bytes: u64,
+    /// The maximum total size of all logs. The least recently written logs are deleted first.
+    pub total_bytes: u64,
+    /// How long a log is kept after its last line.
+    pub age_max: Duration,
+}
+
+impl Default for LogLimits {
+    fn default() -> Self {
+        let age_max = Duration::from_secs(7 * 24 * 3600);
+        LogLimits { owner_bytes: 10 << 20, total_bytes: 1 << 30, age_max }
+    }
+}
+
+/// The run or task that a log belongs to. The log of a run includes the lines of its items and handlers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Owner {
+    /// All steps of a run.
+    Run(RunId),
+    /// A task without a run.
+    Task(Uuid),
+}
+
+impl Owner {
+    /// The task that wrote a line of this log.
+    pub fn task(self, step: Option<StepIx>) -> Option<TaskId> {
+        match self {
+            Owner::Run(run) => step.map(|step| TaskId::Step(run, step)),
+            Owner::Task(task) => Some(TaskId::Single(task)),
+        }
+    }
+}
+
+impl From<TaskId> for Owner {
+    fn from(task: TaskId) -> Self {
+        match task {
+            TaskId::Single(task) => Owner::Task(task),
+            TaskId::Step(run, _) => Owner::Run(run),
+        }
+    }
+}
+
+impl fmt::Display for Owner {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Owner::Run(run) => run.fmt(formatter),
+            Owner::Task(task) => TaskId::Single(*task).fmt(formatter),
+        }
+    }
+}
+
+impl FromStr for Owner {
+    type Err = BadId;
+
+    fn from_str(text: &str) -> Result<Self, BadId> {
+        text.parse().map(Owner::Run).or_else(|_| text.parse::<TaskId>().map(Owner::from))
+    }
+}
+
+/// A stored line.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Record {
+    /// Milliseconds since 1970.
+    pub at: u64,
+    /// The step that wrote the line, either directly or through a child run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub step: Option<StepIx>,
+    /// The task that wrote the line. It is set only for tasks of `foreach` items and handlers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub task: Option<TaskId>,
+    /// The attempt's number, or 0 for a notice about the log itself.
+    pub attempt: u32,
+    pub stream: LogStream,
+    pub text: String,
+}
+
+/// One task's lines, waiting to be written.
+#[derive(Debug)]
+pub struct Batch {
+    pub owner: Owner,
+    pub records: Vec<Record>,
+}
+
+/// The folder for logs within a node's data folder.
+pub fn folder(data_dir: &std::path::Path) -> PathBuf {
+    data_dir.join("logs")
+}
