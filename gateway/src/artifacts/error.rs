@@ -40,6 +40,7 @@ impl From<ArtifactError> for Refusal {
                 Refusal::new(codes::VALIDATION_FAILED, detail).hint("send the file again")
             }
             ArtifactError::HolderRemoved(_) => unavailable(detail).hint("upload it again"),
+            ArtifactError::UploadLost(_) => unavailable(detail).hint("run the step again"),
             ArtifactError::StillMoving(..) => unfinished_removal(detail),
             ArtifactError::LastCopies { .. } => Refusal::new(codes::INVALID_TRANSITION, detail).hint(
                 "start the nodes that are down, or add a node with room; `?force=true` accepts the loss",

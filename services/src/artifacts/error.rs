@@ -39,6 +39,8 @@ pub enum ArtifactError {
     WrongHash { found: String, expected: String },
     #[error("{0} was removed while it received the file")]
     HolderRemoved(NodeId),
+    #[error("this attempt has stored the file as {0}, which is lost")]
+    UploadLost(ArtifactId),
     #[error("the artifacts and caches of {0} are moving to other nodes: {1} left")]
     StillMoving(NodeId, usize),
     #[error("removing {leaving} would lose {} `{name}` of {run}: {reason}", counted(*.count))]

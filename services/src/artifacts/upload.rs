@@ -17,7 +17,7 @@ use uuid::Uuid;
 use super::{
     ArtifactError, ArtifactStore,
     bucket::UPLOAD_WEIGHT,
-    copies::{Blocks, Writer, candidates},
+    copies::{Blocks, COPIES, Writer, candidates, removed_holders},
     disk::{BLOCK, CHECKSUM, seal},
     view,
 };
@@ -126,7 +126,21 @@ async fn finish(
             state.artifact_named_like(&file).filter(|stored| stored.upload.token == file.upload.token);
         stored.cloned().unwrap_or(Artifact { content: Some(content), ..file })
     });
-    Ok(stored.await?)
+    check_copies(store, stored.await?)
+}
+
+/// Holders may have been removed before the upload was recorded, or before it was repeated. One remaining
+/// copy is not enough, because a removal of its node may already have looked for finished files.
+fn check_copies(store: &ArtifactStore, file: Artifact) -> Result<Artifact, ArtifactError> {
+    let removed = removed_holders(store, &file);
+    let kept = file.nodes().unwrap_or_default().len() - removed.len();
+    match removed.first() {
+        Some(node) if kept < COPIES.min(store.cluster.members().len()) => {
+            Err(ArtifactError::HolderRemoved(*node))
+        }
+        _ if file.is_lost() => Err(ArtifactError::UploadLost(file.id())),
+        _ => Ok(file),
+    }
 }
 
 /// Cuts a body into blocks, and measures and hashes it.

@@ -140,6 +140,27 @@ async fn an_upload_does_not_count_a_copy_on_a_removed_node() {
 }
 
 #[tokio::test]
+async fn a_repeated_upload_is_refused_if_both_holders_were_removed() {
+    let mut fixture = Fixture::new(1, &["--set=artifacts.bytes-per-node=0"]).await;
+    let api = fixture.api();
+    let path = format!("/tasks/{}/artifacts?name=dist&token={}", fixture.task_id(), fixture.task["token"]);
+    let peer = api.read("/cluster/nodes/1").await.ok(200)["peerAddr"].take();
+    for (holders, status) in [([2, 3], 201), ([4, 5], 503)] {
+        for id in holders {
+            fixture.nodes.push(node(fixture.folder.path(), id, &["--join", peer.as_str().unwrap()]).await);
+            let member = format!("/cluster/nodes/{id}");
+            until(|| async { (api.read(&member).await.json()["voter"] == true).then_some(()) }).await;
+        }
+        assert_eq!(api.post(&path, "content").await.status, status);
+        let removed = fixture.nodes.split_off(1);
+        for id in holders {
+            fixture.orc(&["cluster", "remove", &id.to_string(), "--yes", "--force", "--timeout=1m"]).await;
+        }
+        drop(removed);
+    }
+}
+
+#[tokio::test]
 async fn a_dead_node_is_removed_if_its_artifacts_have_another_copy() {
     let mut fixture = Fixture::new(2, &[]).await;
     let file = fixture.put("dist", &random(10)).await;
