@@ -190,38 +190,8 @@ impl Serialize for Millis {
 
 impl<'de> Deserialize<'de> for Millis {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(MillisVisitor)
-    }
-}
-
-/// Reads `5000.0` as an integer, as JSON Schema does. From 2^53 on, such a number may have been rounded.
-fn visit_whole<'de, V: Visitor<'de>, E: de::Error>(visitor: V, value: f64) -> Result<V::Value, E> {
-    if value.fract() == 0.0 && (0.0..9_007_199_254_740_992.0).contains(&value) {
-        visitor.visit_u64(value as u64)
-    } else {
-        Err(E::invalid_type(de::Unexpected::Float(value), &visitor))
-    }
-}
-
-struct MillisVisitor;
-
-impl Visitor<'_> for MillisVisitor {
-    type Value = Millis;
-
-    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str("a duration: milliseconds, or text such as \"30s\"")
-    }
-
-    fn visit_u64<E: de::Error>(self, value: u64) -> Result<Millis, E> {
-        Ok(Millis(value))
-    }
-
-    fn visit_f64<E: de::Error>(self, value: f64) -> Result<Millis, E> {
-        visit_whole(self, value)
-    }
-
-    fn visit_str<E: de::Error>(self, value: &str) -> Result<Millis, E> {
-        value.parse().map_err(E::custom)
+        let expected = "a duration: milliseconds, or text such as \"30s\"";
+        deserializer.deserialize_any(NumberOrText { expected, of_number: |number| Some(Self(number)) })
     }
 }
 
@@ -256,29 +226,9 @@ impl Serialize for When {
 
 impl<'de> Deserialize<'de> for When {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(WhenVisitor)
-    }
-}
-
-struct WhenVisitor;
-
-impl Visitor<'_> for WhenVisitor {
-    type Value = When;
-
-    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str("a time such as \"2026-11-22T04:11:08Z\", or a duration from now")
-    }
-
-    fn visit_u64<E: de::Error>(self, value: u64) -> Result<When, E> {
-        Ok(When::In(Millis(value)))
-    }
-
-    fn visit_f64<E: de::Error>(self, value: f64) -> Result<When, E> {
-        visit_whole(self, value)
-    }
-
-    fn visit_str<E: de::Error>(self, value: &str) -> Result<When, E> {
-        value.parse().map_err(E::custom)
+        let expected = "a time such as \"2026-11-22T04:11:08Z\", or a duration from now";
+        deserializer
+            .deserialize_any(NumberOrText { expected, of_number: |number| Some(Self::In(Millis(number))) })
     }
 }
 
@@ -346,28 +296,38 @@ impl Serialize for Priority {
 
 impl<'de> Deserialize<'de> for Priority {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(PriorityVisitor)
+        let expected = "a priority: 1 to 5, or LOW, NORMAL, HIGH, CRITICAL, URGENT";
+        deserializer.deserialize_any(NumberOrText { expected, of_number: Self::from_level })
     }
 }
 
-struct PriorityVisitor;
+/// Reads a value that JSON gives as a whole number or as text.
+struct NumberOrText<T> {
+    expected: &'static str,
+    of_number: fn(u64) -> Option<T>,
+}
 
-impl Visitor<'_> for PriorityVisitor {
-    type Value = Priority;
+impl<T: std::str::FromStr<Err = &'static str>> Visitor<'_> for NumberOrText<T> {
+    type Value = T;
 
     fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str("a priority: 1 to 5, or LOW, NORMAL, HIGH, CRITICAL, URGENT")
+        formatter.write_str(self.expected)
     }
 
-    fn visit_u64<E: de::Error>(self, value: u64) -> Result<Priority, E> {
-        Priority::from_level(value).ok_or_else(|| E::invalid_value(de::Unexpected::Unsigned(value), &self))
+    fn visit_u64<E: de::Error>(self, value: u64) -> Result<T, E> {
+        (self.of_number)(value).ok_or_else(|| E::invalid_value(de::Unexpected::Unsigned(value), &self))
     }
 
-    fn visit_f64<E: de::Error>(self, value: f64) -> Result<Priority, E> {
-        visit_whole(self, value)
+    /// Reads `5000.0` as an integer, as JSON Schema does. From 2^53 on, such a number may have been rounded.
+    fn visit_f64<E: de::Error>(self, value: f64) -> Result<T, E> {
+        if value.fract() == 0.0 && (0.0..9_007_199_254_740_992.0).contains(&value) {
+            self.visit_u64(value as u64)
+        } else {
+            Err(E::invalid_type(de::Unexpected::Float(value), &self))
+        }
     }
 
-    fn visit_str<E: de::Error>(self, value: &str) -> Result<Priority, E> {
+    fn visit_str<E: de::Error>(self, value: &str) -> Result<T, E> {
         value.parse().map_err(E::custom)
     }
 }

@@ -7,7 +7,7 @@ use std::{
 };
 
 use clap::Args;
-use orc_client::wire::{ItemCounts, Priority, Raw, Timestamp, When};
+use orc_client::wire::{ItemCounts, Raw, Timestamp};
 use serde_json::{
     Value,
     value::{RawValue, to_raw_value},
@@ -55,14 +55,6 @@ fn label_query(label: &str) -> String {
 
 pub(crate) fn duration(text: &str) -> Result<Duration, String> {
     parse_duration(text)
-}
-
-pub(crate) fn when(text: &str) -> Result<When, String> {
-    text.parse().map_err(str::to_owned)
-}
-
-pub(crate) fn priority(text: &str) -> Result<Priority, String> {
-    text.parse().map_err(str::to_owned)
 }
 
 pub(crate) fn pair(text: &str) -> Result<(String, String), String> {

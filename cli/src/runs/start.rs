@@ -56,7 +56,7 @@ pub struct RunArgs {
     #[arg(short, long, value_name = "NAME=VALUE", value_parser = values::label)]
     label: Vec<(String, String)>,
     /// Priority: LOW, NORMAL, HIGH, CRITICAL, URGENT or 1 to 5
-    #[arg(long, value_parser = values::priority)]
+    #[arg(long)]
     priority: Option<Priority>,
     /// Repeating the command with the same key does not start a second run
     #[arg(long, value_name = "KEY")]

@@ -79,7 +79,6 @@ pub enum TaskCommand {
         /// Task id, or a unique prefix of one
         id: String,
         /// Priority: LOW, NORMAL, HIGH, CRITICAL, URGENT or 1 to 5
-        #[arg(value_parser = values::priority)]
         priority: Priority,
     },
     /// Shows the waiting and running tasks per action; pauses and resumes actions
@@ -107,7 +106,7 @@ pub struct ScheduleArgs {
     #[arg(long, short)]
     payload: Option<String>,
     /// Priority: LOW, NORMAL, HIGH, CRITICAL, URGENT or 1 to 5
-    #[arg(long, value_parser = values::priority)]
+    #[arg(long)]
     priority: Option<Priority>,
     /// Tasks that must complete first
     #[arg(long, value_name = "TASK", value_delimiter = ',')]
@@ -125,7 +124,7 @@ pub struct ScheduleArgs {
     #[arg(short, long, value_name = "NAME=VALUE", value_parser = values::label)]
     label: Vec<(String, String)>,
     /// Earliest start: a time (2026-11-22T04:00:00Z), or a duration from now
-    #[arg(long, value_name = "TIME|DURATION", value_parser = values::when)]
+    #[arg(long, value_name = "TIME|DURATION")]
     at: Option<When>,
     /// Time limit for all attempts together
     #[arg(long, value_name = "DURATION", value_parser = values::duration)]

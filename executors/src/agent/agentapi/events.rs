@@ -4,7 +4,7 @@ use orc_client::{sse::SseParser, wire::Timestamp};
 use reqwest::Response;
 use serde::Deserialize;
 
-use super::server::{BYTES_MAX, Message, instant};
+use super::server::{BYTES_MAX, Message};
 
 #[derive(Debug)]
 pub(super) enum Event {
@@ -17,7 +17,6 @@ pub(super) struct AgentError {
     pub(super) message: String,
     /// `error` or `warning`.
     pub(super) level: String,
-    #[serde(deserialize_with = "instant")]
     pub(super) time: Timestamp,
 }
 

@@ -8,8 +8,8 @@ use orc_client::wire::Timestamp;
 use orc_client::{TaskError, tls};
 use reqwest::redirect::Policy;
 use reqwest::{Client, RequestBuilder, Response, StatusCode, Url};
-use serde::de::{DeserializeOwned, Error as _};
-use serde::{Deserialize, Deserializer};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tokio::sync::Mutex;
 
@@ -46,7 +46,6 @@ pub(super) struct Message {
     pub(super) role: Role,
     #[serde(alias = "message")]
     pub(super) content: String,
-    #[serde(deserialize_with = "instant")]
     pub(super) time: Timestamp,
 }
 
@@ -228,34 +227,4 @@ fn cause(error: reqwest::Error) -> String {
         cause = source;
     }
     cause.to_string()
-}
-
-/// Deserializes an RFC 3339 time. The server writes times in its own time zone.
-pub(super) fn instant<'de, D: Deserializer<'de>>(time: D) -> Result<Timestamp, D::Error> {
-    let text = String::deserialize(time)?;
-    let with_offset = || {
-        let (local, offset) = text.split_at(text.rfind(['+', '-'])?);
-        let (hours, minutes) = offset[1..].split_once(':')?;
-        let ms =
-            (i64::from(hours.parse::<u8>().ok()?) * 60 + i64::from(minutes.parse::<u8>().ok()?)) * 60_000;
-        let local: Timestamp = format!("{local}Z").parse().ok()?;
-        local.0.checked_add_signed(if offset.starts_with('+') { -ms } else { ms }).map(Timestamp)
-    };
-    text.parse().ok().or_else(with_offset).ok_or_else(|| D::Error::custom("a time is not in RFC 3339 form"))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn times_of_any_zone_are_comparable() {
-        let read = |text: &str| instant(json!(text)).ok().map(|time| time.to_string());
-        for text in
-            ["2026-04-10T12:00:00.25Z", "2026-04-10T17:30:00.250999+05:30", "2026-04-10T05:00:00.25-07:00"]
-        {
-            assert_eq!(read(text).as_deref(), Some("2026-04-10T12:00:00.250Z"), "{text}");
-        }
-        assert_eq!(read("2026-04-10"), None);
-    }
 }
