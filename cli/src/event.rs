@@ -1,7 +1,6 @@
 //! `orc event`: shows, lists and posts events.
 
 use clap::{Args, Subcommand};
-use futures::StreamExt;
 use orc_client::{
     Client, Error, Events,
     wire::{Event, codes},
@@ -11,12 +10,12 @@ use crate::{
     Failure, Global, Out,
     args::values,
     connect::{client, with_timeout},
-    interrupted,
     output::{
         note,
         style::{Color, paint},
         watch::{WatchArg, show_or_watch},
     },
+    signals::show_each,
 };
 use orc_workflow::definition::duration::parse_duration;
 
@@ -143,22 +142,15 @@ async fn follow(out: &Out, client: &Client, mut events: Events, args: TailArgs) 
     if let Some(since) = start_after(client, args.since.as_deref()).await? {
         events = events.since(since);
     }
-    let mut events = events.stream().await?;
-    let mut stop = std::pin::pin!(interrupted());
-    loop {
-        let event = tokio::select! {
-            event = events.next() => event,
-            () = &mut stop => return Err(Failure::Interrupted),
-        };
-        match event {
-            Some(Ok(event)) => show(out, &event)?,
-            Some(Err(error @ Error::EventsReset { .. })) => {
-                note(&format!("some events were missed: {error}"))
-            }
-            Some(Err(error)) => return Err(error.into()),
-            None => return Ok(()),
+    show_each(events.stream().await?, |event| match event {
+        Ok(event) => show(out, &event),
+        Err(error @ Error::EventsReset { .. }) => {
+            note(&format!("some events were missed: {error}"));
+            Ok(())
         }
-    }
+        Err(error) => Err(error.into()),
+    })
+    .await
 }
 
 /// Converts `--since` to an event number. The output starts after that event.

@@ -2,11 +2,30 @@
 
 use std::{future::poll_fn, task::Poll};
 
+use futures::{Stream, StreamExt};
 use tokio::signal::unix::{Signal, SignalKind, signal};
+
+use crate::Failure;
 
 /// Returns on SIGINT (Ctrl-C) or SIGTERM.
 pub async fn interrupted() {
     interrupted_or(Vec::new()).await;
+}
+
+/// Shows each item of a stream until the stream ends or the user interrupts.
+pub(crate) async fn show_each<T>(
+    mut stream: impl Stream<Item = T> + Unpin,
+    mut show: impl FnMut(T) -> Result<(), Failure>,
+) -> Result<(), Failure> {
+    let mut stop = std::pin::pin!(interrupted());
+    loop {
+        let item = tokio::select! {
+            item = stream.next() => item,
+            () = &mut stop => return Err(Failure::Interrupted),
+        };
+        let Some(item) = item else { return Ok(()) };
+        show(item)?;
+    }
 }
 
 /// Waits for a signal that stops a node or a worker: SIGINT, SIGTERM, SIGHUP or SIGQUIT. If the process

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use clap::Args;
-use futures::StreamExt;
 use orc_client::{
     Error, EventStream,
     wire::{AuditQuery, AuditRecord, Millis, Timestamp},
@@ -15,11 +14,11 @@ use crate::{
     Failure, Global, Out,
     args::values,
     connect::{client, with_timeout},
-    interrupted,
     output::{
         note,
         style::{Color, paint},
     },
+    signals::show_each,
 };
 
 #[derive(Debug, Args)]
@@ -96,22 +95,16 @@ pub(crate) async fn run(global: &Global, out: &Out, args: AuditArgs) -> Result<(
     .await
 }
 
-async fn follow(out: &Out, mut records: EventStream) -> Result<(), Failure> {
-    let mut stop = std::pin::pin!(interrupted());
-    loop {
-        let record = tokio::select! {
-            record = records.next() => record,
-            () = &mut stop => return Err(Failure::Interrupted),
-        };
-        match record {
-            Some(Ok(record)) => show(out, &record)?,
-            Some(Err(Error::EventsReset { first_seq })) => {
-                note(&format!("the records before {first_seq} are no longer stored"))
-            }
-            Some(Err(error)) => return Err(explain_old_node(error)),
-            None => return Ok(()),
+async fn follow(out: &Out, records: EventStream) -> Result<(), Failure> {
+    show_each(records, |record| match record {
+        Ok(record) => show(out, &record),
+        Err(Error::EventsReset { first_seq }) => {
+            note(&format!("the records before {first_seq} are no longer stored"));
+            Ok(())
         }
-    }
+        Err(error) => Err(explain_old_node(error)),
+    })
+    .await
 }
 
 fn show(out: &Out, record: &AuditRecord) -> Result<(), Failure> {

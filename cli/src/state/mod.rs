@@ -6,7 +6,6 @@ mod transfer;
 use std::{path::PathBuf, time::Duration};
 
 use clap::{Args, Subcommand};
-use futures::StreamExt;
 use orc_client::{
     Client,
     wire::{ExportQuery, KeysQuery, StateChanged, StateEntry, StateVersion},
@@ -16,11 +15,11 @@ use crate::{
     Failure, Global, Out,
     args::values,
     connect::{client, with_timeout},
-    interrupted,
     output::{
         Column, column, text_column,
         watch::{WatchArg, show_or_watch},
     },
+    signals::show_each,
 };
 use snapshots::SnapshotCommand;
 
@@ -255,32 +254,20 @@ async fn execute(out: &Out, client: &Client, command: StateCommand) -> Result<()
 
 async fn watch(out: &Out, client: &Client, pattern: &str, rev: Option<u64>) -> Result<(), Failure> {
     let state = client.state();
-    let mut changes = match rev {
+    let changes = match rev {
         Some(rev) => state.watch_from_rev(pattern, rev),
         None => state.watch(pattern).await?,
     };
-    let mut stop = std::pin::pin!(interrupted());
-    loop {
-        let change = tokio::select! {
-            change = changes.next() => change,
-            () = &mut stop => return Err(Failure::Interrupted),
-        };
-        match change {
-            Some(Ok(change)) => {
-                let changed = &change.change;
-                if out.wants_names() {
-                    out.line(&changed.key)?;
-                } else {
-                    out.streamed(changed, || change_text(changed))?;
-                }
-            }
-            Some(Err(error @ orc_client::Error::EventsReset { .. })) => {
-                crate::output::note(&format!("some events were missed: {error}"))
-            }
-            Some(Err(error)) => return Err(error.into()),
-            None => return Ok(()),
+    show_each(changes, |change| match change {
+        Ok(one) if out.wants_names() => out.line(&one.change.key),
+        Ok(one) => out.streamed(&one.change, || change_text(&one.change)),
+        Err(error @ orc_client::Error::EventsReset { .. }) => {
+            crate::output::note(&format!("some events were missed: {error}"));
+            Ok(())
         }
-    }
+        Err(error) => Err(error.into()),
+    })
+    .await
 }
 
 fn change_text(changed: &StateChanged) -> String {
