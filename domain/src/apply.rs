@@ -9,11 +9,11 @@ use crate::{
         Command, Entry, Idempotency,
         access::{AccessCommand, NewToken},
         answer::{Answer, Outcome},
+        description::Target,
         rejection::Rejection,
     },
     decide::{
         assign::{admit, assign, suspend_idle},
-        audit,
         caller::{decide_by, identify},
         decide, deliver, due, follow, live_duplicate,
     },
@@ -84,7 +84,7 @@ pub fn apply(state: &mut State, entry: &Entry) -> Applied {
     let answer = answer(transition.state, command, duplicate, first, seq_before);
     // The audit event comes after the answer, which counts any event as a change.
     if author.is_some()
-        && let Some(fact) = audit::describe(transition.state, command, duplicate)
+        && let Some(fact) = command.describe().audit(transition.state.access().audit_all, duplicate)
     {
         transition.record([fact.by(author)]);
     }
@@ -192,7 +192,7 @@ fn affected(event: &Event) -> usize {
 /// Builds the answer to an accepted command. If a `CreateRun` was deduplicated, `duplicate` is the existing
 /// run. The command's events begin at index `first` of the journal, and their sequence numbers are above
 /// `seq_before`.
-#[expect(clippy::too_many_lines, reason = "a table: one entry for each command")]
+#[expect(clippy::too_many_lines, reason = "a table: one entry for each kind of answer")]
 fn answer(
     state: &State,
     command: &Command,
@@ -213,14 +213,6 @@ fn answer(
     let schedule_version = |id| state.schedules.get(id).map(|schedule| schedule.version);
     match command {
         Command::CreateRun(create) => run_answer(duplicate.unwrap_or(create.id)),
-        Command::CancelRun { run, .. }
-        | Command::PauseRun { run }
-        | Command::ResumeRun { run }
-        | Command::TerminateRun { run, .. }
-        | Command::PlayStep { run, .. }
-        | Command::SetVars { run, .. }
-        | Command::SignalRun { run, .. }
-        | Command::DecideApproval { run, .. } => run_answer(*run),
         Command::TriggerSchedule { run, .. } | Command::TriggerTitledSchedule { run, .. } => run_answer(*run),
         Command::CreateTasks { tasks } => {
             Answer::Tasks(tasks.iter().map(|task| (task.id, task_status(&task.id))).collect())
@@ -254,40 +246,6 @@ fn answer(
             let session = current.map_or(*session, |current| current.id);
             Answer::Session { component: component.clone(), session }
         }
-        Command::CompleteTask { .. }
-        | Command::CompleteTaskWithVars { .. }
-        | Command::FailTask { .. }
-        | Command::FailTaskWithOutput { .. }
-        | Command::RegisterComponent(_)
-        | Command::EndSession { .. }
-        | Command::EndNodeSessions { .. }
-        | Command::StartFromBackup { .. }
-        | Command::DrainComponent { .. }
-        | Command::DeregisterComponent { .. }
-        | Command::RecordEvaluation { .. }
-        | Command::FinishMessage { .. }
-        | Command::AdvanceTime
-        | Command::Configure(_)
-        | Command::DeleteEnded { .. }
-        | Command::ExpireHeartbeat { .. }
-        | Command::PauseAction { .. }
-        | Command::ResumeAction { .. }
-        | Command::LimitAction { .. }
-        | Command::ReportStuck { .. }
-        | Command::DeleteWorkflow { .. }
-        | Command::DeleteSchedule { .. }
-        | Command::PlanSchedule { .. }
-        | Command::PlanTitledSchedule(_)
-        | Command::DebounceRun(_)
-        | Command::DeliverEvent { .. }
-        | Command::DeleteSnapshot { .. }
-        | Command::Message(_)
-        | Command::PostEvent { .. }
-        | Command::RaiseRules { .. }
-        | Command::Artifact(_)
-        | Command::By(_)
-        | Command::Report(_)
-        | Command::FollowEvents { .. } => Answer::Done,
         Command::Access(command) => match &**command {
             AccessCommand::AddToken(NewToken { id, .. })
             | AccessCommand::AddSession { id, .. }
@@ -308,6 +266,11 @@ fn answer(
         Command::PauseSchedule { schedule } | Command::ResumeSchedule { schedule } => {
             version(schedule_version(schedule))
         }
+        Command::DeleteEnded(_) => Answer::Done,
+        _ => match command.describe().target {
+            Target::Run(run) => run_answer(run),
+            Target::Cluster | Target::Named { .. } => Answer::Done,
+        },
     }
 }
 

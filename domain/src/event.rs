@@ -342,89 +342,122 @@ pub enum Event {
     Access(Box<crate::AccessEvent>),
 }
 
+/// The properties of an event that its readers need.
+struct Description {
+    run: Option<RunId>,
+    /// The size of the user data.
+    bytes: usize,
+}
+
 impl Event {
-    /// Returns the run that the event belongs to, or `None` if the event does not belong to exactly one run.
     #[expect(clippy::too_many_lines, reason = "a table: one entry for each event")]
-    pub fn run(&self) -> Option<RunId> {
+    fn describe(&self) -> Description {
+        let of_run = |run: &RunId, bytes| Description { run: Some(*run), bytes };
+        let of_task = |task: &TaskId, bytes| Description { run: task.step().map(|(run, _)| run), bytes };
+        let of_cluster = |bytes| Description { run: None, bytes };
+        let size = |json: &Json| json.as_str().len();
+        let optional = |json: &Option<Json>| json.as_ref().map_or(0, size);
+        let output =
+            |outcome: &StepOutcome| if let StepOutcome::Completed(json) = outcome { size(json) } else { 0 };
         match self {
-            Event::RunCreated(create) => Some(create.id),
-            Event::Schedule(ScheduleEvent::Fired { run, .. }) => Some(*run),
+            Event::RunCreated(create) => {
+                of_run(&create.id, size(&create.inputs) + optional(&create.origin.trigger))
+            }
             Event::RunStarted { run }
             | Event::RunPaused { run }
             | Event::RunResumed { run }
-            | Event::RunCancelRequested { run, .. }
             | Event::RunTimedOut { run }
             | Event::RunWaits { run }
             | Event::RunContinued { run }
+            | Event::HandlersDropped { run }
+            | Event::RunCancelRequested { run, .. }
+            | Event::RunConcluding { run, .. }
             | Event::StepHeld { run, .. }
             | Event::EvaluationAwaited { run, .. }
-            | Event::RunEnded { run, .. }
             | Event::StepDecided { run, .. }
-            | Event::StepStarted { run, .. }
-            | Event::StepEnded { run, .. }
-            | Event::ForEachStarted { run, .. }
-            | Event::ItemEnded { run, .. }
-            | Event::ItemsCollected { run, .. }
-            | Event::FailedAttemptOutput { run, .. }
             | Event::StepStopping { run, .. }
-            | Event::StepReturned { run, .. }
             | Event::TimeAwaited { run, .. }
             | Event::SignalAwaited { run, .. }
+            | Event::SignalTaken { run, .. }
             | Event::EventAwaited { run, .. }
             | Event::EventTaken { run, .. }
-            | Event::ApprovalAwaited { run, .. }
-            | Event::MessageAwaited { run, .. }
             | Event::ApprovalDecided { run, .. }
-            | Event::RunSignalled { run, .. }
-            | Event::SignalTaken { run, .. }
-            | Event::RunConcluding { run, .. }
-            | Event::RunReturned { run, .. }
-            | Event::HandlerEnded { run, .. }
-            | Event::HandlersDropped { run, .. }
-            | Event::Flow { run, .. }
-            | Event::Emitted { run, .. } => Some(*run),
-            Event::Artifact(event) => event.run(),
-            Event::Cache(event) => Some(event.step().0),
-            Event::Scheduling(event) => event.run(),
-            Event::Health(HealthEvent::Raised { concerned, .. }) => concerned.run,
-            Event::Health(HealthEvent::HealthChecked(_)) => None,
-            Event::TaskCreated(task) => task.id.step().map(|(run, _)| run),
-            Event::DependencyCompleted { task, .. }
-            | Event::TaskRequeued { task }
+            | Event::Schedule(ScheduleEvent::Fired { run, .. }) => of_run(run, 0),
+            Event::RunEnded { run, outputs: data, .. }
+            | Event::StepReturned { run, output: data, .. }
+            | Event::ItemsCollected { run, output: data, .. }
+            | Event::FailedAttemptOutput { run, output: data, .. }
+            | Event::ApprovalAwaited { run, request: data, .. }
+            | Event::MessageAwaited { run, request: data, .. }
+            | Event::RunSignalled { run, data, .. }
+            | Event::Emitted { run, data, .. } => of_run(run, size(data)),
+            Event::StepEnded { run, outcome, .. }
+            | Event::ItemEnded { run, outcome, .. }
+            | Event::HandlerEnded { run, outcome, .. } => of_run(run, output(outcome)),
+            Event::RunReturned { run, outputs } => of_run(run, outputs.as_ref().map_or(0, size)),
+            Event::StepStarted { run, config, .. } => of_run(run, optional(config)),
+            Event::ForEachStarted { run, items, .. } => {
+                of_run(run, items.iter().map(|item| size(&item.value) + 16).sum())
+            }
+            Event::Flow { run, event } => of_run(run, event.weight()),
+            Event::Cache(event) => of_run(&event.step().0, 0),
+            Event::Artifact(event) => Description { run: event.run(), bytes: event.bytes() },
+            Event::Scheduling(event) => Description { run: event.run(), bytes: 256 },
+            Event::Health(HealthEvent::Raised { concerned, .. }) => {
+                Description { run: concerned.run, bytes: 0 }
+            }
+            Event::TaskCreated(task) => of_task(&task.id, size(&task.payload)),
+            Event::TaskEnded { task, outcome } => of_task(task, output(outcome)),
+            Event::TaskRequeued { task }
+            | Event::DependencyCompleted { task, .. }
             | Event::TaskAssigned { task, .. }
             | Event::AttemptFailed { task, .. }
             | Event::TaskCancelRequested { task, .. }
-            | Event::TaskEnded { task, .. }
             | Event::TaskDeadLettered { task, .. }
             | Event::DeadTaskRequeued { task, .. }
             | Event::TaskPriorityChanged { task, .. }
             | Event::Health(HealthEvent::Recovered { task, .. })
-            | Event::Health(HealthEvent::RecoveryFailed { task, .. }) => task.step().map(|(run, _)| run),
-            Event::DefinitionAdded(_)
-            | Event::Access(_)
-            | Event::ComponentRegistered(_)
-            | Event::ComponentConnected { .. }
+            | Event::Health(HealthEvent::RecoveryFailed { task, .. }) => of_task(task, 0),
+            Event::DefinitionAdded(definition) => of_cluster(2 * size(&definition.source)),
+            Event::Access(_) => of_cluster(256),
+            Event::StateChanged(change) => of_cluster(optional(&change.old) + optional(&change.value)),
+            Event::Message(MessageEvent::Queued(message)) => of_cluster(size(&message.payload)),
+            Event::Message(MessageEvent::Dropped { messages, .. }) => of_cluster(size_of_val(&**messages)),
+            Event::Snapshot(SnapshotEvent::Created(snapshot)) => of_cluster(size(&snapshot.metadata)),
+            Event::Health(HealthEvent::HealthChecked(report)) => of_cluster(size(&report.measured)),
+            Event::Posted(_, data) => of_cluster(size(data)),
+            Event::Workflow(WorkflowEvent::Debounced(held)) => {
+                of_cluster(optional(&held.last.create.origin.trigger))
+            }
+            Event::Schedule(ScheduleEvent::Set(spec)) => of_cluster(size(&spec.given) + size(&spec.inputs)),
+            Event::DeadTasksDropped { tasks, .. } | Event::TasksDeleted(tasks) => {
+                of_cluster(size_of_val(&**tasks))
+            }
+            Event::RunsDeleted { runs, foreach_items } => {
+                of_cluster(size_of_val(&**runs) + size_of_val(&**foreach_items))
+            }
+            Event::DeadlockDetected(work) | Event::DeadlockResolved(work) => of_cluster(work.len()),
+            Event::ComponentConnected { .. }
             | Event::SessionEnded { .. }
-            | Event::ComponentDisconnected { .. }
             | Event::ComponentDraining(..)
+            | Event::ComponentRegistered(_)
+            | Event::ComponentDisconnected(_)
             | Event::DrainTimedOut(_)
-            | Event::ComponentDeregistered { .. }
-            | Event::StateChanged(_)
+            | Event::ComponentDeregistered(_)
             | Event::Snapshot(_)
-            | Event::Posted(..)
             | Event::Message(_)
             | Event::Configured(_)
             | Event::RulesRaised(_)
-            | Event::DeadTasksDropped { .. }
-            | Event::ActionPaused { .. }
-            | Event::ActionResumed { .. }
-            | Event::DeadlockDetected { .. }
-            | Event::DeadlockResolved { .. }
-            | Event::RunsDeleted { .. }
-            | Event::TasksDeleted { .. }
+            | Event::ActionPaused(_)
+            | Event::ActionResumed(_)
             | Event::Workflow(_)
-            | Event::Schedule(_) => None,
+            | Event::Schedule(_) => of_cluster(0),
         }
+    }
+
+    /// Returns the run that the event belongs to, or `None` if the event does not belong to exactly one run.
+    pub fn run(&self) -> Option<RunId> {
+        self.describe().run
     }
 
     /// Returns the run that ends with this event, if any.
@@ -482,99 +515,7 @@ impl Recorded {
     }
 
     /// Estimates the event's size for a reader, as the size of its user data plus a fixed overhead.
-    #[expect(clippy::too_many_lines, reason = "a table: one entry for each event")]
     pub fn weight(&self) -> usize {
-        let json = |value: &Option<Json>| value.as_ref().map_or(0, |json| json.as_str().len());
-        let sent = match &self.event {
-            Event::Scheduling(_) | Event::Access(_) => 256,
-            Event::StateChanged(change) => json(&change.old) + json(&change.value),
-            Event::Message(MessageEvent::Queued(message)) => message.payload.as_str().len(),
-            Event::Message(MessageEvent::Dropped { messages, .. }) => size_of_val(&**messages),
-            Event::Snapshot(SnapshotEvent::Created(snapshot)) => snapshot.metadata.as_str().len(),
-            Event::Health(HealthEvent::HealthChecked(report)) => report.measured.as_str().len(),
-            Event::StepEnded { outcome: StepOutcome::Completed(output), .. }
-            | Event::ItemEnded { outcome: StepOutcome::Completed(output), .. }
-            | Event::HandlerEnded { outcome: StepOutcome::Completed(output), .. }
-            | Event::StepReturned { output, .. }
-            | Event::RunReturned { outputs: Ok(output), .. }
-            | Event::ItemsCollected { output, .. }
-            | Event::FailedAttemptOutput { output, .. }
-            | Event::RunSignalled { data: output, .. }
-            | Event::Emitted { data: output, .. }
-            | Event::Posted(_, output)
-            | Event::ApprovalAwaited { request: output, .. }
-            | Event::MessageAwaited { request: output, .. }
-            | Event::TaskEnded { outcome: StepOutcome::Completed(output), .. } => output.as_str().len(),
-            Event::Flow { event, .. } => event.weight(),
-            Event::StepStarted { config, .. } => json(config),
-            Event::RunEnded { outputs, .. } => outputs.as_str().len(),
-            Event::RunCreated(create) => create.inputs.as_str().len() + json(&create.origin.trigger),
-            Event::Workflow(WorkflowEvent::Debounced(held)) => json(&held.last.create.origin.trigger),
-            Event::TaskCreated(task) => task.payload.as_str().len(),
-            Event::ForEachStarted { items, .. } => {
-                items.iter().map(|item| item.value.as_str().len() + 16).sum()
-            }
-            Event::DefinitionAdded(definition) => 2 * definition.source.as_str().len(),
-            Event::Schedule(ScheduleEvent::Set(spec)) => {
-                spec.given.as_str().len() + spec.inputs.as_str().len()
-            }
-            Event::RunStarted { .. }
-            | Event::RunPaused { .. }
-            | Event::RunResumed { .. }
-            | Event::RunCancelRequested { .. }
-            | Event::RunTimedOut { .. }
-            | Event::RunWaits { .. }
-            | Event::RunContinued { .. }
-            | Event::StepHeld { .. }
-            | Event::EvaluationAwaited { .. }
-            | Event::StepDecided { .. }
-            | Event::StepEnded { .. }
-            | Event::DependencyCompleted { .. }
-            | Event::TaskRequeued { .. }
-            | Event::TaskAssigned { .. }
-            | Event::AttemptFailed { .. }
-            | Event::TaskCancelRequested { .. }
-            | Event::TaskEnded { .. }
-            | Event::ComponentRegistered(_)
-            | Event::ComponentConnected { .. }
-            | Event::SessionEnded { .. }
-            | Event::ComponentDisconnected { .. }
-            | Event::ComponentDraining(..)
-            | Event::DrainTimedOut(_)
-            | Event::ComponentDeregistered { .. }
-            | Event::ItemEnded { .. }
-            | Event::StepStopping { .. }
-            | Event::TimeAwaited { .. }
-            | Event::SignalAwaited { .. }
-            | Event::ApprovalDecided { .. }
-            | Event::SignalTaken { .. }
-            | Event::RunConcluding { .. }
-            | Event::HandlerEnded { .. }
-            | Event::HandlersDropped { .. }
-            | Event::Cache(_)
-            | Event::Configured(_)
-            | Event::RulesRaised(_)
-            | Event::RunReturned { .. }
-            | Event::TaskDeadLettered { .. }
-            | Event::DeadTaskRequeued { .. }
-            | Event::TaskPriorityChanged { .. }
-            | Event::ActionPaused { .. }
-            | Event::ActionResumed { .. }
-            | Event::EventAwaited { .. }
-            | Event::EventTaken { .. }
-            | Event::Snapshot(_)
-            | Event::Message(_)
-            | Event::Health(_)
-            | Event::Workflow(_)
-            | Event::Schedule(_) => 0,
-            Event::DeadTasksDropped { tasks, .. } => tasks.len() * size_of::<TaskId>(),
-            Event::RunsDeleted { runs, foreach_items } => {
-                size_of_val(&**runs) + size_of_val(&**foreach_items)
-            }
-            Event::Artifact(event) => event.bytes(),
-            Event::TasksDeleted(tasks) => size_of_val(&**tasks),
-            Event::DeadlockDetected(work) | Event::DeadlockResolved(work) => work.len(),
-        };
-        sent + 256
+        self.event.describe().bytes + 256
     }
 }

@@ -25,11 +25,12 @@ mod tests;
 pub use crate::apply::{Applied, apply};
 pub use crate::command::access::{AccessCommand, AccessRejection, Caller, CommandBy, NewToken};
 pub use crate::command::answer::{Answer, Outcome, Unavailable};
+pub use crate::command::description::{Description, Feature};
 pub use crate::command::rejection::{Limited, Rejection, RequestedTransition};
 pub use crate::command::request::{
     ApplyWorkflow, CreateRun, DeadSelection, DeleteEnded, Dependency, Expect, NewTask, RegisterComponent,
 };
-pub use crate::command::{Command, Entry, Idempotency, Proposal};
+pub use crate::command::{Command, Entry, Idempotency, Operation, Proposal};
 pub use crate::decide::truncate::shorten_printed;
 pub use crate::effect::{Effect, outstanding};
 pub use crate::event::{Event, Recorded};
@@ -42,7 +43,7 @@ pub use crate::model::artifact::{
     ArtifactKind, ArtifactLimits, ArtifactPlace, ArtifactRejection, ArtifactUpload,
 };
 pub use crate::model::audit::{
-    AccessEvent, AccessFact, AuditSeries, Author, Note, Operation, Refusals, RefusedCalls, Subject,
+    AccessEvent, AccessFact, AuditSeries, Author, Note, Refusals, RefusedCalls, Subject,
 };
 pub use crate::model::cache::{CacheEvent, CacheKey, CachedOutput};
 pub use crate::model::child::{

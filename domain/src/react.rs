@@ -62,7 +62,7 @@ pub(crate) enum FollowUp {
 }
 
 /// Returns the follow-ups of an event that has already been applied to `state`.
-#[expect(clippy::too_many_lines, reason = "a table: one entry for each event")]
+#[expect(clippy::too_many_lines, reason = "a table: one entry for each event that has follow-ups")]
 pub(crate) fn react(state: &State, event: &Event) -> Vec<FollowUp> {
     match event {
         Event::RunStarted { run } => vec![FollowUp::StartSteps(*run)],
@@ -108,10 +108,7 @@ pub(crate) fn react(state: &State, event: &Event) -> Vec<FollowUp> {
             FlowEvent::Stopped(_) => vec![FollowUp::WindDown(*run), FollowUp::ContinueChildren(*run)],
             FlowEvent::Offered { .. } | FlowEvent::Played { .. } => vec![FollowUp::StartSteps(*run)],
             FlowEvent::Joined { step } => vec![FollowUp::CancelMembers(*run, step)],
-            FlowEvent::BlockStarted { .. }
-            | FlowEvent::RoundScheduled { .. }
-            | FlowEvent::LoopEnded { .. }
-            | FlowEvent::VarsSet(_) => Vec::new(),
+            _ => Vec::new(),
         },
         Event::StepEnded { run, step, outcome } => {
             let completed = matches!(outcome, StepOutcome::Completed(_));
@@ -156,57 +153,10 @@ pub(crate) fn react(state: &State, event: &Event) -> Vec<FollowUp> {
         | Event::Schedule(ScheduleEvent::Skipped { turn: DueReason::Waited, .. }) => {
             vec![FollowUp::ReleaseSchedules]
         }
-        Event::DefinitionAdded(_)
-        | Event::RunCreated(_)
-        | Event::RunWaits { .. }
-        | Event::EventTaken { .. }
-        | Event::StepHeld { .. }
-        | Event::EvaluationAwaited { .. }
-        | Event::StepDecided { .. }
-        | Event::StepStarted { .. }
-        | Event::TaskCreated(_)
-        | Event::DependencyCompleted { .. }
-        | Event::TaskRequeued { .. }
-        | Event::TaskAssigned { .. }
-        | Event::AttemptFailed { .. }
-        | Event::TaskCancelRequested { .. }
-        | Event::ComponentRegistered(_)
-        | Event::SessionEnded { .. }
-        | Event::ComponentDraining(..)
-        | Event::DrainTimedOut(_)
-        | Event::StateChanged(_)
-        | Event::Snapshot(_)
-        | Event::Posted(..)
-        | Event::Message(_)
-        | Event::Health(_)
-        | Event::RulesRaised(_)
-        | Event::RunReturned { .. }
-        | Event::ItemsCollected { .. }
-        | Event::FailedAttemptOutput { .. }
-        | Event::TimeAwaited { .. }
-        | Event::ApprovalAwaited { .. }
-        | Event::MessageAwaited { .. }
-        | Event::ApprovalDecided { .. }
-        | Event::Emitted { .. }
-        | Event::DeadTaskRequeued { .. }
-        | Event::DeadTasksDropped { .. }
-        | Event::TaskPriorityChanged { .. }
-        | Event::ActionPaused { .. }
-        | Event::ActionResumed { .. }
-        | Event::DeadlockDetected { .. }
-        | Event::DeadlockResolved { .. }
-        | Event::RunsDeleted { .. }
-        | Event::TasksDeleted(_)
-        | Event::EventAwaited { .. }
-        | Event::Workflow(_)
-        | Event::Cache(_)
-        | Event::Scheduling(_)
-        | Event::Artifact(_)
-        | Event::Access(_)
-        | Event::Schedule(_) => Vec::new(),
         Event::StepReturned { run, step, .. } => {
             vec![FollowUp::AfterTask { task: TaskId::Step(*run, *step), completed: true }]
         }
+        _ => Vec::new(),
     }
 }
 
@@ -228,7 +178,6 @@ fn outcome_of(status: RunStatus, outputs: &Json, failure: Option<&Failure>) -> S
 }
 
 /// Returns the effect of an event that has not yet been applied to `state`.
-#[expect(clippy::too_many_lines, reason = "a table: one entry for each event")]
 pub(crate) fn effects_of(state: &State, event: &Event) -> Option<Effect> {
     match event {
         Event::EvaluationAwaited { run, point } => Some(Effect::Evaluate { run: *run, point: *point }),
@@ -271,72 +220,7 @@ pub(crate) fn effects_of(state: &State, event: &Event) -> Option<Effect> {
         | Event::Schedule(ScheduleEvent::Queued { schedule, .. }) => {
             Some(Effect::PlanSchedule { schedule: schedule.clone() })
         }
-        Event::DefinitionAdded(_)
-        | Event::RunCreated(_)
-        | Event::RunStarted { .. }
-        | Event::RunPaused { .. }
-        | Event::RunResumed { .. }
-        | Event::RunCancelRequested { .. }
-        | Event::RunTimedOut { .. }
-        | Event::RunWaits { .. }
-        | Event::RunContinued { .. }
-        | Event::StepHeld { .. }
-        | Event::RunEnded { .. }
-        | Event::StepDecided { .. }
-        | Event::StepStarted { .. }
-        | Event::StepEnded { .. }
-        | Event::TaskCreated(_)
-        | Event::DependencyCompleted { .. }
-        | Event::TaskRequeued { .. }
-        | Event::AttemptFailed { .. }
-        | Event::TaskEnded { .. }
-        | Event::ComponentRegistered(_)
-        | Event::SessionEnded { .. }
-        | Event::ComponentDisconnected { .. }
-        | Event::ComponentDraining(..)
-        | Event::DrainTimedOut(_)
-        | Event::StateChanged(_)
-        | Event::Snapshot(_)
-        | Event::Posted(..)
-        | Event::Message(_)
-        | Event::Health(_)
-        | Event::RulesRaised(_)
-        | Event::RunReturned { .. }
-        | Event::ForEachStarted { .. }
-        | Event::ItemEnded { .. }
-        | Event::ItemsCollected { .. }
-        | Event::FailedAttemptOutput { .. }
-        | Event::StepStopping { .. }
-        | Event::TimeAwaited { .. }
-        | Event::SignalAwaited { .. }
-        | Event::ApprovalAwaited { .. }
-        | Event::ApprovalDecided { .. }
-        | Event::RunSignalled { .. }
-        | Event::SignalTaken { .. }
-        | Event::EventTaken { .. }
-        | Event::RunConcluding { .. }
-        | Event::HandlerEnded { .. }
-        | Event::Flow { .. }
-        | Event::HandlersDropped { .. }
-        | Event::Emitted { .. }
-        | Event::Configured(_)
-        | Event::TaskDeadLettered { .. }
-        | Event::DeadTaskRequeued { .. }
-        | Event::DeadTasksDropped { .. }
-        | Event::TaskPriorityChanged { .. }
-        | Event::ActionPaused { .. }
-        | Event::ActionResumed { .. }
-        | Event::DeadlockDetected { .. }
-        | Event::DeadlockResolved { .. }
-        | Event::RunsDeleted { .. }
-        | Event::TasksDeleted(_)
-        | Event::EventAwaited { .. }
-        | Event::Workflow(_)
-        | Event::Cache(_)
-        | Event::Scheduling(_)
-        | Event::Artifact(_)
-        | Event::Access(_)
-        | Event::Schedule(_) => None,
+        _ => None,
     }
 }
 

@@ -1,7 +1,8 @@
-//! Commands, and the log entries that carry them.
+//! Commands, the table that describes them, and the log entries that carry them.
 
 pub mod access;
 pub mod answer;
+pub mod description;
 mod nesting;
 pub mod rejection;
 pub mod request;
@@ -11,10 +12,13 @@ use core::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    command::access::AccessCommand,
+    command::description::{Description, Feature, unaudited},
     command::request::{
         ApplyWorkflow, CreateRun, DeadSelection, DeleteEnded, Expect, NewTask, RegisterComponent,
     },
     model::{
+        artifact::ArtifactCommand,
         component::{HeldAttempt, SessionEnd},
         config::ClusterConfig,
         debounce::DebounceRun,
@@ -322,8 +326,7 @@ pub enum Command {
     RaiseRules {
         to: Rules,
     },
-    /// Like [`Command::FailTask`], but includes the output of the failed attempt. Requires [`Rules::V1`] or
-    /// later.
+    /// Like [`Command::FailTask`], but includes the output of the failed attempt.
     FailTaskWithOutput {
         task: TaskId,
         token: Token,
@@ -340,42 +343,228 @@ pub enum Command {
         apply: Box<ApplyWorkflow>,
         labels: Labels,
     },
-    /// Starts a manual step that is offered. Requires [`Rules::V3`] or later.
+    /// Starts a manual step that is offered.
     PlayStep {
         run: RunId,
         step: StepIx,
     },
-    /// Sets declared variables of a run. Requires [`Rules::V3`] or later.
+    /// Sets declared variables of a run.
     SetVars {
         run: RunId,
         vars: Vec<(Text, Json)>,
     },
     /// Like [`Command::CompleteTask`], but also sets variables of the task's run. If the variables are
-    /// invalid, the task fails. Requires [`Rules::V3`] or later.
+    /// invalid, the task fails.
     CompleteTaskWithVars {
         task: TaskId,
         token: Token,
         output: Json,
         vars: Vec<(Text, Json)>,
     },
-    /// Holds back the run of a trigger with `debounce`. Requires [`Rules::V3`].
+    /// Holds back the run of a trigger with `debounce`.
     DebounceRun(Box<DebounceRun>),
-    /// Like [`Command::PlanSchedule`], but also stores the title of the run. Requires [`Rules::V3`].
+    /// Like [`Command::PlanSchedule`], but also stores the title of the run.
     PlanTitledSchedule(Box<TitledPlan>),
-    /// Like [`Command::TriggerSchedule`], but gives the run a title. Requires [`Rules::V3`].
+    /// Like [`Command::TriggerSchedule`], but gives the run a title.
     TriggerTitledSchedule {
         schedule: ScheduleId,
         run: RunId,
         title: Text,
     },
-    /// Sets how many attempts of an action may start in any period, or removes that limit. Requires
-    /// [`Rules::V3`] or later.
+    /// Sets how many attempts of an action may start in any period, or removes that limit.
     LimitAction {
         action: ActionName,
         rate: Option<(u32, Duration)>,
     },
-    Artifact(crate::model::artifact::ArtifactCommand),
-    Access(Box<access::AccessCommand>),
+    Artifact(ArtifactCommand),
+    Access(Box<AccessCommand>),
     /// Built by [`Command::by`].
     By(Box<access::CommandBy>),
+}
+
+const SCHEDULING: Feature = Feature { rules_min: Rules::V3, name: "a rate limit or fairness key" };
+
+impl Command {
+    /// The command's subject, its operation in the audit, and the version of the rules that it needs.
+    #[expect(clippy::too_many_lines, reason = "a table: one entry for each command")]
+    pub fn describe(&self) -> Description<'_> {
+        match self {
+            Command::CreateRun(create) => {
+                let operation =
+                    if create.earlier.is_some() { Operation::RepeatRun } else { Operation::StartRun };
+                operation.on_run(create.id).using(create.body.as_deref().map(Feature::of_workflow))
+            }
+            Command::CancelRun { run, .. } => Operation::CancelRun.on_run(*run),
+            Command::PauseRun { run, .. } => Operation::PauseRun.on_run(*run),
+            Command::ResumeRun { run, .. } => Operation::ResumeRun.on_run(*run),
+            Command::TerminateRun { run, .. } => Operation::TerminateRun.on_run(*run),
+            Command::SignalRun { run, .. } => Operation::SignalRun.on_run(*run),
+            Command::PlayStep { run, .. } => {
+                Operation::PlayStep.on_run(*run).since(Rules::V3, "a manual step")
+            }
+            Command::SetVars { run, .. } => Operation::SetVars.on_run(*run).since(Rules::V3, "a variable"),
+            Command::DecideApproval { run, approved: true, .. } => Operation::Approve.on_run(*run),
+            Command::DecideApproval { run, .. } => Operation::Reject.on_run(*run),
+            // Children are deleted before their parent, so the requested run is the last one.
+            Command::DeleteEnded(delete) => {
+                delete.runs.last().map_or_else(unaudited, |run| Operation::DeleteRun.on_run(*run))
+            }
+            Command::CreateTasks { tasks } => {
+                let requeued = tasks.iter().filter_map(|task| task.requeued_from.as_ref());
+                let described = match tasks.first() {
+                    Some(first) if first.requeued_from.is_some() => Operation::RequeueTask.on_all(requeued),
+                    Some(_) => Operation::CreateTask.on_all(tasks.iter().map(|task| &task.id)).frequent(),
+                    None => unaudited(),
+                };
+                described.using(tasks.iter().any(|task| task.scheduling.is_some()).then_some(SCHEDULING))
+            }
+            Command::SetState { key, value: None, .. } => Operation::DeleteState.on(key).frequent(),
+            Command::SetState { key, .. } => Operation::SetState.on(key).frequent(),
+            Command::Transact(transaction) => {
+                Operation::Transact.on_all(transaction.writes.iter().map(|write| &write.key)).frequent()
+            }
+            Command::Message(MessageCommand::Send(messages)) => {
+                Operation::SendMessage.on_all(messages.iter().map(|message| &message.component)).frequent()
+            }
+            Command::Message(MessageCommand::Requeue(which)) => {
+                Operation::RequeueMessage.on_dead_messages(which)
+            }
+            Command::Message(MessageCommand::Drop(which)) => Operation::DropMessage.on_dead_messages(which),
+            Command::DropDeadTasks { which } => Operation::DropTask.on_dead_tasks(which),
+            Command::CancelTask { task, .. } => Operation::CancelTask.on(task),
+            Command::SetTaskPriority { task, .. } => Operation::SetTaskPriority.on(task),
+            Command::PauseAction { action, .. } => Operation::PauseAction.on(action),
+            Command::ResumeAction { action, .. } => Operation::ResumeAction.on(action),
+            Command::LimitAction { action, .. } => Operation::LimitAction.on(action).using(Some(SCHEDULING)),
+            Command::DrainComponent { component, .. } => Operation::DrainComponent.on(component),
+            Command::DeregisterComponent { component, .. } => Operation::DeregisterComponent.on(component),
+            Command::DeleteWorkflow { name, .. } => Operation::DeleteWorkflow.on(name),
+            Command::PauseWorkflow { name, .. } => Operation::PauseWorkflow.on(name),
+            Command::ResumeWorkflow { name, .. } => Operation::ResumeWorkflow.on(name),
+            Command::DeleteSchedule { schedule, .. } => Operation::DeleteSchedule.on(schedule),
+            Command::PauseSchedule { schedule, .. } => Operation::PauseSchedule.on(schedule),
+            Command::ResumeSchedule { schedule, .. } => Operation::ResumeSchedule.on(schedule),
+            Command::PostEvent { kind, .. } => Operation::PostEvent.on(kind),
+            Command::DeleteSnapshot { snapshot, .. } => Operation::DeleteSnapshot.on(snapshot),
+            Command::CreateSnapshot(new) => Operation::CreateSnapshot.on(&new.id),
+            Command::RestoreSnapshot(restore) => Operation::RestoreSnapshot.on(&restore.snapshot),
+            Command::RegisterComponent(info) => Operation::RegisterComponent.on(&info.id),
+            Command::ApplyWorkflow(apply) => apply.describe(),
+            Command::ApplyLabelledWorkflow { apply, .. } => apply.describe().since(Rules::V1, "a label"),
+            Command::SetSchedule { spec, .. } => Operation::SetSchedule.on(&spec.id),
+            Command::TriggerSchedule { schedule, .. } => Operation::TriggerSchedule.on(schedule),
+            Command::TriggerTitledSchedule { schedule, .. } => {
+                Operation::TriggerSchedule.on(schedule).since(Rules::V3, "a title")
+            }
+            Command::Artifact(ArtifactCommand::DeleteCache(id)) => {
+                Operation::DeleteCache.on(id).since(Rules::V3, "a cache")
+            }
+            Command::Configure(_) => Operation::Configure.on_cluster(),
+            Command::RaiseRules { .. } => Operation::RaiseRules.on_cluster(),
+            Command::By(by) => by.command.describe().since(Rules::V4, "access control"),
+            // These commands write audit events of their own.
+            Command::Access(command) => match **command {
+                AccessCommand::SetSecret { .. } => unaudited().using(Some(Feature::STORING_SECRETS)),
+                AccessCommand::DeleteSecret { .. } => unaudited().since(Rules::V4, "deleting a secret"),
+                _ => unaudited().since(Rules::V4, "access control"),
+            },
+            Command::Artifact(_) => unaudited().since(Rules::V3, "an artifact or cache"),
+            Command::FailTaskWithOutput { .. } => unaudited().since(Rules::V1, "the output of a failure"),
+            Command::CompleteTaskWithVars { .. } => unaudited().since(Rules::V3, "a variable"),
+            Command::DebounceRun(_) => unaudited().since(Rules::V3, "`debounce`"),
+            Command::PlanTitledSchedule(_) => unaudited().since(Rules::V3, "a title"),
+            Command::RecordEvaluation { evaluation, .. } => {
+                unaudited().since(evaluation.rules_min(), "this step")
+            }
+            Command::Message(MessageCommand::Acknowledge { .. } | MessageCommand::Return { .. })
+            | Command::CompleteTask { .. }
+            | Command::FailTask { .. }
+            | Command::ConnectComponent { .. }
+            | Command::ReconnectComponent { .. }
+            | Command::EndSession { .. }
+            | Command::EndNodeSessions { .. }
+            | Command::FinishMessage { .. }
+            | Command::ExpireHeartbeat { .. }
+            | Command::ReportStuck { .. }
+            | Command::PlanSchedule { .. }
+            | Command::DeliverEvent { .. }
+            | Command::FollowEvents { .. }
+            | Command::StartFromBackup { .. }
+            | Command::AdvanceTime
+            | Command::Report(_) => unaudited(),
+        }
+    }
+}
+
+impl ApplyWorkflow {
+    fn describe(&self) -> Description<'_> {
+        Operation::ApplyWorkflow.on(&self.name).using(Some(Feature::of_workflow(&self.definition)))
+    }
+}
+
+macro_rules! operations {
+    ($($variant:ident => $name:literal,)+) => {
+        /// The kind of an accepted command in the audit. It is stored, so add new variants only at the end.
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+        pub enum Operation {
+            $($variant,)+
+        }
+
+        impl Operation {
+            /// The name that users see.
+            pub fn name(self) -> &'static str {
+                match self {
+                    $(Operation::$variant => $name,)+
+                }
+            }
+        }
+    };
+}
+
+operations! {
+    StartRun => "run.start",
+    RepeatRun => "run.repeat",
+    CancelRun => "run.cancel",
+    PauseRun => "run.pause",
+    ResumeRun => "run.resume",
+    TerminateRun => "run.terminate",
+    SignalRun => "run.signal",
+    PlayStep => "run.play",
+    SetVars => "run.setVars",
+    DeleteRun => "run.delete",
+    Approve => "approval.approve",
+    Reject => "approval.reject",
+    CreateTask => "task.create",
+    CancelTask => "task.cancel",
+    SetTaskPriority => "task.setPriority",
+    RequeueTask => "task.requeue",
+    DropTask => "task.drop",
+    PauseAction => "action.pause",
+    ResumeAction => "action.resume",
+    LimitAction => "action.limit",
+    RegisterComponent => "component.register",
+    DrainComponent => "component.drain",
+    DeregisterComponent => "component.deregister",
+    ApplyWorkflow => "workflow.apply",
+    DeleteWorkflow => "workflow.delete",
+    PauseWorkflow => "workflow.pause",
+    ResumeWorkflow => "workflow.resume",
+    SetSchedule => "schedule.set",
+    DeleteSchedule => "schedule.delete",
+    PauseSchedule => "schedule.pause",
+    ResumeSchedule => "schedule.resume",
+    TriggerSchedule => "schedule.trigger",
+    SetState => "state.set",
+    DeleteState => "state.delete",
+    Transact => "state.transact",
+    CreateSnapshot => "snapshot.create",
+    RestoreSnapshot => "snapshot.restore",
+    DeleteSnapshot => "snapshot.delete",
+    SendMessage => "message.send",
+    RequeueMessage => "message.requeue",
+    DropMessage => "message.drop",
+    PostEvent => "event.post",
+    DeleteCache => "cache.delete",
+    Configure => "cluster.configure",
+    RaiseRules => "cluster.upgrade",
 }

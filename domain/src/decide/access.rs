@@ -6,8 +6,7 @@ use core::time::Duration;
 use crate::{
     AccessCommand, AccessFact, AccessRejection, AccessSettings, AccessToken, Author, Caller, LOCAL_NAME,
     Limited, NewToken, Note, Refusals, RefusedCalls, Rejection, Rules, Sealed, State, Text, TokenHash,
-    TokenId, TokenKind, TokenLimits,
-    decide::{Decided, audit::shortened},
+    TokenId, TokenKind, TokenLimits, command::description::shortened, decide::Decided,
 };
 
 /// The maximum number of valid rows of each [`TokenKind`].

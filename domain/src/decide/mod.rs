@@ -4,7 +4,6 @@
 pub mod access;
 pub mod artifact;
 pub mod assign;
-pub mod audit;
 pub mod begin;
 pub mod block;
 pub mod caller;

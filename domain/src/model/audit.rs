@@ -8,7 +8,7 @@ use alloc::{
 use core::fmt;
 use serde::{Deserialize, Serialize};
 
-use crate::{AccessSettings, AccessToken, Caller, Event, NodeId, RunId, Text, TokenId, TokenKind};
+use crate::{AccessSettings, AccessToken, Caller, Event, NodeId, Operation, RunId, Text, TokenId, TokenKind};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AccessEvent {
@@ -97,73 +97,6 @@ impl fmt::Display for Subject {
             Subject::Named(name) => f.write_str(name),
         }
     }
-}
-
-macro_rules! operations {
-    ($($variant:ident => $name:literal,)+) => {
-        /// The kind of an accepted command.
-        #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-        pub enum Operation {
-            $($variant,)+
-        }
-
-        impl Operation {
-            /// The name that users see.
-            pub fn name(self) -> &'static str {
-                match self {
-                    $(Operation::$variant => $name,)+
-                }
-            }
-        }
-    };
-}
-
-operations! {
-    StartRun => "run.start",
-    RepeatRun => "run.repeat",
-    CancelRun => "run.cancel",
-    PauseRun => "run.pause",
-    ResumeRun => "run.resume",
-    TerminateRun => "run.terminate",
-    SignalRun => "run.signal",
-    PlayStep => "run.play",
-    SetVars => "run.setVars",
-    DeleteRun => "run.delete",
-    Approve => "approval.approve",
-    Reject => "approval.reject",
-    CreateTask => "task.create",
-    CancelTask => "task.cancel",
-    SetTaskPriority => "task.setPriority",
-    RequeueTask => "task.requeue",
-    DropTask => "task.drop",
-    PauseAction => "action.pause",
-    ResumeAction => "action.resume",
-    LimitAction => "action.limit",
-    RegisterComponent => "component.register",
-    DrainComponent => "component.drain",
-    DeregisterComponent => "component.deregister",
-    ApplyWorkflow => "workflow.apply",
-    DeleteWorkflow => "workflow.delete",
-    PauseWorkflow => "workflow.pause",
-    ResumeWorkflow => "workflow.resume",
-    SetSchedule => "schedule.set",
-    DeleteSchedule => "schedule.delete",
-    PauseSchedule => "schedule.pause",
-    ResumeSchedule => "schedule.resume",
-    TriggerSchedule => "schedule.trigger",
-    SetState => "state.set",
-    DeleteState => "state.delete",
-    Transact => "state.transact",
-    CreateSnapshot => "snapshot.create",
-    RestoreSnapshot => "snapshot.restore",
-    DeleteSnapshot => "snapshot.delete",
-    SendMessage => "message.send",
-    RequeueMessage => "message.requeue",
-    DropMessage => "message.drop",
-    PostEvent => "event.post",
-    DeleteCache => "cache.delete",
-    Configure => "cluster.configure",
-    RaiseRules => "cluster.upgrade",
 }
 
 /// A part of the audit log with its own retention limit. A caller who floods one series cannot displace the

@@ -4,6 +4,7 @@
 use alloc::{boxed::Box, sync::Arc, vec::Vec};
 use serde::{Deserialize, Serialize};
 
+use crate::Rules;
 use crate::model::{
     cache::CacheKey,
     child::{Item, ReusedItems},
@@ -56,9 +57,9 @@ pub enum Evaluation {
     /// The step belongs to a handler, and one of the steps in its `needs` has failed.
     NeedFailed,
     /// The child run to start for a `workflow` step when the parent run is retried. The new child continues
-    /// where the previous child failed. Requires [`Rules::V2`](crate::Rules::V2) or later.
+    /// where the previous child failed.
     ContinuedChild(Box<ContinuedChild>),
-    /// A task step may start. This and the following variants require [`Rules::V3`](crate::Rules::V3).
+    /// A task step may start.
     Scheduled {
         /// `Proceed` or `Cacheable`.
         found: Box<Evaluation>,
@@ -78,6 +79,17 @@ pub enum Evaluation {
         outputs: Option<Json>,
         reason: Option<Text>,
     },
+}
+
+impl Evaluation {
+    pub(crate) fn rules_min(&self) -> Rules {
+        match self {
+            Self::OfState { .. } | Self::NeedFailed => Rules::V1,
+            Self::ContinuedChild(_) => Rules::V2,
+            Self::Scheduled { .. } | Self::Block(_) | Self::Round { .. } | Self::Stop { .. } => Rules::V3,
+            _ => Rules::V0,
+        }
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -53,6 +53,7 @@ fn older_rules_accept_nothing_new() {
     let mut cluster = Cluster::under(Rules::V3);
     for command in [add(id(ANN), ANN), post().by(Caller::Local(NodeId(1)), None), create_run(1, &reviewed())]
     {
+        assert_eq!(command.describe().feature.rules_min, Rules::V4);
         assert!(cluster.refused(command).to_string().contains("orc cluster upgrade"));
     }
     assert_eq!(cluster.state.waiting(), 0);

@@ -163,9 +163,8 @@ impl Gateway {
             Principal::Task(grant) => orc_domain::Caller::Attempt(grant.task, grant.token),
             Principal::Local => orc_domain::Caller::Local(self.cluster.node()),
         };
-        // Only the audit needs the request id, and by default it skips these frequent commands.
-        let is_audited = !matches!(command, Command::SetState { .. } | Command::Transact(_))
-            || self.cluster.access().settings.audit_all;
+        // Only the audit needs the request id.
+        let is_audited = !command.describe().is_frequent || self.cluster.access().settings.audit_all;
         command.by(author, is_audited.then(|| caller.request_id().clone()))
     }
 }

@@ -1,0 +1,116 @@
+//! The result of [`Command::describe`](crate::Command::describe), and the audit record that follows from it.
+
+use alloc::{format, string::ToString};
+use core::fmt::Display;
+
+use crate::{AccessFact, DeadMessages, DeadSelection, Definition, Operation, Rules, RunId, Subject, Text};
+
+const TEXT_BYTES_MAX: usize = 600;
+
+/// The properties of a command that do not depend on the state. Building them allocates nothing.
+pub struct Description<'a> {
+    pub(crate) target: Target<'a>,
+    operation: Option<Operation>,
+    /// The audit records a frequent command only with `audit_all`.
+    pub is_frequent: bool,
+    /// The newest feature that the command uses.
+    pub feature: Feature,
+}
+
+/// Something that a node may propose only from a certain version of the rules on.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Feature {
+    pub rules_min: Rules,
+    /// The subject of the sentence "... needs version 3 of the rules".
+    pub name: &'static str,
+}
+
+impl Feature {
+    pub const STORING_SECRETS: Feature = Feature { rules_min: Rules::V4, name: "storing a secret" };
+
+    pub fn of_workflow(definition: &Definition) -> Feature {
+        Feature { rules_min: definition.rules_min(), name: "this workflow" }
+    }
+}
+
+/// A [`Subject`] that is not formatted yet.
+pub(crate) enum Target<'a> {
+    Cluster,
+    Run(RunId),
+    Named { first: &'a dyn Display, more: usize },
+}
+
+/// A command that has no audit record, usually the work of a component or node.
+pub(super) fn unaudited<'a>() -> Description<'a> {
+    let feature = Feature { rules_min: Rules::V0, name: "this call" };
+    Description { target: Target::Cluster, operation: None, is_frequent: false, feature }
+}
+
+impl Operation {
+    pub(super) fn on_cluster<'a>(self) -> Description<'a> {
+        Description { operation: Some(self), ..unaudited() }
+    }
+
+    pub(super) fn on_run<'a>(self, run: RunId) -> Description<'a> {
+        Description { target: Target::Run(run), ..self.on_cluster() }
+    }
+
+    pub(super) fn on(self, name: &dyn Display) -> Description<'_> {
+        Description { target: Target::Named { first: name, more: 0 }, ..self.on_cluster() }
+    }
+
+    pub(super) fn on_all<'a, T: Display + 'a>(
+        self,
+        mut names: impl Iterator<Item = &'a T>,
+    ) -> Description<'a> {
+        let Some(first) = names.next() else { return self.on_cluster() };
+        Description { target: Target::Named { first, more: names.count() }, ..self.on_cluster() }
+    }
+
+    pub(super) fn on_dead_messages(self, which: &DeadMessages) -> Description<'_> {
+        match which {
+            DeadMessages::Messages(messages) => self.on_all(messages.iter()),
+            DeadMessages::Component(component) => self.on(component),
+            DeadMessages::All => self.on_cluster(),
+        }
+    }
+
+    pub(super) fn on_dead_tasks(self, which: &DeadSelection) -> Description<'_> {
+        match which {
+            DeadSelection::Tasks(tasks) => self.on_all(tasks.iter()),
+            DeadSelection::Action(action) => self.on(action),
+            DeadSelection::All => self.on_cluster(),
+        }
+    }
+}
+
+impl Description<'_> {
+    pub(super) fn frequent(self) -> Self {
+        Description { is_frequent: true, ..self }
+    }
+
+    pub(super) fn since(self, rules_min: Rules, name: &'static str) -> Self {
+        self.using(Some(Feature { rules_min, name }))
+    }
+
+    pub(super) fn using(self, feature: Option<Feature>) -> Self {
+        let newer = feature.filter(|feature| feature.rules_min > self.feature.rules_min);
+        Description { feature: newer.unwrap_or(self.feature), ..self }
+    }
+
+    /// Returns `None` if the audit leaves the command out. `duplicate` is the run that answered a start.
+    pub(crate) fn audit(&self, audit_all: bool, duplicate: Option<RunId>) -> Option<AccessFact> {
+        let operation = self.operation.filter(|_| audit_all || !self.is_frequent)?;
+        let subject = match self.target {
+            Target::Cluster => Subject::Cluster,
+            Target::Run(run) => Subject::Run(duplicate.unwrap_or(run)),
+            Target::Named { first, more: 0 } => Subject::Named(shortened(&first.to_string())),
+            Target::Named { first, more } => Subject::Named(shortened(&format!("{first} and {more} more"))),
+        };
+        Some(AccessFact::Did(operation, subject))
+    }
+}
+
+pub(crate) fn shortened(text: &str) -> Text {
+    text[..text.floor_char_boundary(TEXT_BYTES_MAX)].into()
+}
