@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use orc_api::{Page, SecretView, SetSecret, codes, is_secret_name, paths};
-use orc_domain::{AccessCommand, Answer, Idempotency, Rules, StoredSecret, Text};
+use orc_domain::{AccessCommand, Answer, Feature, Idempotency, StoredSecret, Text};
 use orc_services::{
     access::members,
     secrets::{Cipher, KnownSecrets, StartRefused},
@@ -32,7 +32,8 @@ pub async fn list(gateway: Arc<Gateway>, call: Call) -> Answered {
 /// `PUT /secrets/{name}`
 pub async fn put(gateway: Arc<Gateway>, call: Call) -> Answered {
     let (name, body) = (name_of(&call)?, body_of(&call)?);
-    gateway.require_rules(Rules::V4, "storing a secret").await?;
+    // An older node cannot report its key, so the check of keys below would name the wrong remedy.
+    gateway.require_rules(Feature::STORING_SECRETS).await?;
     gateway.cluster.read_barrier().await?;
     let cipher = gateway.cipher()?;
     if let Some(node) = members::lacking_the_key(&gateway.access).await {
@@ -60,7 +61,6 @@ pub async fn put(gateway: Arc<Gateway>, call: Call) -> Answered {
 /// `DELETE /secrets/{name}`
 pub async fn delete(gateway: Arc<Gateway>, call: Call) -> Answered {
     let name = name_of(&call)?;
-    gateway.require_rules(Rules::V4, "deleting a secret").await?;
     let accepted = gateway.command(&call, AccessCommand::DeleteSecret { name }.into()).await?;
     gateway.cluster.wait_applied(accepted.rev).await?;
     Ok(Reply::nothing().rev(accepted.rev).replayed(accepted.replayed))

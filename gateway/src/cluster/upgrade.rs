@@ -1,10 +1,10 @@
-//! Requires and raises the version of the cluster's rules. A handler does one or the other before it proposes
-//! a newer command, because a node of an older release could not decode that command.
+//! Requires and raises the version of the cluster's rules. [`Gateway::propose`] refuses a command that needs
+//! newer rules, because a node of an older release could not decode it.
 
 use std::sync::Arc;
 
 use orc_api::{RulesRaised, codes};
-use orc_domain::Rules;
+use orc_domain::{Feature, Rules};
 
 use crate::{
     Gateway,
@@ -29,22 +29,23 @@ pub async fn upgrade(gateway: Arc<Gateway>, call: Call) -> Answered {
 }
 
 impl Gateway {
-    /// Refuses unless the cluster uses at least these rules. `what` is the subject of the message, such as
-    /// `this workflow`.
-    pub async fn require_rules(&self, needed: Rules, what: &str) -> Result<(), Refusal> {
-        if self.cluster.rules() < needed {
-            // This node may not have applied the upgrade yet.
-            self.cluster.read_barrier().await?;
+    /// Refuses unless the cluster's rules have this feature.
+    pub async fn require_rules(&self, feature: Feature) -> Result<(), Refusal> {
+        if self.cluster.rules() >= feature.rules_min {
+            return Ok(());
         }
-        match self.rules_shortfall(needed, what) {
+        // This node may not have applied the upgrade yet. The box keeps the future of every proposal small.
+        Box::pin(self.cluster.read_barrier()).await?;
+        match self.rules_shortfall(feature) {
             Some(detail) => Err(Refusal::new(codes::INVALID_TRANSITION, detail).hint(UPGRADE_HINT)),
             None => Ok(()),
         }
     }
 
     /// Explains why the rules that this node has applied are too old, if they are.
-    pub fn rules_shortfall(&self, needed: Rules, what: &str) -> Option<String> {
-        let (needed, current) = (needed.number(), self.cluster.rules().number());
+    pub fn rules_shortfall(&self, feature: Feature) -> Option<String> {
+        let (what, needed, current) =
+            (feature.name, feature.rules_min.number(), self.cluster.rules().number());
         (needed > current)
             .then(|| format!("{what} needs version {needed} of the rules, but the cluster uses {current}"))
     }

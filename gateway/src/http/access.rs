@@ -93,6 +93,8 @@ impl Gateway {
         command: Command,
     ) -> Result<Outcome, Refusal> {
         let proposer = &self.actors()?.proposer;
+        let feature = command.describe().feature;
+        self.require_rules(feature).await?;
         Ok(proposer.propose(Proposal { command, idempotency }).await?)
     }
 

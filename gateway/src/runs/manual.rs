@@ -29,7 +29,6 @@ pub async fn play(gateway: Arc<Gateway>, call: Call) -> Answered {
     let (id, path) = (call.run_id()?, call.param("step")?);
     gateway.await_consistency(&call).await?;
     let (mut run, definition, step) = gateway.find_step(gateway.run(id).await?, &path).await?;
-    // Only a cluster that knows manual steps has accepted a workflow with one.
     if !definition.block(run.block)[usize::from(step)].options.manual {
         let hint = format!("to repeat a step of an ended run: POST /api/v1/runs/{id}/rerun");
         return Err(conflict(format!("step `{path}` does not have `manual: true`")).hint(hint));
@@ -183,7 +182,7 @@ impl Gateway {
         Ok(conflict(detail).hint(hint))
     }
 
-    /// Accepts only declared variables. This also keeps the command away from clusters with older rules.
+    /// Accepts only declared variables.
     async fn plan_vars(&self, id: RunId, given: &BTreeMap<String, Raw>) -> Result<Command, Refusal> {
         let run = self.run(id).await?;
         let definition = self.cluster.find_definition(run.definition).await?;

@@ -129,7 +129,6 @@ impl Gateway {
         let (compiled, definition) = match (&body.definition, &body.workflow) {
             (Some(definition), None) => {
                 let compiled = self.definition(&call.body, definition)?;
-                self.require_rules_of(&compiled.definition).await?;
                 let definition = compiled.definition.clone();
                 (compiled, definition)
             }

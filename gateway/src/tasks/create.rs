@@ -42,9 +42,6 @@ pub async fn create(gateway: Arc<Gateway>, call: Call) -> Answered {
     let settings =
         requested.iter().enumerate().map(|(place, task)| scheduling_of(task, batch.then_some(place)));
     let mut settings = settings.collect::<Result<Vec<_>, Refusal>>()?;
-    if settings.iter().any(Option::is_some) {
-        gateway.require_scheduling_rules().await?;
-    }
     let requested: Vec<ScheduleTask> = requested.into_iter().map(|paced| paced.task).collect();
     let planned = plan(&requested, batch)?;
     let (config, now) = (gateway.cluster.config(), gateway.cluster.now());

@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use orc_api::{ActionLimit, PacedTask};
-use orc_domain::{BadScheduling, Command, Fairness, RateLimit, Rules, Scheduling};
+use orc_domain::{BadScheduling, Command, Fairness, RateLimit, Scheduling};
 
 use crate::{
     Gateway,
@@ -44,15 +44,9 @@ pub async fn remove(gateway: Arc<Gateway>, call: Call) -> Answered {
 impl Gateway {
     async fn limit_action(&self, call: &Call, rate: Option<(u32, Duration)>) -> Answered {
         let action = action_name(call)?;
-        self.require_scheduling_rules().await?;
         let shown = view(&action, rate);
         let accepted = self.command(call, Command::LimitAction { action, rate }).await?;
         Ok(Reply::json(&shown).rev(accepted.rev).replayed(accepted.replayed))
-    }
-
-    /// Refuses before anything is proposed, because a node of an older release could not decode the command.
-    pub(super) async fn require_scheduling_rules(&self) -> Result<(), Refusal> {
-        self.require_rules(Rules::V3, "a rate limit or fairness key").await
     }
 }
 

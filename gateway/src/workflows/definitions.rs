@@ -1,8 +1,7 @@
-//! Compiles a workflow definition that is embedded in a request body, and checks that the cluster can run it.
+//! Compiles a workflow definition that is embedded in a request body.
 
 use std::sync::Arc;
 
-use orc_domain::{Definition, Rules};
 use serde_json::value::RawValue;
 
 use crate::{
@@ -14,8 +13,6 @@ use orc_workflow::{
     text,
 };
 
-pub(super) use crate::cluster::UPGRADE_HINT;
-
 impl Gateway {
     /// Compiles the definition. The lines and columns of errors refer to the whole request body.
     pub fn definition(&self, body: &[u8], definition: &RawValue) -> Result<Arc<Compiled>, Refusal> {
@@ -23,22 +20,6 @@ impl Gateway {
         let compiled = self.catalog.definitions.get(text, &self.cluster.config());
         compiled.map_err(|errors| Refusal::definition(in_body(errors, body, text).under("/definition")))
     }
-
-    /// Refuses a definition that needs newer rules. Call this before proposing a definition, because a
-    /// node of an older release could not decode it.
-    pub async fn require_rules_of(&self, definition: &Definition) -> Result<(), Refusal> {
-        self.require_rules(rules_of(definition), "this workflow").await
-    }
-
-    /// Explains why the cluster's rules are too old for a compiled definition, if they are.
-    pub(super) fn missing_rules(&self, definition: &Definition) -> Option<String> {
-        self.rules_shortfall(rules_of(definition), "this workflow")
-    }
-}
-
-/// The flag spares most definitions a scan of their steps.
-fn rules_of(definition: &Definition) -> Rules {
-    if definition.options.uses_pipeline_forms { definition.rules_min() } else { Rules::V0 }
 }
 
 /// Converts positions within a part of a body to positions in the body.
@@ -59,7 +40,7 @@ fn in_body(mut errors: DefinitionErrors, body: &[u8], part: &str) -> DefinitionE
 #[cfg(test)]
 mod tests {
     use super::*;
-    use orc_domain::{ClusterConfig, DefinitionId};
+    use orc_domain::{ClusterConfig, Definition, DefinitionId};
     use orc_raft::codec;
     use orc_workflow::definition::{Compiler, stored_bytes};
 

@@ -111,7 +111,6 @@ impl Gateway {
         let text = call.document()?;
         let compiled =
             self.catalog.definitions.get(&text, &self.cluster.config()).map_err(Refusal::definition)?;
-        self.require_rules_of(&compiled.definition).await?;
         let Storable { name, schedules } = compiled.storable().map_err(Refusal::definition)?;
         if let Some(wanted) = wanted.as_ref().filter(|wanted| **wanted != name) {
             let detail = format!("this is workflow `{name}`, the path says `{wanted}`");

@@ -4,10 +4,11 @@
 use std::sync::Arc;
 
 use orc_api::{ValidateQuery, ValidatedStep, ValidationReport, codes};
+use orc_domain::Feature;
 
-use super::definitions::UPGRADE_HINT;
 use crate::{
     Gateway,
+    cluster::UPGRADE_HINT,
     http::{
         call::Call,
         problem::definition_errors,
@@ -37,7 +38,7 @@ pub async fn validate(gateway: Arc<Gateway>, call: Call) -> Answered {
         }
     };
     let lacking = gateway.secrets.lacking(&compiled.secrets, stored.as_ref()).await;
-    let upgrade = gateway.missing_rules(&compiled.definition);
+    let upgrade = gateway.rules_shortfall(Feature::of_workflow(&compiled.definition));
     report.valid = true;
     report.warnings.extend(compiled.warnings.iter().cloned().chain(lacking.iter().map(ToString::to_string)));
     report.warnings.extend(upgrade.map(|detail| format!("{detail}: {UPGRADE_HINT}")));

@@ -92,12 +92,18 @@ async fn new_forms_are_refused_until_the_cluster_is_upgraded() {
     let node = process.client();
     let definition = json!({ "name": "W", "steps": [{ "steps": [{ "wait": 1 }] }] });
     let (document, run) = (definition.to_string(), json!({ "definition": definition }).to_string());
-    for answer in [
-        node.post("/workflows", &document).await,
-        node.put("/workflows/w", &document).await,
-        node.post("/runs", &run).await,
+    let (workflow, limit) = ("this workflow needs version 3", "a rate limit or fairness key needs version 3");
+    for (answer, reason) in [
+        (node.post("/workflows", &document).await, workflow),
+        (node.put("/workflows/w", &document).await, workflow),
+        (node.post("/runs", &run).await, workflow),
+        (node.post("/tasks", r#"{"name": "a", "fairness": {"key": "red"}}"#).await, limit),
+        (node.put("/actions/a/limit", r#"{"limit": 1, "per": "1s"}"#).await, limit),
+        (node.call(reqwest::Method::DELETE, "/actions/a/limit", "").await, limit),
+        (node.put("/secrets/KEY", r#"{"value": "long enough"}"#).await, "storing a secret needs version 4"),
+        (node.call(reqwest::Method::DELETE, "/secrets/KEY", "").await, "deleting a secret needs version 4"),
     ] {
-        assert_contains(&answer.ok(409).to_string(), &["orc cluster upgrade"]);
+        assert_contains(&answer.ok(409).to_string(), &[reason, "orc cluster upgrade"]);
     }
     let checked = node.post("/workflows/validate", &document).await.ok(200);
     assert_contains(&checked["warnings"].to_string(), &["orc cluster upgrade"]);
