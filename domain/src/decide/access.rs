@@ -5,8 +5,10 @@ use core::time::Duration;
 
 use crate::{
     AccessCommand, AccessFact, AccessRejection, AccessSettings, AccessToken, Author, Caller, LOCAL_NAME,
-    Limited, NewToken, Note, Refusals, RefusedCalls, Rejection, Rules, Sealed, State, Text, TokenHash,
-    TokenId, TokenKind, TokenLimits, command::description::shortened, decide::Decided,
+    Limited, NewToken, Note, Refusals, RefusedCalls, Rejection, Sealed, State, Text, TokenHash, TokenId,
+    TokenKind, TokenLimits,
+    command::description::shortened,
+    decide::{Decided, legacy},
 };
 
 /// The maximum number of valid rows of each [`TokenKind`].
@@ -22,7 +24,7 @@ const SEALED_TOTAL_MIB_MAX: usize = 1;
 const EXAMPLES_MAX: usize = 10;
 
 pub(super) fn decide(state: &State, command: &AccessCommand, by: Option<&Author>) -> Decided {
-    check_rules(state)?;
+    legacy::reject_access(state)?;
     let facts = match command {
         AccessCommand::SetMode { mode, audit_all } => {
             let old = state.access();
@@ -62,15 +64,6 @@ pub(super) fn decide(state: &State, command: &AccessCommand, by: Option<&Author>
         AccessCommand::Refused(refusals) => vec![refused(refusals)],
     };
     Ok(facts.into_iter().map(|fact| fact.by(by.cloned())).collect())
-}
-
-pub(super) fn check_rules(state: &State) -> Result<(), Rejection> {
-    if state.rules() >= Rules::V4 {
-        return Ok(());
-    }
-    Err(Rejection::Invalid(
-        "this cluster has not enabled tokens and stored secrets: run `orc cluster upgrade`".into(),
-    ))
 }
 
 /// Builds a row without any rights. Tokens and sessions start from it, too.

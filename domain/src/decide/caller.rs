@@ -6,14 +6,14 @@ use alloc::format;
 use crate::{
     AccessCommand, AccessMode, AccessRejection, Author, Caller, Command, ComponentId, CreateRun, Event,
     LOCAL_NAME, MessageCommand, Rejection, State, Text, TokenKind, USER_LABEL,
-    decide::{Decided, access, component, decide},
+    decide::{Decided, access, component, decide, legacy},
     state::access::add_starter,
 };
 
 /// Returns the author of a command that has a caller. This check precedes idempotent replays.
 pub(crate) fn identify(state: &State, command: &Command) -> Result<Option<Author>, Rejection> {
     let Command::By(by) = command else { return Ok(None) };
-    access::check_rules(state)?;
+    legacy::reject_access(state)?;
     let name = match by.caller {
         Caller::Token(id) => {
             state.valid_token(&id).filter(|row| row.kind != TokenKind::Invite).map(|row| row.name.clone())

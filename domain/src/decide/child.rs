@@ -7,7 +7,7 @@ use crate::{
     decide::{
         begin::StepContext,
         block::StartedBlock,
-        join, run,
+        join, legacy, run,
         step::{self, steps_of, too_large},
         truncate::shorten_printed,
     },
@@ -274,15 +274,18 @@ fn of_item(state: &State, run: &Run, step: StepIx, outcome: StepOutcome) -> Step
     else {
         return outcome;
     };
-    let (most, shortens) = (OUTPUT_BYTES_MAX as u64, state.rules() >= Rules::V1);
-    // If outputs can be truncated, allow up to three times the limit here, because the total may still fit in
+    if state.rules() == Rules::V0 {
+        return legacy::item_outcome(progress, outcome);
+    }
+    let most = OUTPUT_BYTES_MAX as u64;
+    // Outputs can be truncated. Allow up to three times the limit here, because the total may still fit in
     // the end. Three parts of the stored outputs can each reach the limit. These are the first items' full
     // stdout and stderr, the later items' truncated text, and all other data.
-    if progress.bytes > if shortens { 3 * most } else { most } {
+    if progress.bytes > 3 * most {
         // The `foreach` step fails. The item's output is not stored, so a retry executes the item again.
         return too_large("items", OUTPUT_BYTES_MAX);
     }
-    if shortens && progress.bytes + output.as_str().len() as u64 > most {
+    if progress.bytes + output.as_str().len() as u64 > most {
         shorten_printed(&mut [&mut output], OUTPUT_BYTES_MAX / (progress.total as usize).max(1));
     }
     StepOutcome::Completed(output)

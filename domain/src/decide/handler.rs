@@ -4,7 +4,7 @@ use alloc::{format, string::String, vec, vec::Vec};
 
 use crate::{
     command::request::CreateRun,
-    decide::{begin::StepContext, block::StartedBlock, child, join, run, truncate},
+    decide::{begin::StepContext, block::StartedBlock, child, join, legacy, truncate},
     event::Event,
     model::{
         child::{Handling, Job, Role},
@@ -12,7 +12,7 @@ use crate::{
         definition::{Definition, Handlers, StepDef, StepKind},
         evaluation::Evaluation,
         flow::Block,
-        ids::{Json, RunId, StepIx, Text},
+        ids::{Json, RunId, StepIx},
         run::{Conclusion, Failure, Run, RunStatus},
         step::{EvalPoint, Step, StepStatus},
     },
@@ -128,26 +128,22 @@ fn conclude(state: &State, run: &Run, definition: &Definition, conclusion: Concl
     {
         return Event::EvaluationAwaited { run: run.id, point: EvalPoint::Outputs };
     }
-    let outputs = match (known, conclusion) {
-        (Some(outputs), _) => Ok(outputs),
-        (None, Conclusion::Success | Conclusion::Gated) => match StartedBlock::around(state, run) {
-            Some(around) => Ok(run.block_output(definition, around.block)),
-            None => last_output(state.rules(), run, definition.block(run.block)),
-        },
-        (None, Conclusion::Failure | Conclusion::Cancelled | Conclusion::TimedOut) => Ok(Json::null()),
-    };
-    match outputs {
-        Ok(outputs) => end_event(run, conclusion, outputs, reported_failure(state, run, definition)),
-        Err(failure) => end_event(run, Conclusion::Failure, Json::null(), Some(failure)),
+    if state.rules() == Rules::V0 {
+        return legacy::end_run(run, definition.block(run.block), conclusion);
     }
+    let outputs = known.unwrap_or_else(|| match conclusion {
+        Conclusion::Success | Conclusion::Gated => match StartedBlock::around(state, run) {
+            Some(around) => run.block_output(definition, around.block),
+            None => last_output(run, definition.block(run.block)),
+        },
+        Conclusion::Failure | Conclusion::Cancelled | Conclusion::TimedOut => Json::null(),
+    });
+    end_event(run, conclusion, outputs, reported_failure(run, definition))
 }
 
 /// Returns the error to report with the run's conclusion, including the failures of its handlers. If the run
 /// is itself a handler that timed out, the error describes the timeout.
-fn reported_failure(state: &State, run: &Run, definition: &Definition) -> Option<Failure> {
-    if state.rules() == Rules::V0 {
-        return None;
-    }
+fn reported_failure(run: &Run, definition: &Definition) -> Option<Failure> {
     let late = || {
         let limit = definition.timeout.as_millis();
         let message = format!("it took longer than the workflow's `timeout`, {limit} ms, and was stopped");
@@ -234,15 +230,6 @@ pub(super) fn next(state: &State, id: RunId) -> Vec<Event> {
     child::launch(CreateRun { block, ..child::blank(state, run, Role::Handler(*job)) })
 }
 
-/// Cancels the running handler and skips the pending handlers. Only used before [`Rules::V1`].
-pub(super) fn skip_handlers(state: &State, run: &Run, reason: &Text) -> Vec<Event> {
-    let mut events = vec![Event::HandlersDropped { run: run.id }];
-    for child in state.indexes.children(&run.id) {
-        events.extend(run::cancel(state, child, reason).unwrap_or_default());
-    }
-    events
-}
-
 /// The event that ends a run.
 pub(super) fn end_event(run: &Run, conclusion: Conclusion, outputs: Json, failure: Option<Failure>) -> Event {
     let status = match conclusion {
@@ -280,7 +267,7 @@ impl Run {
     pub fn block_output(&self, definition: &Definition, block: &Block) -> Json {
         let steps = definition.block(self.block);
         if block.is_wrapper {
-            return last_output(Rules::V3, self, steps).expect("outputs are truncated to fit");
+            return last_output(self, steps);
         }
         let has_output = |def: &StepDef| {
             def.options.join.is_some() || !matches!(def.kind, StepKind::Parallel { .. } | StepKind::Stop(_))
@@ -293,40 +280,37 @@ impl Run {
 
 /// Builds an object that maps the ids of these steps to their outputs.
 pub(super) fn outputs_by_id(run: &Run, steps: &[StepDef], places: &[StepIx]) -> Json {
-    of_group(Rules::V3, run, steps, places).expect("outputs are truncated to fit")
+    let mut outputs = outputs_of(run, places);
+    truncate::fit_all(&mut outputs, child::OUTPUT_BYTES_MAX);
+    as_object(steps, places, &outputs)
 }
 
 /// Returns the output of the last completed step that has an output. The output of a `parallel` group is an
 /// object that maps the id of each member to its output.
-fn last_output(rules: Rules, run: &Run, steps: &[StepDef]) -> Result<Json, Failure> {
+fn last_output(run: &Run, steps: &[StepDef]) -> Json {
     let completed =
         run.steps.iter().zip(steps).rev().filter(|(step, _)| step.status == StepStatus::Completed);
     let output = |(step, def): (&Step, &StepDef)| match &def.kind {
         StepKind::Parallel { children } if def.options.join.is_none() => {
-            Some(of_group(rules, run, steps, children))
+            Some(outputs_by_id(run, steps, children))
         }
         StepKind::Stop(_) => None,
-        _ => step.output.clone().map(Ok),
+        _ => step.output.clone(),
     };
-    completed.filter_map(output).next().unwrap_or_else(|| Ok(Json::null()))
+    completed.filter_map(output).next().unwrap_or_else(Json::null)
 }
 
-fn of_group(rules: Rules, run: &Run, steps: &[StepDef], children: &[StepIx]) -> Result<Json, Failure> {
-    let output = |child: &StepIx| run.steps[usize::from(*child)].output.clone().unwrap_or_else(Json::null);
-    let mut outputs: Vec<Json> = children.iter().map(output).collect();
-    if rules >= Rules::V1 {
-        truncate::fit_all(&mut outputs, child::OUTPUT_BYTES_MAX);
-    }
+pub(super) fn outputs_of(run: &Run, places: &[StepIx]) -> Vec<Json> {
+    let output = |place: &StepIx| run.steps[usize::from(*place)].output.clone().unwrap_or_else(Json::null);
+    places.iter().map(output).collect()
+}
+
+pub(super) fn as_object(steps: &[StepDef], children: &[StepIx], outputs: &[Json]) -> Json {
     let mut all = String::from("{");
-    for (child, output) in children.iter().zip(&outputs) {
+    for (child, output) in children.iter().zip(outputs) {
         let comma = if all.len() > 1 { "," } else { "" };
         // Step ids need no JSON escaping.
         all += &format!("{comma}\"{}\":{}", steps[usize::from(*child)].id, output.as_str());
-        if all.len() > child::OUTPUT_BYTES_MAX && rules == Rules::V0 {
-            let message =
-                format!("the outputs of its last steps are more than {} bytes", child::OUTPUT_BYTES_MAX);
-            return Err(Failure::new("RESULT_TOO_LARGE", message));
-        }
     }
-    Ok(Json::from(all + "}"))
+    Json::from(all + "}")
 }

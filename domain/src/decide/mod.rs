@@ -18,6 +18,7 @@ pub mod health;
 pub mod idle;
 pub mod join;
 pub mod key;
+pub mod legacy;
 pub mod manual;
 pub mod message;
 pub mod needs;

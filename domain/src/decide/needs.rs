@@ -1,9 +1,9 @@
 //! Checks the dependencies of a step to decide whether the step waits, starts or is skipped.
 
-use alloc::{format, string::String};
+use alloc::format;
 
 use crate::{
-    decide::begin::StepContext,
+    decide::{begin::StepContext, legacy},
     model::{
         definition::{StepDef, StepKind},
         ids::{StepIx, Text},
@@ -26,7 +26,7 @@ pub(super) enum Needs {
 impl StepContext<'_> {
     pub(super) fn needs(self) -> Needs {
         if self.state.rules() == Rules::V0 {
-            return self.needs_before_v1();
+            return legacy::needs(self);
         }
         let is_open = |need: &StepIx| !self.definition_and_step(*need).1.status.is_terminal();
         if self.step().needs.iter().any(is_open) {
@@ -107,52 +107,8 @@ impl StepContext<'_> {
             failed && !def.continue_on_error
         })
     }
-
-    /// Checks only the direct dependencies, as the rules did before [`Rules::V1`].
-    fn needs_before_v1(self) -> Needs {
-        let steps = self.definition.block(self.run.block);
-        let mut verdict = Needs::Met;
-        for need in &self.step().needs {
-            let (before, needed) = (&steps[usize::from(*need)], &self.run.steps[usize::from(*need)]);
-            let name = || -> String { format!("step `{}`", before.id) };
-            match needed.status {
-                StepStatus::Pending | StepStatus::Evaluating | StepStatus::Running | StepStatus::Waiting => {
-                    return Needs::Open;
-                }
-                StepStatus::Completed => {
-                    if needed.is_false() && before.gates(self.place) {
-                        verdict = worse(verdict, Needs::Gated(was_false(before)));
-                    }
-                }
-                StepStatus::Skipped => {
-                    let reason = || Text::from(format!("{} was skipped", name()));
-                    match needed.skip {
-                        Some(Skip::Chosen) => {}
-                        Some(Skip::Gated) if self.run.goto_target(self.place, steps) => {}
-                        Some(Skip::Gated) => verdict = worse(verdict, Needs::Gated(reason())),
-                        Some(Skip::Failure | Skip::Manual) | None => {
-                            verdict = worse(verdict, Needs::Failed(reason()))
-                        }
-                    }
-                }
-                StepStatus::Failed | StepStatus::TimedOut if before.continue_on_error => {}
-                StepStatus::Failed | StepStatus::Cancelled | StepStatus::TimedOut => {
-                    verdict =
-                        worse(verdict, Needs::Failed(format!("{} {}", name(), needed.status.name()).into()));
-                }
-            }
-        }
-        verdict
-    }
 }
 
-fn was_false(condition: &StepDef) -> Text {
+pub(super) fn was_false(condition: &StepDef) -> Text {
     format!("step `{}` was false", condition.id).into()
-}
-
-fn worse(one: Needs, other: Needs) -> Needs {
-    match (&one, &other) {
-        (Needs::Failed(_), _) | (Needs::Gated(_), Needs::Gated(_)) => one,
-        (Needs::Open | Needs::Met | Needs::Gated(_) | Needs::Unplayed(_), _) => other,
-    }
 }

@@ -9,7 +9,7 @@ use crate::{
         rejection::{Limited, Rejection},
         request::{CreateRun, Expect},
     },
-    decide::{Decided, holds, run, workflow},
+    decide::{Decided, holds, legacy, run, workflow},
     event::Event,
     model::{
         definition::Definition,
@@ -188,24 +188,9 @@ pub(super) fn due(state: &State, id: &ScheduleId) -> Vec<Event> {
         Overlap::Queue if overlaps => {
             vec![Event::Schedule(ScheduleEvent::Queued { schedule: id.clone(), instant })]
         }
-        Overlap::CancelRunning if overlaps && state.rules() >= Rules::V1 => replace(state, schedule, instant),
-        Overlap::CancelRunning => {
-            let next = start_or_skip(state, schedule, instant, DueReason::Due);
-            if next.iter().any(|event| matches!(event, Event::Schedule(ScheduleEvent::Skipped { .. }))) {
-                return next;
-            }
-            // Starting the new run may already cancel some older runs through their concurrency group. Do not
-            // cancel those runs twice.
-            let is_over = |run: &&RunId| next.iter().any(|event| is_end(event, **run));
-            let reason = Text::from(format!("the next run of schedule {id} is due"));
-            let is_replaceable = |run: &&RunId| state.runs.get(run).is_some_and(|run| run.is_replaceable());
-            let others = schedule.running.iter().filter(is_replaceable).filter(|run| !is_over(run));
-            let ends = others.flat_map(|run| run::cancel(state, *run, &reason).unwrap_or_default());
-            let mut events: Vec<Event> = ends.collect();
-            events.extend(next);
-            events
-        }
-        Overlap::Skip | Overlap::Queue | Overlap::Allow => {
+        Overlap::CancelRunning if state.rules() == Rules::V0 => legacy::replace(state, schedule, instant),
+        Overlap::CancelRunning if overlaps => replace(state, schedule, instant),
+        Overlap::Skip | Overlap::Queue | Overlap::CancelRunning | Overlap::Allow => {
             start_or_skip(state, schedule, instant, DueReason::Due)
         }
     }
@@ -231,13 +216,6 @@ fn replace(state: &State, schedule: &Schedule, instant: Timestamp) -> Vec<Event>
     events
 }
 
-fn is_end(event: &Event, of: RunId) -> bool {
-    match event {
-        Event::RunEnded { run, .. } | Event::RunCancelRequested { run, .. } => *run == of,
-        _ => false,
-    }
-}
-
 /// Finds a schedule without live runs, and handles that schedule's oldest queued occurrence.
 pub(super) fn release(state: &State) -> Vec<Event> {
     let Some(id) = state.indexes.first_ready_schedule() else { return Vec::new() };
@@ -246,7 +224,12 @@ pub(super) fn release(state: &State) -> Vec<Event> {
 }
 
 /// Starts the run of an occurrence, or skips the occurrence.
-fn start_or_skip(state: &State, schedule: &Schedule, instant: Timestamp, turn: DueReason) -> Vec<Event> {
+pub(super) fn start_or_skip(
+    state: &State,
+    schedule: &Schedule,
+    instant: Timestamp,
+    turn: DueReason,
+) -> Vec<Event> {
     if is_workflow_paused(state, schedule) {
         return skip(schedule, instant, turn, SkipCause::WorkflowPaused);
     }

@@ -5,7 +5,7 @@ use core::time::Duration;
 
 use crate::{
     command::rejection::{Limited, Rejection},
-    decide::{Decided, step, workspace},
+    decide::{Decided, legacy, step, workspace},
     event::Event,
     model::{
         definition::{StepDef, StepKind},
@@ -40,7 +40,7 @@ pub(super) fn record_evaluation(
     let (Evaluation::Scheduled { found, scheduling }, EvalPoint::Step(place)) = (evaluation, point) else {
         return step::record_evaluation(state, run, point, evaluation);
     };
-    require_rules(state)?;
+    legacy::reject_scheduling(state)?;
     if let Err(error) = scheduling.check() {
         let failed = Evaluation::Failed(Failure::new("EXPRESSION_FAILED", error.to_string()));
         return step::record_evaluation(state, run, point, &failed);
@@ -55,7 +55,7 @@ pub(super) fn record_evaluation(
 
 /// Checks the settings of a new standalone task.
 pub(super) fn check(state: &State, scheduling: &Scheduling) -> Result<(), Rejection> {
-    require_rules(state)?;
+    legacy::reject_scheduling(state)?;
     scheduling.check().map_err(|error| Rejection::Invalid(error.to_string()))?;
     if state.lacks_windows_for(&scheduling.rate_limits) {
         return Err(Rejection::LimitExceeded { what: Limited::RateKeys, limit: RateWindow::COUNT_MAX });
@@ -64,7 +64,7 @@ pub(super) fn check(state: &State, scheduling: &Scheduling) -> Result<(), Reject
 }
 
 pub(super) fn limit_action(state: &State, action: &ActionName, rate: Option<(u32, Duration)>) -> Decided {
-    require_rules(state)?;
+    legacy::reject_scheduling(state)?;
     if let Some((limit, per)) = rate {
         RateLimit::check(limit, per).map_err(|error| Rejection::Invalid(error.to_string()))?;
     }
@@ -77,13 +77,6 @@ pub(super) fn limit_action(state: &State, action: &ActionName, rate: Option<(u32
         return Err(Rejection::LimitExceeded { what: Limited::ActionLimits, limit: ACTION_LIMITS_MAX });
     }
     Ok(vec![Event::Scheduling(SchedulingEvent::ActionLimited { action: action.clone(), limit })])
-}
-
-fn require_rules(state: &State) -> Result<(), Rejection> {
-    if state.rules() >= Rules::V3 {
-        return Ok(());
-    }
-    Err(Rejection::Invalid("rate limits and fairness need newer rules: run `orc cluster upgrade`".into()))
 }
 
 /// Handles the expired deadline of a row.

@@ -8,7 +8,7 @@ use crate::{
         Decided,
         begin::{StepContext, StepInput},
         block::StartedBlock,
-        child, handler, join, manual,
+        child, handler, join, legacy, manual,
         needs::Needs,
         task,
         truncate::shorten_printed,
@@ -95,7 +95,7 @@ pub(super) fn steps_of<'a>(state: &'a State, run: &Run) -> &'a [StepDef] {
 }
 
 /// Starts or skips a step once its dependencies have ended.
-fn start(context: StepContext<'_>) -> Vec<Event> {
+pub(super) fn start(context: StepContext<'_>) -> Vec<Event> {
     let (run, step) = (context.run, context.step());
     if run.steps[usize::from(context.place)].status != StepStatus::Pending {
         return Vec::new();
@@ -135,7 +135,7 @@ fn ignores_run_failure(context: StepContext<'_>) -> bool {
     context.state.rules() >= Rules::V1 && (is_group || context.run.is_handler())
 }
 
-const RUN_FAILED: &str = "the run failed";
+pub(super) const RUN_FAILED: &str = "the run failed";
 
 /// Completes a step with the result of its work. If the step declares `outputs`, they are evaluated first.
 pub(super) fn complete(state: &State, run: &Run, step: StepIx, mut output: Json) -> Vec<Event> {
@@ -176,27 +176,13 @@ pub(super) fn after(state: &State, id: RunId, step: StepIx) -> Vec<Event> {
     let ended = &run.steps[usize::from(step)];
     let fails = matches!(ended.status, StepStatus::Failed | StepStatus::TimedOut);
     if fails && run.error.is_some() && state.rules() == Rules::V0 {
-        return (0..).zip(&run.steps).flat_map(|(place, _)| start_or_skip(context(place))).collect();
+        return (0..).zip(&run.steps).flat_map(|(place, _)| legacy::start_or_skip(context(place))).collect();
     }
     let def = &definition.block(run.block)[usize::from(step)];
     if matches!(def.kind, StepKind::State { .. }) || is_serial(state) || manual::has_offered(run) {
         return start_all(state, id); // other steps may have waited for this one
     }
     start_each(def.followers.iter().map(|place| context(*place)))
-}
-
-/// Starts or skips a step after a failure, as the rules did before [`Rules::V1`]. An ordinary step is skipped
-/// without waiting for its dependencies. Later steps that use `failure()` or `always()` can then start
-/// sooner.
-fn start_or_skip(context: StepContext<'_>) -> Vec<Event> {
-    let step = context.step();
-    let pending = context.run.steps[usize::from(context.place)].status == StepStatus::Pending;
-    let group = matches!(step.kind, StepKind::Parallel { .. });
-    if pending && !step.runs_after_failure() && !group && matches!(context.needs(), Needs::Open) {
-        let reason = Text::from(RUN_FAILED);
-        return vec![context.ended(StepOutcome::Skipped { why: Skip::Failure, reason })];
-    }
-    start(context)
 }
 
 pub(super) fn wind_down(state: &State, id: RunId) -> Vec<Event> {
@@ -206,11 +192,7 @@ pub(super) fn wind_down(state: &State, id: RunId) -> Vec<Event> {
     let reason = reason.cloned().unwrap_or_else(|| Text::from("the run's time was up"));
     if run.handling.is_some() {
         // The handlers may have started since the cancellation, within the same log entry.
-        return if state.rules() >= Rules::V3 {
-            Vec::new()
-        } else {
-            handler::skip_handlers(state, run, &reason)
-        };
+        return legacy::skip_handlers(state, run, &reason).unwrap_or_default();
     }
     let mut events = Vec::new();
     for (place, step) in (0..).zip(&run.steps) {
@@ -278,10 +260,8 @@ pub(super) fn due(state: &State, id: RunId, place: StepIx) -> Vec<Event> {
             ended(StepOutcome::TimedOut(Failure::new("EVENT_TIMEOUT", message)))
         }
         StepKind::Approval { on_timeout, .. } => {
-            let message = match state.rules() {
-                Rules::V0 | Rules::V1 | Rules::V2 => "nobody decided in time",
-                Rules::V3 | Rules::V4 => "the request was not approved or rejected in time",
-            };
+            let message =
+                legacy::approval_timeout(state).unwrap_or("the request was not approved or rejected in time");
             let late = Failure::new("APPROVAL_TIMEOUT", message);
             match on_timeout {
                 OnTimeout::Reject => ended(StepOutcome::Failed(late)),

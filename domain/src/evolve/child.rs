@@ -156,12 +156,3 @@ pub(super) fn handler_ended(state: &mut State, id: RunId, job: Job, outcome: &St
         }
     });
 }
-
-pub(super) fn handlers_dropped(state: &mut State, id: RunId) {
-    state.change_run(id, |run| {
-        if let Some(handling) = &mut run.handling {
-            handling.waiting.retain(|job| *job == Job::Finally);
-            handling.conclusion = Conclusion::Cancelled;
-        }
-    });
-}

@@ -11,6 +11,7 @@ mod flow;
 mod following;
 mod idle;
 mod key;
+mod legacy;
 mod message;
 mod rows;
 mod run;
@@ -47,9 +48,9 @@ pub(crate) fn evolve(state: &mut State, event: &Event) {
             following::open_inbox(state, create);
         }
         Event::RunStarted { run } => run::started(state, *run),
-        Event::RunPaused { run } if state.rules() == Rules::V0 => run::paused(state, *run, true),
+        Event::RunPaused { run } if state.rules() == Rules::V0 => legacy::paused(state, *run, true),
         Event::RunPaused { run } => idle::paused(state, *run),
-        Event::RunResumed { run } if state.rules() == Rules::V0 => run::paused(state, *run, false),
+        Event::RunResumed { run } if state.rules() == Rules::V0 => legacy::paused(state, *run, false),
         Event::RunResumed { run } => idle::resumed(state, *run),
         Event::RunWaits { run } => idle::waits(state, *run),
         Event::RunContinued { run } => idle::continued(state, *run),
@@ -132,7 +133,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event) {
         Event::RunConcluding { run, conclusion, jobs } => child::concluding(state, *run, *conclusion, jobs),
         Event::HandlerEnded { run, job, outcome } => child::handler_ended(state, *run, *job, outcome),
         Event::Flow { run, event } => flow::changed(state, *run, event),
-        Event::HandlersDropped { run } => child::handlers_dropped(state, *run),
+        Event::HandlersDropped { run } => legacy::handlers_dropped(state, *run),
         // These events change no rows.
         Event::ApprovalDecided { .. }
         | Event::Emitted { .. }

@@ -64,12 +64,6 @@ pub(super) fn started(state: &mut State, id: RunId) {
     });
 }
 
-pub(super) fn paused(state: &mut State, id: RunId, held: bool) {
-    let next = if held { RunStatus::Paused } else { RunStatus::Running };
-    state.change_run(id, |run| set_run_status(run, next));
-    hold_tasks(state, id, held);
-}
-
 /// Blocks or unblocks the assignment of the run's tasks. Running attempts continue.
 pub(super) fn hold_tasks(state: &mut State, id: RunId, held: bool) {
     let running = |(place, step): (StepIx, &Step)| {

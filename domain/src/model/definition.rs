@@ -253,12 +253,6 @@ impl StepDef {
         self.only_if.as_ref().is_some_and(|text| text.contains("failure()") || text.contains("always()"))
     }
 
-    /// Whether this step is a condition whose false result blocks `follower`. That step depends directly on
-    /// this one.
-    pub fn gates(&self, follower: StepIx) -> bool {
-        matches!(self.kind, StepKind::Condition { .. }) && self.goto_target() != Some(follower)
-    }
-
     /// The step at which the run continues if this condition is false.
     pub fn goto_target(&self) -> Option<StepIx> {
         let StepKind::Condition { on_false: OnFalse::Goto(place), .. } = self.kind else { return None };

@@ -9,10 +9,10 @@ use crate::{
     model::{
         child::{Earlier, Handling, Parent, ReusedItems, Role},
         control::RunFlow,
-        definition::{Definition, OnConflict, OnFalse, StepDef, StepKind},
+        definition::{Definition, OnConflict, OnFalse, StepKind},
         extension::extended,
         following::EventInbox,
-        ids::{BlockIx, DefinitionId, Json, Labels, Priority, RunId, StepIx, Text, Timestamp},
+        ids::{BlockIx, DefinitionId, Json, Labels, Priority, RunId, Text, Timestamp},
         step::{Step, StepStatus},
         workflow::Origin,
     },
@@ -136,14 +136,6 @@ pub struct Group {
 }
 
 impl Run {
-    /// Whether the step at `place` is the `goto` target of a condition that was false.
-    pub fn goto_target(&self, place: StepIx, steps: &[StepDef]) -> bool {
-        let mut defined = steps.iter().zip(&self.steps);
-        defined.any(|(def, step)| {
-            def.goto_target() == Some(place) && step.status == StepStatus::Completed && step.is_false()
-        })
-    }
-
     pub fn created(create: &CreateRun, definition: &Definition, at: Timestamp, rev: u64) -> Run {
         let mut steps = vec![Step::pending(); definition.block(create.block).len()];
         for (place, step) in &create.carried {

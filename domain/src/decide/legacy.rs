@@ -1,0 +1,154 @@
+//! Decisions that newer rules have replaced, oldest first. Old logs replay through them, and a cluster uses
+//! them until it is upgraded, so their results must never change.
+
+use alloc::{format, vec, vec::Vec};
+
+use crate::{
+    Conclusion, DueReason, Event, Failure, ForEachProgress, Json, Rejection, Rules, Run, RunId, Schedule,
+    ScheduleEvent, Skip, State, Step, StepDef, StepKind, StepOutcome, StepStatus, Text, Timestamp,
+    decide::{
+        begin::StepContext,
+        child::OUTPUT_BYTES_MAX,
+        handler,
+        needs::{Needs, was_false},
+        run, schedule,
+        step::{self, RUN_FAILED},
+    },
+};
+
+/// Version 0 checks only the direct dependencies of a step.
+pub(super) fn needs(context: StepContext<'_>) -> Needs {
+    let steps = context.definition.block(context.run.block);
+    let mut verdict = Needs::Met;
+    for need in &context.step().needs {
+        let (before, needed) = (&steps[usize::from(*need)], &context.run.steps[usize::from(*need)]);
+        let name = || format!("step `{}`", before.id);
+        match needed.status {
+            StepStatus::Pending | StepStatus::Evaluating | StepStatus::Running | StepStatus::Waiting => {
+                return Needs::Open;
+            }
+            StepStatus::Completed => {
+                let is_condition = matches!(before.kind, StepKind::Condition { .. });
+                if needed.is_false() && is_condition && before.goto_target() != Some(context.place) {
+                    verdict = worse(verdict, Needs::Gated(was_false(before)));
+                }
+            }
+            StepStatus::Skipped => {
+                let reason = || Text::from(format!("{} was skipped", name()));
+                match needed.skip {
+                    Some(Skip::Chosen) => {}
+                    Some(Skip::Gated) if is_goto_target(context, steps) => {}
+                    Some(Skip::Gated) => verdict = worse(verdict, Needs::Gated(reason())),
+                    Some(Skip::Failure | Skip::Manual) | None => {
+                        verdict = worse(verdict, Needs::Failed(reason()))
+                    }
+                }
+            }
+            StepStatus::Failed | StepStatus::TimedOut if before.continue_on_error => {}
+            StepStatus::Failed | StepStatus::Cancelled | StepStatus::TimedOut => {
+                verdict =
+                    worse(verdict, Needs::Failed(format!("{} {}", name(), needed.status.name()).into()));
+            }
+        }
+    }
+    verdict
+}
+
+fn worse(one: Needs, other: Needs) -> Needs {
+    match (&one, &other) {
+        (Needs::Failed(_), _) | (Needs::Gated(_), Needs::Gated(_)) => one,
+        (Needs::Open | Needs::Met | Needs::Gated(_) | Needs::Unplayed(_), _) => other,
+    }
+}
+
+fn is_goto_target(context: StepContext<'_>, steps: &[StepDef]) -> bool {
+    steps.iter().zip(&context.run.steps).any(|(def, step)| {
+        def.goto_target() == Some(context.place) && step.status == StepStatus::Completed && step.is_false()
+    })
+}
+
+/// After a failure, version 0 skips an ordinary step without waiting for its dependencies.
+pub(super) fn start_or_skip(context: StepContext<'_>) -> Vec<Event> {
+    let step = context.step();
+    let pending = context.run.steps[usize::from(context.place)].status == StepStatus::Pending;
+    let group = matches!(step.kind, StepKind::Parallel { .. });
+    if pending && !step.runs_after_failure() && !group && matches!(context.needs(), Needs::Open) {
+        let reason = Text::from(RUN_FAILED);
+        return vec![context.ended(StepOutcome::Skipped { why: Skip::Failure, reason })];
+    }
+    step::start(context)
+}
+
+/// Version 0 fails a run whose last group has too much output, and does not report the errors of handlers.
+pub(super) fn end_run(run: &Run, steps: &[StepDef], conclusion: Conclusion) -> Event {
+    let ended = |outputs| handler::end_event(run, conclusion, outputs, None);
+    if !matches!(conclusion, Conclusion::Success | Conclusion::Gated) {
+        return ended(Json::null());
+    }
+    let with_output = |(step, def): (&Step, &StepDef)| {
+        let StepKind::Parallel { children } = &def.kind else { return step.output.clone().map(ended) };
+        let outputs = handler::as_object(steps, children, &handler::outputs_of(run, children));
+        // The closing brace does not count.
+        if outputs.as_str().len() <= OUTPUT_BYTES_MAX + 1 {
+            return Some(ended(outputs));
+        }
+        let message = format!("the outputs of its last steps are more than {OUTPUT_BYTES_MAX} bytes");
+        let failure = Failure::new("RESULT_TOO_LARGE", message);
+        Some(handler::end_event(run, Conclusion::Failure, Json::null(), Some(failure)))
+    };
+    let completed = run.steps.iter().zip(steps).filter(|(step, _)| step.status == StepStatus::Completed);
+    completed.rev().find_map(with_output).unwrap_or_else(|| ended(Json::null()))
+}
+
+/// Version 0 does not truncate the output of a completed item.
+pub(super) fn item_outcome(progress: &ForEachProgress, outcome: StepOutcome) -> StepOutcome {
+    let is_full = progress.bytes > OUTPUT_BYTES_MAX as u64;
+    if is_full { step::too_large("items", OUTPUT_BYTES_MAX) } else { outcome }
+}
+
+/// Version 0 starts the next run of a schedule without waiting for the cleanup of the cancelled runs.
+pub(super) fn replace(state: &State, schedule: &Schedule, instant: Timestamp) -> Vec<Event> {
+    let next = schedule::start_or_skip(state, schedule, instant, DueReason::Due);
+    if next.iter().any(|event| matches!(event, Event::Schedule(ScheduleEvent::Skipped { .. }))) {
+        return next;
+    }
+    // Starting the new run may already cancel some older runs through their concurrency group. Do not
+    // cancel those runs twice.
+    let is_over = |run: &&RunId| next.iter().any(|event| is_end(event, **run));
+    let reason = Text::from(format!("the next run of schedule {} is due", schedule.spec.id));
+    let is_replaceable = |run: &&RunId| state.runs.get(run).is_some_and(|run| run.is_replaceable());
+    let others = schedule.running.iter().filter(is_replaceable).filter(|run| !is_over(run));
+    let ends = others.flat_map(|run| run::cancel(state, *run, &reason).unwrap_or_default());
+    let mut events: Vec<Event> = ends.collect();
+    events.extend(next);
+    events
+}
+
+fn is_end(event: &Event, of: RunId) -> bool {
+    matches!(event, Event::RunEnded { run, .. } | Event::RunCancelRequested { run, .. } if *run == of)
+}
+
+/// Up to version 2, a cancellation also cancels the running handler and skips the pending ones.
+pub(super) fn skip_handlers(state: &State, run: &Run, reason: &Text) -> Option<Vec<Event>> {
+    (state.rules() <= Rules::V2).then(|| {
+        let mut events = vec![Event::HandlersDropped { run: run.id }];
+        for child in state.indexes.children(&run.id) {
+            events.extend(run::cancel(state, child, reason).unwrap_or_default());
+        }
+        events
+    })
+}
+
+pub(super) fn approval_timeout(state: &State) -> Option<&'static str> {
+    (state.rules() <= Rules::V2).then_some("nobody decided in time")
+}
+
+pub(super) fn reject_scheduling(state: &State) -> Result<(), Rejection> {
+    let message = "rate limits and fairness need newer rules: run `orc cluster upgrade`";
+    if state.rules() <= Rules::V2 { Err(Rejection::Invalid(message.into())) } else { Ok(()) }
+}
+
+pub(super) fn reject_access(state: &State) -> Result<(), Rejection> {
+    let message = "this cluster has not enabled tokens and stored secrets: run `orc cluster upgrade`";
+    if state.rules() <= Rules::V3 { Err(Rejection::Invalid(message.into())) } else { Ok(()) }
+}
