@@ -19,6 +19,7 @@ mod react;
 mod replica;
 mod rules;
 mod state;
+mod stored;
 #[cfg(test)]
 mod tests;
 
@@ -75,8 +76,7 @@ pub use crate::model::message::{
     NewMessage, QueuedMessage,
 };
 pub use crate::model::names::{ScheduleId, WorkflowName};
-pub use crate::model::round::{BlockProgress, BlockStart, ContinuedBlock, Round};
-pub use crate::model::run::RunExtension;
+pub use crate::model::round::{BlockProgress, BlockStart, ContinuedBlock, Round, RunExtension};
 pub use crate::model::run::{Conclusion, Failure, Group, Run, RunStatus};
 pub use crate::model::schedule::{
     DueReason, Missed, Overlap, Schedule, ScheduleEvent, ScheduleSpec, SkipCause, Started, TitledPlan,
@@ -86,11 +86,9 @@ pub use crate::model::scheduling::{
     SchedulingEvent, TurnKey, WorkspaceUse,
 };
 pub use crate::model::snapshot::{
-    NewSnapshot, RestoreSnapshot, SavedKey, SavedPlace, Snapshot, SnapshotEvent, SnapshotId,
+    NewSnapshot, RestoreSnapshot, SavedKey, SavedPlace, Snapshot, SnapshotEvent, SnapshotId, SnapshotMaker,
 };
-pub use crate::model::step::StepExtension;
 pub use crate::model::step::{Decision, EvalPoint, Skip, Step, StepCache, StepOutcome, StepStatus, Work};
-pub use crate::model::task::TaskExtension;
 pub use crate::model::task::{Assignment, Attempt, CancelRequest, DeadTask, Task, TaskStatus, WakeUp};
 pub use crate::model::workflow::{
     Origin, RunLabels, StartedBy, TITLE_LABEL, Workflow, WorkflowEvent, WorkflowRef, WorkflowVersion,

@@ -21,13 +21,15 @@ pub enum Rules {
     V3,
     /// Adds access control: tokens, callers, the audit, stored secrets, `permissions` and `selfApproval`.
     V4,
+    /// Stores the facts that older versions infer from a text, an id or a duration.
+    V5,
 }
 
 impl Rules {
     /// The newest version that this program knows.
-    pub const LATEST: Rules = Rules::V4;
+    pub const LATEST: Rules = Rules::V5;
 
-    const ALL: [Rules; 5] = [Rules::V0, Rules::V1, Rules::V2, Rules::V3, Rules::V4];
+    const ALL: [Rules; 6] = [Rules::V0, Rules::V1, Rules::V2, Rules::V3, Rules::V4, Rules::V5];
 
     /// The version number, as shown to users and stored in the state.
     pub fn number(self) -> u32 {

@@ -1,8 +1,8 @@
 //! Encodes stored values. Each value is bincode inside an envelope that holds its kind, version, length and
 //! CRC32C. No other file uses bincode directly.
 //!
-//! The layout of a stored struct must not change within a version. To change it, raise the version and decode
-//! the old layout in [`Stored::decode_version`].
+//! Released bytes never change. An enum gains variants at its end, and a struct gains numbered fields through
+//! `domain/src/stored/`. See decision 056.
 
 mod backup;
 mod batch;
@@ -127,13 +127,6 @@ pub enum Why {
 
 pub trait Stored: Serialize + DeserializeOwned {
     const KIND: Kind;
-    /// The version that new values are written with.
-    const VERSION: u8 = 1;
-
-    /// Decodes a body of any version that was ever written.
-    fn decode_version(version: u8, body: &[u8]) -> Result<Self, Why> {
-        if version == Self::VERSION { decode_body(body) } else { Err(Why::Version(version)) }
-    }
 }
 
 macro_rules! stored {
@@ -157,6 +150,8 @@ stored! {
 const DECODED_MAX: usize = 1 << 30;
 const CONFIG: Configuration<LittleEndian, Varint, Limit<DECODED_MAX>> =
     bincode::config::standard().with_limit::<DECODED_MAX>();
+/// The version in every envelope.
+const VERSION: u8 = 1;
 /// Length of the envelope in front of the body, in bytes.
 pub(crate) const HEADER: usize = 10;
 /// Length of the part of the envelope that the checksum covers.
@@ -184,7 +179,7 @@ pub fn encode_into<T: Stored>(value: &T, out: &mut Vec<u8>) {
     encode_body(value, out);
     let length = u32::try_from(out.len() - HEADER).expect("limits keep stored values below 4 GiB");
     out[0] = T::KIND as u8;
-    out[1] = T::VERSION;
+    out[1] = VERSION;
     out[2..CHECKED].copy_from_slice(&length.to_be_bytes());
     let checksum = checksum(out);
     out[CHECKED..HEADER].copy_from_slice(&checksum.to_be_bytes());
@@ -215,7 +210,7 @@ fn open<T: Stored>(bytes: &[u8]) -> Result<T, Why> {
     if kind != T::KIND as u8 {
         return Err(Why::Kind(kind));
     }
-    T::decode_version(version, body)
+    if version == VERSION { decode_body(body) } else { Err(Why::Version(version)) }
 }
 
 /// The checksum covers all bytes except the checksum field itself.

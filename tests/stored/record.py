@@ -28,6 +28,7 @@ ENDED_RUNS: dict[str, Steps] = {
     "each": [{**ECHO, "foreach": {"items": [1, 2, 3]}, "if": "item != 2"}],
     "undo": [{**ECHO, "compensate": {"run": "echo undone"}}, FAIL],
     "script": [{"id": "a", "run": "echo version=3.10 >> $ORC_OUTPUT"}],
+    "snapshot": [FAIL, {"id": "save", "if": "failure()", "state": {"snapshot": True}}],
     "parent": [{"id": "call", "workflow": "child"}],
     "retried": [{"id": "call", "workflow": "broken"}],
     "files": [

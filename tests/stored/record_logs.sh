@@ -17,6 +17,7 @@ cd "$scratch/source"
 # A commit that has no recorder gets the current one.
 if [[ ! -d domain/src/tests/recorded ]]; then
   cp -R "$root/domain/src/tests/recorded" domain/src/tests/
+  sed -i 's/retry\.flow/retry.extension.flow/' domain/src/tests/recorded/scenarios.rs
   printf 'mod recorded;\nuse self::recorded::apply;\n' >>domain/src/tests/mod.rs
   sed -n '/^\[dev-dependencies\]/,$p' "$root/domain/Cargo.toml" >>domain/Cargo.toml
   mkdir tests/stored/logs

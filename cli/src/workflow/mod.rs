@@ -203,10 +203,10 @@ fn print_errors(file: &str, errors: &DefinitionErrors) -> Failure {
 
 /// Fails a dry run if the cluster's rules are too old for the workflow. A dry run also works without a cluster.
 pub(crate) async fn check_rules(client: &Client, compiled: &Compiled) -> Result<(), Failure> {
-    if !compiled.definition.options.uses_pipeline_forms {
+    let needed = compiled.rules_min().number();
+    if needed == 0 {
         return Ok(());
     }
-    let needed = compiled.definition.rules_min().number();
     match tokio::time::timeout(Duration::from_secs(2), client.cluster().status()).await {
         Ok(Ok(status)) if status.rules < needed => Err(Failure::Conflict(format!(
             "`{}` needs version {needed} of the rules, but the cluster uses {}: run `orc cluster upgrade`",

@@ -3,7 +3,9 @@
 use alloc::{format, string::ToString};
 use core::fmt::Display;
 
-use crate::{AccessFact, DeadMessages, DeadSelection, Definition, Operation, Rules, RunId, Subject, Text};
+use crate::{
+    AccessFact, CreateRun, DeadMessages, DeadSelection, Definition, Operation, Rules, RunId, Subject, Text,
+};
 
 const TEXT_BYTES_MAX: usize = 600;
 
@@ -87,6 +89,11 @@ impl Operation {
 impl Description<'_> {
     pub(super) fn frequent(self) -> Self {
         Description { is_frequent: true, ..self }
+    }
+
+    pub(super) fn starting(self, create: &CreateRun) -> Self {
+        self.using(create.body.as_deref().map(Feature::of_workflow))
+            .since(create.fields_rules_min(), "this run")
     }
 
     pub(super) fn since(self, rules_min: Rules, name: &'static str) -> Self {

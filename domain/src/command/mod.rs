@@ -392,7 +392,7 @@ impl Command {
             Command::CreateRun(create) => {
                 let operation =
                     if create.earlier.is_some() { Operation::RepeatRun } else { Operation::StartRun };
-                operation.on_run(create.id).using(create.body.as_deref().map(Feature::of_workflow))
+                operation.on_run(create.id).starting(create)
             }
             Command::CancelRun { run, .. } => Operation::CancelRun.on_run(*run),
             Command::PauseRun { run, .. } => Operation::PauseRun.on_run(*run),
@@ -416,7 +416,11 @@ impl Command {
                     Some(_) => Operation::CreateTask.on_all(tasks.iter().map(|task| &task.id)).frequent(),
                     None => unaudited(),
                 };
-                described.using(tasks.iter().any(|task| task.scheduling.is_some()).then_some(SCHEDULING))
+                tasks.iter().fold(described, |described, task| {
+                    described
+                        .using(task.scheduling.is_some().then_some(SCHEDULING))
+                        .since(task.fields_rules_min(), "this task")
+                })
             }
             Command::SetState { key, value: None, .. } => Operation::DeleteState.on(key).frequent(),
             Command::SetState { key, .. } => Operation::SetState.on(key).frequent(),
@@ -471,7 +475,7 @@ impl Command {
             Command::Artifact(_) => unaudited().since(Rules::V3, "an artifact or cache"),
             Command::FailTaskWithOutput { .. } => unaudited().since(Rules::V1, "the output of a failure"),
             Command::CompleteTaskWithVars { .. } => unaudited().since(Rules::V3, "a variable"),
-            Command::DebounceRun(_) => unaudited().since(Rules::V3, "`debounce`"),
+            Command::DebounceRun(held) => unaudited().since(Rules::V3, "`debounce`").starting(&held.create),
             Command::PlanTitledSchedule(_) => unaudited().since(Rules::V3, "a title"),
             Command::RecordEvaluation { evaluation, .. } => {
                 unaudited().since(evaluation.rules_min(), "this step")

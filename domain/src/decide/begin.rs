@@ -30,12 +30,13 @@ use crate::{
         key::KeyWrite,
         round::BlockStart,
         run::{Failure, Run},
-        snapshot::{NewSnapshot, SnapshotId},
+        snapshot::{NewSnapshot, SnapshotId, SnapshotMaker},
         step::{EvalPoint, Step, StepCache, StepOutcome},
         workflow::{Origin, StartedBy},
     },
     rules::Rules,
     state::State,
+    stored::inferred,
 };
 
 /// The maximum depth of nested workflow calls. Without this limit, a recursive workflow might never end.
@@ -356,13 +357,14 @@ impl<'a> StepContext<'a> {
         events
     }
 
-    fn snapshot_id(&self) -> SnapshotId {
-        let (now, run) = (self.state.meta.now, self.run);
-        if self.state.rules() == Rules::V0 {
-            return SnapshotId(child_id(now, run.id, Role::Step(self.place)).0);
-        }
+    fn snapshot_origin(&self) -> (SnapshotId, SnapshotMaker) {
+        let (now, run, step) = (self.state.meta.now, self.run, self.step().id.clone());
         let workflow = run.origin.concurrency_name(&run.workflow, Rules::V1);
-        SnapshotId::of_step(now, run.id, &workflow, &self.step().id)
+        let id = match (Rules::V1..Rules::V5).contains(&self.state.rules()) {
+            true => inferred::snapshot_id(now, run.id, &workflow, &step),
+            false => SnapshotId(child_id(now, run.id, Role::Step(self.place)).0),
+        };
+        (id, SnapshotMaker::Step { workflow, step })
     }
 
     fn written(self, values: &[Json]) -> Result<(Vec<Event>, Json), Rejection> {
@@ -376,9 +378,9 @@ impl<'a> StepContext<'a> {
         };
         let (mut events, mut versions, mut made) = (Vec::new(), Vec::new(), String::new());
         if let Some(metadata) = snapshot {
-            let id = self.snapshot_id();
+            let (id, maker) = self.snapshot_origin();
             let new = NewSnapshot { id, name: None, metadata: metadata.clone(), automatic: false };
-            events.extend(create_snapshot(self.state, &new)?);
+            events.extend(create_snapshot(self.state, &new, maker)?);
             made = format!(",\"snapshot\":\"{id}\"");
         }
         let value_of = |key: &StateKey| self.state.keys.get(key).and_then(|record| record.value.as_ref());

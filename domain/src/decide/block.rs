@@ -13,7 +13,7 @@ use crate::{
         flow::Block,
         ids::Json,
         round::{BlockProgress, BlockStart, ContinuedBlock, Round},
-        run::{Failure, Run, RunExtension, RunStatus},
+        run::{Failure, Run, RunStatus},
         step::{StepOutcome, StepStatus},
     },
     state::State,
@@ -42,7 +42,7 @@ pub(super) fn start(
     if let Some(ContinuedBlock { earlier, carried, kept, extension }) = &start.continued {
         create.earlier = Some(Earlier { run: *earlier, how: Repeat::Retry });
         (create.carried, create.kept) = (carried.clone(), kept.clone());
-        create.extension = RunExtension { flow: create.extension.flow, ..extension.clone() };
+        create.inbox.clone_from(&extension.inbox);
     }
     create.group.clone_from(&start.group);
     if context.is_in_group_of(&create) {
@@ -65,7 +65,7 @@ fn child_run(
     let mut create = child::blank(context.state, context.run, Role::Round { step: context.place, index });
     create.block = block.body;
     create.inputs = inputs.cloned().unwrap_or(create.inputs);
-    create.extension.flow = Some(Box::new(RunFlow { round: Some(round), ..RunFlow::default() }));
+    create.flow = Some(Box::new(RunFlow { round: Some(round), ..RunFlow::default() }));
     create
 }
 
@@ -205,7 +205,7 @@ impl<'a> StartedBlock<'a> {
         create.id =
             child_id(context.state.meta.now, context.run.id, Role::Round { step: context.place, index });
         create.carried = (0..).zip(progress.to_undo.iter().cloned()).collect();
-        create.extension.flow.get_or_insert_default().undoes = true;
+        create.flow.get_or_insert_default().undoes = true;
         child::launch(create)
     }
 }

@@ -159,8 +159,7 @@ fn collect(state: &State, run: &Run, place: StepIx, progress: &ForEachProgress) 
     let list = || as_list(state, (0..).zip(items()).map(output_of).collect());
     if let Some(outcome) = step.stopping.as_deref().filter(|outcome| !is_complete(state, progress, outcome)) {
         let definition = step::definition(state, run);
-        let output = definition.options.uses_pipeline_forms.then(list).flatten();
-        let kept = output.filter(|output| has_artifacts(definition, output)).map(collected);
+        let kept = list().filter(|output| has_artifacts(state, definition, output)).map(collected);
         return kept.into_iter().chain([ended(outcome.clone())]).collect();
     }
     let Some(output) = list() else { return vec![ended(too_large("items", OUTPUT_BYTES_MAX))] };
@@ -194,8 +193,8 @@ fn as_list(state: &State, mut outputs: Vec<Json>) -> Option<Json> {
 }
 
 /// Whether an output contains a reference to an artifact.
-pub(super) fn has_artifacts(definition: &Definition, output: &Json) -> bool {
-    definition.options.uses_pipeline_forms && output.as_str().contains("\"art_")
+pub(super) fn has_artifacts(state: &State, definition: &Definition, output: &Json) -> bool {
+    (state.rules() >= Rules::V5 || definition.options.uses_pipeline_forms) && state.refers_to_artifact(output)
 }
 
 /// Whether all items of a `foreach` completed even though the step was being cancelled.

@@ -65,7 +65,7 @@ fn inbox_of<'s>(state: &'s State, mut run: &'s Run) -> Option<(RunId, &'s EventI
     while run.block != 0 {
         run = state.runs.get(&run.parent.as_ref()?.run)?;
     }
-    Some((run.id, run.extension.inbox.as_deref()?))
+    Some((run.id, run.inbox.as_deref()?))
 }
 
 /// Validates the new position of the leader's event cursor, and records the triggers that could not start a

@@ -244,9 +244,10 @@ pub(super) fn end_event(run: &Run, conclusion: Conclusion, outputs: Json, failur
 
 impl Run {
     /// The output of a block or an item that did not complete. It exists only to pass on artifacts.
-    pub(crate) fn partial_output(&self, definition: &Definition) -> Option<Json> {
+    pub(crate) fn partial_output(&self, state: &State) -> Option<Json> {
+        let definition = state.definitions.get(&self.definition)?;
         let has_files = |(_, step): &(StepIx, &Step)| {
-            step.output.iter().any(|output| child::has_artifacts(definition, output))
+            step.output.iter().any(|output| child::has_artifacts(state, definition, output))
         };
         let places: Vec<StepIx> = (0..).zip(&self.steps).filter(has_files).map(|(place, _)| place).collect();
         if places.is_empty() {

@@ -16,7 +16,7 @@ use crate::{
     model::{
         ids::{StateKey, Text, Timestamp},
         key::{ChangeOrigin, KeyChange, KeyRecord, KeyWrite, Transaction},
-        snapshot::{NewSnapshot, RestoreSnapshot, Snapshot, SnapshotEvent, SnapshotId},
+        snapshot::{NewSnapshot, RestoreSnapshot, Snapshot, SnapshotEvent, SnapshotId, SnapshotMaker},
     },
     rules::Rules,
     state::State,
@@ -85,7 +85,7 @@ pub(super) fn expire(state: &State, key: &StateKey) -> Vec<Event> {
     vec![Event::StateChanged(change(state, key, state.keys.get(key), ChangeOrigin::Expiry))]
 }
 
-pub(super) fn create_snapshot(state: &State, new: &NewSnapshot) -> Decided {
+pub(super) fn create_snapshot(state: &State, new: &NewSnapshot, maker: SnapshotMaker) -> Decided {
     if state.snapshot(new.id).is_some() {
         return Err(Rejection::Invalid(format!("snapshot {} exists already", new.id)));
     }
@@ -117,6 +117,7 @@ pub(super) fn create_snapshot(state: &State, new: &NewSnapshot) -> Decided {
         rev: state.meta.rev,
         at: state.meta.now,
         keys: state.indexes.keys_present() as u64,
+        maker: (state.rules() >= Rules::V5).then_some(maker),
     };
     events.push(Event::Snapshot(SnapshotEvent::Created(snapshot)));
     Ok(events)
@@ -125,11 +126,12 @@ pub(super) fn create_snapshot(state: &State, new: &NewSnapshot) -> Decided {
 /// Selects snapshots to evict. Only snapshots created by steps are eligible. The step with the most snapshots
 /// loses its oldest snapshot first.
 fn snapshots_to_evict(state: &State, count: usize) -> Vec<&Snapshot> {
-    let mut by_maker: BTreeMap<u16, VecDeque<&Snapshot>> = BTreeMap::new();
-    for (_, snapshot) in state.snapshots.iter().filter(|_| count > 0) {
-        if let Some(maker) = snapshot.maker() {
-            by_maker.entry(maker).or_default().push_back(snapshot);
-        }
+    let (mut by_maker, mut makers) = (BTreeMap::<_, VecDeque<&Snapshot>>::new(), BTreeMap::new());
+    for (_, snapshot) in state.snapshots.range(..).rev().filter(|_| count > 0) {
+        let Some(hash) = snapshot.step_hash() else { continue };
+        // A snapshot without a maker joins the newer snapshots of its step. Otherwise it would outlast them.
+        let newest = *makers.entry(hash).or_insert(snapshot.maker.as_ref());
+        by_maker.entry((hash, snapshot.maker.as_ref().or(newest))).or_default().push_front(snapshot);
     }
     let most = || by_maker.values_mut().max_by_key(|made| made.len())?.pop_front();
     core::iter::from_fn(most).take(count).collect()

@@ -18,7 +18,7 @@ use crate::{
 /// Holds back a ready manual step until a person starts it. Returns `None` if the step may begin.
 pub(super) fn hold(context: StepContext<'_>) -> Option<Vec<Event>> {
     let (def, step) = (context.step(), context.progress());
-    match step.extension.manual {
+    match step.manual {
         _ if !def.options.manual => None,
         Some(Manual::Played) => None,
         Some(Manual::Offered) => Some(Vec::new()),
@@ -35,7 +35,7 @@ pub(super) fn play(state: &State, id: RunId, place: StepIx) -> Decided {
     let Some((def, step)) = steps_of(state, run).iter().zip(&run.steps).nth(usize::from(place)) else {
         return Err(Rejection::Invalid(format!("run {id} has no step {place}")));
     };
-    let why = match step.extension.manual {
+    let why = match step.manual {
         _ if step.is_offered() => return Ok(vec![FlowEvent::Played { step: place }.of(id)]),
         _ if !def.options.manual => "it does not have `manual: true`",
         Some(Manual::Played) => "it was started already",
@@ -46,7 +46,7 @@ pub(super) fn play(state: &State, id: RunId, place: StepIx) -> Decided {
 }
 
 pub(super) fn has_offered(run: &Run) -> bool {
-    run.extension.flow.as_ref().is_some_and(|flow| flow.has_offered)
+    run.flow.as_ref().is_some_and(|flow| flow.has_offered)
 }
 
 /// Skips the offered steps if no step is executing. The caller has checked that no step can start.

@@ -113,7 +113,7 @@ pub(crate) fn decide(state: &State, command: &Command) -> Decided {
             key::set(state, KeyWrite::new(key.clone(), value.clone(), *expect))
         }
         Command::Transact(transaction) => key::transact(state, transaction),
-        Command::CreateSnapshot(new) => key::create_snapshot(state, new),
+        Command::CreateSnapshot(new) => key::create_snapshot(state, new, crate::SnapshotMaker::Command),
         Command::RestoreSnapshot(restore) => key::restore_snapshot(state, restore),
         Command::DeleteSnapshot { snapshot } => key::delete_snapshot(state, *snapshot),
         Command::Message(command) => message::decide(state, command),

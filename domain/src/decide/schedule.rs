@@ -58,10 +58,9 @@ pub(super) fn outdate_titles<'s>(
     if state.rules() < Rules::V3 {
         return Vec::new();
     }
-    // The state machine has no JSON parser. A false match only repeats the planning.
-    let may_have_title = definition.source.as_str().contains("\"title\":");
+    let has_title = definition.has_title();
     schedules
-        .filter(|schedule| may_have_title || !schedule.titles.is_empty())
+        .filter(|schedule| has_title || !schedule.titles.is_empty())
         .map(|schedule| Event::Schedule(ScheduleEvent::TitleOutdated { schedule: schedule.spec.id.clone() }))
         .collect()
 }

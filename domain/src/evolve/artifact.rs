@@ -38,7 +38,7 @@ pub(super) fn changed(state: &mut State, event: &ArtifactEvent) {
 pub(super) fn run_created(state: &mut State, create: &CreateRun) {
     let Some(earlier) = create.earlier.filter(|_| !state.artifact_holds.is_empty()) else { return };
     let reuses = earlier.how == Repeat::Retry || !create.carried.is_empty() || !create.kept.is_empty();
-    if !reuses && !create.inputs.as_str().contains("\"art_") {
+    if !reuses && !state.refers_to_artifact(&create.inputs) {
         return;
     }
     let holder = state.enclosing_workflow_runs(earlier.run).last().map_or(earlier.run, |top| top.id);

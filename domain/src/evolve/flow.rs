@@ -31,7 +31,7 @@ pub(super) fn changed(state: &mut State, id: RunId, event: &FlowEvent) {
         FlowEvent::Stopped(how) => stopped(state, id, how),
         FlowEvent::Offered { step } => offered(state, id, *step),
         FlowEvent::Played { step } => {
-            state.change_step(id, *step, |step| step.extension.manual = Some(Manual::Played));
+            state.change_step(id, *step, |step| step.manual = Some(Manual::Played));
         }
         FlowEvent::VarsSet(vars) => {
             state.change_run(id, |run| run.flow_mut().vars.extend(vars.iter().cloned()))
@@ -82,7 +82,7 @@ pub(super) fn round_ended(state: &mut State, id: RunId, parent: RunId, place: St
     if run.status != RunStatus::Completed {
         let wrapped =
             run.steps.last().filter(|_| run.status == RunStatus::Failed && is_wrapper(state, parent, place));
-        let output = wrapped.and_then(|step| step.output.clone()).or_else(|| partial_output(state, run));
+        let output = wrapped.and_then(|step| step.output.clone()).or_else(|| run.partial_output(state));
         state.change_step(parent, place, |step| step.output = output);
     } else if (0..).zip(&run.steps).any(|(inner, step)| step_def(state, run, inner).compensations(step) > 0) {
         let steps = run.steps.clone();
@@ -92,16 +92,12 @@ pub(super) fn round_ended(state: &mut State, id: RunId, parent: RunId, place: St
 
 /// Keeps the artifacts of an item that did not complete.
 pub(super) fn item_failed(state: &mut State, id: RunId, parent: RunId, place: StepIx, index: u32) {
-    let Some(output) = state.runs.get(&id).and_then(|run| partial_output(state, run)) else { return };
+    let Some(output) = state.runs.get(&id).and_then(|run| run.partial_output(state)) else { return };
     state.change_run(parent, |run| {
         if run.has_room_for_partial_item(place) {
             run.flow_mut().partial_items.entry(place).or_default().insert(index, output);
         }
     });
-}
-
-fn partial_output(state: &State, run: &Run) -> Option<Json> {
-    run.partial_output(state.definitions.get(&run.definition)?)
 }
 
 /// Marks a run as stopped. A paused or suspended run becomes active again, so that it can end without delay.
@@ -145,6 +141,6 @@ fn offered(state: &mut State, id: RunId, place: StepIx) {
     }
     state.change_run(id, |run| {
         run.flow_mut().has_offered = true;
-        run.steps[usize::from(place)].extension.manual = Some(Manual::Offered);
+        run.steps[usize::from(place)].manual = Some(Manual::Offered);
     });
 }

@@ -15,17 +15,14 @@ use crate::{
 
 /// Gives a new run an inbox if it needs one. A retry already has the inbox of the earlier run.
 pub(super) fn open_inbox(state: &mut State, create: &CreateRun) {
-    if create.block != 0 || create.extension.inbox.is_some() {
+    if create.block != 0 || create.inbox.is_some() {
         return release(state, create);
     }
-    let is_needed = state.definitions.get(&create.definition).is_some_and(|definition| {
-        let mut steps = definition.steps.iter().chain(definition.blocks.iter().flatten());
-        definition.options.uses_pipeline_forms && steps.any(|step| step.options.since_run)
-    });
-    if is_needed {
+    let definition = state.definitions.get(&create.definition);
+    if definition.is_some_and(|definition| definition.all_steps().any(|step| step.options.since_run)) {
         let since = state.meta.seq + 1; // the number of the event that creates the run
         let inbox = EventInbox { since, taken: Vec::new(), releases: 0 };
-        state.change_run(create.id, |run| run.extension.inbox = Some(Box::new(inbox)));
+        state.change_run(create.id, |run| run.inbox = Some(Box::new(inbox)));
     }
 }
 
@@ -33,7 +30,7 @@ pub(super) fn open_inbox(state: &mut State, create: &CreateRun) {
 fn release(state: &mut State, create: &CreateRun) {
     let Some(run) = state.runs.get(&create.id).filter(|run| may_repeat_steps(state, run)) else { return };
     let (owner, prefix) = path_of(state, run);
-    let Some(inbox) = &owner.extension.inbox else { return };
+    let Some(inbox) = &owner.inbox else { return };
     let is_reused = |&(place, index): &(StepIx, u32)| {
         // A continued block has no items. It gives its events back when its child run is created.
         let mut kept = run.kept.iter().filter(|kept| kept.step == place).map(|kept| &kept.items);
@@ -44,7 +41,7 @@ fn release(state: &mut State, create: &CreateRun) {
     taken.retain(|(_, path)| path.strip_prefix(&prefix[..]).and_then(<[_]>::first).is_none_or(is_reused));
     if taken.len() < inbox.taken.len() {
         let inbox = EventInbox { since: inbox.since, taken, releases: inbox.releases + 1 };
-        state.change_run(owner.id, |run| run.extension.inbox = Some(Box::new(inbox)));
+        state.change_run(owner.id, |run| run.inbox = Some(Box::new(inbox)));
     }
 }
 
@@ -75,7 +72,7 @@ pub(super) fn taken(state: &mut State, owner: RunId, seq: u64, run: RunId, step:
     let Some((_, mut path)) = state.runs.get(&run).map(|run| path_of(state, run)) else { return };
     path.push((step, 0));
     state.change_run(owner, |run| {
-        if let Some(inbox) = &mut run.extension.inbox
+        if let Some(inbox) = &mut run.inbox
             && let Err(place) = inbox.taken.binary_search_by_key(&seq, |(taken, _)| *taken)
         {
             inbox.taken.insert(place, (seq, path.into()));

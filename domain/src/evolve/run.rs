@@ -257,7 +257,7 @@ pub(super) fn step_ended(state: &mut State, id: RunId, place: StepIx, outcome: &
     let forgiven = step.continue_on_error || !counts;
     let gates = match state.rules() {
         Rules::V0 => matches!(step.kind, StepKind::Condition { on_false: OnFalse::Skip, .. }),
-        Rules::V1 | Rules::V2 | Rules::V3 | Rules::V4 => step.can_gate() && counts,
+        _ => step.can_gate() && counts,
     };
     state.change_run(id, |run| {
         let step = &mut run.steps[place as usize];
@@ -285,7 +285,7 @@ pub(super) fn step_ended(state: &mut State, id: RunId, place: StepIx, outcome: &
         }
         run.gated |= gates && step.is_false() && matches!(outcome, StepOutcome::Completed(_));
         run.open_steps -= 1;
-        if let Some(flow) = &mut run.extension.flow {
+        if let Some(flow) = &mut run.flow {
             flow.partial_items.remove(&place);
         }
         if let Some(failure) = outcome.failure().filter(|_| !forgiven && run.error.is_none()) {

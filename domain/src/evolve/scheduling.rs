@@ -20,7 +20,7 @@ use crate::{
 pub(super) fn before(state: &mut State, event: &Event) {
     match event {
         Event::TaskAssigned { task, .. } => {
-            let is_plain = |task: &Task| task.extension.placement.is_none() && state.scheduler.is_empty();
+            let is_plain = |task: &Task| task.placement.is_none() && state.scheduler.is_empty();
             if let Some(task) = state.tasks.share(task).filter(|task| !is_plain(task)) {
                 count_start(state, &task);
                 take_turn(state, &task);
@@ -42,7 +42,7 @@ pub(super) fn after(state: &mut State, event: &Event) {
     match event {
         Event::StepStarted { run, step, .. } => {
             let id = TaskId::Step(*run, *step);
-            if state.tasks.get(&id).is_some_and(|task| task.extension.placement.is_some()) {
+            if state.tasks.get(&id).is_some_and(|task| task.placement.is_some()) {
                 workspace::step_started(state, *run, *step);
                 join_windows(state, &id);
             }

@@ -170,7 +170,7 @@ pub(super) fn take_over(state: &mut State, create: &CreateRun) {
     let continued =
         create.kept.iter().filter_map(|kept| definition.block(run.block).get(usize::from(kept.step)));
     let touched = used_inside(definition, continued.chain(reused).collect(), run.id);
-    let continues = earlier.how == Repeat::Retry && !starts_over(create);
+    let continues = earlier.how == Repeat::Retry && !create.starts_over();
     for (workspace, status) in state.workspaces_of(earlier.run) {
         let key = WorkspaceKey { run: create.id, ..workspace.key.clone() };
         let is_wanted = match status {
@@ -188,14 +188,6 @@ pub(super) fn take_over(state: &mut State, create: &CreateRun) {
         make_room(state);
         state.put_workspace(Workspace { is_lost: true, ..Workspace::new(key, state.meta.seq) });
     }
-}
-
-/// Recognizes `orc runs retry --all`, which carries only marks that bypass the cache. Any other retry of a
-/// workflow with workspaces carries at least one step, even if that step is pending.
-fn starts_over(create: &CreateRun) -> bool {
-    let is_mark =
-        |step: &Step| !step.status.is_terminal() && step.cache.is_some() && step.extension.manual.is_none();
-    create.parent.is_none() && create.carried.iter().all(|(_, step)| is_mark(step))
 }
 
 fn was_executed(step: &Step) -> bool {

@@ -18,13 +18,18 @@ impl fmt::Display for ArtifactId {
     }
 }
 
+impl ArtifactId {
+    pub(crate) fn parse(text: &str) -> Option<Self> {
+        let digits = text.strip_prefix("art_").filter(|digits| digits.len() == 32);
+        digits.and_then(|digits| Uuid::try_parse(digits).ok()).map(ArtifactId)
+    }
+}
+
 impl FromStr for ArtifactId {
     type Err = BadId;
     fn from_str(text: &str) -> Result<Self, BadId> {
-        let digits = text.strip_prefix("art_").filter(|digits| digits.len() == 32);
-        let id = digits.and_then(|digits| Uuid::try_parse(digits).ok()).map(ArtifactId);
         let expected = "an artifact id (art_ and 32 characters)";
-        id.ok_or_else(|| BadId { text: text.chars().take(80).collect(), expected })
+        Self::parse(text).ok_or_else(|| BadId { text: text.chars().take(80).collect(), expected })
     }
 }
 

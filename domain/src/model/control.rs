@@ -118,45 +118,45 @@ impl FlowEvent {
 
 impl Run {
     pub fn stopped(&self) -> Option<&Stopped> {
-        self.extension.flow.as_ref()?.stopped.as_ref()
+        self.flow.as_ref()?.stopped.as_ref()
     }
 
     /// See [`RunFlow::inherited_failure`].
     pub fn inherited_failure(&self) -> Option<&Failure> {
-        self.extension.flow.as_ref()?.inherited_failure.as_ref()
+        self.flow.as_ref()?.inherited_failure.as_ref()
     }
 
     pub(crate) fn partial_items(&self, step: StepIx) -> Option<&BTreeMap<u32, Json>> {
-        self.extension.flow.as_ref()?.partial_items.get(&step)
+        self.flow.as_ref()?.partial_items.get(&step)
     }
 
     /// See [`RunFlow::undoes`].
     pub fn undoes(&self) -> bool {
-        self.extension.flow.as_ref().is_some_and(|flow| flow.undoes)
+        self.flow.as_ref().is_some_and(|flow| flow.undoes)
     }
 
     /// The declared variables with their current values. Only the workflow's own run has variables.
     pub fn vars<'a>(&'a self, definition: &'a Definition) -> impl Iterator<Item = (&'a Text, &'a Json)> {
         definition.options.vars.iter().map(|(name, initial)| {
-            let set = self.extension.flow.as_ref().and_then(|flow| flow.vars.get(name));
+            let set = self.flow.as_ref().and_then(|flow| flow.vars.get(name));
             (name, set.unwrap_or(initial))
         })
     }
 
     /// The control flow state that a retry of this run starts with. A retry keeps only the variables.
     pub fn flow_for_retry(&self) -> Option<Box<RunFlow>> {
-        let flow = self.extension.flow.as_ref().filter(|flow| !flow.vars.is_empty())?;
+        let flow = self.flow.as_ref().filter(|flow| !flow.vars.is_empty())?;
         Some(Box::new(RunFlow { vars: flow.vars.clone(), ..RunFlow::default() }))
     }
 
     pub(crate) fn flow_mut(&mut self) -> &mut RunFlow {
-        self.extension.flow.get_or_insert_default()
+        self.flow.get_or_insert_default()
     }
 }
 
 impl Step {
     /// Whether a person can start this manual step now.
     pub fn is_offered(&self) -> bool {
-        self.status == StepStatus::Pending && self.extension.manual == Some(Manual::Offered)
+        self.status == StepStatus::Pending && self.manual == Some(Manual::Offered)
     }
 }

@@ -5,11 +5,11 @@ use core::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::model::{
-    extension::extended,
     flow::{Block, Join, Stop},
     ids::{ActionName, BlockIx, DefinitionId, Json, Labels, Priority, StateKey, StepIx, Text},
     scheduling::{Scheduling, WorkspaceUse},
 };
+use crate::{rules::Rules, stored::layout};
 
 /// A validated workflow with every default filled in.
 ///
@@ -19,8 +19,7 @@ use crate::model::{
 ///
 /// A `parallel` group is flattened into a step that depends on its children. The children inherit the group's
 /// dependencies.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(remote = "Self")]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Definition {
     /// Content hash of the source.
     pub id: DefinitionId,
@@ -33,7 +32,7 @@ pub struct Definition {
     /// The name and expression of each output. If the list is empty, the run returns the output of its last
     /// step.
     pub outputs: Vec<(Text, Text)>,
-    /// The time limit of a run, measured from its start. See [`Definition::default_timeout`].
+    /// The time limit of a run, measured from its start. See [`Definition::has_default_timeout`].
     pub timeout: Duration,
     /// The step lists that execute as child runs: `foreach` bodies, compensations and handlers. They are
     /// numbered from 1.
@@ -43,24 +42,31 @@ pub struct Definition {
     /// The default priority of the workflow's runs.
     pub priority: Priority,
     /// How long a run is retained after it ends. Defaults to the cluster's setting.
-    #[serde(skip)]
     pub retention: Option<Duration>,
-    #[serde(skip)]
     pub options: WorkflowOptions,
 }
 
-extended!(Definition, retention, options + permissions);
+layout! {
+    Definition in options: WorkflowOptions;
+    fixed: id name source steps outputs timeout blocks handlers concurrency priority [retention];
+    v3: vars uses_pipeline_forms;
+    v4: permissions;
+    4 since V5: has_default_timeout;
+    5 since V5: has_title;
+}
 
-/// The settings of a workflow that require [`Rules::V3`](crate::Rules::V3).
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// The settings of a workflow that have a default. New fields go here.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct WorkflowOptions {
     /// The declared variables with their initial values.
     pub vars: Vec<(Text, Json)>,
-    /// True if the document uses any field that an older release cannot read.
+    /// True if the document uses a field of version 3 or 4 of the rules. From version 5 on, no rule reads it.
     pub uses_pipeline_forms: bool,
-    /// Requires [`Rules::V4`](crate::Rules::V4).
-    #[serde(skip)]
     pub permissions: Option<Box<crate::Permissions>>,
+    /// `None` before version 5 of the rules. Read it through [`Definition::has_default_timeout`].
+    pub has_default_timeout: Option<bool>,
+    /// Whether runs get a title. `None` before version 5 of the rules.
+    pub has_title: Option<bool>,
 }
 
 impl Definition {
@@ -82,21 +88,18 @@ impl Definition {
         }
     }
 
-    /// Encodes the time limit for a workflow that does not set one. Time spent suspended counts towards an
-    /// explicit limit, but not towards a default limit. This function marks a default limit by adding one
-    /// nanosecond. Explicit limits are always whole milliseconds (see [`Definition::given_timeout`]).
-    pub fn default_timeout(configured: Duration) -> Duration {
-        Definition::given_timeout(configured) + DEFAULT_MARK
+    /// The oldest version of the rules that can execute this definition.
+    pub fn rules_min(&self) -> Rules {
+        let of_step = |step: &StepDef| match step.kind {
+            StepKind::Block(_) | StepKind::Stop(_) => step.fields_rules_min().max(Rules::V3),
+            _ => step.fields_rules_min(),
+        };
+        self.all_steps().map(of_step).fold(self.fields_rules_min(), Rules::max)
     }
 
-    /// Encodes an explicit time limit by rounding it down to whole milliseconds.
-    pub fn given_timeout(limit: Duration) -> Duration {
-        Duration::from_millis(u64::try_from(limit.as_millis()).unwrap_or(u64::MAX))
-    }
-
-    /// Whether the workflow uses the default time limit.
-    pub fn has_default_timeout(&self) -> bool {
-        self.timeout != Definition::given_timeout(self.timeout)
+    /// The steps of the workflow and of all its blocks.
+    pub fn all_steps(&self) -> impl Iterator<Item = &StepDef> {
+        self.steps.iter().chain(self.blocks.iter().flatten())
     }
 
     /// The steps of a block. Block 0 is the workflow itself.
@@ -107,9 +110,6 @@ impl Definition {
         }
     }
 }
-
-/// Marks a default time limit, see [`Definition::default_timeout`].
-const DEFAULT_MARK: Duration = Duration::from_nanos(1);
 
 /// Blocks that are executed after all steps of a run have ended.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -146,8 +146,7 @@ pub enum OnConflict {
 }
 
 /// One step of a workflow.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(remote = "Self")]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StepDef {
     /// Identifier in expressions, unique in the workflow.
     pub id: Text,
@@ -183,16 +182,21 @@ pub struct StepDef {
     /// The time limit for the whole step, measured from its start and covering all attempts.
     pub total_timeout: Option<Duration>,
     /// Caches the step's output for later runs. Applies only to task steps.
-    #[serde(skip)]
     pub cache: Option<Cache>,
-    #[serde(skip)]
     pub options: StepOptions,
 }
 
-extended!(StepDef, cache, options + self_approval);
+layout! {
+    StepDef in options: StepOptions;
+    fixed: id name needs followers only_if kind timeout queue_timeout retry continue_on_error labels
+        priority limit outputs compensate heartbeat_timeout total_timeout [cache];
+    v3: workspace scheduling has_setup join manual since_run;
+    v4: self_approval;
+    4 since V5: runs_after_failure;
+}
 
-/// The settings of a step that require [`Rules::V3`](crate::Rules::V3).
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// The settings of a step that have a default. New fields go here.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct StepOptions {
     /// Applies only to task steps.
     pub workspace: Option<WorkspaceUse>,
@@ -206,9 +210,10 @@ pub struct StepOptions {
     pub manual: bool,
     /// A wait for an event also accepts events since the start of the run.
     pub since_run: bool,
-    /// The `selfApproval` of an approval, if the file sets it. Requires [`Rules::V4`](crate::Rules::V4).
-    #[serde(skip)]
+    /// The `selfApproval` of an approval, if the file sets it.
     pub self_approval: Option<bool>,
+    /// `None` without an `if`, and before version 5 of the rules. Read it through [`StepDef::runs_after_failure`].
+    pub runs_after_failure: Option<bool>,
 }
 
 /// The `cache` setting, which determines when the output of an earlier run is reused.
@@ -246,11 +251,6 @@ impl StepDef {
             cache: None,
             options: StepOptions::default(),
         }
-    }
-
-    /// Whether the step's `if` must be evaluated even after a failure.
-    pub fn runs_after_failure(&self) -> bool {
-        self.only_if.as_ref().is_some_and(|text| text.contains("failure()") || text.contains("always()"))
     }
 
     /// The step at which the run continues if this condition is false.

@@ -4,12 +4,9 @@ use alloc::vec::Vec;
 use core::time::Duration;
 use serde::{Deserialize, Serialize};
 
-use crate::{
-    model::{
-        definition::{Concurrency, Definition, Retry, StepDef, StepKind, StepOptions, WorkflowOptions},
-        ids::{BlockIx, Json, StepIx, Text},
-    },
-    rules::Rules,
+use crate::model::{
+    definition::{Concurrency, Retry, StepDef, StepKind},
+    ids::{BlockIx, Json, StepIx, Text},
 };
 
 /// A step that executes a list of steps as a child run. Each repetition or retry is a new child run.
@@ -97,22 +94,5 @@ impl StepDef {
     pub(crate) fn join(&self) -> Option<(Join, &[StepIx])> {
         let StepKind::Parallel { children } = &self.kind else { return None };
         Some((self.options.join?, children))
-    }
-}
-
-impl Definition {
-    /// The oldest version of the rules that can execute this definition.
-    pub fn rules_min(&self) -> Rules {
-        let is_new = |step: &StepDef| {
-            matches!(step.kind, StepKind::Block(_) | StepKind::Stop(_))
-                || step.options != StepOptions::default()
-        };
-        let mut steps = self.steps.iter().chain(self.blocks.iter().flatten());
-        if self.options.permissions.is_some()
-            || steps.clone().any(|step| step.options.self_approval.is_some())
-        {
-            return Rules::V4;
-        }
-        if self.options != WorkflowOptions::default() || steps.any(is_new) { Rules::V3 } else { Rules::V0 }
     }
 }

@@ -9,8 +9,7 @@ const TEXT_OVERHEAD: usize = 48;
 impl Definition {
     /// Templates and inherited settings can make this a hundred times the size of the source.
     pub fn memory_bytes(&self) -> usize {
-        let steps = self.steps.iter().chain(self.blocks.iter().flatten());
-        2 * self.source.as_str().len() + outputs(&self.outputs) + steps.map(step).sum::<usize>()
+        2 * self.source.as_str().len() + outputs(&self.outputs) + self.all_steps().map(step).sum::<usize>()
     }
 }
 

@@ -11,7 +11,6 @@ pub mod control;
 pub mod debounce;
 pub mod definition;
 pub mod evaluation;
-pub(crate) mod extension;
 pub mod flow;
 pub mod following;
 pub mod health;

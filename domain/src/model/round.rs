@@ -5,8 +5,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::model::{
     child::{ReusedItems, Role, child_id},
+    control::RunFlow,
+    following::EventInbox,
     ids::{Json, RunId, StepIx, Timestamp},
-    run::{Failure, Group, Run, RunExtension},
+    run::{Failure, Group, Run},
     step::{Step, Work},
 };
 
@@ -25,8 +27,15 @@ pub struct ContinuedBlock {
     pub earlier: RunId,
     pub carried: Vec<(StepIx, Step)>,
     pub kept: Vec<ReusedItems>,
-    /// The extension of the new child run. Its `flow` is ignored.
     pub extension: RunExtension,
+}
+
+/// Further fields for the child run of a continued block.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RunExtension {
+    /// Stored, but ignored.
+    flow: Option<Box<RunFlow>>,
+    pub inbox: Option<Box<EventInbox>>,
 }
 
 /// The position of a child run among the rounds and attempts of its block.
@@ -110,7 +119,7 @@ impl Step {
 impl Run {
     /// Returns the round and attempt, if this run executes a block.
     pub fn round(&self) -> Option<&Round> {
-        self.extension.flow.as_ref()?.round.as_ref()
+        self.flow.as_ref()?.round.as_ref()
     }
 
     /// Returns the parent and its block step, if this run executes a block.

@@ -10,12 +10,12 @@ use crate::{
         child::{Earlier, Handling, Parent, ReusedItems, Role},
         control::RunFlow,
         definition::{Definition, OnConflict, OnFalse, StepKind},
-        extension::extended,
         following::EventInbox,
         ids::{BlockIx, DefinitionId, Json, Labels, Priority, RunId, Text, Timestamp},
         step::{Step, StepStatus},
         workflow::Origin,
     },
+    stored::layout,
 };
 
 /// An error as it is shown to users.
@@ -53,8 +53,7 @@ impl Failure {
 }
 
 /// One execution of a definition.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(remote = "Self")]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Run {
     /// The API also exposes this id as `workflowId`.
     pub id: RunId,
@@ -109,20 +108,18 @@ pub struct Run {
     pub kept: Vec<ReusedItems>,
     pub origin: Origin,
     /// How long the run is retained after it ends. Defaults to the cluster's setting.
-    #[serde(skip)]
     pub retention: Option<Duration>,
-    #[serde(skip)]
-    pub extension: RunExtension,
-}
-
-extended!(Run, retention, extension);
-
-/// The fields of a run that require [`Rules::V3`](crate::Rules::V3).
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RunExtension {
     pub flow: Option<Box<RunFlow>>,
     /// Only set for a workflow's run that has a wait with `since: run`.
     pub inbox: Option<Box<EventInbox>>,
+}
+
+layout! {
+    Run;
+    fixed: id definition workflow status conclusion inputs labels priority created_rev created_at started_at
+        ended_at deadline steps open_steps error cancelling timing_out gated finishing outputs block parent
+        earlier handling signals group dedupe kept origin [retention];
+    v3: flow inbox;
 }
 
 /// A run's concurrency group.
@@ -178,7 +175,8 @@ impl Run {
             dedupe: create.dedupe.clone(),
             kept: create.kept.clone(),
             retention: definition.retention,
-            extension: create.extension.clone(),
+            flow: create.flow.clone(),
+            inbox: create.inbox.clone(),
         }
     }
 

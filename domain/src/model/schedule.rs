@@ -8,11 +8,11 @@ use serde::{Deserialize, Serialize};
 use crate::{
     decide::deterministic_random,
     model::{
-        extension::extended,
         ids::{DefinitionId, Json, RunId, Text, Timestamp},
         names::{ScheduleId, WorkflowName},
         run::Group,
     },
+    stored::layout,
 };
 
 /// The settings of a schedule.
@@ -100,8 +100,7 @@ impl Overlap {
     }
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(remote = "Self")]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Schedule {
     pub spec: ScheduleSpec,
     pub paused: bool,
@@ -117,23 +116,22 @@ pub struct Schedule {
     /// The queued occurrences, oldest first. They are waiting for the schedule's live runs to end.
     pub waiting: Vec<Timestamp>,
     /// The most recently started run.
-    #[serde(skip)]
     pub last: Option<Started>,
     /// The number of runs that the schedule has started.
-    #[serde(skip)]
     pub started: u64,
     /// The number of skipped occurrences. This excludes the occurrences counted in `missed`.
-    #[serde(skip)]
     pub skipped: u64,
     /// The number of occurrences that were too late to start a run.
-    #[serde(skip)]
     pub missed: u64,
     /// The titles for the runs of the next occurrence and of the queued ones.
-    #[serde(skip)]
     pub titles: Vec<(Timestamp, Text)>,
 }
 
-extended!(Schedule, last, titles, started, skipped, missed);
+layout! {
+    Schedule;
+    fixed: spec paused version created_at after next running waiting [last] started skipped missed;
+    v3: titles;
+}
 
 /// The next occurrence of a schedule, together with the title of its run. The other fields are those of
 /// [`Command::PlanSchedule`](crate::Command::PlanSchedule).

@@ -155,20 +155,20 @@ pub struct Placement {
 
 impl Task {
     pub fn rate_limits(&self) -> &[RateLimit] {
-        self.extension.placement.as_ref().map_or(&[], |placement| &placement.rate_limits)
+        self.placement.as_ref().map_or(&[], |placement| &placement.rate_limits)
     }
 
     pub fn fairness(&self) -> Option<&Fairness> {
-        self.extension.placement.as_ref()?.fairness.as_ref()
+        self.placement.as_ref()?.fairness.as_ref()
     }
 
     pub fn workspace(&self) -> Option<&TaskWorkspace> {
-        self.extension.placement.as_ref()?.workspace.as_ref()
+        self.placement.as_ref()?.workspace.as_ref()
     }
 
     /// Whether the payload has an `orc.setup` field for the worker.
     pub fn has_setup(&self) -> bool {
-        self.extension.placement.as_ref().is_some_and(|placement| placement.has_setup)
+        self.placement.as_ref().is_some_and(|placement| placement.has_setup)
     }
 
     /// Whether a rate limit or a fairness key decides when the task starts.
@@ -177,11 +177,11 @@ impl Task {
     }
 
     pub(crate) fn refusal(&self) -> Option<&Failure> {
-        self.extension.placement.as_ref()?.refusal.as_ref()
+        self.placement.as_ref()?.refusal.as_ref()
     }
 
     pub(crate) fn placement_mut(&mut self) -> &mut Placement {
-        self.extension.placement.get_or_insert_default()
+        self.placement.get_or_insert_default()
     }
 
     /// Applies evaluated settings. They cannot move a task away from the disk of its workspace.

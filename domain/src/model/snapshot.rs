@@ -5,63 +5,36 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::model::{
-    child::mix,
-    ids::{Json, RunId, StateKey, Text, Timestamp},
+    ids::{Json, StateKey, Text, Timestamp},
     key::KeyRecord,
 };
+use crate::stored::layout;
 
 /// Written as `snap_` and 26 characters of base 32.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct SnapshotId(pub Uuid);
 
-/// A snapshot's id normally contains a hash of the step that created the snapshot. Ids from `Rules::V0` have
-/// no such hash, so this placeholder is used instead.
-const OLDER_STEPS: u16 = 0;
-
-impl SnapshotId {
-    /// Derives the id of a snapshot that a step creates. The id contains a hash of the workflow and step, so
-    /// that eviction can find the step with the most snapshots.
-    ///
-    /// The bit layout of the id is: time (48), version (4), zeros (12), variant (2), the value 1 (8), step
-    /// hash (16), run hash (38).
-    pub(crate) fn of_step(now: Timestamp, run: RunId, workflow: &str, step: &str) -> SnapshotId {
-        let letters = workflow.bytes().chain([0]).chain(step.bytes());
-        let maker = mix(letters.fold(0, |hash, letter| mix(hash ^ u64::from(letter))));
-        let maker = (maker as u16).max(OLDER_STEPS + 1);
-        let bits = run.0.as_u128();
-        let rest = mix(bits as u64 ^ mix((bits >> 64) as u64)) >> 26;
-        let (time, maker) = (u128::from(now.0), u128::from(maker));
-        SnapshotId(Uuid::from_u128(
-            time << 80 | 0x7 << 76 | 0x2 << 62 | 1 << 54 | maker << 38 | u128::from(rest),
-        ))
-    }
-
-    /// Returns the hash of the step that created the snapshot, or `None` if the gateway generated the id.
-    fn maker(self) -> Option<u16> {
-        let bits = self.0.as_u128();
-        match (bits >> 64 & 0xFFFF, bits >> 54 & 0xFF) {
-            (0x7000, 0) => Some(OLDER_STEPS),
-            (0x7000, 1) => Some((bits >> 38) as u16),
-            _ => None,
-        }
-    }
+/// What created a snapshot.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum SnapshotMaker {
+    /// A user, or the timer for periodic snapshots.
+    Command,
+    Step {
+        workflow: Text,
+        step: Text,
+    },
 }
 
 impl Snapshot {
-    /// Returns the hash of the step that created the snapshot, or `None` for manual and periodic snapshots.
-    pub(crate) fn maker(&self) -> Option<u16> {
-        self.id.maker().filter(|_| self.name.is_none() && !self.automatic)
-    }
-
     /// Whether the snapshot stays until a user deletes it. Other snapshots are evicted to make room for new
     /// ones.
     pub fn is_kept(&self) -> bool {
-        !self.automatic && self.maker().is_none()
+        !self.automatic && self.step_hash().is_none()
     }
 }
 
 /// A consistent view of all state keys at one log entry.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Snapshot {
     pub id: SnapshotId,
     /// Increases with every snapshot.
@@ -77,6 +50,14 @@ pub struct Snapshot {
     pub at: Timestamp,
     /// Number of keys that had a value.
     pub keys: u64,
+    /// `None` before version 5 of the rules.
+    pub maker: Option<SnapshotMaker>,
+}
+
+layout! {
+    Snapshot;
+    fixed: id number [name] metadata automatic rev at keys;
+    4 since V5: maker;
 }
 
 /// Identifies a saved record by snapshot number and state key. The number refers to the newest snapshot that

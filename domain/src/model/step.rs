@@ -7,16 +7,15 @@ use crate::model::{
     cache::CacheKey,
     child::ForEachProgress,
     control::Manual,
-    extension::extended,
     following::EventWait,
     ids::{Json, RunId, StepIx, Text, Timestamp},
     round::BlockProgress,
     run::Failure,
     task::Attempt,
 };
+use crate::stored::layout;
 
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(remote = "Self")]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Step {
     pub status: StepStatus,
     /// Number of started attempts.
@@ -41,18 +40,15 @@ pub struct Step {
     /// The most recent attempts, oldest first. They are copied from the task when the task ends.
     pub history: Vec<Attempt>,
     /// Result of the cache lookup, if the step has a `cache`.
-    #[serde(skip)]
     pub cache: Option<Box<StepCache>>,
-    #[serde(skip)]
-    pub extension: StepExtension,
+    pub manual: Option<Manual>,
 }
 
-extended!(Step, cache, extension);
-
-/// The fields of a step that require [`Rules::V3`](crate::Rules::V3).
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct StepExtension {
-    pub manual: Option<Manual>,
+layout! {
+    Step;
+    fixed: status attempts started_at ended_at wakes_at output error decision skip work stopping history
+        [cache];
+    v3: manual;
 }
 
 impl Step {
@@ -114,7 +110,7 @@ impl Step {
             stopping: None,
             history: Vec::new(),
             cache: None,
-            extension: StepExtension::default(),
+            manual: None,
         }
     }
 }

@@ -6,14 +6,13 @@ use serde::{Deserialize, Serialize};
 
 use crate::model::{
     definition::{Retry, StepDef, StepKind},
-    extension::extended,
     ids::{ActionName, ComponentId, Json, Labels, Priority, StepIx, TaskId, Text, Timestamp, Token},
     run::{Failure, Run, RunStatus},
     scheduling::Placement,
 };
+use crate::stored::layout;
 
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(remote = "Self")]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Task {
     pub id: TaskId,
     /// Name as the user wrote it.
@@ -65,21 +64,18 @@ pub struct Task {
     /// Longest time between two heartbeats of an attempt.
     pub heartbeat_timeout: Option<Duration>,
     /// The dead-lettered task that this task replaced.
-    #[serde(skip)]
     pub requeued_from: Option<TaskId>,
     /// The most recent attempts that have ended, oldest first. Holds at most [`Task::HISTORY_MAX`] entries.
-    #[serde(skip)]
     pub history: Vec<Attempt>,
-    #[serde(skip)]
-    pub extension: TaskExtension,
+    pub placement: Option<Box<Placement>>,
 }
 
-extended!(Task, requeued_from, extension, history);
-
-/// The fields of a task that require [`Rules::V3`](crate::Rules::V3).
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct TaskExtension {
-    pub placement: Option<Box<Placement>>,
+layout! {
+    Task;
+    fixed: id name action payload priority labels dependencies waits_for timeout queue_timeout retry status
+        held attempts failures lost created_at ready_at queued_at started_at ended_at assignment retry_at
+        cancel output error run_at total_timeout heartbeat_timeout [requeued_from] history;
+    v3: placement;
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -210,7 +206,7 @@ impl Task {
             heartbeat_timeout: None,
             requeued_from: None,
             history: Vec::new(),
-            extension: TaskExtension::default(),
+            placement: None,
         }
     }
 

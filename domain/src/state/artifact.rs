@@ -4,11 +4,13 @@ use alloc::{string::ToString, sync::Arc, vec::Vec};
 
 use crate::{
     model::{
-        artifact::{Artifact, ArtifactLimits, ArtifactRejection},
-        ids::{RunId, TaskId, Text},
+        artifact::{Artifact, ArtifactId, ArtifactLimits, ArtifactRejection},
+        ids::{Json, RunId, TaskId, Text},
         run::Run,
     },
+    rules::Rules,
     state::State,
+    stored::inferred,
 };
 
 impl State {
@@ -18,6 +20,15 @@ impl State {
             return self.tasks.get(&file.upload.task).is_some_and(|task| task.is_current(file.upload.token));
         }
         file.is_cache() || self.indexes.artifacts.holders.contains_key(&file.run)
+    }
+
+    /// Whether a value holds the id of a stored file.
+    pub(crate) fn refers_to_artifact(&self, value: &Json) -> bool {
+        if self.rules() < Rules::V5 {
+            return inferred::has_artifact_prefix(value);
+        }
+        let mut ids = value.as_str().split(['"', '\\']).filter_map(ArtifactId::parse);
+        !self.artifacts.is_empty() && ids.any(|id| self.artifacts.contains(&id))
     }
 
     /// Returns the stored file that has the same name or key as `file`.

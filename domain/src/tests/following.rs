@@ -142,7 +142,7 @@ fn a_full_inbox_fails_only_waits_for_earlier_events() {
     let mut cluster = Cluster::new();
     start_two_waits(&mut cluster);
     cluster.state.runs.update(&run_id(1), |run| {
-        run.extension.inbox.as_mut().expect("the run has an inbox").taken =
+        run.inbox.as_mut().expect("the run has an inbox").taken =
             vec![(0, Arc::default()); EventInbox::TAKEN_MAX];
     });
     for step in [0, 1] {

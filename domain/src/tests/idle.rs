@@ -17,7 +17,7 @@ fn approved_work() -> Vec<StepDef> {
 }
 
 fn without_timeout(id: u128, steps: Vec<StepDef>) -> Arc<Definition> {
-    let timeout = Definition::default_timeout(HOUR);
+    let timeout = Definition::marked_as_default(HOUR);
     Arc::new(Definition { timeout, ..(*definition(id, steps)).clone() })
 }
 
@@ -182,7 +182,7 @@ fn a_timeout_resolves_a_deadlock_of_concurrency_groups() {
         let group = |name: &str| Some(Group { name: name.into(), limit: 1, on_conflict: OnConflict::Queue });
         let (whole, start) = calls(false, group(other));
         let Evaluation::Child(start) = start else { unreachable!("the call starts a child") };
-        let whole = Arc::new(Definition { timeout: Definition::default_timeout(HOUR), ..whole });
+        let whole = Arc::new(Definition { timeout: Definition::marked_as_default(HOUR), ..whole });
         let workflow = start.workflow.clone();
         if id == 1 {
             cluster.ok(crate::tests::workflows::applied("other", 1));

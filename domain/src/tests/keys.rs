@@ -229,7 +229,7 @@ fn automatic_snapshots_make_room_and_named_ones_stay() {
 }
 
 /// Runs a step that makes a snapshot.
-fn run_snapshot_step(cluster: &mut Cluster, run: u128, name: &str) -> RunStatus {
+pub(super) fn run_snapshot_step(cluster: &mut Cluster, run: u128, name: &str) -> RunStatus {
     let kind = StepKind::State {
         writes: vec![],
         templated: false,

@@ -34,6 +34,7 @@ mod rounds;
 mod runs;
 mod schedules;
 mod store;
+mod stored_fields;
 mod tasks;
 mod timeouts;
 mod truncation;

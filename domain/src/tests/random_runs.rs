@@ -29,7 +29,7 @@ pub(super) fn random_definition_of(rng: &mut Rng, number: u128, count: StepIx) -
     }
     let seconds = if rng.chance(30) { 1 + rng.below(20) } else { 3_600 };
     let timeout = Duration::from_secs(seconds);
-    let timeout = if rng.chance(50) { Definition::default_timeout(timeout) } else { timeout };
+    let timeout = if rng.chance(50) { Definition::marked_as_default(timeout) } else { timeout };
     let outputs = if rng.chance(20) { vec![("x".into(), "inputs.x".into())] } else { vec![] };
     let definition = definition(number, Vec::new());
     Arc::new(Definition { steps, blocks, handlers, timeout, outputs, ..(*definition).clone() })

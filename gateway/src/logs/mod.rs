@@ -6,7 +6,7 @@ pub mod stream;
 use std::{collections::BTreeSet, sync::Arc};
 
 use orc_api::{LogPagesQuery, LogsQuery};
-use orc_domain::{Rules, Run, RunId, StepIx, StepStatus, TaskId};
+use orc_domain::{Run, RunId, StepIx, StepStatus, TaskId};
 use orc_services::events::waiters::Subject;
 
 use crate::{
@@ -70,7 +70,8 @@ impl Gateway {
         }
         let root = self.workflow_run(&run).await?;
         wanted.child = (root != id).then_some(id);
-        if root != id && definition.as_ref().is_some_and(|definition| definition.rules_min() >= Rules::V3) {
+        if root != id && definition.as_ref().is_some_and(|definition| definition.options.uses_pipeline_forms)
+        {
             wanted.inner = self.inner_runs(run, wanted.steps.as_deref()).await?;
         }
         Ok(LogRequest {

@@ -66,7 +66,7 @@ pub async fn play(gateway: Arc<Gateway>, call: Call) -> Answered {
 
 fn not_playable(run: &Run, step: StepIx, path: &str) -> Refusal {
     let (id, step) = (run.id, &run.steps[usize::from(step)]);
-    let (why, hint) = match step.extension.manual {
+    let (why, hint) = match step.manual {
         Some(Manual::Played) => ("it was started before", format!("GET /api/v1/runs/{id} shows its result")),
         None if run.started_at.is_none() => {
             ("the run has not started", format!("GET /api/v1/runs/{id}/explain says why"))

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use futures::{FutureExt, future::BoxFuture};
 use orc_actors::plan::{files, manual, reuse::last_round};
 use orc_api::{PipelineView, RunReport, RunView};
-use orc_domain::{Definition, Rules, Run, RunId, RunStatus, Step, StepIx};
+use orc_domain::{Definition, Run, RunId, RunStatus, Step, StepIx};
 
 use crate::{
     Gateway,
@@ -37,7 +37,7 @@ impl Gateway {
     pub async fn report(&self, run: &Run) -> Result<RunReport, Refusal> {
         let definition = self.cluster.find_definition(run.definition).await?;
         let mut reading = Reading {
-            is_pipeline: definition.as_ref().is_some_and(|definition| definition.rules_min() >= Rules::V3),
+            is_pipeline: definition.as_ref().is_some_and(|definition| definition.options.uses_pipeline_forms),
             definition,
             context: if run.status.is_terminal() { None } else { Some(self.wait_context().await?) },
             inner_steps: 0,

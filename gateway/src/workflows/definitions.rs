@@ -17,7 +17,7 @@ impl Gateway {
     /// Compiles the definition. The lines and columns of errors refer to the whole request body.
     pub fn definition(&self, body: &[u8], definition: &RawValue) -> Result<Arc<Compiled>, Refusal> {
         let text = definition.get();
-        let compiled = self.catalog.definitions.get(text, &self.cluster.config());
+        let compiled = self.catalog.definitions.get(text, &self.cluster.config(), self.cluster.rules());
         compiled.map_err(|errors| Refusal::definition(in_body(errors, body, text).under("/definition")))
     }
 }

@@ -109,8 +109,11 @@ impl Gateway {
 
     async fn apply_workflow(&self, call: &Call, wanted: Option<WorkflowName>) -> Answered {
         let text = call.document()?;
-        let compiled =
-            self.catalog.definitions.get(&text, &self.cluster.config()).map_err(Refusal::definition)?;
+        let compiled = self
+            .catalog
+            .definitions
+            .get(&text, &self.cluster.config(), self.cluster.rules())
+            .map_err(Refusal::definition)?;
         let Storable { name, schedules } = compiled.storable().map_err(Refusal::definition)?;
         if let Some(wanted) = wanted.as_ref().filter(|wanted| **wanted != name) {
             let detail = format!("this is workflow `{name}`, the path says `{wanted}`");

@@ -26,7 +26,8 @@ pub async fn validate(gateway: Arc<Gateway>, call: Call) -> Answered {
     let query: ValidateQuery = call.query()?;
     let text = call.document()?;
     let mut report = ValidationReport::default();
-    let checked = Compiler::new(&gateway.cluster.config()).text(&text).and_then(|compiled| {
+    let (config, rules) = (gateway.cluster.config(), gateway.cluster.rules());
+    let checked = Compiler::new(&config).under(rules).text(&text).and_then(|compiled| {
         let stored = if query.inline { None } else { Some(compiled.storable()?.name) };
         Ok((compiled, stored))
     });

@@ -168,7 +168,9 @@ pub(super) fn proposals() -> Vec<Proposal> {
         group: None,
         dedupe: None,
         origin: origin(),
-        extension: Default::default(),
+        flow: None,
+        inbox: None,
+        starts_over: None,
     };
     let ended = Origin { by: StartedBy::Ended("workflow-1".into()), ..origin() };
     let after = CreateRun { body: None, origin: ended, ..create.clone() };

@@ -76,7 +76,7 @@ impl Injector<'_> {
     }
 
     /// Runs a command on a node's machine with the node's local key.
-    async fn operate(&self, node: u64, arguments: &[&str]) -> Result<String> {
+    pub(super) async fn operate(&self, node: u64, arguments: &[&str]) -> Result<String> {
         let command = self.cluster.machines()?.network.on(self.cluster.machine(node), &binary()?)?;
         output(Command::from(command).arg("--local").arg(self.cluster.data(node)).args(arguments)).await
     }

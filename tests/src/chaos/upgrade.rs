@@ -32,7 +32,7 @@ impl Injector<'_> {
         Ok(self.cluster.ids())
     }
 
-    /// Restarts every node with the new program, and then switches access on, which raises the rules
+    /// Restarts every node with the new program, and then switches access on and raises the rules
     /// version. Checks that the version cannot be raised while a node runs the previous program.
     pub(super) async fn upgrade_for_good(&mut self) -> Result<()> {
         let client = self.cluster.client()?;
@@ -41,21 +41,26 @@ impl Injector<'_> {
         let early = client.cluster().upgrade().await;
         let was_raised = early.as_ref().is_ok_and(|raised| raised.rules > before);
         ensure!(!was_raised, "the rules were raised while nodes ran the previous version: {early:?}");
-        self.token_is_refused_beside_an_old_node().await?;
+        self.raise_is_refused_beside_an_old_node(before).await?;
         self.run_all(None).await?;
         self.secure().await?;
-        let now = self.cluster.client()?.cluster().status().await?.rules;
+        let now = self.cluster.client()?.cluster().upgrade().await?.rules;
         ensure!(now > before, "the rules stay at version {before}");
         sleep(Duration::from_secs(2)).await;
         self.record_hashes(&format!("hashes-rules-{now}.json")).await
     }
 
-    async fn token_is_refused_beside_an_old_node(&mut self) -> Result<()> {
+    async fn raise_is_refused_beside_an_old_node(&mut self, rules: u32) -> Result<()> {
         for node in [1, 2] {
             self.cluster.set_program(node, None)?;
             self.restart_each(&[node]).await?;
         }
-        let refusal = self.create_token(1, "admin").await.err().context("a token was created too early")?;
+        // The first token raises the rules only if they are too old for access control.
+        let raised = match rules {
+            ..4 => self.create_token(1, "admin").await,
+            _ => self.operate(1, &["cluster", "upgrade"]).await,
+        };
+        let refusal = raised.err().context("the rules were raised too early")?;
         ensure!(refusal.to_string().contains("node-3"), "the refusal does not name node-3: {refusal}");
         Ok(())
     }

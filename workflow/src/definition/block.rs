@@ -12,7 +12,7 @@ use super::{
     handlers,
     inherit::{Defaults, passed_names},
     read::Reader,
-    step::{Body, Draft, Options, read_steps},
+    step::{Body, Draft, read_steps},
     tree::{Node, Value},
     uses::TemplateScope,
 };
@@ -201,13 +201,4 @@ fn warn_of_bare_expressions(reader: &mut Reader<'_>, outputs: &Node) {
                 .warn_once(node, &format!("this is plain text: for its value, write ${{{{ {text} }}}}"));
         }
     });
-}
-
-pub(super) fn manual(reader: &mut Reader<'_>, node: &Node, around: &Defaults<'_>, options: &mut Options) {
-    options.extra.manual = reader.boolean(node, "manual").unwrap_or(false);
-    if options.extra.manual && (around.depth > 0 || around.is_cleanup) {
-        let message = "only a step in the workflow's own `steps` can be `manual`";
-        reader.report.at(node.get("manual").unwrap_or(node), code::CONFLICT, message);
-        reader.report.hint("move the step there, or use an `approval` to wait for a person");
-    }
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use orc_domain::ClusterConfig;
+use orc_domain::{ClusterConfig, Rules};
 use parking_lot::Mutex;
 use sha2::{Digest, Sha256};
 
@@ -37,12 +37,18 @@ impl Cache {
 
 impl Definitions {
     /// Returns the compiled definition for a source text, from the cache if possible.
-    pub fn get(&self, text: &str, config: &Arc<ClusterConfig>) -> Result<Arc<Compiled>, DefinitionErrors> {
-        self.get_or(Sha256::digest(text).into(), config, || Compiler::new(config).text(text))
+    pub fn get(
+        &self,
+        text: &str,
+        config: &Arc<ClusterConfig>,
+        rules: Rules,
+    ) -> Result<Arc<Compiled>, DefinitionErrors> {
+        let hash = Sha256::new().chain_update(rules.number().to_be_bytes()).chain_update(text).finalize();
+        self.get_or(hash.into(), config, || Compiler::new(config).under(rules).text(text))
     }
 
     /// Like [`Definitions::get`], but for a stored workflow. The workflow may have been accepted by an
-    /// earlier release that had fewer checks.
+    /// earlier release that had fewer checks. Propose the stored definition, never this copy.
     pub fn stored(&self, text: &str, config: &Arc<ClusterConfig>) -> Result<Arc<Compiled>, DefinitionErrors> {
         let hash = Sha256::new().chain_update("stored\0").chain_update(text).finalize();
         self.get_or(hash.into(), config, || Compiler::new(config).stored(text))
@@ -90,12 +96,14 @@ mod tests {
         let definitions = Definitions::default();
         let config = Arc::new(ClusterConfig::default());
         let text = r#"{"name":"a","steps":[{"name":"one","type":"task"}]}"#;
-        let first = definitions.get(text, &config).expect("the workflow compiles");
-        let again = definitions.get(text, &config).expect("the workflow compiles");
+        let first = definitions.get(text, &config, Rules::V5).expect("the workflow compiles");
+        let again = definitions.get(text, &config, Rules::V5).expect("the workflow compiles");
         assert!(Arc::ptr_eq(&first, &again));
+        let older = definitions.get(text, &config, Rules::V4).expect("the workflow compiles");
+        assert_eq!([&first, &older].map(|it| it.definition.rules_min()), [Rules::V5, Rules::V0]);
         let other =
             Arc::new(ClusterConfig { step_timeout: std::time::Duration::from_secs(1), ..(*config).clone() });
-        let changed = definitions.get(text, &other).expect("the workflow compiles");
+        let changed = definitions.get(text, &other, Rules::V5).expect("the workflow compiles");
         assert_ne!(first.definition.id, changed.definition.id);
     }
 

@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
-use orc_domain::{Definition, DefinitionId, Json, Text, WorkflowOptions};
+use orc_domain::{Definition, DefinitionId, Json, Text};
 use sha2::{Digest, Sha256};
 
 use super::{
     Compiled, DOCUMENT_MAX, Mode, budget,
     error::{DefinitionErrors, code},
+    facts,
     graph::{Linker, STEPS_MAX},
     handlers::{self, HandlerDrafts},
     inherit::Defaults,
@@ -48,7 +49,7 @@ const FIELDS: [&str; 23] = [
     "budget",
 ];
 
-/// The fields that need version 3 of the rules, or a later one.
+/// The fields that came with versions 3 and 4 of the rules.
 const PIPELINE_FIELDS: [&str; 6] = ["templates", "workspace", "vars", "rateLimit", "fairness", "permissions"];
 
 pub(super) fn compile(mut reader: Reader<'_>, root: &Node) -> Result<Compiled, DefinitionErrors> {
@@ -68,7 +69,7 @@ pub(super) fn compile(mut reader: Reader<'_>, root: &Node) -> Result<Compiled, D
     let labels = reader.labels(root, "labels");
     let (vars, permissions) = (vars::read(&mut reader, root), permissions::read(&mut reader, root));
     let defaults = Defaults::of_workflow(&mut reader, root, &workflow);
-    let timeout = limits::of_run(&mut reader, root);
+    let (timeout, has_timeout) = limits::of_run(&mut reader, root);
     let priority = reader.priority(root).unwrap_or_default();
     let retention = reader.duration(root, "retention");
     let drafts = reader.required(root, "steps", "a workflow");
@@ -88,20 +89,8 @@ pub(super) fn compile(mut reader: Reader<'_>, root: &Node) -> Result<Compiled, D
     let (mut steps, ended) = linker.steps(drafts, mode);
     let handlers = handlers.link(&mut linker, &ended);
     let (ids, blocks) = linker.finish(&mut steps);
-    limits::warn_of_waits(&mut reader, timeout, [&steps].into_iter().chain(&blocks).flatten());
-    NameScope { before: Vec::new(), outer: &ended }.check(&mut reader, &uses, &ids);
-    // Unused templates are not stored, so they are counted separately.
-    let growth = std::mem::take(&mut reader.growth);
-    uses::check_unused(&mut reader, root);
-    check_growth(&reader, root)?;
-    let (id, is_stored) = (digest(&reader, &source), reader.report.is_stored);
-    let warnings = reader.report.finish()?;
-    let source = Json::from(source);
-    let definition = Arc::new(Definition {
-        id,
-        name,
-        source,
-        steps,
+    let mut definition = Definition {
+        source: Json::from(source),
         outputs,
         timeout,
         blocks,
@@ -109,12 +98,25 @@ pub(super) fn compile(mut reader: Reader<'_>, root: &Node) -> Result<Compiled, D
         concurrency,
         priority,
         retention,
-        options: WorkflowOptions { vars, uses_pipeline_forms: reader.uses_pipeline_forms, permissions },
-    });
+        ..Definition::new(DefinitionId([0; 16]), name, steps)
+    };
+    (definition.options.vars, definition.options.permissions) = (vars, permissions);
+    if has_timeout {
+        limits::warn_of_waits(&mut reader, &definition);
+    }
+    NameScope { before: Vec::new(), outer: &ended }.check(&mut reader, &uses, &ids);
+    // Unused templates are not stored, so they are counted separately.
+    let growth = std::mem::take(&mut reader.growth);
+    uses::check_unused(&mut reader, root);
+    check_growth(&reader, root)?;
+    definition.options.uses_pipeline_forms = reader.uses_pipeline_forms;
+    facts::record(&mut reader, root, &mut definition, has_timeout);
+    definition.id = digest(&reader, definition.source.as_str());
+    let (is_stored, warnings) = (reader.report.is_stored, reader.report.finish()?);
     if !is_stored {
         growth.check_finished(root, &definition)?;
     }
-    let has_id = root.get("id").is_some();
+    let (definition, has_id) = (Arc::new(definition), root.get("id").is_some());
     Ok(Compiled { definition, workflow, has_id, mode, labels, title, inputs, warnings, triggers, secrets })
 }
 

@@ -1,7 +1,10 @@
-//! Determines the form of a step (task, script, delay, …) and checks that its fields belong to that form.
+//! Determines the form of a step (task, script, delay, …), checks its fields and reads the plain ones.
+
+use orc_domain::StepOptions;
 
 use super::{
     error::code,
+    inherit::Defaults,
     read::{Reader, is_extension},
     suggest::did_you_mean,
     tree::Node,
@@ -199,6 +202,17 @@ fn type_of(reader: &mut Reader<'_>, node: &Node) -> Option<Form> {
         reader.report.hint(format!("known types: {}", known.join(", ")));
     }
     None
+}
+
+/// Reads the fields that the definition stores as they are written. See the recipe in `CONTRIBUTING.md`.
+pub(super) fn read_plain(reader: &mut Reader<'_>, node: &Node, around: &Defaults<'_>) -> StepOptions {
+    let manual = reader.boolean(node, "manual").unwrap_or(false);
+    if manual && (around.depth > 0 || around.is_cleanup) {
+        let message = "only a step in the workflow's own `steps` can be `manual`";
+        reader.report.at(node.get("manual").unwrap_or(node), code::CONFLICT, message);
+        reader.report.hint("move the step there, or use an `approval` to wait for a person");
+    }
+    StepOptions { manual, ..StepOptions::default() }
 }
 
 /// Reports unknown fields and fields that belong to other forms.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use orc_domain::{StepKind, Text};
+use orc_domain::{Rules, StepKind, Text};
 
 use super::{
     error::code,
@@ -84,8 +84,10 @@ pub(super) struct SplitCondition {
 pub(super) fn read_if(reader: &mut Reader<'_>, node: &Node, names: &[Text]) -> SplitCondition {
     let mut condition = split_if(reader, node, names);
     if let Some(respelled) = condition.step.as_deref().and_then(respell_status) {
-        reader.revisions.insert("status functions are found by the parser");
-        condition.step = Some(Text::from(respelled));
+        reader.revisions.insert(super::facts::STATUS_REVISION);
+        if reader.rules < Rules::V5 {
+            condition.step = Some(Text::from(respelled));
+        }
     }
     condition
 }

@@ -6,29 +6,21 @@ use orc_domain::{Definition, StepDef, StepKind};
 
 use super::{duration::format_duration, read::Reader, tree::Node};
 
-/// Reads the time limit for a run. The default limit excludes time spent waiting for approvals, events,
-/// signals or delays.
-pub(super) fn of_run(reader: &mut Reader<'_>, root: &Node) -> Duration {
-    match reader.time_limit(root, "timeout") {
-        Some(given) => Definition::given_timeout(given),
-        None => {
-            reader.revisions.insert("the default timeout stands while a run waits");
-            Definition::default_timeout(reader.config.run_timeout)
-        }
+/// Returns the time limit for a run in whole milliseconds, and whether the document sets it. The default
+/// limit excludes time spent waiting for approvals, events, signals or delays.
+pub(super) fn of_run(reader: &mut Reader<'_>, root: &Node) -> (Duration, bool) {
+    let given = reader.time_limit(root, "timeout");
+    if given.is_none() {
+        reader.revisions.insert("the default timeout stands while a run waits");
     }
+    let millis = given.unwrap_or(reader.config.run_timeout).as_millis();
+    (Duration::from_millis(u64::try_from(millis).unwrap_or(u64::MAX)), given.is_some())
 }
 
-/// Warns about steps that may wait longer than the run's time limit. There is no warning if the run uses the
-/// default limit, which excludes waiting time.
-pub(super) fn warn_of_waits<'s>(
-    reader: &mut Reader<'_>,
-    timeout: Duration,
-    steps: impl Iterator<Item = &'s StepDef>,
-) {
-    if timeout != Definition::given_timeout(timeout) {
-        return;
-    }
-    for step in steps {
+/// Warns about steps that may wait longer than the run's explicit time limit.
+pub(super) fn warn_of_waits(reader: &mut Reader<'_>, definition: &Definition) {
+    let timeout = definition.timeout;
+    for step in definition.all_steps() {
         let Some(wait) = longest_wait(step).filter(|wait| *wait >= timeout) else { continue };
         let (wait, limit) = (format_duration(wait), format_duration(timeout));
         reader.report.warn(format!(

@@ -13,6 +13,7 @@ pub mod drawing;
 pub mod duration;
 mod env;
 mod error;
+mod facts;
 mod fields;
 mod foreach;
 mod form;
@@ -54,7 +55,7 @@ use std::{
 };
 
 use crate::expression;
-use orc_domain::{ClusterConfig, Definition, Labels, Text};
+use orc_domain::{ClusterConfig, Definition, Labels, Rules, Text};
 
 pub use budget::{BUDGET_FIELD, Budgets};
 use bundle::Bundler;
@@ -135,12 +136,18 @@ pub struct Compiler<'c> {
     /// The defaults to use when a document omits a value.
     pub config: &'c ClusterConfig,
     pub check_expression: CheckExpression<'c>,
+    /// The rules of the cluster that will store the definition.
+    pub rules: Rules,
 }
 
 impl<'c> Compiler<'c> {
-    /// Creates a compiler with the standard expression checker.
+    /// Creates a compiler for the newest rules, with the standard expression checker.
     pub fn new(config: &'c ClusterConfig) -> Self {
-        Compiler { config, check_expression: &check_expression }
+        Compiler { config, check_expression: &check_expression, rules: Rules::LATEST }
+    }
+
+    pub fn under(self, rules: Rules) -> Self {
+        Compiler { rules, ..self }
     }
 
     /// Compiles a file or request body in any Unicode encoding.
@@ -188,6 +195,7 @@ impl<'c> Compiler<'c> {
         Reader {
             report: Report::default(),
             config: self.config,
+            rules: self.rules,
             check: self.check_expression,
             inputs: InputSchema::default(),
             uses: Vec::new(),

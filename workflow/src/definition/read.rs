@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeSet, ops::RangeInclusive, rc::Rc, time::Duration};
 
-use orc_domain::{ClusterConfig, Labels, Priority, Retry, Text};
+use orc_domain::{ClusterConfig, Labels, Priority, Retry, Rules, Text};
 
 use super::{
     CheckExpression, InputSchema,
@@ -52,6 +52,7 @@ pub(super) struct Reader<'c> {
     pub(super) report: Report,
     /// Defaults for values that the document omits.
     pub(super) config: &'c ClusterConfig,
+    pub(super) rules: Rules,
     pub(super) check: CheckExpression<'c>,
     /// The declared inputs of the workflow.
     pub(super) inputs: InputSchema,
@@ -71,7 +72,7 @@ pub(super) struct Reader<'c> {
     /// definition's id. As a result, reapplying a workflow from an older release creates a new version. Never
     /// reword a tag, because that would change the id.
     pub(super) revisions: BTreeSet<&'static str>,
-    /// Whether the document needs version 3 of the rules, or a later one.
+    /// Whether the document uses a field of version 3 or 4 of the rules.
     pub(super) uses_pipeline_forms: bool,
     /// Whether the workflow has a `budget` at its top.
     pub(super) has_budget: bool,

@@ -9,7 +9,7 @@ use super::{
     artifacts::{self, Makers},
     block::{self, BlockDraft},
     error::code,
-    fields::{Form, check_fields, form_of},
+    fields::{Form, check_fields, form_of, read_plain},
     foreach, form,
     graph::Mark,
     inherit::{Defaults, passed_names},
@@ -218,7 +218,6 @@ pub(super) fn read_step<'n>(
     defaults.check_hiding(reader, node, names);
     let only_if = node.get("if").map(|node| foreach::read_if(reader, node, names)).unwrap_or_default();
     let mut draft = Draft::new(node, id, name, read_options(reader, node, form, defaults));
-    block::manual(reader, node, defaults, &mut draft.options);
     (draft.needs, draft.has_needs, draft.only_if) = (needs, node.get("needs").is_some(), only_if.step);
     draft.outputs = read_outputs(reader, node);
     draft.compensate = read_compensate(reader, node, &draft.id, defaults);
@@ -380,7 +379,7 @@ fn read_options(reader: &mut Reader<'_>, node: &Node, form: Form, defaults: &Def
         limit: timeout.filter(|_| !form.runs_on_worker()),
         compensate: None,
         cache: None,
-        extra: StepOptions::default(),
+        extra: read_plain(reader, node, defaults),
         setup: Setup::default(),
     }
 }

@@ -35,7 +35,12 @@ fn check_expression(text: &str) -> Result<Vec<Vec<String>>, String> {
 }
 
 fn compile(text: &str) -> Result<Compiled, DefinitionErrors> {
-    Compiler { config: &ClusterConfig::default(), check_expression: &check_expression }.text(text)
+    Compiler {
+        config: &ClusterConfig::default(),
+        check_expression: &check_expression,
+        rules: orc_domain::Rules::LATEST,
+    }
+    .text(text)
 }
 
 fn compiled(text: &str) -> Compiled {
@@ -107,7 +112,8 @@ fn equal_documents_have_one_id_and_others_do_not() {
     assert_eq!(one, id("# comment\n{\"steps\": [{\"type\": \"task\", \"name\": \"A\"}], \"name\": \"W\"}"));
     assert_ne!(one, id("name: W\nsteps: [{name: B, type: task}]"));
     let config = ClusterConfig { step_timeout: Duration::from_secs(1), ..ClusterConfig::default() };
-    let compiler = Compiler { config: &config, check_expression: &check_expression };
+    let compiler =
+        Compiler { config: &config, check_expression: &check_expression, rules: orc_domain::Rules::LATEST };
     let other = compiler.text("name: W\nsteps: [{name: A, type: task}]").expect("the workflow compiles");
     assert_ne!(one, other.definition.id, "other defaults make another definition");
 }

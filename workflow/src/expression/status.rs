@@ -2,7 +2,6 @@
 
 use super::{functions::ENVIRONMENT, program::Program};
 
-/// The texts that [`orc_domain::StepDef::runs_after_failure`] searches for.
 const AFTER_FAILURE: [&str; 2] = ["failure()", "always()"];
 
 /// Whether an expression depends on the status of earlier steps.
@@ -10,9 +9,15 @@ pub(crate) fn uses_status_function(expression: &str) -> bool {
     Program::compile(expression).is_ok_and(|program| program.status().next().is_some())
 }
 
-/// Rewrites an `if` so that the state machine detects its status functions correctly. The state machine has
-/// no parser and uses a substring search. That search misses `always( )` and wrongly matches the string
-/// literal `'failure()'`. Returns `None` if no rewrite is needed or possible.
+/// Whether an expression calls `failure()` or `always()`.
+pub(crate) fn runs_after_failure(expression: &str) -> bool {
+    // The members of a group repeat its condition, so the cache spares most of the parsing.
+    super::cache::program(expression)
+        .is_ok_and(|program| program.status().any(|call| AFTER_FAILURE.contains(&call)))
+}
+
+/// Rewrites an `if` for rules before version 5, which search its text for status functions. That search misses
+/// `always( )` and matches the literal `'failure()'`. Returns `None` if no rewrite is needed or possible.
 pub(crate) fn respell_status(expression: &str) -> Option<String> {
     let is_called = Program::compile(expression).ok()?.status().any(|call| AFTER_FAILURE.contains(&call));
     let is_found = AFTER_FAILURE.iter().any(|call| expression.contains(call));

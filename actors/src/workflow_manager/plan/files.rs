@@ -51,7 +51,7 @@ impl Gone {
             return Vec::new();
         }
         let runs = |(place, def): &(StepIx, &StepDef)| match carried.iter().find(|(at, _)| at == place) {
-            Some((_, step)) => !step.status.is_terminal() && step.extension.manual == Some(Manual::Played),
+            Some((_, step)) => !step.status.is_terminal() && step.manual == Some(Manual::Played),
             None => !def.options.manual,
         };
         let open = (0..).zip(&definition.steps).filter(runs).map(|(_, def)| def);

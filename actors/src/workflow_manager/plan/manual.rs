@@ -14,10 +14,10 @@ pub fn play(
     let mut progress = Progress { carried: results_around(run, &definition.steps, step), kept: Vec::new() };
     progress.fit()?;
     let mut create = CreateRun { carried: progress.carried, dedupe: None, ..rerun };
-    create.extension.flow = run.flow_for_retry();
-    create.extension.inbox = run.extension.inbox.clone();
+    create.flow = run.flow_for_retry();
+    create.inbox = run.inbox.clone();
     if let Some(failure) = failure_to_inherit(run) {
-        create.extension.flow.get_or_insert_default().inherited_failure = Some(failure);
+        create.flow.get_or_insert_default().inherited_failure = Some(failure);
     }
     Ok(create)
 }
@@ -27,7 +27,7 @@ pub fn is_playable(run: &Run, step: &Step) -> bool {
     if !run.status.is_terminal() {
         return step.is_offered();
     }
-    step.extension.manual == Some(Manual::Offered) && run.parent.is_none() && !was_undone(run)
+    step.manual == Some(Manual::Offered) && run.parent.is_none() && !was_undone(run)
 }
 
 /// Whether the run has begun a compensation.

@@ -32,14 +32,16 @@ pub async fn retry(
     if failed_only {
         let start = Start::retry(run, &definition.steps);
         continue_at(archive, run, definition, start, create).await?;
-        create.extension.inbox = run.extension.inbox.clone();
+        create.inbox = run.inbox.clone();
     }
     if rules >= Rules::V1 {
         let open = uncached_steps(run, &definition.steps, &create.carried);
         create.carried.extend(open);
     }
-    if failed_only && create.carried.is_empty() && has_workspaces(definition) {
-        // A retry that carries no step counts as starting over, and would get empty workspaces.
+    if rules >= Rules::V5 {
+        create.starts_over = Some(!failed_only);
+    } else if failed_only && create.carried.is_empty() && has_workspaces(definition) {
+        // Older rules give empty workspaces to a retry that carries no step.
         create.carried.push((0, Step::pending()));
     }
     Ok(())
@@ -62,7 +64,7 @@ pub async fn continue_at(
     }
     let progress = Progress::of(archive, run, definition, start).await?;
     (create.carried, create.kept) = (progress.carried, progress.kept);
-    create.extension.flow = run.flow_for_retry();
+    create.flow = run.flow_for_retry();
     Ok(())
 }
 

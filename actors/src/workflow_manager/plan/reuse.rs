@@ -68,7 +68,7 @@ impl Start {
             }
         }
         let anew = reached(open, steps, |step, open| open.extend(&step.followers));
-        let played = (0..).zip(&run.steps).filter(|(_, step)| step.extension.manual == Some(Manual::Played));
+        let played = (0..).zip(&run.steps).filter(|(_, step)| step.manual == Some(Manual::Played));
         Start { anew, played: played.map(|(step_index, _)| step_index).collect(), ..Start::default() }
     }
 
@@ -165,7 +165,7 @@ pub fn mark_played(carried: &mut Vec<(StepIx, Step)>, step_index: StepIx) {
     if carried.iter().all(|(done, _)| *done != step_index) {
         // The person asked for the work, so an output from the cache does not replace it.
         let mut step = Step { cache: Some(Box::new(StepCache::Anew(None))), ..Step::pending() };
-        step.extension.manual = Some(Manual::Played);
+        step.manual = Some(Manual::Played);
         carried.push((step_index, step));
     }
 }

@@ -98,7 +98,7 @@ impl Inboxes {
         let defined = &family.definition.block(family.runs[0].block)[usize::from(step.1)];
         let owner = &family.runs[family.runs.len() - 1];
         let (StepKind::Event { kind, .. }, Some(inbox), true) =
-            (&defined.kind, &owner.extension.inbox, defined.options.since_run)
+            (&defined.kind, &owner.inbox, defined.options.since_run)
         else {
             return;
         };
@@ -213,7 +213,7 @@ async fn untaken(
     let (kind, state) = (kind.clone(), leader.state.clone());
     let is_offered = move |recorded: &Recorded| {
         has_type(&*state, &recorded.event, &kind, &pattern)
-            && run.extension.inbox.as_ref().is_some_and(|inbox| inbox.offers(recorded.seq))
+            && run.inbox.as_ref().is_some_and(|inbox| inbox.offers(recorded.seq))
     };
     match leader.state.events_within(after, limit, PAGE_BYTES, Box::new(is_offered)).await? {
         Ok(page) => Ok(Some(page)),

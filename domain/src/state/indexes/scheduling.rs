@@ -102,7 +102,7 @@ impl Indexes {
 
 impl Scheduler {
     pub(super) fn set_task(&mut self, task: &Task, is_in: bool) {
-        let Some(placement) = &task.extension.placement else { return };
+        let Some(placement) = &task.placement else { return };
         set_member(&mut self.refused, task.refusal().map(|_| task.id), is_in);
         if let Some(workspace) = placement.workspace.as_ref().filter(|used| used.worker.is_none()) {
             set_entry(&mut self.unbound, &workspace.key, &task.id, is_in);

@@ -77,7 +77,7 @@ impl Generator<'_> {
             Handlers { on_failure: self.handler(), on_cancel: self.handler(), finally: self.handler() };
         definition.options.vars = vec![("x".into(), "0".into())];
         definition.timeout =
-            if self.rng.chance(20) { 4 * SECOND } else { Definition::default_timeout(600 * SECOND) };
+            if self.rng.chance(20) { 4 * SECOND } else { Definition::marked_as_default(600 * SECOND) };
         Definition { blocks: self.blocks, ..definition }
     }
 

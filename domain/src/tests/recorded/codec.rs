@@ -7,7 +7,7 @@ use bincode::{
 };
 use serde::{Serialize, de::DeserializeOwned};
 
-pub(super) fn encode(value: &impl Serialize) -> Vec<u8> {
+pub(crate) fn encode(value: &impl Serialize) -> Vec<u8> {
     encode_to_vec(value, standard()).expect("stored values can be encoded")
 }
 
@@ -16,4 +16,8 @@ pub(super) fn decode<T: DeserializeOwned>(bytes: &mut &[u8]) -> T {
     let (value, length) = decode_from_slice(bytes, standard()).expect("stored values stay readable");
     *bytes = &bytes[length..];
     value
+}
+
+pub(crate) fn try_decode<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
+    decode_from_slice(bytes, standard()).ok().map(|(value, _)| value)
 }

@@ -3,10 +3,10 @@
 
 extern crate std;
 
-mod codec;
+pub(super) mod codec;
 mod record;
 mod replica;
-mod scenarios;
+pub(super) mod scenarios;
 
 use alloc::{collections::BTreeSet, string::String};
 use serde::de::{DeserializeOwned, IntoDeserializer, value::Error};

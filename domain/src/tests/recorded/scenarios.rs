@@ -3,7 +3,7 @@
 use crate::tests::{schedules::spec, workflows::apply_workflow, *};
 
 /// A cluster with a worker that has a disk for workspaces.
-fn staffed(rules: Rules) -> Cluster {
+pub(crate) fn staffed(rules: Rules) -> Cluster {
     let mut cluster = Cluster::under(rules);
     cluster.connect(ANN, 9, vec![]);
     let Command::RegisterComponent(mut worker) = registration(ANN, 9) else { unreachable!() };
@@ -12,11 +12,11 @@ fn staffed(rules: Rules) -> Cluster {
     cluster
 }
 
-fn workflow(steps: Vec<StepDef>) -> Definition {
+pub(crate) fn workflow(steps: Vec<StepDef>) -> Definition {
     (*definition(1, steps)).clone()
 }
 
-fn work() -> StepDef {
+pub(crate) fn work() -> StepDef {
     step("work", &[], does("a"))
 }
 
@@ -96,7 +96,7 @@ fn a_retry_keeps_the_variables_that_were_set() {
         cluster.start(1, definition.clone());
         cluster.ok(Command::SetVars { run: run_id(1), vars: vec![("x".into(), "1".into())] });
         let mut retry = CreateRun { dedupe: Some("one".into()), ..CreateRun::new(run_id(2), definition.id) };
-        retry.extension.flow = cluster.run(1).flow_for_retry();
+        retry.flow = cluster.run(1).flow_for_retry();
         cluster.ok(Command::CreateRun(retry.into()));
         assert!(cluster.run(2).vars(&definition).map(|(_, value)| value.as_str()).eq(["1"]));
     }

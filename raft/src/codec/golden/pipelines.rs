@@ -17,7 +17,7 @@ pub(super) fn forms() -> Vec<(&'static str, String)> {
     let missing = Command::Artifact(ArtifactCommand::MarkMissing(ARTIFACT));
     let deleted = ArtifactEvent::Deleted { ids: vec![ARTIFACT], cause: ArtifactDeletion::Requested };
     let mut extended_run = run();
-    extended_run.extension.flow = Some(Box::default());
+    extended_run.flow = Some(Box::default());
     vec![
         ("definition, extended", stored(&extended_definition())),
         ("run, extended", stored(&extended_run)),
@@ -62,7 +62,7 @@ fn extended_definition() -> Definition {
 fn extended_task() -> Task {
     let Workspace { key, id, worker, .. } = workspace();
     let mut extended = task();
-    extended.extension.placement = Some(Box::new(Placement {
+    extended.placement = Some(Box::new(Placement {
         rate_limits: vec![rate()],
         fairness: Some(Fairness { key: "team".into(), weight: 3 }),
         workspace: Some(TaskWorkspace { key, id, worker, must_exist: true }),

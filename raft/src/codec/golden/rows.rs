@@ -177,7 +177,8 @@ pub(super) fn run() -> Run {
         kept: vec![ReusedItems { step: 1, items: vec![(2, Item::new("1"), Json::null())] }],
         origin: origin(),
         retention: Some(Duration::from_secs(8)),
-        extension: Default::default(),
+        flow: None,
+        inbox: None,
     }
 }
 
@@ -226,7 +227,7 @@ pub(super) fn task() -> Task {
             failure: Some(Failure::new("BAD", "it broke")),
             lost: true,
         }],
-        extension: Default::default(),
+        placement: None,
     }
 }
 
@@ -273,6 +274,7 @@ pub(super) fn snapshot() -> Snapshot {
         rev: 300,
         at: Timestamp(1),
         keys: 7,
+        maker: None,
     }
 }
 

@@ -23,7 +23,11 @@ fn self_approval_stays_on_the_approval_inside_blocks_and_templates() {
         let definition = compiled(&text).definition;
         let mut steps = definition.steps.iter().chain(definition.blocks.iter().flatten());
         let ask = steps.find(|step| matches!(step.kind, StepKind::Approval { .. })).expect("an approval");
-        assert_eq!((ask.options.self_approval, definition.rules_min()), (Some(false), Rules::V4), "{text}");
+        assert_eq!(
+            (ask.options.self_approval, compiled(&text).rules_min()),
+            (Some(false), Rules::V4),
+            "{text}"
+        );
         assert!(definition.options.uses_pipeline_forms, "{text}");
         assert_eq!(schema::mistakes(&text), [""; 0]);
     }
@@ -36,8 +40,7 @@ fn each_form_that_older_releases_cannot_read_needs_the_new_rules() {
         "- { id: a }\npermissions: { state: a.**, events: [b.*, c], start: [] }",
         "- { id: a, approval: { prompt: Go, selfApproval: true } }",
     ] {
-        let definition = compiled(&workflow(text)).definition;
-        assert!(definition.rules_min() == Rules::V4 && definition.options.uses_pipeline_forms, "{text}");
+        assert_eq!(compiled(&workflow(text)).rules_min(), Rules::V4, "{text}");
         assert_eq!(schema::mistakes(&workflow(text)), [""; 0]);
     }
 }

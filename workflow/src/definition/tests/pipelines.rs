@@ -54,7 +54,7 @@ fn older_forms_need_no_new_rules() {
         "- { id: a, with: { a: '${{ vars.x + repeat.y }}' }, cache: { key: k } }",
         "- { agent: { provider: p, prompt: p } }",
     ] {
-        assert_eq!(compiled(&workflow(text)).definition.rules_min(), Rules::V0, "{text}");
+        assert_eq!(compiled(&workflow(text)).rules_min(), Rules::V0, "{text}");
     }
 }
 
