@@ -150,14 +150,8 @@ async fn sessions_emit_events() {
     let node = process.client();
     let client = Client::builder().nodes([node.base.clone()]).build().expect("a client");
     let worker = || Worker::new(client.clone()).id("caller").slots(1);
-    let (stop, stopped) = tokio::sync::oneshot::channel::<()>();
-    let running = tokio::spawn(worker().run(async move {
-        // The worker stops when the stop signal is sent or its sender is dropped.
-        let _ = stopped.await;
-    }));
-    happened(&node, "component.connected").await;
-    drop(stop);
-    running.await.expect("no panic").expect("the worker drains");
+    let running = worker().start().connected().await.expect("the worker connects");
+    running.stop().await.expect("the worker drains");
     happened(&node, "component.closed").await;
     let running = tokio::spawn(worker().run(std::future::pending()));
     until(|| async {
