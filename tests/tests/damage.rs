@@ -8,10 +8,11 @@ use orc_tests::{Cluster, Options, binary, equal_hashes, eventually, machines::co
 async fn start(nodes: u64, setting: &str) -> Result<Cluster> {
     let options = Options { arguments: vec![format!("--set={setting}")], ..Options::default() };
     let cluster = Cluster::start("damage", nodes, options).await?;
-    // An old version of a key is archived, so the node has no reason to read it.
+    // An old version of a key is archived, so the node has no reason to read it. A search for other rows can read
+    // the blocks of the first and last versions, so the damage goes into the middle one.
     let mut rng = fastrand::Rng::with_seed(1);
     let noise: String = (0..100_000).map(|_| rng.alphanumeric()).collect();
-    for value in [noise.as_str(), "kept"] {
+    for value in [format!("1{noise}"), format!("2{noise}"), format!("3{noise}"), "kept".to_owned()] {
         cluster.client()?.state().set("key", value).await?;
     }
     Ok(cluster)
@@ -38,7 +39,7 @@ async fn damage_table(cluster: &Cluster, node: u64) -> Result<()> {
     let files = fs::read_dir(cluster.data(node).join("group-0/state-0"))?.flatten().map(|file| file.path());
     let tables = files.filter(|path| path.extension().is_some_and(|end| end == "sst"));
     let table = tables.max_by_key(|path| path.metadata().map_or(0, |file| file.len())).context("no table")?;
-    FileDamage::Flip.apply(&table, 1..2, &mut fastrand::Rng::with_seed(1))?;
+    FileDamage::Flip.apply(&table, 4..6, &mut fastrand::Rng::with_seed(1))?;
     Ok(())
 }
 
@@ -67,7 +68,7 @@ async fn a_leader_with_a_flipped_bit_stops_alone() -> Result<()> {
     let new = cluster.add_member()?;
     cluster.start_node(new)?;
     cluster.ready(new).await?;
-    ensure!(cluster.client_of(new)?.state().versions("key").await?.len() == 2);
+    ensure!(cluster.client_of(new)?.state().versions("key").await?.len() == 4);
     equal_hashes(&cluster.client()?, 3, Duration::from_secs(30)).await.map(drop)
 }
 
