@@ -16,7 +16,7 @@ use crate::{
     store::{
         StateCopy, StateReader,
         checksums::Checksums,
-        files::{FILE_MODE, create_folder, file_names, sync_folder},
+        files::{FILE_MODE, create_folder, file_names, sync_folder, trim_checkpoint},
         verify::{compare, expected_checksums},
     },
 };
@@ -207,7 +207,7 @@ impl Drop for Unfinished {
 }
 
 fn list(folder: &Path) -> Result<Vec<BackupPart>, BackupError> {
-    let names = file_names(folder).map_err(file(folder))?;
+    let names = trim_checkpoint(folder).map_err(file(folder))?;
     let part = |name: String| {
         let path = folder.join(&name);
         let size = path.metadata().map_err(file(path))?.len();

@@ -50,6 +50,15 @@ pub fn remove_folder(path: &Path) -> io::Result<()> {
     }
 }
 
+/// Deletes the copy of RocksDB's options from a new checkpoint, and returns the names of the other files. No node
+/// reads the options, and they have no checksum that could reveal damage.
+pub fn trim_checkpoint(folder: &Path) -> io::Result<Vec<String>> {
+    let (options, others): (Vec<_>, _) =
+        file_names(folder)?.into_iter().partition(|name| name.starts_with("OPTIONS-"));
+    options.iter().try_for_each(|name| fs::remove_file(folder.join(name)))?;
+    Ok(others)
+}
+
 /// The names of the regular files in a folder, sorted.
 pub fn file_names(folder: &Path) -> io::Result<Vec<String>> {
     let mut names = Vec::new();

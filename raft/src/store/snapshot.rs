@@ -100,7 +100,7 @@ impl Snapshots {
         let id = format!("{NAME}{index:020}-{term}-{}", Uuid::new_v4().simple());
         let wrap = |name: &str| snapshot_error(checkpoint.join(name));
         let (mut listed, mut unchanged) = (Vec::new(), self.unchanged_files(checkpoint));
-        let names = file_names(checkpoint).map_err(wrap(""))?;
+        let names = files::trim_checkpoint(checkpoint).map_err(wrap(""))?;
         let expected =
             expected_checksums(checkpoint, names.iter().filter(|name| !unchanged.contains_key(*name)))?;
         for name in names {

@@ -146,6 +146,23 @@ async fn a_flipped_bit_reaches_no_snapshot_and_replaces_no_backup() {
 }
 
 #[tokio::test]
+async fn damaged_options_reach_no_snapshot_and_no_backup() {
+    const DAMAGE: &[u8] = b"damaged options";
+    let mut fixture = Fixture::new().await;
+    let files = |folder: &Path| fs::read_dir(folder).unwrap().map(|file| file.unwrap().path());
+    let options = fixture.file("state-0", "OPTIONS");
+    for file in files(options.parent().unwrap()).filter(|file| file.to_string_lossy().contains("OPTIONS")) {
+        fs::write(file, DAMAGE).unwrap();
+    }
+    let (snapshot, backup) = (build(&mut fixture.node).await.snapshot.path, fixture.back_up().await.unwrap());
+    for file in files(&snapshot).chain([backup.clone()]) {
+        assert!(!fs::read(&file).unwrap().windows(DAMAGE.len()).any(|bytes| bytes == DAMAGE), "{file:?}");
+    }
+    verify_snapshot_content(&snapshot).unwrap();
+    restore(&backup, &fixture.folder.path().join("restored"), 1).unwrap();
+}
+
+#[tokio::test]
 async fn a_table_without_a_checksum_is_verified_by_its_blocks() {
     let mut fixture = Fixture::without_checksums(add_deleted_rows).await;
     let table = fixture.file("state-0", ".sst");
