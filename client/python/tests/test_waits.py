@@ -1,6 +1,7 @@
 """Waits that share a call. The conformance suite counts their connections."""
 
 import asyncio
+import gc
 import threading
 
 import pytest
@@ -57,3 +58,21 @@ def test_messages_wait_for_a_connection_and_do_not_delay_other_calls(mock, monke
     monkeypatch.setattr(waits, "MESSAGES_MAX", 2)
     node, release = mock(reply), threading.Event()
     asyncio.run(main())
+
+
+@pytest.mark.parametrize("turns", range(1, 12))
+def test_closing_ends_a_call_that_is_still_connecting(node, name, monkeypatch, turns):
+    async def main():
+        async with Orchestrator(node.url) as other:
+            id = (await other.tasks.schedule(name)).id
+        async with Orchestrator(node.url) as orc:
+            waiting = asyncio.ensure_future(orc.tasks.handle(id).wait())
+            for _ in range(turns):
+                await asyncio.sleep(0)
+        with pytest.raises(UsageError, match="closed"):
+            await asyncio.wait_for(waiting, waits.LONG_POLL_MAX / 2)
+
+    monkeypatch.setattr(waits, "LONG_POLLS_MAX", 1)
+    asyncio.run(main())
+    # A connection that stayed open raises a warning here.
+    gc.collect()

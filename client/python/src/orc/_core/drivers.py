@@ -121,11 +121,17 @@ class AsyncDriver(Driver):
     async def send(self, request: httpx.Request) -> Response:
         transport = self._idle.pop() if self._idle else httpx.AsyncHTTPTransport(verify=self._tls)
         self._all.add(transport)
+        request.extensions["trace"] = partial(self._stop_if_closed, transport)
         try:
             return _AsyncResponse(await transport.handle_async_request(request), partial(self._take_back, transport))
         except BaseException:
             await self._take_back(transport)
             raise
+
+    async def _stop_if_closed(self, transport: httpx.AsyncHTTPTransport, event: str, _details: object) -> None:
+        """Closing a transport misses a connection that is still opening. An error at its first use closes it."""
+        if event == "http11.send_request_headers.started" and transport not in self._all:
+            raise httpx.ConnectError("the client is closed")
 
     async def _take_back(self, transport: httpx.AsyncHTTPTransport) -> None:
         if len(self._idle) < BRIEF_CALLS_MAX:
