@@ -162,9 +162,15 @@ fn missing(old: &Value, new: &Value, place: &str) -> Vec<String> {
             let pairs = old.iter().zip(new).enumerate();
             pairs.flat_map(|(at, (old, new))| missing(old, new, &format!("{place}[{at}]"))).collect()
         }
+        (Value::String(old), Value::String(new)) if without_port(old) == without_port(new) => Vec::new(),
         _ if old == new => Vec::new(),
         _ => vec![format!("{place}: {old} is now {new}")],
     }
+}
+
+/// Links to the dashboard have the node's port, which differs with each start.
+fn without_port(text: &str) -> &str {
+    text.strip_prefix("http://127.0.0.1:").map_or(text, |rest| rest.trim_start_matches(char::is_numeric))
 }
 
 fn now() -> Result<i64> {
