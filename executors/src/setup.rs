@@ -18,7 +18,7 @@ use serde_json::{Map, Value, json};
 use sha2::{Digest, Sha256};
 use tokio::sync::{Mutex, OwnedMutexGuard};
 
-use crate::files::{self, Selection, UnpackError};
+use crate::files::{self, Selection, UnpackError, Unpacked};
 use crate::workdir::AttemptDir;
 
 const FILES_FAILED: &str = "FILES_FAILED";
@@ -138,8 +138,9 @@ impl Prepared<'_> {
                 self.log(format!("Warning: the cache was not restored{rest}: {}", error.message));
             }
         }
+        let mut folder_has_artifact = false;
         for files in &self.setup.files {
-            let fetched = self.fetch_files(files).await;
+            let fetched = self.fetch_files(files, &mut folder_has_artifact).await;
             fetched.map_err(during(format!("cannot get the files of {}", files.name)))?;
         }
         if self.ctx.is_cancelled() { Err(stopped()) } else { Ok(()) }
@@ -159,7 +160,7 @@ impl Prepared<'_> {
         Ok(found.name == name)
     }
 
-    async fn fetch_files(&self, files: &FilesSetup) -> Result<(), TaskError> {
+    async fn fetch_files(&self, files: &FilesSetup, folder_has_artifact: &mut bool) -> Result<(), TaskError> {
         let references = leaves(&files.from);
         if references.iter().all(|reference| reference.is_null()) {
             self.log(format!("There are no files from {}", files.name));
@@ -171,7 +172,15 @@ impl Prepared<'_> {
                 TaskError::permanent(codes::INVALID_PAYLOAD, message)
             })?;
             let path = crate::text(files.path.clone()).replace("{index}", &index.to_string());
-            self.download(&files.name, &reference, &path, false).await?;
+            let replaced = self.download(&files.name, &reference, &path, false).await?.replaced;
+            if let Some(paths) = replaced.text().filter(|_| *folder_has_artifact) {
+                self.log(format!(
+                    "Warning: {} replaced files that had other content: {paths}. To keep both, set a `path` \
+                     such as in/{{index}}",
+                    files.name
+                ));
+            }
+            *folder_has_artifact = true;
         }
         Ok(())
     }
@@ -183,19 +192,21 @@ impl Prepared<'_> {
         file: &ArtifactRef,
         path: &str,
         is_cache: bool,
-    ) -> Result<(), TaskError> {
+    ) -> Result<Unpacked, TaskError> {
         let _turn = self.unless_cancelled(turn_to_unpack(&self.dir.root)).await?;
         let target = self.open(path, true).map_err(files_failed)?;
         let (download, progress) = (self.client()?.artifacts().download(file), AtomicU64::new(0));
         let began = Instant::now();
         let work = files::receive(download, target, is_cache, &progress, self.ctx.cancelled());
         match self.with_progress(&format!("Downloading {name}"), file.bytes, &progress, work).await {
-            Ok(entries) => self.log(format!("Downloaded {name}: {}", summary(entries, began))),
-            Err(_) if self.ctx.is_cancelled() => return Err(stopped()),
-            Err(UnpackError::Download(error)) => return Err(transfer_failed(error)),
-            Err(UnpackError::Files(error)) => return Err(files_failed(error)),
+            Ok(unpacked) => {
+                self.log(format!("Downloaded {name}: {}", summary(unpacked.entries, began)));
+                Ok(unpacked)
+            }
+            Err(_) if self.ctx.is_cancelled() => Err(stopped()),
+            Err(UnpackError::Download(error)) => Err(transfer_failed(error)),
+            Err(UnpackError::Files(error)) => Err(files_failed(error)),
         }
-        Ok(())
     }
 
     /// Uploads the artifacts, saves the cache, and adds `artifacts` and `cacheHit` to the output. `failure` is
@@ -233,7 +244,9 @@ impl Prepared<'_> {
 
     async fn store(&self, name: &str, artifact: &ArtifactSetup) -> Result<Option<ArtifactRef>, TaskError> {
         let upload = Upload::artifact(self.ctx.task_id(), self.ctx.token(), name);
-        let stored = self.upload(&format!("artifact {name}"), upload, &artifact.paths).await;
+        let selection = self.open("", false).and_then(|folder| Selection::new(folder, &artifact.paths));
+        let selection = selection.map(|selection| selection.following_links(self.seen_at(&self.dir.path)));
+        let stored = self.upload(&format!("artifact {name}"), upload, selection).await;
         let stored = stored.map_err(during(format!("cannot store the artifact {name}")))?;
         if stored.is_none() {
             let reason = self.no_match(&artifact.paths);
@@ -259,7 +272,8 @@ impl Prepared<'_> {
         );
         // A slow upload must not make a successful step exceed its time limit.
         let limit = self.ctx.time_left().map_or(Duration::MAX, |left| left / 5 * 4);
-        let reason = match tokio::time::timeout(limit, self.upload(&name, upload, &cache.paths)).await {
+        let selection = self.open("", false).and_then(|folder| Selection::new(folder, &cache.paths));
+        let reason = match tokio::time::timeout(limit, self.upload(&name, upload, selection)).await {
             Ok(Ok(Some(_))) => return,
             Ok(Ok(None)) => self.no_match(&cache.paths),
             Ok(Err(error)) => error.message,
@@ -273,18 +287,12 @@ impl Prepared<'_> {
         &self,
         name: &str,
         upload: Upload,
-        paths: &[String],
+        selection: io::Result<Selection>,
     ) -> Result<Option<ArtifactRef>, TaskError> {
-        let selection = self.open("", false).and_then(|folder| Selection::new(folder, paths));
         let (selection, began) = (Arc::new(selection.map_err(files_failed)?), Instant::now());
         let survey = self.unless_cancelled(files::measure(selection.clone())).await?.map_err(files_failed)?;
-        for (pattern, link) in &survey.unmatched {
-            let warning = format!("Warning: nothing matches `{pattern}` for the {name}");
-            match link {
-                Some(link) => self.log(format!("{warning}: the link {} is not followed", link.display())),
-                None if survey.has_files => self.log(warning),
-                None => {}
-            }
+        for warning in survey.warnings(name) {
+            self.log(format!("Warning: {warning}"));
         }
         if !survey.has_files {
             return Ok(None);
@@ -311,6 +319,16 @@ impl Prepared<'_> {
             std::fs::create_dir_all(working).map_err(files::about(working))?;
         }
         files::open_inside(working, Path::new(path), create)
+    }
+
+    /// The absolute path at which the program sees a folder of its attempt.
+    fn seen_at(&self, folder: &Path) -> PathBuf {
+        let inside = folder.strip_prefix(&self.dir.root).unwrap_or(folder);
+        let root = match self.setup.container {
+            Some(_) => crate::run::MOUNT.into(),
+            None => self.dir.root.canonicalize().unwrap_or_else(|_| self.dir.root.clone()),
+        };
+        root.join(inside).components().collect()
     }
 
     async fn with_progress<T>(
@@ -372,7 +390,7 @@ fn during(action: String) -> impl FnOnce(TaskError) -> TaskError {
 }
 
 fn files_failed(error: io::Error) -> TaskError {
-    let retryable = error.kind() != ErrorKind::InvalidInput;
+    let retryable = !matches!(error.kind(), ErrorKind::InvalidInput | ErrorKind::PermissionDenied);
     TaskError { retryable, ..TaskError::new(FILES_FAILED, error.to_string()) }
 }
 

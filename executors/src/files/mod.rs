@@ -1,6 +1,7 @@
 //! Packs files into tar streams and unpacks them. A script may change the tree at the same time, so all
-//! access goes through open folders, and symbolic links are never followed.
+//! access goes through open folders, and the kernel follows no symbolic link.
 
+mod links;
 mod pack;
 mod patterns;
 #[cfg(test)]
@@ -12,7 +13,7 @@ use std::ffi::OsStr;
 use std::fs::{self, File, Permissions};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::PermissionsExt;
-use std::path::{Component, Path};
+use std::path::{Component, Path, PathBuf};
 
 use rustix::fs::{Mode, OFlags, mkdirat, openat};
 use rustix::io::Errno;
@@ -20,6 +21,7 @@ use rustix::io::Errno;
 pub(crate) use pack::Selection;
 pub use transfer::{UnpackError, unpack_artifact};
 pub(crate) use transfer::{measure, packed, receive};
+pub(crate) use unpack::Unpacked;
 
 /// The maximum number of files, folders and links in one archive.
 const ENTRIES_MAX: u64 = 10_000_000;
@@ -28,9 +30,32 @@ const DEPTH_MAX: usize = 128;
 /// The size of the pieces in which content is copied.
 const PIECE_BYTES: usize = 256 * 1024;
 
+/// The first of the paths that a warning is about, and their number.
+#[derive(Debug, Default)]
+pub(crate) struct PathSample {
+    first: Option<PathBuf>,
+    others: u64,
+}
+
+impl PathSample {
+    fn add(&mut self, path: &Path) {
+        self.others += u64::from(self.first.is_some());
+        self.first.get_or_insert_with(|| path.to_owned());
+    }
+
+    /// Returns `None` if no path was added.
+    pub(crate) fn text(&self) -> Option<String> {
+        let first = self.first.as_ref()?.display();
+        Some(if self.others == 0 { first.to_string() } else { format!("{first} and {} more", self.others) })
+    }
+}
+
 /// Opens the folder at a relative `path` inside `root`. With `create`, missing folders are created.
 pub(crate) fn open_inside(root: &Path, path: &Path, create: bool) -> io::Result<File> {
-    let root = File::open(root).map_err(about(root))?;
+    open_below(File::open(root).map_err(about(root))?, path, create)
+}
+
+fn open_below(root: File, path: &Path, create: bool) -> io::Result<File> {
     let open = |parent, name| open_folder(&parent, name, create);
     names(path).and_then(|names| names.into_iter().try_fold(root, open)).map_err(about(path))
 }
@@ -57,6 +82,10 @@ fn open_folder(parent: &File, name: &OsStr, create: bool) -> io::Result<File> {
         Err(Errno::NOTDIR | Errno::LOOP) => Err(not_a_folder(name)),
         opened => Ok(opened?.into()),
     }
+}
+
+fn open_file(parent: &File, name: &OsStr) -> io::Result<File> {
+    Ok(openat(parent, name, OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC, Mode::empty())?.into())
 }
 
 fn not_a_folder(name: &OsStr) -> io::Error {

@@ -6,16 +6,18 @@ use std::io::{self, Read, Write};
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{AtFlags, Dir, FileType, Mode, OFlags, Stat, openat, readlinkat, statat};
+use rustix::fs::{AtFlags, Dir, FileType, Stat, fstat, readlinkat, statat};
 use rustix::io::Errno;
 use tar::{Builder, EntryType, Header};
 
-use super::{about, check_limits, open_folder, patterns::Patterns};
+use super::{PathSample, about, check_limits, links, open_below, open_file, open_folder, patterns::Patterns};
 
 /// The files in a folder that match a list of patterns. A matching folder is selected with its content.
 pub(crate) struct Selection {
     folder: File,
     patterns: Patterns,
+    /// The path at which scripts see the folder. Links are followed only if it is set.
+    seen_at: Option<PathBuf>,
 }
 
 /// The content of a selection.
@@ -27,6 +29,33 @@ pub(crate) struct Survey {
     pub(crate) has_files: bool,
     /// The patterns that match nothing, each with the symbolic link that it would have to pass.
     pub(crate) unmatched: Vec<(String, Option<PathBuf>)>,
+    /// The links whose target is not selected.
+    pub(crate) dangling: PathSample,
+    /// The folders that could not be searched for matches.
+    pub(crate) unreadable: PathSample,
+}
+
+impl Survey {
+    /// `name` says what is stored, such as `artifact dist`.
+    pub(crate) fn warnings(&self, name: &str) -> Vec<String> {
+        let unmatched = self.unmatched.iter().filter_map(|(pattern, link)| {
+            let warning = format!("nothing matches `{pattern}` for the {name}");
+            let Some(link) = link else { return self.has_files.then_some(warning) };
+            Some(format!(
+                "{warning}: the link {} is not followed. Copy its files with `cp -RL`",
+                link.display()
+            ))
+        });
+        let dangling = self.dangling.text().map(|links| {
+            format!(
+                "the {name} has links without their targets: {links}. Add the targets to its paths, or copy \
+                 the files with `cp -RL`"
+            )
+        });
+        let unreadable =
+            self.unreadable.text().map(|folders| format!("the {name} skips unreadable folders: {folders}"));
+        unmatched.chain(dangling).chain(unreadable).collect()
+    }
 }
 
 struct Found<'a> {
@@ -38,20 +67,32 @@ struct Found<'a> {
 }
 
 struct Walk<'a> {
-    patterns: &'a Patterns,
+    selection: &'a Selection,
     is_cancelled: &'a dyn Fn() -> bool,
     visit: &'a mut dyn FnMut(&Found<'_>) -> io::Result<()>,
     entries: u64,
+    unreadable: PathSample,
 }
 
 impl Selection {
     pub(crate) fn new(folder: File, patterns: &[String]) -> io::Result<Self> {
-        Ok(Self { folder, patterns: Patterns::new(patterns)? })
+        Ok(Self { folder, patterns: Patterns::new(patterns)?, seen_at: None })
+    }
+
+    /// Follows each link that a pattern names as a folder, if its target is inside the selection's folder.
+    pub(crate) fn following_links(self, seen_at: PathBuf) -> Self {
+        Self { seen_at: Some(seen_at), ..self }
     }
 
     pub(super) fn measure(&self, is_cancelled: &dyn Fn() -> bool) -> io::Result<Survey> {
         let (mut survey, mut unmatched) = (Survey::default(), Vec::from_iter(&self.patterns.included));
-        self.walk(is_cancelled, &mut |found| {
+        let unreadable = self.walk(is_cancelled, &mut |found| {
+            if found.kind.is_file() {
+                // During the upload, this error would look like a passing fault.
+                open_file(found.parent, found.name)?;
+            } else if found.kind.is_symlink() && self.seen_at.is_some() && !self.has_target_of(found) {
+                survey.dangling.add(found.path);
+            }
             survey.entries += 1;
             survey.bytes += found.bytes();
             survey.has_files |= !found.kind.is_dir();
@@ -62,14 +103,34 @@ impl Selection {
             .iter()
             .map(|pattern| (pattern.text.clone(), self.first_link(&pattern.prefix)))
             .collect();
-        Ok(survey)
+        Ok(Survey { unreadable, ..survey })
+    }
+
+    fn has_target_of(&self, link: &Found<'_>) -> bool {
+        let target = links::target(link.parent, Path::new(link.name));
+        let target = target.and_then(|target| links::normalize(&link.path.parent()?.join(target)));
+        target.is_some_and(|target| {
+            (self.patterns.selects(&target) || self.patterns.names_folder(&target))
+                && statat(link.parent, link.name, AtFlags::empty()).is_ok()
+        })
+    }
+
+    fn resolve(&self, link: &Path) -> Option<PathBuf> {
+        links::resolve(&self.folder, self.seen_at.as_ref()?, link)
+    }
+
+    /// Opens the folder behind a link, if the link is to be followed.
+    fn follow(&self, link: &Path) -> Option<File> {
+        let target = self.patterns.names_folder(link).then(|| self.resolve(link))??;
+        open_below(self.folder.try_clone().ok()?, &target, false).ok()
     }
 
     fn first_link(&self, path: &Path) -> Option<PathBuf> {
         let mut prefix = PathBuf::new();
         path.iter().find_map(|name| {
             prefix.push(name);
-            readlinkat(&self.folder, &prefix, Vec::new()).is_ok().then(|| prefix.clone())
+            (links::target(&self.folder, &prefix).is_some() && self.follow(&prefix).is_none())
+                .then(|| prefix.clone())
         })
     }
 
@@ -79,18 +140,22 @@ impl Selection {
         archive.into_inner()?.flush()
     }
 
+    /// Returns the folders that could not be searched.
     fn walk(
         &self,
         is_cancelled: &dyn Fn() -> bool,
         visit: &mut dyn FnMut(&Found<'_>) -> io::Result<()>,
-    ) -> io::Result<()> {
-        let mut walk = Walk { patterns: &self.patterns, is_cancelled, visit, entries: 0 };
-        walk.folder(&self.folder, Path::new(""), false)
+    ) -> io::Result<PathSample> {
+        let mut walk =
+            Walk { selection: self, is_cancelled, visit, entries: 0, unreadable: PathSample::default() };
+        walk.folder(&self.folder, Path::new(""), false)?;
+        Ok(walk.unreadable)
     }
 }
 
 impl Walk<'_> {
-    fn folder(&mut self, parent: &File, parent_path: &Path, is_selected: bool) -> io::Result<()> {
+    fn folder(&mut self, parent: &File, parent_path: &Path, is_whole: bool) -> io::Result<()> {
+        let patterns = &self.selection.patterns;
         for entry in Dir::read_from(parent)? {
             if (self.is_cancelled)() {
                 return Err(io::ErrorKind::BrokenPipe.into());
@@ -98,14 +163,18 @@ impl Walk<'_> {
             let entry = entry?;
             let name = OsStr::from_bytes(entry.file_name().to_bytes());
             let path = &parent_path.join(name);
-            if name == "." || name == ".." || self.patterns.excludes(path) {
+            if name == "." || name == ".." || patterns.excludes(path) {
                 continue;
             }
-            let is_selected = is_selected || self.patterns.includes(path);
-            if !is_selected && !self.patterns.may_match_inside(path) {
+            let is_selected = is_whole || patterns.includes(path);
+            if !is_selected && !patterns.may_match_inside(path) {
                 continue;
             }
-            let Some((kind, stat)) = inspect(parent, name).map_err(about(path))? else { continue };
+            let Some((mut kind, mut stat)) = inspect(parent, name).map_err(about(path))? else { continue };
+            let followed = if kind.is_symlink() && !is_whole { self.selection.follow(path) } else { None };
+            if let Some(folder) = &followed {
+                (kind, stat) = (EntryType::Directory, fstat(folder)?);
+            }
             if is_selected {
                 let found = Found { parent, name, path, kind, stat };
                 self.entries += 1;
@@ -113,7 +182,18 @@ impl Walk<'_> {
             }
             check_limits(self.entries, path.iter().count())?;
             if kind.is_dir() {
-                self.folder(&open_folder(parent, name, false).map_err(about(path))?, path, is_selected)?;
+                let opened = followed.map_or_else(|| open_folder(parent, name, false), Ok);
+                // Opening `.` also needs the permission to enter the folder.
+                match opened.and_then(|folder| open_folder(&folder, OsStr::new("."), false)) {
+                    Err(error)
+                        if error.kind() == io::ErrorKind::PermissionDenied
+                            && !is_selected
+                            && !patterns.names_folder(path) =>
+                    {
+                        self.unreadable.add(path);
+                    }
+                    opened => self.folder(&opened.map_err(about(path))?, path, is_selected)?,
+                }
             }
         }
         Ok(())
@@ -167,8 +247,7 @@ fn append(archive: &mut Builder<impl Write>, found: &Found<'_>) -> io::Result<()
     if !found.kind.is_file() {
         return archive.append(&header, io::empty());
     }
-    let flags = OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
-    let mut content = File::from(openat(found.parent, found.name, flags, Mode::empty())?).take(found.bytes());
+    let mut content = open_file(found.parent, found.name)?.take(found.bytes());
     archive.append(&header, &mut content)?;
     if content.limit() > 0 {
         return Err(io::Error::other("the file became shorter while it was being read"));

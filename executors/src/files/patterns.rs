@@ -21,6 +21,8 @@ pub(super) struct Pattern {
     pub(super) prefix: PathBuf,
     /// The greatest number of names in a matching path.
     depth: usize,
+    /// Whether the pattern continues after the prefix, if only with a slash.
+    enters_prefix: bool,
 }
 
 impl Patterns {
@@ -44,6 +46,19 @@ impl Patterns {
         self.excluded.iter().any(|pattern| pattern.matches(path))
     }
 
+    /// Whether the path or a folder around it matches, and neither is excluded.
+    pub(super) fn selects(&self, path: &Path) -> bool {
+        let around = || path.ancestors().filter(|path| !path.as_os_str().is_empty());
+        around().any(|path| self.includes(path)) && !around().any(|path| self.excludes(path))
+    }
+
+    /// Whether a pattern spells out this path as a folder, as in `result/` and `result/**`.
+    pub(super) fn names_folder(&self, path: &Path) -> bool {
+        self.included.iter().any(|Pattern { prefix, enters_prefix, .. }| {
+            prefix.starts_with(path) && (*enters_prefix || prefix != path)
+        })
+    }
+
     /// Whether a path inside this folder can match. Other folders need not be read.
     pub(super) fn may_match_inside(&self, folder: &Path) -> bool {
         self.included.iter().any(|Pattern { prefix, depth, .. }| {
@@ -58,6 +73,10 @@ impl Pattern {
             return Err(invalid("a pattern names files inside the working directory, such as dist/**"));
         }
         let names: Vec<&str> = names(Path::new(text))?.into_iter().filter_map(|name| name.to_str()).collect();
+        let prefix: PathBuf =
+            names.iter().take_while(|name| !name.contains(['*', '?', '[', '{', '\\'])).collect();
+        let enters_prefix =
+            text.ends_with('/') || text.ends_with("/.") || prefix.iter().count() < names.len();
         let text = if names.is_empty() { "*".to_owned() } else { names.join("/") };
         let compile = |text: &str| {
             let glob = GlobBuilder::new(text).literal_separator(true).empty_alternates(true).build();
@@ -69,7 +88,8 @@ impl Pattern {
                 Some(literal) => compile(&text).into_iter().chain([literal]).collect(),
                 None => vec![compile(&text)?],
             },
-            prefix: names.iter().take_while(|name| !name.contains(['*', '?', '[', '{', '\\'])).collect(),
+            prefix,
+            enters_prefix,
             depth: if text.contains("**") { usize::MAX } else { names.len() },
             text,
         })

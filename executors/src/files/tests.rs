@@ -26,6 +26,15 @@ fn pack(folder: &TempDir, patterns: &str) -> io::Result<Vec<u8>> {
     Ok(archive)
 }
 
+fn paths_in(archive: &[u8]) -> String {
+    let mut archive = Archive::new(archive);
+    let entries = archive.entries().unwrap();
+    let mut paths: Vec<_> =
+        entries.map(|entry| entry.unwrap().path().unwrap().display().to_string()).collect();
+    paths.sort();
+    paths.join(" ")
+}
+
 #[test]
 fn a_tree_arrives_unchanged_even_over_an_older_copy() {
     let source = tree(
@@ -38,7 +47,7 @@ fn a_tree_arrives_unchanged_even_over_an_older_copy() {
         -type f -printf '%p %T@\n' -exec cksum {} + | LC_ALL=C sort";
     let (archive, target) = (pack(&source, ".").unwrap(), tree(""));
     for _ in 0..2 {
-        assert_eq!(unpack(&archive[..], File::open(&target).unwrap()).unwrap(), 12);
+        assert_eq!(unpack(&archive[..], File::open(&target).unwrap()).unwrap().entries, 12);
         assert_eq!(shell(&target, list), shell(&source, list));
     }
     let with_tar = tree("");
@@ -63,13 +72,7 @@ fn patterns_select_files_and_whole_folders() {
         ("link", "link"),
         ("link/** missing", ""),
     ] {
-        let bytes = pack(&folder, patterns).unwrap();
-        let mut archive = Archive::new(&bytes[..]);
-        let entries = archive.entries().unwrap();
-        let mut paths: Vec<_> =
-            entries.map(|entry| entry.unwrap().path().unwrap().display().to_string()).collect();
-        paths.sort();
-        assert_eq!(paths.join(" "), expected, "{patterns}");
+        assert_eq!(paths_in(&pack(&folder, patterns).unwrap()), expected, "{patterns}");
     }
     for pattern in ["", "../a", "/a", "~/a", "{a"] {
         assert_eq!(pack(&folder, pattern).unwrap_err().kind(), ErrorKind::InvalidInput, "{pattern}");
@@ -141,4 +144,41 @@ fn a_conflict_with_a_folder_is_permanent_and_can_be_found_before_writing() {
         let late = unpack(&archive[..], open(&target)).unwrap_err();
         assert_eq!((late.kind(), late.to_string()), (ErrorKind::InvalidInput, early.to_string()));
     }
+}
+
+#[test]
+fn an_artifact_follows_named_links_inside_its_folder_and_reports_missing_targets() {
+    let folder = tree(
+        "mkdir -p store/x/bin; touch store/x/bin/app; ln -s bin store/x/b; ln -s store/x result
+        ln -s /seen/result/bin absolute; ln -s .. up; ln -s /elsewhere out; ln -s loop loop",
+    );
+    for (patterns, expected, dangling) in [
+        ("result/", "result result/b result/bin result/bin/app", None),
+        ("result/**", "result/b result/bin result/bin/app", None),
+        ("result/b/app absolute/*", "absolute/app result/b/app", None),
+        ("**/app", "store/x/bin/app", None),
+        ("result", "result", Some("result")),
+        ("store/x/* !**/bin", "store/x/b", Some("store/x/b")),
+        ("out/", "out", Some("out")),
+        ("up/* loop/**", "", None),
+    ] {
+        let patterns: Vec<String> = patterns.split(' ').map(str::to_owned).collect();
+        let selection = Selection::new(File::open(&folder).unwrap(), &patterns).unwrap();
+        let (selection, mut archive) = (selection.following_links("/seen".into()), Vec::new());
+        selection.pack(&mut archive, &|| false).unwrap();
+        assert_eq!(paths_in(&archive), expected, "{patterns:?}");
+        assert_eq!(
+            selection.measure(&|| false).unwrap().dangling.text().as_deref(),
+            dangling,
+            "{patterns:?}"
+        );
+    }
+}
+
+#[test]
+fn only_files_with_other_content_count_as_replaced() {
+    let archive = pack(&tree("printf new | tee same changed added"), ".").unwrap();
+    let target = tree("printf new > same; printf old > changed; touch -d 2001-02-03 *");
+    let unpacked = unpack(&archive[..], File::open(&target).unwrap()).unwrap();
+    assert_eq!(unpacked.replaced.text().as_deref(), Some("changed"));
 }

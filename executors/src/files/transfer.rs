@@ -16,7 +16,7 @@ use tokio::task::spawn_blocking;
 use super::{
     PIECE_BYTES, Selection, about,
     pack::Survey,
-    unpack::{check_conflicts, unpack},
+    unpack::{Unpacked, check_conflicts, unpack},
 };
 
 const QUEUED_PIECES_MAX: usize = 4;
@@ -40,7 +40,7 @@ pub enum UnpackError {
 /// Returns an [`UnpackError`]. The files that were complete before the error remain.
 pub async fn unpack_artifact(download: ArtifactDownload, into: &Path) -> Result<u64, UnpackError> {
     let target = std::fs::create_dir_all(into).and_then(|()| File::open(into)).map_err(about(into))?;
-    receive(download, target, false, &AtomicU64::new(0), std::future::pending()).await
+    Ok(receive(download, target, false, &AtomicU64::new(0), std::future::pending()).await?.entries)
 }
 
 /// Unpacks a download and counts its bytes in `progress`. With `verify_first`, the target stays unchanged
@@ -52,7 +52,7 @@ pub(crate) async fn receive(
     verify_first: bool,
     progress: &AtomicU64,
     cancelled: impl Future<Output = ()>,
-) -> Result<u64, UnpackError> {
+) -> Result<Unpacked, UnpackError> {
     let (sender, pieces) = mpsc::channel(QUEUED_PIECES_MAX);
     let writer = spawn_blocking(move || {
         let mut input = Incoming { pieces, piece: Some(Cursor::default()), spooled: None };
@@ -61,9 +61,9 @@ pub(crate) async fn receive(
             check_conflicts(&mut input, &target)?;
             input.spooled.as_mut().map_or(Ok(()), Seek::rewind)?;
         }
-        let count = unpack(&mut input, target)?;
+        let unpacked = unpack(&mut input, target)?;
         // The hash is known only after the last byte, which may follow the archive's end marker.
-        io::copy(&mut input, &mut io::sink()).map(|_| count)
+        io::copy(&mut input, &mut io::sink()).map(|_| unpacked)
     });
     let forward = async {
         while let Some(piece) = download.next_piece().await? {

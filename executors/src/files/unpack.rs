@@ -16,17 +16,26 @@ use rustix::fs::{
 };
 use tar::{Archive, Entry, EntryType};
 
-use super::{PIECE_BYTES, about, check_limits, invalid, names, not_a_folder, open_folder};
+use super::{
+    PIECE_BYTES, PathSample, about, check_limits, invalid, names, not_a_folder, open_file, open_folder,
+};
 
 /// The maximum size of the headers of one entry. The tar reader keeps them in memory.
 const HEADER_BYTES_MAX: u64 = 1024 * 1024;
 
-/// Unpacks an archive and returns the number of its entries.
-pub(super) fn unpack(input: impl Read, target: File) -> io::Result<u64> {
-    let mut cursor = Cursor { target, open: Vec::new() };
-    let count = for_each_entry(input, |path, entry| cursor.write(path, entry))?;
+/// The result of unpacking an archive.
+#[derive(Debug)]
+pub(crate) struct Unpacked {
+    pub(crate) entries: u64,
+    /// The files that had other content before.
+    pub(crate) replaced: PathSample,
+}
+
+pub(super) fn unpack(input: impl Read, target: File) -> io::Result<Unpacked> {
+    let mut cursor = Cursor { target, open: Vec::new(), replaced: PathSample::default() };
+    let entries = for_each_entry(input, |path, entry| cursor.write(path, entry))?;
     cursor.enter(&[])?;
-    Ok(count)
+    Ok(Unpacked { entries, replaced: cursor.replaced })
 }
 
 /// Fails if a path is a folder in the archive but not in the target, or the reverse. Writes nothing.
@@ -89,6 +98,7 @@ impl<R: Read> Read for Limited<'_, R> {
 struct Cursor {
     target: File,
     open: Vec<OpenFolder>,
+    replaced: PathSample,
 }
 
 struct OpenFolder {
@@ -125,7 +135,12 @@ impl Cursor {
                 self.open[parents.len()].attributes = Some(attributes);
                 Ok(())
             }
-            EntryType::Regular => write_file(self.enter(parents)?, name, entry, attributes),
+            EntryType::Regular => {
+                if write_file(self.enter(parents)?, name, entry, attributes)? == Some(Present::OtherContent) {
+                    self.replaced.add(path);
+                }
+                Ok(())
+            }
             EntryType::Symlink => {
                 let target = entry.link_name()?.ok_or_else(|| invalid("the link has no target"))?;
                 let parent = self.enter(parents)?;
@@ -177,7 +192,7 @@ fn write_file(
     name: &OsStr,
     entry: &mut Entry<'_, impl Read>,
     attributes: Attributes,
-) -> io::Result<()> {
+) -> io::Result<Option<Present>> {
     let (flags, mode) = (OFlags::RDWR | OFlags::CLOEXEC, Mode::RUSR | Mode::WUSR);
     let mut fill = |file: &File| {
         let capacity = entry.size().min(PIECE_BYTES as u64) as usize;
@@ -193,28 +208,38 @@ fn write_file(
         let source = format!("/proc/self/fd/{}", file.as_raw_fd());
         if Path::new(&source).exists() {
             fill(&file)?;
-            if is_present(parent, name, &file).unwrap_or(false) {
-                return Ok(());
+            let present = compare(parent, name, &file).ok();
+            if present != Some(Present::Equal) {
+                link(parent, name, |name| Ok(linkat(CWD, &source, parent, name, AtFlags::SYMLINK_FOLLOW)?))?;
             }
-            return link(parent, name, |name| {
-                Ok(linkat(CWD, &source, parent, name, AtFlags::SYMLINK_FOLLOW)?)
-            });
+            return Ok(present);
         }
     }
-    replace(parent, name, |name| {
-        fill(&openat(parent, name, flags | OFlags::CREATE | OFlags::EXCL, mode)?.into())
-    })
+    let mut present = None;
+    replace(parent, name, |temporary| {
+        let file = File::from(openat(parent, temporary, flags | OFlags::CREATE | OFlags::EXCL, mode)?);
+        fill(&file)?;
+        present = compare(parent, name, &file).ok();
+        Ok(())
+    })?;
+    Ok(present)
 }
 
-/// Whether an equal file already has this name. Replacing it would disturb steps that are reading the folder.
-fn is_present(parent: &File, name: &OsStr, new: &File) -> io::Result<bool> {
-    let flags = OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
-    let old = File::from(openat(parent, name, flags, Mode::empty())?);
-    let describe =
-        |file: &File| file.metadata().map(|found| (found.len(), found.mode(), found.modified().ok()));
-    let description @ (bytes, ..) = describe(new)?;
-    if describe(&old)? != description {
-        return Ok(false);
+/// How an existing file differs from the one in the archive.
+#[derive(Clone, Copy, PartialEq)]
+enum Present {
+    /// Replacing the file would only disturb steps that are reading the folder.
+    Equal,
+    OtherAttributes,
+    OtherContent,
+}
+
+fn compare(parent: &File, name: &OsStr, new: &File) -> io::Result<Present> {
+    let old = open_file(parent, name)?;
+    let (before, after) = (old.metadata()?, new.metadata()?);
+    let bytes = after.len();
+    if before.len() != bytes {
+        return Ok(Present::OtherContent);
     }
     for offset in (0..bytes).step_by(PIECE_BYTES) {
         let read = |file: &File| {
@@ -222,10 +247,11 @@ fn is_present(parent: &File, name: &OsStr, new: &File) -> io::Result<bool> {
             file.read_exact_at(&mut piece, offset).map(|()| piece)
         };
         if read(&old)? != read(new)? {
-            return Ok(false);
+            return Ok(Present::OtherContent);
         }
     }
-    Ok(true)
+    let is_equal = before.mode() == after.mode() && before.modified()? == after.modified()?;
+    Ok(if is_equal { Present::Equal } else { Present::OtherAttributes })
 }
 
 /// Creates a name with `create`, and replaces an existing file or link.

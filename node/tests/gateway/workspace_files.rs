@@ -277,6 +277,47 @@ async fn an_item_keeps_its_index_and_a_relative_workdir_is_temporary() {
 }
 
 #[tokio::test]
+async fn the_log_warns_of_missing_link_targets_and_of_items_that_overwrite_each_other() {
+    let mut fixture = Fixture::new().await;
+    fixture.worker("scripts", &["--allow", "run"]).await;
+    let definition = json!({"name": "f", "steps": [
+        {"id": "make", "foreach": {"items": [1, 2]}, "env": {"N": "${{ item }}"},
+         "run": "mkdir x; echo $N > x/f; ln -s $PWD/x result", "artifacts": {"all": "result/", "link": "result"}},
+        {"run": "cat result/f", "files": ["make.all"]},
+    ]});
+    let view = run(&fixture.client, &definition, "completed").await;
+    assert_eq!(stdout(&view, 1), "2");
+    let logs = orc(&fixture.client, &["logs", view["id"].as_str().unwrap()]).await;
+    assert!(
+        logs.contains("other content: result/f") && logs.contains("without their targets: result"),
+        "{logs}"
+    );
+}
+
+#[tokio::test]
+async fn unreadable_files_never_repeat_a_script() {
+    let (fixture, temp) = (Fixture::new().await, tempfile::tempdir().unwrap());
+    let mut command = Command::new("setpriv");
+    if std::os::unix::fs::MetadataExt::uid(&temp.path().metadata().unwrap()) == 0 {
+        // With these capabilities, root can read every file.
+        command.args(["--inh-caps=-all", "--bounding-set=-dac_override,-dac_read_search"]);
+    }
+    command.args([env!("CARGO_BIN_EXE_orc"), "worker", "--allow", "run", "--addr", &fixture.client.base]);
+    command.env("HOME", temp.path()).env("TMPDIR", temp.path()).env_remove("XDG_STATE_HOME");
+    let _worker = command.stdin(Stdio::null()).kill_on_drop(true).spawn().unwrap();
+    for (paths, status, line) in [
+        ("**/*.xml", "completed", "skips unreadable folders: db"),
+        ("db/**", "failed", "db: Permission denied"),
+        ("key", "failed", "key: Permission denied"),
+    ] {
+        let step = json!({"run": "mkdir db; touch a.xml key; chmod 0 db key", "retry": 3, "artifacts": {"a": paths}});
+        let view = run(&fixture.client, &json!({"name": "f", "steps": [step]}), status).await;
+        let shown = format!("{view}{}", logs(&fixture.client, &view).await);
+        assert!(view["steps"][0]["attempts"] == 1 && shown.contains(line), "{shown}");
+    }
+}
+
+#[tokio::test]
 async fn a_download_takes_the_artifact_of_the_last_round() {
     let mut fixture = Fixture::new().await;
     fixture.worker("scripts", &["--allow", "run"]).await;
