@@ -1,7 +1,7 @@
 //! Extends the messages in [`crate::session`] with optional fields: the setup, the trace, the secrets and
 //! the credential of a task, workspaces and variables.
 
-use std::{collections::BTreeMap, fmt, sync::Arc};
+use std::{collections::BTreeMap, fmt, sync::Arc, time::Duration};
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -51,6 +51,26 @@ impl WorkspaceOrder {
     /// Creates the order from its parts.
     pub fn new(id: impl Into<String>, create: bool) -> Self {
         Self { id: id.into(), create, cluster_id: String::new() }
+    }
+}
+
+/// How long an attempt may go on after a `cancel` or its deadline. The cluster waits for the sum of both times.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[non_exhaustive]
+pub struct Grace {
+    /// The milliseconds in which the work may stop by itself.
+    pub stop: u64,
+    /// The further milliseconds in which the worker must store artifacts and send its result.
+    pub report: u64,
+}
+
+impl Grace {
+    /// Creates the grace from its parts.
+    #[must_use]
+    pub fn new(stop: Duration, report: Duration) -> Self {
+        let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
+        Self { stop: millis(stop), report: millis(report) }
     }
 }
 
@@ -135,6 +155,9 @@ pub struct WithSetup<M> {
     /// The values that a worker should hide before it cuts a text. Absent if the task uses no secret.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub secrets: Option<TaskSecrets>,
+    /// Present for scripts, agents and steps with `cancelGrace`. It replaces the worker's own setting.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub grace: Option<Grace>,
     /// The credential of a task, unless access is open.
     // This must stay the last field.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -144,7 +167,7 @@ pub struct WithSetup<M> {
 impl<M> WithSetup<M> {
     /// Adds a setup to a message.
     pub fn new(message: M, setup: Option<Box<Setup>>) -> Self {
-        Self { message, setup, problem: None, trace: None, secrets: None, credential: None }
+        Self { message, setup, problem: None, trace: None, secrets: None, grace: None, credential: None }
     }
 }
 
@@ -166,15 +189,23 @@ impl WithSetup<NodeMessage> {
             problem: Option<Box<Problem>>,
             trace: Option<TraceContext>,
             secrets: Option<TaskSecrets>,
+            grace: Option<Grace>,
         }
         let mut read = Self::from(NodeMessage::from_line(line)?);
         if matches!(read.message, NodeMessage::Task(_)) {
             read.credential = TaskCredential::at_end_of(line);
             // Most tasks have none of these fields. The text search saves them a second pass of the parser.
-            if line.contains("\"setup\"") || line.contains("\"traceparent\"") || line.contains("\"secrets\"")
+            if ["\"setup\"", "\"traceparent\"", "\"secrets\"", "\"grace\""]
+                .into_iter()
+                .any(|name| line.contains(name))
             {
-                Field { setup: read.setup, trace: read.trace, secrets: read.secrets, .. } =
-                    serde_json::from_str(line)?;
+                Field {
+                    setup: read.setup,
+                    trace: read.trace,
+                    secrets: read.secrets,
+                    grace: read.grace,
+                    ..
+                } = serde_json::from_str(line)?;
             }
         } else if matches!(read.message, NodeMessage::Bye(_)) {
             read.problem = serde_json::from_str::<Field>(line)?.problem;
@@ -244,6 +275,7 @@ mod tests {
         for end in [
             "}",
             r#","secrets":{"KEY":"value"}}"#,
+            r#","grace":{"stop":8000,"report":2000}}"#,
             r#","setup":{},"credential":"orck_1"}"#,
             r#","trace":{"traceparent":"00-0af7651916cd43dd8448eb211c80319c-00ad6b7169203331-01"}}"#,
             r#","setup":{"workspace":{"id":"w","create":true,"clusterId":"c"},"files":[]}}"#,

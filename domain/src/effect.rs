@@ -38,10 +38,10 @@ pub fn outstanding(state: &State) -> Box<dyn Iterator<Item = Effect> + '_> {
     let attempts = state.tasks.iter().filter_map(|(id, task)| {
         let assignment = task.assignment.as_ref()?;
         let (component, task_id, token) = (assignment.component.clone(), *id, assignment.token);
-        Some(match &task.cancel {
+        Some(match task.stop_request() {
             None => Effect::DeliverTask { component, task: task_id, token },
-            Some(cancel) => {
-                Effect::CancelAttempt { component, task: task_id, token, reason: cancel.reason.clone() }
+            Some((reason, _)) => {
+                Effect::CancelAttempt { component, task: task_id, token, reason: reason.clone() }
             }
         })
     });

@@ -299,7 +299,7 @@ pub enum Event {
     Health(HealthEvent),
     /// A newer version of the rules applies from here on.
     RulesRaised(Rules),
-    /// The last attempt of a step failed, but still produced an output.
+    /// An attempt of a step did not complete, but still produced an output.
     FailedAttemptOutput {
         run: RunId,
         step: StepIx,
@@ -340,6 +340,11 @@ pub enum Event {
     Scheduling(SchedulingEvent),
     Artifact(crate::model::artifact::ArtifactEvent),
     Access(Box<crate::AccessEvent>),
+    /// The attempt of a step has exceeded a time limit, and its worker is asked to stop it.
+    AttemptStopping {
+        task: TaskId,
+        overdue: Box<crate::Overdue>,
+    },
 }
 
 /// The properties of an event that its readers need.
@@ -413,6 +418,7 @@ impl Event {
             | Event::TaskAssigned { task, .. }
             | Event::AttemptFailed { task, .. }
             | Event::TaskCancelRequested { task, .. }
+            | Event::AttemptStopping { task, .. }
             | Event::TaskDeadLettered { task, .. }
             | Event::DeadTaskRequeued { task, .. }
             | Event::TaskPriorityChanged { task, .. }

@@ -89,7 +89,9 @@ pub use crate::model::snapshot::{
     NewSnapshot, RestoreSnapshot, SavedKey, SavedPlace, Snapshot, SnapshotEvent, SnapshotId, SnapshotMaker,
 };
 pub use crate::model::step::{Decision, EvalPoint, Skip, Step, StepCache, StepOutcome, StepStatus, Work};
-pub use crate::model::task::{Assignment, Attempt, CancelRequest, DeadTask, Task, TaskStatus, WakeUp};
+pub use crate::model::task::{
+    Assignment, Attempt, CancelRequest, DeadTask, Overdue, Task, TaskStatus, WakeUp,
+};
 pub use crate::model::workflow::{
     Origin, RunLabels, StartedBy, TITLE_LABEL, Workflow, WorkflowEvent, WorkflowRef, WorkflowVersion,
 };

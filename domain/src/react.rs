@@ -189,8 +189,10 @@ pub(crate) fn effects_of(state: &State, event: &Event) -> Option<Effect> {
             Some(Effect::DeliverTask { component: component.clone(), task: *task, token: *token })
         }
         Event::TaskCancelRequested { task, reason, .. } => cancel_attempt(state, task, reason),
+        Event::AttemptStopping { task, overdue } => cancel_attempt(state, task, &overdue.failure.message),
         Event::AttemptFailed { task, failure, .. }
-            if crate::decide::TIMEOUT_CODES.contains(&&*failure.code) =>
+            if crate::decide::TIMEOUT_CODES.contains(&&*failure.code)
+                && state.tasks.get(task).is_some_and(|task| task.overdue.is_none()) =>
         {
             cancel_attempt(state, task, &failure.message)
         }

@@ -81,7 +81,8 @@ impl SessionRegistry {
     /// Expires attempts whose heartbeat is overdue. The attempts of a lost session are not checked. Their
     /// heartbeat timeout restarts when the component reconnects.
     fn expire_heartbeats(self: &Arc<Self>, session: &Session, awake_for: Duration) {
-        let limit = |task: &TaskId| self.state.task(task)?.heartbeat_timeout;
+        let limit =
+            |task: &TaskId| self.state.task(task).filter(|task| task.overdue.is_none())?.heartbeat_timeout;
         for HeldAttempt { task, token } in session.silent_attempts(awake_for, limit) {
             tracing::warn!(%task, token = token.0, component = %session.component, "an attempt stopped responding");
             let proposer = self.proposer.clone();

@@ -184,7 +184,7 @@ impl SessionRegistry {
     fn deliver(self: &Arc<Self>, component: &ComponentId, id: TaskId, token: Token) {
         let Some(session) = self.session_of(component) else { return };
         let Some(task) = self.state.task(&id) else { return };
-        if task.is_current(token) && task.cancel.is_none() && session.record_delivery(id, token) {
+        if task.is_current(token) && !task.is_stopping() && session.record_delivery(id, token) {
             tracing::debug!(task = %id, token = token.0, %component, "delivered");
             self.send_order(&session, Order::Task(Delivery { task, token }));
         }

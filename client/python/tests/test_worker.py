@@ -221,6 +221,33 @@ def test_a_task_does_not_time_out_behind_the_grace_time_of_another(orc, download
     assert good.status == "completed"
 
 
+def test_a_stopped_handler_has_the_grace_of_its_step_and_keeps_its_output(orc, name):
+    started, seen = threading.Event(), []
+
+    @task(name)
+    async def create(_):
+        try:
+            started.set()
+            await asyncio.sleep(PATIENCE)
+        except asyncio.CancelledError:
+            await asyncio.sleep(0.1)
+        return {"vm": 17}
+
+    @task(f"{name}-delete")
+    def delete(config):
+        seen.append(config)
+
+    steps = [{"id": "create", "action": name, "cancelGrace": "1m"}]
+    cleanup = [{"action": f"{name}-delete", "with": {"vm": "${{ steps.create.outputs.vm }}"}}]
+    orc.workflows.apply({"name": name, "steps": steps, "finally": cleanup})
+    with Worker([create, delete], cancel_grace=0):
+        run = orc.run(name)
+        assert started.wait(PATIENCE)
+        run.cancel()
+        assert run.wait(PATIENCE).status == "cancelled"
+    assert seen == [{"vm": 17}]
+
+
 def test_a_handler_calls_the_cluster_as_its_attempt(secured, name):
     @task(name)
     def who(_, ctx):

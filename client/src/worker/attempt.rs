@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt;
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{sleep_until, timeout};
 
 use super::handler::{StopHandle, StopReason, TaskCtx, TaskError, TaskHandler};
 use crate::wire::session::{Complete, ComponentMessage, Fail};
@@ -25,12 +25,12 @@ pub(super) async fn run(
     payload: Raw,
     grace: Duration,
 ) -> ComponentMessage {
-    let (task_id, token, deadline) = (ctx.task_id().to_owned(), ctx.token(), ctx.deadline());
+    let (task_id, token) = (ctx.task_id().to_owned(), ctx.token());
     let attempt = ctx.clone();
     let result = match handler {
         Some(handler) => {
             let work = async move { handler.run(ctx, payload).await };
-            supervise(work, &stop, deadline, grace).await
+            supervise(work, &stop, &attempt, attempt.dropped_after().unwrap_or(grace)).await
         }
         None => {
             let message = format!("this worker has no handler for {}", ctx.action());
@@ -63,12 +63,12 @@ pub(super) fn failure(task_id: String, token: u64, error: TaskError) -> Fail {
 async fn supervise(
     work: impl Future<Output = Result<Raw, TaskError>>,
     stop: &StopHandle,
-    deadline: Option<Instant>,
+    ctx: &TaskCtx,
     grace: Duration,
 ) -> Result<Raw, TaskError> {
     let mut work = pin!(AssertUnwindSafe(work).catch_unwind());
     let at_deadline = async {
-        match deadline {
+        match ctx.deadline() {
             Some(deadline) => sleep_until(deadline).await,
             None => std::future::pending().await,
         }
@@ -81,7 +81,12 @@ async fn supervise(
     }
     let late = timeout(grace, work).await;
     match (stop.stopped().await, late) {
-        (StopReason::Cancelled(reason), _) => Err(TaskError::cancelled(reason)),
+        (StopReason::Cancelled(reason), late) => {
+            if let Ok(Ok(Ok(output))) = late {
+                ctx.leave_result(output);
+            }
+            Err(TaskError::cancelled(reason))
+        }
         (StopReason::Deadline, Ok(Ok(Ok(output)))) => Ok(output),
         (StopReason::Deadline, _) => {
             Err(TaskError::new(codes::TASK_TIMEOUT, "the attempt did not end before its deadline"))
@@ -102,7 +107,7 @@ mod tests {
 
     use super::super::handler::{FnHandler, TaskCtx};
     use super::*;
-    use crate::wire::session::TaskOrder;
+    use crate::wire::{session::TaskOrder, setup::Grace};
     use crate::worker::{logs::Logs, time::ClusterTime};
 
     const GRACE: Duration = Duration::from_secs(5);
@@ -156,6 +161,26 @@ mod tests {
         };
         assert_eq!(outcome("2", Some(1), late).await, "2");
         assert_eq!(outcome("99", None, late).await, "CANCELLED Some(false)");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_stopped_handler_has_the_grace_of_its_step_and_keeps_its_output() {
+        for (grace, kept) in [(None, None), (Some(Grace::new(GRACE * 2, GRACE)), Some("7"))] {
+            let order = order("7", None);
+            let payload = order.payload.clone();
+            let (ctx, stop) = TaskCtx::detached(order);
+            stop.cancel("enough");
+            let slow = FnHandler::new(|_: TaskCtx, number: u64| async move {
+                tokio::time::sleep(GRACE * 2).await;
+                Ok::<_, TaskError>(number)
+            });
+            match run(Some(Arc::new(slow)), ctx.with_grace(grace), stop, payload, GRACE).await {
+                ComponentMessage::Fail(fail) => {
+                    assert_eq!(fail.output.as_ref().map(|output| output.get()), kept)
+                }
+                other => panic!("no failure: {other:?}"),
+            }
+        }
     }
 
     #[tokio::test]

@@ -19,12 +19,15 @@ use super::logs::Logs;
 use super::time::ClusterTime;
 use crate::Client;
 use crate::wire::session::{AttemptRef, Logged, TaskOrder};
-use crate::wire::setup::{Setup, TaskCredential, TaskSecrets};
+use crate::wire::setup::{Grace, Setup, TaskCredential, TaskSecrets};
 use crate::wire::trace::TraceContext;
 use crate::wire::{ErrorBody, LogStream, Raw, codes};
 
 /// The maximum length of an error message in bytes. Longer messages are truncated.
 const MESSAGE_MAX: usize = 64 * 1024;
+
+/// The value of [`TaskCtx::grace`] if the node sends none.
+const GRACE: Duration = Duration::from_secs(2);
 
 /// Executes the tasks of one action. [`super::Worker::task_fn`] creates a handler from a function.
 pub trait TaskHandler: Send + Sync + 'static {
@@ -143,6 +146,7 @@ pub struct TaskCtx {
     credential: Option<TaskCredential>,
     secrets: Option<Arc<TaskSecrets>>,
     trace: Option<TraceContext>,
+    grace: Option<Grace>,
     report: Arc<Mutex<Report>>,
 }
 
@@ -184,6 +188,7 @@ impl TaskCtx {
                 credential: None,
                 secrets: None,
                 trace: None,
+                grace: None,
                 report,
             },
             StopHandle(Arc::new(sender)),
@@ -205,6 +210,24 @@ impl TaskCtx {
     #[must_use]
     pub fn with_trace(self, trace: Option<TraceContext>) -> Self {
         Self { trace, ..self }
+    }
+
+    /// Sets the attempt's grace. A test can use this method on a [`TaskCtx::detached`] context.
+    #[must_use]
+    pub fn with_grace(self, grace: Option<Grace>) -> Self {
+        Self { grace, ..self }
+    }
+
+    /// How long a program that the handler has started may take to stop after [`TaskCtx::cancelled`]. This is
+    /// the step's `cancelGrace`, if it has one. The handler then has some more time to save its results.
+    #[must_use]
+    pub fn grace(&self) -> Duration {
+        self.grace.map_or(GRACE, |grace| Duration::from_millis(grace.stop))
+    }
+
+    /// When a stopped handler is dropped, if the node has set a grace. The rest of the time is for the result.
+    pub(super) fn dropped_after(&self) -> Option<Duration> {
+        self.grace.map(|grace| self.grace() + Duration::from_millis(grace.report) * 3 / 4)
     }
 
     /// The parent for the handler's own spans. `None` if the task is not part of a trace.
@@ -274,6 +297,13 @@ impl TaskCtx {
     /// up. The output is ignored if it cannot be serialized as JSON or is larger than 256 KiB.
     pub fn leave<T: Serialize + ?Sized>(&self, output: &T) {
         self.report.lock().left = encode(output).ok();
+    }
+
+    /// Keeps the result of a cancelled handler as the attempt's output, unless the handler has left another.
+    pub(super) fn leave_result(&self, output: Raw) {
+        if output.get() != "null" {
+            self.report.lock().left.get_or_insert(output);
+        }
     }
 
     /// The output that was set with [`TaskCtx::leave`].
@@ -402,7 +432,7 @@ impl TaskCtx {
     }
 
     /// Waits until the attempt is cancelled or exceeds its deadline. The handler must then finish within the
-    /// grace period set by `Worker::cancel_grace`. Otherwise, the handler's future is dropped.
+    /// grace period set by the step or by `Worker::cancel_grace`. Otherwise, its future is dropped.
     pub async fn cancelled(&self) {
         stopped(self.stop.clone()).await;
     }

@@ -25,8 +25,7 @@ use crate::wire::session::{
     AttemptRef, Bye, ByeReason, CancelOrder, ComponentMessage, Drain, Heartbeat, NOT_LEADER, NodeMessage,
     Reply, TaskOrder, encode_frame,
 };
-use crate::wire::setup::{Setup, TaskCredential, TaskSecrets, WithSetup, WithVars};
-use crate::wire::trace::TraceContext;
+use crate::wire::setup::{WithSetup, WithVars};
 use crate::{backoff, leader};
 
 /// How long a drained worker waits for the node's `bye` message.
@@ -363,9 +362,13 @@ impl Runtime {
 
     /// Handles a message from the node. Returns `Some` if the message ends the session.
     fn handle_message(&mut self, received: WithSetup<NodeMessage>) -> Option<SessionEnd> {
-        match received.message {
+        let WithSetup { message, setup, credential, trace, secrets, grace, .. } = received;
+        match message {
             NodeMessage::Task(order) => {
-                self.start(order, received.setup, received.credential, received.trace, received.secrets)
+                let client = self.worker.client.clone();
+                self.start(order, |ctx| {
+                    ctx.in_cluster(client, setup, credential, secrets).with_trace(trace).with_grace(grace)
+                });
             }
             NodeMessage::Cancel(order) => self.cancel(order),
             NodeMessage::Message(order) => {
@@ -404,14 +407,8 @@ impl Runtime {
         None
     }
 
-    fn start(
-        &mut self,
-        order: TaskOrder,
-        setup: Option<Box<Setup>>,
-        credential: Option<TaskCredential>,
-        trace: Option<TraceContext>,
-        secrets: Option<TaskSecrets>,
-    ) {
+    /// Starts an attempt. `extend` adds the optional fields of the message to its context.
+    fn start(&mut self, order: TaskOrder, extend: impl FnOnce(TaskCtx) -> TaskCtx) {
         let (task_id, token) = (order.task_id.clone(), order.token);
         if !self.held.is_newer(&task_id, token) {
             return;
@@ -421,7 +418,7 @@ impl Runtime {
         let (payload, grace) = (order.payload.clone(), self.worker.cancel_grace);
         let (ctx, stop) =
             TaskCtx::attached(order, self.time, self.logs.clone(), Some(self.heartbeats.0.clone()));
-        let ctx = ctx.in_cluster(self.worker.client.clone(), setup, credential, secrets).with_trace(trace);
+        let ctx = extend(ctx);
         let (ended, name, handle) = (self.ended.0.clone(), task_id.clone(), stop.clone());
         let turns = self.turns.clone();
         let work = tokio::spawn(async move {

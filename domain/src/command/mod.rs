@@ -335,7 +335,7 @@ pub enum Command {
         retryable: bool,
         /// The delay that the worker requests before the next attempt.
         retry_after: Option<Duration>,
-        /// If this attempt is the last one, its output becomes the output of the step.
+        /// Becomes the output of the step, unless a later attempt has one.
         output: Json,
     },
     /// Like [`Command::ApplyWorkflow`], but also stores the labels for the workflow's runs.

@@ -1,6 +1,6 @@
 //! Decisions about tasks and their attempts: create, complete, fail, lose, retry, time out, cancel.
 
-use alloc::{format, vec, vec::Vec};
+use alloc::{boxed::Box, format, vec, vec::Vec};
 use core::time::Duration;
 
 use crate::{
@@ -15,10 +15,10 @@ use crate::{
         child::mix,
         component::HeldAttempt,
         definition::Retry,
-        ids::{ComponentId, Json, TaskId, Text, Token},
+        ids::{ComponentId, Json, TaskId, Text, Timestamp, Token},
         run::Failure,
         step::{StepCache, StepOutcome},
-        task::{Task, TaskStatus},
+        task::{Overdue, Task, TaskStatus},
         workspace::WORKSPACE_LOST,
     },
     rules::Rules,
@@ -69,7 +69,7 @@ pub(super) fn create(state: &State, tasks: &[NewTask]) -> Decided {
         if !task.waits_for.is_empty() || task.run_at.is_some_and(|at| at > state.meta.now) {
             task.status = TaskStatus::Blocked;
         }
-        events.push(Event::TaskCreated(alloc::boxed::Box::new(task)));
+        events.push(Event::TaskCreated(Box::new(task)));
         if let Some(dead) = new.requeued_from {
             let taken = earlier.iter().any(|task| task.requeued_from == Some(dead));
             if taken || !state.dead.contains(&dead) {
@@ -143,8 +143,19 @@ pub(super) fn wind_down(state: &State, id: TaskId, reason: &Text) -> Vec<Event> 
     if task.cancel.is_some() {
         return Vec::new();
     }
-    let deadline = state.meta.now + state.config().cancel_grace;
+    let deadline = grace_end(state, task);
     vec![Event::TaskCancelRequested { task: id, reason: reason.clone(), deadline }]
+}
+
+/// When the cluster stops waiting for an attempt that must stop. A second reason to stop adds no time.
+fn grace_end(state: &State, task: &Task) -> Timestamp {
+    if let Some((_, deadline)) = task.stop_request() {
+        return deadline;
+    }
+    let of_step = task.id.step().and_then(|(run, place)| {
+        step::steps_of(state, state.runs.get(&run)?)[usize::from(place)].options.cancel_grace
+    });
+    state.meta.now + of_step.unwrap_or_default() + state.config().cancel_grace
 }
 
 fn current(state: &State, id: TaskId, token: Token) -> Result<&Task, Rejection> {
@@ -154,6 +165,9 @@ fn current(state: &State, id: TaskId, token: Token) -> Result<&Task, Rejection> 
 
 pub(super) fn complete(state: &State, id: TaskId, token: Token, output: &Json) -> Decided {
     let task = current(state, id, token)?;
+    if let Some(overdue) = &task.overdue {
+        return Ok(with_output(state, id, Some(output), timed_out(state, task, &overdue.failure)));
+    }
     // Accept a step's result even after a cancellation. The finished work may need to be undone, and
     // compensations are executed only for completed steps.
     let counts = id.step().is_some() && state.rules() >= Rules::V1;
@@ -192,15 +206,25 @@ pub(super) fn fail(state: &State, id: TaskId, token: Token, failed: &Failed<'_>)
     let retries = failed.retryable && !is_loss && may_retry(state, task, &failed.failure.code);
     let pause = failed.retry_after.unwrap_or_else(|| pause(task));
     let mut events = Vec::from_iter(workspace::lose(state, task).filter(|_| is_loss));
-    events.extend(attempt_failed(state, task, failed.failure, retries.then_some(pause)));
+    events.extend(match task.overdue.as_ref().filter(|_| !is_loss) {
+        Some(overdue) => timed_out(state, task, &overdue.failure),
+        None => attempt_failed(state, task, failed.failure, retries.then_some(pause)),
+    });
+    Ok(with_output(state, id, failed.output, events))
+}
+
+/// Adds the output of an unsuccessful attempt to the events of its end. The output of an attempt that is
+/// retried is kept too, because the step may be cancelled before another attempt reports one.
+fn with_output(state: &State, id: TaskId, output: Option<&Json>, mut events: Vec<Event>) -> Vec<Event> {
     let end = events.iter().position(|event| matches!(event, Event::StepEnded { .. }));
-    if let (Some(end), Some(output), Some((run, step))) = (end, failed.output, id.step())
+    let end = end.or((state.rules() >= Rules::V5).then_some(events.len()));
+    if let (Some(end), Some(output), Some((run, step))) = (end, output, id.step())
         && state.rules() >= Rules::V1
         && state.runs.get(&run).is_some_and(|run| output.as_str().len() <= step::output_room(run))
     {
         events.insert(end, Event::FailedAttemptOutput { run, step, output: output.clone() });
     }
-    Ok(events)
+    events
 }
 
 /// Whether an attempt that failed with this code is retried.
@@ -247,9 +271,30 @@ pub(super) fn expire_heartbeat(state: &State, id: TaskId, token: Token) -> Decid
     let stale = Rejection::StaleAttempt { task: id, token };
     let limit = task.heartbeat_timeout.ok_or(stale)?.as_millis();
     let message = format!("the attempt gave no sign of life for {limit} ms");
-    let retries = may_retry(state, task, HEARTBEAT_TIMEOUT);
-    let failure = Failure::new(HEARTBEAT_TIMEOUT, message);
-    Ok(attempt_failed(state, task, &failure, retries.then(|| pause(task))))
+    Ok(time_out(state, task, Failure::new(HEARTBEAT_TIMEOUT, message)))
+}
+
+/// Handles an attempt that has exceeded a time limit. The attempt of a step first gets its grace period.
+fn time_out(state: &State, task: &Task, failure: Failure) -> Vec<Event> {
+    if state.rules() < Rules::V5 || task.id.step().is_none() {
+        return timed_out(state, task, &failure);
+    }
+    if task.overdue.is_some() {
+        return Vec::new();
+    }
+    let overdue = Box::new(Overdue { failure, deadline: grace_end(state, task) });
+    vec![Event::AttemptStopping { task: task.id, overdue }]
+}
+
+/// Ends an attempt with one of the [`TIMEOUT_CODES`].
+fn timed_out(state: &State, task: &Task, failure: &Failure) -> Vec<Event> {
+    let is_out_of_time =
+        task.overdue.is_some() && task.total_deadline().is_some_and(|at| at <= state.meta.now);
+    match &*failure.code {
+        code if code == TOTAL_TIMEOUT || is_out_of_time => attempt_failed(state, task, failure, None),
+        DRAIN_TIMEOUT => attempt_lost(state, task, failure),
+        code => attempt_failed(state, task, failure, may_retry(state, task, code).then(|| pause(task))),
+    }
 }
 
 fn attempt_lost(state: &State, task: &Task, why: &Failure) -> Vec<Event> {
@@ -267,19 +312,26 @@ pub(super) fn lose(state: &State, component: &ComponentId, held: &[HeldAttempt])
     let lost =
         attempts.filter(|task| !held.iter().any(|kept| kept.task == task.id && task.is_current(kept.token)));
     let gone = Failure::new("COMPONENT_LOST", "the component that ran it went away");
-    lost.flat_map(|task| attempt_lost(state, task, &gone)).collect()
+    let end = |task: &Task| match &task.overdue {
+        Some(overdue) => timed_out(state, task, &overdue.failure),
+        None => attempt_lost(state, task, &gone),
+    };
+    lost.flat_map(end).collect()
 }
 
 /// Ends the attempts of a component whose drain deadline has expired.
 pub(super) fn drain_timed_out(state: &State, component: &ComponentId) -> Vec<Event> {
     let late = Failure::new(DRAIN_TIMEOUT, "the component was drained and its time was up");
     let attempts = state.indexes.running_on(component).into_iter().filter_map(|id| state.tasks.get(&id));
-    attempts.flat_map(|task| attempt_lost(state, task, &late)).collect()
+    attempts.flat_map(|task| time_out(state, task, late.clone())).collect()
 }
 
 /// Handles an expired deadline of a task.
 pub(super) fn due(state: &State, id: TaskId) -> Vec<Event> {
     let task = state.tasks.get(&id).expect("a task in the index is live");
+    if let Some(overdue) = &task.overdue {
+        return timed_out(state, task, &overdue.failure);
+    }
     if task.total_deadline().is_some_and(|at| at <= state.meta.now) {
         return total_timeout(state, task);
     }
@@ -296,9 +348,7 @@ pub(super) fn due(state: &State, id: TaskId) -> Vec<Event> {
             }
             Some(_) | None => {
                 let message = format!("the attempt took longer than {} ms", task.timeout.as_millis());
-                let retries = may_retry(state, task, TASK_TIMEOUT);
-                let failure = Failure::new(TASK_TIMEOUT, message);
-                attempt_failed(state, task, &failure, retries.then(|| pause(task)))
+                time_out(state, task, Failure::new(TASK_TIMEOUT, message))
             }
         },
         TaskStatus::Completed | TaskStatus::Failed | TaskStatus::Cancelled | TaskStatus::TimedOut => {
@@ -312,7 +362,7 @@ fn total_timeout(state: &State, task: &Task) -> Vec<Event> {
     let total = task.total_timeout.unwrap_or_default().as_millis();
     let failure = Failure::new(TOTAL_TIMEOUT, format!("it did not end within {total} ms of its creation"));
     match task.assignment {
-        Some(_) => attempt_failed(state, task, &failure, None),
+        Some(_) => time_out(state, task, failure),
         None => gave_up(state, task, StepOutcome::TimedOut(failure)),
     }
 }

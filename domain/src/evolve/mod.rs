@@ -78,6 +78,9 @@ pub(crate) fn evolve(state: &mut State, event: &Event) {
         Event::TaskCancelRequested { task, reason, deadline } => {
             task::cancel_requested(state, task, reason, *deadline)
         }
+        Event::AttemptStopping { task, overdue } => {
+            state.change_task(task, |task| task.overdue = Some(overdue.clone()));
+        }
         Event::TaskEnded { task, outcome } => task::ended(state, task, outcome),
         Event::ComponentRegistered(_)
         | Event::ComponentConnected { .. }

@@ -61,6 +61,7 @@ pub(super) fn attempt_failed(
     state.change_task(id, |task| {
         task.history = task.history_at(now, Some(failure.clone()), lost);
         task.assignment = None;
+        task.overdue = None;
         task.error = Some(failure.clone());
         if lost {
             task.lost += 1;

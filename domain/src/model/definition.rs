@@ -193,6 +193,7 @@ layout! {
     v3: workspace scheduling has_setup join manual since_run;
     v4: self_approval;
     4 since V5: runs_after_failure;
+    5 since V5: cancel_grace;
 }
 
 /// The settings of a step that have a default. New fields go here.
@@ -214,6 +215,8 @@ pub struct StepOptions {
     pub self_approval: Option<bool>,
     /// `None` without an `if`, and before version 5 of the rules. Read it through [`StepDef::runs_after_failure`].
     pub runs_after_failure: Option<bool>,
+    /// How long the work of a task may take to stop after a cancel or a timeout.
+    pub cancel_grace: Option<Duration>,
 }
 
 /// The `cache` setting, which determines when the output of an earlier run is reused.

@@ -68,6 +68,7 @@ pub struct Task {
     /// The most recent attempts that have ended, oldest first. Holds at most [`Task::HISTORY_MAX`] entries.
     pub history: Vec<Attempt>,
     pub placement: Option<Box<Placement>>,
+    pub overdue: Option<Box<Overdue>>,
 }
 
 layout! {
@@ -76,6 +77,7 @@ layout! {
         held attempts failures lost created_at ready_at queued_at started_at ended_at assignment retry_at
         cancel output error run_at total_timeout heartbeat_timeout [requeued_from] history;
     v3: placement;
+    4 since V5: overdue;
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -108,6 +110,16 @@ pub struct Assignment {
     pub token: Token,
     pub assigned_at: Timestamp,
     /// When the attempt times out.
+    pub deadline: Timestamp,
+}
+
+/// The running attempt of a step has exceeded a time limit. It stays assigned until it has stopped, so that
+/// no retry, cleanup or other holder of its group overlaps with it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Overdue {
+    /// Replaces the result that the worker reports.
+    pub failure: Failure,
+    /// End of the grace period.
     pub deadline: Timestamp,
 }
 
@@ -207,6 +219,7 @@ impl Task {
             requeued_from: None,
             history: Vec::new(),
             placement: None,
+            overdue: None,
         }
     }
 
@@ -257,6 +270,9 @@ impl Task {
 
     /// Returns the time at which the task's next deadline or delay expires.
     pub fn due_at(&self) -> Option<Timestamp> {
+        if let Some(overdue) = &self.overdue {
+            return Some(overdue.deadline);
+        }
         let next = self.next_at();
         next.into_iter().chain(self.total_deadline()).min()
     }
@@ -301,6 +317,17 @@ impl Task {
         });
         let first = (self.history.len() + usize::from(ended.is_some())).saturating_sub(Self::HISTORY_MAX);
         self.history.iter().skip(first).cloned().chain(ended).collect()
+    }
+
+    /// Whether the running attempt was asked to stop.
+    pub fn is_stopping(&self) -> bool {
+        self.stop_request().is_some()
+    }
+
+    /// Why the running attempt must stop, and when its grace period ends.
+    pub(crate) fn stop_request(&self) -> Option<(&Text, Timestamp)> {
+        let cancel = self.cancel.as_ref().map(|cancel| (&cancel.reason, cancel.deadline));
+        cancel.or(self.overdue.as_ref().map(|overdue| (&overdue.failure.message, overdue.deadline)))
     }
 
     /// Whether the token belongs to the running attempt.

@@ -16,6 +16,7 @@ mod deletions;
 mod failures;
 mod following;
 mod gates;
+mod grace;
 mod groups;
 mod handlers;
 mod histories;

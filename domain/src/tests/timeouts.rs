@@ -152,6 +152,7 @@ fn a_step_passes_its_heartbeat_timeout_to_its_task() {
     cluster.start_run(1, vec![watched]);
     let token = cluster.token(step_task(1, 0));
     cluster.ok(Command::ExpireHeartbeat { task: step_task(1, 0), token });
+    cluster.fail(step_task(1, 0), "CANCELLED");
     assert_eq!(cluster.run(1).error.as_ref().map(|error| &*error.code), Some("HEARTBEAT_TIMEOUT"));
 }
 

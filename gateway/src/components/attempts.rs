@@ -97,7 +97,7 @@ pub async fn heartbeat(gateway: Arc<Gateway>, call: Call) -> Answered {
 
 fn pulse(task: &Task) -> AttemptPulse {
     let deadline = task.assignment.as_ref().map(|assignment| render::time(assignment.deadline));
-    AttemptPulse { cancel_requested: task.cancel.is_some(), deadline }
+    AttemptPulse { cancel_requested: task.is_stopping(), deadline }
 }
 
 /// Checks that expressions will be able to parse a result or a reply. Raw JSON may contain values that the

@@ -7,7 +7,7 @@ use orc_actors::Delivery;
 use orc_api::{
     Raw, codes,
     session::{CancelOrder, DurableOrder, MessageOrder, TaskOrder},
-    setup::{Setup, TaskSecrets, WithSetup, WorkspaceOrder},
+    setup::{Grace, Setup, TaskSecrets, WithSetup, WorkspaceOrder},
 };
 use orc_domain::{
     Command, Failure, Json, QueuedMessage, Repeat, Role, Run, Step, StepDef, StepKind, StepStatus, TaskId,
@@ -89,7 +89,22 @@ impl Gateway {
         let mut order = WithSetup::new(order, (setup != Setup::default()).then(|| Box::new(setup)));
         order.trace = place.as_ref().and_then(|(_, run, _)| self.trace_of_attempt(run, &order.message));
         order.secrets = secrets;
+        order.grace = self.grace(step, &delivery.task.action);
         Some(order)
+    }
+
+    /// Divides the time that the cluster waits for a stopped attempt. Handlers in a library keep the grace of
+    /// their worker, unless the step sets one.
+    fn grace(&self, step: Option<&StepDef>, action: &str) -> Option<Grace> {
+        let of_cluster = || self.cluster.config().cancel_grace;
+        match step.and_then(|step| step.options.cancel_grace) {
+            Some(of_step) => Some(Grace::new(of_step, of_cluster())),
+            None if matches!(action, "run" | "agent") => {
+                let fifth = of_cluster() / 5;
+                Some(Grace::new(fifth * 4, fifth))
+            }
+            None => None,
+        }
     }
 
     /// Names the runs whose files a worker with one folder per run should reuse. A retry that reuses no result

@@ -428,6 +428,7 @@ async fn to_message(gateway: &Gateway, order: Order) -> Option<Outgoing> {
             let mut task = WithSetup::new(NodeMessage::Task(order.message), order.setup);
             task.trace = order.trace;
             task.secrets = order.secrets;
+            task.grace = order.grace;
             task.credential = gateway.task_credential(delivery.task.id, delivery.token);
             return Some(task);
         }

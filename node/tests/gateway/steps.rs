@@ -325,10 +325,19 @@ async fn runs_and_steps_time_out() {
     check(&view, "timed_out", &[]);
     assert!(view["durationMs"].as_u64().expect("a time") >= 200, "{view}");
     let worker = PollingWorker::new(&node, "dawdler", &["dawdle"]).await;
-    let steps = json!([{"id": "work", "action": "dawdle", "timeout": "150ms", "retry": {"limit": 1}}]);
+    let steps = json!([{"id": "work", "action": "dawdle", "timeout": "2s", "cancelGrace": "1m", "retry": 1}]);
     let run = start_run(&node, &workflow("hasty", steps)).await;
-    worker.take().await;
-    check(&ended(&node, &run).await, "failed", &[("work", "timed_out")]);
+    let task = worker.take().await;
+    assert_eq!(task["grace"]["stop"], 60_000, "{task}");
+    until(|| async {
+        let polled = node.post("/components/dawdler/poll", r#"{"max":1,"wait":20000}"#).await.ok(200);
+        polled["cancels"][0].is_object().then_some(())
+    })
+    .await;
+    worker.finish(&task, json!({"vm": 17})).await;
+    let view = ended(&node, &run).await;
+    check(&view, "failed", &[("work", "timed_out")]);
+    assert_eq!(step(&view, "work")["output"], json!({"vm": 17}));
     let steps = json!([{"id": "wait", "wait": {"signal": "never"}, "timeout": "100ms"}]);
     let view = run_to_end(&node, &workflow("hasty", steps)).await;
     check(&view, "failed", &[("wait", "timed_out")]);

@@ -76,6 +76,7 @@ pub fn kind(event: &Event) -> &str {
         Event::TaskAssigned { .. } => "task.assigned",
         Event::AttemptFailed { .. } => "task.attemptFailed",
         Event::TaskCancelRequested { .. } => "task.cancelling",
+        Event::AttemptStopping { .. } => "task.timingOut",
         Event::TaskEnded { outcome, .. } => task_ended(outcome),
         Event::ComponentRegistered(_) => "component.registered",
         Event::ComponentConnected { .. } => "component.connected",
@@ -162,6 +163,8 @@ fn describe(event: &Event, names: &dyn Names) -> EventContent {
             let description = of_task(*task, names);
             description.and(|data| attempt_failed(data, token.0, failure, *lost, *retry_at))
         }
+        Event::AttemptStopping { task, overdue } => of_task(*task, names)
+            .and(|data| data.error(Some(&overdue.failure)).text("deadline", time(overdue.deadline))),
         Event::TaskCancelRequested { task, reason, deadline } => {
             of_task(*task, names).and(|data| data.text("reason", reason).text("deadline", time(*deadline)))
         }

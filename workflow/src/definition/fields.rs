@@ -1,5 +1,7 @@
 //! Determines the form of a step (task, script, delay, …), checks its fields and reads the plain ones.
 
+use std::time::Duration;
+
 use orc_domain::StepOptions;
 
 use super::{
@@ -113,8 +115,18 @@ impl Form {
 }
 
 const COMMON: [&str; 7] = ["id", "name", "type", "description", "needs", "if", "foreach"];
-const WORKER_FIELDS: [&str; 8] =
-    ["timeout", "queueTimeout", "heartbeatTimeout", "totalTimeout", "retry", "labels", "priority", "cache"];
+const WORKER_FIELDS: [&str; 9] = [
+    "timeout",
+    "queueTimeout",
+    "heartbeatTimeout",
+    "totalTimeout",
+    "cancelGrace",
+    "retry",
+    "labels",
+    "priority",
+    "cache",
+];
+const CANCEL_GRACE_MAX: Duration = Duration::from_secs(3_600);
 pub(super) const OUTPUT_FIELDS: [&str; 3] = ["continueOnError", "outputs", "compensate"];
 /// The allowed values of `type`. If a form has several entries, the first entry is its canonical name and the
 /// rest are aliases.
@@ -212,7 +224,8 @@ pub(super) fn read_plain(reader: &mut Reader<'_>, node: &Node, around: &Defaults
         reader.report.at(node.get("manual").unwrap_or(node), code::CONFLICT, message);
         reader.report.hint("move the step there, or use an `approval` to wait for a person");
     }
-    StepOptions { manual, ..StepOptions::default() }
+    let cancel_grace = reader.duration_within(node, "cancelGrace", Duration::ZERO..=CANCEL_GRACE_MAX);
+    StepOptions { manual, cancel_grace, ..StepOptions::default() }
 }
 
 /// Reports unknown fields and fields that belong to other forms.

@@ -94,11 +94,12 @@ export class Attempt {
     try {
       if (this.#stopReason) throw this.#stopReason;
       const output = await handler({ id, name, action, payload, runId, stepId }, context);
-      // A handler that was asked to stop may return partial work.
-      if (this.#stopReason) throw this.#stopReason;
-      this.#finish(
-        withJson({ type: 'complete', ...this.ref }, 'output', encodeResult(output, OUTPUT_BYTES_MAX)),
-      );
+      if (this.#stopReason && output === undefined) throw this.#stopReason;
+      // A handler that was asked to stop may return partial work. Cleanup can read it, but the attempt fails.
+      const result = this.#stopReason
+        ? { type: 'fail', ...this.ref, ...describeFailure(this.#stopReason) }
+        : { type: 'complete', ...this.ref };
+      this.#finish(withJson(result, 'output', encodeResult(output, OUTPUT_BYTES_MAX)));
     } catch (error) {
       if (!this.#stopReason && (!isTaskError(error) || error.cause !== undefined))
         this.#log.write(traceOf(error));

@@ -343,7 +343,7 @@ export class Worker {
 
   /** @param {NodeMessage} order */
   #hold(order) {
-    const attempt = new Attempt(this.#outlet, order, this.#options.cancelGrace);
+    const attempt = new Attempt(this.#outlet, order, order.grace?.stop ?? this.#options.cancelGrace);
     this.#attempts.set(order.taskId, attempt);
     return attempt;
   }

@@ -228,6 +228,7 @@ pub(super) fn task() -> Task {
             lost: true,
         }],
         placement: None,
+        overdue: None,
     }
 }
 

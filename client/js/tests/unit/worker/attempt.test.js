@@ -14,8 +14,8 @@ describe('an attempt', () => {
     t.after(() => attempt.forget());
     await attempt.run((_task, { signal }) => once(signal, 'abort').then(() => 'half'), order);
     assert.deepEqual(
-      sent.map(({ type, error }) => [type, error?.code]),
-      [['fail', 'TASK_TIMEOUT']],
+      sent.map(({ type, error, output }) => [type, error?.code, output]),
+      [['fail', 'TASK_TIMEOUT', 'half']],
     );
   });
 });

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import math
 import time
 from collections import deque
@@ -38,6 +39,7 @@ class Attempt:
     handler: Task[..., Any] | None = None
     payload: Any = None
     heartbeat_timeout: float = math.inf
+    grace: float = 0.0
     running: asyncio.Future[Outcome] | None = None
     stop_reason: TaskError | None = None
     result: bytes | None = None
@@ -101,6 +103,7 @@ class Attempts:
             return
         attempt.payload = order.get("payload")
         attempt.heartbeat_timeout = (order.get("heartbeatTimeout") or math.inf) / 1000
+        attempt.grace = order["grace"]["stop"] / 1000 if "grace" in order else self._settings.cancel_grace
         self._limit(attempt, attempt.handler, time_left)
         self._waiting.append(attempt)
         self._fill_slots()
@@ -169,7 +172,7 @@ class Attempts:
         def ended(running: asyncio.Future[Outcome]) -> None:
             self._in_slots.discard(attempt)
             self._stuck.discard(attempt)
-            self._end(attempt, attempt.stop_reason or outcome(running))
+            self._end(attempt, _stopped(attempt.stop_reason, running) if attempt.stop_reason else outcome(running))
             self._fill_slots()
 
         assert attempt.handler, "an attempt without a handler ends before it waits for a slot"
@@ -188,7 +191,7 @@ class Attempts:
         attempt.context._stopped.set()
         if attempt.running:
             interrupt(attempt.running)
-            grace = self._loop.call_later(self._settings.cancel_grace, self._give_up, attempt, reason)
+            grace = self._loop.call_later(attempt.grace, self._give_up, attempt, reason)
             attempt.running.add_done_callback(lambda _: grace.cancel())
         else:
             if attempt in self._waiting:
@@ -241,3 +244,10 @@ class Attempts:
         if attempt.result:
             self._outbox.put(attempt.result)
             attempt.set_timer(self._loop.call_later(ANSWER_TIMEOUT, self._send_result, attempt))
+
+
+def _stopped(reason: TaskError, running: asyncio.Future[Outcome]) -> TaskError:
+    """A stopped attempt fails with `reason`, but cleanup can read the output that its handler returned or raised."""
+    late = outcome(running)
+    reason.output = json.loads(late) if isinstance(late, bytes) else late.output
+    return reason
