@@ -7,7 +7,7 @@ mod planner;
 use std::{sync::Arc, time::Duration};
 
 use actix::prelude::*;
-use orc_domain::{Command, Timestamp};
+use orc_domain::{Command, ComponentStatus, Rules, Timestamp};
 use tokio::sync::watch;
 
 use self::planner::Planner;
@@ -58,11 +58,18 @@ impl TaskScheduler {
 impl Clock {
     async fn run(self, mut is_leader: watch::Receiver<bool>) {
         let mut due = self.state.next_due();
+        let (mut leadership, mut is_new) = (self.state.leadership(), true);
         loop {
             if !*is_leader.borrow_and_update() {
+                is_new = true;
                 if is_leader.changed().await.is_err() {
                     return;
                 }
+                continue;
+            }
+            is_new |= leadership.borrow_and_update().has_changed();
+            if is_new {
+                is_new = !self.renew_grace().await;
                 continue;
             }
             let next = *due.borrow_and_update();
@@ -78,6 +85,18 @@ impl Clock {
                 () = tokio::time::sleep(sleep) => {}
             }
         }
+    }
+
+    /// Time without a leader must not count toward the grace of a component. Returns false after a failure.
+    async fn renew_grace(&self) -> bool {
+        let has_lost = self.state.components().iter().any(|row| row.status() == ComponentStatus::Lost);
+        if !has_lost || self.state.rules() < Rules::V5 {
+            return true;
+        }
+        let Err(error) = self.proposer.propose(Command::RenewGrace).await else { return true };
+        tracing::debug!(%error, "the grace of disconnected components could not be renewed");
+        tokio::time::sleep(Duration::from_millis(100)).await;
+        false
     }
 
     /// Reports stuck runs and tasks, unless nothing has changed since the last report.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use orc_actors::{Connect, Goodbye, Order, SessionHandle};
 use orc_domain::{
     ClusterConfig, Command, Component, ComponentStatus, Effect, Event, HeldAttempt, MessageCommand,
-    MessageId, NewMessage, NodeId, Rejection, SessionEnd, SessionId, State, TaskStatus, Token,
+    MessageId, NewMessage, NodeId, Rejection, Rules, SessionEnd, SessionId, State, TaskStatus, Token,
 };
 use uuid::Uuid;
 
@@ -394,4 +394,29 @@ fn watched_task() -> Command {
     let Command::CreateTasks { mut tasks } = create else { unreachable!("the helper creates a task") };
     tasks[0].heartbeat_timeout = Some(Duration::from_millis(1_500));
     Command::CreateTasks { tasks }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_leader_renews_a_grace_that_ended_while_there_was_no_leader() {
+    let world = World::new(64);
+    let grace = |disconnect_grace| {
+        Command::Configure(ClusterConfig { disconnect_grace, ..ClusterConfig::default() }.into())
+    };
+    let (session, node) = (SessionId(Uuid::from_u128(1)), NodeId(1));
+    for command in [
+        Command::RaiseRules { to: Rules::LATEST },
+        grace(Duration::from_millis(100)),
+        Command::RegisterComponent(Box::new(component("ann", 1))),
+        Command::ConnectComponent { component: component_id("ann"), session, node, held: Vec::new() },
+        Command::EndNodeSessions { node, except: Vec::new() },
+        grace(Duration::from_secs(600)),
+    ] {
+        world.apply(command.into()).result.expect("the command is accepted");
+    }
+    let ended = world.read(State::next_due);
+    tokio::time::sleep(Duration::from_millis(100)).await;
+    let cluster = Cluster::over(world, 1, options());
+    cluster.world.until(|state| state.next_due() != ended).await;
+    assert_eq!(cluster.world.read(|state| ann(state).status()), ComponentStatus::Lost);
+    cluster.shutdown().await;
 }

@@ -380,6 +380,9 @@ pub enum Command {
     Access(Box<AccessCommand>),
     /// Built by [`Command::by`].
     By(Box<access::CommandBy>),
+    /// Gives disconnected components their full grace again. A new leader proposes this command before it
+    /// advances the time, because no component could reconnect without a leader.
+    RenewGrace,
 }
 
 const SCHEDULING: Feature = Feature { rules_min: Rules::V3, name: "a rate limit or fairness key" };
@@ -476,6 +479,7 @@ impl Command {
             Command::FailTaskWithOutput { .. } => unaudited().since(Rules::V1, "the output of a failure"),
             Command::CompleteTaskWithVars { .. } => unaudited().since(Rules::V3, "a variable"),
             Command::DebounceRun(held) => unaudited().since(Rules::V3, "`debounce`").starting(&held.create),
+            Command::RenewGrace => unaudited().since(Rules::V5, "a renewed grace"),
             Command::PlanTitledSchedule(_) => unaudited().since(Rules::V3, "a title"),
             Command::RecordEvaluation { evaluation, .. } => {
                 unaudited().since(evaluation.rules_min(), "this step")

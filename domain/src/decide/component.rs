@@ -98,6 +98,14 @@ pub(super) fn end_node_sessions(state: &State, node: NodeId, except: &[SessionId
     gone.map(|(component, session)| lost(state, component, session)).collect()
 }
 
+pub(super) fn renew_grace(state: &State) -> Vec<Event> {
+    let renewed = state.components.iter().filter_map(|(_, component)| {
+        let session = component.session.as_ref().filter(|session| session.lost_until.is_some())?;
+        Some(lost(state, component, session))
+    });
+    renewed.collect()
+}
+
 /// Closes all sessions immediately, including lost sessions that are still in their grace period.
 pub(super) fn end_all_sessions(state: &State) -> Vec<Event> {
     let sessions =

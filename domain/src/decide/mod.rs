@@ -98,6 +98,7 @@ pub(crate) fn decide(state: &State, command: &Command) -> Decided {
         }
         Command::StartFromBackup { .. } => Ok(component::end_all_sessions(state)),
         Command::EndNodeSessions { node, except } => Ok(component::end_node_sessions(state, *node, except)),
+        Command::RenewGrace => Ok(component::renew_grace(state)),
         Command::DrainComponent { component, within } => component::drain(state, component, *within),
         Command::DeregisterComponent { component } => component::deregister(state, component),
         Command::RecordEvaluation { run, point, evaluation } => {

@@ -6,13 +6,15 @@ use crate::{
     event::Event,
     evolve::workspace,
     model::{
-        ids::{TaskId, Text},
+        component::DISK_LABEL,
+        ids::{ComponentId, TaskId, Text, Timestamp},
         run::Failure,
         scheduling::{Fairness, RateLimit, RateWindow, SchedulerRow, SchedulingEvent, TurnKey},
         step::StepOutcome,
         task::Task,
         workspace::Workspace,
     },
+    rules::Rules,
     state::State,
 };
 
@@ -48,6 +50,9 @@ pub(super) fn after(state: &mut State, event: &Event) {
             }
         }
         Event::TaskCreated(task) => task.rate_limits().iter().for_each(|limit| tighten(state, limit)),
+        Event::SessionEnded { component, until: Some(until), .. } if state.rules() >= Rules::V5 => {
+            extend_absence(state, component, *until);
+        }
         Event::RunCreated(create) => workspace::take_over(state, create),
         Event::RunEnded { run, status, .. } if !state.workspaces.is_empty() => {
             workspace::release(state, *run, *status);
@@ -61,6 +66,15 @@ pub(super) fn after(state: &mut State, event: &Event) {
         let begins = !state.indexes.scheduler.disks.absences.contains_key(&disk);
         let until = state.meta.now + state.config().disconnect_grace.saturating_mul(Workspace::GRACE_FACTOR);
         set_row(state, SchedulerRow::Absence(disk, until), begins);
+    }
+}
+
+/// Keeps the workspaces of a worker at least as long as its session, whose grace a new leader may renew.
+fn extend_absence(state: &mut State, component: &ComponentId, until: Timestamp) {
+    let disk = state.components.get(component).and_then(|worker| worker.labels.get(DISK_LABEL));
+    let absences = &state.indexes.scheduler.disks.absences;
+    if let Some(disk) = disk.filter(|disk| absences.get(*disk).is_some_and(|end| *end < until)).cloned() {
+        set_row(state, SchedulerRow::Absence(disk, until), true);
     }
 }
 

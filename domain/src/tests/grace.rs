@@ -1,4 +1,4 @@
-//! The time that the attempt of a step gets to stop after a timeout or a cancel.
+//! The time that the attempt of a step gets to stop after a timeout or a cancel, and a worker to reconnect.
 
 use crate::tests::*;
 
@@ -82,4 +82,16 @@ fn a_retry_waits_for_the_timed_out_attempt_and_keeps_its_output() {
     cluster.pass(2 * SECOND);
     cluster.connect(ANN, 2, vec![]); // loses the attempt
     assert_eq!((code(&cluster), &cluster.run(1).steps[0].output), (Some("TASK_TIMEOUT"), &Some("17".into())));
+}
+
+#[test]
+fn time_without_a_leader_does_not_count_toward_the_grace_of_a_worker() {
+    for (away, expected) in [(4, None), (5, Some("COMPONENT_LOST"))] {
+        let mut cluster = started(|work| (work.timeout, work.retry.lost_max) = (60 * SECOND, 0));
+        cluster.ok(Command::EndNodeSessions { node: NodeId(1), except: vec![] });
+        cluster.clock = cluster.clock + 7 * SECOND;
+        cluster.ok(Command::RenewGrace);
+        cluster.pass(away * SECOND);
+        assert_eq!(code(&cluster), expected);
+    }
 }
