@@ -184,6 +184,12 @@ impl Report {
         }
     }
 
+    /// Reports a valid value that can cause a wrong verdict, turn data into code, or escape a confinement.
+    /// The warning must name a change to the file that removes it.
+    pub(super) fn warn_of_risk(&mut self, node: &Node, warning: &str) {
+        self.warn_once(node, warning);
+    }
+
     /// Prepends `prefix` to the JSON pointer of every error.
     pub(super) fn under(self, prefix: &str) -> Report {
         Report { errors: DefinitionErrors(self.errors).under(prefix).0, ..self }

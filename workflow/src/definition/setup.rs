@@ -42,7 +42,7 @@ pub(super) fn read(
     if action == "agent" && own.container.is_some() {
         let warning = "an agent ignores the inherited `image` and runs on the worker's machine: set `image` only \
                        on scripts, and run the worker in a container to confine its agents";
-        reader.report.warn_once(node, warning);
+        reader.report.warn_of_risk(node, warning);
     }
     let Setup { fields, wanted } = &mut options.setup;
     let cache = node.get("cache").filter(|cache| cache.get("paths").is_some());
@@ -98,7 +98,7 @@ fn check_output_cache(reader: &mut Reader<'_>, node: &Node, options: &Options) {
     } else if options.extra.workspace.is_some() {
         let warning =
             "a step whose output is reused leaves no files in its workspace: `cache.paths` keeps files";
-        reader.report.warn_once(cache, warning);
+        reader.report.warn_of_risk(cache, warning);
     }
 }
 
