@@ -16,6 +16,7 @@ use crate::{
         assign::{admit, assign, suspend_idle},
         caller::{decide_by, identify},
         decide, deliver, due, follow, live_duplicate,
+        partial::await_step_outputs,
     },
     effect::Effect,
     event::{Event, Recorded},
@@ -86,7 +87,7 @@ pub fn apply(state: &mut State, entry: &Entry) -> Applied {
     if author.is_some()
         && let Some(fact) = command.describe().audit(transition.state.access().audit_all, duplicate)
     {
-        transition.record([fact.by(author)]);
+        transition.record(alloc::vec![fact.by(author)]);
     }
     let effects = transition.effects;
     if let Some(idempotency) = entry.proposal.idempotency {
@@ -141,8 +142,10 @@ struct Transition<'a> {
 }
 
 impl Transition<'_> {
-    fn record(&mut self, events: impl IntoIterator<Item = Event>) {
-        for event in events {
+    fn record(&mut self, events: Vec<Event>) {
+        let mut events = events.into_iter();
+        while let Some(event) = events.next() {
+            let event = await_step_outputs(self.state, event, events.as_slice());
             self.effects.extend(effects_of(self.state, &event));
             evolve(self.state, &event);
             self.follow_ups.extend(event.wakes_run().map(FollowUp::ContinueRun));

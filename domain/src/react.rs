@@ -184,6 +184,12 @@ pub(crate) fn effects_of(state: &State, event: &Event) -> Option<Effect> {
         Event::StepReturned { run, step, .. } => {
             Some(Effect::Evaluate { run: *run, point: EvalPoint::StepOutputs(*step) })
         }
+        Event::Flow { run, event } => match **event {
+            FlowEvent::StepEnding { step, .. } => {
+                Some(Effect::Evaluate { run: *run, point: EvalPoint::StepOutputs(step) })
+            }
+            _ => None,
+        },
         Event::MessageAwaited { run, step, .. } => Some(Effect::SendMessage { run: *run, step: *step }),
         Event::TaskAssigned { task, component, token, .. } => {
             Some(Effect::DeliverTask { component: component.clone(), task: *task, token: *token })

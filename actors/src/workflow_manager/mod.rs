@@ -249,10 +249,14 @@ impl WorkflowManager {
         });
     }
 
-    /// Whether a step must be evaluated again after its result was recorded.
+    /// Whether a step or run must be evaluated again after its result was recorded.
     fn is_still_awaited(&self, run: RunId, point: EvalPoint) -> bool {
-        let EvalPoint::Step(step) = point else { return false };
         let run = self.state.run(&run);
+        let EvalPoint::Step(step) = point else {
+            // After an error in its `outputs`, a child run asks for the values that have none.
+            return point == EvalPoint::Outputs
+                && run.is_some_and(|run| run.finishing && run.handling.is_some());
+        };
         let step = run.as_ref().and_then(|run| run.steps.get(usize::from(step)));
         step.is_some_and(|step| step.status == StepStatus::Evaluating && step.output.is_none())
     }

@@ -1,6 +1,6 @@
 //! Decisions about child runs: when they start, and how their results affect the parent.
 
-use alloc::{boxed::Box, format, string::String, vec, vec::Vec};
+use alloc::{boxed::Box, collections::BTreeMap, format, string::String, vec, vec::Vec};
 
 use crate::{
     command::request::CreateRun,
@@ -152,14 +152,20 @@ fn collect(state: &State, run: &Run, place: StepIx, progress: &ForEachProgress) 
             .filter_map(|number| state.foreach_items.get(&chunk_of(run.id, place, number * CHUNK_ITEMS)))
             .flat_map(|chunk| &chunk.items)
     };
-    let output_of = |(index, item): (u32, &ForEachItem)| match &item.outcome {
-        Some(StepOutcome::Completed(output)) => output.clone(),
-        _ => run.partial_items(place).and_then(|items| items.get(&index)).cloned().unwrap_or_else(Json::null),
+    let list_with = |left: Option<&BTreeMap<u32, Json>>| {
+        let output_of = |(index, item): (u32, &ForEachItem)| match &item.outcome {
+            Some(StepOutcome::Completed(output)) => output.clone(),
+            _ => left.and_then(|left| left.get(&index)).cloned().unwrap_or_else(Json::null),
+        };
+        as_list(state, (0..).zip(items()).map(output_of).collect())
     };
-    let list = || as_list(state, (0..).zip(items()).map(output_of).collect());
+    // The outputs of unsuccessful items must not displace those of the completed ones.
+    let keeps_all = state.rules() >= Rules::V5;
+    let list = || list_with(run.partial_items(place)).or_else(|| list_with(None).filter(|_| keeps_all));
     if let Some(outcome) = step.stopping.as_deref().filter(|outcome| !is_complete(state, progress, outcome)) {
         let definition = step::definition(state, run);
-        let kept = list().filter(|output| has_artifacts(state, definition, output)).map(collected);
+        let kept =
+            list().filter(|output| keeps_all || has_artifacts(state, definition, output)).map(collected);
         return kept.into_iter().chain([ended(outcome.clone())]).collect();
     }
     let Some(output) = list() else { return vec![ended(too_large("items", OUTPUT_BYTES_MAX))] };

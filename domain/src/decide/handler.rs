@@ -4,7 +4,7 @@ use alloc::{format, string::String, vec, vec::Vec};
 
 use crate::{
     command::request::CreateRun,
-    decide::{begin::StepContext, block::StartedBlock, child, join, legacy, truncate},
+    decide::{begin::StepContext, block::StartedBlock, child, join, legacy, partial, truncate},
     event::Event,
     model::{
         child::{Handling, Job, Role},
@@ -34,7 +34,7 @@ pub(super) fn finish(state: &State, run: &Run, definition: &Definition) -> Event
         return Event::EvaluationAwaited { run: run.id, point: EvalPoint::Outputs };
     }
     let jobs = jobs(state, run, definition, conclusion, run.error.as_ref());
-    if jobs.is_empty() {
+    if jobs.is_empty() && !partial::has_run_outputs(state, run, definition, conclusion) {
         return conclude(state, run, definition, conclusion);
     }
     Event::RunConcluding { run: run.id, conclusion, jobs }
@@ -86,12 +86,19 @@ fn completed_despite_cancel(state: &State, run: &Run, definition: &Definition) -
 
 /// Applies the leader's result after the run's last step. Returns `None` if the result does not fit the run.
 pub(super) fn evaluated(state: &State, run: &Run, evaluation: &Evaluation) -> Option<Vec<Event>> {
+    let definition = state.definitions.get(&run.definition)?;
+    if let Some(Handling { conclusion, .. }) = run.handling.as_deref()
+        && partial::has_run_outputs(state, run, definition, *conclusion)
+    {
+        let outputs =
+            if let Evaluation::Outputs(outputs) = evaluation { outputs.clone() } else { Json::null() };
+        return Some(vec![end_event(run, *conclusion, outputs, reported_failure(run, definition))]);
+    }
     match (evaluation, run.block_step()) {
         (Evaluation::Failed(failure), _) => Some(returned(state, run, Err(failure))),
         (Evaluation::Outputs(outputs), None) => Some(returned(state, run, Ok(outputs))),
         (Evaluation::Round { outputs, until }, Some((parent, step))) => {
-            let (definition, around) =
-                (state.definitions.get(&run.definition)?, StartedBlock::around(state, run)?);
+            let around = StartedBlock::around(state, run)?;
             let outputs = outputs.clone().unwrap_or_else(|| run.block_output(definition, around.block));
             let last = until.then(|| FlowEvent::LoopEnded { step }.of(parent));
             Some(last.into_iter().chain(returned(state, run, Ok(&outputs))).collect())
@@ -112,7 +119,8 @@ fn returned(state: &State, run: &Run, found: Result<&Json, &Failure>) -> Vec<Eve
     // steps had already ended by that time.
     let conclusion = if failure.is_some() { Conclusion::Failure } else { of_steps(run) };
     let jobs = jobs(state, run, definition, conclusion, run.error.as_ref().or(failure.as_ref()));
-    if jobs.is_empty() {
+    let lacks_outputs = failure.is_some() && partial::has_run_outputs(state, run, definition, conclusion);
+    if jobs.is_empty() && !lacks_outputs {
         let failure = failure.filter(|_| run.error.is_none());
         return vec![end_event(run, conclusion, outputs.unwrap_or_else(|_| Json::null()), failure)];
     }
@@ -121,11 +129,8 @@ fn returned(state: &State, run: &Run, found: Result<&Json, &Failure>) -> Vec<Eve
 
 fn conclude(state: &State, run: &Run, definition: &Definition, conclusion: Conclusion) -> Event {
     let known = run.outputs.clone().or_else(|| given_outputs(run));
-    if known.is_none()
-        && conclusion == Conclusion::Success
-        && run.block == 0
-        && !definition.outputs.is_empty()
-    {
+    let has_outputs = conclusion == Conclusion::Success && run.block == 0 && !definition.outputs.is_empty();
+    if known.is_none() && (has_outputs || partial::has_run_outputs(state, run, definition, conclusion)) {
         return Event::EvaluationAwaited { run: run.id, point: EvalPoint::Outputs };
     }
     if state.rules() == Rules::V0 {
@@ -243,27 +248,6 @@ pub(super) fn end_event(run: &Run, conclusion: Conclusion, outputs: Json, failur
 }
 
 impl Run {
-    /// The output of a block or an item that did not complete. It exists only to pass on artifacts.
-    pub(crate) fn partial_output(&self, state: &State) -> Option<Json> {
-        let definition = state.definitions.get(&self.definition)?;
-        let has_files = |(_, step): &(StepIx, &Step)| {
-            step.output.iter().any(|output| child::has_artifacts(state, definition, output))
-        };
-        let places: Vec<StepIx> = (0..).zip(&self.steps).filter(has_files).map(|(place, _)| place).collect();
-        if places.is_empty() {
-            return None;
-        }
-        let mut outputs = outputs_by_id(self, definition.block(self.block), &places);
-        truncate::shorten_printed(&mut [&mut outputs], 0);
-        Some(Json::from(format!("{{\"partial\":{}}}", outputs.as_str())))
-    }
-
-    /// Whether the partial outputs of a `foreach` are within the limit of its output.
-    pub(crate) fn has_room_for_partial_item(&self, step: StepIx) -> bool {
-        let outputs = self.partial_items(step).into_iter().flatten();
-        outputs.map(|(_, output)| output.as_str().len()).sum::<usize>() <= child::OUTPUT_BYTES_MAX
-    }
-
     /// The output of a block that declares no `outputs`. This run must be a child run of `block`.
     pub fn block_output(&self, definition: &Definition, block: &Block) -> Json {
         let steps = definition.block(self.block);

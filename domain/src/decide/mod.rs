@@ -22,6 +22,7 @@ pub mod legacy;
 pub mod manual;
 pub mod message;
 pub mod needs;
+pub mod partial;
 pub mod queue;
 pub mod run;
 pub mod schedule;

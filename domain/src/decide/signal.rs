@@ -8,7 +8,7 @@ use crate::{
         rejection::{Limited, Rejection},
     },
     decide::{
-        Decided,
+        Decided, partial,
         run::live,
         step::{self, steps_of},
     },
@@ -102,6 +102,7 @@ pub(super) fn decide_approval(state: &State, id: RunId, step: StepIx, verdict: &
     if *approved {
         events.extend(step::complete(state, run, step, (*output).clone()));
     } else {
+        events.extend(partial::leave(state, run, step, (*output).clone()));
         let outcome = StepOutcome::Failed(Failure::new("APPROVAL_REJECTED", message));
         events.push(Event::StepEnded { run: id, step, outcome });
     }

@@ -10,7 +10,7 @@ use crate::{
         block::StartedBlock,
         child, handler, join, legacy, manual,
         needs::Needs,
-        task,
+        partial, task,
         truncate::shorten_printed,
     },
     event::Event,
@@ -263,10 +263,12 @@ pub(super) fn due(state: &State, id: RunId, place: StepIx) -> Vec<Event> {
             let message =
                 legacy::approval_timeout(state).unwrap_or("the request was not approved or rejected in time");
             let late = Failure::new("APPROVAL_TIMEOUT", message);
+            let output = Json::from(r#"{"approved":false,"by":null,"comment":null,"timedOut":true}"#);
+            let left = Vec::from_iter(partial::leave(state, run, place, output));
             match on_timeout {
-                OnTimeout::Reject => ended(StepOutcome::Failed(late)),
+                OnTimeout::Reject => [left, ended(StepOutcome::Failed(late))].concat(),
                 OnTimeout::Approve => completed("{\"approved\":true,\"by\":null,\"timedOut\":true}"),
-                OnTimeout::Fail => ended(StepOutcome::TimedOut(late)),
+                OnTimeout::Fail => [left, ended(StepOutcome::TimedOut(late))].concat(),
             }
         }
         StepKind::Message { .. } => {
@@ -342,6 +344,13 @@ fn version_of(state: &State, key: &StateKey) -> u64 {
 }
 
 fn outputs_known(context: StepContext<'_>, evaluation: &Evaluation) -> Option<Vec<Event>> {
+    if let Some(outcome) = context.progress().ends_as.as_deref() {
+        let outputs =
+            if let Evaluation::Outputs(outputs) = evaluation { Some(outputs.clone()) } else { None };
+        let left =
+            outputs.and_then(|outputs| partial::leave(context.state, context.run, context.place, outputs));
+        return Some(left.into_iter().chain([context.ended(outcome.clone())]).collect());
+    }
     Some(vec![match evaluation {
         Evaluation::Outputs(outputs) => context.ended(StepOutcome::Completed(outputs.clone())),
         Evaluation::Failed(failure) => context.ended(StepOutcome::Failed(failure.clone())),

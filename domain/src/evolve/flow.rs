@@ -4,7 +4,7 @@ use alloc::{boxed::Box, vec::Vec};
 
 use crate::{
     decide::stop,
-    evolve::run::{set_run_status, step_def, step_held},
+    evolve::run::{set_run_status, step_def, step_held, work_ended},
     model::{
         control::{FlowEvent, Manual, Stopped},
         flow::StopAs,
@@ -13,6 +13,7 @@ use crate::{
         run::{Group, Run, RunStatus},
         step::{StepStatus, Work},
     },
+    rules::Rules,
     state::State,
 };
 
@@ -28,6 +29,7 @@ pub(super) fn changed(state: &mut State, id: RunId, event: &FlowEvent) {
         FlowEvent::RoundDue { step } => change_block(state, id, *step, |block| block.next_at = None),
         FlowEvent::LoopEnded { step } => change_block(state, id, *step, |block| block.is_done = true),
         FlowEvent::Joined { .. } => {} // `StepEnded` follows
+        FlowEvent::StepEnding { step, outcome } => work_ended(state, id, *step, Some(outcome)),
         FlowEvent::Stopped(how) => stopped(state, id, how),
         FlowEvent::Offered { step } => offered(state, id, *step),
         FlowEvent::Played { step } => {
@@ -80,19 +82,39 @@ pub(super) fn change_block(
 pub(super) fn round_ended(state: &mut State, id: RunId, parent: RunId, place: StepIx) {
     let Some(run) = state.runs.get(&id).filter(|run| !run.undoes()) else { return };
     if run.status != RunStatus::Completed {
-        let wrapped =
-            run.steps.last().filter(|_| run.status == RunStatus::Failed && is_wrapper(state, parent, place));
-        let output = wrapped.and_then(|step| step.output.clone()).or_else(|| run.partial_output(state));
-        state.change_step(parent, place, |step| step.output = output);
+        if state.rules() < Rules::V5 {
+            let output = run.wrapped_output(state).or_else(|| run.partial_output(state));
+            state.change_step(parent, place, |step| step.output = output);
+        }
     } else if (0..).zip(&run.steps).any(|(inner, step)| step_def(state, run, inner).compensations(step) > 0) {
         let steps = run.steps.clone();
         change_block(state, parent, place, |block| block.to_undo = steps);
     }
 }
 
-/// Keeps the artifacts of an item that did not complete.
+/// Keeps the output of a block's or call's child run, in case the step does not complete. That can follow a
+/// completed run too, if the step has timed out or is a loop.
+pub(super) fn child_ended(state: &mut State, id: RunId, parent: RunId, place: StepIx) {
+    let (Some(run), Some(outer)) = (state.runs.get(&id), state.runs.get(&parent)) else { return };
+    let step = &outer.steps[usize::from(place)];
+    let repeats = step_def(state, outer, place).as_block().is_some_and(|block| block.repeat.is_some());
+    let completes = run.status == RunStatus::Completed && step.stopping.is_none() && !repeats;
+    if completes || step.status != StepStatus::Running {
+        return;
+    }
+    let output = run.left_output(state);
+    // A failed round must not show the output of the successful round before it.
+    let is_first_failure =
+        run.status == RunStatus::Failed && run.round().is_some_and(|round| round.failures == 0);
+    if output.is_some() || is_first_failure {
+        state.change_step(parent, place, |step| step.output = output);
+    }
+}
+
+/// Keeps the output of an item that did not complete.
 pub(super) fn item_failed(state: &mut State, id: RunId, parent: RunId, place: StepIx, index: u32) {
-    let Some(output) = state.runs.get(&id).and_then(|run| run.partial_output(state)) else { return };
+    let left = if state.rules() >= Rules::V5 { Run::left_output } else { Run::partial_output };
+    let Some(output) = state.runs.get(&id).and_then(|run| left(run, state)) else { return };
     state.change_run(parent, |run| {
         if run.has_room_for_partial_item(place) {
             run.flow_mut().partial_items.entry(place).or_default().insert(index, output);

@@ -155,15 +155,29 @@ pub(super) fn ended(state: &mut State, event: &Event) {
     {
         flow::item_failed(state, *id, *parent, *step, *index);
     }
+    if let Some(Parent { run: parent, role: Role::Step(step) | Role::Round { step, .. }, .. }) =
+        parent.as_deref()
+        && state.rules() >= Rules::V5
+    {
+        flow::child_ended(state, *id, *parent, *step);
+    }
     crate::evolve::schedule::run_ended(state, *id);
     state.archive_run(*id);
 }
 
 /// Stores the raw result of a step whose `outputs` have yet to be evaluated.
 pub(super) fn step_returned(state: &mut State, id: RunId, place: StepIx, output: &Json) {
+    work_ended(state, id, place, None);
+    state.change_step(id, place, |step| step.output = Some(output.clone()));
+}
+
+/// Lets a step wait for the evaluation of its `outputs`. `ends_as` is set if its work did not complete.
+pub(super) fn work_ended(state: &mut State, id: RunId, place: StepIx, ends_as: Option<&StepOutcome>) {
     let task = TaskId::Step(id, place);
     let (attempts, history) = match state.tasks.get(&task) {
-        Some(task) => (task.attempts, task.history_at(state.meta.now, None, false)),
+        Some(task) => {
+            (task.attempts, task.history_at(state.meta.now, ends_as.and_then(StepOutcome::of_attempt), false))
+        }
         None => (0, Vec::new()),
     };
     state.drop_task(&task);
@@ -174,7 +188,7 @@ pub(super) fn step_returned(state: &mut State, id: RunId, place: StepIx, output:
             None => (step.attempts, step.history) = (attempts, history),
         }
         step.wakes_at = None;
-        step.output = Some(output.clone());
+        step.ends_as = ends_as.cloned().map(Box::new);
     });
 }
 
@@ -267,7 +281,7 @@ pub(super) fn step_ended(state: &mut State, id: RunId, place: StepIx, outcome: &
             step.history = history;
         }
         step.ended_at = Some(now);
-        step.stopping = None;
+        (step.stopping, step.ends_as) = (None, None);
         if let Some(block) = step.block_progress_mut() {
             (block.current, block.next_at) = (None, None);
         }

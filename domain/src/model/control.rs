@@ -9,7 +9,7 @@ use crate::model::{
     ids::{Json, RunId, StepIx, Text, Timestamp},
     round::Round,
     run::{Failure, Group, Run},
-    step::{Step, StepStatus},
+    step::{Step, StepOutcome, StepStatus},
 };
 
 /// The part of a run that only control flow uses.
@@ -86,6 +86,11 @@ pub enum FlowEvent {
         step: StepIx,
     },
     VarsSet(Vec<(Text, Json)>),
+    /// The work of a step did not complete. The step ends with `outcome` once its `outputs` are evaluated.
+    StepEnding {
+        step: StepIx,
+        outcome: StepOutcome,
+    },
 }
 
 impl FlowEvent {
@@ -106,6 +111,7 @@ impl FlowEvent {
             FlowEvent::RoundDue { .. }
             | FlowEvent::LoopEnded { .. }
             | FlowEvent::Joined { .. }
+            | FlowEvent::StepEnding { .. }
             | FlowEvent::Offered { .. }
             | FlowEvent::Played { .. } => 0,
         }

@@ -42,6 +42,8 @@ pub struct Step {
     /// Result of the cache lookup, if the step has a `cache`.
     pub cache: Option<Box<StepCache>>,
     pub manual: Option<Manual>,
+    /// The outcome of an unsuccessful step while its `outputs` are being evaluated.
+    pub ends_as: Option<Box<StepOutcome>>,
 }
 
 layout! {
@@ -49,6 +51,7 @@ layout! {
     fixed: status attempts started_at ended_at wakes_at output error decision skip work stopping history
         [cache];
     v3: manual;
+    4 since V5: ends_as;
 }
 
 impl Step {
@@ -111,6 +114,7 @@ impl Step {
             history: Vec::new(),
             cache: None,
             manual: None,
+            ends_as: None,
         }
     }
 }

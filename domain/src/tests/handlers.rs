@@ -401,7 +401,7 @@ fn items_that_all_complete_within_the_grace_time_complete_their_step() {
             false => cluster.complete_child(items[1], "2"),
             true => cluster.fail(TaskId::Step(items[1], 0), "CANCELLED"),
         }
-        assert_eq!(cluster.output(1, 0), (!bad).then_some("[1,2]"));
+        assert_eq!(cluster.output(1, 0), Some(if bad { "[1,null]" } else { "[1,2]" }));
         assert_eq!((cluster.handle(1), cluster.run(1).status), (jobs, RunStatus::Cancelled));
     }
 }

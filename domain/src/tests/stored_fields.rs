@@ -73,7 +73,7 @@ fn references() -> [(Json, bool); 3] {
 }
 
 #[test]
-fn an_unused_variable_or_a_prefix_gives_a_failed_foreach_no_output() {
+fn an_unused_variable_or_a_prefix_gives_a_failed_foreach_no_partial_field() {
     for has_vars in [false, true] {
         for (output, is_reference) in references() {
             let mut cluster = staffed(Rules::V5);
@@ -87,7 +87,8 @@ fn an_unused_variable_or_a_prefix_gives_a_failed_foreach_no_output() {
             upload(&mut cluster, TaskId::Step(item, 0));
             cluster.complete_child(item, output.as_str());
             cluster.fail(TaskId::Step(item, 1), "BROKEN");
-            assert_eq!(cluster.output(1, 0).is_some(), is_reference, "{has_vars} {output:?}");
+            let left = cluster.output(1, 0).expect("the item has written an output");
+            assert_eq!(left.contains("partial"), is_reference, "{has_vars} {output:?}");
         }
     }
 }

@@ -129,7 +129,8 @@ impl Gateway {
             approved,
             by: &by,
             comment,
-            data: body.data.as_ref(),
+            // Only the data of an approval was checked against the form.
+            data: body.data.as_ref().filter(|_| approved),
             at: render::time(self.cluster.now()),
         };
         let output = serde_json::to_string(&output).expect("outputs have string keys, so they serialize");

@@ -15,6 +15,7 @@ pub(super) fn kind(event: &FlowEvent) -> &'static str {
         FlowEvent::RoundDue { .. } => "step.roundDue",
         FlowEvent::LoopEnded { .. } => "step.loopEnded",
         FlowEvent::Joined { .. } => "step.joined",
+        FlowEvent::StepEnding { .. } => "step.ending",
         FlowEvent::Stopped(_) => "workflow.stopped",
         FlowEvent::Offered { .. } => "step.offered",
         FlowEvent::Played { .. } => "step.played",
@@ -34,6 +35,7 @@ pub(super) fn describe(run: RunId, event: &FlowEvent, names: &dyn Names) -> Even
         FlowEvent::RoundDue { step }
         | FlowEvent::LoopEnded { step }
         | FlowEvent::Joined { step }
+        | FlowEvent::StepEnding { step, .. }
         | FlowEvent::Offered { step }
         | FlowEvent::Played { step } => of_step(run, *step, names),
         FlowEvent::Stopped(stopped) => of_run(run, names).and(|data| {

@@ -231,25 +231,32 @@ impl<'a> Scope<'a> {
             "steps" => gap.index >= 3,
             _ => true,
         };
-        let has_no_value = gap.index == 3 || gap.parent.is_null();
-        of_output && (self.in_outputs || (has_no_value && self.is_declared_output(path)))
+        let has_no_value = |name: usize| gap.index <= name || gap.parent.is_null();
+        of_output && (self.in_outputs || self.declared_output(path).is_some_and(has_no_value))
     }
 
-    /// Whether the path refers to a declared output of a step.
-    fn is_declared_output(&self, path: &Path) -> bool {
-        let [steps, id, outputs, name, ..] = path.names.as_slice() else { return false };
+    /// If the path leads to a declared output of a step, also through blocks, returns the position of its name.
+    fn declared_output(&self, path: &Path) -> Option<usize> {
+        let [steps, id, outputs, ..] = path.names.as_slice() else { return None };
         let mut all = self.frames.iter().flat_map(|frame| frame.steps);
-        let step = all.find(|step| *step.id == **id).filter(|_| steps == "steps" && outputs == "outputs");
-        let Some(mut step) = step else { return false };
-        let declares = |outputs: &[(Text, Text)]| outputs.iter().any(|(known, _)| **known == **name);
-        while let Some(block) = step.as_block().filter(|_| step.outputs.is_empty()) {
+        let mut step =
+            all.find(|step| *step.id == **id).filter(|_| steps == "steps" && outputs == "outputs")?;
+        let is_named = |at: usize, known: &Text| path.names.get(at).is_some_and(|name| **known == **name);
+        let mut at = 3;
+        let declared = loop {
+            let Some(block) = step.as_block().filter(|_| step.outputs.is_empty()) else {
+                break &step.outputs;
+            };
             match (&block.template, self.definition.block(block.body)) {
-                (Some(used), _) => return declares(&used.outputs),
+                (Some(used), _) if !used.outputs.is_empty() => break &used.outputs,
                 (None, [.., wrapped]) if block.is_wrapper => step = wrapped,
-                (None, _) => break,
+                (_, inside) => {
+                    step = inside.iter().find(|inner| is_named(at, &inner.id))?;
+                    at += 1;
+                }
             }
-        }
-        declares(&step.outputs)
+        };
+        declared.iter().any(|(known, _)| is_named(at, known)).then_some(at)
     }
 
     /// Whether the path is an input declared as a number or boolean.

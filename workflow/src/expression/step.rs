@@ -49,6 +49,9 @@ impl From<Evaluation> for Evaluated {
 /// Evaluates the expressions at one point of a run. An error becomes [`Evaluation::Failed`] and is never
 /// treated as a false condition.
 pub fn evaluate(family: &RunAncestry, point: EvalPoint) -> Evaluated {
+    if let Some(outputs) = super::partial::outputs(family, point) {
+        return Evaluation::Outputs(outputs).into();
+    }
     let found = match point {
         EvalPoint::Step(step) => of_step(family, step),
         EvalPoint::Outputs => of_run(family).map(Evaluated::Known),

@@ -50,6 +50,11 @@ impl LimitsHold {
             Event::StepEnded { run, step, .. } | Event::StepReturned { run, step, .. } => {
                 self.attempts.remove(&TaskId::Step(*run, *step));
             }
+            Event::Flow { run, event } => {
+                if let FlowEvent::StepEnding { step, .. } = **event {
+                    self.attempts.remove(&TaskId::Step(*run, step));
+                }
+            }
             Event::ComponentRegistered(info) => {
                 self.slots.insert(info.id.clone(), info.slots);
             }

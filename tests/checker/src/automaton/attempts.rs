@@ -95,6 +95,10 @@ impl Attempts {
                 }
             }
             "error.recovered" | "error.recoveryFailed" => self.check_count(&id, fields, cursor),
+            "step.ending" => {
+                let attempt = self.tasks.get_mut(&id).and_then(|task| task.running.take());
+                self.release_slot(attempt);
+            }
             "step.returned" => self.returned(&id, None, cursor),
             _ => {
                 if let Some(how) = ending(kind).filter(|_| !kind.starts_with("workflow.")) {

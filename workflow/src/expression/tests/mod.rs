@@ -11,6 +11,7 @@ use orc_domain::{
 use serde_json::{Value, json};
 use uuid::Uuid;
 
+mod cleanup;
 mod handlers;
 mod library;
 mod limits;

@@ -1,0 +1,138 @@
+//! The outputs of steps and child runs that did not complete. They have the same shape as after a success, so
+//! that cleanup reads them with the same expressions.
+
+use alloc::{format, vec::Vec};
+
+use crate::{
+    Conclusion, Definition, Event, FlowEvent, Json, Role, Rules, Run, RunStatus, State, Step, StepDef,
+    StepIx, StepKind, StepOutcome, StepStatus,
+    decide::{block::StartedBlock, child, handler::outputs_by_id, step, truncate::shorten_printed},
+};
+
+/// Postpones the unsuccessful end of a step until its `outputs` are evaluated. Many decisions end steps, so
+/// every event passes through here. `later` has the other events of the decision, which may terminate the run.
+pub(crate) fn await_step_outputs(state: &State, event: Event, later: &[Event]) -> Event {
+    if let Event::StepEnded { run: id, step: place, outcome } = &event
+        && !matches!(outcome, StepOutcome::Completed(_))
+        && state.rules() >= Rules::V5
+        && let Some(run) = state.runs.get(id)
+        && let Step { status: StepStatus::Running | StepStatus::Waiting, output: Some(_), .. } =
+            &run.steps[usize::from(*place)]
+        && !step::steps_of(state, run)[usize::from(*place)].outputs.is_empty()
+        && later.iter().all(|next| next.ended_run() != Some(*id))
+    {
+        return FlowEvent::StepEnding { step: *place, outcome: outcome.clone() }.of(*id);
+    }
+    event
+}
+
+/// Whether the `outputs` of an unsuccessful template or called workflow are evaluated for its caller. This
+/// happens after its handlers, and cannot change its conclusion.
+pub(super) fn has_run_outputs(
+    state: &State,
+    run: &Run,
+    definition: &Definition,
+    conclusion: Conclusion,
+) -> bool {
+    if state.rules() < Rules::V5 || matches!(conclusion, Conclusion::Success | Conclusion::Gated) {
+        return false;
+    }
+    match run.parent.as_ref().map(|parent| parent.role) {
+        Some(Role::Step(_)) => !definition.outputs.is_empty(),
+        Some(Role::Round { .. }) => StartedBlock::around(state, run)
+            .and_then(|around| around.block.template.as_ref())
+            .is_some_and(|template| !template.outputs.is_empty()),
+        Some(Role::Item { .. } | Role::Handler(_)) | None => false,
+    }
+}
+
+/// Records the output of a step that is about to fail, if its run has room.
+pub(super) fn leave(state: &State, run: &Run, place: StepIx, output: Json) -> Option<Event> {
+    let is_kept = state.rules() >= Rules::V5 && output.as_str().len() <= step::output_room(run);
+    is_kept.then_some(Event::FailedAttemptOutput { run: run.id, step: place, output })
+}
+
+impl Run {
+    /// What an ended child run leaves to its step or item, if that does not complete.
+    pub(crate) fn left_output(&self, state: &State) -> Option<Json> {
+        let definition = state.definitions.get(&self.definition)?;
+        let parent = state.runs.get(&self.parent.as_ref()?.run)?;
+        let block = StartedBlock::around(state, self).map(|around| around.block);
+        let declared = self.outputs.clone().filter(|outputs| outputs.as_str() != "null");
+        let mut output = declared.or_else(|| match block.filter(|block| !block.is_wrapper) {
+            Some(block) => self
+                .steps
+                .iter()
+                .any(|step| step.output.is_some())
+                .then(|| self.block_output(definition, block)),
+            None => self.last_written(definition.block(self.block)),
+        })?;
+        let is_passed_on =
+            self.block == 0 || self.status == RunStatus::Completed || self.wrapped_output(state).is_some();
+        if !is_passed_on && let Some(artifacts) = self.partial_output(state) {
+            output = merged(&artifacts, &output).unwrap_or(artifacts);
+        }
+        let room = match self.parent.as_ref()?.role {
+            Role::Item { step, .. } => {
+                let items = parent.steps[usize::from(step)].foreach_progress()?.total as usize;
+                child::OUTPUT_BYTES_MAX / items.max(1)
+            }
+            Role::Step(_) | Role::Round { .. } | Role::Handler(_) => step::output_room(parent),
+        };
+        shorten_printed(&mut [&mut output], room);
+        (output.as_str().len() <= step::output_room(parent)).then_some(output)
+    }
+
+    /// The output of the last step or group that has one, whatever its status.
+    fn last_written(&self, steps: &[StepDef]) -> Option<Json> {
+        let has_output = |place: &StepIx| self.steps[usize::from(*place)].output.is_some();
+        self.steps.iter().zip(steps).rev().find_map(|(step, def)| match (&def.kind, def.options.join) {
+            (StepKind::Parallel { children }, None) => {
+                children.iter().any(has_output).then(|| outputs_by_id(self, steps, children))
+            }
+            (StepKind::Parallel { children }, Some(_))
+                if step.output.is_none() && children.iter().any(has_output) =>
+            {
+                let outputs = outputs_by_id(self, steps, children);
+                Some(Json::from(format!(r#"{{"winner":null,"winners":[],"outputs":{}}}"#, outputs.as_str())))
+            }
+            (StepKind::Stop(_), _) => None,
+            _ => step.output.clone(),
+        })
+    }
+
+    /// The output of the step inside a failed wrapper.
+    pub(crate) fn wrapped_output(&self, state: &State) -> Option<Json> {
+        let is_wrapper = StartedBlock::around(state, self)?.block.is_wrapper;
+        self.steps.last().filter(|_| is_wrapper && self.status == RunStatus::Failed)?.output.clone()
+    }
+
+    /// An object whose field `partial` has the outputs with artifacts, if there are any.
+    pub(crate) fn partial_output(&self, state: &State) -> Option<Json> {
+        let definition = state.definitions.get(&self.definition)?;
+        let has_files = |(_, step): &(StepIx, &Step)| {
+            step.output.iter().any(|output| child::has_artifacts(state, definition, output))
+        };
+        let places: Vec<StepIx> = (0..).zip(&self.steps).filter(has_files).map(|(place, _)| place).collect();
+        if places.is_empty() {
+            return None;
+        }
+        let mut outputs = outputs_by_id(self, definition.block(self.block), &places);
+        shorten_printed(&mut [&mut outputs], 0);
+        Some(Json::from(format!("{{\"partial\":{}}}", outputs.as_str())))
+    }
+
+    /// Whether the partial outputs of a `foreach` are within the limit of its output.
+    pub(crate) fn has_room_for_partial_item(&self, step: StepIx) -> bool {
+        let outputs = self.partial_items(step).into_iter().flatten();
+        outputs.map(|(_, output)| output.as_str().len()).sum::<usize>() <= child::OUTPUT_BYTES_MAX
+    }
+}
+
+/// Joins the fields of two objects. The first must not be empty. Returns `None` for other values.
+fn merged(first: &Json, second: &Json) -> Option<Json> {
+    let (first, second) =
+        (first.as_str().strip_suffix('}')?, second.as_str().trim_start().strip_prefix('{')?);
+    let comma = if second.trim_start().starts_with('}') { "" } else { "," };
+    Some(Json::from(format!("{first}{comma}{second}")))
+}
