@@ -102,6 +102,9 @@ pub struct ValidatedStep {
     /// The steps that run if the block fails.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub on_failure: Vec<ValidatedStep>,
+    /// The steps that run last in the block, however it ends.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub finally: Vec<ValidatedStep>,
     /// The settings that affect the flow, in a few words each, such as `manual` or `join 2`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub notes: Vec<String>,

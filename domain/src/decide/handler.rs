@@ -195,7 +195,15 @@ fn handlers(state: &State, run: &Run, definition: &Definition) -> Option<Handler
     if run.block == 0 {
         return Some(definition.handlers.clone());
     }
-    Some(Handlers { on_failure: StartedBlock::around(state, run)?.block.on_failure, ..Handlers::default() })
+    let block = StartedBlock::around(state, run)?.block;
+    // Some child runs exist only to undo the block, or to handle a timeout between its attempts.
+    let is_attempt =
+        !run.undoes() && (!run.timing_out || run.steps.iter().any(|step| step.started_at.is_some()));
+    Some(Handlers {
+        on_failure: block.on_failure,
+        on_cancel: None,
+        finally: block.finally.filter(|_| is_attempt),
+    })
 }
 
 impl StepDef {
@@ -216,7 +224,10 @@ pub(super) fn next(state: &State, id: RunId) -> Vec<Event> {
     if !run.status.is_executing() || run.finishing {
         return Vec::new();
     }
-    let Some(job) = waiting.first() else { return vec![conclude(state, run, definition, *conclusion)] };
+    let Some(job) = waiting.first() else {
+        let handled = after_failed_finally(state, run, definition);
+        return vec![handled.unwrap_or_else(|| conclude(state, run, definition, *conclusion))];
+    };
     let handlers = handlers(state, run, definition).unwrap_or_default();
     let block = match *job {
         Job::Compensate(place) => {
@@ -233,6 +244,17 @@ pub(super) fn next(state: &State, id: RunId) -> Vec<Event> {
     };
     let block = block.expect("a job exists only if its block does");
     child::launch(CreateRun { block, ..child::blank(state, run, Role::Handler(*job)) })
+}
+
+/// A block that fails only in its `finally` still gets its compensations and its `onFailure`.
+fn after_failed_finally(state: &State, run: &Run, definition: &Definition) -> Option<Event> {
+    let Handling { conclusion, started, .. } = run.handling.as_deref()?;
+    if run.block == 0 || *conclusion != Conclusion::Failure || !matches!(started[..], [(Job::Finally, _)]) {
+        return None;
+    }
+    let mut jobs = jobs(state, run, definition, *conclusion, run.error.as_ref());
+    jobs.retain(|job| *job != Job::Finally);
+    (!jobs.is_empty()).then_some(Event::RunConcluding { run: run.id, conclusion: *conclusion, jobs })
 }
 
 /// The event that ends a run.

@@ -123,10 +123,11 @@ fn change_progress(state: &mut State, run: RunId, step: StepIx, change: impl FnO
 }
 
 pub(super) fn concluding(state: &mut State, id: RunId, conclusion: Conclusion, jobs: &[Job]) {
-    let handling = Handling { conclusion, waiting: jobs.to_vec(), current: None, started: Vec::new() };
     let reports_errors = state.rules() >= Rules::V1;
     state.change_run(id, |run| {
-        run.handling = Some(Box::new(handling));
+        let started = run.handling.take().map_or_else(Vec::new, |earlier| earlier.started);
+        run.handling =
+            Some(Box::new(Handling { conclusion, waiting: jobs.to_vec(), current: None, started }));
         if reports_errors {
             run.error = run.failure_as(conclusion);
         }

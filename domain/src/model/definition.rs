@@ -90,8 +90,9 @@ impl Definition {
 
     /// The oldest version of the rules that can execute this definition.
     pub fn rules_min(&self) -> Rules {
-        let of_step = |step: &StepDef| match step.kind {
-            StepKind::Block(_) | StepKind::Stop(_) => step.fields_rules_min().max(Rules::V3),
+        let of_step = |step: &StepDef| match &step.kind {
+            StepKind::Block(block) => step.fields_rules_min().max(block.fields_rules_min()).max(Rules::V3),
+            StepKind::Stop(_) => step.fields_rules_min().max(Rules::V3),
             _ => step.fields_rules_min(),
         };
         self.all_steps().map(of_step).fold(self.fields_rules_min(), Rules::max)

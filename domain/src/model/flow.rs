@@ -8,9 +8,10 @@ use crate::model::{
     definition::{Concurrency, Retry, StepDef, StepKind},
     ids::{BlockIx, Json, StepIx, Text},
 };
+use crate::stored::layout;
 
 /// A step that executes a list of steps as a child run. Each repetition or retry is a new child run.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Block {
     pub body: BlockIx,
     /// True if the compiler made this block around one step or group, to repeat, retry or limit it. The
@@ -23,6 +24,14 @@ pub struct Block {
     /// Executed as a handler of the child run after its last attempt has failed.
     pub on_failure: Option<BlockIx>,
     pub concurrency: Option<Concurrency>,
+    /// Executed as the last handler of each child run, regardless of its result.
+    pub finally: Option<BlockIx>,
+}
+
+layout! {
+    Block;
+    fixed: body is_wrapper template repeat retry [on_failure] concurrency;
+    4 since V5: finally;
 }
 
 /// One use of a template. Its steps see their own `inputs`, and none of the caller's steps.

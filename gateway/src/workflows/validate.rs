@@ -74,6 +74,7 @@ fn steps(outlines: Vec<StepOutline<'_>>) -> Vec<ValidatedStep> {
         step.compensate = steps(outline.compensate);
         step.steps = steps(outline.steps);
         step.on_failure = steps(outline.on_failure);
+        step.finally = steps(outline.finally);
         step.notes = outline.notes;
         step
     };

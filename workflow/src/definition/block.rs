@@ -26,6 +26,8 @@ pub(super) struct BlockDraft<'n> {
     pub(super) steps: Vec<Draft<'n>>,
     pub(super) mode: Mode,
     pub(super) on_failure: Vec<Draft<'n>>,
+    /// In a template, these steps are the template's own.
+    pub(super) finally: Vec<Draft<'n>>,
     /// Stands for the block's body in the `stop` steps inside it.
     pub(super) mark: Option<Mark>,
     pub(super) template: Option<TemplateScope>,
@@ -34,7 +36,15 @@ pub(super) struct BlockDraft<'n> {
 impl<'n> BlockDraft<'n> {
     pub(super) fn new(steps: Vec<Draft<'n>>, mark: Option<Mark>) -> Box<Self> {
         let (block, mode) = (Block::default(), Mode::of(&steps));
-        Box::new(BlockDraft { block, steps, mode, on_failure: Vec::new(), mark, template: None })
+        Box::new(BlockDraft {
+            block,
+            steps,
+            mode,
+            on_failure: Vec::new(),
+            finally: Vec::new(),
+            mark,
+            template: None,
+        })
     }
 }
 
@@ -47,7 +57,7 @@ pub(super) fn read<'n>(reader: &mut Reader<'_>, node: &'n Node, own: &Defaults<'
     Body::Block(BlockDraft::new(steps, Some(mark)))
 }
 
-/// Applies `repeat` and `concurrency`, and the `retry`, `timeout` and `onFailure` of several steps.
+/// Applies `repeat` and `concurrency`, and the `retry`, `timeout` and handlers of several steps.
 pub(super) fn control<'n>(reader: &mut Reader<'_>, draft: &mut Draft<'n>, form: Form, own: &Defaults<'n>) {
     let node = draft.node;
     if needs_wrapper(reader, draft, form) {
@@ -63,6 +73,10 @@ pub(super) fn control<'n>(reader: &mut Reader<'_>, draft: &mut Draft<'n>, form: 
         body.block.retry = node.get("retry").map(|_| draft.options.retry.clone());
         let prefix = format!("{}_on_failure", draft.id);
         body.on_failure = handlers::read_handler(reader, node, "onFailure", &prefix, own);
+        let prefix = format!("{}_finally", draft.id);
+        body.finally.extend(reader.in_loop(node.get("repeat").is_some(), |reader| {
+            handlers::read_handler(reader, node, "finally", &prefix, own)
+        }));
     }
     // Each round is a new child run. An outer block holds the group over all rounds and pauses.
     if concurrency.is_some() && (body.block.repeat.is_some() || body.block.retry.is_some()) {
@@ -79,14 +93,15 @@ fn needs_wrapper(reader: &mut Reader<'_>, draft: &Draft<'_>, form: Form) -> bool
         // The handler must see the caller's names, and `with` must be evaluated for each round.
         Body::Block(_) => {
             form == Form::Uses
-                && (has(&["onFailure"]) || (has(&["repeat"]) && passes_round(reader, draft.node)))
+                && (has(&["onFailure", "finally"]) || (has(&["repeat"]) && passes_round(reader, draft.node)))
         }
         Body::Single(_) => {
-            has(&["repeat", "concurrency"]) || (form == Form::Uses && has(&["retry", "onFailure"]))
+            has(&["repeat", "concurrency"]) || (form == Form::Uses && has(&["retry", "onFailure", "finally"]))
         }
         Body::Group(_) => {
             let is_one_step = !has(&["foreach"]) && (has(&OUTPUT_FIELDS) || draft.options.extra.manual);
-            let is_wrapped = is_one_step || has(&["repeat", "concurrency", "retry", "onFailure", "timeout"]);
+            let is_wrapped =
+                is_one_step || has(&["repeat", "concurrency", "retry", "onFailure", "finally", "timeout"]);
             if is_wrapped && draft.options.extra.join.is_some_and(|join| !join.cancel) {
                 let warning =
                     "this group runs as a block, so with `cancel: false` the next step waits for all members";

@@ -64,7 +64,7 @@ impl Form {
             fields.extend(["rateLimit", "fairness"]);
         }
         if self.holds_steps() {
-            fields.extend(["workspace", "image", "timeout", "retry", "onFailure"]);
+            fields.extend(["workspace", "image", "timeout", "retry", "onFailure", "finally"]);
         }
         fields
     }
@@ -235,7 +235,7 @@ pub(super) fn check_fields(reader: &mut Reader<'_>, node: &Node, form: Form) {
     reader.uses_pipeline_forms |= has(&newer);
     let has_output = form.has_output()
         || has(&["foreach", "repeat", "concurrency"])
-        || (form == Form::Parallel && has(&["join", "timeout", "retry", "onFailure"]));
+        || (form == Form::Parallel && has(&["join", "timeout", "retry", "onFailure", "finally"]));
     let own = |key: &str| {
         is_extension(key)
             || COMMON.contains(&key)
@@ -276,7 +276,7 @@ fn misplaced_hint(form: Form, key: &str) -> Option<&'static str> {
         "artifacts" | "files" => "set it on a `run` or `agent` step",
         "image" | "services" => "only `run` steps use containers",
         "join" => "set it on a `parallel` step",
-        "onFailure" => "put the step into a block, `steps: [ … ]`, and set it there",
+        "onFailure" | "finally" => "put the step into a block, `steps: [ … ]`, and set it there",
         _ => return None,
     })
 }

@@ -70,27 +70,28 @@ impl<'r, 'c> Linker<'r, 'c> {
         self.child(Mode::of(&drafts), drafts, outer).0
     }
 
-    /// Links the body and the handler of a block step.
-    pub(super) fn nested(&mut self, draft: BlockDraft<'_>, outer: &VisibleNames) -> Block {
-        let BlockDraft { block, steps, mode, on_failure, mark, template } = draft;
-        let (body, ended) = match template {
-            None => self.child(mode, steps, outer),
-            Some(mut scope) => {
-                let callers = mem::replace(&mut self.ids, Ids::of_template(&mut self.reader.report, &steps));
-                scope.swap(self.reader);
-                let (body, ended) = self.child(mode, steps, &VisibleNames::default());
-                NameScope { before: Vec::new(), outer: &ended }.check(self.reader, &scope.uses, &self.ids);
-                scope.swap(self.reader);
-                self.ids = callers;
-                (body, ended)
-            }
-        };
+    /// Links the body and the handlers of a block step.
+    pub(super) fn nested(&mut self, mut draft: BlockDraft<'_>, outer: &VisibleNames) -> Block {
+        let Some(mut scope) = draft.template.take() else { return self.with_handlers(draft, outer).0 };
+        let callers = mem::replace(&mut self.ids, Ids::of_template(&mut self.reader.report, &draft));
+        scope.swap(self.reader);
+        let (block, ended) = self.with_handlers(draft, &VisibleNames::default());
+        NameScope { before: Vec::new(), outer: &ended }.check(self.reader, &scope.uses, &self.ids);
+        scope.swap(self.reader);
+        self.ids = callers;
+        block
+    }
+
+    fn with_handlers(&mut self, draft: BlockDraft<'_>, outer: &VisibleNames) -> (Block, VisibleNames) {
+        let BlockDraft { block, steps, mode, on_failure, finally, mark, .. } = draft;
+        let (body, ended) = self.child(mode, steps, outer);
         self.marks.extend(mark.map(|mark| (mark, body)));
-        // The handler is a child of the body's run.
+        // The handlers are children of the body's run.
         self.depth += 1;
-        let on_failure = (!on_failure.is_empty()).then(|| self.block(on_failure, &ended));
+        let [on_failure, finally] =
+            [on_failure, finally].map(|steps| (!steps.is_empty()).then(|| self.block(steps, &ended)));
         self.depth -= 1;
-        Block { body, on_failure, ..block }
+        (Block { body, on_failure, finally, ..block }, ended)
     }
 
     /// Replaces all marks with the numbers of their blocks, and returns the blocks.

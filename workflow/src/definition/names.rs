@@ -12,6 +12,7 @@ use orc_domain::{StepKind, Text};
 
 use super::{
     artifacts::{Makers, Wanted},
+    block::BlockDraft,
     error::{Report, code},
     read::Reader,
     step::{Body, Draft},
@@ -44,9 +45,9 @@ pub(super) struct Ids {
 
 impl Ids {
     /// A template's steps have ids of their own.
-    pub(super) fn of_template(report: &mut Report, drafts: &[Draft<'_>]) -> Ids {
+    pub(super) fn of_template(report: &mut Report, body: &BlockDraft<'_>) -> Ids {
         let mut ids = Ids { is_template: true, ..Ids::default() };
-        ids.add_all(report, drafts);
+        ids.add_all(report, body.steps.iter().chain(&body.finally));
         ids
     }
 
@@ -98,13 +99,16 @@ impl Ids {
         }
         if let Body::Block(body) = &draft.body {
             if body.template.is_some() {
-                self.count += Ids::of_template(report, &body.steps).count;
+                self.count += Ids::of_template(report, body).count;
             } else if body.block.is_wrapper {
                 body.steps.iter().for_each(|inner| self.add_inside(report, inner));
             } else {
                 self.add_all(report, &body.steps);
             }
             self.add_all(report, &body.on_failure);
+            if body.template.is_none() {
+                self.add_all(report, &body.finally);
+            }
         }
         if let Some(each) = draft.each.as_deref() {
             self.add_inside(report, each);

@@ -187,8 +187,10 @@ fn each_inside(
             each_of_list(children, position.path, true, visit);
         }
     }
-    if let Some(handler) = step.get_mut("onFailure") {
-        each_of_list(handler, &format!("{}_on_failure", position.path), false, visit);
+    for (field, suffix) in [("onFailure", "on_failure"), ("finally", "finally")] {
+        if let Some(handler) = step.get_mut(field) {
+            each_of_list(handler, &format!("{}_{suffix}", position.path), false, visit);
+        }
     }
     if let Some(undo) = step.get_mut("compensate") {
         let path = format!("compensate_{}", position.path);

@@ -31,6 +31,8 @@ pub struct StepOutline<'d> {
     /// The handler of a block.
     #[serde(rename = "onFailure", skip_serializing_if = "Vec::is_empty")]
     pub on_failure: Vec<StepOutline<'d>>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub finally: Vec<StepOutline<'d>>,
     /// The settings that affect the flow, in a few words each, such as `manual` or `join 2`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub notes: Vec<String>,
@@ -40,11 +42,12 @@ pub struct StepOutline<'d> {
 
 impl StepOutline<'_> {
     /// The lists of steps inside this step, each with its heading. Most of them are empty.
-    pub fn lists(&self) -> [(&'static str, &[Self]); 4] {
+    pub fn lists(&self) -> [(&'static str, &[Self]); 5] {
         [
             ("each", &self.each),
             ("steps", &self.steps),
             ("onFailure", &self.on_failure),
+            ("finally", &self.finally),
             ("compensate", &self.compensate),
         ]
     }
@@ -84,6 +87,7 @@ fn block<'d>(definition: &'d Definition, place: BlockIx) -> Vec<StepOutline<'d>>
             compensate: inside(*compensate),
             steps: inside(body.map(|block| block.body)),
             on_failure: inside(body.and_then(|block| block.on_failure)),
+            finally: inside(body.and_then(|block| block.finally)),
             notes: notes(step),
             step,
         }

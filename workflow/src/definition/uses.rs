@@ -15,6 +15,7 @@ use super::{
     error::code,
     form::{config_of, object},
     graph::{Linker, Mark, STEPS_MAX},
+    handlers::read_handler,
     inherit::Defaults,
     names::{Ids, Use, VisibleNames},
     read::Reader,
@@ -23,11 +24,12 @@ use super::{
     tree::Node,
 };
 
-pub(super) const FIELDS: [&str; 10] = [
+pub(super) const FIELDS: [&str; 11] = [
     "description",
     "inputs",
     "env",
     "steps",
+    "finally",
     "outputs",
     "defaults",
     "mode",
@@ -177,6 +179,7 @@ fn expand<'n>(
     inner.read_header(reader, template, site.mark, &format!("template.{}", site.id));
     let steps = reader.required(template, "steps", "a template");
     let steps = steps.map(|steps| read_steps(reader, steps, "`steps`", &inner)).unwrap_or_default();
+    let finally = read_handler(reader, template, "finally", "finally", &inner);
     let mut outputs =
         template.get("outputs").map(|node| reader.expressions(node, "`outputs`")).unwrap_or_default();
     let makers = artifacts::makers(&steps);
@@ -188,6 +191,7 @@ fn expand<'n>(
     (scope.uses, reader.bound) = (mem::replace(&mut reader.uses, uses), bound);
     scope.swap(reader);
     let mut body = BlockDraft::new(steps, Some(mark));
+    body.finally = finally;
     body.mode = read_mode(reader, template, &body.steps);
     let schema = Json::from(declared.canonical());
     body.block.template =

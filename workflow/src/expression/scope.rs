@@ -397,7 +397,7 @@ impl<'a> Scope<'a> {
         })
     }
 
-    /// The nearest block whose `onFailure` or compensations are running because the block itself has failed.
+    /// The nearest block whose handlers or compensations are running because the block itself has ended.
     fn handled_block(&self) -> Option<&'a Run> {
         self.family.runs.windows(2).find_map(|pair| {
             let is_handler = matches!(pair[0].parent.as_ref()?.role, Role::Handler(_));

@@ -74,12 +74,15 @@ impl<'s> Search<'s> {
             StepKind::Parallel { .. } => self.in_steps(written_members(written), steps, members(step)),
             StepKind::ForEach { block, .. } => self.in_single(written, *block),
             StepKind::Block(block) => {
-                let in_body = match &block.template {
-                    Some(used) => self.in_list(&self.source["templates"][&*used.name]["steps"], block.body),
-                    None if block.is_wrapper => self.in_single(written, block.body),
-                    None => self.in_list(&written["steps"], block.body),
+                let owner =
+                    block.template.as_ref().map_or(written, |used| &self.source["templates"][&*used.name]);
+                let in_body = match block.is_wrapper {
+                    true => self.in_single(written, block.body),
+                    false => self.in_list(&owner["steps"], block.body),
                 };
-                in_body.or_else(|| self.in_list(&written["onFailure"], block.on_failure?))
+                in_body
+                    .or_else(|| self.in_list(&written["onFailure"], block.on_failure?))
+                    .or_else(|| self.in_list(&owner["finally"], block.finally?))
             }
             _ => None,
         };

@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use orc_domain::{
     CHUNK_ITEMS, ChildStart, Conclusion, ContinuedBlock, ContinuedChild, CreateRun, Definition, ForEachItem,
-    Item, Json, ReusedItems, Rules, Run, RunExtension, RunId, Step, StepIx, StepKind, Work, shorten_printed,
+    Item, Job, Json, ReusedItems, Rules, Run, RunExtension, RunId, Step, StepIx, StepKind, Work,
+    shorten_printed,
 };
 
 use super::{
@@ -236,6 +237,10 @@ pub async fn continued_block(
     else {
         return Ok(None);
     };
+    // The block's `finally` has removed what its completed steps had set up.
+    if earlier.handling.iter().flat_map(|handling| &handling.started).any(|(job, _)| *job == Job::Finally) {
+        return Ok(None);
+    }
     let Some(definition) = archive.find_definition(earlier.definition).await? else { return Ok(None) };
     let Progress { carried, kept } = Progress::of_child(archive, &earlier, &definition).await?;
     Ok(Some(ContinuedBlock { earlier: earlier.id, carried, kept, extension: RunExtension::default() }))

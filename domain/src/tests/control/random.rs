@@ -145,6 +145,7 @@ impl Generator<'_> {
             retry: self.rng.chance(30).then(|| random_retry(self.rng)),
             on_failure: self.rng.chance(20).then(|| self.list(around, false)),
             concurrency: self.rng.chance(25).then_some(concurrency),
+            finally: self.rng.chance(20).then(|| self.list(around, false)),
         }
     }
 }

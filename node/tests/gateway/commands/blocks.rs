@@ -298,6 +298,19 @@ steps:
 }
 
 #[tokio::test]
+async fn a_retry_starts_a_block_over_after_its_finally() {
+    let test = Pipelines::new().await;
+    let workflow = "
+steps:
+  - steps: [{ id: make, run: 'mark make; echo vm=17 >> $ORC_OUTPUT' }, { run: once test }]
+    finally: [{ run: mark $VM, env: { VM: '${{ steps.make.outputs.vm }}' } }]";
+    let run = test.start(workflow).await;
+    test.ends(&run, "failed", "make test 17").await;
+    let retry = test.runs(&["retry", &run, "-q"]).await;
+    test.ends(&retry, "completed", "make test 17 make test 17").await;
+}
+
+#[tokio::test]
 async fn the_path_into_a_repeated_template_names_its_step_once() {
     let test = Pipelines::new().await;
     let workflow = "

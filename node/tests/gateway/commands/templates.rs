@@ -40,7 +40,7 @@ async fn a_mistake_is_reported_in_the_file_that_has_it() {
         ("steps: ]", ["piece.yaml:1:8 ", "not valid YAML"]),
         ("steps: [uses: gone.yaml]", ["piece.yaml:1:15 ", "gone.yaml cannot be used"]),
         ("steps: [uses: ./piece.yaml]", ["piece.yaml:1:15 ", "cannot use itself"]),
-        ("steps: [id: a]\nfinally: [id: b]", ["piece.yaml:2:1 ", "cannot have `finally`"]),
+        ("steps: [id: a]\nonCancel: [id: b]", ["piece.yaml:2:1 ", "cannot have `onCancel`"]),
         ("templates: { t: {} }", ["main.yaml:2:15 ", "`#t`"]),
     ] {
         file(&folder, "piece.yaml", piece);

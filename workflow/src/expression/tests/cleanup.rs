@@ -225,3 +225,51 @@ fn a_loop_reads_the_output_of_a_rejected_or_timed_out_step() {
         assert_eq!(execute(&text, "").0, "completed", "{text}");
     }
 }
+
+#[test]
+fn the_finally_of_a_block_or_template_runs_once_however_it_ends() {
+    for fields in [
+        "steps: [MAKE], finally: [TIDY]",
+        "parallel: [MAKE], finally: [TIDY]",
+        "steps: [{ steps: [MAKE], finally: [TIDY] }], foreach: { items: [1] }",
+        "uses: piece",
+        "uses: piece, finally: [{ action: pass }]",
+    ] {
+        for (end, status) in ENDINGS.into_iter().chain([("action: pass", "completed")]) {
+            let template = "templates: { piece: { steps: [MAKE], finally: [TIDY] } }";
+            let text = format!("timeout: 1m\n{template}\nsteps: [{{ id: b, {fields} }}]")
+                .replace("MAKE", &format!("{{ id: mk, {end} }}"))
+                .replace("TIDY", &note("steps.mk.outputs.vm"));
+            assert_eq!(execute(&text, ""), (status, json!([17])), "{text}");
+        }
+    }
+}
+
+#[test]
+fn the_finally_of_a_block_follows_each_attempt_round_and_item() {
+    let items = "foreach: { items: [1, 2] }, steps: [{ action: hang, if: item == 2 }, { wait: 1s }, { action: fail }]";
+    for (fields, notes) in [
+        ("retry: 2, steps: [{ action: fail }]", json!(["failure", "handled", "failure"])),
+        (
+            "timeout: 1s, repeat: { max: 2, every: 1m }, steps: [{ action: pass }]",
+            json!(["success", "handled"]),
+        ),
+        ("timeout: 1s, steps: [{ action: hang }]", json!(["handled", "timed_out"])),
+        (
+            "steps: [{ action: pass, compensate: { action: note, with: { v: undone } } }]",
+            json!(["success", "undone"]),
+        ),
+        (items, json!(["handled", "failure", "cancelled"])),
+    ] {
+        let handlers = format!("onFailure: [{}], finally: [{}]", note("'handled'"), note("run.conclusion"));
+        let text = format!("steps: [{{ id: b, {fields}, {handlers} }}, {{ action: fail }}]");
+        assert_eq!(execute(&text, ""), ("failed", notes), "{text}");
+    }
+}
+
+#[test]
+fn a_block_that_fails_in_its_finally_is_undone() {
+    let steps = format!("steps: [{{ action: pass, compensate: {} }}]", note("'undone'"));
+    let text = format!("steps: [{{ id: b, {steps}, finally: [{{ action: fail }}, {}] }}]", note("'tidied'"));
+    assert_eq!(execute(&text, ""), ("failed", json!(["tidied", "undone"])));
+}
