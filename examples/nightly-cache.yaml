@@ -12,7 +12,11 @@ steps:
       head=$(git ls-remote --exit-code -- "$REPO" refs/heads/main)
       echo "sha=${head%%[[:space:]]*}" >> "$ORC_OUTPUT"
   - id: fetch
-    cache: { key: "mirror-${{ steps.head.outputs.sha }}", restoreKeys: [mirror-], paths: [mirror.git] }
+    cache:
+      key: "mirror-${{ steps.head.outputs.sha }}"
+      restoreKeys: [mirror-]
+      paths: [mirror.git]
+      relocatable: true # a bare repository contains no absolute path
     run: |
       git init --quiet --bare mirror.git
       git -C mirror.git fetch -- "$REPO" +main:main

@@ -27,6 +27,10 @@ pub struct Setup {
     /// The earlier run, if the task belongs to a retry.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retry_of: Option<String>,
+    /// Letters and digits that are the same in each run. If the path of a new folder is made from them, caches
+    /// that contain absolute paths stay usable. Absent if the folder exists or has no such cache.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub path_name: Option<String>,
     /// The step's `artifacts`, `files`, `cache`, `container` and `services`.
     #[serde(flatten)]
     pub step: Map<String, Value>,

@@ -64,7 +64,7 @@ async fn exec(argv: Vec<OsString>, workdir: Workdir, ctx: TaskCtx, payload: Raw)
         return Err(TaskError::permanent("SPAWN_FAILED", "the command is empty"));
     }
     let folder = Folder::new()?;
-    let (vars, workspace) = (folder.path().join("vars"), workdir.workspace(&ctx)?);
+    let (vars, workspace) = (folder.path().join("vars"), workdir.await_workspace(&ctx).await?);
     let mut env = vec![("ORC_VARS".into(), vars.clone().into())];
     env.extend(workspace.iter().map(|workspace| ("ORC_WORKSPACE".into(), workspace.path().into())));
     let mut program = Program {

@@ -17,6 +17,7 @@ mod run;
 mod setup;
 mod shell;
 mod simple;
+mod stable_folder;
 mod workdir;
 mod workspaces;
 
@@ -44,6 +45,8 @@ const RESULT_BYTES_MAX: usize = 256 * 1024;
 
 /// The label of a worker that understands the `setup` field of a task.
 const SETUP_LABEL: (&str, &str) = ("orc.setup", "1");
+/// The label of a worker that understands lists of caches, `keyFiles`, `when`, `~/` and `../`.
+const CACHE_LABEL: (&str, &str) = ("orc.cache", "2");
 
 /// Returns 16 random hexadecimal digits.
 fn random_name() -> String {

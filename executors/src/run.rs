@@ -51,6 +51,7 @@ impl TaskHandler for Scripts {
     fn worker_labels(&self) -> Vec<(String, String)> {
         let labels = [
             Some(SETUP_LABEL),
+            Some(crate::CACHE_LABEL),
             self.engine.is_some().then_some(("orc.container", "true")),
             self.containers_only.then_some(("orc.host", "false")),
         ];
@@ -139,7 +140,7 @@ async fn run(ctx: TaskCtx, mut run: Run, scripts: Scripts) -> Result<Value, Task
     let folder = Folder::new()?;
     let files = Files::write(folder.path(), &run, &shell)?;
     let dir = scripts.workdir.enter(&ctx, run.workdir, &files.work).await?;
-    let prepared = setup.prepare(&ctx, &dir).await?;
+    let prepared = setup.prepare(&ctx, &dir, setup.home(folder.path(), &mut run.env)).await?;
     let mut env: Vec<(OsString, OsString)> =
         run.env.into_iter().map(|(name, value)| (name.into(), value.into())).collect();
     env.push(("ORC_INPUT".into(), files.input.into()));

@@ -1,7 +1,10 @@
 //! Carries out the setup of a script or an agent. Before the program starts, the worker restores the cache
 //! and downloads `files`. Afterwards, it uploads the artifacts and saves the cache.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod cache;
+mod cache_paths;
+
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -15,9 +18,10 @@ use orc_client::wire::{ArtifactRef, LogStream, codes};
 use orc_client::{Client, Problem, TaskCtx, TaskError, Upload};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
-use sha2::{Digest, Sha256};
 use tokio::sync::{Mutex, OwnedMutexGuard};
 
+use self::cache::{CachePart, CacheSetup, Home};
+use self::cache_paths::Base;
 use crate::files::{self, Selection, UnpackError, Unpacked};
 use crate::workdir::AttemptDir;
 
@@ -30,7 +34,8 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 pub(crate) struct StepSetup {
     artifacts: BTreeMap<String, ArtifactSetup>,
     files: Vec<FilesSetup>,
-    cache: Option<CacheSetup>,
+    #[serde(deserialize_with = "cache::list")]
+    cache: Vec<CacheSetup>,
     pub(crate) container: Option<Container>,
     pub(crate) services: BTreeMap<String, Service>,
 }
@@ -60,22 +65,12 @@ struct FilesSetup {
     name: String,
 }
 
-#[derive(Debug, Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-struct CacheSetup {
-    key: Value,
-    #[serde(deserialize_with = "text_list")]
-    restore_keys: Vec<String>,
-    #[serde(deserialize_with = "text_list")]
-    paths: Vec<String>,
-}
-
-impl CacheSetup {
-    /// The name of a key in the store. It begins with a hash of the paths, so other paths never match.
-    fn stored_name(&self, key: &str) -> String {
-        let hash = Sha256::digest(json!(BTreeSet::from_iter(&self.paths)).to_string());
-        format!("{:08x}:{key}", u32::from_be_bytes([hash[0], hash[1], hash[2], hash[3]]))
-    }
+/// Where an archive is unpacked.
+#[derive(Clone, Copy)]
+enum Destination<'a> {
+    /// This folder inside the working directory.
+    Files(&'a str),
+    Cache(Base),
 }
 
 /// Deserializes a list of strings, in which expressions may have produced numbers or nested lists.
@@ -109,8 +104,9 @@ impl StepSetup {
         &'a self,
         ctx: &'a TaskCtx,
         dir: &'a AttemptDir,
+        home: Option<Home>,
     ) -> Result<Prepared<'a>, TaskError> {
-        let mut prepared = Prepared { setup: self, ctx, dir, cache_hit: false, saves_cache: false };
+        let mut prepared = Prepared { setup: self, ctx, dir, home, cache_hit: true, unsaved: Vec::new() };
         ctx.alive_while(Box::pin(prepared.fetch())).await?;
         Ok(prepared)
     }
@@ -121,43 +117,38 @@ pub(crate) struct Prepared<'a> {
     setup: &'a StepSetup,
     ctx: &'a TaskCtx,
     dir: &'a AttemptDir,
-    /// Whether a cache with the exact key was restored.
+    home: Option<Home>,
+    /// Whether each cache was restored with its exact key.
     cache_hit: bool,
-    saves_cache: bool,
+    unsaved: Vec<CachePart>,
 }
 
 impl Prepared<'_> {
     async fn fetch(&mut self) -> Result<(), TaskError> {
-        if let Some(cache) = &self.setup.cache {
-            let restored = self.restore(cache).await;
-            self.cache_hit = restored == Ok(true);
-            // After a failure to unpack, the folder may hold less than the stored cache.
-            self.saves_cache = restored.as_ref().map_or_else(|error| error.code != FILES_FAILED, |hit| !hit);
-            if let Err(error) = restored {
-                let rest = if self.saves_cache { "" } else { " and will not be saved" };
-                self.log(format!("Warning: the cache was not restored{rest}: {}", error.message));
-            }
+        let (setup, mut has_written) = (self.setup, false);
+        let (early, late): (Vec<_>, Vec<_>) =
+            setup.cache.iter().partition(|cache| cache.key_files.is_empty());
+        for cache in early {
+            self.restore(cache).await;
         }
+        self.fetch_all_files().await?;
+        for cache in late {
+            has_written |= self.restore(cache).await;
+        }
+        // `keyFiles` may come from `files`, but the run's own files must win over those of a cache.
+        if has_written {
+            self.fetch_all_files().await?;
+        }
+        if self.ctx.is_cancelled() { Err(stopped()) } else { Ok(()) }
+    }
+
+    async fn fetch_all_files(&self) -> Result<(), TaskError> {
         let mut folder_has_artifact = false;
         for files in &self.setup.files {
             let fetched = self.fetch_files(files, &mut folder_has_artifact).await;
             fetched.map_err(during(format!("cannot get the files of {}", files.name)))?;
         }
-        if self.ctx.is_cancelled() { Err(stopped()) } else { Ok(()) }
-    }
-
-    async fn restore(&self, cache: &CacheSetup) -> Result<bool, TaskError> {
-        let (key, store) = (crate::text(cache.key.clone()), self.client()?.artifacts());
-        let name = cache.stored_name(&key);
-        let prefixes: Vec<String> = cache.restore_keys.iter().map(|key| cache.stored_name(key)).collect();
-        let found = store.find_cache(self.ctx.task_id(), &name, &prefixes);
-        let Some(found) = self.unless_cancelled(found).await?.map_err(transfer_failed)? else {
-            self.log(format!("There is no cache for the key {key}"));
-            return Ok(false);
-        };
-        let found_key = found.name.split_once(':').map_or("", |(_, key)| key);
-        self.download(&format!("cache {found_key}"), &found.reference(), "", true).await?;
-        Ok(found.name == name)
+        Ok(())
     }
 
     async fn fetch_files(&self, files: &FilesSetup, folder_has_artifact: &mut bool) -> Result<(), TaskError> {
@@ -172,7 +163,7 @@ impl Prepared<'_> {
                 TaskError::permanent(codes::INVALID_PAYLOAD, message)
             })?;
             let path = crate::text(files.path.clone()).replace("{index}", &index.to_string());
-            let replaced = self.download(&files.name, &reference, &path, false).await?.replaced;
+            let replaced = self.download(&files.name, &reference, Destination::Files(&path)).await?.replaced;
             if let Some(paths) = replaced.text().filter(|_| *folder_has_artifact) {
                 self.log(format!(
                     "Warning: {} replaced files that had other content: {paths}. To keep both, set a `path` \
@@ -190,11 +181,18 @@ impl Prepared<'_> {
         &self,
         name: &str,
         file: &ArtifactRef,
-        path: &str,
-        is_cache: bool,
+        destination: Destination<'_>,
     ) -> Result<Unpacked, TaskError> {
-        let _turn = self.unless_cancelled(turn_to_unpack(&self.dir.root)).await?;
-        let target = self.open(path, true).map_err(files_failed)?;
+        let shared = match (destination, &self.home) {
+            (Destination::Cache(Base::Home), Some(Home::Host(home))) => home,
+            _ => &self.dir.root,
+        };
+        let _turn = self.unless_cancelled(turn_to_unpack(shared)).await?;
+        let (target, is_cache) = match destination {
+            Destination::Files(path) => (self.open(path, true), false),
+            Destination::Cache(base) => (self.open_base(base, true), true),
+        };
+        let target = target.map_err(files_failed)?;
         let (download, progress) = (self.client()?.artifacts().download(file), AtomicU64::new(0));
         let began = Instant::now();
         let work = files::receive(download, target, is_cache, &progress, self.ctx.cancelled());
@@ -233,11 +231,9 @@ impl Prepared<'_> {
         if !references.is_empty() {
             output.insert("artifacts".to_owned(), references.into());
         }
-        if let Some(cache) = &self.setup.cache {
+        if !self.setup.cache.is_empty() {
             output.insert("cacheHit".to_owned(), self.cache_hit.into());
-            if failure.is_none() && self.saves_cache {
-                Box::pin(self.save(cache)).await;
-            }
+            Box::pin(self.save_caches(failure.is_some())).await;
         }
         failure
     }
@@ -249,7 +245,7 @@ impl Prepared<'_> {
         let stored = self.upload(&format!("artifact {name}"), upload, selection).await;
         let stored = stored.map_err(during(format!("cannot store the artifact {name}")))?;
         if stored.is_none() {
-            let reason = self.no_match(&artifact.paths);
+            let reason = no_match(&self.dir.path, &artifact.paths);
             if !artifact.optional {
                 let message = format!(
                     "the artifact {name} is empty: {reason}. Correct its paths, or set `optional: true`"
@@ -259,27 +255,6 @@ impl Prepared<'_> {
             self.log(format!("Skipped artifact {name}: {reason}"));
         }
         Ok(stored)
-    }
-
-    async fn save(&self, cache: &CacheSetup) {
-        let key = crate::text(cache.key.clone());
-        if key.is_empty() {
-            return self.log("Warning: the cache was not saved: its key is empty".to_owned());
-        }
-        let (name, upload) = (
-            format!("cache {key}"),
-            Upload::cache(self.ctx.task_id(), self.ctx.token(), &cache.stored_name(&key)),
-        );
-        // A slow upload must not make a successful step exceed its time limit.
-        let limit = self.ctx.time_left().map_or(Duration::MAX, |left| left / 5 * 4);
-        let selection = self.open("", false).and_then(|folder| Selection::new(folder, &cache.paths));
-        let reason = match tokio::time::timeout(limit, self.upload(&name, upload, selection)).await {
-            Ok(Ok(Some(_))) => return,
-            Ok(Ok(None)) => self.no_match(&cache.paths),
-            Ok(Err(error)) => error.message,
-            Err(_) => "the step is close to its `timeout`".to_owned(),
-        };
-        self.log(format!("Warning: the cache was not saved: {reason}"));
     }
 
     /// Returns `None` if no file matches the paths.
@@ -360,10 +335,6 @@ impl Prepared<'_> {
         self.ctx.client().ok_or_else(|| TaskError::permanent(FILES_FAILED, "the attempt has no cluster"))
     }
 
-    fn no_match(&self, paths: &[String]) -> String {
-        format!("no file in {} matches `{}`", self.dir.path.display(), paths.join("`, `"))
-    }
-
     fn log(&self, line: String) {
         self.ctx.log_to(&LogStream::System, line);
     }
@@ -379,6 +350,10 @@ async fn turn_to_unpack(folder: &Path) -> OwnedMutexGuard<()> {
     turns.insert(folder.to_owned(), Arc::downgrade(&turn));
     drop(turns);
     turn.lock_owned().await
+}
+
+fn no_match(folder: &Path, paths: &[String]) -> String {
+    format!("no file in {} matches `{}`", folder.display(), paths.join("`, `"))
 }
 
 fn stopped() -> TaskError {

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use orc_client::{TaskCtx, TaskError};
 
+use crate::stable_folder::StableFolder;
 use crate::{Workspace, Workspaces, process};
 
 /// The placeholder for the run's id in a folder name.
@@ -46,12 +47,13 @@ pub(crate) struct AttemptDir {
     pub(crate) root: PathBuf,
     pub(crate) workspace: Option<Workspace>,
     _run: Option<FolderLock>,
+    _stable: Option<StableFolder>,
 }
 
 impl AttemptDir {
     fn inside(root: PathBuf, step_dir: Option<PathBuf>) -> Self {
         let path = step_dir.map_or_else(|| root.clone(), |step_dir| root.join(step_dir));
-        Self { path, root, workspace: None, _run: None }
+        Self { path, root, workspace: None, _run: None, _stable: None }
     }
 }
 
@@ -119,6 +121,19 @@ impl Workdir {
         self.workspaces.as_ref().ok_or_else(missing)?.enter(order).map(Some)
     }
 
+    /// Like [`Workdir::workspace`], but uses a path that repeats if the workspace has caches.
+    pub(crate) async fn await_workspace(&self, ctx: &TaskCtx) -> Result<Option<Workspace>, TaskError> {
+        let order = ctx.setup().and_then(|setup| setup.workspace.as_ref());
+        let Some((workspaces, order)) = self.workspaces.as_ref().zip(order) else {
+            return self.workspace(ctx);
+        };
+        let entered = Box::pin(workspaces.enter_when_free(ctx, order, path_name(ctx)));
+        tokio::select! {
+            entered = ctx.alive_while(entered) => entered.map(Some),
+            () = ctx.cancelled() => Err(TaskError::cancelled("the attempt was stopped")),
+        }
+    }
+
     /// Returns the working directory of an attempt. `temp_dir` is the attempt's temporary folder. `step_dir`
     /// is the `workdir` setting of the step.
     pub(crate) async fn enter(
@@ -127,12 +142,18 @@ impl Workdir {
         step_dir: Option<PathBuf>,
         temp_dir: &Path,
     ) -> Result<AttemptDir, TaskError> {
-        if let Some(workspace) = self.workspace(ctx)? {
+        if let Some(workspace) = self.await_workspace(ctx).await? {
             let dir = AttemptDir::inside(workspace.path().to_owned(), step_dir);
             return Ok(AttemptDir { workspace: Some(workspace), ..dir });
         }
         if let Some(shared) = &self.shared {
             ctx.alive_while(shared.link_earlier_folder(ctx)).await;
+        } else if let Some(name) = path_name(ctx) {
+            let stable = StableFolder::new(name, temp_dir).map_err(|error| {
+                TaskError::new("NO_FOLDER", format!("no temporary folder could be made: {error}"))
+            })?;
+            let dir = self.resolve(ctx, step_dir, &stable.work())?;
+            return Ok(AttemptDir { _stable: Some(stable), ..dir });
         }
         self.resolve(ctx, step_dir, temp_dir)
     }
@@ -180,6 +201,10 @@ impl Workdir {
         }
         std::thread::spawn(move || shared.remove_unused());
     }
+}
+
+fn path_name(ctx: &TaskCtx) -> Option<&str> {
+    ctx.setup()?.path_name.as_deref().filter(|name| name.bytes().all(|byte| byte.is_ascii_alphanumeric()))
 }
 
 /// The id that replaces `{run}`. The steps in a block use the folder of the run around the block.

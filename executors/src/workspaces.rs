@@ -2,6 +2,9 @@
 //!
 //! The workers of a machine share a base folder, in which each locks one numbered root. The cluster knows a
 //! root as a disk. A workspace is the folder `BASE/ROOT/ID/work`, and its attempts lock `BASE/ROOT/ID`.
+//! If it has caches, `stable_paths` keeps its folder `work` in another place.
+
+mod stable_paths;
 
 use std::collections::BTreeSet;
 use std::fs::{self, DirBuilder, File, TryLockError};
@@ -11,11 +14,13 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use orc_client::wire::LogStream;
 use orc_client::wire::setup::WorkspaceOrder;
-use orc_client::{Client, TaskError};
+use orc_client::{Client, TaskCtx, TaskError};
 use serde::{Deserialize, Serialize};
 use tokio::task::spawn_blocking;
 
+use self::stable_paths::StablePaths;
 use crate::files::{about, remove_tree};
 
 /// The file that identifies a root.
@@ -29,6 +34,7 @@ const FOREIGN_RETENTION: Duration = Duration::from_hours(31 * 24);
 /// The maximum number of roots in one base folder.
 const ROOTS_MAX: usize = 10_000;
 const CLEANUP_INTERVAL: Duration = Duration::from_secs(2);
+const PATH_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The workspace folders of one worker. Pass this value to [`crate::Workdir::with_workspaces`].
 #[derive(Clone, Debug)]
@@ -61,7 +67,17 @@ struct Disk {
 #[derive(Debug)]
 pub struct Workspace {
     path: PathBuf,
-    _lock: File,
+    _lock: Lock,
+}
+
+/// Unlocks a file when it is dropped. Closing is not enough while a new child process shares the file.
+#[derive(Debug)]
+struct Lock(File);
+
+impl Drop for Lock {
+    fn drop(&mut self) {
+        self.0.unlock().ok();
+    }
 }
 
 impl Workspace {
@@ -97,30 +113,57 @@ impl Workspaces {
     /// # Errors
     /// Returns `WORKSPACE_LOST` if the folder has disappeared, and `NO_FOLDER` if it cannot be created.
     pub fn enter(&self, order: &WorkspaceOrder) -> Result<Workspace, TaskError> {
-        if order.id.is_empty() || order.id.starts_with('.') || order.id.contains('/') {
-            return Err(TaskError::permanent("NO_FOLDER", format!("`{}` is not a workspace id", order.id)));
+        self.0.root.enter(order, None, &BTreeSet::new()).map_err(|error| self.failure(order, &error))
+    }
+
+    /// With a `path_name`, a new workspace takes over the path of one whose run has ended. A retry of that run
+    /// needs its path back, so two workspaces may have to take turns.
+    pub(crate) async fn enter_when_free(
+        &self,
+        ctx: &TaskCtx,
+        order: &WorkspaceOrder,
+        path_name: Option<&str>,
+    ) -> Result<Workspace, TaskError> {
+        let ended = self.ended_occupants(ctx, path_name).await.unwrap_or_default();
+        let mut notice = Some("Waiting for a step of another run, which uses the path of this workspace");
+        loop {
+            match self.0.root.enter(order, path_name, &ended) {
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
+                entered => return entered.map_err(|error| self.failure(order, &error)),
+            }
+            if let Some(notice) = notice.take() {
+                ctx.log_to(&LogStream::System, notice);
+            }
+            tokio::time::sleep(PATH_POLL_INTERVAL).await;
         }
+    }
+
+    /// The folders are read before the cluster is asked, so a workspace that the answer lacks has expired.
+    async fn ended_occupants(&self, ctx: &TaskCtx, path_name: Option<&str>) -> Option<BTreeSet<String>> {
+        let mut occupants = stable_paths::occupants(&self.0.root.path, path_name?);
+        if !occupants.is_empty() {
+            let known = ctx.client()?.workspaces().on_disk(&self.0.root.disk.id).await.ok()?;
+            for live in known.items.iter().filter(|workspace| workspace.expires_at.is_none()) {
+                occupants.remove(&live.id);
+            }
+        }
+        Some(occupants)
+    }
+
+    fn failure(&self, order: &WorkspaceOrder, error: &io::Error) -> TaskError {
         let folder = self.0.root.path.join(&order.id);
-        let path = folder.join("work");
-        if !order.create && !path.is_dir() {
+        if error.kind() == io::ErrorKind::NotFound && !order.create {
             let message = format!(
                 "the workspace folder {} no longer exists: `orc runs retry` repeats the steps that filled it",
-                path.display()
+                folder.display()
             );
-            return Err(TaskError::permanent("WORKSPACE_LOST", message));
+            return TaskError::permanent("WORKSPACE_LOST", message);
         }
-        let lock = || -> io::Result<File> {
-            self.0.root.create_if_missing()?;
-            fs::create_dir_all(&path)?;
-            let lock = File::open(&folder)?;
-            lock.try_lock_shared()?;
-            fs::write(folder.join(OWNER_FILE), &order.cluster_id)?;
-            Ok(lock)
-        };
-        let lock = lock().map_err(|error| {
-            TaskError::new("NO_FOLDER", format!("the workspace {} cannot be opened: {error}", path.display()))
-        })?;
-        Ok(Workspace { path, _lock: lock })
+        let message = format!("the workspace {} cannot be opened: {error}", folder.display());
+        TaskError {
+            retryable: error.kind() != io::ErrorKind::InvalidInput,
+            ..TaskError::new("NO_FOLDER", message)
+        }
     }
 }
 
@@ -168,10 +211,7 @@ fn free_roots(base: &Path) -> io::Result<(File, Vec<Root>)> {
     turn.lock()?;
     let read = |name: String| {
         let path = base.join(name);
-        let probe = File::open(&path).ok()?;
-        probe.try_lock().ok()?;
-        // Closing would not release the lock while a new child process still shares the file.
-        probe.unlock().ok()?;
+        Lock(File::open(&path).ok()?).0.try_lock().ok()?;
         let disk = serde_json::from_slice(&fs::read(path.join(DISK_FILE)).ok()?).ok()?;
         Some(Root { path, disk })
     };
@@ -191,6 +231,42 @@ impl Disk {
 }
 
 impl Root {
+    fn enter(
+        &self,
+        order: &WorkspaceOrder,
+        path_name: Option<&str>,
+        ended: &BTreeSet<String>,
+    ) -> io::Result<Workspace> {
+        let (id, folder) = (&order.id, self.path.join(&order.id));
+        if id.is_empty() || id.starts_with('.') || id.contains('/') {
+            return Err(io::Error::new(io::ErrorKind::InvalidInput, format!("`{id}` is not a workspace id")));
+        }
+        self.create_if_missing()?;
+        if order.create {
+            fs::create_dir_all(&folder)?;
+        }
+        let stable = || stable_paths::path_of(&self.path, id);
+        let paths =
+            (path_name.is_some() || stable().is_some()).then(|| StablePaths::lock(&self.path)).transpose()?;
+        let lock = Lock(File::open(&folder)?);
+        lock.0.try_lock_shared()?;
+        fs::write(folder.join(OWNER_FILE), &order.cluster_id)?;
+        let mut path = folder.join("work");
+        if let Some(paths) = &paths {
+            if let Some(name) = path_name.filter(|_| stable().is_none() && !path.exists()) {
+                paths.assign(id, name, ended)?;
+            }
+            if let Some(stable) = stable() {
+                paths.occupy(id, &stable)?;
+                path = stable.join("work");
+            }
+        }
+        if order.create {
+            fs::create_dir_all(&path)?;
+        }
+        if path.is_dir() { Ok(Workspace { path, _lock: lock }) } else { Err(io::ErrorKind::NotFound.into()) }
+    }
+
     fn is_empty(&self) -> bool {
         folder_names(&self.path).next().is_none()
     }
@@ -260,6 +336,12 @@ fn tidy(folder: &Path, cluster: &str, is_wanted: bool) -> io::Result<()> {
 }
 
 fn remove_unless_used(folder: &Path) -> io::Result<()> {
+    if let Some((root, id)) = folder.parent().zip(folder.file_name().and_then(|id| id.to_str()))
+        && let Some(path) = stable_paths::path_of(root, id)
+        && !StablePaths::lock(root)?.leave(id, &path)?
+    {
+        return Ok(());
+    }
     let lock = File::open(folder);
     match lock.as_ref().map(File::try_lock) {
         Ok(Err(TryLockError::WouldBlock)) => Ok(()),
@@ -304,10 +386,39 @@ mod tests {
         let folder = workspace.path().parent().unwrap();
         remove_unless_used(folder).unwrap();
         assert_eq!(fs::read_dir(workspace.path()).unwrap().count(), 0);
-        workspace._lock.unlock().unwrap();
+        workspace._lock.0.unlock().unwrap();
         remove_unless_used(folder).unwrap();
         assert_eq!(enter("w", false).unwrap_err().code, "WORKSPACE_LOST");
         assert_eq!(enter("../w", true).unwrap_err().code, "NO_FOLDER");
+    }
+
+    #[test]
+    fn a_path_passes_to_the_next_run_and_returns_with_its_files_for_a_retry() {
+        let base = tempfile::tempdir().unwrap();
+        let workspaces = open(base.path(), None, "a");
+        let (root, ended) = (&workspaces.0.root, BTreeSet::from(["old".to_owned()]));
+        let enter = |id: &str, create| root.enter(&WorkspaceOrder::new(id, create), Some("ci"), &ended);
+        let old = enter("old", true).unwrap();
+        let file = old.path().join("f");
+        fs::write(&file, "old").unwrap();
+        assert_ne!(enter("early", true).unwrap().path(), old.path(), "an attempt is still stopping");
+        drop(old);
+        let new = enter("new", true).unwrap();
+        assert!(file.starts_with(new.path()) && !file.exists());
+        fs::write(&file, "new").unwrap();
+        assert_eq!(enter("old", false).unwrap_err().kind(), io::ErrorKind::WouldBlock);
+        drop(new);
+        assert!(!file.starts_with(enter("parallel", true).unwrap().path()), "a live run keeps its path");
+        for id in ["old", "new"] {
+            let _workspace = enter(id, false).unwrap();
+            remove_unless_used(&root.path.join(id)).unwrap();
+            assert_eq!(fs::read_to_string(&file).unwrap(), id);
+        }
+        for (id, stays) in [("old", true), ("new", false)] {
+            remove_unless_used(&root.path.join(id)).unwrap();
+            assert_eq!(file.exists(), stays);
+            assert_eq!(enter(id, false).unwrap_err().kind(), io::ErrorKind::NotFound);
+        }
     }
 
     #[test]
@@ -318,7 +429,6 @@ mod tests {
             let mut order = WorkspaceOrder::new(id, true);
             order.cluster_id = if id == "own" { "second" } else { "first" }.to_owned();
             let workspace = workspaces.enter(&order).unwrap();
-            workspace._lock.unlock().unwrap();
             workspace.path().parent().unwrap().to_owned()
         });
         tidy(adopted, "second", true).unwrap();

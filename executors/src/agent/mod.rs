@@ -94,14 +94,14 @@ impl TaskHandler for Handler {
     }
 
     fn worker_labels(&self) -> Vec<(String, String)> {
-        let fixed =
-            [crate::SETUP_LABEL, BUDGET_LABEL].map(|(name, value)| (name.to_owned(), value.to_owned()));
+        let fixed = [crate::SETUP_LABEL, crate::CACHE_LABEL, BUDGET_LABEL]
+            .map(|(name, value)| (name.to_owned(), value.to_owned()));
         self.agents.labels().chain(fixed).collect()
     }
 }
 
 async fn run_agent(agents: Arc<Agents>, ctx: TaskCtx, payload: Raw) -> Result<Raw, TaskError> {
-    let request = read_request(&payload)?;
+    let mut request = read_request(&payload)?;
     let mut account = open_account(&agents, &ctx, &request).await?;
     if let Some(server) = agents.servers.get(request.provider()) {
         return agentapi::run(Arc::clone(server), ctx, payload).await;
@@ -111,7 +111,7 @@ async fn run_agent(agents: Arc<Agents>, ctx: TaskCtx, payload: Raw) -> Result<Ra
     let folder = Folder::new()?;
     let dir = agents.workdir.enter(&ctx, request.workdir.clone(), folder.path()).await?;
     let setup = StepSetup::of(&ctx)?;
-    let prepared = setup.prepare(&ctx, &dir).await?;
+    let prepared = setup.prepare(&ctx, &dir, setup.home(folder.path(), &mut request.env)).await?;
     let mut env = request.environment(std::env::vars_os());
     env.extend(dir.workspace.iter().map(|workspace| ("ORC_WORKSPACE".into(), workspace.path().into())));
     let mut program = Program {

@@ -55,7 +55,7 @@ pub(super) struct Request {
     /// A JSON Schema that the answer must match.
     pub(super) output_schema: Option<Value>,
     #[serde(default, deserialize_with = "crate::texts")]
-    env: BTreeMap<String, String>,
+    pub(super) env: BTreeMap<String, String>,
     pub(super) timeout: Option<Millis>,
     /// Present if the step's file sets a budget. The cluster tells the amounts.
     #[serde(rename = "orc.budget")]

@@ -36,7 +36,7 @@ pub(super) fn resolve(folder: &File, seen_at: &Path, path: &Path) -> Option<Path
 }
 
 /// Removes `.` and `..` from a relative path. Returns `None` if the path leaves its folder.
-pub(crate) fn normalize(path: &Path) -> Option<PathBuf> {
+pub(super) fn normalize(path: &Path) -> Option<PathBuf> {
     path.components().try_fold(PathBuf::new(), step)
 }
 

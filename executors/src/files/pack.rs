@@ -1,5 +1,6 @@
 //! Finds the files that match a list of patterns and writes them as a tar stream.
 
+use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::fs::File;
 use std::io::{self, Read, Write};
@@ -8,9 +9,12 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{AtFlags, Dir, FileType, Stat, fstat, readlinkat, statat};
 use rustix::io::Errno;
+use sha2::{Digest, Sha256};
 use tar::{Builder, EntryType, Header};
 
-use super::{PathSample, about, check_limits, links, open_below, open_file, open_folder, patterns::Patterns};
+use super::{
+    PathSample, about, check_limits, invalid, links, open_below, open_file, open_folder, patterns::Patterns,
+};
 
 /// The files in a folder that match a list of patterns. A matching folder is selected with its content.
 pub(crate) struct Selection {
@@ -104,6 +108,37 @@ impl Selection {
             .map(|pattern| (pattern.text.clone(), self.first_link(&pattern.prefix)))
             .collect();
         Ok(Survey { unreadable, ..survey })
+    }
+
+    /// Fails if a pattern matches nothing, because a misspelled name would give a key that never changes.
+    pub(super) fn hash(&self, is_cancelled: &dyn Fn() -> bool) -> io::Result<[u8; 32]> {
+        if let Some((pattern, _)) = self.measure(is_cancelled)?.unmatched.first() {
+            return Err(invalid(format!("no file matches `{pattern}` in `keyFiles`")));
+        }
+        let mut files = BTreeMap::new();
+        self.walk(is_cancelled, &mut |found| {
+            if !found.kind.is_dir() {
+                let mut content = Sha256::new();
+                io::copy(&mut self.open_target(found.path)?, &mut content)?;
+                files.insert(found.path.to_owned(), content.finalize());
+            }
+            Ok(())
+        })?;
+        let mut hash = Sha256::new();
+        for (path, content) in files {
+            hash.update(Sha256::digest(path.as_os_str().as_bytes()));
+            hash.update(content);
+        }
+        Ok(hash.finalize().into())
+    }
+
+    /// Opens a regular file, or the one that a link points to.
+    fn open_target(&self, path: &Path) -> io::Result<File> {
+        let no_file = || invalid("the link does not point to a file inside the folder");
+        let target = self.resolve(path).ok_or_else(no_file)?;
+        let (parent, name) = target.parent().zip(target.file_name()).ok_or_else(no_file)?;
+        let file = open_file(&open_below(self.folder.try_clone()?, parent, false)?, name)?;
+        if file.metadata()?.is_file() { Ok(file) } else { Err(no_file()) }
     }
 
     fn has_target_of(&self, link: &Found<'_>) -> bool {

@@ -182,3 +182,17 @@ fn only_files_with_other_content_count_as_replaced() {
     let unpacked = unpack(&archive[..], File::open(&target).unwrap()).unwrap();
     assert_eq!(unpacked.replaced.text().as_deref(), Some("changed"));
 }
+
+#[test]
+fn the_hash_of_key_files_depends_only_on_their_names_and_contents() {
+    let hash = |script: &str| {
+        let folder = tree(script);
+        let selection = Selection::new(File::open(&folder).unwrap(), &["*.lock".to_owned()]).unwrap();
+        selection.following_links("/seen".into()).hash(&|| false).ok()
+    };
+    let first = hash("echo 1 > a.lock; echo 2 > b.lock").unwrap();
+    assert_eq!(hash("echo 2 > b.lock; echo 1 > real; ln -s real a.lock; touch -d 2001-02-03 *"), Some(first));
+    assert_ne!(hash("echo 2 > a.lock; echo 1 > b.lock").unwrap(), first);
+    assert_ne!(hash("echo 1 > a.lock; echo 2 > c.lock").unwrap(), first);
+    assert_eq!([hash("touch other"), hash("ln -s ../outside a.lock")], [None, None]);
+}

@@ -123,10 +123,22 @@ impl<P: AsRef<[u8]>> Read for Incoming<P> {
 
 /// Counts the selected files and their bytes.
 pub(crate) async fn measure(selection: Arc<Selection>) -> io::Result<Survey> {
+    until_dropped(move |is_cancelled| selection.measure(is_cancelled)).await
+}
+
+/// Hashes the names and contents of the selected files.
+pub(crate) async fn hash(selection: Selection) -> io::Result<[u8; 32]> {
+    until_dropped(move |is_cancelled| selection.hash(is_cancelled)).await
+}
+
+/// Runs `work` on another thread. Its argument returns true once the future has been dropped.
+async fn until_dropped<T: Send + 'static>(
+    work: impl FnOnce(&dyn Fn() -> bool) -> io::Result<T> + Send + 'static,
+) -> io::Result<T> {
     let (sender, answer) = oneshot::channel();
     spawn_blocking(move || {
-        let size = selection.measure(&|| sender.is_closed());
-        sender.send(size).ok();
+        let result = work(&|| sender.is_closed());
+        sender.send(result).ok();
     });
     answer.await.map_err(io::Error::other)?
 }

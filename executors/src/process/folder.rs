@@ -3,6 +3,7 @@
 
 use std::fs::{self, File};
 use std::mem::take;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Once;
 use std::time::Duration;
@@ -16,10 +17,10 @@ use crate::files::remove_tree;
 /// The name prefix of the attempts' temporary folders. It must differ from the prefix used by the first
 /// release of `orc`. Workers of that release do not lock their folders, so a folder in use would look
 /// abandoned.
-const PREFIX: &str = "orc-attempt-";
+pub(crate) const PREFIX: &str = "orc-attempt-";
 /// The minimum age at which a folder can be removed as abandoned. A newer folder may belong to a worker that
 /// has not locked it yet.
-const ABANDONED_AGE_MIN: Duration = Duration::from_secs(60);
+pub(crate) const ABANDONED_AGE_MIN: Duration = Duration::from_secs(60);
 
 pub(crate) struct Folder {
     path: PathBuf,
@@ -111,12 +112,18 @@ fn remove_abandoned_in(parent: &Path, age_min: Duration) {
 /// during the removal.
 pub(crate) fn remove_unused(path: &Path, unchanged: Duration) {
     let of = fs::symlink_metadata(path).ok().filter(fs::Metadata::is_dir);
+    let measured = of.as_ref().map(MetadataExt::ino);
     let age = of.and_then(|of| of.modified().ok()?.elapsed().ok());
     if age.is_none_or(|age| age < unchanged) {
         return;
     }
     let Ok(folder) = File::open(path) else { return };
-    if folder.try_lock().is_err() {
+    // Another attempt may have taken over the path since its age was read.
+    let inode = |found: std::io::Result<fs::Metadata>| found.ok().map(|found| found.ino());
+    if inode(folder.metadata()) != measured
+        || folder.try_lock().is_err()
+        || inode(path.metadata()) != measured
+    {
         return;
     }
     match remove_tree(path) {

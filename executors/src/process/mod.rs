@@ -24,7 +24,9 @@ use tokio::io::AsyncWriteExt;
 use tokio::process::{Child, ChildStdin, Command};
 use tokio::time::{sleep, timeout, timeout_at};
 
-pub(crate) use folder::{Folder, remove_abandoned, remove_unused};
+pub(crate) use folder::{
+    ABANDONED_AGE_MIN, Folder, PREFIX as FOLDER_PREFIX, remove_abandoned, remove_unused,
+};
 pub use init::supervise_if_first_process;
 pub(crate) use lines::OutputLog;
 use streams::Exit;

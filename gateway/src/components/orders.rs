@@ -10,8 +10,8 @@ use orc_api::{
     setup::{Grace, Setup, TaskSecrets, WithSetup, WorkspaceOrder},
 };
 use orc_domain::{
-    Command, Failure, Json, QueuedMessage, Repeat, Role, Run, Step, StepDef, StepKind, StepStatus, TaskId,
-    Token,
+    Command, Definition, Failure, Json, QueuedMessage, Repeat, Role, Run, Step, StepDef, StepKind,
+    StepStatus, Task, TaskId, Token,
 };
 use orc_services::{budgets, secrets::Absence};
 use orc_workflow::expression::fill_secrets;
@@ -68,15 +68,10 @@ impl Gateway {
                 }
             }
         }
-        let mut setup = Setup::default();
-        if let Some((_, run, _)) = &place {
-            self.add_related_runs(&mut setup, run, false);
-        }
-        setup.workspace = delivery.task.workspace().map(|workspace| {
-            let mut order = WorkspaceOrder::new(&*workspace.id, !workspace.must_exist);
-            order.cluster_id = self.cluster.replica().cluster().to_string();
-            order
-        });
+        let mut setup = match place.as_ref().zip(step) {
+            Some(((definition, run, _), step)) => self.folder_setup(&delivery.task, run, definition, step),
+            None => Setup::default(),
+        };
         if delivery.task.has_setup() {
             let Some(split) = split_setup(&order.payload) else {
                 let failure =
@@ -105,6 +100,21 @@ impl Gateway {
             }
             None => None,
         }
+    }
+
+    /// Describes the folder in which the task of a step works.
+    fn folder_setup(&self, task: &Task, run: &Run, definition: &Definition, step: &StepDef) -> Setup {
+        let (mut setup, cluster) = (Setup::default(), || self.cluster.replica().cluster().to_string());
+        self.add_related_runs(&mut setup, run, false);
+        setup.workspace = task.workspace().map(|workspace| {
+            let mut order = WorkspaceOrder::new(&*workspace.id, !workspace.must_exist);
+            order.cluster_id = cluster();
+            order
+        });
+        if task.workspace().map_or(task.has_setup(), |workspace| !workspace.must_exist) {
+            setup.path_name = super::path_name::of(&cluster(), run, definition, step);
+        }
+        setup
     }
 
     /// Names the runs whose files a worker with one folder per run should reuse. A retry that reuses no result

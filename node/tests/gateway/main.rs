@@ -5,6 +5,7 @@ mod access;
 mod artifact_store;
 mod backups;
 mod browsers;
+mod caches;
 mod call_channels;
 mod child_runs;
 mod chromium;

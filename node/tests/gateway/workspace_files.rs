@@ -22,17 +22,17 @@ fn worker(node: &NodeClient, temp: &Path, arguments: &[&str]) -> Child {
     command.stdin(Stdio::null()).kill_on_drop(true).spawn().expect("the binary starts")
 }
 
-async fn run(node: &NodeClient, definition: &Value, status: &str) -> Value {
+pub async fn run(node: &NodeClient, definition: &Value, status: &str) -> Value {
     let view = ended(node, &start_run(node, definition).await).await;
     assert_eq!(view["status"], status, "{view}");
     view
 }
 
-async fn logs(node: &NodeClient, run: &Value) -> String {
+pub async fn logs(node: &NodeClient, run: &Value) -> String {
     node.read(&format!("/runs/{}/logs", run["id"].as_str().expect("an id"))).await.text
 }
 
-async fn retry(node: &NodeClient, run: &Value) -> Value {
+pub async fn retry(node: &NodeClient, run: &Value) -> Value {
     ended(
         node,
         &id_of(&node.post(&format!("/runs/{}/retry", run["id"].as_str().expect("an id")), "{}").await.json()),
@@ -47,7 +47,7 @@ async fn orc(node: &NodeClient, arguments: &[&str]) -> String {
     String::from_utf8_lossy(&output.stdout).into_owned()
 }
 
-fn stdout(run: &Value, step: usize) -> &str {
+pub fn stdout(run: &Value, step: usize) -> &str {
     run["steps"][step]["output"]["stdout"].as_str().unwrap_or_else(|| panic!("{run}")).trim()
 }
 
@@ -247,7 +247,7 @@ async fn another_cluster_at_the_same_address_leaves_workspaces_alone() {
 async fn a_cache_is_not_replaced_after_a_conflict_or_shared_with_other_paths() {
     let mut fixture = Fixture::new().await;
     fixture.worker("scripts", &["--allow", "run"]).await;
-    let cache = |path: &str| json!({"key": "k", "restoreKeys": ["k"], "paths": [path]});
+    let cache = |path: &str| json!({"key": "k", "restoreKeys": ["k"], "paths": [path], "relocatable": true});
     let definition = json!({"name": "c", "steps": [
         {"run": "mkdir n; touch n/a n/z; ln -s a n/m", "cache": cache("n")},
         {"run": "mkdir -p n/m; touch n/m/f", "workspace": "w"},

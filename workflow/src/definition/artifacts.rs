@@ -1,4 +1,4 @@
-//! Reads `artifacts`, `files` and `cache.paths`, and tracks which steps make which artifacts.
+//! Reads `artifacts` and `files`, and tracks which steps make which artifacts.
 //!
 //! A reference to an artifact is part of its step's output. The function `findArtifacts` finds it there, also
 //! in the nested outputs of blocks and items.
@@ -21,7 +21,6 @@ use crate::expression::EXPRESSION_BYTES_MAX;
 const ARTIFACTS_MAX: usize = 32;
 /// The maximum length of `files`, and of a list of paths.
 const LIST_MAX: usize = 100;
-const RESTORE_KEYS_MAX: usize = 10;
 
 /// For each name of an artifact, the steps of one list whose outputs contain it.
 pub(super) type Makers = BTreeMap<String, Vec<String>>;
@@ -80,22 +79,8 @@ pub(super) fn files(reader: &mut Reader<'_>, node: &Node, wanted: &mut Vec<Wante
     JsonValue::Array(files)
 }
 
-/// Reads a `cache` that has `paths`.
-pub(super) fn cache(reader: &mut Reader<'_>, node: &Node) -> JsonValue {
-    reader.fields(node, "`cache`", &["key", "paths", "restoreKeys", "maxAge"], &[]);
-    if let Some(age) = node.get("maxAge") {
-        reader.report.at(age, code::CONFLICT, "`maxAge` applies to a cached output, not to `paths`");
-        reader.report.hint("change the `key` to begin a new cache");
-    }
-    let key = reader.required(node, "key", "`cache`").and_then(|key| reader.templated_text(key, "`key`"));
-    let others = node.get("restoreKeys").map(|keys| items(reader, keys, "`restoreKeys`", RESTORE_KEYS_MAX));
-    let others: Vec<_> =
-        others.into_iter().flatten().map(|key| reader.templated_text(key, "a key")).collect();
-    json!({ "key": key, "restoreKeys": others, "paths": node.get("paths").map(|given| paths(reader, given)) })
-}
-
 /// Returns the items of a list. Any other value counts as a list with one item.
-fn items<'n>(reader: &mut Reader<'_>, node: &'n Node, what: &str, count_max: usize) -> &'n [Node] {
+pub(super) fn items<'n>(reader: &mut Reader<'_>, node: &'n Node, what: &str, count_max: usize) -> &'n [Node] {
     let Value::List(items) = &node.value else { return std::slice::from_ref(node) };
     if items.len() > count_max {
         reader.report.at(node, code::LIMIT, format!("{what} has more than {count_max} entries"));
@@ -104,11 +89,41 @@ fn items<'n>(reader: &mut Reader<'_>, node: &'n Node, what: &str, count_max: usi
 }
 
 fn paths<'n>(reader: &mut Reader<'_>, node: &'n Node) -> Vec<&'n str> {
+    let mut paths = Vec::new();
+    for item in path_items(reader, node) {
+        for line in path(reader, item).map(|text| lines(reader, text)).unwrap_or_default() {
+            warn_of_variable(reader, item, line);
+            paths.push(line);
+        }
+    }
+    paths
+}
+
+pub(super) fn path_items<'n>(reader: &mut Reader<'_>, node: &'n Node) -> &'n [Node] {
     let given = items(reader, node, "`paths`", LIST_MAX);
     if given.iter().all(|item| item.text().is_some_and(|text| text.starts_with('!'))) {
         reader.report.at(node, code::BAD_VALUE, "these paths select nothing: add one such as `dist/**`");
     }
-    given.iter().filter_map(|item| path(reader, item)).collect()
+    given
+}
+
+/// Splits the text of `paths: |` into its paths. A text stays whole if one of its expressions spans lines.
+pub(super) fn lines<'t>(reader: &mut Reader<'_>, text: &'t str) -> Vec<&'t str> {
+    let is_complete = |line: &str| crate::expression::check_templates(&line.into()).is_ok();
+    if !text.contains('\n') || !text.lines().all(is_complete) {
+        return vec![text];
+    }
+    reader.revisions.insert("each line is a path");
+    text.lines().map(str::trim).filter(|line| !line.is_empty()).collect()
+}
+
+pub(super) fn warn_of_variable(reader: &mut Reader<'_>, node: &Node, path: &str) {
+    let path = path.trim_start_matches('!');
+    if path.starts_with('/') || (path.starts_with('$') && !path.starts_with("${{")) {
+        let warning = "a path that begins with `/` or a shell variable selects nothing: write a relative path, \
+                       or use `${{ }}`";
+        reader.report.warn_once(node, warning);
+    }
 }
 
 /// Reads a path. The worker checks it again after its expressions are evaluated.

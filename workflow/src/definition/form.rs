@@ -8,6 +8,7 @@ use super::{
     block, budget, call,
     error::code,
     fields::Form,
+    file_cache,
     inherit::Defaults,
     read::{Reader, is_extension},
     script, setup,
@@ -30,7 +31,7 @@ pub(super) fn read_body<'n>(
     defaults: &Defaults<'n>,
 ) {
     let (node, options) = (draft.node, &mut draft.options);
-    let cache = node.get("cache").filter(|cache| cache.get("paths").is_none());
+    let cache = node.get("cache").filter(|cache| !file_cache::keeps_files(cache));
     if let (Some(cache), Some(_)) = (cache, node.get("compensate")) {
         let message =
             "a step with `compensate` cannot use `cache`: its cached result may have been undone since";
@@ -68,11 +69,11 @@ pub(super) fn read_body<'n>(
 
 /// Reads `cache`, which lets a step reuse its output from an earlier run.
 fn read_cache(reader: &mut Reader<'_>, node: &Node) -> Option<Cache> {
-    if !reader.fields(node, "`cache`", &["key", "maxAge", "paths", "restoreKeys"], &[]) {
+    if !file_cache::check_fields(reader, node) {
         return None;
     }
-    if let Some(keys) = node.get("restoreKeys") {
-        reader.report.at(keys, code::CONFLICT, "`restoreKeys` needs `paths`, the folders to keep");
+    for (field, given) in file_cache::FILE_FIELDS.iter().filter_map(|field| Some((field, node.get(field)?))) {
+        reader.report.at(given, code::CONFLICT, format!("`{field}` needs `paths`, the folders to keep"));
     }
     let key = reader.required(node, "key", "`cache`")?;
     reader.templates(key);

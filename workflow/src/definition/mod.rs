@@ -15,6 +15,7 @@ mod env;
 mod error;
 mod facts;
 mod fields;
+mod file_cache;
 mod foreach;
 mod form;
 mod graph;

@@ -8,6 +8,7 @@ use super::{
     artifacts::{self, Wanted},
     container,
     error::code,
+    file_cache,
     inherit::Defaults,
     names::{Ids, NameScope},
     read::Reader,
@@ -45,14 +46,14 @@ pub(super) fn read(
         reader.report.warn_of_risk(node, warning);
     }
     let Setup { fields, wanted } = &mut options.setup;
-    let cache = node.get("cache").filter(|cache| cache.get("paths").is_some());
+    let cache = node.get("cache").filter(|cache| file_cache::keeps_files(cache));
     if let Some(cache) = cache.filter(|_| !has_folder) {
         reader.report.at(cache, code::CONFLICT, "`cache.paths` applies only to `run` and `agent` steps");
     }
     let parts = [
         ("artifacts", node.get("artifacts").map(|given| artifacts::read(reader, given))),
         ("files", node.get("files").map(|given| artifacts::files(reader, given, wanted))),
-        ("cache", cache.map(|given| artifacts::cache(reader, given))),
+        ("cache", cache.map(|given| file_cache::read(reader, given, &mut options.labels))),
         ("container", own.container.clone().filter(|_| is_script)),
         ("services", node.get("services").map(|given| container::services(reader, given))),
     ];

@@ -11,6 +11,7 @@ use super::{Compiled, Compiler, DefinitionErrors, Mode};
 mod access;
 mod blocks;
 mod budgets;
+mod caches;
 mod examples;
 mod forms;
 mod mistakes;

@@ -31,8 +31,8 @@ name: cache
 x-before: fill-up fill-down
 x-after: hit-up hit-down
 steps:
-  - { id: up, cache: &up { key: up, paths: [cached] }, run: yes up | head -c 2M >cached; work fill-up }
-  - { id: down, cache: &down { key: down, paths: [cached] }, run: yes down | head -c 2M >cached; work fill-down }
+  - { id: up, cache: &up { key: up, paths: [cached], relocatable: true }, run: yes up | head -c 2M >cached; work fill-up }
+  - { id: down, cache: &down { key: down, paths: [cached], relocatable: true }, run: yes down | head -c 2M >cached; work fill-down }
   - { needs: [up], cache: *up, run: yes up | head -c 2M | cmp - cached; work hit-up }
   - { needs: [down], cache: *down, run: yes down | head -c 2M | cmp - cached; work hit-down }
 ---

@@ -1,0 +1,235 @@
+//! Restores and saves the file caches of a step. A failure here is logged, and never fails the step.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::File;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use orc_client::{TaskError, Upload};
+use serde::{Deserialize, Deserializer, de::Error as _};
+use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
+
+use super::cache_paths::{Base, by_base};
+use super::{
+    Destination, FILES_FAILED, Prepared, StepSetup, When, files_failed, leaves, text_list, transfer_failed,
+};
+use crate::files::{self, Selection};
+
+/// Follows the key if the step failed. Such files may be incomplete, so they must never be an exact match.
+const FAILED: &str = " (failed)";
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(super) struct CacheSetup {
+    key: Value,
+    #[serde(deserialize_with = "text_list")]
+    pub(super) key_files: Vec<String>,
+    #[serde(deserialize_with = "text_list")]
+    restore_keys: Vec<String>,
+    #[serde(deserialize_with = "text_list")]
+    paths: Vec<String>,
+    relocatable: bool,
+    when: When,
+}
+
+/// Deserializes one cache or a list of them.
+pub(super) fn list<'de, D: Deserializer<'de>>(caches: D) -> Result<Vec<CacheSetup>, D::Error> {
+    let caches = Value::deserialize(caches)?;
+    leaves(&caches)
+        .into_iter()
+        .map(|cache| CacheSetup::deserialize(cache).map_err(D::Error::custom))
+        .collect()
+}
+
+/// The folder that `~/` means.
+pub(crate) enum Home {
+    Host(PathBuf),
+    /// The folder `home` in this folder of the attempt.
+    Container(PathBuf),
+}
+
+impl StepSetup {
+    /// Returns the home folder if a cache needs it, and sets `HOME` in `env` unless the step has done so.
+    pub(crate) fn home(&self, attempt: &Path, env: &mut BTreeMap<String, String>) -> Option<Home> {
+        let mut paths = self.cache.iter().flat_map(|cache| cache.paths.iter().chain(&cache.key_files));
+        if !paths.any(|path| path.starts_with("~/")) {
+            return None;
+        }
+        if self.container.is_some() {
+            env.entry("HOME".to_owned()).or_insert_with(|| attempt.join("home").display().to_string());
+            return Some(Home::Container(attempt.to_owned()));
+        }
+        let home = env.get("HOME").map(PathBuf::from).or_else(std::env::home_dir)?;
+        env.insert("HOME".to_owned(), home.display().to_string());
+        home.is_absolute().then_some(Home::Host(home))
+    }
+}
+
+/// The files of a cache that are in one folder. They are stored as one archive.
+pub(super) struct CachePart {
+    base: Base,
+    patterns: Vec<String>,
+    key: String,
+    /// The absolute paths that the files may contain. Empty for a relocatable cache.
+    location: Vec<String>,
+    saves_after_failure: bool,
+}
+
+impl CachePart {
+    /// The name of a key in the store. It begins with a hash, so other patterns or locations never match.
+    fn stored_name(&self, key: &str) -> String {
+        let identity = json!([self.base.prefix(), BTreeSet::from_iter(&self.patterns), self.location]);
+        let digits = format!("{:x}", Sha256::digest(identity.to_string()));
+        format!("{digits:.8}:{key}")
+    }
+}
+
+impl Prepared<'_> {
+    /// Returns whether files may have been written.
+    pub(super) async fn restore(&mut self, cache: &CacheSetup) -> bool {
+        let key = match self.key_of(cache).await {
+            Ok(key) => key,
+            Err(error) => {
+                self.log(format!("Warning: the cache is not used: {}", error.message));
+                self.cache_hit = false;
+                return false;
+            }
+        };
+        let (parts, mut has_written) = (by_base(&cache.paths), false);
+        self.cache_hit &= !parts.is_empty();
+        for (base, patterns) in parts {
+            let location = if cache.relocatable { Vec::new() } else { self.location() };
+            let saves_after_failure = cache.when == When::Always;
+            let part = CachePart { base, patterns, key: key.clone(), location, saves_after_failure };
+            let restored = self.restore_part(&part, &cache.restore_keys).await;
+            let is_hit = matches!(&restored, Ok(Some(found)) if *found == key);
+            self.cache_hit &= is_hit;
+            has_written |= !matches!(restored, Ok(None));
+            // After a failure to unpack, the folder may hold less than the stored cache.
+            let saves = restored.as_ref().map_or_else(|error| error.code != FILES_FAILED, |_| !is_hit);
+            if let Err(error) = restored {
+                let rest = if saves { "" } else { " and will not be saved" };
+                self.log(format!("Warning: the cache was not restored{rest}: {}", error.message));
+            }
+            self.unsaved.extend(saves.then_some(part));
+        }
+        has_written
+    }
+
+    async fn key_of(&self, cache: &CacheSetup) -> Result<String, TaskError> {
+        let key = crate::text(cache.key.clone());
+        if cache.key_files.is_empty() {
+            return Ok(key);
+        }
+        let mut hash = Sha256::new();
+        for (base, patterns) in by_base(&cache.key_files) {
+            let selection = self.select(base, &patterns).map_err(files_failed)?;
+            let selection = selection.following_links(self.folder_of(base));
+            hash.update(self.unless_cancelled(files::hash(selection)).await?.map_err(files_failed)?);
+        }
+        let digits = format!("{:x}", hash.finalize());
+        let dash = if key.is_empty() || key.ends_with('-') { "" } else { "-" };
+        Ok(format!("{key}{dash}{digits:.32}"))
+    }
+
+    fn location(&self) -> Vec<String> {
+        let mut folders = vec![self.seen_at(&self.dir.path), self.seen_at(&self.dir.root)];
+        if let Some(Home::Host(home)) = &self.home {
+            folders.push(home.clone());
+        }
+        folders.iter().map(|folder| folder.display().to_string()).collect()
+    }
+
+    /// Returns the key of the cache that was restored.
+    async fn restore_part(
+        &self,
+        part: &CachePart,
+        restore_keys: &[String],
+    ) -> Result<Option<String>, TaskError> {
+        let (key, store) = (&part.key, self.client()?.artifacts());
+        let failed = part.saves_after_failure.then(|| format!("{key}{FAILED}"));
+        let prefixes: Vec<String> =
+            failed.iter().chain(restore_keys).map(|key| part.stored_name(key)).collect();
+        let name = part.stored_name(key);
+        let found = store.find_cache(self.ctx.task_id(), &name, &prefixes);
+        let Some(found) = self.unless_cancelled(found).await?.map_err(transfer_failed)? else {
+            let note = part
+                .location
+                .first()
+                .map(|folder| format!(" at {folder}. Only a `relocatable` cache is restored at other paths"));
+            self.log(format!("There is no cache for the key {key}{}", note.unwrap_or_default()));
+            return Ok(None);
+        };
+        let found_key = found.name.split_once(':').map_or("", |(_, key)| key);
+        self.download(&format!("cache {found_key}"), &found.reference(), Destination::Cache(part.base))
+            .await?;
+        Ok(Some(found_key.to_owned()))
+    }
+
+    pub(super) async fn save_caches(&self, has_failed: bool) {
+        // Slow uploads must not make a successful step exceed its time limit.
+        let limit = self.ctx.time_left().map_or(Duration::MAX, |left| left / 5 * 4);
+        let warn = |reason: &str| self.log(format!("Warning: the cache was not saved: {reason}"));
+        let save_all = async {
+            for part in &self.unsaved {
+                if (!has_failed || part.saves_after_failure)
+                    && !self.ctx.is_cancelled()
+                    && let Err(error) = self.save(part, has_failed).await
+                {
+                    warn(&error.message);
+                }
+            }
+        };
+        if tokio::time::timeout(limit, save_all).await.is_err() {
+            warn("the step is close to its `timeout`");
+        }
+    }
+
+    async fn save(&self, part: &CachePart, has_failed: bool) -> Result<(), TaskError> {
+        if part.key.is_empty() {
+            return Err(TaskError::permanent(FILES_FAILED, "its key is empty"));
+        }
+        let key = format!("{}{}", part.key, if has_failed { FAILED } else { "" });
+        let upload = Upload::cache(self.ctx.task_id(), self.ctx.token(), &part.stored_name(&key));
+        let stored =
+            self.upload(&format!("cache {key}"), upload, self.select(part.base, &part.patterns)).await?;
+        let empty = || {
+            TaskError::permanent(FILES_FAILED, super::no_match(&self.folder_of(part.base), &part.patterns))
+        };
+        stored.map(drop).ok_or_else(empty)
+    }
+
+    fn select(&self, base: Base, patterns: &[String]) -> io::Result<Selection> {
+        Selection::new(self.open_base(base, false)?, patterns)
+    }
+
+    fn folder_of(&self, base: Base) -> PathBuf {
+        match base {
+            Base::Up(levels) => {
+                self.seen_at(&self.dir.path).ancestors().nth(levels).unwrap_or(Path::new("/")).to_owned()
+            }
+            Base::Home => "~".into(),
+        }
+    }
+
+    pub(super) fn open_base(&self, base: Base, create: bool) -> io::Result<File> {
+        match (base, &self.home) {
+            (Base::Up(0), _) => self.open("", create),
+            (Base::Up(_), _) => match self.folder_of(base).strip_prefix(self.seen_at(&self.dir.root)) {
+                Ok(inside) => files::open_inside(&self.dir.root, inside, create),
+                Err(_) => Err(io::Error::other(format!("`{}` leaves the step's folder", base.prefix()))),
+            },
+            (Base::Home, Some(Home::Container(attempt))) => {
+                files::open_inside(attempt, Path::new("home"), create)
+            }
+            (Base::Home, Some(Home::Host(home))) => {
+                std::fs::create_dir_all(home).and_then(|()| File::open(home)).map_err(files::about(home))
+            }
+            (Base::Home, None) => {
+                Err(io::Error::other("there is no home folder: set `HOME` to an absolute path"))
+            }
+        }
+    }
+}

@@ -1,0 +1,130 @@
+//! Tests with a real worker that caches save work and change no verdict.
+
+use std::fs;
+
+use bytes::Bytes;
+use orc_client::{Client, Upload};
+use serde_json::{Value, json};
+
+use crate::{
+    driver::{PollingWorker, ended, start_run},
+    examples::Fixture,
+    workspace_files::{logs, retry, run, stdout},
+};
+
+async fn with_worker() -> Fixture {
+    let mut fixture = Fixture::new().await;
+    fixture.worker("scripts", &["--allow", "run"]).await;
+    fixture
+}
+
+fn workflow(steps: Value) -> Value {
+    json!({"name": "c", "defaults": {"retry": 1}, "steps": steps})
+}
+
+fn is_hit(run: &Value, step: usize) -> bool {
+    run["steps"][step]["output"]["cacheHit"].as_bool().unwrap_or_else(|| panic!("{run}"))
+}
+
+/// A project whose test passes only for the value 1. An editable install leaves such a `.pth` file.
+fn python_project(value: u32, before_test: &Value) -> Value {
+    let install = r#"test -d .venv && exit 0
+        /usr/bin/python3 -m venv --without-pip .venv
+        echo "$PWD/src" > "$(echo .venv/lib/*/site-packages)/app.pth""#;
+    let mut project = workflow(json!([
+        {"run": format!("mkdir src; echo 'value = {value}' > src/app.py")},
+        {"run": install, "cache": {"key": "venv", "restoreKeys": ["v"], "paths": [".venv"]}},
+        before_test,
+        {"run": ".venv/bin/python -c 'import app; print(app.value); assert app.value == 1'"},
+    ]));
+    project["workspace"] = true.into();
+    project
+}
+
+#[tokio::test]
+async fn a_cached_virtual_environment_tests_the_files_of_its_own_run() {
+    let fixture = with_worker().await;
+    let (node, nothing) = (&fixture.client, json!({"run": "true"}));
+    run(node, &python_project(1, &nothing), "completed").await;
+    let broken = run(node, &python_project(2, &nothing), "failed").await;
+    assert_eq!((is_hit(&broken, 1), stdout(&broken, 3)), (true, "2"));
+
+    let gate = PollingWorker::new(node, "gate", &["gate"]).await;
+    let waiting = start_run(node, &python_project(1, &json!({"action": "gate"}))).await;
+    let task = gate.take().await;
+    for (value, hits) in [(3, false), (4, true)] {
+        let parallel = run(node, &python_project(value, &nothing), "failed").await;
+        assert_eq!((is_hit(&parallel, 1), stdout(&parallel, 3)), (hits, &*value.to_string()));
+    }
+    assert_eq!(stdout(&retry(node, &broken).await, 3), "2", "the waiting run has taken over this path");
+    gate.finish(&task, json!({})).await;
+    let waiting = ended(node, &waiting).await;
+    assert_eq!((is_hit(&waiting, 1), stdout(&waiting, 3)), (true, "1"));
+}
+
+#[tokio::test]
+async fn a_cache_that_the_first_release_stored_is_a_miss() {
+    let fixture = with_worker().await;
+    let node = &fixture.client;
+    let old_worker = PollingWorker::new(node, "old", &["old"]).await;
+    start_run(node, &workflow(json!([{"action": "old"}]))).await;
+    let task = old_worker.take().await;
+    let script = "mkdir -p .venv/bin; ln -s /bin/true .venv/bin/python; tar c .venv";
+    let mut shell = tokio::process::Command::new("sh");
+    let archive = shell.args(["-ec", script]).current_dir(fixture.path("work")).output().await.unwrap();
+    let archive = Bytes::from(archive.stdout);
+    // Release 0.1.0 derives this name from the key `venv` and the paths `[.venv]`.
+    let upload =
+        Upload::cache(task["taskId"].as_str().unwrap(), task["token"].as_u64().unwrap(), "c1da9c39:venv");
+    let store = Client::builder().nodes([&node.base]).build().unwrap().artifacts();
+    store.upload(&upload, || futures::stream::iter([Ok(archive.clone())])).await.unwrap();
+    let broken = run(node, &python_project(2, &json!({"run": "true"})), "failed").await;
+    assert_eq!((is_hit(&broken, 1), stdout(&broken, 3)), (false, "2"));
+}
+
+#[tokio::test]
+async fn cached_programs_work_without_a_workspace() {
+    let fixture = with_worker().await;
+    let cache = json!({"key": "v", "paths": ["bin"]});
+    let install =
+        r##"mkdir bin; ln -s /bin/sh bin; printf "#!$PWD/bin/sh\necho ok" > bin/tool; chmod +x bin/tool"##;
+    let steps = json!([{"run": install, "cache": cache}, {"run": "bin/tool", "cache": cache}]);
+    assert_eq!(stdout(&run(&fixture.client, &workflow(steps), "completed").await, 1), "ok");
+}
+
+#[tokio::test]
+async fn a_step_caches_its_home_and_a_parent_folder_by_the_hash_of_a_lock_file() {
+    let fixture = with_worker().await;
+    let caches = json!([
+        {"keyFiles": "lock", "paths": ["$HOME/.npm", "../modules", "src"]},
+        {"key": "build", "paths": "out"},
+    ]);
+    let script = "for f in ~/.npm ../modules out; do printf x >> $f; echo $(cat $f); done; cat src";
+    for (lock, source, expected) in [(1, "a", "x x x a"), (1, "b", "xx xx xx b"), (2, "c", "x x xx c")] {
+        let steps = json!([
+            {"id": "get", "run": format!("echo {lock} > lock; echo {source} > src"), "artifacts": {"all": "*"}},
+            {"run": script, "workdir": "app", "files": "get.all", "cache": caches},
+        ]);
+        let view = run(&fixture.client, &workflow(steps), "completed").await;
+        assert_eq!((&*stdout(&view, 1).replace('\n', " "), is_hit(&view, 1)), (expected, source == "b"));
+        fs::remove_file(fixture.path("home/.npm")).unwrap();
+    }
+    let unusable = json!([{"keyFiles": "typo", "paths": "f"}, {"key": "k", "paths": "../f"}]);
+    let view =
+        run(&fixture.client, &workflow(json!([{"run": "touch f", "cache": unusable}])), "completed").await;
+    let logs = logs(&fixture.client, &view).await;
+    assert!(logs.contains("no file matches `typo`") && logs.contains("leaves the step's folder"), "{logs}");
+}
+
+#[tokio::test]
+async fn the_cache_of_a_failed_step_is_restored_but_is_no_hit() {
+    let fixture = with_worker().await;
+    let cache = json!({"key": "k", "paths": "f", "when": "always"});
+    let definition = workflow(json!([{"run": "printf x >> f; cat f; test $(cat f) != x", "cache": cache}]));
+    for (status, content, hits) in
+        [("failed", "x", false), ("completed", "xx", false), ("completed", "xxx", true)]
+    {
+        let view = run(&fixture.client, &definition, status).await;
+        assert_eq!((stdout(&view, 0), is_hit(&view, 0)), (content, hits));
+    }
+}
