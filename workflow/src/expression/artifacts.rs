@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use cel::common::{
-    types::{CelList, CelMap, CelString},
+    types::{CelList, CelMap, CelNull, CelString},
     value::{CowVal, Val},
 };
 
@@ -16,31 +16,73 @@ use super::{
 pub(super) const FIND: &str = "findArtifacts";
 
 /// Returns each reference once. Lists are visited in their order, and maps in the order of their keys.
+/// In a list that has the artifact, an item without it yields null, so that the other items keep their indexes.
 pub(super) fn find<'b, 'v>(args: Vec<CowVal<'b, 'v>>) -> Outcome<'b, 'v> {
     let Some(name) = args[1].downcast_ref::<CelString>() else {
         return Err(user_error("`findArtifacts` takes a value and the name of an artifact as text"));
     };
     budget::weigh(weight(args[0].as_ref()))?;
-    let (mut found, mut ids) = (Vec::new(), BTreeSet::new());
-    // The flag says that the value is inside `artifacts.NAME`.
-    let mut open = vec![(args[0].as_ref(), false)];
-    while let Some((value, is_wanted)) = open.pop() {
+    let mut search = Search { name: name.inner(), found: Vec::new(), ids: BTreeSet::new() };
+    search.in_output(args[0].as_ref());
+    let found = search.found;
+    Ok(CowVal::owned(CelList::from(found)))
+}
+
+/// The nesting limits of JSON and of expressions bound the recursion.
+struct Search<'a, 'v> {
+    name: &'a str,
+    found: Vec<Box<dyn Val + 'v>>,
+    ids: BTreeSet<String>,
+}
+
+impl<'v> Search<'_, 'v> {
+    fn in_output(&mut self, value: &(dyn Val + 'v)) {
         if let Some(list) = value.downcast_ref::<CelList>() {
-            open.extend(list.inner().iter().rev().map(|item| (item.as_ref(), is_wanted)));
-        } else if is_wanted {
-            let id = field(value, "id").and_then(|id| id.downcast_ref::<CelString>());
-            if id.is_none_or(|id| ids.insert(id.inner())) {
-                found.push(value.clone_as_boxed());
+            let (start, mut has_any) = (self.found.len(), false);
+            for item in list.inner() {
+                let before = self.found.len();
+                self.in_output(item.as_ref());
+                if self.found.len() == before {
+                    self.found.push(Box::new(CelNull));
+                } else {
+                    has_any = true;
+                }
             }
-        } else if let Some(wanted) = field(value, "artifacts").and_then(|all| field(all, name.inner())) {
-            open.push((wanted, true));
+            if !has_any {
+                self.found.truncate(start);
+            }
+        } else if let Some(wanted) = field(value, "artifacts").and_then(|all| field(all, self.name)) {
+            self.add(wanted);
         } else if let Some(map) = value.downcast_ref::<CelMap>() {
             let mut entries: Vec<_> = map.inner().iter().collect();
             entries.sort_by_key(|(key, _)| *key);
-            open.extend(entries.into_iter().rev().map(|(_, item)| (item.as_ref(), false)));
+            let (start, partial) = (self.found.len(), field(value, "partial"));
+            for (key, item) in entries {
+                if key.inner().downcast_ref::<CelString>().is_none_or(|key| key.inner() != "partial") {
+                    self.in_output(item.as_ref());
+                }
+            }
+            // An unsuccessful block repeats its artifacts under `partial`. Their nulls must not count twice.
+            let (end, id_count) = (self.found.len(), self.ids.len());
+            if let Some(partial) = partial {
+                self.in_output(partial);
+            }
+            if end > start && self.ids.len() == id_count {
+                self.found.truncate(end);
+            }
         }
     }
-    Ok(CowVal::owned(CelList::from(found)))
+
+    /// Adds the value of `artifacts.NAME`.
+    fn add(&mut self, value: &(dyn Val + 'v)) {
+        if let Some(list) = value.downcast_ref::<CelList>() {
+            return list.inner().iter().for_each(|item| self.add(item.as_ref()));
+        }
+        let id = field(value, "id").and_then(|id| id.downcast_ref::<CelString>());
+        if id.is_none_or(|id| self.ids.insert(id.inner().to_owned())) {
+            self.found.push(value.clone_as_boxed());
+        }
+    }
 }
 
 fn field<'a, 'v>(value: &'a (dyn Val + 'v), name: &str) -> Option<&'a (dyn Val + 'v)> {

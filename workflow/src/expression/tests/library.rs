@@ -95,11 +95,22 @@ fn long_integers_still_calculate_as_numbers() {
 }
 
 #[test]
+fn an_item_without_the_artifact_keeps_its_index() {
+    let made = |id: u8| format!("{{'sizes': [1, 2], 'make': {{'artifacts': {{'d': {{'id': '{id}'}} }} }} }}");
+    let failed = "{'test': {'artifacts': {'d': null} }, 'partial': {'test': {'artifacts': {'d': null} } } }";
+    for other in ["null", failed, "{'exitCode': 1}", "{'make': null}", "{'artifacts': {'d': []} }", &made(0)]
+    {
+        let expression = format!("findArtifacts([[{}, {other}, {}]], 'd')", made(0), made(2));
+        assert_eq!(value_of(&expression), r#"[{"id":"0"},null,{"id":"2"}]"#, "{other}");
+    }
+}
+
+#[test]
 fn artifacts_are_found_at_any_depth_and_listed_once() {
     let nested = "[null, {'b': {'artifacts': {'d': [[{'id': '2'}, null], {'id': '1'}]} }, \
                   'a': {'artifacts': {'d': {'id': '1'}, 'other': {'id': '3'} } } }]";
     check_values(&[
-        (&format!("findArtifacts({nested}, 'd')"), r#"[{"id":"1"},{"id":"2"},null]"#),
+        (&format!("findArtifacts({nested}, 'd')"), r#"[null,{"id":"1"},{"id":"2"},null]"#),
         ("findArtifacts(steps.train.outputs, 'd')", "[]"),
     ]);
     assert!(value_of("findArtifacts([], 1)").contains("the name of an artifact"));
