@@ -161,6 +161,19 @@ def test_the_timeout_of_a_step_is_in_seconds_like_every_duration(default, timeou
     assert task("a", timeout=default)(lambda _: 1).step("b", timeout=timeout)["timeout"] == sent
 
 
+def test_a_timeout_in_the_payload_does_not_limit_the_step():
+    @dataclass
+    class Request:
+        action: str
+        timeout: object
+
+    step = task("a")(lambda _: 1).step
+    assert step("b", Request("opened", 30))["config"] == {"action": "opened", "timeout": "${{ 30 }}"}
+    assert step("b", {"timeout": "5s"})["config"] == {"timeout": '${{ "5s" }}'}
+    assert step("b", {"timeout": "${{ inputs.t }}"})["config"] == {"timeout": "${{ inputs.t }}"}
+    assert step("b", {"timeout": 30}, timeout=5)["config"] == {"timeout": 30}
+
+
 def test_methods_partial_functions_and_objects_are_handlers():
     class Service:
         async def __call__(self, tree: Tree): ...

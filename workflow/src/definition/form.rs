@@ -1,11 +1,14 @@
 //! Parses the body of a step according to its form. This module handles tasks, scripts, HTTP requests,
 //! conditions and groups. The `call` and `wait` modules handle the other forms.
 
+use std::time::Duration;
+
 use orc_domain::{ActionName, Cache, Json, OnFalse, StepKind, Text};
 use serde_json::{Map, Value as JsonValue};
 
 use super::{
     block, budget, call,
+    duration::format_duration,
     error::code,
     fields::Form,
     file_cache,
@@ -84,25 +87,10 @@ fn read_cache(reader: &mut Reader<'_>, node: &Node) -> Option<Cache> {
 fn task(reader: &mut Reader<'_>, node: &Node, defaults: &Defaults, options: &mut Options) -> StepKind {
     let config = config_of(reader, node);
     let inner = config.and_then(|config| config.get("action"));
-    if let (Some(outer), Some(inner)) = (node.get("action"), inner)
-        && outer.value != inner.value
-    {
-        reader.report.at(inner, code::CONFLICT, "the action is given twice: `action` and `config.action`");
-    }
     let action = node.get("action").or(inner).and_then(|node| reader.word(node, "`action`"));
     let action = ActionName::from(action.unwrap_or(DEFAULT_ACTION));
-    if let Some(config) = config.filter(|config| config.get("timeout").is_some()) {
-        let inner = reader.time_limit(config, "timeout");
-        match (node.get("timeout"), inner) {
-            (None, Some(timeout)) => options.timeout = timeout,
-            (Some(outer), Some(_)) => {
-                let pointer = &outer.pointer;
-                reader.report.warn(format!(
-                    "{pointer}: both `timeout` and `config.timeout` are given, `timeout` counts"
-                ));
-            }
-            (_, None) => {}
-        }
+    if let Some(config) = config {
+        options.timeout = timeout_in_config(reader, node, config).unwrap_or(options.timeout);
     }
     let templated = config.is_some_and(|config| reader.task_templates(config));
     let mut json = config.map_or_else(Map::new, object);
@@ -117,6 +105,25 @@ fn task(reader: &mut Reader<'_>, node: &Node, defaults: &Defaults, options: &mut
         reader.report.at(env, code::CONFLICT, "`env` applies to scripts only, pass values in `config`");
     }
     task_kind(&action, json, templated)
+}
+
+/// Returns `config.timeout` if it limits the step. Beside a step's own `action`, the config is only data, but
+/// existing files rely on a duration there.
+fn timeout_in_config(reader: &mut Reader<'_>, node: &Node, config: &Node) -> Option<Duration> {
+    let (inner, outer) = (config.get("timeout")?, node.get("timeout"));
+    if node.get("action").is_none_or(|action| action.text() == Some("run")) {
+        if let Some(outer) = outer {
+            reader.report.warn_once(outer, "both `timeout` and `config.timeout` are given, `timeout` counts");
+        }
+        return reader.time_limit(config, "timeout").filter(|_| outer.is_none());
+    }
+    let limit = reader.if_valid(|reader| reader.time_limit(config, "timeout")).filter(|_| outer.is_none())?;
+    let warning = format!(
+        "this value also limits each attempt to {}: give the step a `timeout` of its own",
+        format_duration(limit)
+    );
+    reader.report.warn_of_risk(inner, &warning);
+    Some(limit)
 }
 
 fn run(reader: &mut Reader<'_>, node: &Node, defaults: &Defaults) -> StepKind {

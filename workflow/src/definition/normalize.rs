@@ -130,7 +130,7 @@ fn normalize_step_texts(step: &mut Node) {
 /// Whether the step's `type` or `action` field refers to this action.
 fn uses_action(step: &Node, action: &str) -> bool {
     let config = step.get("config").or_else(|| step.get("with"));
-    let words = [step.get("type"), step.get("action"), config.and_then(|config| config.get("action"))];
+    let words = [step.get("type"), step.get("action").or_else(|| config?.get("action"))];
     words.into_iter().flatten().any(|word| word.text() == Some(action))
 }
 

@@ -463,6 +463,13 @@ impl Reader<'_> {
         value
     }
 
+    /// Calls `read` for a value that may also be plain data. Errors are not reported, and yield `None`.
+    pub(super) fn if_valid<T>(&mut self, read: impl FnOnce(&mut Self) -> Option<T>) -> Option<T> {
+        let report = std::mem::take(&mut self.report);
+        let value = read(self);
+        std::mem::replace(&mut self.report, report).finish().ok().and(value)
+    }
+
     /// Calls `read` inside a loop if `repeats` is true, and in the current scope otherwise.
     pub(super) fn in_loop<T>(&mut self, repeats: bool, read: impl FnOnce(&mut Self) -> T) -> T {
         let around = self.is_in_loop;

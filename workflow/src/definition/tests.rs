@@ -25,6 +25,7 @@ mod sizes;
 mod spelling;
 mod templates;
 mod triggers;
+mod warnings;
 
 /// The expression checker used in these tests. It rejects `??` with a fixed message, so the tests do not
 /// depend on the parser's wording.

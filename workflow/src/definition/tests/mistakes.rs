@@ -136,10 +136,6 @@ fn errors_in_a_step() {
         "- { id: a, priority: 9 }",
         &["3:22 bad-value `priority` must be 1 to 5, or LOW, NORMAL, HIGH, CRITICAL, URGENT"],
     );
-    check_steps(
-        "- { id: a, action: x, config: { action: y } }",
-        &["3:41 conflict the action is given twice: `action` and `config.action`"],
-    );
     check_steps("- { id: in }", &["3:9 bad-value `in` cannot be a step's id: expressions reserve this word"]);
     check_steps(
         "- { id: a, run: 'echo ${{ x }}' }",

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import functools
 import inspect
+import json
 import re
 import sys
 import typing
@@ -12,7 +13,7 @@ from types import MethodType, SimpleNamespace
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from .._errors import UsageError
-from .._values import Duration, milliseconds, present
+from .._values import Duration, encode_json, milliseconds, present
 from .context import Context
 from .failures import TaskError
 from .payloads import converter
@@ -168,6 +169,8 @@ class Task(Handler[P, R]):
 
         `config` is the payload. Other `fields` are as in a workflow file, where durations are in milliseconds.
         """
+        if timeout is None and "timeout" not in self.limits:
+            config = _with_timeout_as_data(config)
         given = present(config=config, timeout=timeout if isinstance(timeout, str) else milliseconds(timeout))
         return {"id": id, "action": self.name, **self.limits, **given, **fields}
 
@@ -184,6 +187,17 @@ class MessageHandler(Handler[P, R]):
     def __get__(self, instance: object, owner: object = None) -> MessageHandler[..., R]:
         bound: MessageHandler[..., R] = self._bind(instance)
         return bound
+
+
+def _with_timeout_as_data(config: Any) -> Any:
+    """A step without a time limit takes a literal `timeout` from its payload, but never an expression."""
+    try:
+        payload = config if isinstance(config, dict) else json.loads(encode_json(config))
+        literal = encode_json(payload["timeout"])
+    except (KeyError, TypeError, ValueError):
+        return config
+    may_be_duration = re.fullmatch(r'"? *[\d.][\w .]*"?', literal)
+    return {**payload, "timeout": "${{ " + literal + " }}"} if may_be_duration else config
 
 
 def _is_method(function: Callable[..., Any]) -> bool:
