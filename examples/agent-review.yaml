@@ -8,6 +8,7 @@ inputs:
 workspace: true
 steps:
   - id: checkout
+    retry: 3
     env: { REPO: "${{ inputs.repo }}", REF: "${{ inputs.ref }}" }
     run: |
       git init --quiet

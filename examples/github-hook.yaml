@@ -8,7 +8,7 @@ concurrency: { group: "pr-${{ trigger.body.number }}", onConflict: cancelRunning
 timeout: 2d
 secrets: [DEPLOY_TOKEN]
 env: { REPO_URL: "https://git.example.test/acme/app.git" }
-defaults: { timeout: 10m, retry: { limit: 2, delay: 5s, backoff: 2 } }
+defaults: { timeout: 10m, retry: { limit: 1, delay: 5s, backoff: 2 } }
 steps:
   - id: checkout
     env: { SHA: "${{ trigger.body.pull_request.head.sha }}" }

@@ -3,6 +3,7 @@ name: Matrix build
 inputs:
   repo: { type: string, required: true }
 env: { REPO: "${{ inputs.repo }}" }
+defaults: { retry: 1 }
 templates:
   package:
     inputs: { ref: string, name: string, flags: string }

@@ -5,6 +5,7 @@ triggers:
 inputs:
   repo: { type: string, default: "https://git.example.test/acme/app.git" }
 workspace: true
+defaults: { retry: 1 }
 env: { REPO: "${{ inputs.repo }}" }
 steps:
   - id: head

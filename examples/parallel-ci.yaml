@@ -6,6 +6,7 @@ inputs:
   revision: { type: string, default: main, description: the revision to build }
   url: { type: string, default: "http://127.0.0.1:7420/healthz", description: health check URL of staging }
 timeout: 10m
+defaults: { retry: 1 } # a check that fails once has failed
 steps:
   - id: checkout
     env: { REVISION: "${{ inputs.revision }}" } # pass expressions to a script through `env`, never in the script text
@@ -17,7 +18,6 @@ steps:
         run: echo "no warnings"
       - id: unit_tests
         run: for n in 1 2 3; do echo "test $n ok"; sleep 0.3; done
-        retry: { limit: 2, delay: 1s }
         timeout: 1m
   - id: settle
     needs: [checks]

@@ -9,6 +9,7 @@ inputs:
 # A new commit replaces the run of the same branch.
 concurrency: { group: "${{ inputs.ref }}", onConflict: cancelRunning }
 workspace: true
+defaults: { retry: 1 }
 env: { REPO: "${{ inputs.repo }}", REF: "${{ inputs.ref }}", TARGET: "${{ inputs.target }}" }
 steps:
   - id: checkout # unlike `git clone`, these commands can be repeated after a lost attempt

@@ -14,7 +14,7 @@ use super::{
     file_cache,
     inherit::Defaults,
     read::{Reader, is_extension},
-    script, setup,
+    script, script_warnings, setup,
     size::stored_bytes,
     step::{Body, Draft, Options, read_steps},
     suggest::did_you_mean,
@@ -63,6 +63,9 @@ pub(super) fn read_body<'n>(
         Form::Emit => Body::Single(call::emit(reader, node)),
     };
     if let Body::Single(StepKind::Task { action, .. }) = &draft.body {
+        if &**action == "run" {
+            script_warnings::check(reader, node, defaults);
+        }
         setup::read(reader, node, action, defaults, &mut draft.options);
     }
     if let Body::Single(kind) = &mut draft.body {

@@ -17,6 +17,8 @@ pub(super) struct Defaults<'n> {
     /// Whether `timeout` comes from the file. Otherwise it is the cluster's default.
     pub(super) has_timeout: bool,
     pub(super) retry: Retry,
+    /// Whether `retry` comes from the file.
+    pub(super) has_retry: bool,
     pub(super) labels: Labels,
     /// Each enclosing `env`, the outermost first. Steps that run no script only share these lists.
     pub(super) env: Vec<Rc<[(String, String)]>>,
@@ -46,6 +48,7 @@ impl<'n> Defaults<'n> {
             timeout: reader.config.step_timeout,
             has_timeout: false,
             retry: reader.config.step_retry.clone(),
+            has_retry: false,
             labels: Labels::new(),
             env: Vec::new(),
             workspace: None,
@@ -80,6 +83,7 @@ impl<'n> Defaults<'n> {
         self.read_env(reader, node);
         self.has_timeout |= node.get("timeout").is_some();
         self.timeout = reader.time_limit(node, "timeout").unwrap_or(self.timeout);
+        self.has_retry |= node.get("retry").is_some();
         self.retry = reader.retry(node, &self.retry);
         self.read_placement(reader, node);
     }

@@ -30,6 +30,7 @@ pub mod outline;
 mod permissions;
 mod read;
 mod script;
+mod script_warnings;
 mod setup;
 mod size;
 mod step;

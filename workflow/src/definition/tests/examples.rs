@@ -15,7 +15,7 @@ fn the_shipped_examples_compile() {
     let files = files.map(|file| file.file_name().into_string().expect("names are UTF-8"));
     let mut seen = 0;
     for file in files.filter(|file| file.ends_with(".yaml")) {
-        compiled(&example(&file));
+        assert_eq!(compiled(&example(&file)).warnings, [""; 0], "{file}");
         seen += 1;
     }
     assert!(seen >= 6, "only {seen} examples");
@@ -60,7 +60,7 @@ fn errors_in_the_pull_request_example_have_positions() {
         &[
             ("cancelRunning", "cancelRuning", 7, "not `cancelRuning`, did you mean `cancelRunning`?"),
             (
-                "limit: 2, delay",
+                "limit: 1, delay",
                 "limit: 0, delay",
                 11,
                 "`limit` must be a whole number from 1 to 1000, not 0",

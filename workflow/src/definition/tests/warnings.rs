@@ -34,3 +34,33 @@ fn a_duration_in_a_payload_limits_the_step_with_a_warning() {
         ],
     );
 }
+
+#[test]
+fn a_script_in_a_workspace_is_asked_for_its_retry() {
+    check(
+        "a failed check can pass",
+        &[
+            ("- { run: x }\nworkspace: true", true),
+            ("- { action: run, with: { script: x }, workspace: w }", true),
+            ("- { steps: [{ run: x }], workspace: true, retry: 1 }", true),
+            ("- { run: x }", false),
+            ("- { run: x, retry: 3 }\nworkspace: true", false),
+            (
+                "- { uses: t }\ntemplates: { t: { workspace: true, steps: [run: x] } }\ndefaults: { retry: 1 }",
+                false,
+            ),
+        ],
+    );
+}
+
+#[test]
+fn a_loop_that_waits_for_an_exit_code_points_to_retry() {
+    check(
+        "use `retry`",
+        &[
+            ("- { run: x, repeat: { until: output.exitCode == 0 }, continueOnError: true }", true),
+            ("- { run: x, repeat: { until: output.ready } }", false),
+            ("- { action: f, repeat: { until: output.exitCode == 0 } }", false),
+        ],
+    );
+}
