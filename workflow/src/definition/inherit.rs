@@ -40,6 +40,8 @@ pub(super) struct Defaults<'n> {
     pub(super) is_cleanup: bool,
     /// The names that the settings of the enclosing steps use.
     pub(super) captured: Vec<String>,
+    /// The names of the enclosing items that come from a literal list.
+    pub(super) literal_items: Vec<String>,
 }
 
 impl<'n> Defaults<'n> {
@@ -61,6 +63,7 @@ impl<'n> Defaults<'n> {
             block: None,
             is_cleanup: false,
             captured: Vec::new(),
+            literal_items: Vec::new(),
         };
         defaults.read_header(reader, root, 0, workspace::DEFAULT);
         defaults
@@ -96,6 +99,13 @@ impl<'n> Defaults<'n> {
         }
         own.read_scheduling(reader, step, &format!("{}/{id}", self.namespace));
         own.read_placement(reader, step);
+        if let Some(foreach) = step.get("foreach") {
+            let name = foreach.get("as").and_then(Node::text).unwrap_or("item");
+            own.literal_items.retain(|outer| outer != name);
+            if foreach.get("items").and_then(Node::text).is_none() {
+                own.literal_items.push(name.to_owned());
+            }
+        }
         own
     }
 
@@ -120,7 +130,7 @@ impl<'n> Defaults<'n> {
 
     /// Returns the settings that a template inherits. Their expressions keep the names of the caller.
     pub(super) fn of_template(&self, name: &str) -> Self {
-        let mut inner = Defaults { captured: Vec::new(), ..self.clone() };
+        let mut inner = Defaults { captured: Vec::new(), literal_items: Vec::new(), ..self.clone() };
         let workflow = self.namespace.split('/').next().unwrap_or_default();
         inner.namespace = format!("{workflow}/{}", name.trim_start_matches("./"));
         let keys = inner.rate_limits.iter_mut().map(|limit| &mut limit.key);

@@ -121,6 +121,11 @@ impl InputSchema {
         Some(self.inputs.as_ref()?.iter().map(|input| input.name.as_str()).collect())
     }
 
+    /// Whether an input has an `enum`.
+    pub(super) fn has_choices(&self, name: &str) -> bool {
+        self.inputs.iter().flatten().any(|input| input.name == name && !input.choices.is_empty())
+    }
+
     /// Validates the inputs that a `workflow` step passes to its child run, and fills in defaults. Each value
     /// is converted to the declared type, because it may come from untyped script output. Null counts as
     /// missing.

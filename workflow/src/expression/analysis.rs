@@ -185,6 +185,23 @@ impl Names {
     }
 }
 
+/// Returns the data that can become part of the result. A condition or a key only chooses among values.
+pub(super) fn result_names(expression: &IdedExpr) -> Vec<Vec<String>> {
+    match &expression.expr {
+        Expr::Call(call) if call.func_name == "_?_:_" => {
+            call.args[1..].iter().flat_map(result_names).collect()
+        }
+        Expr::Call(call) if call.func_name == "_[_]" && path_of(expression).is_none() => {
+            result_names(&call.args[0])
+        }
+        _ => {
+            let Names { paths, keys, .. } = Names::of(expression).unwrap_or_default();
+            let keys = keys.into_iter().map(|key| vec![state_variable(&key)]);
+            paths.into_iter().map(|path| path.names).chain(keys).collect()
+        }
+    }
+}
+
 /// The function that reads a state key.
 const STATE: &str = "state";
 

@@ -72,6 +72,11 @@ pub fn check_templates(config: &Value) -> Result<bool, (String, ExpressionError)
     Ok(found)
 }
 
+/// Returns the paths whose values can become part of the result. An invalid expression has none.
+pub(crate) fn result_names(expression: &str) -> Vec<Vec<String>> {
+    program::Program::parse(expression).map(|(parsed, _)| analysis::result_names(&parsed)).unwrap_or_default()
+}
+
 /// Returns the paths that an expression uses, such as `["steps", "train", "outputs", "loss"]`. The compiler
 /// uses them to reject unknown names. The last segment inside `has(…)` is left out, because it is allowed to
 /// be missing.

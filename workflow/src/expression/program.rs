@@ -33,6 +33,11 @@ pub(super) struct Program {
 
 impl Program {
     pub(super) fn compile(source: &str) -> Result<Program, ExpressionError> {
+        let (expression, names) = Program::parse(source)?;
+        Ok(Program { source: source.into(), expression: rewrite(expression), names })
+    }
+
+    pub(super) fn parse(source: &str) -> Result<(IdedExpr, Names), ExpressionError> {
         if source.len() > EXPRESSION_BYTES_MAX {
             return Err(ExpressionError::Long { bytes: source.len() });
         }
@@ -43,7 +48,7 @@ impl Program {
         let parser = ENVIRONMENT.parser().max_recursion_depth(NESTING_MAX);
         let (expression, info) = parser.parse_with_source_info(source).map_err(syntax_error)?;
         let names = Names::of(&expression).map_err(|fault| fault_error(fault, source, &info))?;
-        Ok(Program { source: source.into(), expression: rewrite(expression), names })
+        Ok((expression, names))
     }
 
     /// The paths that the expression uses.

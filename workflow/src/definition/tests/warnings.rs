@@ -64,3 +64,27 @@ fn a_loop_that_waits_for_an_exit_code_points_to_retry() {
         ],
     );
 }
+
+#[test]
+fn a_shell_may_be_computed_only_from_fixed_choices() {
+    for (expression, warns) in [
+        ("trigger.body.t", true),
+        ("inputs.free", true),
+        ("state('shell')", true),
+        ("inputs.free == '' ? 'sh' : inputs.free", true),
+        ("[inputs.free][0]", true),
+        ("inputs.chosen", false),
+        ("inputs.free == '' ? 'sh' : 'bash'", false),
+        ("{'a': 'sh'}[inputs.free]", false),
+    ] {
+        for step in ["run: x, SHELL", "run: x, with: { SHELL }", "action: run, config: { script: x, SHELL }"]
+        {
+            let step = step.replace("SHELL", &format!("shell: \"${{{{ {expression} }}}}\""));
+            let text = format!("- {{ {step} }}\ninputs: {{ free: string, chosen: {{ enum: [sh, bash] }} }}");
+            check("as a command", &[(&text, warns)]);
+        }
+    }
+    let each =
+        |items: &str| format!("- {{ run: x, shell: '${{{{ item }}}}', foreach: {{ items: {items} }} }}");
+    check("as a command", &[(&each("[sh, bash]"), false), (&each("trigger.body"), true)]);
+}
