@@ -49,6 +49,7 @@ pub(super) fn workflow(reader: &mut Reader<'_>, node: &Node) -> StepKind {
             reader.wrong_type(given, "`inputs`", "a map");
         }
         reader.templates(given);
+        reader.check_versions(given);
         inputs = object(given);
     }
     let detach = reader.boolean(node, "detach").unwrap_or(false);

@@ -12,7 +12,7 @@ use super::{
     template,
     tree::{Node, Value},
 };
-use crate::expression::{respell_status, uses_status_function};
+use crate::expression::{respell_status, template::outside_literals, uses_status_function};
 
 /// The maximum depth of nested `foreach`.
 const DEPTH_MAX: usize = 8;
@@ -119,7 +119,13 @@ fn split_if(reader: &mut Reader<'_>, node: &Node, names: &[Text]) -> SplitCondit
 
 /// Reads `items`: an expression, or a literal list.
 fn read_items(reader: &mut Reader<'_>, node: &Node) -> Option<Text> {
-    let Value::List(_) = node.value else { return reader.expression(node, "`items`") };
+    let Value::List(_) = node.value else {
+        let expression = reader.expression(node, "`items`")?;
+        let unquoted: String = outside_literals(&expression).map(|(_, letter)| letter).collect();
+        unquoted.split(['[', ']', ',', ':', '}']).for_each(|word| reader.check_version(node, word.trim()));
+        return Some(expression);
+    };
+    reader.check_versions(node);
     let text = node.to_json().to_string();
     if template::has_any(&text) {
         let message = "a list of `items` holds no `${{ }}`: write the whole list as one expression";

@@ -265,6 +265,9 @@ fn read_input(reader: &mut Reader<'_>, name: &str, node: &Node) -> Option<Input>
     let choices = node.get("enum").map(|node| read_choices(reader, node)).unwrap_or_default();
     let choices = choices.iter().map(|choice| kind.normalize(choice)).collect();
     let default = node.get("default").filter(|node| node.value != Value::Null);
+    if let Some(default) = default.filter(|_| !matches!(kind, InputKind::Number | InputKind::Integer)) {
+        reader.check_versions(default);
+    }
     let required = reader.boolean(node, "required").unwrap_or(false);
     let input = Input {
         default: default.map(|node| kind.normalize(&node.to_json())),

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use super::{
     fields::has_step_content,
     step::slug,
+    template,
     tree::{Entry, Node, Value},
 };
 
@@ -15,6 +16,8 @@ const LISTS: [(&str, &str); 4] =
     [("steps", "step"), ("onFailure", "on_failure"), ("onCancel", "on_cancel"), ("finally", "finally")];
 /// Built-in actions whose config contains text fields.
 const BUILT_IN: [&str; 2] = ["run", "http"];
+/// The fields whose values reach other programs as JSON.
+const PAYLOADS: [&str; 6] = ["with", "config", "body", "payload", "data", "set"];
 
 pub(super) fn normalize(root: &mut Node) {
     let templates = root.get("templates").cloned();
@@ -36,6 +39,7 @@ fn normalize_piece(root: &mut Node, templates: Option<&Node>) {
     let mut taken = BTreeSet::new();
     each_step(root, &mut |step, position| {
         normalize_step_texts(step);
+        normalize_items(step);
         normalize_passed_texts(step, templates);
         taken.insert(chosen_id(step, position));
     });
@@ -102,6 +106,41 @@ fn normalize_passed_texts(step: &mut Node, templates: Option<&Node>) {
         {
             as_written(&mut entry.value);
         }
+    }
+}
+
+/// Preserves the spelling of literal items, unless a program receives them as JSON and may expect numbers.
+fn normalize_items(step: &mut Node) {
+    let Some(foreach) = step.get("foreach") else { return };
+    if !passes_as_json(step, foreach.get("as").and_then(Node::text).unwrap_or("item"), false)
+        && let Some(items) = step.get_mut("foreach").and_then(|foreach| foreach.get_mut("items"))
+    {
+        all_as_written(items);
+    }
+}
+
+/// Whether a whole value in a payload below `node` is computed from `item`. Templates convert their inputs.
+fn passes_as_json(node: &Node, item: &str, is_payload: bool) -> bool {
+    match &node.value {
+        Value::Text(text) => template::unwrap_whole(text).is_some_and(|expression| {
+            is_payload
+                && expression.split(|c: char| !c.is_alphanumeric() && c != '_').any(|word| word == item)
+        }),
+        Value::List(items) => items.iter().any(|inner| passes_as_json(inner, item, is_payload)),
+        Value::Map(entries) => entries.iter().any(|entry| {
+            let begins_payload = PAYLOADS.contains(&entry.key.as_str()) && node.get("uses").is_none();
+            passes_as_json(&entry.value, item, is_payload || begins_payload)
+        }),
+        Value::Null | Value::Bool(_) | Value::Number(_) => false,
+    }
+}
+
+fn all_as_written(node: &mut Node) {
+    match &mut node.value {
+        Value::List(items) => items.iter_mut().for_each(all_as_written),
+        Value::Map(entries) => entries.iter_mut().for_each(|entry| all_as_written(&mut entry.value)),
+        Value::Number(_) => as_written(node),
+        Value::Null | Value::Bool(_) | Value::Text(_) => {}
     }
 }
 

@@ -342,6 +342,28 @@ impl Reader<'_> {
         env
     }
 
+    /// Warns about numbers that look like versions, at any depth of a value that has no declared type.
+    pub(super) fn check_versions(&mut self, node: &Node) {
+        match &node.value {
+            Value::List(items) => items.iter().for_each(|item| self.check_versions(item)),
+            Value::Map(entries) => entries.iter().for_each(|entry| self.check_versions(&entry.value)),
+            Value::Number(_) => self.check_version(node, node.written.as_deref().unwrap_or_default()),
+            Value::Null | Value::Bool(_) | Value::Text(_) => {}
+        }
+    }
+
+    /// Warns if `word` is a number such as `3.10`, which loses its last digit.
+    pub(super) fn check_version(&mut self, node: &Node, word: &str) {
+        let fraction = word.split_once('.').map_or("", |(_, fraction)| fraction);
+        let loses_zero = fraction.len() > 1 && fraction.ends_with('0') && !fraction.contains(['e', 'E']);
+        if let Some(number) = word.parse::<f64>().ok().filter(|_| loses_zero) {
+            let warning = format!(
+                "`{word}` is the number {number} here: write '{word}' for a version, or else {number}"
+            );
+            self.report.warn_of_risk(node, &warning);
+        }
+    }
+
     /// Returns a list of strings. A single string is treated as a list with one item.
     pub(super) fn text_list<'n>(&mut self, parent: &'n Node, key: &str) -> Vec<(&'n Node, &'n str)> {
         let Some(node) = parent.get(key) else { return Vec::new() };

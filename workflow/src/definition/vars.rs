@@ -14,6 +14,7 @@ pub(super) fn read(reader: &mut Reader<'_>, root: &Node) -> Vec<(Text, Json)> {
     if node.canonical().len() > BYTES_MAX {
         reader.report.at(node, code::LIMIT, format!("`vars` is larger than {BYTES_MAX} bytes"));
     }
+    reader.check_versions(node);
     let mut vars = Vec::new();
     for entry in reader.named_entries(node, "`vars`", COUNT_MAX) {
         if !is_name(&entry.key) {

@@ -88,3 +88,32 @@ fn a_shell_may_be_computed_only_from_fixed_choices() {
         |items: &str| format!("- {{ run: x, shell: '${{{{ item }}}}', foreach: {{ items: {items} }} }}");
     check("as a command", &[(&each("[sh, bash]"), false), (&each("trigger.body"), true)]);
 }
+
+#[test]
+fn a_version_in_items_keeps_its_spelling_or_causes_a_warning() {
+    let (as_text, as_numbers) = (r#"[3.9,"3.10",{"v":["1.20"]}]"#, r#"[3.9,3.1,{"v":[1.2]}]"#);
+    for (work, expected) in [
+        ("run: x, env: { V: '${{ item }}' }", as_text),
+        ("uses: other, with: { v: '${{ item }}' }", as_text),
+        ("action: f, with: { image: 'python:${{ item }}' }", as_text),
+        ("steps: [{ action: train, with: { rate: '${{ item }}' } }]", as_numbers),
+    ] {
+        let text = format!("- {{ foreach: {{ items: [3.9, 3.10, {{ v: [1.20] }}] }}, {work} }}");
+        let definition = compiled(&workflow(&text)).definition;
+        let kind = &definition.steps[0].kind;
+        assert!(matches!(kind, StepKind::ForEach { items, .. } if &**items == expected), "{kind:?}");
+        assert_eq!(compiled(definition.source.as_str()).definition, definition);
+        check("`3.10` is the number 3.1", &[(&text, expected == as_numbers)]);
+    }
+    check(
+        "for a version",
+        &[
+            ("- { run: x, foreach: { items: '[3.9, 3.10]' } }", true),
+            ("- { run: x, foreach: { items: \"['3.10', 1.0].filter(x, x > 0.50)\" } }", false),
+            ("- { run: x }\ninputs: { v: { type: array, default: [3.10] } }", true),
+            ("- { run: x }\ninputs: { v: { type: number, default: 3.10 } }", false),
+            ("- { run: x }\nvars: { v: 3.10 }", true),
+            ("- { workflow: w, inputs: { v: 3.10 } }", true),
+        ],
+    );
+}
