@@ -120,8 +120,14 @@ pub(super) fn compile(mut reader: Reader<'_>, root: &Node) -> Result<Compiled, D
     Ok(Compiled { definition, workflow, has_id, mode, labels, title, inputs, warnings, triggers, secrets })
 }
 
-/// Reports unknown fields. Returns false if the document is not a map.
+/// Reports unknown fields. Returns false if the document is not a workflow at all.
 fn check_fields(reader: &mut Reader<'_>, root: &Node) -> bool {
+    if root.get("on").is_some() && root.get("jobs").is_some() && root.get("steps").is_none() {
+        let message = "this is a workflow of GitHub Actions, which orc cannot run";
+        reader.report.at(root, code::NOT_SUPPORTED, message);
+        reader.report.hint("to rewrite it, see docs/integrations/github.md#move-from-github-actions");
+        return false;
+    }
     reader.uses_pipeline_forms |= PIPELINE_FIELDS.iter().any(|field| root.get(field).is_some());
     let mut known = [&FIELDS[..], &PIPELINE_FIELDS].concat();
     known.sort_unstable();

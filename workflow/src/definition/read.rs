@@ -591,7 +591,10 @@ impl Reader<'_> {
         else {
             let message = "a secret reaches tasks only, alone or between fixed text";
             self.report.at(node, code::BAD_EXPRESSION, message);
-            return self.report.hint("write `${{ secrets.NAME }}` in `config`, `env` or `http` of a task");
+            return self.report.hint(
+                "write `${{ secrets.NAME }}` in `config`, `env` or `http` of a task; \
+                 for a template, write it in `env` of the `uses` step",
+            );
         };
         if !self.secrets.contains(name) {
             let suggestion = did_you_mean(name, self.secrets.iter().map(String::as_str));

@@ -277,3 +277,19 @@ fn inputs_are_checked_and_filled_in() {
         &["2:40 wrong-type the default does not fit: input `n` must be of type integer, not \"x\""],
     );
 }
+
+#[test]
+fn a_file_of_github_actions_is_recognized() {
+    let errors = super::compile("on: push\njobs: { test: { steps: [] } }").expect_err("it has no steps");
+    let text = errors.render("ci.yml");
+    assert!(errors.0.len() == 1 && text.contains("#move-from-github-actions"), "{text}");
+}
+
+#[test]
+fn a_secret_for_a_template_is_directed_to_env() {
+    let text = "name: W\nsecrets: [S]\ntemplates: { t: { inputs: { s: string }, steps: [run: x] } }\n\
+                steps: [{ uses: t, with: { s: '${{ secrets.S }}' } }]";
+    let errors = super::compile(text).expect_err("inputs are stored").render("file");
+    assert!(errors.contains("`env` of the `uses` step"), "{errors}");
+    super::compiled(&text.replace("with:", "env:"));
+}
