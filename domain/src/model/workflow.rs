@@ -74,6 +74,11 @@ pub struct Origin {
 }
 
 impl Origin {
+    /// Whether the caller supplied the definition. Such a run can claim the name of any stored workflow.
+    pub fn is_file(&self) -> bool {
+        self.workflow.is_none()
+    }
+
     /// Returns the workflow name under which concurrency groups and `dedupe` keys are looked up. A stored
     /// workflow uses its registered name. Inline workflows, and all workflows under [`Rules::V0`], use the
     /// name in their definition.

@@ -16,7 +16,7 @@ pub(super) fn of(cluster: &str, run: &Run, definition: &Definition, step: &StepD
             json!([&*own.name, sharing.find_map(bound_paths)?])
         }
     };
-    let identity = json!([cluster, &*run.workflow_name(), run.origin.workflow.is_some(), folder]);
+    let identity = json!([cluster, &*run.workflow_name(), run.origin.is_file(), folder]);
     Some(hex::encode(&Sha256::digest(identity.to_string())[..6]))
 }
 

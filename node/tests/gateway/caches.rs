@@ -128,3 +128,16 @@ async fn the_cache_of_a_failed_step_is_restored_but_is_no_hit() {
         assert_eq!((stdout(&view, 0), is_hit(&view, 0)), (content, hits));
     }
 }
+
+#[tokio::test]
+async fn an_item_never_gets_the_cached_output_of_another() {
+    let fixture = with_worker().await;
+    let node = &fixture.client;
+    let check = |value: &str| json!({"run": "test $I = x", "env": {"I": value}, "cache": {"key": "sha"}});
+    node.put("/workflows/c", &workflow(json!([check("${{ inputs.i }}")])).to_string()).await.ok(201);
+    for mut step in [check("${{ item }}"), json!({"workflow": "c", "inputs": {"i": "${{ item }}"}})] {
+        step["foreach"] = json!({"items": ["x", "y"], "maxParallel": 1});
+        let view = run(node, &workflow(json!([step])), "failed").await;
+        assert!(view.to_string().contains("exit code 1"), "{view}");
+    }
+}

@@ -16,6 +16,7 @@ mod frame;
 mod functions;
 mod items;
 mod operators;
+mod output_key;
 mod partial;
 mod pattern;
 mod program;

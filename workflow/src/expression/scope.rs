@@ -46,6 +46,8 @@ const FAMILY_MAX: usize = 64;
 pub struct RunAncestry {
     /// The run itself comes first, followed by its ancestors up to the top-level run.
     pub runs: Vec<Arc<Run>>,
+    /// The runs of other workflows that wait for this one, innermost first.
+    pub callers: Vec<Arc<Run>>,
     pub definition: Arc<Definition>,
     pub key: ReadKey,
     pub url: RunUrl,
@@ -68,7 +70,9 @@ impl RunAncestry {
         {
             family.push(runs(&parent.run)?);
         }
-        Some(RunAncestry { runs: family, definition, key, url })
+        let above = |run: &Arc<Run>| runs(&run.parent.as_ref()?.run);
+        let callers = std::iter::successors(family.last().and_then(above), above).collect();
+        Some(RunAncestry { runs: family, callers, definition, key, url })
     }
 
     /// The block that the run at `level` executes, if that run is a round.

@@ -4,18 +4,17 @@
 use cel::Value as Cel;
 use chrono::DateTime;
 use orc_domain::{
-    CacheKey, Decision, EvalPoint, Evaluation, Json, RunId, Scheduling, StepDef, StepIx, StepKind, Text,
-    Timestamp, provider_label,
+    Decision, EvalPoint, Evaluation, Json, RunId, Scheduling, StepDef, StepIx, StepKind, Text, Timestamp,
+    provider_label,
 };
 use serde_json::{Map, Value};
-use sha2::{Digest, Sha256};
 
 use super::{
     RESULT_BYTES_MAX, block,
     convert::{number_of, text_of},
     error::ExpressionError,
     items::{ItemExpressions, items_of},
-    prompt,
+    output_key, prompt,
     scope::{RunAncestry, Scope, parsed},
     template,
 };
@@ -135,11 +134,8 @@ fn of_task(
     }
     let found = match key {
         Some(key) => {
-            let workflow = family.runs[family.runs.len() - 1].workflow_name();
-            let mut parts: Vec<&str> = vec![&workflow, &step.id, action, written.as_str(), key.as_str()];
-            // Two uses of a template with different `with` do different work.
-            parts.extend(family.templates().flat_map(|used| [&*used.name, used.inputs.as_str()]));
-            Evaluation::Cacheable { key: cache_key(&parts), config }
+            let key = output_key::of(family, [&step.id, action, written.as_str(), key.as_str()]);
+            Evaluation::Cacheable { key, config }
         }
         None => Evaluation::Proceed { config },
     };
@@ -167,17 +163,6 @@ fn scheduling_of(
 
 fn quoted(text: &str) -> Json {
     Json::from(Value::from(text).to_string())
-}
-
-/// Hashes `parts` into a cache key. Equal parts yield the same key in every run and on every node.
-fn cache_key(parts: &[&str]) -> CacheKey {
-    let mut hash = Sha256::new();
-    for part in parts {
-        hash.update((part.len() as u64).to_be_bytes());
-        hash.update(part);
-    }
-    let digest = hash.finalize();
-    CacheKey(std::array::from_fn(|place| digest[place]))
 }
 
 /// Fills in templates and limits the total size of the results. A config that expands to thousands of large

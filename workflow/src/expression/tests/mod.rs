@@ -15,6 +15,7 @@ mod cleanup;
 mod handlers;
 mod library;
 mod limits;
+mod output_keys;
 mod random;
 mod steps;
 mod values;
@@ -67,6 +68,7 @@ fn definition() -> Definition {
 fn family(run: &Run, definition: &Definition) -> RunAncestry {
     RunAncestry {
         runs: vec![Arc::new(run.clone())],
+        callers: Vec::new(),
         definition: Arc::new(definition.clone()),
         key: Arc::new(stored),
         url: Arc::new(|run| format!("https://orc.test/ui/runs/{run}")),

@@ -1,0 +1,43 @@
+//! Tests which steps share a cached output.
+
+use std::collections::BTreeSet;
+
+use orc_domain::{CacheKey, Round, RunFlow, WorkflowRef};
+
+use super::*;
+
+fn child(role: Role, item: Option<&str>) -> Run {
+    Run { parent: Some(Box::new(Parent { run: run().id, role, item: item.map(Json::from) })), ..run() }
+}
+
+fn item(index: u32, value: &str) -> Run {
+    child(Role::Item { step: 0, index }, Some(value))
+}
+
+fn round(step: StepIx, index: u32, failures: u32) -> Run {
+    let flow = RunFlow { round: Some(Round { index, failures, ..Round::default() }), ..RunFlow::default() };
+    Run { flow: Some(Box::new(flow)), ..child(Role::Round { step, index: index + failures }, None) }
+}
+
+fn key(runs: &[Run], callers: &[Run]) -> CacheKey {
+    let [runs, callers] = [runs, callers].map(|runs| runs.iter().cloned().map(Arc::new).collect::<Vec<_>>());
+    output_key::of(&RunAncestry { runs, callers, ..family(&run(), &definition()) }, ["a", "run", "{}", "sha"])
+}
+
+#[test]
+fn items_rounds_blocks_and_files_have_their_own_cached_outputs() {
+    let mut stored = run();
+    stored.origin.workflow = Some(WorkflowRef { name: "pipeline".parse().unwrap(), version: 1 });
+    let mut keys = vec![key(&[run()], &[]), key(&[stored], &[]), key(&[round(1, 0, 0), run()], &[])];
+    for around in [item(0, "1"), item(0, "2"), item(1, "1"), round(0, 0, 0), round(0, 1, 0)] {
+        keys.push(key(&[around.clone(), run()], &[]));
+        keys.push(key(&[round(1, 0, 0), around.clone(), run()], &[]));
+        keys.push(key(&[child(Role::Step(0), None)], &[around, run()]));
+    }
+    assert_eq!(BTreeSet::from_iter(&keys).len(), keys.len());
+}
+
+#[test]
+fn the_attempts_of_a_round_share_a_cached_output() {
+    assert_eq!(key(&[round(0, 1, 0), run()], &[]), key(&[round(0, 1, 2), run()], &[]));
+}
