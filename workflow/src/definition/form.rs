@@ -62,11 +62,12 @@ pub(super) fn read_body<'n>(
         Form::Message => Body::Single(call::message(reader, node, options)),
         Form::Emit => Body::Single(call::emit(reader, node)),
     };
-    if let Body::Single(StepKind::Task { action, .. }) = &draft.body {
+    if let Body::Single(StepKind::Task { action, config, .. }) = &draft.body {
         if &**action == "run" {
             script_warnings::check(reader, node, defaults);
         }
         setup::read(reader, node, action, defaults, &mut draft.options);
+        setup::check_workdir(reader, node, action, config);
     }
     if let Body::Single(kind) = &mut draft.body {
         budget::apply(reader, node, kind, &mut draft.options);

@@ -74,6 +74,18 @@ pub(super) fn read(
     check_output_cache(reader, node, options);
 }
 
+pub(super) fn check_workdir(reader: &mut Reader<'_>, node: &Node, action: &str, config: &Json) {
+    if !matches!(action, "run" | "agent") || !config.as_str().contains("..") {
+        return;
+    }
+    let config: JsonValue = serde_json::from_str(config.as_str()).unwrap_or_default();
+    if config["workdir"].as_str().is_some_and(crate::expression::leaves_folder) {
+        let warning = "`workdir` leaves the step's folder, and may reach the files of other runs: write a path \
+                       without `..`";
+        reader.report.warn_of_risk(node.get("workdir").unwrap_or(node), warning);
+    }
+}
+
 fn read_scheduling(reader: &mut Reader<'_>, own: &Defaults<'_>, options: &mut Options) {
     let is_computed = |(_, value): &(Text, Text)| template::expressions(value).next().is_some();
     let (labels, fixed) = std::mem::take(&mut options.labels).into_iter().partition(is_computed);

@@ -14,7 +14,7 @@ use super::{
     convert::{number_of, text_of},
     error::ExpressionError,
     items::{ItemExpressions, items_of},
-    output_key, prompt,
+    output_key, paths, prompt,
     scope::{RunAncestry, Scope, parsed},
     template,
 };
@@ -125,6 +125,9 @@ fn of_task(
     };
     let key = step.cache.as_ref().map(|cache| filler.fill(&quoted(&cache.key))).transpose()?;
     let config = templated.then(|| filler.fill_config(action, written)).transpose()?;
+    if let Some(filled) = &config {
+        paths::check(step, action, written, filled)?;
+    }
     let mut scheduling =
         step.options.scheduling.as_ref().map(|wanted| scheduling_of(wanted, filler)).transpose()?;
     if **action == *"agent"

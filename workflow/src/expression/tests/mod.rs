@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 use uuid::Uuid;
 
 mod cleanup;
+mod folders;
 mod handlers;
 mod library;
 mod limits;
