@@ -49,13 +49,31 @@ pub struct Artifact {
     /// The nodes that have a copy. Absent if the file is in an object store, and empty if it is lost.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub nodes: Option<Vec<u64>>,
+    /// The `cache.scope` of the run that stored the cache. Absent for a shared cache.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub scope: Option<String>,
+    /// Whether the cache belongs to runs of files, and not to the stored workflow of that name.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub inline: bool,
 }
 
 impl Artifact {
     /// Describes a file. The remaining fields are empty.
     pub fn new(file: ArtifactRef, name: impl Into<String>, created_at: Timestamp) -> Self {
         let (ArtifactRef { id, sha256, bytes }, [workflow, run_id, step]) = (file, <[String; 3]>::default());
-        Self { id, name: name.into(), sha256, bytes, workflow, run_id, step, created_at, nodes: None }
+        Self {
+            id,
+            name: name.into(),
+            sha256,
+            bytes,
+            workflow,
+            run_id,
+            step,
+            created_at,
+            nodes: None,
+            scope: None,
+            inline: false,
+        }
     }
 
     /// Returns the reference to this file.

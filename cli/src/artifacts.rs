@@ -62,11 +62,12 @@ const ARTIFACT_COLUMNS: [Column<Artifact>; 6] = [
     wide("SHA-256", |file, _| file.sha256.clone()),
 ];
 
-const CACHE_COLUMNS: [Column<Artifact>; 6] = [
+const CACHE_COLUMNS: [Column<Artifact>; 7] = [
     column("WORKFLOW", |file, _| file.workflow.clone()),
     column("KEY", |file, _| cache_key(file).to_owned()),
     column("SIZE", |file, _| HumanBytes(file.bytes).to_string()),
     column("STORED", |file, out| values::time(Some(file.created_at), out)),
+    column("SCOPE", |file, _| cache_scope(file)),
     wide("COPIES", |file, _| copies(file)),
     wide("ID", |file, _| file.id.clone()),
 ];
@@ -146,6 +147,10 @@ pub(crate) async fn cache(global: &Global, out: &Out, command: CacheCommand) -> 
         out.hint(&format!("deleted {counted}"));
     }
     out.all(caches, &CACHE_COLUMNS, |file| file.id.clone())
+}
+
+fn cache_scope(file: &Artifact) -> String {
+    format!("{}{}", file.scope.as_deref().unwrap_or("shared"), if file.inline { " (file)" } else { "" })
 }
 
 /// The key in the workflow file. Workers put a hash of the cache's paths before it.

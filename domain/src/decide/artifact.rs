@@ -10,6 +10,7 @@ use crate::{
             Artifact, ArtifactCommand, ArtifactContent, ArtifactDeletion, ArtifactEvent, ArtifactId,
             ArtifactKind, ArtifactLimits, ArtifactRejection, ArtifactUpload,
         },
+        cache::CacheScope,
         ids::NodeId,
     },
     rules::Rules,
@@ -62,9 +63,10 @@ fn begin(state: &State, upload: &ArtifactUpload) -> Decided {
         return Err(ArtifactRejection::TooMany.into());
     }
     let top = state.enclosing_workflow_runs(run).last().ok_or(Rejection::RunNotLive { run })?;
-    let workflow = state.cache_scope(upload.task).ok_or(Rejection::RunNotLive { run })?;
+    let (workflow, scope) = state.cache_owner(upload.task).ok_or(Rejection::RunNotLive { run })?;
+    let scope = if upload.kind == ArtifactKind::Cache { scope } else { CacheScope::default() };
     let (at, seq) = (state.meta.now, state.meta.seq + 1);
-    let file = Artifact { upload: upload.clone(), run: top.id, workflow, at, seq, content: None };
+    let file = Artifact { upload: upload.clone(), run: top.id, workflow, at, seq, content: None, scope };
     check_count(state, &file)?;
     let earlier = state.indexes.artifacts.uploads.get(&(upload.task, upload.kind, upload.name.clone()));
     let mut events = deleted(earlier.and_then(|id| state.artifacts.get(id)), ArtifactDeletion::Aborted);

@@ -178,6 +178,7 @@ pub(super) fn complete(state: &State, id: TaskId, token: Token, output: &Json) -
             events.extend(step::complete(state, run, step, output.clone()));
             if let Some(StepCache::Missed(key) | StepCache::Anew(Some(key))) =
                 run.steps[usize::from(step)].cache.as_deref()
+                && state.cache_scope(run.id).is_none()
             {
                 events.push(Event::Cache(CacheEvent::Kept { run: run.id, step, key: *key }));
             }

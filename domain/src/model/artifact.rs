@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::model::ids::{BadId, NodeId, RunId, TaskId, Text, Timestamp, Token};
+use crate::{model::cache::CacheScope, stored::layout};
 
 /// Written as `art_` and 32 hexadecimal digits. Each upload has its own id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -34,7 +35,7 @@ impl FromStr for ArtifactId {
 }
 
 /// A stored file. The row exists before the first byte is written, so a file without a row is garbage.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Artifact {
     pub upload: ArtifactUpload,
     /// The top-level run of the task.
@@ -47,6 +48,14 @@ pub struct Artifact {
     pub seq: u64,
     /// `None` while the upload is in progress.
     pub content: Option<ArtifactContent>,
+    /// Set only for a cache.
+    pub scope: CacheScope,
+}
+
+layout! {
+    Artifact;
+    fixed: upload run workflow at seq [content];
+    4 since V5: scope;
 }
 
 impl Artifact {
@@ -63,6 +72,11 @@ impl Artifact {
 
     pub fn is_cache(&self) -> bool {
         self.upload.kind == ArtifactKind::Cache
+    }
+
+    /// The workflow and the scope within which the key of a cache is unique.
+    pub(crate) fn owner(&self) -> (Text, CacheScope) {
+        (self.workflow.clone(), self.scope.clone())
     }
 
     pub fn bytes(&self) -> u64 {

@@ -2,7 +2,19 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::model::ids::{Json, RunId, StepIx, Timestamp};
+use crate::model::ids::{Json, RunId, StepIx, Text, Timestamp};
+
+/// The label that stores the value of a workflow's `cache.scope` for a run.
+pub const CACHE_SCOPE_LABEL: &str = "orc.cacheScope";
+
+/// Separates the file caches of runs that have one workflow name but differ in trust. See decision 062.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct CacheScope {
+    /// Whether the caller of the run supplied its definition.
+    pub is_file: bool,
+    /// `None` for the shared caches, which runs with a scope may read but not write.
+    pub name: Option<Text>,
+}
 
 /// A hash of the step's identity, its work, and the value of its `cache.key`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -53,6 +53,7 @@ layout! {
     v4: permissions;
     4 since V5: has_default_timeout;
     5 since V5: has_title;
+    6 since V5: cache_scope;
 }
 
 /// The settings of a workflow that have a default. New fields go here.
@@ -67,6 +68,8 @@ pub struct WorkflowOptions {
     pub has_default_timeout: Option<bool>,
     /// Whether runs get a title. `None` before version 5 of the rules.
     pub has_title: Option<bool>,
+    /// The template for the label [`CACHE_SCOPE_LABEL`](crate::CACHE_SCOPE_LABEL) of each run.
+    pub cache_scope: Option<Text>,
 }
 
 impl Definition {

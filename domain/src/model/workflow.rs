@@ -81,10 +81,11 @@ impl Origin {
 
     /// Returns the workflow name under which concurrency groups and `dedupe` keys are looked up. A stored
     /// workflow uses its registered name. Inline workflows, and all workflows under [`Rules::V0`], use the
-    /// name in their definition.
+    /// name in their definition. From [`Rules::V5`] on, that name gets a prefix that no stored name can have.
     pub(crate) fn concurrency_name(&self, title: &Text, rules: Rules) -> Text {
         match &self.workflow {
             Some(kept) if rules >= Rules::V1 => kept.name.text(),
+            None if rules >= Rules::V5 => alloc::format!("file:{title}").into(),
             Some(_) | None => title.clone(),
         }
     }

@@ -5,6 +5,7 @@ use alloc::{string::ToString, sync::Arc, vec::Vec};
 use crate::{
     model::{
         artifact::{Artifact, ArtifactId, ArtifactLimits, ArtifactRejection},
+        cache::{CACHE_SCOPE_LABEL, CacheScope},
         ids::{Json, RunId, TaskId, Text},
         run::Run,
     },
@@ -35,7 +36,7 @@ impl State {
     pub fn artifact_named_like(&self, file: &Artifact) -> Option<&Artifact> {
         let (index, name) = (&self.indexes.artifacts, file.upload.name.clone());
         let id = match file.is_cache() {
-            true => index.by_key.get(&(file.workflow.clone(), name)),
+            true => index.by_key.get(&(file.owner(), name)),
             false => index.by_name.get(&(file.upload.task, name)),
         };
         self.artifacts.get(id?)
@@ -70,19 +71,22 @@ impl State {
     }
 
     /// Finds the cache with this key in the task's workflow. Otherwise, finds the newest cache for the first
-    /// prefix that has one.
+    /// prefix that has one. In both cases, the task's own scope comes before the shared caches.
     pub fn find_cache(&self, task: TaskId, key: &Text, prefixes: &[Text]) -> Option<&Artifact> {
-        let (workflow, by_key) = (self.cache_scope(task)?, &self.indexes.artifacts.by_key);
+        let (owners, by_key) = (self.readable_caches(task)?, &self.indexes.artifacts.by_key);
         let usable = |id| self.artifacts.get(id).filter(|file| !file.is_lost());
-        let newest = |prefix: &Text| {
+        let newest = |owner: &(Text, CacheScope), prefix: &Text| {
             by_key
-                .range((workflow.clone(), prefix.clone())..)
-                .take_while(|((owner, key), _)| *owner == workflow && key.starts_with(&**prefix))
+                .range((owner.clone(), prefix.clone())..)
+                .take_while(|((of, key), _)| of == owner && key.starts_with(&**prefix))
                 .filter_map(|(_, id)| usable(id))
                 .max_by_key(|file| file.seq)
         };
-        let exact = by_key.get(&(workflow.clone(), key.clone())).and_then(usable);
-        exact.or_else(|| prefixes.iter().find_map(newest))
+        let exact =
+            owners.iter().find_map(|owner| by_key.get(&(owner.clone(), key.clone())).and_then(usable));
+        exact.or_else(|| {
+            prefixes.iter().find_map(|prefix| owners.iter().find_map(|owner| newest(owner, prefix)))
+        })
     }
 
     /// Whether a task that runs on a component of `owner` names the file, or may restore it as a cache.
@@ -94,7 +98,7 @@ impl State {
         let mut tasks =
             self.running().iter().filter(|(component, _)| is_owned(*component)).flat_map(|(_, tasks)| tasks);
         tasks.any(|task| match file.is_cache() {
-            true => self.cache_scope(*task).is_some_and(|scope| scope == file.workflow),
+            true => self.readable_caches(*task).is_some_and(|owners| owners.contains(&file.owner())),
             false => self.tasks.get(task).is_some_and(|task| task.payload.as_str().contains(&id)),
         })
     }
@@ -105,10 +109,23 @@ impl State {
         [(index.by_name.len(), index.artifact_bytes), (index.by_key.len(), index.caches.bytes)]
     }
 
-    /// The name of the workflow whose caches a task uses.
-    pub(crate) fn cache_scope(&self, task: TaskId) -> Option<Text> {
+    /// The workflow and the scope whose caches a task writes.
+    pub(crate) fn cache_owner(&self, task: TaskId) -> Option<(Text, CacheScope)> {
         let run = self.enclosing_workflow_runs(task.step()?.0).next()?;
-        Some(run.origin.concurrency_name(&run.workflow, self.rules()))
+        let is_file = self.rules() >= Rules::V5 && run.origin.is_file();
+        Some((run.workflow_name(), CacheScope { is_file, name: self.cache_scope(run.id) }))
+    }
+
+    fn readable_caches(&self, task: TaskId) -> Option<[(Text, CacheScope); 2]> {
+        let (workflow, own) = self.cache_owner(task)?;
+        let shared = CacheScope { is_file: own.is_file, name: None };
+        Some([(workflow.clone(), own), (workflow, shared)])
+    }
+
+    /// The scope of a live run. That of a caller comes first, so that a call cannot leave it.
+    pub(crate) fn cache_scope(&self, run: RunId) -> Option<Text> {
+        let names = self.enclosing_workflow_runs(run).filter_map(|run| run.labels.get(CACHE_SCOPE_LABEL));
+        names.last().filter(|_| self.rules() >= Rules::V5).cloned()
     }
 
     /// The runs among a live run and its ancestors that execute a whole workflow, innermost first.

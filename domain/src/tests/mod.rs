@@ -6,6 +6,7 @@ mod artifact;
 mod attempts;
 mod backlog;
 mod cache;
+mod cache_scopes;
 mod calls;
 mod children;
 mod components;

@@ -7,7 +7,7 @@ use orc_client::{Client, Upload};
 use serde_json::{Value, json};
 
 use crate::{
-    driver::{PollingWorker, ended, start_run},
+    driver::{PollingWorker, ended, start_run, start_with},
     examples::Fixture,
     workspace_files::{logs, retry, run, stdout},
 };
@@ -139,5 +139,36 @@ async fn an_item_never_gets_the_cached_output_of_another() {
         step["foreach"] = json!({"items": ["x", "y"], "maxParallel": 1});
         let view = run(node, &workflow(json!([step])), "failed").await;
         assert!(view.to_string().contains("exit code 1"), "{view}");
+    }
+}
+
+#[tokio::test]
+async fn neither_a_draft_nor_a_pull_request_nor_its_calls_write_the_shared_cache() {
+    let fixture = with_worker().await;
+    let node = &fixture.client;
+    let mut build = workflow(json!([{"run": "test -f by || echo $WHO > by; cat by",
+        "env": {"WHO": "${{ inputs.who }}"}, "cache": {"key": "k", "paths": "by"}}]));
+    build["cache"] = json!({"scope": "${{ inputs.who.startsWith('pr') ? inputs.who : '' }}"});
+    node.put("/workflows/c", &build.to_string()).await.ok(201);
+    let draft = start_with(node, &json!({"definition": build, "inputs": {"who": "draft"}})).await;
+    assert_eq!(stdout(&ended(node, &draft).await, 0), "draft");
+    for (scope, detach) in [("pr-call", false), ("pr-detach", true)] {
+        let mut caller = workflow(json!([{"workflow": "c", "inputs": {"who": "called"}, "detach": detach}]));
+        caller["cache"] = json!({"scope": scope});
+        let view = run(node, &caller, "completed").await;
+        if detach {
+            ended(node, view["steps"][0]["output"]["runId"].as_str().unwrap()).await;
+        }
+    }
+    for (who, restored) in [
+        ("pr-1", "pr-1"),
+        ("main", "main"),
+        ("pr-2", "main"),
+        ("pr-1", "pr-1"),
+        ("pr-call", "called"),
+        ("pr-detach", "called"),
+    ] {
+        let id = start_with(node, &json!({"workflow": "c", "inputs": {"who": who}})).await;
+        assert_eq!(stdout(&ended(node, &id).await, 0), restored, "{who}");
     }
 }

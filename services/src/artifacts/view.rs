@@ -12,6 +12,7 @@ pub fn artifact(file: &Artifact) -> orc_api::Artifact {
     let reference = orc_api::ArtifactRef::new(file.id().to_string(), sha256, file.bytes());
     let mut view = orc_api::Artifact::new(reference, &*file.upload.name, time(file.at));
     view.workflow = file.workflow.to_string();
+    (view.scope, view.inline) = (file.scope.name.as_deref().map(str::to_owned), file.scope.is_file);
     view.run_id = file.run.to_string();
     view.step = file.upload.step.to_string();
     view.nodes = if file.is_lost() { Some(Vec::new()) } else { file.nodes().map(numbers) };

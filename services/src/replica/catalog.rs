@@ -98,11 +98,13 @@ impl Catalog {
         };
         let given: Value = serde_json::from_str(inputs.as_str()).map_err(|error| refused(&error))?;
         let inputs = stored.compiled.inputs.resolve_passed(&given).map_err(|errors| refused(&errors))?;
+        let mut labels = stored.compiled.labels_of_run(&inputs, None);
+        stored.compiled.set_cache_scope(&mut labels, &inputs, None);
         let group = group_of(&stored.definition, &inputs, &Value::Null).map_err(|error| refused(&error))?;
         Ok(ChildStart {
             workflow: WorkflowRef { name, version: stored.version },
             definition: stored.definition.id,
-            labels: stored.compiled.labels_of_run(&inputs, None),
+            labels,
             body: Some(stored.definition),
             inputs,
             group,

@@ -6,7 +6,7 @@ use orc_domain::{Definition, DefinitionId, Json, Text};
 use sha2::{Digest, Sha256};
 
 use super::{
-    Compiled, DOCUMENT_MAX, Mode, budget,
+    Compiled, DOCUMENT_MAX, Mode, budget, cache_scope,
     error::{DefinitionErrors, code},
     facts,
     graph::{Linker, STEPS_MAX},
@@ -23,7 +23,7 @@ use super::{
     triggers, uses, vars,
 };
 
-const FIELDS: [&str; 23] = [
+const FIELDS: [&str; 24] = [
     "name",
     "title",
     "id",
@@ -47,6 +47,7 @@ const FIELDS: [&str; 23] = [
     "priority",
     "retention",
     "budget",
+    "cache",
 ];
 
 /// The fields that came with versions 3 and 4 of the rules.
@@ -101,6 +102,7 @@ pub(super) fn compile(mut reader: Reader<'_>, root: &Node) -> Result<Compiled, D
         ..Definition::new(DefinitionId([0; 16]), name, steps)
     };
     (definition.options.vars, definition.options.permissions) = (vars, permissions);
+    definition.options.cache_scope = cache_scope::read(&mut reader, root, definition.source.as_str());
     if has_timeout {
         limits::warn_of_waits(&mut reader, &definition);
     }

@@ -6,6 +6,7 @@ mod block;
 mod budget;
 mod bundle;
 mod cache;
+mod cache_scope;
 mod call;
 mod container;
 mod document;

@@ -39,6 +39,7 @@ impl RunRequest {
         let inputs = resolve(compiled, &self.inputs)?;
         let mut labels = compiled.labels_of_run(&inputs, self.trigger.as_ref());
         labels.extend(self.labels);
+        compiled.set_cache_scope(&mut labels, &inputs, self.trigger.as_ref());
         let workflow = self.workflow.map(|(name, version)| WorkflowRef { name, version });
         let origin = Origin { by: self.by, workflow, trigger: self.trigger };
         let group = match self.group {
@@ -117,6 +118,7 @@ pub fn edit_inputs(
     if group(definition, &create.inputs, &create.origin).is_ok_and(|group| group == create.group) {
         create.group = group(definition, &inputs, &create.origin)?;
     }
+    compiled.set_cache_scope(&mut create.labels, &inputs, create.origin.trigger.as_ref());
     create.inputs = inputs;
     Ok(())
 }

@@ -5,6 +5,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use crate::{
     model::{
         artifact::{Artifact, ArtifactHold, ArtifactId, ArtifactKind},
+        cache::CacheScope,
         ids::{RunId, TaskId, Text},
     },
     state::State,
@@ -16,8 +17,8 @@ pub(crate) struct Artifacts {
     pub(crate) uploads: BTreeMap<(TaskId, ArtifactKind, Text), ArtifactId>,
     pub(crate) by_name: BTreeMap<(TaskId, Text), ArtifactId>,
     pub(crate) by_run: BTreeMap<RunId, Files>,
-    /// The caches by workflow and key.
-    pub(crate) by_key: BTreeMap<(Text, Text), ArtifactId>,
+    /// The caches by owner and key.
+    pub(crate) by_key: BTreeMap<((Text, CacheScope), Text), ArtifactId>,
     pub(crate) caches: Files,
     /// For each top-level run, the number of runs that hold its artifacts.
     pub(crate) holders: BTreeMap<RunId, u32>,
@@ -53,7 +54,7 @@ impl Artifacts {
         if file.content.is_none() {
             self.uploads.insert((task, file.upload.kind, name), file.id());
         } else if file.is_cache() {
-            self.by_key.insert((file.workflow.clone(), name), file.id());
+            self.by_key.insert((file.owner(), name), file.id());
             self.caches.add(file);
         } else {
             self.by_name.insert((task, name), file.id());
@@ -67,7 +68,7 @@ impl Artifacts {
         if file.content.is_none() {
             self.uploads.remove(&(task, file.upload.kind, name));
         } else if file.is_cache() {
-            self.by_key.remove(&(file.workflow.clone(), name));
+            self.by_key.remove(&(file.owner(), name));
             self.caches.remove(file);
         } else {
             self.by_name.remove(&(task, name));

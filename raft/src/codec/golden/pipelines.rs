@@ -110,5 +110,13 @@ fn artifact() -> Artifact {
     };
     let place = ArtifactPlace::Bucket { cluster: Uuid::from_u128(6), is_missing: true };
     let content = Some(ArtifactContent { sha256: [8; 32], bytes: 300, place });
-    Artifact { upload, run: id(1), workflow: "flow".into(), at: Timestamp(4), seq: 5, content }
+    Artifact {
+        upload,
+        run: id(1),
+        workflow: "flow".into(),
+        at: Timestamp(4),
+        seq: 5,
+        content,
+        scope: Default::default(),
+    }
 }

@@ -1,5 +1,6 @@
 //! Tests of the forms of `cache`.
 
+use orc_domain::{CACHE_SCOPE_LABEL, Labels, Rules};
 use serde_json::json;
 
 use super::{compiled, pipelines::refused, schema, steps, task, workflow};
@@ -41,4 +42,24 @@ fn mistakes_in_a_cache_have_a_position() {
     ] {
         refused(&workflow(&format!("- {{ run: x, cache: {cache} }}")), part);
     }
+}
+
+#[test]
+fn a_hook_for_pull_requests_needs_a_scope_and_a_failing_scope_is_private() {
+    let text = workflow(
+        "- { run: x, cache: { key: k, paths: a } }
+triggers: { webhook: { id: git, secret: HOOK, filter: has(trigger.body.pull_request) } }",
+    );
+    assert!(compiled(&text).warnings.concat().contains("`cache.scope`"));
+    let scoped = compiled(&(text + "\ncache: { scope: '${{ trigger.body.n }}' }"));
+    assert!(!scoped.warnings.concat().contains("`cache.scope`"));
+    assert_eq!(scoped.rules_min(), Rules::V5);
+    let [empty, number, missing, other] = [json!({"n": ""}), json!({"n": 7}), json!({}), json!({"m": 1})]
+        .map(|body| {
+            let (mut labels, trigger) = (Labels::new(), json!({"type": "webhook", "body": body}).to_string());
+            scoped.set_cache_scope(&mut labels, &"{}".into(), Some(&trigger.into()));
+            labels.remove(CACHE_SCOPE_LABEL)
+        });
+    assert_eq!((empty, number), (None, Some("7".into())));
+    assert_ne!(missing.unwrap(), other.unwrap());
 }
