@@ -27,6 +27,7 @@ steps:
     workspace: false
     files: [build.dist]
     concurrency: { group: deploy, limit: 1 }
+    interruptible: false # from here on, a new commit waits for this run
     run: |
       mkdir -p "$TARGET"
       cp dist/wordcount.pyz "$TARGET/next.pyz"

@@ -123,6 +123,21 @@ impl AddedQuery for RunCauseQuery {
     const NAMES: &[&str] = &["startedBy", "origin"];
 }
 
+/// The query parameters of the calls that repeat an ended run: retry, rerun and play.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct RepeatQuery {
+    /// Makes the new run the newest of its concurrency groups, so that it may replace the work of later runs.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub force: bool,
+}
+
+impl AddedQuery for RepeatQuery {
+    const NAMES: &[&str] = &["force"];
+}
+
 /// The filter that selects the runs of a batch. Its fields work like the parameters of `GET /runs`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]

@@ -15,8 +15,8 @@ use crate::wait::{LONG_POLL_MAX, start_and_wait, wait_until};
 use crate::wire::trace::TraceContext;
 use crate::wire::{
     self, ChildView, Explanation, ItemView, ItemsQuery, LogPage, LogsQuery, Page, PageQuery, Priority, Raw,
-    Reason, RerunRun, RetryRun, RunChanged, RunGraph, RunReport, RunStarted, RunStatus, RunSummary, RunView,
-    RunsQuery, StartRun, StepView, headers, paths,
+    Reason, RepeatQuery, RerunRun, RetryRun, RunChanged, RunGraph, RunReport, RunStarted, RunStatus,
+    RunSummary, RunView, RunsQuery, StartRun, StepView, headers, paths,
 };
 use crate::{Client, Error};
 
@@ -84,7 +84,7 @@ impl Runs {
     /// Returns a handle for an existing run, without sending a request.
     #[must_use]
     pub fn handle(&self, id: impl Into<String>) -> RunHandle {
-        RunHandle { client: self.client.clone(), id: id.into() }
+        RunHandle { client: self.client.clone(), id: id.into(), repeat: RepeatQuery::default() }
     }
 
     /// Reads a run with its steps.
@@ -211,7 +211,7 @@ impl Start {
     pub async fn send_told(self) -> Result<(RunHandle, RunStarted), Error> {
         let client = self.client.clone();
         let started: RunStarted = client.call(self.call()?).await?;
-        Ok((RunHandle { client, id: started.run_id.clone() }, started))
+        Ok((client.runs().handle(&started.run_id), started))
     }
 
     /// Starts the run and waits for it to end: `orc.runs().start(workflow).wait().timeout(limit).await?`. If
@@ -268,6 +268,7 @@ impl Start {
 pub struct RunHandle {
     client: Client,
     id: String,
+    repeat: RepeatQuery,
 }
 
 impl RunHandle {
@@ -368,13 +369,24 @@ impl RunHandle {
         Ok(changed.status)
     }
 
+    /// Returns a handle whose `retry`, `rerun` and `play` may replace newer runs of a concurrency group, if
+    /// `force` is true.
+    #[must_use]
+    pub fn force(&self, force: bool) -> RunHandle {
+        let mut handle = self.clone();
+        handle.repeat.force = force;
+        handle
+    }
+
     /// Retries this run, which must have ended unsuccessfully. The retry is a new run that starts from the
     /// failed steps.
     ///
     /// # Errors
     /// Returns an [`Error`] if the call fails.
     pub async fn retry(&self, asked: &RetryRun) -> Result<RunStarted, Error> {
-        self.client.call(Call::post(paths::fill(paths::RUN_RETRY, &self.id), asked)?).await
+        self.client
+            .call(Call::post(paths::fill(paths::RUN_RETRY, &self.id), asked)?.query(&self.repeat))
+            .await
     }
 
     /// Like [`Self::retry`], but repeating the call with the same idempotency key does not start a second run.
@@ -382,7 +394,7 @@ impl RunHandle {
     /// # Errors
     /// Returns an [`Error`] if the call fails.
     pub async fn retry_with_key(&self, asked: &RetryRun, key: &str) -> Result<RunStarted, Error> {
-        let call = Call::post(paths::fill(paths::RUN_RETRY, &self.id), asked)?;
+        let call = Call::post(paths::fill(paths::RUN_RETRY, &self.id), asked)?.query(&self.repeat);
         self.client.call(call.key(Some(key.to_owned()))).await
     }
 
@@ -391,7 +403,9 @@ impl RunHandle {
     /// # Errors
     /// Returns an [`Error`] if the call fails.
     pub async fn rerun(&self, asked: &RerunRun) -> Result<RunStarted, Error> {
-        self.client.call(Call::post(paths::fill(paths::RUN_RERUN, &self.id), asked)?).await
+        self.client
+            .call(Call::post(paths::fill(paths::RUN_RERUN, &self.id), asked)?.query(&self.repeat))
+            .await
     }
 
     /// Starts a manual step, such as `deploy` or `release.deploy`. If this run has ended, a new run reuses
@@ -400,7 +414,9 @@ impl RunHandle {
     /// # Errors
     /// Returns an [`Error`] if the call fails.
     pub async fn play(&self, step: &str) -> Result<RunStarted, Error> {
-        self.client.call(Call::mutation(Method::POST, self.step_path(paths::RUN_PLAY, step))).await
+        self.client
+            .call(Call::mutation(Method::POST, self.step_path(paths::RUN_PLAY, step)).query(&self.repeat))
+            .await
     }
 
     /// Sets variables that the workflow declares. `vars` must serialize to an object. Other variables keep

@@ -65,6 +65,7 @@ pub use crate::model::flow::{Block, Join, Loop, Stop, StopAs, TemplateUse, join_
 pub use crate::model::following::{
     AwaitedEvent, EventCursor, EventInbox, EventWait, Following, SkippedStartCause, SkippedStarts,
 };
+pub use crate::model::group::{Age, GroupScope, HeldGroup, Membership, NewestHolder};
 pub use crate::model::health::{ErrorContext, HealthEvent, HealthReport};
 pub use crate::model::ids::{
     ActionName, BadId, BlockIx, ComponentId, DefinitionId, IdempotencyKey, Json, Labels, NodeId, Priority,

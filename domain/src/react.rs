@@ -4,6 +4,7 @@
 use alloc::{boxed::Box, vec, vec::Vec};
 
 use crate::{
+    decide::groups::{OUTDATED, order::waiting_foreach},
     effect::Effect,
     event::Event,
     model::{
@@ -14,7 +15,7 @@ use crate::{
         message::MessageEvent,
         run::{Conclusion, Failure, RunStatus},
         schedule::{DueReason, ScheduleEvent},
-        step::{EvalPoint, StepOutcome},
+        step::{EvalPoint, Skip, StepOutcome},
     },
     state::State,
 };
@@ -59,12 +60,18 @@ pub(crate) enum FollowUp {
     ContinueChildren(RunId),
     /// A group with a `join` ended: cancel its remaining members.
     CancelMembers(RunId, StepIx),
+    /// A run has entered the queue of a concurrency group.
+    ResolveDeadlock(RunId),
 }
 
 /// Returns the follow-ups of an event that has already been applied to `state`.
 #[expect(clippy::too_many_lines, reason = "a table: one entry for each event that has follow-ups")]
 pub(crate) fn react(state: &State, event: &Event) -> Vec<FollowUp> {
     match event {
+        Event::RunCreated(create) if create.membership.is_some() => {
+            vec![FollowUp::ResolveDeadlock(create.id)]
+        }
+        Event::StepStarted { run, step, .. } => next_item(state, run, *step).into_iter().collect(),
         Event::RunStarted { run } => vec![FollowUp::StartSteps(*run)],
         Event::RunResumed { run } => vec![
             FollowUp::PauseChildren(*run, false),
@@ -112,10 +119,11 @@ pub(crate) fn react(state: &State, event: &Event) -> Vec<FollowUp> {
         },
         Event::StepEnded { run, step, outcome } => {
             let completed = matches!(outcome, StepOutcome::Completed(_));
-            vec![
+            let after = [
                 FollowUp::AfterTask { task: TaskId::Step(*run, *step), completed },
                 FollowUp::AfterStep(*run, *step),
-            ]
+            ];
+            after.into_iter().chain(next_item(state, run, *step)).collect()
         }
         Event::TaskEnded { task, outcome } => {
             vec![FollowUp::AfterTask { task: *task, completed: matches!(outcome, StepOutcome::Completed(_)) }]
@@ -160,11 +168,20 @@ pub(crate) fn react(state: &State, event: &Event) -> Vec<FollowUp> {
     }
 }
 
+/// Starts the next item of a `foreach` whose items enter a concurrency group one by one.
+fn next_item(state: &State, run: &RunId, step: StepIx) -> Option<FollowUp> {
+    let (parent, place) = (step == 0).then(|| waiting_foreach(state, run))??;
+    Some(FollowUp::FeedItems(parent, place))
+}
+
 /// Converts the result of a child run into a step outcome for its parent.
 fn outcome_of(status: RunStatus, outputs: &Json, failure: Option<&Failure>) -> StepOutcome {
     let failure = || failure.cloned().unwrap_or_else(|| Failure::new("WORKFLOW_FAILED", "the run failed"));
     match status {
         RunStatus::Completed => StepOutcome::Completed(outputs.clone()),
+        RunStatus::Cancelled if &*failure().code == OUTDATED => {
+            StepOutcome::Skipped { why: Skip::Outdated, reason: failure().message }
+        }
         RunStatus::Cancelled => StepOutcome::Cancelled(failure().message),
         RunStatus::TimedOut => StepOutcome::TimedOut(failure()),
         RunStatus::Failed

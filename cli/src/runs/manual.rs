@@ -17,6 +17,9 @@ pub struct PlayArgs {
     id: String,
     /// The id of the manual step
     step: String,
+    /// Lets the step of an ended run replace newer runs of its concurrency groups
+    #[arg(long)]
+    force: bool,
 }
 
 #[derive(Debug, Args)]
@@ -29,7 +32,7 @@ pub struct SetArgs {
 }
 
 pub(super) async fn play(global: &Global, out: &Out, client: &Client, args: PlayArgs) -> Result<(), Failure> {
-    let started = handle(global, client, &args.id).await?.play(&args.step).await?;
+    let started = handle(global, client, &args.id).await?.force(args.force).play(&args.step).await?;
     let (run, step) = (&started.run_id, &args.step);
     if started.origin.is_some() {
         ids::remember(client, run);

@@ -24,6 +24,9 @@ pub struct RetryArgs {
     /// Runs all steps again
     #[arg(long, conflicts_with = "all_matching")]
     all: bool,
+    /// Lets the new run replace newer runs of its concurrency groups
+    #[arg(long, conflicts_with = "all_matching")]
+    force: bool,
 }
 
 #[derive(Debug, Args)]
@@ -39,6 +42,9 @@ pub struct RerunArgs {
     /// Replaces the config of the task step given by --from-step
     #[arg(long, value_name = "JSON", requires = "from_step")]
     step_input: Option<String>,
+    /// Lets the new run replace newer runs of its concurrency groups
+    #[arg(long)]
+    force: bool,
 }
 
 /// Starts a run that continues from the failed steps.
@@ -48,7 +54,7 @@ pub(super) async fn retry(
     run: &RunHandle,
     args: &RetryArgs,
 ) -> Result<(), Failure> {
-    let started = run.retry(&RetryRun { failed_only: Some(!args.all) }).await?;
+    let started = run.force(args.force).retry(&RetryRun { failed_only: Some(!args.all) }).await?;
     ids::remember(client, &started.run_id);
     print_started(out, &started)
 }
@@ -72,7 +78,7 @@ pub(super) async fn rerun(
         inputs: if inputs.is_empty() { None } else { Some(raw(&Value::Object(inputs))?) },
         step_input: args.step_input.as_deref().map(values::input_or_text).as_ref().map(raw).transpose()?,
     };
-    let started = run.rerun(&request).await?;
+    let started = run.force(args.force).rerun(&request).await?;
     ids::remember(client, &started.run_id);
     if let Some(from) =
         request.from_step.as_deref().filter(|_| out.is_human_readable() && !started.deduplicated)

@@ -163,6 +163,9 @@ pub enum Rejection {
     Artifact(crate::model::artifact::ArtifactRejection),
     #[error(transparent)]
     Access(#[from] crate::AccessRejection),
+    /// A repeated run would replace the work of `run`.
+    #[error("the newer run {run} has entered the concurrency group `{group}`, and this run would replace it")]
+    Outdated { group: Text, run: RunId },
 }
 
 /// The status change that the caller requested for a run.

@@ -9,6 +9,7 @@ use crate::model::{
     control::RunFlow,
     definition::{Definition, Retry},
     following::EventInbox,
+    group::{Age, Membership},
     ids::{
         ActionName, BlockIx, ComponentId, DefinitionId, Json, Labels, Priority, RunId, StepIx, TaskId, Text,
         Timestamp,
@@ -80,6 +81,10 @@ pub struct CreateRun {
     pub inbox: Option<Box<EventInbox>>,
     /// Whether a retry repeats all steps. `None` for other runs, and before version 5 of the rules.
     pub starts_over: Option<bool>,
+    /// The age of the run whose work this run continues. Without it, this run is the newest.
+    pub age: Option<Age>,
+    /// Filled in by the rules.
+    pub membership: Option<Box<Membership>>,
 }
 
 layout! {
@@ -88,6 +93,8 @@ layout! {
         [dedupe];
     v3: flow inbox;
     4 since V5: starts_over;
+    5 since V5: age;
+    6 since V5: membership;
 }
 
 impl CreateRun {
@@ -111,6 +118,8 @@ impl CreateRun {
             flow: None,
             inbox: None,
             starts_over: None,
+            age: None,
+            membership: None,
         }
     }
 }

@@ -4,7 +4,7 @@
 use core::cell::LazyCell;
 
 use crate::{
-    decide::{task, workspace},
+    decide::{groups, task, workspace},
     event::Event,
     model::{
         component::Component,
@@ -24,8 +24,11 @@ pub(crate) fn suspend_idle(state: &State) -> Option<Event> {
 /// Starts or continues the next queued run, if the concurrency limit allows it.
 pub(crate) fn admit(state: &State) -> Option<Event> {
     let run = state.indexes.next_run(state.config().runs_active_max)?;
-    let has_waited = state.runs.get(&run).is_some_and(|run| run.status == RunStatus::Woken);
-    Some(if has_waited { Event::RunContinued { run } } else { Event::RunStarted { run } })
+    let next = state.runs.get(&run).expect("a run in the index is live");
+    if next.status == RunStatus::Woken {
+        return Some(Event::RunContinued { run });
+    }
+    Some(groups::drop_outdated(state, next).unwrap_or(Event::RunStarted { run }))
 }
 
 /// Assigns the first queued task that an available worker can run. The worker with the most free slots gets

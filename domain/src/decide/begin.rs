@@ -15,9 +15,8 @@ use crate::{
         request::{CreateRun, Expect},
     },
     decide::{
-        block, child,
+        block, child, groups,
         key::{create_snapshot, write},
-        run::{concurrency_name, make_room},
         scheduling, step, stop,
     },
     event::Event,
@@ -216,8 +215,7 @@ impl<'a> StepContext<'a> {
 
     /// The run and its ancestors.
     pub(super) fn runs(&self) -> impl Iterator<Item = &'a Run> {
-        let above = |run: &&'a Run| self.state.runs.get(&run.parent.as_ref()?.run);
-        core::iter::successors(Some(self.run), above)
+        self.state.with_ancestors(self.run)
     }
 
     /// Whether the step belongs to an item of a `foreach` or to a further round of a block. Many of these may
@@ -259,16 +257,6 @@ impl<'a> StepContext<'a> {
         }
     }
 
-    /// Whether this run or one of its ancestors is in the same concurrency group as the new run.
-    pub(super) fn is_in_group_of(&self, create: &CreateRun) -> bool {
-        let (Some(group), Some(workflow)) = (&create.group, concurrency_name(self.state, create)) else {
-            return false;
-        };
-        let name = |run: &Run| run.origin.concurrency_name(&run.workflow, self.state.rules());
-        self.runs()
-            .any(|run| run.group.as_ref().is_some_and(|of| of.name == group.name) && name(run) == workflow)
-    }
-
     /// Starts the step, and then records its work or its failure.
     fn start_with(self, config: Option<Json>, work: Result<Vec<Event>, Failure>) -> Vec<Event> {
         let mut events = vec![self.started(config)];
@@ -307,15 +295,14 @@ impl<'a> StepContext<'a> {
             create.earlier = Some(Earlier { run: *earlier, how: Repeat::Retry });
             (create.carried, create.kept) = (carried.clone(), kept.clone());
         }
-        let mut callers = Vec::new();
         if self.state.rules() >= Rules::V1 {
             create.priority = self.priority_of(&create);
-            callers.extend(self.runs().map(|run| run.id));
-            if !detach && self.is_in_group_of(&create) {
-                create.group = None; // the child shares the group slot of its waiting caller
-            }
         }
-        let cancels = make_room(self.state, &create, &callers)
+        if detach {
+            create.age = groups::age_of_detached(self, &create);
+            create = child::detached(self.state, create, self.run.id);
+        }
+        let cancels = groups::enter(self.state, &mut create, Some(self))
             .map_err(|busy| Failure::new("CONCURRENCY_CONFLICT", format!("{busy}")))?;
         let create = CreateRun { body: None, ..create };
         let mut events = Vec::new();
@@ -326,7 +313,7 @@ impl<'a> StepContext<'a> {
         }
         if detach {
             let output = Json::from(format!("{{\"runId\":\"{}\"}}", create.id));
-            events.push(Event::RunCreated(Box::new(child::detached(self.state, create, self.run.id))));
+            events.push(Event::RunCreated(Box::new(create)));
             events.extend(cancels);
             events.push(self.ended(StepOutcome::Completed(output)));
         } else {

@@ -5,7 +5,7 @@ use alloc::{boxed::Box, format, vec, vec::Vec};
 
 use crate::{
     command::request::CreateRun,
-    decide::{begin::StepContext, child, run, step, task, workspace},
+    decide::{begin::StepContext, child, groups, step, task, workspace},
     event::Event,
     model::{
         child::{Earlier, Repeat, Role, child_id},
@@ -45,11 +45,7 @@ pub(super) fn start(
         create.inbox.clone_from(&extension.inbox);
     }
     create.group.clone_from(&start.group);
-    if context.is_in_group_of(&create) {
-        create.group = None; // the block shares the group slot of an enclosing run
-    }
-    let ancestors: Vec<_> = context.runs().map(|run| run.id).collect();
-    let cancels = run::make_room(state, &create, &ancestors)
+    let cancels = groups::enter(state, &mut create, Some(context))
         .map_err(|busy| Failure::new("CONCURRENCY_CONFLICT", format!("{busy}")))?;
     let started = FlowEvent::BlockStarted { step, inputs: start.inputs.clone(), group: create.group.clone() };
     Ok([vec![started.of(run.id)], child::launch(create), cancels].concat())
@@ -206,7 +202,7 @@ impl<'a> StartedBlock<'a> {
             child_id(context.state.meta.now, context.run.id, Role::Round { step: context.place, index });
         create.carried = (0..).zip(progress.to_undo.iter().cloned()).collect();
         create.flow.get_or_insert_default().undoes = true;
-        child::launch(create)
+        child::launch(groups::compensating(context, create))
     }
 }
 

@@ -7,6 +7,7 @@ use crate::{
     decide::{
         begin::StepContext,
         block::StartedBlock,
+        groups::order,
         join, legacy, run,
         step::{self, steps_of, too_large},
         truncate::shorten_printed,
@@ -125,7 +126,11 @@ pub(super) fn feed(state: &State, id: RunId, place: StepIx) -> Vec<Event> {
     let at_once = state.config().switches.parallel_steps && !is_full(state, false);
     let parallel_max = if at_once { *parallel_max } else { 1 };
     let starts = run.status == RunStatus::Running && !run.is_winding_down() && step.stopping.is_none();
-    let free = if starts { parallel_max.saturating_sub(progress.running) } else { 0 };
+    let mut free = if starts { parallel_max.saturating_sub(progress.running) } else { 0 };
+    if order::begins_with_group(state, step::definition(state, run), *block) {
+        let previous = progress.next.checked_sub(1).and_then(|index| item(state, id, place, index)?.run);
+        free = free.min(u32::from(previous.is_none_or(|previous| !order::is_arriving(state, previous))));
+    }
     let waiting = (progress.next..progress.total)
         .filter_map(|index| Some((index, item(state, id, place, index)?)))
         .filter(|(_, item)| item.outcome.is_none());

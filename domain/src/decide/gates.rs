@@ -9,7 +9,7 @@ use crate::model::{
     flow::join_of,
     ids::StepIx,
     run::Run,
-    step::{Step, StepStatus},
+    step::{Skip, Step, StepStatus},
 };
 
 impl StepDef {
@@ -35,11 +35,16 @@ impl StepDef {
 
     /// Whether the step has completed with a false result and therefore blocks later steps.
     pub(crate) fn has_gated(&self, step: &Step) -> bool {
-        self.can_gate() && step.was_false()
+        self.can_gate() && step.blocks_followers()
     }
 }
 
 impl Step {
+    /// An outdated step acts like a false condition.
+    pub(crate) fn blocks_followers(&self) -> bool {
+        self.was_false() || self.skip == Some(Skip::Outdated)
+    }
+
     /// Whether the step has completed and its condition was false. A step that was skipped by its own `if`
     /// does not count.
     fn was_false(&self) -> bool {

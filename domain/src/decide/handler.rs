@@ -4,7 +4,7 @@ use alloc::{format, string::String, vec, vec::Vec};
 
 use crate::{
     command::request::CreateRun,
-    decide::{begin::StepContext, block::StartedBlock, child, join, legacy, partial, truncate},
+    decide::{begin::StepContext, block::StartedBlock, child, groups, join, legacy, partial, truncate},
     event::Event,
     model::{
         child::{Handling, Job, Role},
@@ -243,7 +243,9 @@ pub(super) fn next(state: &State, id: RunId) -> Vec<Event> {
         Job::Finally => handlers.finally,
     };
     let block = block.expect("a job exists only if its block does");
-    child::launch(CreateRun { block, ..child::blank(state, run, Role::Handler(*job)) })
+    let create = CreateRun { block, ..child::blank(state, run, Role::Handler(*job)) };
+    let Job::Compensate(place) = *job else { return child::launch(create) };
+    child::launch(groups::compensating(StepContext { state, run, definition, place }, create))
 }
 
 /// A block that fails only in its `finally` still gets its compensations and its `onFailure`.

@@ -39,7 +39,7 @@ pub(super) fn needs(context: StepContext<'_>) -> Needs {
                     Some(Skip::Chosen) => {}
                     Some(Skip::Gated) if is_goto_target(context, steps) => {}
                     Some(Skip::Gated) => verdict = worse(verdict, Needs::Gated(reason())),
-                    Some(Skip::Failure | Skip::Manual) | None => {
+                    Some(Skip::Failure | Skip::Manual | Skip::Outdated) | None => {
                         verdict = worse(verdict, Needs::Failed(reason()))
                     }
                 }
@@ -151,4 +151,15 @@ pub(super) fn reject_scheduling(state: &State) -> Result<(), Rejection> {
 pub(super) fn reject_access(state: &State) -> Result<(), Rejection> {
     let message = "this cluster has not enabled tokens and stored secrets: run `orc cluster upgrade`";
     if state.rules() <= Rules::V3 { Err(Rejection::Invalid(message.into())) } else { Ok(()) }
+}
+
+/// Before version 5, the last run to arrive in a group cancels the other members, regardless of their age.
+pub(super) fn replace_members(state: &State, limit: u32, members: &[&Run], callers: &[&Run]) -> Vec<Event> {
+    let reason = Text::from("a newer run of its concurrency group was started");
+    let surplus = (members.len() + 1).saturating_sub(limit as usize);
+    let ended = members.iter().filter(|member| callers.iter().all(|caller| caller.id != member.id));
+    ended
+        .take(surplus)
+        .flat_map(|member| run::cancel(state, member.id, &reason).unwrap_or_default())
+        .collect()
 }

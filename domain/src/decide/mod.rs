@@ -13,6 +13,7 @@ pub mod dead;
 pub mod debounce;
 pub mod following;
 pub mod gates;
+pub mod groups;
 pub mod handler;
 pub mod health;
 pub mod idle;
@@ -166,6 +167,7 @@ pub(crate) fn follow(state: &State, follow_up: &FollowUp) -> Vec<Event> {
         FollowUp::StartSteps(run) => step::start_all(state, *run),
         FollowUp::AfterStep(run, step) => step::after(state, *run, *step),
         FollowUp::CancelMembers(run, step) => join::cancel_members(state, *run, *step),
+        FollowUp::ResolveDeadlock(run) => groups::deadlock::resolve(state, *run),
         FollowUp::WindDown(run) => step::wind_down(state, *run),
         FollowUp::FeedItems(run, step) => child::feed(state, *run, *step),
         FollowUp::FeedAll(run) => child::feed_all(state, *run),

@@ -42,6 +42,9 @@ impl StepContext<'_> {
         }
         let steps = self.definition.block(self.run.block);
         match self.run.gate_before(self.place, steps) {
+            Some(gate) if self.run.steps[usize::from(gate)].skip == Some(Skip::Outdated) => {
+                Needs::Gated(format!("step `{}` was outdated", steps[usize::from(gate)].id).into())
+            }
             Some(gate) => Needs::Gated(was_false(&steps[usize::from(gate)])),
             None => self.met_unless_unplayed(&self.step().needs),
         }
@@ -67,7 +70,9 @@ impl StepContext<'_> {
     fn failed(&self, need: StepIx) -> Option<Text> {
         let (before, step) = self.definition_and_step(need);
         match step.status {
-            StepStatus::Skipped if matches!(step.skip, Some(Skip::Chosen | Skip::Gated | Skip::Manual)) => {
+            StepStatus::Skipped
+                if matches!(step.skip, Some(Skip::Chosen | Skip::Gated | Skip::Manual | Skip::Outdated)) =>
+            {
                 None
             }
             StepStatus::Failed | StepStatus::TimedOut if before.continue_on_error => None,
@@ -89,7 +94,7 @@ impl StepContext<'_> {
         }
         let gated = members.iter().find_map(|member| {
             let (def, step) = self.definition_and_step(*member);
-            let held = step.skip == Some(Skip::Gated);
+            let held = matches!(step.skip, Some(Skip::Gated | Skip::Outdated));
             let is_false = step.status == StepStatus::Completed && step.is_false();
             is_false
                 .then(|| was_false(def))

@@ -7,10 +7,10 @@ use crate::{
         rejection::{Limited, Rejection, RequestedTransition},
         request::CreateRun,
     },
-    decide::{Decided, handler, task, workflow},
+    decide::{Decided, groups, handler, task, workflow},
     event::Event,
     model::{
-        definition::{Definition, OnConflict},
+        definition::Definition,
         ids::{Json, RunId, TaskId, Text},
         run::{Conclusion, Failure, Run, RunStatus},
         step::StepOutcome,
@@ -37,7 +37,8 @@ pub(super) fn create(state: &State, create: &CreateRun) -> Decided {
     if let Some(WorkflowRef { name, version }) = &create.origin.workflow {
         workflow::may_start(state, name, *version)?;
     }
-    let cancels = make_room(state, create, &[])?;
+    let mut created = Box::new(create.clone());
+    let cancels = groups::enter(state, &mut created, None)?;
     let mut events = Vec::new();
     if !state.definitions.contains(&create.definition) {
         let unknown = Rejection::DefinitionUnknown { definition: create.definition };
@@ -48,7 +49,7 @@ pub(super) fn create(state: &State, create: &CreateRun) -> Decided {
         check_rules(state, body)?;
         events.push(Event::DefinitionAdded(body.clone()));
     }
-    let mut created = Box::new(CreateRun { body: None, ..create.clone() });
+    created.body = None;
     if create.earlier.is_none() {
         state.drop_claimed_users(&mut created.labels);
     }
@@ -76,38 +77,6 @@ pub(crate) fn live_duplicate(state: &State, create: &CreateRun) -> Option<RunId>
 pub(super) fn concurrency_name(state: &State, create: &CreateRun) -> Option<Text> {
     let definition = state.definitions.get(&create.definition).or(create.body.as_deref())?;
     Some(create.origin.concurrency_name(&definition.name, state.rules()))
-}
-
-/// Applies the conflict policy of a full concurrency group, which may cancel older runs or reject the new
-/// run. The runs in `spared` are never cancelled, because they are the callers of the new run.
-///
-/// The caller must record the returned events after creating the new run. Otherwise, ending the old runs
-/// could evict a definition that the new run also uses.
-pub(super) fn make_room(
-    state: &State,
-    create: &CreateRun,
-    spared: &[RunId],
-) -> Result<Vec<Event>, Rejection> {
-    let Some(group) = &create.group else { return Ok(Vec::new()) };
-    let Some(workflow) = concurrency_name(state, create) else { return Ok(Vec::new()) };
-    let (active, waiting) = state.indexes.group(&workflow, &group.name);
-    match group.on_conflict {
-        OnConflict::Queue => Ok(Vec::new()),
-        OnConflict::Reject => match active.first().or(waiting.first()) {
-            Some(run) if active.len() + waiting.len() >= group.limit as usize => {
-                Err(Rejection::GroupBusy { group: group.name.clone(), limit: group.limit, run: *run })
-            }
-            Some(_) | None => Ok(Vec::new()),
-        },
-        OnConflict::CancelRunning => {
-            let reason = Text::from("a newer run of its concurrency group was started");
-            let going = |id: &&RunId| state.runs.get(id).is_some_and(|run| run.is_replaceable());
-            let older: Vec<RunId> = active.iter().filter(going).chain(&waiting).copied().collect();
-            let surplus = (older.len() + 1).saturating_sub(group.limit as usize);
-            let ended = older.iter().filter(|run| !spared.contains(run)).take(surplus);
-            Ok(ended.flat_map(|run| cancel(state, *run, &reason).unwrap_or_default()).collect())
-        }
-    }
 }
 
 pub(super) fn cancel(state: &State, id: RunId, reason: &Text) -> Decided {

@@ -9,7 +9,7 @@ use crate::{
         rejection::{Limited, Rejection},
         request::{CreateRun, Expect},
     },
-    decide::{Decided, holds, legacy, run, workflow},
+    decide::{Decided, groups, holds, legacy, run, workflow},
     event::Event,
     model::{
         definition::Definition,
@@ -203,7 +203,8 @@ fn replace(state: &State, schedule: &Schedule, instant: Timestamp) -> Vec<Event>
     }
     let id = &schedule.spec.id;
     let reason = Text::from(format!("the next run of schedule {id} is due"));
-    let is_replaceable = |run: &&RunId| state.runs.get(run).is_some_and(|run| run.is_replaceable());
+    let is_replaceable =
+        |run: &&RunId| state.runs.get(run).is_some_and(|run| run.is_replaceable() && !run.is_uninterruptible);
     let older = schedule.waiting.iter();
     let mut events: Vec<Event> =
         older.flat_map(|older| skip(schedule, *older, DueReason::Waited, SkipCause::Overlap)).collect();
@@ -272,9 +273,9 @@ fn start(state: &State, schedule: &Schedule, instant: Timestamp, turn: DueReason
     if let Some((_, title)) = schedule.titles.iter().find(|(planned, _)| *planned == instant) {
         labels.insert(TITLE_LABEL.into(), title.clone());
     }
-    let create =
+    let mut create =
         CreateRun { inputs, labels, priority, origin, group, ..CreateRun::new(run, workflow.definition) };
-    let mut events = run::make_room(state, &create, &[])?;
+    let mut events = groups::enter(state, &mut create, None)?;
     events.push(Event::Schedule(ScheduleEvent::Fired { schedule: id.clone(), instant, turn, run }));
     events.push(Event::RunCreated(Box::new(create)));
     Ok(events)

@@ -86,7 +86,10 @@ pub(super) fn due(state: &State, row: &Text) -> Vec<Event> {
             vec![Event::Scheduling(SchedulingEvent::WindowMoved { key: rate.key.clone(), per: rate.per })]
         }
         SchedulerRow::Absence(disk, _) => workspace::give_up_disk(state, disk),
-        SchedulerRow::ActionLimit(..) | SchedulerRow::Turn(..) | SchedulerRow::Rotation(..) => {
+        SchedulerRow::ActionLimit(..)
+        | SchedulerRow::Turn(..)
+        | SchedulerRow::Rotation(..)
+        | SchedulerRow::Newest(_) => {
             unreachable!("this kind of row has no deadline")
         }
     }

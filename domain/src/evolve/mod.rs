@@ -9,6 +9,7 @@ mod child;
 mod debounce;
 mod flow;
 mod following;
+mod groups;
 mod idle;
 mod key;
 mod legacy;

@@ -5,7 +5,7 @@ use alloc::{boxed::Box, vec::Vec};
 use crate::{
     command::request::CreateRun,
     event::Event,
-    evolve::{child, flow},
+    evolve::{child, flow, groups},
     model::{
         cache::{CacheEvent, CachedOutput},
         child::{Parent, Role},
@@ -31,9 +31,13 @@ pub(super) fn created(state: &mut State, create: &CreateRun) {
             steps[usize::from(*place)].has_gated(step) && join_of(steps, *place).is_none()
         });
     }
+    if state.rules() >= Rules::V5 && run.parent.is_none() {
+        run.age.get_or_insert_with(|| state.new_age());
+    }
     state.add_run(run);
     if let Some(parent) = &create.parent {
         child::created(state, create.id, parent);
+        groups::entered(state, create.id);
     }
 }
 
@@ -62,6 +66,7 @@ pub(super) fn started(state: &mut State, id: RunId) {
         run.started_at = Some(now);
         run.deadline = timeout.map(|timeout| now + timeout);
     });
+    groups::taken(state, id);
 }
 
 /// Blocks or unblocks the assignment of the run's tasks. Running attempts continue.
@@ -224,6 +229,7 @@ pub(super) fn step_started(state: &mut State, id: RunId, place: StepIx, config: 
     if let Some(task) = task {
         state.add_task(task);
     }
+    groups::protect(state, id, place);
 }
 
 pub(super) fn cache_changed(state: &mut State, event: &CacheEvent) {
@@ -297,7 +303,7 @@ pub(super) fn step_ended(state: &mut State, id: RunId, place: StepIx, outcome: &
             }
             StepOutcome::Cancelled(reason) => step.error = Some(Failure::new("CANCELLED", reason.clone())),
         }
-        run.gated |= gates && step.is_false() && matches!(outcome, StepOutcome::Completed(_));
+        run.gated |= gates && step.blocks_followers();
         run.open_steps -= 1;
         if let Some(flow) = &mut run.flow {
             flow.partial_items.remove(&place);

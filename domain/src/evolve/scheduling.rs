@@ -173,7 +173,7 @@ fn stride(task: &Task) -> u64 {
 }
 
 /// Stores a row if `is_in` is true. Otherwise, deletes the row with the same key.
-fn set_row(state: &mut State, row: SchedulerRow, is_in: bool) {
+pub(super) fn set_row(state: &mut State, row: SchedulerRow, is_in: bool) {
     let key = row.key();
     state.indexes.replace_scheduler_row(&key, state.scheduler.get(&key), is_in.then_some(&row));
     if is_in {

@@ -98,7 +98,9 @@ impl Definition {
             StepKind::Stop(_) => step.fields_rules_min().max(Rules::V3),
             _ => step.fields_rules_min(),
         };
-        self.all_steps().map(of_step).fold(self.fields_rules_min(), Rules::max)
+        let groups = self.all_steps().filter_map(|step| step.as_block()?.concurrency.as_ref());
+        let of_groups = groups.chain(&self.concurrency).map(Concurrency::rules_min);
+        self.all_steps().map(of_step).chain(of_groups).fold(self.fields_rules_min(), Rules::max)
     }
 
     /// The steps of the workflow and of all its blocks.
@@ -127,7 +129,7 @@ pub struct Handlers {
 }
 
 /// The `concurrency` setting, which limits the number of active runs in a group.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Concurrency {
     /// A template (`${{ }}`) that computes the group name from the inputs. By default, all runs of the
     /// workflow form one group.
@@ -135,6 +137,27 @@ pub struct Concurrency {
     /// How many runs of the group may be active concurrently.
     pub limit: u32,
     pub on_conflict: OnConflict,
+    /// A template that computes `on_conflict`.
+    pub on_conflict_template: Option<Text>,
+    /// `scope: cluster`
+    pub is_cluster_wide: bool,
+}
+
+layout! {
+    Concurrency;
+    fixed: [group] limit on_conflict;
+    4 since V5: on_conflict_template;
+    5 since V5: is_cluster_wide;
+}
+
+impl Concurrency {
+    pub fn new(group: Option<Text>, limit: u32, on_conflict: OnConflict) -> Concurrency {
+        Concurrency { group, limit, on_conflict, on_conflict_template: None, is_cluster_wide: false }
+    }
+
+    fn rules_min(&self) -> Rules {
+        if self.on_conflict == OnConflict::SkipOutdated { Rules::V5 } else { self.fields_rules_min() }
+    }
 }
 
 /// What happens to a new run whose concurrency group is full.
@@ -147,6 +170,18 @@ pub enum OnConflict {
     CancelRunning,
     /// The new run is rejected.
     Reject,
+    /// The new run waits, and older runs that have not started are dropped.
+    SkipOutdated,
+}
+
+impl OnConflict {
+    /// The keywords in workflow files.
+    pub const NAMES: [(&'static str, OnConflict); 4] = [
+        ("queue", OnConflict::Queue),
+        ("cancelRunning", OnConflict::CancelRunning),
+        ("skipOutdated", OnConflict::SkipOutdated),
+        ("reject", OnConflict::Reject),
+    ];
 }
 
 /// One step of a workflow.
@@ -198,6 +233,7 @@ layout! {
     v4: self_approval;
     4 since V5: runs_after_failure;
     5 since V5: cancel_grace;
+    6 since V5: is_uninterruptible;
 }
 
 /// The settings of a step that have a default. New fields go here.
@@ -221,6 +257,8 @@ pub struct StepOptions {
     pub runs_after_failure: Option<bool>,
     /// How long the work of a task may take to stop after a cancel or a timeout.
     pub cancel_grace: Option<Duration>,
+    /// `interruptible: false`
+    pub is_uninterruptible: bool,
 }
 
 /// The `cache` setting, which determines when the output of an earlier run is reused.

@@ -13,6 +13,7 @@ pub mod definition;
 pub mod evaluation;
 pub mod flow;
 pub mod following;
+pub mod group;
 pub mod health;
 pub mod ids;
 pub mod key;

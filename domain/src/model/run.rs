@@ -7,10 +7,11 @@ use serde::{Deserialize, Serialize};
 use crate::{
     command::request::CreateRun,
     model::{
-        child::{Earlier, Handling, Parent, ReusedItems, Role},
+        child::{Earlier, Handling, Job, Parent, ReusedItems, Role},
         control::RunFlow,
         definition::{Definition, OnConflict, OnFalse, StepKind},
         following::EventInbox,
+        group::{Age, Membership},
         ids::{BlockIx, DefinitionId, Json, Labels, Priority, RunId, Text, Timestamp},
         step::{Step, StepStatus},
         workflow::Origin,
@@ -112,6 +113,12 @@ pub struct Run {
     pub flow: Option<Box<RunFlow>>,
     /// Only set for a workflow's run that has a wait with `since: run`.
     pub inbox: Option<Box<EventInbox>>,
+    /// Only set for a top-level run. Read it through [`Run::age`].
+    pub age: Option<Age>,
+    /// Set together with `group`, from version 5 of the rules on.
+    pub membership: Option<Box<Membership>>,
+    /// Set on a top-level run once a step with `interruptible: false` has begun anywhere inside it.
+    pub is_uninterruptible: bool,
 }
 
 layout! {
@@ -120,6 +127,9 @@ layout! {
         ended_at deadline steps open_steps error cancelling timing_out gated finishing outputs block parent
         earlier handling signals group dedupe kept origin [retention];
     v3: flow inbox;
+    4 since V5: age;
+    5 since V5: membership;
+    6 since V5: is_uninterruptible;
 }
 
 /// A run's concurrency group.
@@ -130,6 +140,13 @@ pub struct Group {
     /// How many runs of the group may be active concurrently.
     pub limit: u32,
     pub on_conflict: OnConflict,
+}
+
+impl Group {
+    /// Whether an older run may not follow a newer one.
+    pub(crate) fn keeps_newest(&self) -> bool {
+        self.limit == 1 && matches!(self.on_conflict, OnConflict::CancelRunning | OnConflict::SkipOutdated)
+    }
 }
 
 impl Run {
@@ -177,6 +194,9 @@ impl Run {
             retention: definition.retention,
             flow: create.flow.clone(),
             inbox: create.inbox.clone(),
+            age: create.age,
+            membership: create.membership.clone(),
+            is_uninterruptible: false,
         }
     }
 
@@ -196,6 +216,11 @@ impl Run {
 
     pub(crate) fn is_handler(&self) -> bool {
         self.parent.as_ref().is_some_and(|parent| matches!(parent.role, Role::Handler(_)))
+    }
+
+    pub(crate) fn is_compensation(&self) -> bool {
+        let role = self.parent.as_ref().map(|parent| parent.role);
+        self.undoes() || matches!(role, Some(Role::Handler(Job::Compensate(_))))
     }
 
     /// Whether the run is a handler, was stopped or has no steps left. Since [`Rules::V1`](crate::Rules::V1),
@@ -309,7 +334,7 @@ impl RunStatus {
         };
         let ends = matches!(next, Cancelling | Completed | Failed | Cancelled | TimedOut);
         match self {
-            Queued => matches!(next, Running | Cancelled),
+            Queued => matches!(next, Running | Cancelled | Failed),
             Running => ends || matches!(next, Paused | Waiting),
             Paused => ends || matches!(next, Running | Woken),
             Waiting => ends || matches!(next, Running | Paused | Woken),

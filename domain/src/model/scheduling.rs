@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::model::{
     component::DISK_LABEL,
+    group::NewestHolder,
     ids::{ActionName, BlockIx, ComponentId, Labels, Priority, RunId, TaskId, Text, Timestamp},
     run::Failure,
     task::Task,
@@ -220,6 +221,7 @@ pub enum SchedulerRow {
     Rotation(ActionName, Priority, Rotation),
     /// Tasks wait for this disk, and its worker is not connected. They fail at the given time.
     Absence(Text, Timestamp),
+    Newest(NewestHolder),
 }
 
 impl SchedulerRow {
@@ -233,6 +235,7 @@ impl SchedulerRow {
             }
             SchedulerRow::Rotation(action, priority, _) => format!("r{}{action}", priority.level()).into(),
             SchedulerRow::Absence(disk, _) => format!("d{disk}").into(),
+            SchedulerRow::Newest(holder) => NewestHolder::row_key(&holder.workflow, &holder.group),
         }
     }
 
@@ -240,7 +243,10 @@ impl SchedulerRow {
         match self {
             SchedulerRow::Window(window) => window.due_at(),
             SchedulerRow::Absence(_, until) => Some(*until),
-            SchedulerRow::ActionLimit(..) | SchedulerRow::Turn(..) | SchedulerRow::Rotation(..) => None,
+            SchedulerRow::ActionLimit(..)
+            | SchedulerRow::Turn(..)
+            | SchedulerRow::Rotation(..)
+            | SchedulerRow::Newest(_) => None,
         }
     }
 }

@@ -8,6 +8,7 @@ use crate::model::{
     child::ForEachProgress,
     control::Manual,
     following::EventWait,
+    group::HeldGroup,
     ids::{Json, RunId, StepIx, Text, Timestamp},
     round::BlockProgress,
     run::Failure,
@@ -44,6 +45,7 @@ pub struct Step {
     pub manual: Option<Manual>,
     /// The outcome of an unsuccessful step while its `outputs` are being evaluated.
     pub ends_as: Option<Box<StepOutcome>>,
+    pub held_group: Option<Box<HeldGroup>>,
 }
 
 layout! {
@@ -52,6 +54,7 @@ layout! {
         [cache];
     v3: manual;
     4 since V5: ends_as;
+    5 since V5: held_group;
 }
 
 impl Step {
@@ -114,6 +117,7 @@ impl Step {
             history: Vec::new(),
             cache: None,
             manual: None,
+            held_group: None,
             ends_as: None,
         }
     }
@@ -257,6 +261,8 @@ pub enum Skip {
     Failure,
     /// The step is a manual step that was not started, or depends on such a step.
     Manual,
+    /// A newer run took the step's place in a group with `skipOutdated`. This blocks later steps.
+    Outdated,
 }
 
 /// Which expressions to evaluate.

@@ -5,6 +5,7 @@ pub mod access;
 pub mod answers;
 mod artifact;
 pub mod backlog;
+mod groups;
 pub mod indexes;
 pub mod listed;
 pub mod scheduling;
@@ -229,18 +230,6 @@ impl State {
         let awaited = self.indexes.event_waits().filter_map(awaited).collect();
         let last = EventCursor { seq: self.meta.seq, rev: self.meta.rev };
         Following { followed: self.meta.followed, last, awaited }
-    }
-
-    /// Returns the started runs of a concurrency group, and its queued runs in queue order.
-    pub fn group(&self, workflow: &Text, name: &Text) -> (Vec<RunId>, Vec<RunId>) {
-        self.indexes.group(workflow, name)
-    }
-
-    /// The active runs in the concurrency group of a live run.
-    pub fn holders(&self, run: &RunId) -> Vec<RunId> {
-        let Some(run) = self.runs.get(run) else { return Vec::new() };
-        let workflow = run.origin.concurrency_name(&run.workflow, self.rules());
-        run.group.as_ref().map_or_else(Vec::new, |group| self.indexes.group(&workflow, &group.name).0)
     }
 
     /// The top-level runs that count towards `maxConcurrentWorkflows`, oldest first.

@@ -176,7 +176,7 @@ fn callers_that_wait_for_a_busy_group_hold_no_run_slot() {
 
 #[test]
 fn a_timeout_resolves_a_deadlock_of_concurrency_groups() {
-    let mut cluster = Cluster::new();
+    let mut cluster = Cluster::under(Rules::V4);
     cluster.connect(ANN, 10, vec![]);
     for (id, own, other) in [(1, "one", "two"), (2, "two", "one")] {
         let group = |name: &str| Some(Group { name: name.into(), limit: 1, on_conflict: OnConflict::Queue });

@@ -279,6 +279,8 @@ impl From<Rejection> for Refusal {
             }
             Rejection::NotAnApprover { .. } => Refusal::new(codes::FORBIDDEN, detail)
                 .hint("one of the `approvers` of the step has to decide"),
+            Rejection::Outdated { .. } => Refusal::new(codes::CONCURRENCY_CONFLICT, detail)
+                .hint("to go back to the older run on purpose, add `?force=true`"),
             Rejection::GroupBusy { run, .. } => Refusal::new(codes::CONCURRENCY_CONFLICT, detail).hint(
                 format!("wait for {run}, or let the workflow queue: `concurrency: {{ onConflict: queue }}`"),
             ),

@@ -21,7 +21,12 @@ use crate::{
         reply::{Answered, Reply},
     },
     render,
-    runs::{relatives, repeat::again, start::created, within},
+    runs::{
+        relatives,
+        repeat::{again, apply_force},
+        start::created,
+        within,
+    },
 };
 
 /// `POST /runs/{id}/steps/{step}/play`
@@ -53,7 +58,8 @@ pub async fn play(gateway: Arc<Gateway>, call: Call) -> Answered {
         gateway.cluster.wait_applied(outcome.rev).await?;
         run = gateway.run(run.id).await?;
     }
-    let wanted = gateway.plan_play(&run, &definition, step, &path).await;
+    let wanted =
+        gateway.plan_play(&run, &definition, step, &path).await.and_then(|create| apply_force(&call, create));
     let (accepted, started) =
         gateway.start_or_replay(&call, wanted.map(|create| (create, definition))).await?;
     let reply = match started.deduplicated {
@@ -123,7 +129,7 @@ impl Gateway {
         if lacks_workspace(&files::Gone::of(&self.cluster, run, definition).await?, run, definition, step) {
             return Err(self.explain_missing_workspace(run, step, path).await?);
         }
-        Ok(manual::play(run, definition, step, again(run, Repeat::Rerun))?)
+        Ok(manual::play(run, definition, step, again(run, Repeat::Rerun, self.cluster.rules()))?)
     }
 
     /// Refuses to reuse steps that another run has compensated, or may still compensate.

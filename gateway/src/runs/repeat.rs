@@ -8,8 +8,10 @@ use orc_actors::plan::{
     request::edit_inputs,
     reuse::{Start, with_input},
 };
-use orc_api::{RerunRun, RetryRun, codes};
-use orc_domain::{CreateRun, Definition, Earlier, Origin, Repeat, Run, RunId, RunStatus, StartedBy, StepDef};
+use orc_api::{RepeatQuery, RerunRun, RetryRun, codes};
+use orc_domain::{
+    CreateRun, Definition, Earlier, Origin, Repeat, Rules, Run, RunId, RunStatus, StartedBy, StepDef,
+};
 use uuid::Uuid;
 
 use crate::{
@@ -57,7 +59,7 @@ fn may_reuse_approval(create: &CreateRun, definition: &Definition) -> bool {
 }
 
 /// Prepares a new run with the inputs and labels of `run`, but neither its results nor its trace.
-pub fn again(run: &Run, how: Repeat) -> CreateRun {
+pub fn again(run: &Run, how: Repeat, rules: Rules) -> CreateRun {
     let mut labels = run.labels.clone();
     leave_trace(&mut labels);
     CreateRun {
@@ -67,9 +69,16 @@ pub fn again(run: &Run, how: Repeat) -> CreateRun {
         origin: Origin { by: StartedBy::Api, ..run.origin.clone() },
         earlier: Some(Earlier { run: run.id, how }),
         group: run.group.clone(),
+        age: (rules >= Rules::V5).then(|| run.age()),
         dedupe: run.dedupe.clone(),
         ..CreateRun::new(RunId(Uuid::now_v7()), run.definition)
     }
+}
+
+/// With `?force=true`, a repeated run does not keep the age of the earlier run.
+pub fn apply_force(call: &Call, create: CreateRun) -> Result<CreateRun, Refusal> {
+    let is_forced = call.added_query::<RepeatQuery>()?.force;
+    Ok(CreateRun { age: create.age.filter(|_| !is_forced), ..create })
 }
 
 impl Gateway {
@@ -102,7 +111,7 @@ impl Gateway {
                 Refusal::new(codes::INVALID_TRANSITION, format!("run {id} is completed: nothing failed"));
             return Err(refusal.hint(format!("to do it again: POST /api/v1/runs/{id}/rerun")));
         }
-        let mut create = again(&run, Repeat::Retry);
+        let mut create = again(&run, Repeat::Retry, self.cluster.rules());
         progress::retry(&self.cluster, self.cluster.rules(), &run, &definition, failed_only, &mut create)
             .await?;
         Ok((create, definition))
@@ -120,7 +129,8 @@ impl Gateway {
             }
             (None, _) => definition.clone(),
         };
-        let mut create = CreateRun { definition: executed.id, ..again(&run, Repeat::Rerun) };
+        let mut create =
+            CreateRun { definition: executed.id, ..again(&run, Repeat::Rerun, self.cluster.rules()) };
         if let Some(edits) = &body.inputs {
             let compiled =
                 self.catalog.definitions.stored(definition.source.as_str(), &self.cluster.config());
@@ -133,6 +143,7 @@ impl Gateway {
     }
 
     async fn repeat(&self, call: &Call, wanted: Result<(CreateRun, Arc<Definition>), Refusal>) -> Answered {
+        let wanted = wanted.and_then(|(create, definition)| Ok((apply_force(call, create)?, definition)));
         let (accepted, started) = self.start_or_replay(call, wanted).await?;
         let reply = Reply::json(&self.links.started(&started));
         Ok(created(reply, &started).rev(accepted.rev).replayed(accepted.replayed))

@@ -142,11 +142,33 @@ async fn a_full_concurrency_group_queues_refuses_or_replaces_runs() {
     let newer = id_of(&node.post("/runs", &body("cancelRunning", "prod").to_string()).await.ok(201));
     assert_eq!(ended(&node, &older).await["status"], "cancelled");
     waiting(&node, &newer).await;
-    node.post(&format!("/runs/{newer}/terminate"), "").await.ok(200);
+    for how in ["retry", "rerun"] {
+        let problem =
+            node.post(&format!("/runs/{older}/{how}"), "").await.problem(409, "CONCURRENCY_CONFLICT");
+        assert!(problem["detail"].as_str().is_some_and(|detail| detail.contains(&newer)), "{problem}");
+    }
+    let forced = id_of(&node.post(&format!("/runs/{older}/retry?force=true"), "").await.ok(201));
+    assert_eq!(ended(&node, &newer).await["status"], "cancelled");
+    node.post(&format!("/runs/{forced}/terminate"), "").await.ok(200);
 
     let unknown = json!({"definition": grouped("queue")}).to_string();
     let problem = node.post("/runs", &unknown).await.problem(422, "VALIDATION_FAILED");
     assert!(problem["detail"].as_str().is_some_and(|text| text.contains("concurrency group")), "{problem}");
+}
+
+#[tokio::test]
+async fn a_manual_step_of_an_old_run_follows_a_newer_run_only_by_force() {
+    let node = shared().await;
+    let steps = json!([{"id": "build", "wait": 1}, {"id": "deploy", "manual": true, "wait": 1}]);
+    let workflow =
+        json!({"name": "old play", "concurrency": {"onConflict": "cancelRunning"}, "steps": steps});
+    let older = start_run(&node, &workflow).await;
+    ended(&node, &older).await;
+    ended(&node, &start_run(&node, &workflow).await).await;
+    let play = format!("/runs/{older}/steps/deploy/play");
+    node.post(&play, "").await.problem(409, "CONCURRENCY_CONFLICT");
+    let forced = id_of(&node.post(&format!("{play}?force=true"), "").await.ok(201));
+    assert_eq!(ended(&node, &forced).await["status"], "completed");
 }
 
 #[tokio::test]

@@ -171,6 +171,8 @@ pub(super) fn proposals() -> Vec<Proposal> {
         flow: None,
         inbox: None,
         starts_over: None,
+        age: None,
+        membership: None,
     };
     let ended = Origin { by: StartedBy::Ended("workflow-1".into()), ..origin() };
     let after = CreateRun { body: None, origin: ended, ..create.clone() };

@@ -390,6 +390,7 @@ fn with_outcome(data: Data, outcome: &StepOutcome) -> Data {
                 Skip::Gated => "gated",
                 Skip::Failure => "failure",
                 Skip::Manual => "manual",
+                Skip::Outdated => "outdated",
             };
             data.text("why", why).text("reason", reason)
         }

@@ -66,8 +66,8 @@ pub(super) fn control<'n>(reader: &mut Reader<'_>, draft: &mut Draft<'n>, form: 
     let Body::Block(body) = &mut draft.body else { return };
     reader.uses_pipeline_forms = true;
     body.block.repeat = node.get("repeat").and_then(|repeat| read_loop(reader, repeat));
-    let concurrency = handlers::concurrency(reader, node, |reader, group| {
-        reader.templated_text(group, "`group`").map(Text::from)
+    let concurrency = handlers::concurrency(reader, node, |reader, value, field| {
+        reader.templated_text(value, &format!("`{field}`")).map(Text::from)
     });
     if form.holds_steps() {
         body.block.retry = node.get("retry").map(|_| draft.options.retry.clone());

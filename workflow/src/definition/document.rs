@@ -76,9 +76,7 @@ pub(super) fn compile(mut reader: Reader<'_>, root: &Node) -> Result<Compiled, D
     let drafts = reader.required(root, "steps", "a workflow");
     let drafts = drafts.map(|steps| read_steps(&mut reader, steps, "`steps`", &defaults)).unwrap_or_default();
     let handlers = HandlerDrafts::read(&mut reader, root, &defaults);
-    let concurrency = handlers::concurrency(&mut reader, root, |reader, group| {
-        handlers::template_before_run(reader, group, "group")
-    });
+    let concurrency = handlers::concurrency(&mut reader, root, handlers::template_before_run);
     let title =
         root.get("title").and_then(|title| handlers::template_before_run(&mut reader, title, "title"));
     let outputs = root.get("outputs").map(|node| reader.expressions(node, "`outputs`")).unwrap_or_default();

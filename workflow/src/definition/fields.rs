@@ -60,6 +60,9 @@ impl Form {
         if !matches!(self, Form::Condition | Form::Stop) {
             fields.extend(["repeat", "concurrency"]);
         }
+        if self.runs_on_worker() || matches!(self, Form::Block | Form::Uses | Form::Workflow) {
+            fields.push("interruptible");
+        }
         if self.runs_on_worker() || self.holds_steps() {
             fields.extend(["rateLimit", "fairness"]);
         }
@@ -225,7 +228,8 @@ pub(super) fn read_plain(reader: &mut Reader<'_>, node: &Node, around: &Defaults
         reader.report.hint("move the step there, or use an `approval` to wait for a person");
     }
     let cancel_grace = reader.duration_within(node, "cancelGrace", Duration::ZERO..=CANCEL_GRACE_MAX);
-    StepOptions { manual, cancel_grace, ..StepOptions::default() }
+    let is_uninterruptible = reader.boolean(node, "interruptible") == Some(false);
+    StepOptions { manual, is_uninterruptible, cancel_grace, ..StepOptions::default() }
 }
 
 /// Reports unknown fields and fields that belong to other forms.

@@ -71,24 +71,27 @@ pub(super) fn read_handler<'n>(
 pub(super) fn concurrency(
     reader: &mut Reader<'_>,
     parent: &Node,
-    read_group: fn(&mut Reader<'_>, &Node) -> Option<Text>,
+    read_template: fn(&mut Reader<'_>, &Node, &str) -> Option<Text>,
 ) -> Option<Concurrency> {
     let node = parent.get("concurrency")?;
-    if !reader.fields(node, "`concurrency`", &["group", "limit", "onConflict"], &[]) {
+    if !reader.fields(node, "`concurrency`", &["group", "limit", "onConflict", "scope"], &[]) {
         return None;
     }
-    let group = node.get("group").and_then(|group| read_group(reader, group));
+    let group = node.get("group").and_then(|group| read_template(reader, group, "group"));
     let limit = reader.integer(node, "limit", 1..=LIMIT_MAX).unwrap_or(1);
-    let on_conflict = reader.choice(
-        node,
-        "onConflict",
-        [
-            ("queue", OnConflict::Queue),
-            ("cancelRunning", OnConflict::CancelRunning),
-            ("reject", OnConflict::Reject),
-        ],
-    );
-    Some(Concurrency { group, limit, on_conflict: on_conflict.unwrap_or_default() })
+    let mut concurrency = Concurrency::new(group, limit, OnConflict::Queue);
+    match node.get("onConflict").filter(|policy| policy.text().is_some_and(|text| text.contains("${{"))) {
+        Some(policy) => concurrency.on_conflict_template = read_template(reader, policy, "onConflict"),
+        None => {
+            concurrency.on_conflict = reader.choice(node, "onConflict", OnConflict::NAMES).unwrap_or_default()
+        }
+    }
+    concurrency.is_cluster_wide =
+        reader.choice(node, "scope", [("workflow", false), ("cluster", true)]).unwrap_or(false);
+    if concurrency.is_cluster_wide {
+        reader.required(node, "group", "`concurrency` with `scope: cluster`");
+    }
+    Some(concurrency)
 }
 
 /// Reads a template that is evaluated before the run starts. Such a template can use only `inputs` and

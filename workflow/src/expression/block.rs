@@ -6,7 +6,7 @@ use super::{
     error::ExpressionError,
     scope::{RunAncestry, Scope, parsed},
     step::{TemplateFiller, decide, outputs_of},
-    text::{NAME_MAX, named_group},
+    text::{NAME_MAX, evaluate_group},
 };
 use crate::definition::template_inputs;
 
@@ -30,11 +30,8 @@ pub(super) fn start(
         }
     }
     if let Some(concurrency) = &block.concurrency {
-        let name = match &concurrency.group {
-            Some(template) => filler.text(template)?,
-            None => default_group(family, step),
-        };
-        start.group = Some(named_group(concurrency, name)?);
+        let name = default_group(family, step);
+        start.group = Some(evaluate_group(concurrency, &name, |template| filler.text(template))?);
     }
     Ok(Evaluation::Block(Box::new(start)))
 }

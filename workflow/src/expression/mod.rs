@@ -44,7 +44,7 @@ pub use scope::{ReadKey, RunAncestry, RunUrl};
 pub use secret::fill_secrets;
 pub(crate) use status::{respell_status, runs_after_failure, uses_status_function};
 pub use step::{Evaluated, WorkflowCall, evaluate};
-pub use text::{group_of, text_before_run};
+pub use text::{evaluate_group, group_of, text_before_run};
 pub use trigger::TRIGGER_FIELDS;
 
 /// The maximum length of an expression.

@@ -1,7 +1,7 @@
 //! Evaluates templates that are needed before a run exists, such as the name of the concurrency group. Only
 //! the run's inputs and its trigger are available.
 
-use orc_domain::{Concurrency, Definition, Group, Json, Text};
+use orc_domain::{Concurrency, Definition, Group, Json, OnConflict, Text};
 use serde_json::Value;
 
 use super::{
@@ -53,21 +53,37 @@ pub fn group_of(
     trigger: &Value,
 ) -> Result<Option<Group>, ExpressionError> {
     let Some(concurrency) = &definition.concurrency else { return Ok(None) };
-    let name = match &concurrency.group {
-        Some(template) => text_before_run(template, definition, inputs, trigger)?,
-        None => definition.name.to_string(),
-    };
-    named_group(concurrency, name).map(Some)
+    let fill = |template: &str| text_before_run(template, definition, inputs, trigger);
+    evaluate_group(concurrency, &definition.name, fill).map(Some)
 }
 
-pub(super) fn named_group(concurrency: &Concurrency, name: String) -> Result<Group, ExpressionError> {
+/// Fills in the templates of a `concurrency` setting with `fill`.
+pub fn evaluate_group(
+    concurrency: &Concurrency,
+    default_name: &str,
+    mut fill: impl FnMut(&str) -> Result<String, ExpressionError>,
+) -> Result<Group, ExpressionError> {
+    let name = concurrency.group.as_deref().map_or_else(|| Ok(default_name.to_owned()), &mut fill)?;
     if name.is_empty() || name.len() > NAME_MAX {
         let expression = truncated(concurrency.group.as_deref().unwrap_or_default());
         let got = if name.is_empty() { "an empty text" } else { "a longer text" };
         return Err(ExpressionError::WrongType { expression, got, wanted: "a name of 1 to 256 bytes" });
     }
-    let (name, limit, on_conflict) = (Text::from(name), concurrency.limit, concurrency.on_conflict);
-    Ok(Group { name, limit, on_conflict })
+    let mut group =
+        Group { name: Text::from(name), limit: concurrency.limit, on_conflict: concurrency.on_conflict };
+    if let Some(template) = &concurrency.on_conflict_template {
+        let word = fill(template)?;
+        let Some((_, policy)) = OnConflict::NAMES.into_iter().find(|(name, _)| *name == word) else {
+            let wanted = "`queue`, `cancelRunning`, `skipOutdated` or `reject`";
+            return Err(ExpressionError::WrongType {
+                expression: truncated(template),
+                got: "another text",
+                wanted,
+            });
+        };
+        group.on_conflict = policy;
+    }
+    Ok(group)
 }
 
 fn evaluate(source: &str, variables: &Variables<'_>) -> Result<Value, ExpressionError> {
@@ -140,15 +156,15 @@ mod tests {
         };
         assert_eq!(group(&definition, "{}"), Ok(None));
         let (limit, on_conflict) = (2, OnConflict::Reject);
-        definition.concurrency = Some(Concurrency { group: None, limit, on_conflict });
+        definition.concurrency = Some(Concurrency::new(None, limit, on_conflict));
         let named = |name: &str| Ok(Some(Group { name: name.into(), limit, on_conflict }));
         assert_eq!(group(&definition, "{}"), named("deploy"), "all runs of the workflow are one group");
         let text = Some("${{ inputs.env }}".into());
-        definition.concurrency = Some(Concurrency { group: text, limit, on_conflict });
+        definition.concurrency = Some(Concurrency::new(text, limit, on_conflict));
         assert_eq!(group(&definition, r#"{"env":"prod"}"#), named("prod"));
         assert!(group(&definition, r#"{"env":""}"#).is_err_and(|error| error.contains("1 to 256 bytes")));
         let text = Some("pr-${{ trigger.body.number }}".into());
-        definition.concurrency = Some(Concurrency { group: text, limit, on_conflict });
+        definition.concurrency = Some(Concurrency::new(text, limit, on_conflict));
         assert_eq!(group(&definition, "{}"), named("pr-"), "started by hand");
     }
 }

@@ -1,10 +1,13 @@
 //! Validates the inputs of a new run, and computes its labels, title and concurrency group.
 
 use orc_domain::{
-    CreateRun, Definition, Group, Json, Labels, Origin, Priority, RunId, ScheduleId, StartedBy, TITLE_LABEL,
-    Text, WorkflowName, WorkflowRef,
+    Concurrency, CreateRun, Definition, Group, Json, Labels, Origin, Priority, RunId, ScheduleId, StartedBy,
+    TITLE_LABEL, Text, WorkflowName, WorkflowRef,
 };
-use orc_workflow::{definition::Compiled, expression::group_of};
+use orc_workflow::{
+    definition::Compiled,
+    expression::{ExpressionError, evaluate_group, group_of, text_before_run},
+};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
@@ -43,7 +46,7 @@ impl RunRequest {
         let workflow = self.workflow.map(|(name, version)| WorkflowRef { name, version });
         let origin = Origin { by: self.by, workflow, trigger: self.trigger };
         let group = match self.group {
-            Some(name) => Some(named_group(definition, name)?),
+            Some(name) => Some(named_group(definition, &name, &inputs, &origin)?),
             None => group(definition, &inputs, &origin)?,
         };
         Ok(CreateRun {
@@ -60,9 +63,19 @@ impl RunRequest {
 
 /// The concurrency group that the definition assigns to a run.
 fn group(definition: &Definition, inputs: &Json, origin: &Origin) -> Result<Option<Group>, PlanError> {
-    let trigger = origin.trigger.as_ref().and_then(|trigger| serde_json::from_str(trigger.as_str()).ok());
-    group_of(definition, inputs, &trigger.unwrap_or(Value::Null))
-        .map_err(|error| PlanError::invalid("/inputs", format!("the concurrency group: {error}")))
+    group_of(definition, inputs, &trigger_of(origin)).map_err(|error| invalid_group(&error))
+}
+
+fn trigger_of(origin: &Origin) -> Value {
+    origin
+        .trigger
+        .as_ref()
+        .and_then(|trigger| serde_json::from_str(trigger.as_str()).ok())
+        .unwrap_or_default()
+}
+
+fn invalid_group(error: &ExpressionError) -> PlanError {
+    PlanError::invalid("/inputs", format!("the concurrency group: {error}"))
 }
 
 /// Computes the concurrency group for the runs of a schedule. The group expression can read the schedule's id
@@ -77,10 +90,20 @@ pub fn schedule_group(
 }
 
 /// Builds a concurrency group from the name that the caller chose and the workflow's limit.
-fn named_group(definition: &Definition, name: Text) -> Result<Group, PlanError> {
-    let concurrency = definition.concurrency.as_ref().ok_or(PlanError::NoGroups)?;
-    let (limit, on_conflict) = (concurrency.limit, concurrency.on_conflict);
-    Ok(Group { name, limit, on_conflict })
+fn named_group(
+    definition: &Definition,
+    name: &str,
+    inputs: &Json,
+    origin: &Origin,
+) -> Result<Group, PlanError> {
+    let declared = definition.concurrency.clone().ok_or(PlanError::NoGroups)?;
+    if declared.is_cluster_wide {
+        let detail = "the group has `scope: cluster`, so only the workflow may name it";
+        return Err(PlanError::invalid("/concurrencyKey", detail));
+    }
+    let fill = |template: &str| text_before_run(template, definition, inputs, &trigger_of(origin));
+    evaluate_group(&Concurrency { group: None, ..declared }, name, fill)
+        .map_err(|error| invalid_group(&error))
 }
 
 /// Validates the inputs of a run and adds defaults.

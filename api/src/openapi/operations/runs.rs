@@ -133,14 +133,17 @@ fn control() -> Vec<Operation> {
             .about("The body has new values for variables that the workflow declares.")
             .body::<Object>(r#"{"channel": "beta"}"#),
         post(RUN_PLAY, "playStep", "Start a manual step")
+            .query::<RepeatQuery>()
             .writes()
             .example_ids(&["$RUN", "deploy"])
             .ok::<LinkedRun>("The step has started in the live run.")
             .answers::<LinkedRun>(201, "The run had ended, so a new run executes the step."),
         repeated(post(RUN_RETRY, "retryRun", "Retry a run"))
+            .query::<RepeatQuery>()
             .about("Starts a new run that reuses the results of the completed steps.")
             .optional_body::<RetryRun>(""),
         repeated(post(RUN_RERUN, "rerunRun", "Rerun a run"))
+            .query::<RepeatQuery>()
             .about("Starts a new run from the beginning or from one step, optionally with other inputs.")
             .optional_body::<RerunRun>(r#"{"inputs": {"version": "1.4.1"}}"#),
     ]

@@ -95,11 +95,12 @@ export class Runs {
   /**
    * Continues a failed run from its failed steps.
    * @param {string} id
-   * @param {CallOptions} [options]
+   * @param {CallOptions & { force?: boolean }} [options] With `force`, the run may replace newer runs of its group.
    * @returns {Promise<string>} The id of the new run.
    */
   async retry(id, options) {
-    return (await this.#transport.call('POST', path`/runs/${id}/retry`, options)).runId;
+    const query = options?.force ? { force: true } : {};
+    return (await this.#transport.call('POST', path`/runs/${id}/retry`, { ...options, query })).runId;
   }
 
   /**

@@ -91,10 +91,12 @@ export declare class Runs {
     /**
      * Continues a failed run from its failed steps.
      * @param {string} id
-     * @param {CallOptions} [options]
+     * @param {CallOptions & { force?: boolean }} [options] With `force`, the run may replace newer runs of its group.
      * @returns {Promise<string>} The id of the new run.
      */
-    retry(id: string, options?: CallOptions): Promise<string>;
+    retry(id: string, options?: CallOptions & {
+        force?: boolean;
+    }): Promise<string>;
     /**
      * Sends a signal. The run keeps it until a step waits for it.
      * @param {string} id

@@ -6,15 +6,15 @@ use alloc::vec::Vec;
 
 use crate::{
     model::{
-        ids::{RunId, Text},
+        group::GroupKey,
+        ids::RunId,
         run::{Run, RunStatus},
     },
     rules::Rules,
-    state::indexes::Place,
 };
 
-/// Name of the workflow, and name of the group.
-type GroupKey = (Text, Text);
+/// The position by time and priority, and then by arrival in the group.
+type Place = (super::Place, u64);
 
 /// The index entry of a run.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -45,9 +45,11 @@ impl Candidate {
         self.run
     }
 
-    pub(crate) fn of(run: &Run, place: Place, rules: Rules) -> Candidate {
-        let group = |group: &crate::model::run::Group| {
-            ((run.origin.concurrency_name(&run.workflow, rules), group.name.clone()), group.limit)
+    pub(crate) fn of(run: &Run, place: super::Place, rules: Rules) -> Candidate {
+        let place = match &run.membership {
+            // A rollback goes before the next deployment.
+            Some(membership) => (if run.is_compensation() { 0 } else { place }, membership.arrival),
+            None => (place, 0),
         };
         Candidate {
             run: run.id,
@@ -58,7 +60,7 @@ impl Candidate {
                 _ => Phase::Executing,
             },
             child: run.parent.is_some(),
-            group: run.group.as_ref().map(group),
+            group: run.group_key(rules).zip(run.group.as_ref().map(|group| group.limit)),
         }
     }
 }
@@ -185,9 +187,13 @@ impl Admission {
         self.queued
     }
 
+    pub(crate) fn holders(&self, key: &GroupKey) -> Vec<RunId> {
+        self.groups.get(key).map_or_else(Vec::new, |group| group.active.iter().copied().collect())
+    }
+
     /// Returns the started runs of a group, and its queued runs in queue order.
-    pub(crate) fn group(&self, workflow: &Text, name: &Text) -> (Vec<RunId>, Vec<RunId>) {
-        let Some(group) = self.groups.get(&(workflow.clone(), name.clone())) else {
+    pub(crate) fn group(&self, key: &GroupKey) -> (Vec<RunId>, Vec<RunId>) {
+        let Some(group) = self.groups.get(key) else {
             return (Vec::new(), Vec::new());
         };
         let mut waiting: Vec<_> = group.waiting.iter().flat_map(BTreeMap::keys).collect();

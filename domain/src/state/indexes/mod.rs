@@ -78,7 +78,7 @@ pub(crate) struct Indexes {
     running_on: BTreeMap<ComponentId, BTreeSet<TaskId>>,
     running: u32,
     dependants: BTreeMap<TaskId, BTreeSet<TaskId>>,
-    admission: Admission,
+    pub(crate) admission: Admission,
     idle: IdleRuns,
     /// Number of live runs and stored workflows that use a definition.
     definition_users: BTreeMap<DefinitionId, u32>,
@@ -430,11 +430,6 @@ impl Indexes {
     /// The top-level runs that count towards `maxConcurrentWorkflows`.
     pub(crate) fn executing_runs(&self) -> impl Iterator<Item = RunId> + '_ {
         self.admission.executing().iter().copied()
-    }
-
-    /// Returns the started runs and the queued runs of a concurrency group.
-    pub(crate) fn group(&self, workflow: &Text, name: &Text) -> (Vec<RunId>, Vec<RunId>) {
-        self.admission.group(workflow, name)
     }
 
     /// The live run of a workflow with this `dedupe` value.

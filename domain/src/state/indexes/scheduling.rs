@@ -7,6 +7,7 @@ use core::time::Duration;
 use crate::{
     model::{
         component::{Component, DISK_LABEL},
+        group::Age,
         ids::{ActionName, ComponentId, Labels, Priority, TaskId, Text, Timestamp},
         scheduling::{RateLimit, Rotation, SchedulerRow},
         task::{Task, WakeUp},
@@ -32,6 +33,8 @@ pub(crate) struct Scheduler {
     pub folders: BTreeMap<(Text, Text), WorkspaceKey>,
     pub expiries: BTreeSet<(Timestamp, WorkspaceKey)>,
     pub disks: Disks,
+    /// The keys of the rows of newest holders: those of stored workflows, and those of files.
+    pub newest: [BTreeSet<(Age, Text)>; 2],
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -84,6 +87,9 @@ impl Indexes {
         let due = |row: &SchedulerRow| row.due_at().map(|at| (at, Due::Scheduler(key.clone())));
         set_member(&mut self.due, old.and_then(due), false);
         set_member(&mut self.due, new.and_then(due), true);
+        if let Some(row @ SchedulerRow::Newest(_)) = old {
+            self.scheduler.set_row(row, false);
+        }
         if let Some(row) = new.or(old) {
             self.scheduler.set_row(row, new.is_some());
         }
@@ -137,6 +143,9 @@ impl Scheduler {
             }
             SchedulerRow::Rotation(action, priority, rotation) => {
                 set_value(&mut self.rotations, (action.clone(), *priority), is_in.then_some(*rotation));
+            }
+            SchedulerRow::Newest(holder) => {
+                set_member(&mut self.newest[holder.list()], Some((holder.age, row.key())), is_in);
             }
             SchedulerRow::Absence(disk, until) => {
                 set_value(&mut self.disks.absences, disk.clone(), is_in.then_some(*until));

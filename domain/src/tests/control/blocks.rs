@@ -112,7 +112,7 @@ fn a_group_limits_blocks_across_runs_but_not_inside_its_holder() {
         (OnConflict::CancelRunning, ["failed", "running"]),
     ];
     for (on_conflict, statuses) in cases {
-        let concurrency = Some(Concurrency { group: None, limit: 1, on_conflict });
+        let concurrency = Some(Concurrency::new(None, 1, on_conflict));
         let limited =
             |inner| vec![block("x", &[], Block { concurrency: concurrency.clone(), ..body(inner) })];
         let mut flow = Flow::start(workflow(vec![limited(1), limited(2), vec![work("a", &[])]]));

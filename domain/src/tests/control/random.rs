@@ -136,7 +136,7 @@ impl Generator<'_> {
     fn block(&mut self, around: &[BlockIx], undoes: bool) -> Block {
         let (until, every) = (self.rng.chance(60).then(|| "x".into()), SECOND * self.rng.below(2) as u32);
         let repeat = self.rng.chance(30).then_some(Loop { until, every, rounds_max: 2 });
-        let concurrency = Concurrency { group: None, limit: 1, on_conflict: OnConflict::Queue };
+        let concurrency = Concurrency::new(None, 1, OnConflict::Queue);
         Block {
             body: self.list(around, undoes && repeat.is_none()),
             is_wrapper: self.rng.chance(30),

@@ -74,7 +74,7 @@ pub(super) fn definition() -> Definition {
         timeout: Duration::from_secs(9),
         blocks: vec![vec![emit, awaits]],
         handlers: Handlers { on_failure: Some(1), on_cancel: None, finally: Some(1) },
-        concurrency: Some(Concurrency { group: None, limit: 2, on_conflict: OnConflict::Reject }),
+        concurrency: Some(Concurrency::new(None, 2, OnConflict::Reject)),
         priority: Priority::High,
         retention: Some(Duration::from_secs(9)),
         options: Default::default(),
@@ -179,6 +179,9 @@ pub(super) fn run() -> Run {
         retention: Some(Duration::from_secs(8)),
         flow: None,
         inbox: None,
+        age: None,
+        membership: None,
+        is_uninterruptible: false,
     }
 }
 

@@ -364,13 +364,9 @@ fn concurrency_compiles() {
             .concurrency
             .clone()
     };
-    let expected = Concurrency { group: None, limit: 1, on_conflict: OnConflict::Queue };
+    let expected = Concurrency::new(None, 1, OnConflict::Queue);
     assert_eq!(concurrency("{}"), Some(expected));
-    let expected = Concurrency {
-        group: Some("pr-${{ inputs.pr }}".into()),
-        limit: 3,
-        on_conflict: OnConflict::CancelRunning,
-    };
+    let expected = Concurrency::new(Some("pr-${{ inputs.pr }}".into()), 3, OnConflict::CancelRunning);
     assert_eq!(
         concurrency("{ group: 'pr-${{ inputs.pr }}', limit: 3, onConflict: cancelRunning }"),
         Some(expected)
@@ -385,7 +381,7 @@ fn errors_in_concurrency() {
         &[
             "2:23 not-before the group of a run is found before it starts: there is no `steps` yet, name `inputs` or `trigger`",
             "2:58 bad-value `limit` must be a whole number from 1 to 100000, not 0",
-            "2:73 bad-value `onConflict` must be `queue`, `cancelRunning` or `reject`, not `wait`",
+            "2:73 bad-value `onConflict` must be `queue`, `cancelRunning`, `skipOutdated` or `reject`, not `wait`",
             "2:79 unknown-field unknown field `max`",
         ],
     );

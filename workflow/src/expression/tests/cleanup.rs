@@ -12,21 +12,16 @@ const RUN: RunId = RunId(Uuid::from_u128(1));
 
 /// A cluster with one worker. Each of its actions leaves the output `{"vm":17}`: `pass` completes, `fail` fails,
 /// `hang` waits until it is stopped, and `cancel` cancels the run. `note` records its `v`. Approvals are rejected.
-struct Cluster {
-    state: State,
-    now: Timestamp,
+pub(super) struct Cluster {
+    pub(super) state: State,
+    pub(super) now: Timestamp,
     called: String,
     notes: Vec<Value>,
 }
 
 /// Executes a workflow, and returns its status and notes. `called` is the workflow that it may call.
 fn execute(text: &str, called: &str) -> (&'static str, Value) {
-    let mut cluster = Cluster {
-        state: State::default(),
-        now: Timestamp(1_000),
-        called: called.to_owned(),
-        notes: Vec::new(),
-    };
+    let mut cluster = Cluster::new(called);
     cluster.start(compiled(text));
     for _ in 0..500 {
         if !cluster.state.runs.contains(&RUN) {
@@ -43,7 +38,7 @@ fn execute(text: &str, called: &str) -> (&'static str, Value) {
     panic!("the run does not end: {text}")
 }
 
-fn compiled(text: &str) -> Arc<Definition> {
+pub(super) fn compiled(text: &str) -> Arc<Definition> {
     let text = format!("name: W\ndefaults: {{ retry: 1 }}\n{text}");
     let compiled = Compiler::new(&ClusterConfig::default()).text(&text);
     let compiled = compiled.unwrap_or_else(|errors| panic!("{}of {text}", errors.render("file")));
@@ -51,7 +46,18 @@ fn compiled(text: &str) -> Arc<Definition> {
 }
 
 impl Cluster {
-    fn start(&mut self, definition: Arc<Definition>) {
+    pub(super) fn new(called: &str) -> Cluster {
+        let mut cluster = Cluster {
+            state: State::default(),
+            now: Timestamp(1_000),
+            called: called.to_owned(),
+            notes: Vec::new(),
+        };
+        cluster.connect();
+        cluster
+    }
+
+    fn connect(&mut self) {
         self.send(Command::RaiseRules { to: Rules::LATEST });
         let worker = RegisterComponent {
             id: "worker".parse().expect("a legal name"),
@@ -66,16 +72,19 @@ impl Cluster {
         let (component, session) = (worker.id.clone(), SessionId(Uuid::from_u128(1)));
         self.send(Command::RegisterComponent(Box::new(worker)));
         self.send(Command::ConnectComponent { component, session, node: NodeId(1), held: Vec::new() });
+    }
+
+    fn start(&mut self, definition: Arc<Definition>) {
         let create = CreateRun::new(RUN, definition.id);
         self.send(Command::CreateRun(Box::new(CreateRun { body: Some(definition), ..create })));
     }
 
-    fn send(&mut self, command: Command) {
+    pub(super) fn send(&mut self, command: Command) {
         let entry = Entry { rev: self.state.meta.rev + 1, proposed_at: self.now, proposal: command.into() };
         apply(&mut self.state, &entry).outcome.result.expect("the command is accepted");
     }
 
-    fn answer(&mut self, effect: &Effect) -> Option<Command> {
+    pub(super) fn answer(&mut self, effect: &Effect) -> Option<Command> {
         match *effect {
             Effect::Evaluate { run, point } => {
                 Some(Command::RecordEvaluation { run, point, evaluation: self.evaluation(run, point) })
@@ -97,17 +106,19 @@ impl Cluster {
             Arc::new(stored),
             Arc::new(|_| String::new()),
         );
-        if let Evaluated::Known(evaluation) = evaluate(&family.expect("the run is live"), point) {
-            return evaluation;
-        }
+        let call = match evaluate(&family.expect("the run is live"), point) {
+            Evaluated::Known(evaluation) => return evaluation,
+            Evaluated::Workflow(call) => call,
+        };
         let called = compiled(&self.called);
+        let group = group_of(&called, &call.inputs, &Value::Null).expect("the group is valid");
         Evaluation::Child(Box::new(ChildStart {
             workflow: WorkflowRef { name: "called".parse().expect("a legal name"), version: 1 },
             definition: called.id,
             body: Some(called),
-            inputs: "{}".into(),
+            inputs: call.inputs,
             labels: Labels::new(),
-            group: None,
+            group,
         }))
     }
 

@@ -161,15 +161,18 @@ class RunHandle(Api[Mode]):
         await self._connection.post(f"{self._path}/resume")
 
     @operation
-    async def retry(self) -> RunHandle[Mode]:
-        """Starts a new run that keeps the results of the completed steps."""
-        return RunHandle(self._connection, (await self._connection.post(f"{self._path}/retry"))["runId"])
+    async def retry(self, *, force: bool = False) -> RunHandle[Mode]:
+        """Starts a new run that keeps the results of the completed steps. `force` lets it replace newer runs."""
+        return await self._repeat("retry", None, force=force)
 
     @operation
-    async def rerun(self, inputs: Any = None, *, from_step: str | None = None) -> RunHandle[Mode]:
+    async def rerun(self, inputs: Any = None, *, from_step: str | None = None, force: bool = False) -> RunHandle[Mode]:
         """Starts a new run that repeats all steps, or those from `from_step` on. `inputs` replace single inputs."""
-        started = await self._connection.post(f"{self._path}/rerun", present(inputs=inputs, fromStep=from_step))
-        return RunHandle(self._connection, started["runId"])
+        return await self._repeat("rerun", present(inputs=inputs, fromStep=from_step), force=force)
+
+    async def _repeat(self, how: str, body: Any, *, force: bool) -> RunHandle[Mode]:
+        call = Call("POST", f"{self._path}/{how}", body, query={"force": "true"} if force else {})
+        return RunHandle(self._connection, (await self._connection.call(call))["runId"])
 
     @operation
     async def delete(self) -> None:
