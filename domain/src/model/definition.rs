@@ -187,7 +187,7 @@ impl OnConflict {
 /// One step of a workflow.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StepDef {
-    /// Identifier in expressions, unique in the workflow.
+    /// Identifier in expressions, unique in its block.
     pub id: Text,
     /// Name as the user wrote it.
     pub name: Text,

@@ -159,7 +159,7 @@ fn collect_ids(
     drafts: &[Draft<'_>],
     handlers: &HandlerDrafts<'_>,
 ) -> Result<Ids, DefinitionErrors> {
-    let mut ids = Ids::default();
+    let mut ids = Ids::new(&reader.uses);
     ids.add_all(&mut reader.report, drafts);
     ids.add_all(&mut reader.report, handlers.all());
     if ids.count > STEPS_MAX {

@@ -73,7 +73,8 @@ impl<'r, 'c> Linker<'r, 'c> {
     /// Links the body and the handlers of a block step.
     pub(super) fn nested(&mut self, mut draft: BlockDraft<'_>, outer: &VisibleNames) -> Block {
         let Some(mut scope) = draft.template.take() else { return self.with_handlers(draft, outer).0 };
-        let callers = mem::replace(&mut self.ids, Ids::of_template(&mut self.reader.report, &draft));
+        let callers =
+            mem::replace(&mut self.ids, Ids::of_template(&mut self.reader.report, &draft, &scope.uses));
         scope.swap(self.reader);
         let (block, ended) = self.with_handlers(draft, &VisibleNames::default());
         NameScope { before: Vec::new(), outer: &ended }.check(self.reader, &scope.uses, &self.ids);
@@ -130,6 +131,7 @@ impl<'r, 'c> Linker<'r, 'c> {
         outer: &VisibleNames,
     ) -> (List<'n>, VisibleNames) {
         let mut list = List::of(&mut self.reader.report, &self.ids, drafts, mode);
+        let outer = &outer.without(&list.nodes.iter().map(|node| &*node.draft.id).collect());
         let ended = outer.with(list.nodes.iter().map(|node| &node.names));
         for position in 0..list.nodes.len() {
             let Draft { uses, each, body, options, .. } = &list.nodes[position].draft;

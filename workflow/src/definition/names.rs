@@ -31,10 +31,26 @@ pub(super) struct Use {
     pub(super) node: Node,
 }
 
-/// All step ids in a workflow, each with the position where it first occurs.
+impl Use {
+    /// The `ID` of `steps.ID`, unless it occurs in an `outputs` field, which inner steps never evaluate.
+    fn step(&self) -> Option<String> {
+        let is_output = self.node.pointer.rsplit('/').nth(1) == Some("outputs");
+        self.path.get(1).filter(|_| self.path[0] == "steps" && !is_output).cloned()
+    }
+}
+
+/// The step ids of a workflow or template. An id is unique among the steps of one block and its handlers.
 #[derive(Default)]
 pub(super) struct Ids {
-    positions: BTreeMap<String, Option<Position>>,
+    all: BTreeSet<String>,
+    /// The ids in the block that is being added, with their positions.
+    in_block: BTreeMap<String, Option<Position>>,
+    /// The steps that the enclosing settings read. Inner steps inherit and evaluate such settings.
+    read_around: Vec<String>,
+    /// How many entries of `read_around` come from outside the current block.
+    read_outside: usize,
+    /// The settings whose default key is the id of their step.
+    default_keys: BTreeSet<(&'static str, String)>,
     /// The number of steps. The body of a `foreach` counts as a separate step, although it shares the id of
     /// the `foreach`.
     pub(super) count: usize,
@@ -44,9 +60,14 @@ pub(super) struct Ids {
 }
 
 impl Ids {
+    /// `header` has the names that the settings at the top of the file or template use.
+    pub(super) fn new(header: &[Use]) -> Ids {
+        Ids { read_around: header.iter().filter_map(Use::step).collect(), ..Ids::default() }
+    }
+
     /// A template's steps have ids of their own.
-    pub(super) fn of_template(report: &mut Report, body: &BlockDraft<'_>) -> Ids {
-        let mut ids = Ids { is_template: true, ..Ids::default() };
+    pub(super) fn of_template(report: &mut Report, body: &BlockDraft<'_>, header: &[Use]) -> Ids {
+        let mut ids = Ids { is_template: true, ..Ids::new(header) };
         ids.add_all(report, body.steps.iter().chain(&body.finally));
         ids
     }
@@ -63,24 +84,12 @@ impl Ids {
     }
 
     pub(super) fn contains(&self, id: &str) -> bool {
-        self.positions.contains_key(id)
+        self.all.contains(id)
     }
 
     fn add(&mut self, report: &mut Report, draft: &Draft<'_>) {
-        match self.positions.get(&draft.id) {
-            None => {
-                self.positions.insert(draft.id.clone(), draft.node.at);
-            }
-            Some(first) => {
-                let earlier = first.map(|at| format!(" (the first one is in line {})", at.line));
-                let message = format!("two steps have the id `{}`{}", draft.id, earlier.unwrap_or_default());
-                let named = draft.node.get("id").or_else(|| draft.node.get("name")).unwrap_or(draft.node);
-                report.at(named, code::DUPLICATE_ID, message);
-                if draft.node.get("id").is_none() {
-                    report.hint("ids come from names: give one of the steps an `id` of its own");
-                }
-            }
-        }
+        self.all.insert(draft.id.clone());
+        self.check_unique(report, draft);
         if draft.node.get("repeat").is_some() {
             let hint = "a loop reads its own result as `output` in `until`, and as `repeat.previous` in its body; \
                         other steps must come after it";
@@ -92,28 +101,67 @@ impl Ids {
         self.add_inside(report, draft);
     }
 
+    fn check_unique(&mut self, report: &mut Report, draft: &Draft<'_>) {
+        let Draft { id, node, .. } = draft;
+        let named = node.get("id").or_else(|| node.get("name")).unwrap_or(node);
+        if let Some(first) = self.in_block.get(id) {
+            let earlier = first.map(|at| format!(" (the first one is in line {})", at.line));
+            report.at(
+                named,
+                code::DUPLICATE_ID,
+                format!("two steps have the id `{id}`{}", earlier.unwrap_or_default()),
+            );
+            if node.get("id").is_none() {
+                report.hint("ids come from names: give one of the steps an `id` of its own");
+            }
+            return;
+        }
+        self.in_block.insert(id.clone(), node.at);
+        if self.read_around[..self.read_outside].contains(id) {
+            let message = format!("this step hides the `steps.{id}` that a setting around it uses");
+            report.at(named, code::DUPLICATE_ID, message);
+            report.hint("give one of the two steps another `id`");
+        }
+        for (field, key) in [("concurrency", "group"), ("rateLimit", "key")] {
+            if let Some(setting) = node.get(field).filter(|setting| setting.get(key).is_none())
+                && !self.default_keys.insert((field, id.clone()))
+            {
+                let message = format!("two steps with the id `{id}` would share their `{field}`");
+                report.at(setting, code::CONFLICT, message);
+                report.hint(format!("set `{key}`, which defaults to the id of the step"));
+            }
+        }
+    }
+
     fn add_inside(&mut self, report: &mut Report, draft: &Draft<'_>) {
         self.count += 1;
-        if let Body::Group(children) = &draft.body {
-            self.add_all(report, children);
-        }
-        if let Body::Block(body) = &draft.body {
-            if body.template.is_some() {
-                self.count += Ids::of_template(report, body).count;
-            } else if body.block.is_wrapper {
-                body.steps.iter().for_each(|inner| self.add_inside(report, inner));
-            } else {
-                self.add_all(report, &body.steps);
-            }
-            self.add_all(report, &body.on_failure);
-            if body.template.is_none() {
-                self.add_all(report, &body.finally);
-            }
+        let around = self.read_around.len();
+        self.read_around.extend(draft.uses.iter().filter_map(Use::step));
+        match &draft.body {
+            Body::Single(_) => {}
+            Body::Group(children) => self.add_all(report, children),
+            Body::Block(body) => self.add_block(report, body),
         }
         if let Some(each) = draft.each.as_deref() {
             self.add_inside(report, each);
         }
+        self.read_around.truncate(around);
         self.add_all(report, draft.compensate.as_deref());
+    }
+
+    fn add_block(&mut self, report: &mut Report, body: &BlockDraft<'_>) {
+        let handlers = body.on_failure.iter().chain(&body.finally);
+        if let Some(scope) = &body.template {
+            self.count += Ids::of_template(report, body, &scope.uses).count;
+        } else if body.block.is_wrapper {
+            body.steps.iter().for_each(|inner| self.add_inside(report, inner));
+            self.add_all(report, handlers);
+        } else {
+            let outer = (std::mem::take(&mut self.in_block), self.read_outside);
+            self.read_outside = self.read_around.len();
+            self.add_all(report, body.steps.iter().chain(handlers));
+            (self.in_block, self.read_outside) = outer;
+        }
     }
 }
 
@@ -127,6 +175,11 @@ pub(super) struct VisibleNames {
 }
 
 impl VisibleNames {
+    /// Returns a copy without the steps that inner steps with these ids hide.
+    pub(super) fn without(&self, ids: &BTreeSet<&str>) -> VisibleNames {
+        VisibleNames { steps: self.steps.iter().filter(|step| !ids.contains(&*step.id)).cloned().collect() }
+    }
+
     /// Returns a copy that also contains these steps.
     pub(super) fn with<'s>(&self, steps: impl IntoIterator<Item = &'s Rc<StepNames>>) -> VisibleNames {
         VisibleNames { steps: steps.into_iter().cloned().chain(self.steps.iter().cloned()).collect() }
@@ -301,7 +354,7 @@ impl NameScope<'_> {
             let usual = "a step is before another that `needs` it, directly or through others";
             report.hint(ids.hints.get(id).copied().unwrap_or(usual));
         } else {
-            let suggestion = did_you_mean(id, ids.positions.keys().map(String::as_str));
+            let suggestion = did_you_mean(id, ids.all.iter().map(String::as_str));
             report.at(node, code::UNKNOWN_STEP, format!("{user} names unknown step `{id}`{suggestion}"));
             if ids.is_template {
                 report.hint("a template sees only its own steps: pass other values to it in `with`");

@@ -61,6 +61,12 @@ fn older_forms_need_no_new_rules() {
 #[test]
 fn mistakes_have_a_position_and_advice() {
     for (text, part) in [
+        ("- { steps: [{ id: a }, { parallel: [{ id: §a }] }] }", "two steps have the id"),
+        ("- { steps: [{ id: a }], onFailure: [{ id: §a }] }", "two steps have the id"),
+        ("- { id: a }\n- { steps: [{ id: b, if: §steps.a.outputs.x }, { id: a }] }", "not before"),
+        ("- { id: a }\n- { env: { A: '${{ steps.a.status }}' }, steps: [{ id: §a }] }", "hides"),
+        ("- { id: a }\n- { steps: [{ id: §a }] }\nenv: { A: '${{ steps.a.status }}' }", "hides"),
+        ("- { id: a, concurrency: {} }\n- { steps: [{ id: a, concurrency: §{} }] }", "set `group`"),
         ("- { run: x, workspace: §../a }", "cannot be the name of a workspace"),
         ("- { run: x, workspace: { keep: §90d } }", "`keep` must be from"),
         ("- { run: x, labels: { a: b } }\n- { run: x, labels: §{ a: c } }\nworkspace: true", "`a=b`"),
@@ -177,4 +183,14 @@ fn the_setup_is_part_of_the_config() {
         "services": { "db": { "image": "p", "env": { "V": "3.10" }, "readyTimeout": 2_000 } },
     });
     assert_eq!((&config["orc.setup"], templated, steps[1].options.has_setup), (&setup, true, true));
+}
+
+#[test]
+fn two_blocks_can_have_steps_with_the_same_id() {
+    let job = "steps: [{ id: checkout }, { id: test, if: steps.checkout.outputs.ok }]";
+    let text = format!(
+        "- {{ id: lint, {job} }}\n- {{ id: test, {job} }}\noutputs: {{ a: steps.test.outputs.test }}"
+    );
+    let definition = compiled(&workflow(&text)).definition;
+    assert_eq!([1, 2].map(|block| &*definition.block(block)[0].id), ["checkout"; 2]);
 }
