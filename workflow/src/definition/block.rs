@@ -153,6 +153,7 @@ fn read_loop(reader: &mut Reader<'_>, node: &Node) -> Option<Loop> {
 pub(super) fn join(reader: &mut Reader<'_>, group: &Node, members: &mut [Draft<'_>]) -> Option<Join> {
     let node = group.get("join").filter(|_| !members.is_empty())?;
     members.iter_mut().filter(|member| matches!(member.body, Body::Group(_))).for_each(wrap);
+    members.iter().for_each(|member| refuse_manual(reader, member));
     let given = reader.short_form(node, "`join`", &["count", "cancel"])?;
     let count = if given.text() == Some("first") { Some(1) } else { given.to_json().as_u64() };
     let Some(count) = count.filter(|count| (1..=members.len() as u64).contains(count)) else {
@@ -162,6 +163,18 @@ pub(super) fn join(reader: &mut Reader<'_>, group: &Node, members: &mut [Draft<'
         return None;
     };
     Some(Join { count: u32::try_from(count).ok()?, cancel: reader.boolean(node, "cancel").unwrap_or(true) })
+}
+
+/// Reports `manual` on a member of a `join`, or on a step of a child run.
+pub(super) fn refuse_manual(reader: &mut Reader<'_>, draft: &Draft<'_>) {
+    if let Some(node) = draft.node.get("manual").filter(|_| draft.options.extra.manual) {
+        let message =
+            "only a step in the workflow's own `steps`, or in a plain `parallel` there, can be `manual`";
+        reader.report.at(node, code::CONFLICT, message);
+        reader.report.hint(
+            "move it out of the block, loop, `join` or group with settings such as `timeout`, or use an `approval`",
+        );
+    }
 }
 
 pub(super) fn stop(reader: &mut Reader<'_>, step: &Node, own: &Defaults<'_>) -> StepKind {

@@ -6,7 +6,6 @@ use orc_domain::StepOptions;
 
 use super::{
     error::code,
-    inherit::Defaults,
     read::{Reader, is_extension},
     suggest::did_you_mean,
     tree::Node,
@@ -220,13 +219,8 @@ fn type_of(reader: &mut Reader<'_>, node: &Node) -> Option<Form> {
 }
 
 /// Reads the fields that the definition stores as they are written. See the recipe in `CONTRIBUTING.md`.
-pub(super) fn read_plain(reader: &mut Reader<'_>, node: &Node, around: &Defaults<'_>) -> StepOptions {
+pub(super) fn read_plain(reader: &mut Reader<'_>, node: &Node) -> StepOptions {
     let manual = reader.boolean(node, "manual").unwrap_or(false);
-    if manual && (around.depth > 0 || around.is_cleanup) {
-        let message = "only a step in the workflow's own `steps` can be `manual`";
-        reader.report.at(node.get("manual").unwrap_or(node), code::CONFLICT, message);
-        reader.report.hint("move the step there, or use an `approval` to wait for a person");
-    }
     let cancel_grace = reader.duration_within(node, "cancelGrace", Duration::ZERO..=CANCEL_GRACE_MAX);
     let is_uninterruptible = reader.boolean(node, "interruptible") == Some(false);
     StepOptions { manual, is_uninterruptible, cancel_grace, ..StepOptions::default() }

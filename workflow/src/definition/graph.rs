@@ -11,7 +11,7 @@ use orc_domain::{Block, BlockIx, OnFalse, StepDef, StepIx, StepKind, Text};
 
 use super::{
     Mode,
-    block::BlockDraft,
+    block::{BlockDraft, refuse_manual},
     error::{Report, code},
     names::{Ids, NameScope, StepNames, VisibleNames},
     read::Reader,
@@ -118,6 +118,7 @@ impl<'r, 'c> Linker<'r, 'c> {
         self.depth += 1;
         let (list, ended) = self.list(drafts, mode, outer);
         self.depth -= 1;
+        list.nodes.iter().for_each(|node| refuse_manual(self.reader, &node.draft));
         let block = BlockIx::try_from(self.blocks.len() + 1).expect("a step has only a few blocks");
         self.marks.extend(list.nodes.iter().filter_map(|node| Some((node.draft.mark?, block))));
         self.blocks.push(list.assemble());
@@ -272,7 +273,7 @@ impl<'n> List<'n> {
         for draft in drafts {
             let mut upstream = upstream.clone();
             upstream.positions.extend(before);
-            let is_awaited = self.mode == Mode::Sequence && !draft.options.extra.manual;
+            let is_awaited = self.mode == Mode::Sequence && !draft.is_optional();
             let position = self.add(ids, draft, upstream);
             before = is_awaited.then_some(position).or(before);
         }
@@ -281,6 +282,7 @@ impl<'n> List<'n> {
     /// Adds a step's children and then the step itself. Returns the step's position.
     fn add(&mut self, ids: &Ids, mut draft: Draft<'n>, mut upstream: Upstream<'n>) -> usize {
         let names = Rc::new(StepNames::of(&draft));
+        let is_optional = draft.is_optional();
         upstream.named.append(&mut draft.needs);
         draft.only_if = both(upstream.only_if.take(), draft.only_if);
         let children = match mem::replace(&mut draft.body, Body::Group(Vec::new())) {
@@ -293,8 +295,13 @@ impl<'n> List<'n> {
                 // Each member gets a copy, so repeated and unknown names stay with the group.
                 let mut seen = BTreeSet::new();
                 inherited.named.retain(|(_, name)| ids.contains(name) && seen.insert(*name));
-                let positions =
-                    children.into_iter().map(|child| self.add(ids, child, inherited.clone())).collect();
+                // An optional member becomes a step beside its group, so that the group does not wait for it.
+                let mut positions = Vec::new();
+                for child in children {
+                    let is_awaited = is_optional || !child.is_optional();
+                    let position = self.add(ids, child, inherited.clone());
+                    positions.extend(is_awaited.then_some(position));
+                }
                 // The children have inherited the group's `if`. Remove the `if` from the group itself if it
                 // calls a status function such as `success()`. The group depends on its children, so the
                 // function would test the children instead of the steps before the group.

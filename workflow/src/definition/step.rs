@@ -82,6 +82,14 @@ impl<'n> Draft<'n> {
         inner
     }
 
+    /// Whether the step is manual, or a group of only such steps.
+    pub(super) fn is_optional(&self) -> bool {
+        match &self.body {
+            Body::Group(members) => !members.is_empty() && members.iter().all(Draft::is_optional),
+            Body::Single(_) | Body::Block(_) => self.options.extra.manual,
+        }
+    }
+
     /// The artifacts that this step or the steps inside it make.
     pub(super) fn artifacts(&self) -> Makers {
         let names: Vec<String> = match (&self.each, &self.body) {
@@ -379,7 +387,7 @@ fn read_options(reader: &mut Reader<'_>, node: &Node, form: Form, defaults: &Def
         limit: timeout.filter(|_| !form.runs_on_worker()),
         compensate: None,
         cache: None,
-        extra: read_plain(reader, node, defaults),
+        extra: read_plain(reader, node),
         setup: Setup::default(),
     }
 }

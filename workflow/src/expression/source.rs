@@ -1,8 +1,6 @@
 //! Finds the `needs` that the document gives to a compiled step. Ids and names cannot identify the step,
 //! because they are optional and may repeat. The search pairs written and compiled steps by their positions.
 
-use std::collections::BTreeSet;
-
 use orc_domain::{BlockIx, Definition, StepDef, StepIx, StepKind};
 use serde_json::Value;
 
@@ -14,23 +12,18 @@ pub(super) fn explicit_needs(definition: &Definition, block: BlockIx, place: Ste
     let mut needs = steps[usize::from(place)].needs.clone();
     let is_sequence = |list: &&Value| items(list).iter().all(|step| step.get("needs").is_none());
     if let Some(list) = list_of(definition, &source, block).filter(is_sequence) {
-        let named = named_needs(list, steps, ungrouped(steps), usize::from(place)).unwrap_or_default();
+        let named = named_needs(list, steps, usize::from(place)).unwrap_or_default();
         needs.retain(|need| named.contains(&&*steps[usize::from(*need)].id));
     }
     needs
 }
 
 /// The ids in the `needs` of the step at `wanted` and of the groups around it.
-fn named_needs<'s>(
-    list: &'s Value,
-    steps: &[StepDef],
-    places: Vec<usize>,
-    wanted: usize,
-) -> Option<Vec<&'s str>> {
-    items(list).iter().zip(places).find_map(|(written, place)| {
+fn named_needs<'s>(list: &'s Value, steps: &[StepDef], wanted: usize) -> Option<Vec<&'s str>> {
+    paired(list, steps).0.into_iter().find_map(|(written, place)| {
         let mut named = match place == wanted {
             true => Vec::new(),
-            false => named_needs(written_members(written), steps, members(&steps[place]), wanted)?,
+            false => named_needs(written_members(written, &steps[place]), &steps[..place], wanted)?,
         };
         named.extend(items(&written["needs"]).iter().filter_map(Value::as_str));
         Some(named)
@@ -60,18 +53,21 @@ impl<'s> Search<'s> {
         if block == self.wanted {
             return Some(written);
         }
-        let steps = self.definition.block(block);
-        self.in_steps(written, steps, ungrouped(steps))
+        self.in_steps(written, self.definition.block(block))
     }
 
-    fn in_steps(&self, written: &'s Value, steps: &[StepDef], places: Vec<usize>) -> Option<&'s Value> {
-        let mut pairs = written.as_array()?.iter().zip(places);
-        pairs.find_map(|(written, place)| self.in_step(written, steps, &steps[place]))
+    fn in_steps(&self, written: &'s Value, steps: &[StepDef]) -> Option<&'s Value> {
+        paired(written, steps)
+            .0
+            .into_iter()
+            .find_map(|(written, place)| self.in_step(written, &steps[..=place]))
     }
 
-    fn in_step(&self, written: &'s Value, steps: &[StepDef], step: &StepDef) -> Option<&'s Value> {
+    /// Searches the last one of `steps`.
+    fn in_step(&self, written: &'s Value, steps: &[StepDef]) -> Option<&'s Value> {
+        let (step, before) = steps.split_last()?;
         let found = match &step.kind {
-            StepKind::Parallel { .. } => self.in_steps(written_members(written), steps, members(step)),
+            StepKind::Parallel { .. } => self.in_steps(written_members(written, step), before),
             StepKind::ForEach { block, .. } => self.in_single(written, *block),
             StepKind::Block(block) => {
                 let owner =
@@ -91,8 +87,7 @@ impl<'s> Search<'s> {
 
     /// Searches a block that was compiled from one step. A group comes after its members.
     fn in_single(&self, written: &'s Value, block: BlockIx) -> Option<&'s Value> {
-        let steps = self.definition.block(block);
-        self.in_step(written, steps, steps.last()?)
+        self.in_step(written, self.definition.block(block))
     }
 }
 
@@ -101,16 +96,21 @@ fn items(value: &Value) -> &[Value] {
     value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice)
 }
 
-fn written_members(group: &Value) -> &Value {
-    group.get("parallel").unwrap_or(&group["steps"])
+fn written_members<'s>(written: &'s Value, step: &StepDef) -> &'s Value {
+    match step.kind {
+        StepKind::Parallel { .. } => written.get("parallel").unwrap_or(&written["steps"]),
+        _ => &Value::Null,
+    }
 }
 
-fn ungrouped(steps: &[StepDef]) -> Vec<usize> {
-    let grouped: BTreeSet<usize> = steps.iter().flat_map(members).collect();
-    (0..steps.len()).filter(|place| !grouped.contains(place)).collect()
-}
-
-fn members(step: &StepDef) -> Vec<usize> {
-    let StepKind::Parallel { children } = &step.kind else { return Vec::new() };
-    children.iter().copied().map(usize::from).collect()
+/// Pairs written steps with the places of their compiled steps, which are the last ones of `steps`. Also returns
+/// the first place that they occupy. A group comes directly after its members.
+fn paired<'s>(list: &'s Value, steps: &[StepDef]) -> (Vec<(&'s Value, usize)>, usize) {
+    let (mut pairs, mut start) = (Vec::new(), steps.len());
+    for written in list.as_array().into_iter().flatten().rev() {
+        let Some(place) = start.checked_sub(1) else { break };
+        pairs.push((written, place));
+        start = paired(written_members(written, &steps[place]), &steps[..place]).1;
+    }
+    (pairs, start)
 }

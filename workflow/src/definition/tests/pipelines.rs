@@ -98,7 +98,10 @@ fn mistakes_have_a_position_and_advice() {
         ("- { parallel: [{ id: a }], join: 1 }\n- { id: b, needs: [§a] }", "may never complete"),
         ("- { stop: §{ scope: block } }", "needs a block"),
         ("- { id: a }\nfinally: [{ stop: §{} }]", "cleanup"),
-        ("- { parallel: [{ id: a, manual: §true }] }", "own `steps`"),
+        ("- { steps: [{ id: a, manual: §true }] }", "own `steps`"),
+        ("- { parallel: [{ id: a, manual: §true }], join: 1 }", "own `steps`"),
+        ("- { parallel: [{ id: a, manual: §true }], timeout: 1s }", "own `steps`"),
+        ("- { id: a }\nfinally: [{ manual: §true }]", "own `steps`"),
         ("- { id: a, if: §vars.cont > 1 }\nvars: { count: 0 }", "`count`?"),
         ("- { id: a }\nvars: { n: 0 }\ntitle: §${{ vars.n }}", "no `vars` yet"),
         ("- { wait: { signal: a, since: §run } }", "wait for an event"),
@@ -193,4 +196,14 @@ fn two_blocks_can_have_steps_with_the_same_id() {
     );
     let definition = compiled(&workflow(&text)).definition;
     assert_eq!([1, 2].map(|block| &*definition.block(block)[0].id), ["checkout"; 2]);
+}
+
+#[test]
+fn a_group_does_not_wait_for_its_manual_members() {
+    let needs = |other: &str| -> Vec<_> {
+        let text = format!("- id: a\n- parallel: [{{ id: b, manual: true }}, {{ id: c, {other} }}]\n- id: d");
+        steps(&text).into_iter().map(|step| step.needs).collect()
+    };
+    assert_eq!(needs("manual: false"), [vec![], vec![0], vec![0], vec![0, 2], vec![3]]);
+    assert_eq!(needs("manual: true"), [vec![], vec![0], vec![0], vec![0, 1, 2], vec![0]]);
 }
