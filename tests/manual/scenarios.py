@@ -90,7 +90,7 @@ def control_flow(session: Session) -> None:
     for script, output in (("verify.sh", "rows=3"), ("changed.sh", "changed=no")):
         session.sandbox.save(script, f'#!/bin/sh\necho {output} >> "$ORC_OUTPUT"\n')
         (session.sandbox.folder / script).chmod(0o755)
-    for name in ("Migrate", "Download", "Build if needed", "Publish"):
+    for name in ("Migrate", "Download", "Any mirror", "Build if needed", "Publish"):
         session.run_workflow(name)
 
 

@@ -8,7 +8,9 @@ use crate::{
         begin::StepContext,
         block::StartedBlock,
         groups::order,
-        join, legacy, run,
+        join,
+        join_items::JoinedItems,
+        legacy, run,
         step::{self, steps_of, too_large},
         truncate::shorten_printed,
     },
@@ -118,14 +120,17 @@ pub(super) fn feed(state: &State, id: RunId, place: StepIx) -> Vec<Event> {
     let (StepStatus::Running, Some(progress)) = (step.status, step.foreach_progress()) else {
         return Vec::new();
     };
-    if progress.running == 0 && (step.stopping.is_some() || progress.ended == progress.total) {
+    let is_decided =
+        JoinedItems::at(StepContext::new(state, run, place)).is_some_and(JoinedItems::is_decided);
+    let is_stopping = step.stopping.is_some() || is_decided;
+    if progress.running == 0 && (is_stopping || progress.ended == progress.total) {
         return collect(state, run, place, progress);
     }
     let kind = &steps_of(state, run)[usize::from(place)].kind;
     let StepKind::ForEach { block, parallel_max, .. } = kind else { return Vec::new() };
     let at_once = state.config().switches.parallel_steps && !is_full(state, false);
     let parallel_max = if at_once { *parallel_max } else { 1 };
-    let starts = run.status == RunStatus::Running && !run.is_winding_down() && step.stopping.is_none();
+    let starts = run.status == RunStatus::Running && !run.is_winding_down() && !is_stopping;
     let mut free = if starts { parallel_max.saturating_sub(progress.running) } else { 0 };
     if order::begins_with_group(state, step::definition(state, run), *block) {
         let previous = progress.next.checked_sub(1).and_then(|index| item(state, id, place, index)?.run);
@@ -158,12 +163,14 @@ fn collect(state: &State, run: &Run, place: StepIx, progress: &ForEachProgress) 
             .filter_map(|number| state.foreach_items.get(&chunk_of(run.id, place, number * CHUNK_ITEMS)))
             .flat_map(|chunk| &chunk.items)
     };
+    let joined = JoinedItems::at(StepContext::new(state, run, place));
     let list_with = |left: Option<&BTreeMap<u32, Json>>| {
         let output_of = |(index, item): (u32, &ForEachItem)| match &item.outcome {
             Some(StepOutcome::Completed(output)) => output.clone(),
             _ => left.and_then(|left| left.get(&index)).cloned().unwrap_or_else(Json::null),
         };
-        as_list(state, (0..).zip(items()).map(output_of).collect())
+        let list = as_list(state, (0..).zip(items()).map(output_of).collect())?;
+        Some(joined.map(|joined| joined.output(items(), &list)).unwrap_or(list))
     };
     // The outputs of unsuccessful items must not displace those of the completed ones.
     let keeps_all = state.rules() >= Rules::V5;
@@ -175,6 +182,9 @@ fn collect(state: &State, run: &Run, place: StepIx, progress: &ForEachProgress) 
         return kept.into_iter().chain([ended(outcome.clone())]).collect();
     }
     let Some(output) = list() else { return vec![ended(too_large("items", OUTPUT_BYTES_MAX))] };
+    if let Some(joined) = joined {
+        return joined.end(items(), output);
+    }
     let failed =
         items().enumerate().find(|(_, item)| !matches!(item.outcome, Some(StepOutcome::Completed(_))));
     let Some((index, item)) = failed else { return step::complete(state, run, place, output) };
@@ -222,6 +232,9 @@ pub(super) fn after(state: &State, parent: &Parent, child: &StepOutcome, gated: 
     let gated = gated && state.rules() >= Rules::V1;
     match parent.role {
         Role::Item { step, index } => {
+            if let Some(joined) = JoinedItems::at(StepContext::new(state, run, step)) {
+                return joined.after_item(index, of_item(state, run, step, child.clone()), gated);
+            }
             let outcome = of_item(state, run, step, outcome_for_parent(run, child));
             let fails = !matches!(outcome, StepOutcome::Completed(_));
             let mut events = vec![Event::ItemEnded { run: run.id, step, index, outcome: outcome.clone() }];

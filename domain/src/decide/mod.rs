@@ -18,6 +18,7 @@ pub mod handler;
 pub mod health;
 pub mod idle;
 pub mod join;
+mod join_items;
 pub mod key;
 pub mod legacy;
 pub mod manual;

@@ -96,6 +96,7 @@ impl Definition {
         let of_step = |step: &StepDef| match &step.kind {
             StepKind::Block(block) => step.fields_rules_min().max(block.fields_rules_min()).max(Rules::V3),
             StepKind::Stop(_) => step.fields_rules_min().max(Rules::V3),
+            StepKind::ForEach { .. } if step.options.join.is_some() => step.fields_rules_min().max(Rules::V5),
             _ => step.fields_rules_min(),
         };
         let groups = self.all_steps().filter_map(|step| step.as_block()?.concurrency.as_ref());
@@ -245,7 +246,7 @@ pub struct StepOptions {
     pub scheduling: Option<Box<Scheduling>>,
     /// True if the task's config has an `orc.setup` field with files, caches or containers for the worker.
     pub has_setup: bool,
-    /// Applies only to `parallel` groups.
+    /// Applies only to `parallel` groups and, from version 5 of the rules, to `foreach`.
     pub join: Option<Join>,
     /// The step runs only if a person starts it.
     pub manual: bool,

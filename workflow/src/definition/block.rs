@@ -154,10 +154,14 @@ pub(super) fn join(reader: &mut Reader<'_>, group: &Node, members: &mut [Draft<'
     let node = group.get("join").filter(|_| !members.is_empty())?;
     members.iter_mut().filter(|member| matches!(member.body, Body::Group(_))).for_each(wrap);
     members.iter().for_each(|member| refuse_manual(reader, member));
+    read_join(reader, node, members.len())
+}
+
+pub(super) fn read_join(reader: &mut Reader<'_>, node: &Node, count_max: usize) -> Option<Join> {
     let given = reader.short_form(node, "`join`", &["count", "cancel"])?;
     let count = if given.text() == Some("first") { Some(1) } else { given.to_json().as_u64() };
-    let Some(count) = count.filter(|count| (1..=members.len() as u64).contains(count)) else {
-        let message = format!("`join` must be `first`, or a number of members from 1 to {}", members.len());
+    let Some(count) = count.filter(|count| (1..=count_max as u64).contains(count)) else {
+        let message = format!("`join` must be `first`, or a number of members from 1 to {count_max}");
         reader.report.at(given, code::BAD_VALUE, message);
         reader.report.hint("without `join`, the group waits for all of its members");
         return None;

@@ -240,6 +240,7 @@ pub(super) fn check_fields(reader: &mut Reader<'_>, node: &Node, form: Form) {
             || form.fields().contains(&key)
             || (form.runs_on_worker() && WORKER_FIELDS.contains(&key))
             || newer.contains(&key)
+            || (key == "join" && has(&["foreach"]))
             || (has_output && OUTPUT_FIELDS.contains(&key))
     };
     for entry in node.entries().unwrap_or_default().iter().filter(|entry| !own(&entry.key)) {
@@ -273,7 +274,7 @@ fn misplaced_hint(form: Form, key: &str) -> Option<&'static str> {
         "inputs" | "config" if form == Form::Uses => "pass inputs in `with`",
         "artifacts" | "files" => "set it on a `run` or `agent` step",
         "image" | "services" => "only `run` steps use containers",
-        "join" => "set it on a `parallel` step",
+        "join" => "set it on a `parallel` step, or beside `foreach`",
         "onFailure" | "finally" => "put the step into a block, `steps: [ … ]`, and set it there",
         _ => return None,
     })

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use orc_domain::{Rules, StepKind, Text};
+use orc_domain::{Join, Rules, StepKind, Text};
 
 use super::{
     error::code,
@@ -12,7 +12,7 @@ use super::{
     template,
     tree::{Node, Value},
 };
-use crate::expression::{respell_status, template::outside_literals, uses_status_function};
+use crate::expression::{ITEMS_MAX, respell_status, template::outside_literals, uses_status_function};
 
 /// The maximum depth of nested `foreach`.
 const DEPTH_MAX: usize = 8;
@@ -67,6 +67,20 @@ pub(super) fn read(reader: &mut Reader<'_>, node: &Node) -> ForEachDraft {
         fail_fast: reader.boolean(node, "failFast").unwrap_or(true),
     };
     ForEachDraft { kind, names, limit: reader.time_limit(node, "timeout") }
+}
+
+/// Reads the `join` beside a `foreach`. A skipped item completes, so it would count without doing its work.
+pub(super) fn read_join(reader: &mut Reader<'_>, step: &Node, skips_items: bool) -> Option<Join> {
+    let node = step.get("join")?;
+    reader.uses_pipeline_forms = true;
+    if skips_items {
+        reader.report.at(node, code::CONFLICT, "with `join`, the `if` of a step cannot use the item");
+        reader.report.hint("leave items out of the list instead, as in `items: LIST.filter(x, x.enabled)`");
+    }
+    if let Some(fast) = step.get("foreach")?.get("failFast").filter(|fast| fast.value == Value::Bool(true)) {
+        reader.report.at(fast, code::CONFLICT, "`join` tolerates failed items: remove `failFast`");
+    }
+    super::block::read_join(reader, node, ITEMS_MAX)
 }
 
 /// The `if` of a step, split into a part for the whole step and a part for each `foreach` item.

@@ -239,6 +239,9 @@ pub(super) fn read_step<'n>(
             let each =
                 Draft { only_if: only_if.item, uses: inside, mark: draft.mark.take(), ..draft.take_body() };
             reader.growth.add_condition(&each);
+            if form != Form::Parallel {
+                draft.options.extra.join = foreach::read_join(reader, node, each.only_if.is_some());
+            }
             draft.each = Some(Box::new(each));
             (draft.body, draft.options.limit) = (Body::Single(for_each.kind), for_each.limit);
         }

@@ -38,6 +38,26 @@ fn a_false_member_gates_the_run_only_if_the_join_needs_it() {
     }
 }
 
+fn three_items(count: u32, cancel: bool, parallel_max: u32) -> Definition {
+    let (items, item, index) = ("three".into(), "item".into(), "index".into());
+    let kind = StepKind::ForEach { items, block: 1, item, index, key: None, parallel_max, fail_fast: true };
+    let mut each = step("each", &[], kind);
+    each.options.join = Some(Join { count, cancel });
+    workflow(vec![vec![each], vec![work("a", &[])]])
+}
+
+#[test]
+fn a_foreach_with_a_join_needs_only_some_of_its_items() {
+    let second = r#"{"winner":1,"winners":[1],"outputs":[null,7,null]}"#;
+    check(&three_items(1, true, 1), &[("!a a=7", second), ("!a !a !a", "JOIN_FAILED")]);
+    check(&three_items(1, false, 1), &[("!a a=7 !a", second)]);
+    check(&three_items(2, true, 3), &[("!a !a", "JOIN_FAILED"), ("a cancel", "CANCELLED")]);
+    check(&three_items(4, true, 3), &[("", "JOIN_FAILED")]);
+    let mut flow = Flow::start(three_items(2, true, 3));
+    flow.play("a a");
+    assert_eq!((flow.cluster.run(1).conclusion, flow.running()), (Some(Conclusion::Success), vec![]));
+}
+
 fn with_manual_step(only_if: Option<Text>) -> Flow {
     let mut deploy = StepDef { only_if, ..work("deploy", &[0]) };
     deploy.options.manual = true;

@@ -92,6 +92,9 @@ impl Flow {
                 }))
             }
             StepKind::Stop(stop) => Evaluation::Stop { outputs: stop.outputs.clone(), reason: None },
+            StepKind::ForEach { items, .. } if &**items == "three" => {
+                Evaluation::Items(["0", "1", "2"].map(Item::new).into())
+            }
             StepKind::Condition { .. } => Evaluation::Condition(no),
             _ => Evaluation::Skip(no),
         }

@@ -67,6 +67,8 @@ fn mistakes_have_a_position_and_advice() {
         ("- { id: a }\n- { env: { A: '${{ steps.a.status }}' }, steps: [{ id: §a }] }", "hides"),
         ("- { id: a }\n- { steps: [{ id: §a }] }\nenv: { A: '${{ steps.a.status }}' }", "hides"),
         ("- { id: a, concurrency: {} }\n- { steps: [{ id: a, concurrency: §{} }] }", "set `group`"),
+        ("- { run: x, foreach: { items: [1] }, if: item > 0, join: §1 }", "filter"),
+        ("- { run: x, foreach: { items: [1], failFast: §true }, join: 1 }", "remove `failFast`"),
         ("- { run: x, workspace: §../a }", "cannot be the name of a workspace"),
         ("- { run: x, workspace: { keep: §90d } }", "`keep` must be from"),
         ("- { run: x, labels: { a: b } }\n- { run: x, labels: §{ a: c } }\nworkspace: true", "`a=b`"),
@@ -206,4 +208,14 @@ fn a_group_does_not_wait_for_its_manual_members() {
     };
     assert_eq!(needs("manual: false"), [vec![], vec![0], vec![0], vec![0, 2], vec![3]]);
     assert_eq!(needs("manual: true"), [vec![], vec![0], vec![0], vec![0, 1, 2], vec![0]]);
+}
+
+#[test]
+fn a_join_counts_items_unless_the_step_is_a_group() {
+    for (work, rules) in [("run: x", Rules::V5), ("parallel: [run: x]", Rules::V3)] {
+        let text = workflow(&format!("- {{ {work}, foreach: {{ items: [1, 2] }}, join: first }}"));
+        let compiled = compiled(&text);
+        assert_eq!(compiled.definition.steps[0].options.join.is_some(), rules == Rules::V5);
+        assert_eq!((compiled.rules_min(), super::schema::mistakes(&text)), (rules, vec![]));
+    }
 }
