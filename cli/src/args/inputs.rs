@@ -11,7 +11,7 @@ use serde_json::{Map, Number, Value};
 
 use super::values;
 use crate::{Failure, workflow::stored::name_and_version};
-use orc_workflow::definition::{Compiler, InputSchema};
+use orc_workflow::definition::{Compiler, InputSchema, inputs_of_yaml};
 
 pub(crate) type Inputs = Map<String, Value>;
 
@@ -24,7 +24,7 @@ pub struct InputArgs {
     /// All inputs as a JSON object
     #[arg(long, value_name = "JSON")]
     input: Option<String>,
-    /// File with a JSON object of inputs; - is stdin
+    /// JSON or YAML file with the inputs; - is stdin
     #[arg(long, value_name = "FILE")]
     input_file: Option<PathBuf>,
 }
@@ -36,7 +36,14 @@ impl InputArgs {
         let from_file = self.input_file.as_deref().map(values::read_text).transpose()?;
         for (text, origin) in [(from_file.as_deref(), "--input-file"), (self.input.as_deref(), "--input")] {
             let Some(text) = text else { continue };
-            match orc_workflow::json::parse(text) {
+            let parsed = match orc_workflow::json::parse(text) {
+                Err(_) if origin == "--input-file" && !text.trim_start().starts_with('{') => {
+                    inputs_of_yaml(text, |name| types.of(name) == "string")
+                        .map_err(|errors| errors.to_string())
+                }
+                parsed => parsed.map_err(|error| error.to_string()),
+            };
+            match parsed {
                 Ok(Value::Object(map)) => inputs.extend(map),
                 Ok(_) => return Err(Failure::Usage(format!("{origin}: the inputs must be a JSON object"))),
                 Err(error) => return Err(Failure::Usage(format!("{origin}: {error}"))),
@@ -47,8 +54,11 @@ impl InputArgs {
     }
 
     /// Fetches the input types of a stored workflow. The request is skipped unless the user passed an input
-    /// as `-i KEY=VALUE`.
+    /// as `-i KEY=VALUE` or in a file.
     pub(crate) async fn types_of_stored(&self, client: &Client, workflow: &str) -> Result<Types, Failure> {
+        if self.input_file.is_some() {
+            return Types::fetch(client, workflow).await;
+        }
         Types::of_stored(client, workflow, &self.input_value).await
     }
 }
@@ -74,6 +84,10 @@ impl Types {
         if single.is_empty() {
             return Ok(Types::Unknown);
         }
+        Types::fetch(client, workflow).await
+    }
+
+    async fn fetch(client: &Client, workflow: &str) -> Result<Types, Failure> {
         let (name, version) = name_and_version(workflow)?;
         let text = match client.workflows().definition(name, version).await {
             // A task may be allowed to start a workflow that it cannot read.
@@ -195,6 +209,20 @@ steps: [{ id: a }]
         };
         let given = [("version", "3"), ("n", "1.50"), ("new", "2")];
         check(&Types::Earlier(earlier), &given, json!({"version": "3", "n": 1.5, "new": 2}));
+    }
+
+    #[test]
+    fn an_input_file_may_be_yaml() {
+        let file = tempfile::NamedTempFile::new().expect("a file");
+        let read = |text: &str| {
+            std::fs::write(file.path(), text).expect("the file is writable");
+            let args =
+                InputArgs { input_value: Vec::new(), input: None, input_file: Some(file.path().into()) };
+            args.read(&declared()).ok().map(Value::Object)
+        };
+        let expected = json!({"version": "3.10", "rate": 0.1, "list": ["a"], "count": null});
+        assert_eq!(read("version: 3.10\nrate: 0.10\nlist: [a]\ncount: null"), Some(expected));
+        assert_eq!(["a: [", "words", "{\"a\": tru}"].map(read), [None, None, None]);
     }
 
     #[test]

@@ -201,7 +201,8 @@ impl InputSchema {
         }
         let mut resolved = Map::new();
         for input in inputs {
-            match (given.get(&input.name).map(|value| input.kind.normalize(value)), &input.default) {
+            let value = given.get(&input.name).filter(|value| !input.is_omitted_by(value));
+            match (value.map(|value| input.kind.normalize(value)), &input.default) {
                 (Some(value), _) => match input.check(&value) {
                     Ok(()) => {
                         resolved.insert(input.name.clone(), value);
@@ -229,6 +230,11 @@ impl InputSchema {
 }
 
 impl Input {
+    /// Null stands for an omitted optional input, unless the input accepts null as a value.
+    fn is_omitted_by(&self, value: &Json) -> bool {
+        value.is_null() && !self.required && self.check(value).is_err()
+    }
+
     fn check(&self, value: &Json) -> Result<(), String> {
         if !self.kind.accepts(value) {
             let shown: String = value.to_string().chars().take(60).collect();

@@ -219,6 +219,27 @@ impl<'c> Compiler<'c> {
     }
 }
 
+/// Parses YAML with the inputs of a run. A number or boolean keeps its spelling if `is_text` accepts the name
+/// of its input.
+pub fn inputs_of_yaml(
+    text: &str,
+    is_text: impl Fn(&str) -> bool,
+) -> Result<serde_json::Value, DefinitionErrors> {
+    let mut report = Report::default();
+    let root = parse(text, DEPTH_MAX, &mut report);
+    report.finish()?;
+    let root = root.ok_or_else(DefinitionErrors::default)?;
+    let mut inputs = root.to_json();
+    for entry in root.entries().unwrap_or_default().iter().filter(|entry| is_text(&entry.key)) {
+        if let (tree::Value::Number(_) | tree::Value::Bool(_), Some(written)) =
+            (&entry.value.value, &entry.value.written)
+        {
+            inputs[&entry.key] = written.to_string().into();
+        }
+    }
+    Ok(inputs)
+}
+
 /// Returns the files that the file at `path` uses, directly or through other files.
 pub fn used_files(path: &Path, bytes: &[u8]) -> Vec<PathBuf> {
     let mut bundler = Bundler::new(path);

@@ -92,7 +92,8 @@ async fn an_invalid_file_or_input_is_reported_before_the_start() {
         &refused(&node, 2, &["run", &path, "--input", "[1]"]).await,
         &["--input: ", "JSON object"],
     );
-    assert_contains(&refused(&node, 2, &["run", &path, "--input-file", &path]).await, &["--input-file: "]);
+    let broken = file(&folder, "inputs.yaml", "n: [");
+    assert_contains(&refused(&node, 2, &["run", &path, "--input-file", &broken]).await, &["--input-file: "]);
     assert_contains(&refused(&node, 2, &["run", &path, "--priority", "hgih"]).await, &["--priority"]);
     refused(&node, 2, &["run", &path, "--watch", "--detach"]).await;
 

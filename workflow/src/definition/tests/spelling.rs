@@ -279,3 +279,12 @@ fn only_a_real_status_call_lets_a_step_run_after_a_failure() {
         crate::expression::check(steps[1].only_if.as_deref().expect("an `if`")).expect(condition);
     }
 }
+
+#[test]
+fn null_omits_an_optional_input() {
+    let text = "name: W\nsteps: [id: a]\n\
+                inputs: { a: string, b: { type: int, default: 1 }, c: any, d: { type: int, required: true } }";
+    let resolve = |d: Value| compiled(text).inputs.resolve(&json!({"a": null, "b": null, "c": null, "d": d}));
+    assert_eq!(resolve(json!(2)).expect("`d` is given").as_str(), r#"{"b":1,"c":null,"d":2}"#);
+    assert!(resolve(Value::Null).is_err());
+}
