@@ -130,6 +130,7 @@ impl InputSchema {
     /// is converted to the declared type, because it may come from untyped script output. Null counts as
     /// missing.
     pub fn resolve_passed(&self, passed: &Json) -> Result<orc_domain::Json, DefinitionErrors> {
+        let passed = &self.read_nulls_of_scripts(passed.clone());
         let (Json::Object(passed), Some(inputs)) = (passed, &self.inputs) else {
             return self.resolve(passed);
         };
@@ -139,6 +140,20 @@ impl InputSchema {
             (name.clone(), kind(name).map_or_else(|| value.clone(), |kind| kind.read(value)))
         };
         self.resolve(&passed.iter().filter(|(name, value)| is_given(name, value)).map(read).collect())
+    }
+
+    /// A script's `null` is a word for a string input that needs a value, and null for all other inputs.
+    fn read_nulls_of_scripts(&self, mut passed: Json) -> Json {
+        let needs_text =
+            |input: &Input| input.kind == InputKind::Text && input.required && input.default.is_none();
+        for (name, value) in passed.as_object_mut().into_iter().flatten() {
+            if value.as_str() == Some(expression::NULL_OF_SCRIPT) {
+                let is_word =
+                    self.inputs.iter().flatten().any(|input| input.name == *name && needs_text(input));
+                *value = if is_word { Json::from("null") } else { Json::Null };
+            }
+        }
+        passed
     }
 
     /// Checks the `with` of a step that uses the template `name`. Values with expressions are checked when the

@@ -21,7 +21,7 @@ pub(super) fn start(
 ) -> Result<Evaluation, ExpressionError> {
     let mut start = BlockStart::default();
     if let Some(used) = &block.template {
-        match template_inputs(used, &parsed(&filler.fill(&used.inputs)?)) {
+        match template_inputs(used, &parsed(&filler.fill_inputs(&used.inputs)?)) {
             Ok(inputs) => start.inputs = Some(inputs),
             Err(errors) => {
                 let message = format!("template {} does not take these inputs: {errors}", used.name);

@@ -52,6 +52,10 @@ pub const EXPRESSION_BYTES_MAX: usize = 4 * 1024;
 /// The maximum size of a result as JSON. The limit applies to single values, step configs and run outputs.
 pub const RESULT_BYTES_MAX: usize = 256 * 1024;
 
+/// Stands for a `null` that a script wrote, until the type of the input that receives it is known. Scripts have no
+/// types, so the value may be a word. This mark is never stored.
+pub(crate) const NULL_OF_SCRIPT: &str = "\0null";
+
 /// The maximum number of items of a `foreach`.
 pub const ITEMS_MAX: usize = 10_000;
 

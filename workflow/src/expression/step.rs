@@ -10,7 +10,7 @@ use orc_domain::{
 use serde_json::{Map, Value};
 
 use super::{
-    RESULT_BYTES_MAX, block,
+    NULL_OF_SCRIPT, RESULT_BYTES_MAX, block,
     convert::{number_of, text_of},
     error::ExpressionError,
     items::{ItemExpressions, items_of},
@@ -27,7 +27,7 @@ pub struct WorkflowCall {
     pub name: Text,
     /// `None` selects the latest version.
     pub version: Option<u32>,
-    /// A JSON object.
+    /// A JSON object for `InputSchema::resolve_passed`.
     pub inputs: Json,
 }
 
@@ -95,7 +95,7 @@ fn of_step(family: &RunAncestry, place: StepIx) -> Result<Evaluated, ExpressionE
         }
         StepKind::Until { expression } => Evaluation::Until(time_of(&scope, expression)?).into(),
         StepKind::Workflow { name, version, inputs, .. } => {
-            let (run, inputs) = (family.runs[0].id, filler.fill(inputs)?);
+            let (run, inputs) = (family.runs[0].id, filler.fill_inputs(inputs)?);
             Evaluated::Workflow(WorkflowCall {
                 run,
                 step: place,
@@ -188,6 +188,25 @@ impl TemplateFiller<'_> {
         let mut filled = parsed(&filled);
         prompt::guard(&parsed(written), &mut filled, |source| self.scope.evaluate(source)?.json())?;
         bounded(&filled)
+    }
+
+    /// Fills in the inputs of a template or called workflow, for `InputSchema::resolve_passed`.
+    pub(super) fn fill_inputs(&mut self, template: &Json) -> Result<Json, ExpressionError> {
+        let (written, mut filled) = (parsed(template), parsed(&self.fill(template)?));
+        for (name, value) in filled.as_object_mut().into_iter().flatten() {
+            if value.is_null() && self.output_of_script(&written[name]) == Some(Value::Null) {
+                *value = Value::from(NULL_OF_SCRIPT);
+            }
+        }
+        bounded(&filled)
+    }
+
+    /// The value that a script wrote, if the template only names a field of a script's output.
+    fn output_of_script(&self, template: &Value) -> Option<Value> {
+        let source = template::Template::parse(template.as_str()?).ok()?.expressions().next()?;
+        let (parent, field) = source.rsplit_once('.')?;
+        let output = self.scope.evaluate(parent).ok()?.json().ok()?;
+        output.get(field).filter(|_| output["exitCode"].is_number()).cloned()
     }
 
     pub(super) fn fill(&mut self, template: &Json) -> Result<Json, ExpressionError> {

@@ -454,3 +454,27 @@ fn an_event_filter_can_use_the_event_inputs_and_steps() {
     assert!(check("event.data.none == 1").is_err_and(|error| error.contains("event.data.none")));
     assert!(check("event.seq").is_err(), "the filter is not a boolean");
 }
+
+#[test]
+fn the_word_null_of_a_script_reaches_a_required_string_input() {
+    let passed = |output: &str, declared: &str| {
+        let (mut run, mut definition) = (run(), definition());
+        run.steps[1].output = Some(output.into());
+        let inputs = r#"{"a":"${{ steps.train.outputs.answer }}"}"#.into();
+        definition.steps[usize::from(GATE)].kind =
+            StepKind::Workflow { name: "w".into(), version: None, inputs, detach: false };
+        let Evaluated::Workflow(call) = evaluate(&family(&run, &definition), EvalPoint::Step(GATE)) else {
+            panic!("the step calls a workflow")
+        };
+        let text = format!("name: W\nsteps: [id: a]\n{declared}");
+        let called = crate::definition::Compiler::new(&Default::default()).text(&text).expect(&text);
+        let given = serde_json::from_str(call.inputs.as_str()).expect("inputs are JSON");
+        called.inputs.resolve_passed(&given).ok()
+    };
+    let (of_script, required) =
+        (r#"{"answer":null,"exitCode":0}"#, "inputs: { a: { type: string, required: true } }");
+    assert_eq!(passed(of_script, required), Some(r#"{"a":"null"}"#.into()));
+    assert_eq!(passed(of_script, "inputs: { a: string }"), Some("{}".into()));
+    assert_eq!(passed(of_script, ""), Some(r#"{"a":null}"#.into()));
+    assert_eq!(passed(r#"{"answer":null}"#, required), None);
+}
