@@ -7,7 +7,7 @@ use futures::future::BoxFuture;
 pub use orc_domain::Leadership;
 use orc_domain::{
     ChildStart, ClusterConfig, Component, ComponentId, Definition, DefinitionId, DeleteEnded, Effect, Event,
-    EventPage, Failure, ForEachItems, KeyRecord, NodeId, Outcome, Proposal, QueuedMessage, Recorded,
+    EventPage, Failure, ForEachItems, KeyRecord, Labels, NodeId, Outcome, Proposal, QueuedMessage, Recorded,
     RetentionCursor, RetentionLimits, Rules, Run, RunId, Schedule, ScheduleId, ScheduleSpec, Snapshot, State,
     StateKey, StepIx, Task, TaskId, Text, Timestamp, Unavailable, Unreadable, Workflow, WorkflowName,
     WorkflowVersion,
@@ -68,12 +68,12 @@ pub trait ReplicatedState: Send + Sync + 'static {
     fn child<'a>(&'a self, call: &'a WorkflowCall) -> BoxFuture<'a, Result<ChildStart, Failure>>;
     fn archive(&self) -> &dyn Archive;
     fn schedule(&self, id: &ScheduleId) -> Option<Arc<Schedule>>;
-    /// The title for the run of an occurrence, and the definition that gives it. Requires [`Rules::V3`].
-    fn scheduled_title(
+    /// The computed labels for the run of an occurrence, as far as the rules can store them, and their definition.
+    fn scheduled_labels(
         &self,
         spec: ScheduleSpec,
         instant: Timestamp,
-    ) -> BoxFuture<'static, Option<(DefinitionId, Text)>>;
+    ) -> BoxFuture<'static, Option<(DefinitionId, Labels)>>;
     fn config(&self) -> Arc<ClusterConfig>;
     /// The version of the state machine's rules that the cluster has agreed on. It determines which commands
     /// may be proposed.

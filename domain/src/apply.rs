@@ -216,7 +216,9 @@ fn answer(
     let schedule_version = |id| state.schedules.get(id).map(|schedule| schedule.version);
     match command {
         Command::CreateRun(create) => run_answer(duplicate.unwrap_or(create.id)),
-        Command::TriggerSchedule { run, .. } | Command::TriggerTitledSchedule { run, .. } => run_answer(*run),
+        Command::TriggerSchedule { run, .. }
+        | Command::TriggerTitledSchedule { run, .. }
+        | Command::TriggerLabelledSchedule { run, .. } => run_answer(*run),
         Command::CreateTasks { tasks } => {
             Answer::Tasks(tasks.iter().map(|task| (task.id, task_status(&task.id))).collect())
         }

@@ -5,7 +5,9 @@
 use std::{sync::Arc, time::Duration};
 
 use futures::{StreamExt, stream};
-use orc_domain::{Command, Effect, Missed, Rejection, Schedule, ScheduleId, Timestamp, TitledPlan};
+use orc_domain::{
+    Command, Effect, Missed, Rejection, Schedule, ScheduleId, TITLE_LABEL, Timestamp, TitledPlan,
+};
 use tokio::sync::{broadcast::error::RecvError, watch};
 
 use orc_workflow::calendar::Calendar;
@@ -96,12 +98,14 @@ impl Planner {
         }
     }
 
-    /// Adds the title of the run to a plan, because the state machine cannot evaluate templates.
+    /// Adds the title and labels of the run to a plan, because the state machine cannot evaluate templates.
     async fn with_title(&self, of: &Schedule, plan: Command) -> Command {
         if let Command::PlanSchedule { schedule, version, after, instant, missed } = plan.clone()
-            && let Some((definition, title)) = self.state.scheduled_title(of.spec.clone(), instant).await
+            && let Some((definition, mut labels)) =
+                self.state.scheduled_labels(of.spec.clone(), instant).await
         {
-            let titled = TitledPlan { schedule, version, after, instant, missed, definition, title };
+            let title = labels.remove(TITLE_LABEL).unwrap_or_default();
+            let titled = TitledPlan { schedule, version, after, instant, missed, definition, title, labels };
             return Command::PlanTitledSchedule(Box::new(titled));
         }
         plan
@@ -164,6 +168,7 @@ mod tests {
             skipped: 0,
             missed: 0,
             titles: Vec::new(),
+            labels: Vec::new(),
         };
         let Some(Command::PlanSchedule { instant, missed, .. }) = plan(&schedule, Timestamp(now)) else {
             panic!("the schedule has a next instant")

@@ -383,6 +383,12 @@ pub enum Command {
     /// Gives disconnected components their full grace again. A new leader proposes this command before it
     /// advances the time, because no component could reconnect without a leader.
     RenewGrace,
+    /// Like [`Command::TriggerSchedule`], but gives the run its computed labels.
+    TriggerLabelledSchedule {
+        schedule: ScheduleId,
+        run: RunId,
+        labels: Labels,
+    },
 }
 
 const SCHEDULING: Feature = Feature { rules_min: Rules::V3, name: "a rate limit or fairness key" };
@@ -460,6 +466,9 @@ impl Command {
             Command::ApplyLabelledWorkflow { apply, .. } => apply.describe().since(Rules::V1, "a label"),
             Command::SetSchedule { spec, .. } => Operation::SetSchedule.on(&spec.id),
             Command::TriggerSchedule { schedule, .. } => Operation::TriggerSchedule.on(schedule),
+            Command::TriggerLabelledSchedule { schedule, .. } => {
+                Operation::TriggerSchedule.on(schedule).since(Rules::V5, "a computed label")
+            }
             Command::TriggerTitledSchedule { schedule, .. } => {
                 Operation::TriggerSchedule.on(schedule).since(Rules::V3, "a title")
             }
@@ -480,7 +489,9 @@ impl Command {
             Command::CompleteTaskWithVars { .. } => unaudited().since(Rules::V3, "a variable"),
             Command::DebounceRun(held) => unaudited().since(Rules::V3, "`debounce`").starting(&held.create),
             Command::RenewGrace => unaudited().since(Rules::V5, "a renewed grace"),
-            Command::PlanTitledSchedule(_) => unaudited().since(Rules::V3, "a title"),
+            Command::PlanTitledSchedule(plan) => {
+                unaudited().since(plan.fields_rules_min().max(Rules::V3), "a title")
+            }
             Command::RecordEvaluation { evaluation, .. } => {
                 unaudited().since(evaluation.rules_min(), "this step")
             }

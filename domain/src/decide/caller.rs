@@ -58,7 +58,10 @@ pub(crate) fn decide_by(state: &State, command: &Command, by: &Author) -> Decide
         {
             Err(AccessRejection::OtherName { name: by.name.clone() }.into())
         }
-        Command::CreateRun(_) | Command::TriggerSchedule { .. } | Command::TriggerTitledSchedule { .. } => {
+        Command::CreateRun(_)
+        | Command::TriggerSchedule { .. }
+        | Command::TriggerTitledSchedule { .. }
+        | Command::TriggerLabelledSchedule { .. } => {
             let mut events = decide(state, command)?;
             for event in &mut events {
                 if let Event::RunCreated(create) = event {

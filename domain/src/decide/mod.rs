@@ -151,6 +151,9 @@ pub(crate) fn decide(state: &State, command: &Command) -> Decided {
         Command::ResumeSchedule { schedule } => schedule::resume(state, schedule),
         Command::DebounceRun(request) => debounce::hold(state, request),
         Command::PlanTitledSchedule(plan) => schedule::plan_titled(state, plan),
+        Command::TriggerLabelledSchedule { schedule, run, labels } => {
+            schedule::trigger_labelled(state, schedule, *run, labels)
+        }
         Command::TriggerTitledSchedule { schedule, run, title } => {
             schedule::trigger_titled(state, schedule, *run, title)
         }

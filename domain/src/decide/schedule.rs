@@ -13,7 +13,7 @@ use crate::{
     event::Event,
     model::{
         definition::Definition,
-        ids::{Json, RunId, Text, Timestamp},
+        ids::{Json, Labels, RunId, Text, Timestamp},
         names::ScheduleId,
         schedule::{
             DueReason, Missed, Overlap, Schedule, ScheduleEvent, ScheduleSpec, SkipCause, TitledPlan, seed,
@@ -60,7 +60,7 @@ pub(super) fn outdate_titles<'s>(
     }
     let has_title = definition.has_title();
     schedules
-        .filter(|schedule| has_title || !schedule.titles.is_empty())
+        .filter(|schedule| has_title || !schedule.titles.is_empty() || !schedule.labels.is_empty())
         .map(|schedule| Event::Schedule(ScheduleEvent::TitleOutdated { schedule: schedule.spec.id.clone() }))
         .collect()
 }
@@ -122,9 +122,14 @@ pub(super) fn trigger(state: &State, id: &ScheduleId, run: RunId) -> Decided {
 }
 
 pub(super) fn trigger_titled(state: &State, id: &ScheduleId, run: RunId, title: &Text) -> Decided {
+    trigger_labelled(state, id, run, &Labels::from([(TITLE_LABEL.into(), title.clone())]))
+}
+
+pub(super) fn trigger_labelled(state: &State, id: &ScheduleId, run: RunId, labels: &Labels) -> Decided {
     let mut events = trigger(state, id, run)?;
     if let Some(Event::RunCreated(create)) = events.last_mut() {
-        create.labels.insert(TITLE_LABEL.into(), title.clone());
+        create.labels.extend(labels.clone());
+        state.drop_claimed_users(&mut create.labels);
     }
     Ok(events)
 }
@@ -167,7 +172,17 @@ pub(super) fn plan_titled(state: &State, titled: &TitledPlan) -> Decided {
     }
     let next = Plan { instant, missed: titled.missed.as_ref() };
     let mut events = plan(state, &schedule, titled.version, titled.after, &next)?;
-    events.push(Event::Schedule(ScheduleEvent::Titled { schedule, instant, title: titled.title.clone() }));
+    if !titled.labels.is_empty() {
+        let (schedule, labels) = (schedule.clone(), titled.labels.clone());
+        events.push(Event::Schedule(ScheduleEvent::Labelled { schedule, instant, labels }));
+    }
+    if !titled.title.is_empty() {
+        events.push(Event::Schedule(ScheduleEvent::Titled {
+            schedule,
+            instant,
+            title: titled.title.clone(),
+        }));
+    }
     Ok(events)
 }
 
@@ -269,6 +284,9 @@ fn start(state: &State, schedule: &Schedule, instant: Timestamp, turn: DueReason
         .expect("a stored workflow's latest definition is in memory");
     let priority = definition.priority;
     let mut labels = state.run_labels.get(&workflow.name).map(|labels| labels.0.clone()).unwrap_or_default();
+    if let Some((_, computed)) = schedule.labels.iter().find(|(planned, _)| *planned == instant) {
+        labels.extend(computed.clone());
+    }
     state.drop_claimed_users(&mut labels);
     if let Some((_, title)) = schedule.titles.iter().find(|(planned, _)| *planned == instant) {
         labels.insert(TITLE_LABEL.into(), title.clone());

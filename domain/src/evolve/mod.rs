@@ -199,6 +199,9 @@ pub(crate) fn evolve(state: &mut State, event: &Event) {
         Event::Schedule(ScheduleEvent::Titled { schedule, instant, title }) => {
             schedule::titled(state, schedule, *instant, title)
         }
+        Event::Schedule(ScheduleEvent::Labelled { schedule, instant, labels }) => {
+            schedule::labelled(state, schedule, *instant, labels)
+        }
         Event::Schedule(ScheduleEvent::TitleOutdated { schedule }) => {
             schedule::title_outdated(state, schedule)
         }

@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use crate::{
     model::{
-        ids::{RunId, Text, Timestamp},
+        ids::{Labels, RunId, Text, Timestamp},
         names::ScheduleId,
         schedule::{DueReason, Missed, Schedule, ScheduleSpec, SkipCause, Started},
         workflow::StartedBy,
@@ -30,6 +30,7 @@ pub(super) fn set(state: &mut State, spec: &ScheduleSpec) {
         skipped: 0,
         missed: 0,
         titles: Vec::new(),
+        labels: Vec::new(),
     };
     let schedule = match state.schedules.get(&spec.id) {
         None => fresh,
@@ -70,9 +71,17 @@ pub(super) fn titled(state: &mut State, id: &ScheduleId, instant: Timestamp, tit
     });
 }
 
+pub(super) fn labelled(state: &mut State, id: &ScheduleId, instant: Timestamp, labels: &Labels) {
+    state.change_schedule(id, |schedule| {
+        schedule.labels.retain(|(instant, _)| schedule.waiting.contains(instant));
+        schedule.labels.push((instant, labels.clone()));
+    });
+}
+
 pub(super) fn title_outdated(state: &mut State, id: &ScheduleId) {
     state.change_schedule(id, |schedule| {
         schedule.titles.retain(|(instant, _)| schedule.waiting.contains(instant));
+        schedule.labels.retain(|(instant, _)| schedule.waiting.contains(instant));
         schedule.next = None;
     });
 }

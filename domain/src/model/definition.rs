@@ -66,7 +66,7 @@ pub struct WorkflowOptions {
     pub permissions: Option<Box<crate::Permissions>>,
     /// `None` before version 5 of the rules. Read it through [`Definition::has_default_timeout`].
     pub has_default_timeout: Option<bool>,
-    /// Whether runs get a title. `None` before version 5 of the rules.
+    /// Whether runs get a title or other computed labels. `None` before version 5 of the rules.
     pub has_title: Option<bool>,
     /// The template for the label [`CACHE_SCOPE_LABEL`](crate::CACHE_SCOPE_LABEL) of each run.
     pub cache_scope: Option<Text>,

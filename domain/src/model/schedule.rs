@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     decide::deterministic_random,
     model::{
-        ids::{DefinitionId, Json, RunId, Text, Timestamp},
+        ids::{DefinitionId, Json, Labels, RunId, Text, Timestamp},
         names::{ScheduleId, WorkflowName},
         run::Group,
     },
@@ -125,17 +125,20 @@ pub struct Schedule {
     pub missed: u64,
     /// The titles for the runs of the next occurrence and of the queued ones.
     pub titles: Vec<(Timestamp, Text)>,
+    /// The other computed labels of these runs.
+    pub labels: Vec<(Timestamp, Labels)>,
 }
 
 layout! {
     Schedule;
     fixed: spec paused version created_at after next running waiting [last] started skipped missed;
     v3: titles;
+    4 since V5: labels;
 }
 
 /// The next occurrence of a schedule, together with the title of its run. The other fields are those of
 /// [`Command::PlanSchedule`](crate::Command::PlanSchedule).
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TitledPlan {
     pub schedule: ScheduleId,
     pub version: u64,
@@ -145,6 +148,14 @@ pub struct TitledPlan {
     /// The definition from which the title was computed.
     pub definition: DefinitionId,
     pub title: Text,
+    /// The other computed labels of the run. If there are any, `title` may be empty.
+    pub labels: Labels,
+}
+
+layout! {
+    TitledPlan;
+    fixed: schedule version after instant [missed] definition title;
+    4 since V5: labels;
 }
 
 impl Schedule {
@@ -273,5 +284,11 @@ pub enum ScheduleEvent {
     /// The workflow or the inputs have changed, so the leader plans the next occurrence again.
     TitleOutdated {
         schedule: ScheduleId,
+    },
+    /// The leader computed labels for the run of the next occurrence.
+    Labelled {
+        schedule: ScheduleId,
+        instant: Timestamp,
+        labels: Labels,
     },
 }

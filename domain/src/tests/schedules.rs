@@ -482,6 +482,7 @@ fn a_scheduled_run_has_the_title_from_the_latest_workflow_version() {
             missed: None,
             definition: apply_workflow("deploy", content).definition.id,
             title: format!("version {content}").into(),
+            labels: Labels::new(),
         }))
     };
     cluster.ok(titled(1));
@@ -492,4 +493,26 @@ fn a_scheduled_run_has_the_title_from_the_latest_workflow_version() {
     cluster.pass(Duration::from_millis(MINUTE));
     let titles: Vec<&str> = cluster.state.runs.iter().map(|(_, run)| &*run.labels[TITLE_LABEL]).collect();
     assert_eq!(titles, ["version 2"]);
+}
+
+#[test]
+fn a_scheduled_run_has_its_computed_labels() {
+    let mut cluster = Cluster::new();
+    cluster.clock = Timestamp(10 * MINUTE);
+    cluster.ok(applied("deploy", 1));
+    cluster.ok(set(minutely()));
+    let (schedule, labels) = (id("minutely"), Labels::from([("zone".into(), "eu".into())]));
+    cluster.ok(Command::PlanTitledSchedule(Box::new(TitledPlan {
+        schedule: schedule.clone(),
+        version: 1,
+        after: cluster.clock,
+        instant: Timestamp(11 * MINUTE),
+        missed: None,
+        definition: apply_workflow("deploy", 1).definition.id,
+        title: "".into(),
+        labels: labels.clone(),
+    })));
+    cluster.pass(Duration::from_millis(MINUTE + 1));
+    cluster.ok(Command::TriggerLabelledSchedule { schedule, run: run_id(1), labels: labels.clone() });
+    assert_eq!(cluster.state.runs.iter().map(|(_, run)| &run.labels).collect::<Vec<_>>(), [&labels; 2]);
 }

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use orc_actors::plan::request::{resolve, schedule_group};
 use orc_api::{NextInstants, NextQuery, Reason, RunStarted, SchedulesQuery, SetSchedule, headers, paths};
 use orc_domain::{
-    Answer, BadId, Command, Expect, Json, RunId, Schedule, ScheduleId, ScheduleSpec, Timestamp, WorkflowName,
+    Answer, BadId, Command, Expect, Json, RunId, Schedule, ScheduleId, ScheduleSpec, TITLE_LABEL, Timestamp,
+    WorkflowName,
 };
 use orc_workflow::calendar::{Calendar, CalendarError, standard};
 use uuid::Uuid;
@@ -107,12 +108,15 @@ pub async fn trigger(gateway: Arc<Gateway>, call: Call) -> Answered {
     gateway.await_consistency(&call).await?;
     gateway.has_secrets_of(&call, &schedule).await?;
     let run = RunId(Uuid::now_v7());
-    let title = match gateway.cluster.schedule(&schedule) {
-        Some(row) => gateway.catalog.scheduled_title(&row.spec, gateway.cluster.now(), true).await,
+    let computed = match gateway.cluster.schedule(&schedule) {
+        Some(row) => gateway.catalog.scheduled_labels(&row.spec, gateway.cluster.now(), true).await,
         None => None,
     };
-    let command = match title {
-        Some((_, title)) => Command::TriggerTitledSchedule { schedule, run, title },
+    let command = match computed {
+        Some((_, labels)) => match labels.get(TITLE_LABEL).filter(|_| labels.len() == 1).cloned() {
+            Some(title) => Command::TriggerTitledSchedule { schedule, run, title },
+            None => Command::TriggerLabelledSchedule { schedule, run, labels },
+        },
         None => Command::TriggerSchedule { schedule, run },
     };
     let accepted = gateway.command(&call, command).await?;

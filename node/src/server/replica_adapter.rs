@@ -10,9 +10,10 @@ use orc_actors::{
 use orc_api::trace::POSITION_KEY;
 use orc_domain::{
     ChildStart, ClusterConfig, Component, ComponentId, Definition, DefinitionId, DeleteEnded, Effect, Event,
-    EventPage, Failure, KeyRecord, NodeId, Outcome, Proposal, QueuedMessage, Recorded, RetentionCursor,
-    RetentionLimits, Rules, Run, RunId, Schedule, ScheduleId, ScheduleSpec, Snapshot, State, StateKey, Task,
-    TaskId, Text, Timestamp, Unavailable, Workflow, WorkflowName, WorkflowVersion, outstanding,
+    EventPage, Failure, KeyRecord, Labels, NodeId, Outcome, Proposal, QueuedMessage, Recorded,
+    RetentionCursor, RetentionLimits, Rules, Run, RunId, Schedule, ScheduleId, ScheduleSpec, Snapshot, State,
+    StateKey, Task, TaskId, Text, Timestamp, Unavailable, Workflow, WorkflowName, WorkflowVersion,
+    outstanding,
 };
 use orc_gateway::dashboard::Links;
 use orc_raft::{replica::Replica, store::EventsError};
@@ -43,13 +44,13 @@ impl ReplicaAdapter {
 }
 
 impl ReplicatedState for ReplicaAdapter {
-    fn scheduled_title(
+    fn scheduled_labels(
         &self,
         spec: ScheduleSpec,
         instant: Timestamp,
-    ) -> BoxFuture<'static, Option<(DefinitionId, Text)>> {
+    ) -> BoxFuture<'static, Option<(DefinitionId, Labels)>> {
         let catalog = self.catalog.clone();
-        Box::pin(async move { catalog.scheduled_title(&spec, instant, false).await })
+        Box::pin(async move { catalog.scheduled_labels(&spec, instant, false).await })
     }
 
     fn archive(&self) -> &dyn Archive {

@@ -666,6 +666,7 @@ fn schedule_kind(event: &ScheduleEvent) -> &'static str {
         ScheduleEvent::Fired { .. } => "schedule.fired",
         ScheduleEvent::Skipped { .. } => "schedule.skipped",
         ScheduleEvent::Queued { .. } => "schedule.queued",
+        ScheduleEvent::Labelled { .. } => "schedule.labelled",
         ScheduleEvent::Titled { .. } => "schedule.titled",
         ScheduleEvent::TitleOutdated { .. } => "schedule.titleOutdated",
     }
@@ -706,6 +707,7 @@ fn describe_schedule(event: &ScheduleEvent) -> EventContent {
         }),
         ScheduleEvent::Deleted { schedule }
         | ScheduleEvent::Paused { schedule }
+        | ScheduleEvent::Labelled { schedule, .. }
         | ScheduleEvent::TitleOutdated { schedule }
         | ScheduleEvent::Resumed { schedule } => of_schedule(schedule),
         ScheduleEvent::Planned { schedule, instant, missed } => of_schedule(schedule).and(|data| {

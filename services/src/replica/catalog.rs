@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use orc_domain::{
-    ChildStart, Definition, DefinitionId, Failure, Json, Rules, ScheduleSpec, Text, Timestamp, WorkflowName,
-    WorkflowRef,
+    ChildStart, Definition, DefinitionId, Failure, Json, Labels, Rules, ScheduleSpec, TITLE_LABEL, Text,
+    Timestamp, WorkflowName, WorkflowRef,
 };
 use orc_raft::{error::ReadError, replica::Replica};
 use orc_workflow::expression::group_of;
@@ -63,21 +63,24 @@ impl Catalog {
         Ok(Stored { version, definition, compiled })
     }
 
-    /// The title for a run of a schedule, and the definition that gives it. Older rules store no such titles.
-    pub async fn scheduled_title(
+    /// The computed labels for a run of a schedule, as far as the rules can store them, and their definition.
+    pub async fn scheduled_labels(
         &self,
         spec: &ScheduleSpec,
         instant: Timestamp,
         manual: bool,
-    ) -> Option<(DefinitionId, Text)> {
-        if self.replica.reader().rules() < Rules::V3 {
+    ) -> Option<(DefinitionId, Labels)> {
+        let rules = self.replica.reader().rules();
+        if rules < Rules::V3 {
             return None;
         }
         let stored = self.stored(&spec.workflow, None).await.ok()?;
         let trigger =
             json!({"type": "cron", "schedule": spec.id.as_str(), "scheduledAt": instant.0, "manual": manual});
-        let title = stored.compiled.title_of_run(&spec.inputs, Some(&Json::from(trigger.to_string())))?;
-        Some((stored.definition.id, title))
+        let mut labels =
+            stored.compiled.computed_labels(&spec.inputs, Some(&Json::from(trigger.to_string())));
+        labels.retain(|name, _| rules >= Rules::V5 || &**name == TITLE_LABEL);
+        (!labels.is_empty()).then_some((stored.definition.id, labels))
     }
 
     /// Validates the inputs of a `workflow` step and prepares its child run.

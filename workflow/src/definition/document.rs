@@ -19,6 +19,7 @@ use super::{
     read::Reader,
     step::{Draft, read_steps},
     suggest::did_you_mean,
+    title,
     tree::Node,
     triggers, uses, vars,
 };
@@ -64,10 +65,8 @@ pub(super) fn compile(mut reader: Reader<'_>, root: &Node) -> Result<Compiled, D
     let inputs = root.get("inputs").map(|node| InputSchema::read(&mut reader, node)).unwrap_or_default();
     let triggers = triggers::read(&mut reader, root, &inputs, &workflow);
     let secrets = triggers::secrets(&mut reader, root);
-    reader.inputs = inputs.clone();
-    reader.secrets = secrets.clone();
+    (reader.inputs, reader.secrets) = (inputs.clone(), secrets.clone());
     reader.has_budget = budget::read(&mut reader, root);
-    let labels = reader.labels(root, "labels");
     let (vars, permissions) = (vars::read(&mut reader, root), permissions::read(&mut reader, root));
     let defaults = Defaults::of_workflow(&mut reader, root, &workflow);
     let (timeout, has_timeout) = limits::of_run(&mut reader, root);
@@ -77,8 +76,7 @@ pub(super) fn compile(mut reader: Reader<'_>, root: &Node) -> Result<Compiled, D
     let drafts = drafts.map(|steps| read_steps(&mut reader, steps, "`steps`", &defaults)).unwrap_or_default();
     let handlers = HandlerDrafts::read(&mut reader, root, &defaults);
     let concurrency = handlers::concurrency(&mut reader, root, handlers::template_before_run);
-    let title =
-        root.get("title").and_then(|title| handlers::template_before_run(&mut reader, title, "title"));
+    let (labels, label_templates) = title::read(&mut reader, root);
     let outputs = root.get("outputs").map(|node| reader.expressions(node, "`outputs`")).unwrap_or_default();
     let mode = read_mode(&mut reader, root, &drafts);
     check_growth(&reader, root)?;
@@ -110,14 +108,24 @@ pub(super) fn compile(mut reader: Reader<'_>, root: &Node) -> Result<Compiled, D
     uses::check_unused(&mut reader, root);
     check_growth(&reader, root)?;
     definition.options.uses_pipeline_forms = reader.uses_pipeline_forms;
-    facts::record(&mut reader, root, &mut definition, has_timeout);
+    facts::record(&mut reader, &label_templates, &mut definition, has_timeout);
     definition.id = digest(&reader, definition.source.as_str());
     let (is_stored, warnings) = (reader.report.is_stored, reader.report.finish()?);
     if !is_stored {
         growth.check_finished(root, &definition)?;
     }
-    let (definition, has_id) = (Arc::new(definition), root.get("id").is_some());
-    Ok(Compiled { definition, workflow, has_id, mode, labels, title, inputs, warnings, triggers, secrets })
+    Ok(Compiled {
+        definition: Arc::new(definition),
+        workflow,
+        has_id: root.get("id").is_some(),
+        mode,
+        labels,
+        label_templates,
+        inputs,
+        warnings,
+        triggers,
+        secrets,
+    })
 }
 
 /// Reports unknown fields. Returns false if the document is not a workflow at all.

@@ -1,15 +1,20 @@
 //! Records facts about the document in its definition, because the state machine cannot parse the source.
 
-use orc_domain::{ClusterConfig, Definition, Rules};
+use orc_domain::{ClusterConfig, Definition, Labels, Rules};
 
-use super::{Compiled, Compiler, read::Reader, tree::Node};
+use super::{Compiled, Compiler, read::Reader};
 use crate::expression::runs_after_failure;
 
 /// See [`Reader::revisions`].
 pub(super) const STATUS_REVISION: &str = "status functions are found by the parser";
 
 /// The id does not depend on the rules, so that an unchanged file is still unchanged after an upgrade.
-pub(super) fn record(reader: &mut Reader<'_>, root: &Node, definition: &mut Definition, has_timeout: bool) {
+pub(super) fn record(
+    reader: &mut Reader<'_>,
+    label_templates: &Labels,
+    definition: &mut Definition,
+    has_timeout: bool,
+) {
     if reader.rules < Rules::V5 {
         if !has_timeout {
             definition.timeout = Definition::marked_as_default(definition.timeout);
@@ -17,7 +22,7 @@ pub(super) fn record(reader: &mut Reader<'_>, root: &Node, definition: &mut Defi
         return;
     }
     definition.options.has_default_timeout = Some(!has_timeout);
-    definition.options.has_title = Some(root.get("title").is_some());
+    definition.options.has_title = Some(!label_templates.is_empty());
     for step in definition.steps.iter_mut().chain(definition.blocks.iter_mut().flatten()) {
         let inferred = step.runs_after_failure();
         step.options.runs_after_failure = step.only_if.as_deref().map(runs_after_failure);

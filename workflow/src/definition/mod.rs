@@ -58,7 +58,7 @@ use std::{
 };
 
 use crate::expression;
-use orc_domain::{ClusterConfig, Definition, Labels, Rules, Text};
+use orc_domain::{ClusterConfig, Definition, Labels, Rules};
 
 pub use budget::{BUDGET_FIELD, Budgets};
 use bundle::Bundler;
@@ -103,10 +103,10 @@ pub struct Compiled {
     /// another workflow.
     pub has_id: bool,
     pub mode: Mode,
-    /// Labels for the workflow's runs.
+    /// The fixed labels for the workflow's runs.
     pub labels: Labels,
-    /// The template for each run's title. The template can use the run's inputs and trigger.
-    pub title: Option<Text>,
+    /// The title and the labels with expressions, which can use a run's inputs and trigger.
+    pub label_templates: Labels,
     pub inputs: InputSchema,
     /// Warnings about things that are valid but probably unintended.
     pub warnings: Vec<String>,

@@ -1,36 +1,65 @@
-//! Evaluates the `title` template when a run starts. The result is stored as a label of the run. A title that
-//! cannot be evaluated is omitted, and the run starts without it.
+//! Evaluates `title` and the expressions in `labels` when a run starts. The title is stored as a label too. A
+//! label that cannot be evaluated is omitted, and the run starts without it.
 
 use crate::expression::text_before_run;
 use orc_domain::{Json, Labels, TITLE_LABEL, Text};
 use serde_json::Value;
 use tracing::debug;
 
-use super::Compiled;
+use super::{Compiled, handlers::template_before_run, read::Reader, template, tree::Node};
 
-/// The maximum length of a title, in characters.
+/// The maximum length of a computed label, in characters.
 const LENGTH_MAX: usize = 200;
+/// The maximum number of labels with expressions. Each start of a run evaluates all of them.
+const COMPUTED_MAX: usize = 16;
+
+/// Reads the `labels` and `title` of a workflow. Returns the fixed labels, and the templates of the others.
+pub(super) fn read(reader: &mut Reader<'_>, root: &Node) -> (Labels, Labels) {
+    let (mut fixed, mut templates) = (reader.labels(root, "labels"), Labels::new());
+    let mut entries: Vec<_> = root.get("labels").and_then(Node::entries).into_iter().flatten().collect();
+    entries.sort_by_key(|entry| &entry.key); // as in the stored document
+    for entry in entries.iter().filter(|entry| entry.value.text().is_some_and(template::has_any)) {
+        // Any text is a valid label, so an invalid template causes no error.
+        if templates.len() == COMPUTED_MAX {
+            let warning = format!(
+                "only {COMPUTED_MAX} labels are computed, and the others stay plain text: remove some"
+            );
+            reader.report.warn_once(&entry.value, &warning);
+        } else if reader.if_valid(|reader| template_before_run(reader, &entry.value, "label")).is_some() {
+            templates.extend(fixed.remove_entry(entry.key.as_str()));
+            reader.revisions.insert("labels of runs take expressions");
+        } else {
+            let warning = format!(
+                "the label `{}` stays plain text: to compute it, write a valid expression over `inputs` and `trigger`",
+                entry.key
+            );
+            reader.report.warn_once(&entry.value, &warning);
+        }
+    }
+    let title = root.get("title").and_then(|title| template_before_run(reader, title, "title"));
+    templates.extend(title.map(|title| (Text::from(TITLE_LABEL), title)));
+    (fixed, templates)
+}
 
 impl Compiled {
     /// Returns the labels that the workflow gives a run. One of the labels holds the run's title.
     pub fn labels_of_run(&self, inputs: &Json, trigger: Option<&Json>) -> Labels {
-        let mut labels = self.labels.clone();
-        if let Some(title) = self.title_of_run(inputs, trigger) {
-            labels.insert(Text::from(TITLE_LABEL), title);
-        }
-        labels
+        self.labels.clone().into_iter().chain(self.computed_labels(inputs, trigger)).collect()
     }
 
-    pub fn title_of_run(&self, inputs: &Json, trigger: Option<&Json>) -> Option<Text> {
-        let template = self.title.as_deref()?;
-        let trigger = trigger.and_then(|trigger| serde_json::from_str(trigger.as_str()).ok());
-        match text_before_run(template, &self.definition, inputs, &trigger.unwrap_or(Value::Null)) {
-            Ok(title) => shortened(&title),
-            Err(error) => {
-                debug!(workflow = self.workflow, %error, "a run has no title");
-                None
+    /// Fills in [`Compiled::label_templates`].
+    pub fn computed_labels(&self, inputs: &Json, trigger: Option<&Json>) -> Labels {
+        let trigger = trigger.filter(|_| !self.label_templates.is_empty());
+        let trigger: Value =
+            trigger.and_then(|trigger| serde_json::from_str(trigger.as_str()).ok()).unwrap_or_default();
+        let mut labels = Labels::new();
+        for (name, template) in &self.label_templates {
+            match text_before_run(template, &self.definition, inputs, &trigger) {
+                Ok(text) => labels.extend(shortened(&text).map(|text| (name.clone(), text))),
+                Err(error) => debug!(workflow = self.workflow, label = %name, %error, "a run lacks a label"),
             }
         }
+        labels
     }
 }
 
@@ -68,6 +97,17 @@ mod tests {
         check("App CI ${{ inputs.sha }}", Some("App CI 6063e25"));
         check("PR ${{ trigger.body.number }}: ${{ inputs.notes }}", Some("PR 7: two lines"));
         check("plain", Some("plain"));
+    }
+
+    #[test]
+    fn labels_are_computed_like_the_title() {
+        let labels = json!({"event": "${{ trigger.event }}", "absent": "${{ trigger.body.x }}", "late": "${{ run.id }}"});
+        let text = json!({"name": "W", "labels": labels, "steps": [{"id": "a"}]}).to_string();
+        let compiled = Compiler::new(&Default::default()).text(&text).expect("the workflow compiles");
+        let found = compiled.labels_of_run(&"{}".into(), Some(&r#"{"event":"push","body":{}}"#.into()));
+        assert_eq!(json!(found), json!({"event": "push", "late": "${{ run.id }}"}));
+        assert!(compiled.warnings.concat().contains("`late` stays plain text"));
+        assert_eq!(compiled.definition.options.has_title, Some(true));
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use orc_domain::{
     Concurrency, CreateRun, Definition, Group, Json, Labels, Origin, Priority, RunId, ScheduleId, StartedBy,
-    TITLE_LABEL, Text, WorkflowName, WorkflowRef,
+    Text, WorkflowName, WorkflowRef,
 };
 use orc_workflow::{
     definition::Compiled,
@@ -41,7 +41,10 @@ impl RunRequest {
     pub fn create(self, compiled: &Compiled, definition: &Definition) -> Result<CreateRun, PlanError> {
         let inputs = resolve(compiled, &self.inputs)?;
         let mut labels = compiled.labels_of_run(&inputs, self.trigger.as_ref());
-        labels.extend(self.labels);
+        // An older `orc run` sends the labels of the file along, with their expressions as text.
+        labels.extend(
+            self.labels.into_iter().filter(|(name, value)| compiled.label_templates.get(name) != Some(value)),
+        );
         compiled.set_cache_scope(&mut labels, &inputs, self.trigger.as_ref());
         let workflow = self.workflow.map(|(name, version)| WorkflowRef { name, version });
         let origin = Origin { by: self.by, workflow, trigger: self.trigger };
@@ -116,7 +119,7 @@ pub fn resolve(compiled: &Compiled, given: &Value) -> Result<Json, PlanError> {
     Ok(inputs)
 }
 
-/// Applies `edits` to the inputs of a rerun. The title and the concurrency group follow the new inputs, unless
+/// Applies `edits` to the inputs of a rerun. Computed labels and the concurrency group follow the new inputs, unless
 /// the caller of the earlier run chose them.
 pub fn edit_inputs(
     create: &mut CreateRun,
@@ -132,11 +135,13 @@ pub fn edit_inputs(
     inputs.extend(object(edits)?);
     let inputs = resolve(compiled, &Value::Object(inputs))?;
     let trigger = create.origin.trigger.as_ref();
-    if create.labels.get(TITLE_LABEL) == compiled.title_of_run(&create.inputs, trigger).as_ref() {
-        create.labels.remove(TITLE_LABEL);
-        create
-            .labels
-            .extend(compiled.title_of_run(&inputs, trigger).map(|title| (TITLE_LABEL.into(), title)));
+    let [before, mut after] =
+        [&create.inputs, &inputs].map(|inputs| compiled.computed_labels(inputs, trigger));
+    for name in compiled.label_templates.keys() {
+        if create.labels.get(name) == before.get(name) {
+            create.labels.remove(name);
+            create.labels.extend(after.remove_entry(name));
+        }
     }
     if group(definition, &create.inputs, &create.origin).is_ok_and(|group| group == create.group) {
         create.group = group(definition, &inputs, &create.origin)?;

@@ -14,9 +14,9 @@ use futures::future::{BoxFuture, ok};
 use orc_actors::{Archive, Effects, Events, Inspection, Leadership, Read, ReplicatedState};
 use orc_domain::{
     ChildStart, ClusterConfig, Command, Component, ComponentId, Definition, DefinitionId, Effect, Entry,
-    Event, Failure, ForEachItems, KeyRecord, NodeId, Outcome, Proposal, QueuedMessage, Recorded, Rules, Run,
-    RunId, Schedule, ScheduleId, State, StateKey, StepIx, Task, TaskId, Text, Timestamp, Unavailable, apply,
-    outstanding,
+    Event, Failure, ForEachItems, KeyRecord, Labels, NodeId, Outcome, Proposal, QueuedMessage, Recorded,
+    Rules, Run, RunId, Schedule, ScheduleId, State, StateKey, StepIx, Task, TaskId, Text, Timestamp,
+    Unavailable, apply, outstanding,
 };
 use orc_workflow::expression::WorkflowCall;
 use parking_lot::Mutex;
@@ -206,11 +206,11 @@ impl ReplicatedState for View {
         self
     }
 
-    fn scheduled_title(
+    fn scheduled_labels(
         &self,
         _: orc_domain::ScheduleSpec,
         _: Timestamp,
-    ) -> BoxFuture<'static, Option<(DefinitionId, Text)>> {
+    ) -> BoxFuture<'static, Option<(DefinitionId, Labels)>> {
         Box::pin(async { None })
     }
 

@@ -99,6 +99,8 @@ impl Log {
 /// The first version under which a node proposes the command. Its result under older rules may change.
 fn rules_min(command: &Command) -> Rules {
     match command {
+        Command::TriggerLabelledSchedule { .. } => Rules::V5,
+        Command::PlanTitledSchedule(plan) if !plan.labels.is_empty() => Rules::V5,
         Command::Access(_) | Command::By(_) => Rules::V4,
         Command::PlayStep { .. }
         | Command::SetVars { .. }

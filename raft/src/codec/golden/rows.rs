@@ -117,6 +117,7 @@ pub(super) fn schedule() -> Schedule {
         skipped: 2,
         missed: 3,
         titles: Vec::new(),
+        labels: Vec::new(),
     }
 }
 

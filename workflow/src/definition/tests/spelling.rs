@@ -213,7 +213,13 @@ fn invalid_variable_names_cause_warnings() {
 fn a_title_can_use_inputs_but_not_steps() {
     let with =
         |title: &str| format!("name: W\ntitle: \"{title}\"\ninputs: {{ sha: string }}\nsteps: [{{ id: a }}]");
-    assert_eq!(compiled(&with("CI ${{ inputs.sha }}")).title.as_deref(), Some("CI ${{ inputs.sha }}"));
+    assert_eq!(
+        compiled(&with("CI ${{ inputs.sha }}"))
+            .label_templates
+            .get(orc_domain::TITLE_LABEL)
+            .map(|title| &**title),
+        Some("CI ${{ inputs.sha }}")
+    );
     check(
         &with("${{ inputs.sah }}"),
         &["2:8 unknown-input the expression names unknown input `sah`, did you mean `sha`?"],
