@@ -7,6 +7,7 @@ mod pipeline;
 mod progress;
 mod retry;
 pub(crate) mod start;
+mod trial;
 
 use clap::{Args, Subcommand};
 use orc_client::{

@@ -1,7 +1,7 @@
 //! `orc run`: starts a run from a workflow file or a stored workflow, and optionally watches the run until it
 //! ends. A file is validated before it is sent.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use clap::Args;
 use orc_client::{
@@ -9,9 +9,13 @@ use orc_client::{
     wire::{LinkedRun, Priority, RunStarted, RunView, codes, trace::TraceContext},
 };
 use orc_domain::Labels;
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
-use super::{follow::follow, progress::Progress};
+use super::{
+    follow::follow,
+    progress::Progress,
+    trial::{self, TriggerArgs},
+};
 use crate::{
     Failure, Global, Out,
     args::{
@@ -36,16 +40,15 @@ use orc_workflow::definition::{Compiled, duration::format_duration};
 /// Starts a run from a workflow file or a stored workflow.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Examples:\n  orc run examples/ml-training.yaml -i epochs=3 --watch\n  orc run pipeline.yaml --input-file inputs.json --label team=ml --priority high\n  cat pipeline.yaml | orc run - --dry-run\n  orc run nightly-eval@3 -i depth=2\n  orc run pr-pipeline --trigger-file push.json"
+    after_help = "Examples:\n  orc run examples/ml-training.yaml -i epochs=3 --watch\n  orc run pipeline.yaml --input-file inputs.json --label team=ml --priority high\n  cat pipeline.yaml | orc run - --dry-run\n  orc run nightly-eval@3 -i depth=2\n  orc run pr-pipeline --trigger-event push --trigger-file push.json"
 )]
 pub struct RunArgs {
     /// YAML or JSON file (- for stdin), or a stored workflow as NAME or NAME@VERSION
     workflow: String,
     #[command(flatten)]
     inputs: InputArgs,
-    /// JSON file to pass as trigger.body, for testing a webhook workflow; - is stdin
-    #[arg(long, value_name = "FILE")]
-    trigger_file: Option<PathBuf>,
+    #[command(flatten)]
+    trigger: TriggerArgs,
     /// Watches the run until it ends
     #[arg(short, long, conflicts_with = "detach")]
     watch: bool,
@@ -67,7 +70,8 @@ pub struct RunArgs {
     /// Overrides the concurrency group that the workflow defines
     #[arg(long, value_name = "NAME")]
     concurrency_key: Option<String>,
-    /// Checks the file and the inputs and shows the plan, but starts nothing
+    /// Checks the file and the inputs and shows the plan, but starts nothing. With a trigger, also evaluates
+    /// the filters of the hooks
     #[arg(long)]
     dry_run: bool,
     /// Exits with 0 even if the watched run fails
@@ -76,15 +80,13 @@ pub struct RunArgs {
 }
 
 pub(crate) async fn run(global: &Global, out: &Out, args: RunArgs) -> Result<(), Failure> {
-    let body = args.trigger_file.as_deref().map(values::read_json).transpose()?;
+    let trigger = args.trigger.read()?;
     let client = client(global)?;
     let (title, workflow, inputs, file_labels) = match is_file(&args.workflow) {
         true => {
             let (compiled, inputs) = compile_with_inputs(&args)?;
             if args.dry_run {
-                workflow::show_plan(out, &compiled)?;
-                workflow::check_rules(&client, &compiled).await?;
-                return crate::secret::check_declared(&client, &compiled).await;
+                return dry_run(out, &client, &compiled, &trigger).await;
             }
             let source: Value =
                 serde_json::from_str(compiled.definition.source.as_str()).map_err(Failure::serialization)?;
@@ -126,8 +128,8 @@ pub(crate) async fn run(global: &Global, out: &Out, args: RunArgs) -> Result<(),
     if let Some(name) = args.concurrency_key {
         start = start.concurrency_key(name);
     }
-    if let Some(body) = body {
-        start = start.trigger(json!({ "body": body }));
+    if !trigger.is_empty() {
+        start = start.trigger(Value::Object(trigger));
     }
     let sent = with_timeout(global, async { Ok(start.send_told().await?) }).await;
     let (handle, started) = sent.map_err(|failure| suggest_runs_command(failure, &args.workflow))?;
@@ -138,6 +140,25 @@ pub(crate) async fn run(global: &Global, out: &Out, args: RunArgs) -> Result<(),
     }
     out.hint(&format!("watch it: orc runs watch {}", handle.id()));
     Ok(())
+}
+
+async fn dry_run(
+    out: &Out,
+    client: &Client,
+    compiled: &Compiled,
+    trigger: &Map<String, Value>,
+) -> Result<(), Failure> {
+    let filters = trial::filters(compiled, trigger);
+    if out.is_structured() && !filters.is_empty() {
+        let mut plan = workflow::plan(compiled);
+        plan["filters"] = json!(filters);
+        out.document(&plan)?;
+    } else {
+        workflow::show_plan(out, compiled)?;
+        filters.iter().for_each(|filter| note(&filter.line()));
+    }
+    workflow::check_rules(client, compiled).await?;
+    crate::secret::check_declared(client, compiled).await
 }
 
 /// Prints the run with its link. For a watched run, the line is only a heading.

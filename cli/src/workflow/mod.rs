@@ -312,7 +312,7 @@ pub(crate) fn graph(compiled: &Compiled) -> Value {
     json!({"name": compiled.workflow, "nodes": outline::steps(definition), "handlers": outline::handlers(definition)})
 }
 
-fn plan(compiled: &Compiled) -> Value {
+pub(crate) fn plan(compiled: &Compiled) -> Value {
     let definition = &compiled.definition;
     json!({"valid": true, "workflow": compiled.workflow, "name": &*definition.name, "mode": compiled.mode.name(),
            "steps": outline::steps(definition), "handlers": outline::handlers(definition),

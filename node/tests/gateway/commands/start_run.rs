@@ -57,6 +57,21 @@ async fn a_webhook_workflow_can_be_tested_with_a_trigger_file() {
 }
 
 #[tokio::test]
+async fn a_trial_sets_the_event_and_a_dry_run_evaluates_the_filter() {
+    let (node, folder) = (shared().await, tempdir().expect("a folder"));
+    let hooked = "name: CMD Event\nlabels: { event: '${{ trigger.event }}' }\nsteps: [delay: 1ms]\n\
+                  triggers: { webhook: { id: git, secret: HOOK, filter: trigger.event == 'push' } }";
+    let path = file(&folder, "hooked.yaml", hooked);
+    for (event, passes) in [("push", true), ("issues", false)] {
+        let plan = orc(&node, &["run", &path, "--trigger-event", event, "--dry-run", "-o", "json"]).await;
+        let plan: serde_json::Value = serde_json::from_str(&plan).expect("the plan is JSON");
+        assert_eq!(plan["filters"][0]["passes"], passes, "{plan}");
+    }
+    let run = orc(&node, &["run", &path, "--trigger-event", "push", "-q"]).await;
+    assert_eq!(driver::ended(&node, &run).await["labels"]["event"], "push");
+}
+
+#[tokio::test]
 async fn a_string_input_keeps_the_typed_text() {
     let (node, folder) = (shared().await, tempdir().expect("a folder"));
     let text =
