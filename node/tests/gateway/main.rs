@@ -26,6 +26,7 @@ mod invalid_requests;
 // Only a debug build can make a job panic.
 #[cfg(debug_assertions)]
 mod jobs;
+mod laws;
 mod leak_check;
 #[path = "../../../tests/src/leaks.rs"]
 mod leaks;
