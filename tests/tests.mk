@@ -10,6 +10,12 @@ BUILD_WITH_JEMALLOC := cargo quick-build --features orc-node/jemalloc
 histories: ## the tests of the rules with all their random histories, in an optimized build
 	ALL_HISTORIES=1 cargo test --quiet --profile histories -p orc-domain --lib
 
+laws: ## the laws over FILES=20000 generated workflow files, from the seed FROM=1
+	LAWS_FILES=$(or $(FILES),20000) LAWS_FROM=$(FROM) cargo quick-test --quiet --test laws -- --nocapture
+
+laws-real: setup ## the laws over FILES=200 generated files, with real scripts on a real node
+	LAWS_REAL_FILES=$(or $(FILES),200) LAWS_FROM=$(FROM) cargo quick-test --quiet --test gateway laws:: -- --nocapture
+
 fuzz: setup-release ## every parser of external input, SECONDS=60 each, starting from the corpus; TARGET=workflow for one
 	SECONDS_EACH=$(or $(SECONDS),60) timeout 2h tools/fuzz.sh $(TARGET)
 
