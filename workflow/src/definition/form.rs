@@ -102,8 +102,9 @@ fn task(reader: &mut Reader<'_>, node: &Node, defaults: &Defaults, options: &mut
         let script = config.and_then(|config| config.get("script"));
         check_script(reader, node, script);
         let with_env = merge_env(reader, node, defaults, &mut json);
+        let with_defaults = script::inherit(reader, defaults, &mut json);
         script::finish(reader, &mut json);
-        return task_kind(&action, json, templated || with_env);
+        return task_kind(&action, json, templated || with_env || with_defaults);
     }
     if let Some(env) = node.get("env") {
         reader.report.at(env, code::CONFLICT, "`env` applies to scripts only, pass values in `config`");
@@ -151,6 +152,7 @@ fn run(reader: &mut Reader<'_>, node: &Node, defaults: &Defaults) -> StepKind {
         }
     }
     templated |= merge_env(reader, node, defaults, &mut json);
+    templated |= script::inherit(reader, defaults, &mut json);
     script::finish(reader, &mut json);
     task_kind("run", json, templated)
 }

@@ -5,7 +5,9 @@ use std::{rc::Rc, time::Duration};
 use orc_domain::{Fairness, Labels, RateLimit, Retry, Scheduling, Text, WorkspaceUse};
 use serde_json::Value as JsonValue;
 
-use super::{container, error::code, graph::Mark, read::Reader, template, tree::Node, workspace};
+use super::{
+    container, error::code, graph::Mark, read::Reader, script_warnings, template, tree::Node, workspace,
+};
 
 /// The maximum length of a literal rate limit key or fairness key, in bytes.
 const KEY_MAX: usize = Scheduling::KEY_BYTES_MAX;
@@ -22,6 +24,8 @@ pub(super) struct Defaults<'n> {
     pub(super) labels: Labels,
     /// Each enclosing `env`, the outermost first. Steps that run no script only share these lists.
     pub(super) env: Vec<Rc<[(String, String)]>>,
+    /// The `shell` and `workdir` of scripts, by the name of the field.
+    pub(super) script: Labels,
     /// The owner is a [`Mark`] until the steps are linked.
     pub(super) workspace: Option<WorkspaceUse>,
     /// The `container` field of a script's setup.
@@ -53,6 +57,7 @@ impl<'n> Defaults<'n> {
             has_retry: false,
             labels: Labels::new(),
             env: Vec::new(),
+            script: Labels::new(),
             workspace: None,
             container: None,
             rate_limits: Vec::new(),
@@ -80,7 +85,12 @@ impl<'n> Defaults<'n> {
         }
         self.read_scheduling(reader, header, &self.namespace.clone());
         let Some(node) = header.get("defaults") else { return };
-        if !reader.fields(node, "`defaults`", &["timeout", "retry", "labels", "env", "image"], &[]) {
+        if !reader.fields(
+            node,
+            "`defaults`",
+            &["timeout", "retry", "labels", "env", "image", "shell", "workdir"],
+            &[],
+        ) {
             return;
         }
         self.read_env(reader, node);
@@ -89,6 +99,11 @@ impl<'n> Defaults<'n> {
         self.has_retry |= node.get("retry").is_some();
         self.retry = reader.retry(node, &self.retry);
         self.read_placement(reader, node);
+        script_warnings::check_shell(reader, node, &[]);
+        for field in ["shell", "workdir"] {
+            let text = node.get(field).and_then(|given| reader.templated_text(given, &format!("`{field}`")));
+            self.script.extend(text.map(|text| (Text::from(field), Text::from(text))));
+        }
     }
 
     /// Returns the settings of a step, which the steps inside it inherit.
@@ -135,7 +150,7 @@ impl<'n> Defaults<'n> {
         inner.namespace = format!("{workflow}/{}", name.trim_start_matches("./"));
         let keys = inner.rate_limits.iter_mut().map(|limit| &mut limit.key);
         let keys = keys.chain(inner.fairness.iter_mut().map(|fairness| &mut fairness.key));
-        for text in keys.chain(inner.labels.values_mut()) {
+        for text in keys.chain(inner.labels.values_mut()).chain(inner.script.values_mut()) {
             *text = Text::from(template::in_caller(text));
         }
         for env in inner.env.iter_mut().filter(|env| env.iter().any(|(_, text)| template::has_any(text))) {

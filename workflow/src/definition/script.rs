@@ -3,12 +3,31 @@
 
 use serde_json::{Map, Value as JsonValue};
 
-use super::read::Reader;
+use super::{inherit::Defaults, read::Reader, template};
 
 /// The programs that all worker versions recognize by name.
 const KNOWN: [&str; 3] = ["sh", "bash", "python3"];
 /// The shell options that are valid both on the command line and in a `set` command.
 const SET: &str = "aefuvx";
+
+/// Adds the default `shell` and `workdir`, unless the script has its own. Returns whether they have expressions.
+pub(super) fn inherit(
+    reader: &mut Reader<'_>,
+    defaults: &Defaults<'_>,
+    config: &mut Map<String, JsonValue>,
+) -> bool {
+    let names_program = config.get("script").and_then(JsonValue::as_str).and_then(first_line).is_some();
+    let mut templated = false;
+    for field in ["shell", "workdir"] {
+        let has_own = config.contains_key(field) || (field == "shell" && names_program);
+        if let Some(text) = defaults.script.get(field).filter(|_| !has_own) {
+            reader.growth.add(field, text.len());
+            templated |= template::has_any(text);
+            config.insert(field.to_owned(), JsonValue::from(&**text));
+        }
+    }
+    templated
+}
 
 /// Makes a script stop at the first command that fails. If `shell` is omitted, a `#!` line in the script can
 /// select the interpreter.

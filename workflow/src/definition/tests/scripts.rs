@@ -78,3 +78,22 @@ fn a_stored_workflow_changes_when_it_is_applied_again() {
     assert!(!is_its_text("name: W\ntimeout: 1h\nsteps: [{ id: a }]\nfinally: [{ run: x }]"));
     assert!(!is_its_text("name: W\nsteps: [{ id: a }]"), "the default time limit excludes waiting");
 }
+
+#[test]
+fn scripts_inherit_shell_and_workdir_from_defaults() {
+    let text = "name: W\ninputs: { d: string }\ndefaults: { shell: bash, workdir: '${{ inputs.d }}' }\n\
+                templates: { t: { steps: [run: x] } }\n\
+                steps: [run: x, { run: x, shell: sh, workdir: own }, run: '#!/bin/zsh', uses: t]";
+    assert_eq!(super::schema::mistakes(text), [""; 0]);
+    let definition = super::compiled(text).definition;
+    for (step, expected) in [
+        (&definition.steps[0], ["bash", "${{ inputs.d }}"]),
+        (&definition.steps[1], ["sh", "own"]),
+        (&definition.steps[2], ["/bin/zsh", "${{ inputs.d }}"]),
+        (&definition.block(1)[0], ["bash", "${{ ^inputs.d }}"]),
+    ] {
+        let (_, config, templated) = super::task(step);
+        assert_eq!([&config["shell"], &config["workdir"]], expected);
+        assert_eq!(templated, expected[1] != "own");
+    }
+}
