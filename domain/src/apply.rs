@@ -17,6 +17,7 @@ use crate::{
         caller::{decide_by, identify},
         decide, deliver, due, follow, live_duplicate,
         partial::await_step_outputs,
+        stalled::release_slot,
     },
     effect::Effect,
     event::{Event, Recorded},
@@ -166,7 +167,10 @@ impl Transition<'_> {
                 self.record(events);
             }
             let next = admit(self.state).or_else(|| suspend_idle(self.state)).or_else(|| assign(self.state));
-            match next.or_else(|| deliver(self.state)) {
+            let next = next.or_else(|| deliver(self.state));
+            let released = release_slot(self.state, next.as_ref());
+            match next {
+                _ if !released.is_empty() => self.record(released),
                 Some(event) => self.record(alloc::vec![event]),
                 None => return,
             }

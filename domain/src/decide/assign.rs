@@ -4,13 +4,14 @@
 use core::cell::LazyCell;
 
 use crate::{
-    decide::{groups, task, workspace},
+    decide::{groups, stalled, task, workspace},
     event::Event,
     model::{
         component::Component,
         ids::{TaskId, Token},
         run::RunStatus,
         step::StepOutcome,
+        task::Task,
     },
     rules::Rules,
     state::{State, indexes::scheduling::ReadyQueue},
@@ -42,8 +43,8 @@ pub(crate) fn assign(state: &State) -> Option<Event> {
     }
     let (id, worker) = next_task(state)?;
     let task = state.tasks.get(&id).expect("a queued task is live");
-    if let Some(bound) = workspace::bind(task, worker) {
-        return Some(bound);
+    if let Some(first) = stalled::wake(state, id).or_else(|| workspace::bind(task, worker)) {
+        return Some(first);
     }
     let deadline = state.meta.now + task.timeout;
     Some(Event::TaskAssigned {
@@ -83,6 +84,10 @@ fn first_by<R: Ord>(
         }
     }
     best
+}
+
+pub(super) fn has_free_worker(state: &State, task: &Task) -> bool {
+    worker_for(state, &ReadyQueue::of(task)).is_some()
 }
 
 fn worker_for<'a>(state: &'a State, queue: &ReadyQueue<'_>) -> Option<&'a Component> {

@@ -30,6 +30,7 @@ pub mod run;
 pub mod schedule;
 pub mod scheduling;
 pub mod signal;
+pub mod stalled;
 pub mod step;
 pub mod stop;
 pub mod task;

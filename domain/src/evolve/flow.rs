@@ -28,6 +28,7 @@ pub(super) fn changed(state: &mut State, id: RunId, event: &FlowEvent) {
         }),
         FlowEvent::RoundDue { step } => change_block(state, id, *step, |block| block.next_at = None),
         FlowEvent::LoopEnded { step } => change_block(state, id, *step, |block| block.is_done = true),
+        FlowEvent::Woken => super::idle::woken(state, id),
         FlowEvent::Joined { .. } => {} // `StepEnded` follows
         FlowEvent::StepEnding { step, outcome } => work_ended(state, id, *step, Some(outcome)),
         FlowEvent::Stopped(how) => stopped(state, id, how),

@@ -18,6 +18,9 @@ use crate::{
 /// keeps running while a child is queued in a full concurrency group. The runs in that group may be waiting
 /// for the suspended run, and only a timeout could break such a deadlock.
 pub(super) fn waits(state: &mut State, id: RunId) {
+    if state.rules() >= Rules::V5 && has_cleanup(state, id) {
+        return state.change_run(id, |run| run.has_released_slot = true);
+    }
     let now = state.meta.now;
     let stops = has_default_timeout(state, id) && !has_queued_child(state, id);
     state.change_run(id, |run| {
@@ -28,12 +31,26 @@ pub(super) fn waits(state: &mut State, id: RunId) {
     });
 }
 
+/// Whether a run that gives up its slot is stopping, or has a child that is stopping and so still executes.
+fn has_cleanup(state: &State, id: RunId) -> bool {
+    let mut children = state.indexes.children(&id).filter_map(|child| state.runs.get(&child));
+    state.runs.get(&id).is_some_and(Run::is_winding_down) || children.any(|child| child.status.is_executing())
+}
+
+/// Holds the tasks of a run that was woken and got no slot, so that they do not block their queues.
+pub(super) fn woken(state: &mut State, id: RunId) {
+    if state.runs.get(&id).is_some_and(|run| run.status == RunStatus::Woken) {
+        hold_tasks(state, id, true);
+    }
+}
+
 /// Continues a run that has regained a run slot.
 pub(super) fn continued(state: &mut State, id: RunId) {
     let now = state.meta.now;
     state.change_run(id, |run| {
         set_run_status(run, RunStatus::Running);
         run.start_clock(now);
+        run.has_released_slot = false;
     });
     hold_tasks(state, id, false);
 }

@@ -94,6 +94,7 @@ pub(super) fn hold_tasks(state: &mut State, id: RunId, held: bool) {
 pub(super) fn timed_out(state: &mut State, id: RunId) {
     state.change_run(id, |run| {
         run.timing_out = true;
+        run.has_released_slot = false;
         if run.status != RunStatus::Running {
             set_run_status(run, RunStatus::Running);
         }
@@ -104,6 +105,7 @@ pub(super) fn cancel_requested(state: &mut State, id: RunId, reason: &Text) {
     state.change_run(id, |run| {
         set_run_status(run, RunStatus::Cancelling);
         run.cancelling = Some(reason.clone());
+        run.has_released_slot = false;
     });
 }
 

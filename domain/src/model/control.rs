@@ -91,12 +91,17 @@ pub enum FlowEvent {
         step: StepIx,
         outcome: StepOutcome,
     },
+    /// A task of a suspended run could start. The event repeats if the run gets no slot at once.
+    Woken,
 }
 
 impl FlowEvent {
     /// Whether a suspended run must continue after this event.
     pub(crate) fn wakes_run(&self) -> bool {
-        matches!(self, FlowEvent::RoundDue { .. } | FlowEvent::Stopped(_) | FlowEvent::Played { .. })
+        matches!(
+            self,
+            FlowEvent::Woken | FlowEvent::RoundDue { .. } | FlowEvent::Stopped(_) | FlowEvent::Played { .. }
+        )
     }
 
     /// The size of the event's user data in bytes.
@@ -109,6 +114,7 @@ impl FlowEvent {
             }
             FlowEvent::VarsSet(vars) => vars.iter().map(|(_, value)| value.as_str().len()).sum(),
             FlowEvent::RoundDue { .. }
+            | FlowEvent::Woken
             | FlowEvent::LoopEnded { .. }
             | FlowEvent::Joined { .. }
             | FlowEvent::StepEnding { .. }

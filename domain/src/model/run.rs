@@ -119,6 +119,8 @@ pub struct Run {
     pub membership: Option<Box<Membership>>,
     /// Set on a top-level run once a step with `interruptible: false` has begun anywhere inside it.
     pub is_uninterruptible: bool,
+    /// The run gave up its slot while its cleanup waited, and goes on without one.
+    pub has_released_slot: bool,
 }
 
 layout! {
@@ -130,6 +132,7 @@ layout! {
     4 since V5: age;
     5 since V5: membership;
     6 since V5: is_uninterruptible;
+    7 since V5: has_released_slot;
 }
 
 /// A run's concurrency group.
@@ -197,6 +200,7 @@ impl Run {
             age: create.age,
             membership: create.membership.clone(),
             is_uninterruptible: false,
+            has_released_slot: false,
         }
     }
 

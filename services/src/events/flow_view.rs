@@ -20,6 +20,7 @@ pub(super) fn kind(event: &FlowEvent) -> &'static str {
         FlowEvent::Offered { .. } => "step.offered",
         FlowEvent::Played { .. } => "step.played",
         FlowEvent::VarsSet(_) => "workflow.varsSet",
+        FlowEvent::Woken => "workflow.woken",
     }
 }
 
@@ -38,6 +39,7 @@ pub(super) fn describe(run: RunId, event: &FlowEvent, names: &dyn Names) -> Even
         | FlowEvent::StepEnding { step, .. }
         | FlowEvent::Offered { step }
         | FlowEvent::Played { step } => of_step(run, *step, names),
+        FlowEvent::Woken => of_run(run, names),
         FlowEvent::Stopped(stopped) => of_run(run, names).and(|data| {
             let data = data.text("stepId", &stopped.by).text("as", stop_result(stopped.ends_as));
             data.text("reason", &stopped.reason).carry("outputs", stopped.outputs.as_ref())

@@ -266,6 +266,7 @@ pub(super) fn has_type(state: &dyn TriggerSource, event: &Event, text: &str, pat
 /// event exactly, because patterns like `workflow.*` do not match it.
 fn is_slot_event(event: &Event) -> bool {
     matches!(event, Event::RunWaits { .. } | Event::RunContinued { .. })
+        || matches!(event, Event::Flow { event, .. } if **event == orc_domain::FlowEvent::Woken)
 }
 
 /// Whether this event may have been caused by a run but does not identify that run. Such events must not fire

@@ -57,6 +57,7 @@ impl Candidate {
                 RunStatus::Queued => Phase::Queued(place),
                 RunStatus::Woken => Phase::Woken(place),
                 RunStatus::Waiting | RunStatus::Paused if rules >= Rules::V1 => Phase::Suspended,
+                _ if run.has_released_slot => Phase::Suspended,
                 _ => Phase::Executing,
             },
             child: run.parent.is_some(),
@@ -175,6 +176,11 @@ impl Admission {
     /// The top-level runs that hold a run slot.
     pub(crate) fn executing(&self) -> &BTreeSet<RunId> {
         &self.executing
+    }
+
+    /// The number of top-level runs that have started, or need only a slot to start.
+    pub(crate) fn demand(&self) -> usize {
+        self.executing.len() + self.suspended as usize + self.open.len()
     }
 
     /// The number of top-level runs that are suspended or paused.

@@ -55,7 +55,17 @@ pub(crate) struct ReadyQueue<'a> {
     pub head: Head,
 }
 
-impl ReadyQueue<'_> {
+impl<'a> ReadyQueue<'a> {
+    /// The demands of one task, without its position.
+    pub(crate) fn of(task: &'a Task) -> Self {
+        ReadyQueue {
+            action: &task.action,
+            labels: &task.labels,
+            priority: task.priority,
+            head: Head::default(),
+        }
+    }
+
     /// The oldest task, with its place among the tasks of all priorities.
     pub(crate) fn oldest(&self, head_start: Duration) -> Option<(Place, TaskId)> {
         self.head.oldest.map(|(ready_at, task)| (place(ready_at, self.priority, head_start), task))

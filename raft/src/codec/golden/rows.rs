@@ -183,6 +183,7 @@ pub(super) fn run() -> Run {
         age: None,
         membership: None,
         is_uninterruptible: false,
+        has_released_slot: false,
     }
 }
 

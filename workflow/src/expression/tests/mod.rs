@@ -19,6 +19,7 @@ mod library;
 mod limits;
 mod output_keys;
 mod random;
+mod slots;
 mod steps;
 mod values;
 

@@ -1,0 +1,86 @@
+//! Takes the run slot from a run whose work cannot start, if other runs need slots. See decision 024.
+
+use alloc::{vec, vec::Vec};
+
+use crate::{
+    decide::assign::has_free_worker,
+    event::Event,
+    model::{
+        control::FlowEvent,
+        ids::{StepIx, TaskId},
+        run::{Run, RunStatus},
+        step::{Step, StepStatus, Work},
+        task::{Task, TaskStatus},
+    },
+    rules::Rules,
+    state::State,
+};
+
+/// How many of the oldest slot holders are examined. This bounds the cost of each command.
+const EXAMINED_MAX: usize = 64;
+
+/// Suspends one stalled run, unless the `next` event makes progress without a further slot.
+pub(crate) fn release_slot(state: &State, next: Option<&Event>) -> Vec<Event> {
+    let needs_slot = |next: &Event| matches!(next, Event::Flow { event, .. } if **event == FlowEvent::Woken);
+    if state.rules() < Rules::V5
+        || !next.is_none_or(needs_slot)
+        || state.indexes.admission.demand() <= state.config().runs_active_max as usize
+    {
+        return Vec::new();
+    }
+    let mut holders = state.executing_runs().take(EXAMINED_MAX).filter_map(|id| state.runs.get(&id));
+    let Some(top) = holders.find(|run| is_stalled(state, run)) else { return Vec::new() };
+    let mut runs = executing_inside(state, top);
+    if runs.iter().any(|run| run.is_winding_down()) {
+        runs = vec![top]; // cleanup is never suspended, so the run only gives up its slot
+    }
+    runs.iter().map(|run| Event::RunWaits { run: run.id }).collect()
+}
+
+/// Wakes the run of a task that could start now, if that run has no slot.
+pub(super) fn wake(state: &State, task: TaskId) -> Option<Event> {
+    let run = state.runs.get(&task.step()?.0).filter(|_| state.rules() >= Rules::V5)?;
+    matches!(run.status, RunStatus::Waiting | RunStatus::Woken).then(|| FlowEvent::Woken.of(run.id))
+}
+
+fn is_stalled(state: &State, run: &Run) -> bool {
+    if !run.status.is_executing() {
+        return run.status != RunStatus::Woken;
+    }
+    let waits = |(place, step): (StepIx, &Step)| match (step.status, step.work.as_deref()) {
+        (StepStatus::Running, None) => {
+            state.tasks.get(&TaskId::Step(run.id, place)).is_some_and(|task| cannot_start(state, task))
+        }
+        (StepStatus::Running, Some(Work::Message(_))) | (StepStatus::Evaluating, _) => false,
+        _ => true,
+    };
+    !run.finishing
+        && (0..).zip(&run.steps).all(waits)
+        && children(state, run).all(|child| is_stalled(state, child))
+}
+
+/// A task that only waits for the busy workers of its action does not count. More runs would lengthen its queue.
+fn cannot_start(state: &State, task: &Task) -> bool {
+    if task.status != TaskStatus::Queued {
+        return task.status == TaskStatus::Retrying;
+    }
+    let (free, action) = (&state.indexes.free, &task.action);
+    if task.rate_limits().iter().any(|limit| state.indexes.scheduler.lanes.is_reached(limit)) {
+        return true;
+    }
+    if free.contains_key(action) {
+        return !has_free_worker(state, task);
+    }
+    let mut busy = state.running().keys().filter_map(|id| state.components.get(id));
+    !free.is_empty() && !busy.any(|worker| worker.capabilities.contains(action))
+}
+
+/// The run and its executing descendants, children first.
+fn executing_inside<'a>(state: &'a State, run: &'a Run) -> Vec<&'a Run> {
+    let executing = children(state, run).filter(|child| child.status.is_executing());
+    executing.flat_map(|child| executing_inside(state, child)).chain([run]).collect()
+}
+
+fn children<'a>(state: &'a State, run: &'a Run) -> impl Iterator<Item = &'a Run> {
+    state.indexes.children(&run.id).filter_map(|child| state.runs.get(&child))
+}
