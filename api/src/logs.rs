@@ -66,7 +66,7 @@ pub struct LogToken {
 pub struct LogLine {
     /// The time at which the line was written, according to the component's clock.
     pub at: Timestamp,
-    /// The node that stores the line.
+    /// The node that received the line, or `cluster` for a notice about a period without lines.
     pub node: String,
     /// The task that logged the line. Absent if the line is a notice about the run's log as a whole.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -109,7 +109,7 @@ pub struct LogPage {
     /// Whether the run or task has ended and this page contains its last lines.
     #[serde(default)]
     pub ended: bool,
-    /// The nodes that did not answer. The log lines stored on those nodes are missing from this page.
+    /// The nodes that did not answer. Their newest lines may be missing from this page.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub missing: Vec<String>,
 }

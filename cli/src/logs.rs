@@ -117,7 +117,10 @@ async fn show(out: &Out, source: &LogSource, mut query: LogsQuery, args: LinesAr
         // The output must be a single document, so merge all pages.
         while page.more {
             query.from = Some(page.next);
-            let next = source.page(&query).await?;
+            let mut next = source.page(&query).await?;
+            note_missing_nodes(&next, &page.missing);
+            next.missing.retain(|node| !page.missing.contains(node));
+            next.missing.extend(page.missing);
             page = LogPage { items: [page.items, next.items].concat(), ..next };
         }
         return out.document(&page);
@@ -128,7 +131,9 @@ async fn show(out: &Out, source: &LogSource, mut query: LogsQuery, args: LinesAr
             return Ok(());
         }
         query.from = Some(page.next);
+        let reported = page.missing;
         page = source.page(&query).await?;
+        note_missing_nodes(&page, &reported);
     }
 }
 
@@ -149,7 +154,7 @@ async fn follow(out: &Out, mut pages: LogFollower) -> Result<(), Failure> {
 /// Warns about each node whose log lines are missing. Skips the nodes listed in `reported`.
 fn note_missing_nodes(page: &LogPage, reported: &[String]) {
     for node in page.missing.iter().filter(|node| !reported.contains(node)) {
-        note(&format!("{node} does not answer: its log lines are missing"));
+        note(&format!("{node} does not answer: its newest log lines may be missing"));
     }
 }
 

@@ -72,6 +72,9 @@ pub use crate::model::ids::{
     RunId, SessionId, StateKey, StepIx, TaskId, Text, Timestamp, Token,
 };
 pub use crate::model::key::{ChangeOrigin, KeyChange, KeyRecord, KeyWrite, Transaction, VersionRecord};
+pub use crate::model::log_bundle::{
+    LogBundle, LogCommand, LogExpiry, LogPiece, LogSource, LogsChanged, StoreLogs,
+};
 pub use crate::model::message::{
     DeadMessage, DeadMessages, MessageCommand, MessageDelivery, MessageEvent, MessageId, MessagePlace,
     NewMessage, QueuedMessage,

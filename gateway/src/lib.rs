@@ -43,7 +43,7 @@ use crate::{
     replica::{Catalog, Cluster},
     runs::batch_work::Batches,
     settings::{Browsers, PublicUrl},
-    task_logs::LogStore,
+    task_logs::TaskLogs,
 };
 
 /// The parts of the gateway that a node uses directly, in addition to the handlers.
@@ -65,8 +65,7 @@ pub struct Gateway {
     /// The stored workflows with their compiled definitions.
     pub catalog: Arc<Catalog>,
     pub metrics: Arc<Metrics>,
-    /// Log lines written on this node.
-    pub logs: Arc<LogStore>,
+    pub logs: Arc<TaskLogs>,
     pub links: dashboard::Links,
     dashboard: dashboard::Files,
     manual: Manual,

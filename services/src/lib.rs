@@ -26,7 +26,7 @@ pub struct Services {
     pub cluster: replica::Cluster,
     pub catalog: Arc<replica::Catalog>,
     pub metrics: Arc<metrics::Metrics>,
-    pub logs: Arc<task_logs::LogStore>,
+    pub logs: Arc<task_logs::TaskLogs>,
     pub artifacts: Arc<artifacts::ArtifactStore>,
     pub secrets: Arc<secrets::SecretStore>,
     pub access: Arc<access::AccessMonitor>,

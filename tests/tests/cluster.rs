@@ -340,18 +340,16 @@ async fn task_logs_are_readable_on_any_node() -> Result<()> {
     cluster.kill_node(1)?;
     cluster.leader().await?;
     let page = run.logs(&LogsQuery::default()).await?;
-    ensure!(
-        page.items.is_empty() && page.missing == ["node-1"],
-        "the answer names the missing node: {page:?}"
-    );
+    ensure!(page.missing == ["node-1"], "the answer names the missing node: {page:?}");
     cluster.start_node(1)?;
     cluster.ready(1).await?;
+    let stored = page.items.len();
     let rest = LogsQuery { from: Some(page.next), ..LogsQuery::default() };
     let deadline = Instant::now() + Duration::from_secs(30);
     loop {
         let page = run.logs(&rest).await?;
         if page.missing.is_empty() {
-            ensure!(page.items.len() == 2, "the lines return with the node: {page:?}");
+            ensure!(stored + page.items.len() == 2, "the other lines return with the node: {page:?}");
             return Ok(());
         }
         ensure!(Instant::now() < deadline, "node-1 answers again");

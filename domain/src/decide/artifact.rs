@@ -45,6 +45,7 @@ pub(super) fn decide(state: &State, command: &ArtifactCommand) -> super::Decided
             let files = ids.iter().filter_map(|id| state.artifacts.get(id));
             deleted(files.filter(|file| !state.wants_artifact(file)), ArtifactDeletion::Unused)
         }
+        ArtifactCommand::Logs(command) => super::log_bundle::decide(state, command)?,
         ArtifactCommand::DeleteCache(id) => {
             let cache = state.artifacts.get(id).filter(|file| file.is_cache());
             deleted([cache.ok_or(ArtifactRejection::CacheUnknown(*id))?], ArtifactDeletion::Requested)
@@ -66,7 +67,8 @@ fn begin(state: &State, upload: &ArtifactUpload) -> Decided {
     let (workflow, scope) = state.cache_owner(upload.task).ok_or(Rejection::RunNotLive { run })?;
     let scope = if upload.kind == ArtifactKind::Cache { scope } else { CacheScope::default() };
     let (at, seq) = (state.meta.now, state.meta.seq + 1);
-    let file = Artifact { upload: upload.clone(), run: top.id, workflow, at, seq, content: None, scope };
+    let file =
+        Artifact { upload: upload.clone(), run: top.id, workflow, at, seq, content: None, scope, logs: None };
     check_count(state, &file)?;
     let earlier = state.indexes.artifacts.uploads.get(&(upload.task, upload.kind, upload.name.clone()));
     let mut events = deleted(earlier.and_then(|id| state.artifacts.get(id)), ArtifactDeletion::Aborted);

@@ -21,6 +21,7 @@ pub mod join;
 mod join_items;
 pub mod key;
 pub mod legacy;
+mod log_bundle;
 pub mod manual;
 pub mod message;
 pub mod needs;

@@ -31,6 +31,10 @@ pub(super) fn changed(state: &mut State, event: &ArtifactEvent) {
             });
         }
         ArtifactEvent::Deleted { ids, .. } => ids.iter().for_each(|id| remove(state, id)),
+        ArtifactEvent::Logs(changed) => {
+            changed.deleted.iter().for_each(|id| remove(state, id));
+            changed.put.iter().for_each(|file| put(state, file));
+        }
     }
 }
 

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::model::ids::{BadId, NodeId, RunId, TaskId, Text, Timestamp, Token};
+use crate::model::log_bundle::{LogBundle, LogCommand, LogsChanged};
 use crate::{model::cache::CacheScope, stored::layout};
 
 /// Written as `art_` and 32 hexadecimal digits. Each upload has its own id.
@@ -50,12 +51,14 @@ pub struct Artifact {
     pub content: Option<ArtifactContent>,
     /// Set only for a cache.
     pub scope: CacheScope,
+    pub logs: Option<Box<LogBundle>>,
 }
 
 layout! {
     Artifact;
     fixed: upload run workflow at seq [content];
     4 since V5: scope;
+    5 since V5: logs;
 }
 
 impl Artifact {
@@ -77,6 +80,11 @@ impl Artifact {
     /// The workflow and the scope within which the key of a cache is unique.
     pub(crate) fn owner(&self) -> (Text, CacheScope) {
         (self.workflow.clone(), self.scope.clone())
+    }
+
+    /// Whether later steps may depend on the file, unlike on a cache or on logs.
+    pub fn is_of_run(&self) -> bool {
+        self.upload.kind == ArtifactKind::Artifact
     }
 
     pub fn bytes(&self) -> u64 {
@@ -119,6 +127,8 @@ pub enum ArtifactKind {
     Artifact,
     /// The file is kept until newer caches need its space.
     Cache,
+    /// The file is a [`LogBundle`], and is kept until it expires.
+    Logs,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -179,6 +189,7 @@ pub enum ArtifactCommand {
     DeleteCache(ArtifactId),
     /// Records that the object store does not have the file.
     MarkMissing(ArtifactId),
+    Logs(Box<LogCommand>),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -187,13 +198,14 @@ pub enum ArtifactEvent {
     Stored(Box<Artifact>),
     Moved { id: ArtifactId, nodes: Vec<NodeId> },
     Deleted { ids: Vec<ArtifactId>, cause: ArtifactDeletion },
+    Logs(Box<LogsChanged>),
 }
 
 impl ArtifactEvent {
     pub(crate) fn run(&self) -> Option<RunId> {
         match self {
             ArtifactEvent::Begun(file) | ArtifactEvent::Stored(file) => Some(file.run),
-            ArtifactEvent::Moved { .. } | ArtifactEvent::Deleted { .. } => None,
+            ArtifactEvent::Moved { .. } | ArtifactEvent::Deleted { .. } | ArtifactEvent::Logs(_) => None,
         }
     }
 
@@ -205,6 +217,7 @@ impl ArtifactEvent {
             }
             ArtifactEvent::Moved { nodes, .. } => size_of_val(&**nodes),
             ArtifactEvent::Deleted { ids, .. } => size_of_val(&**ids),
+            ArtifactEvent::Logs(changed) => changed.bytes(),
         }
     }
 }

@@ -17,6 +17,7 @@ pub mod group;
 pub mod health;
 pub mod ids;
 pub mod key;
+pub mod log_bundle;
 mod memory;
 pub mod message;
 pub mod names;

@@ -6,7 +6,8 @@ use crate::{
     model::{
         artifact::{Artifact, ArtifactId, ArtifactLimits, ArtifactRejection},
         cache::{CACHE_SCOPE_LABEL, CacheScope},
-        ids::{Json, RunId, TaskId, Text},
+        ids::{Json, RunId, TaskId, Text, Timestamp},
+        log_bundle::{LogBundle, LogExpiry},
         run::Run,
     },
     rules::Rules,
@@ -14,9 +15,15 @@ use crate::{
     stored::inferred,
 };
 
+/// A piece of a log counts as at least this size, which limits the memory that the rows take.
+const LOG_PIECE_BYTES_MIN: u64 = 4096;
+
 impl State {
     /// Whether a file must be kept. Once this is false for a file, it stays false.
     pub fn wants_artifact(&self, file: &Artifact) -> bool {
+        if file.logs.is_some() {
+            return true;
+        }
         if file.content.is_none() {
             return self.tasks.get(&file.upload.task).is_some_and(|task| task.is_current(file.upload.token));
         }
@@ -63,6 +70,24 @@ impl State {
         let runs = self.artifact_holds.get(run).into_iter().flat_map(|hold| &hold.0);
         let files = runs.filter_map(|run| self.indexes.artifacts.by_run.get(run));
         files.flat_map(|files| &files.by_age).filter_map(|(_, id)| self.artifacts.share(id)).collect()
+    }
+
+    pub fn log_bundles(&self) -> impl Iterator<Item = (&Artifact, &LogBundle)> {
+        let files = self.indexes.artifacts.logs.iter().filter_map(|id| self.artifacts.get(id));
+        files.filter_map(|file| Some((file, file.logs.as_deref()?)))
+    }
+
+    /// The bundles that are too old or no longer fit, each with the time of its last line.
+    pub fn expired_log_bundles(&self, expiry: LogExpiry) -> Vec<(Timestamp, ArtifactId)> {
+        let mut bundles: Vec<_> =
+            self.log_bundles().filter(|(file, _)| file.id() != LogBundle::EXPIRED).collect();
+        bundles.sort_by_key(|(_, bundle)| bundle.until);
+        let mut bytes = 0;
+        let expired = bundles.into_iter().rev().filter(|(file, bundle)| {
+            bytes += file.bytes().max(bundle.pieces.len() as u64 * LOG_PIECE_BYTES_MIN);
+            bundle.until < expiry.before || (bytes > expiry.bytes_max && file.content.is_some())
+        });
+        expired.map(|(file, bundle)| (bundle.until, file.id())).collect()
     }
 
     /// All caches, oldest first.

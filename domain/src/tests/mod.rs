@@ -23,6 +23,7 @@ mod handlers;
 mod histories;
 mod idle;
 mod keys;
+mod log_bundles;
 mod messages;
 mod models;
 mod properties;

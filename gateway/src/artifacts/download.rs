@@ -59,7 +59,7 @@ pub async fn content(gateway: Arc<Gateway>, call: Call) -> Answered {
 async fn find(gateway: &Gateway, call: &Call) -> Result<Arc<Artifact>, Refusal> {
     let id = id_of(call)?;
     gateway.await_consistency(call).await?;
-    let file = gateway.cluster.artifact(id).await?.ok_or_else(|| {
+    let file = gateway.cluster.artifact(id).await?.filter(|file| file.logs.is_none()).ok_or_else(|| {
         Refusal::not_found(format!("there is no artifact or cache {id}"))
             .hint("artifacts are deleted with their run, and old caches are evicted: run the step again")
     })?;

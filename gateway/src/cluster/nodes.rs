@@ -118,6 +118,9 @@ pub async fn promote(gateway: Arc<Gateway>, call: Call) -> Answered {
 pub async fn remove(gateway: Arc<Gateway>, call: Call) -> Answered {
     let id = node_id(&call.param("id")?)?;
     let is_forced = call.added_query::<RemoveNodeQuery>()?.force;
+    if !is_forced {
+        gateway.logs.prepare_removal(id).await?;
+    }
     let needed = if is_forced { None } else { handover::prepare_removal(&gateway.artifacts, id).await? };
     gateway.note(&call, "cluster.remove", &id.to_string()).await?;
     match needed {

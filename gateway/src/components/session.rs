@@ -112,7 +112,7 @@ async fn serve(
     let (answers, answered) = mpsc::channel(ANSWERS_MAX);
     let results = Results::new(gateway.clone(), caller.clone(), id, answers.clone());
     let reports = report_leadership(&gateway, answers.clone());
-    let logs = LogIntake::new(gateway.cluster.clone(), gateway.secrets.clone(), gateway.logs.clone());
+    let logs = LogIntake::new(link.component().clone(), gateway.secrets.clone(), gateway.logs.clone());
     let mut reader = Reader { link, results, answers, logs };
     let read = async {
         for message in first {

@@ -61,7 +61,7 @@ impl Gateway {
             Some(part) => self.resolve_path(run, definition.as_deref(), part, refuse).await?,
             None => (run, None),
         };
-        let id = run.id;
+        let (id, created, ended) = (run.id, run.created_at, run.ended_at);
         wanted.steps = step.map(|step| vec![step]);
         if query.failed == Some(true) {
             let failed = failed_steps(&run);
@@ -75,7 +75,7 @@ impl Gateway {
             wanted.inner = self.inner_runs(run, wanted.steps.as_deref()).await?;
         }
         Ok(LogRequest {
-            log: Log::new(Owner::Run(root), definition),
+            log: Log::new(Owner::Run(root), definition, created, ended),
             subject: Subject::Run(id),
             wanted,
             cursor,
@@ -94,8 +94,8 @@ impl Gateway {
         let (mut wanted, cursor) = parse_query(&query, &pages)?;
         self.await_consistency(call).await?;
         let (mut owner, mut definition) = (Owner::from(id), None);
-        match id {
-            TaskId::Single(_) => drop(self.task(id).await?),
+        let (created, ended) = match id {
+            TaskId::Single(_) => self.task(id).await.map(|task| (task.created_at, task.ended_at))?,
             TaskId::Step(run, step) => {
                 let found = self.run(run).await?;
                 if usize::from(step) >= found.steps.len() {
@@ -107,9 +107,15 @@ impl Gateway {
                 definition = self.cluster.find_definition(found.definition).await?;
                 let root = self.workflow_run(&found).await?;
                 (owner, wanted.child) = (Owner::Run(root), (root != run).then_some(run));
+                (found.created_at, found.ended_at)
             }
-        }
-        Ok(LogRequest { log: Log::new(owner, definition), subject: Subject::Task(id), wanted, cursor })
+        };
+        Ok(LogRequest {
+            log: Log::new(owner, definition, created, ended),
+            subject: Subject::Task(id),
+            wanted,
+            cursor,
+        })
     }
 
     /// Lists the child runs below the selected steps of `run`, at any depth.
@@ -155,7 +161,7 @@ impl Gateway {
         // Check whether the run or task has ended before reading its lines. In the opposite order, the final
         // page could miss lines that were stored between the read and the check.
         let ended = self.log_has_ended(subject).await?;
-        let gathered = gather(&self.cluster, &self.logs, &log.owners, &wanted, &mut cursor).await;
+        let gathered = gather(&self.logs, &log, &wanted, &mut cursor).await?;
         log.load_part_names(&self.cluster, &gathered).await?;
         Ok(Reply::json(&log.show(&gathered, &cursor, ended)))
     }

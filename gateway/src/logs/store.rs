@@ -32,9 +32,13 @@ pub async fn post(gateway: Arc<Gateway>, call: Call) -> Answered {
     gateway.await_consistency(&call).await?;
     let attempt = gateway.attempt(&call.caller, task, Token(token))?;
     let batch = Batch::of_attempt(&gateway.cluster, &gateway.secrets, task, attempt, lines);
-    gateway.logs.append(batch).map_err(|_overloaded| {
+    if batch.records.is_empty() {
+        return Ok(Reply::nothing());
+    }
+    gateway.logs.local.append(batch).map_err(|_overloaded| {
         Refusal::from(Unavailable::Overloaded { retry_after: Duration::from_secs(1) })
     })?;
+    gateway.logs.announce().await;
     Ok(Reply::nothing())
 }
 
@@ -69,7 +73,7 @@ impl Gateway {
             let at = self.cluster.now().0;
             let lines = notices.into_iter().map(|text| Logged { stream: LogStream::System, at, text });
             let batch = Batch::of_attempt(&self.cluster, &self.secrets, task, attempt, lines.collect());
-            if self.logs.append(batch).is_err() {
+            if self.logs.local.append(batch).is_err() {
                 tracing::warn!(%task, "a secret was hidden in a result, but the log is too busy for the notice");
             }
         }

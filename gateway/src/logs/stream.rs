@@ -163,9 +163,8 @@ impl Follower {
         // Drop the pending requests to the nodes, because the loop below fetches the same lines.
         (self.answers, self.asked) = (FuturesUnordered::new(), BTreeSet::new());
         loop {
-            let (gateway, owners) = (&self.gateway, &self.log.owners);
-            let gathered =
-                gather(&gateway.cluster, &gateway.logs, owners, &self.wanted, &mut self.cursor).await;
+            let gathered = gather(&self.gateway.logs, &self.log, &self.wanted, &mut self.cursor).await;
+            let gathered = gathered.map_err(|_| StreamEnd)?;
             (self.wanted.tail, self.wanted.limit) = (false, PAGE);
             let (more, missing) = (gathered.more, gathered.missing.clone());
             self.show(gathered, missing, ended).await?;
@@ -181,13 +180,13 @@ impl Follower {
             if !self.asked.insert(node) {
                 continue;
             }
-            let after = self.cursor.on(node, &self.log.owners);
+            let after = self.cursor.on(node, &[self.log.owner]);
             let request = Request { after, wanted: self.wanted.clone(), wait: WAIT };
-            let (cluster, logs) = (self.gateway.cluster.clone(), self.gateway.logs.clone());
+            let logs = self.gateway.logs.clone();
             let pause = if self.missing.contains(&node) { RETRY_DELAY } else { Duration::ZERO };
             let answer = async move {
                 sleep(pause).await;
-                ask(cluster, logs, node, request).await
+                ask(logs, node, request).await
             };
             self.answers.push(answer.boxed());
         }

@@ -3,7 +3,7 @@
 use std::{path::Path, sync::Arc};
 
 use orc_runtime::jobs::Jobs;
-use orc_services::{Proposer, Services, artifacts, events::waiters, health::DiskSpace, secrets};
+use orc_services::{Proposer, Services, artifacts, events::waiters, health::DiskSpace, secrets, task_logs};
 use tokio::sync::watch;
 
 use super::{Certificates, backups};
@@ -38,6 +38,7 @@ pub(super) fn start_after_actors(
     jobs.spawn("access", (services.access.clone(), proposer.clone()), |(access, proposer)| {
         access.run(proposer)
     });
+    jobs.spawn("logBundles", services.logs.clone(), task_logs::run);
     jobs.spawn("backups", services.cluster.clone(), move |cluster| {
         backups::run(cluster, folder.clone(), room.clone())
     });

@@ -39,7 +39,7 @@ use orc_services::{
     replica::{Catalog, Cluster},
     secrets::SecretStore,
     settings::Secrets,
-    task_logs::{self, LogStore},
+    task_logs::{self, LogStore, TaskLogs},
 };
 use tokio::{
     sync::watch,
@@ -205,6 +205,7 @@ async fn open_services(
         move || ArtifactStore::open(&folder, settings, room, cluster, metrics)
     };
     let artifacts = blocking_io(open_artifacts).await.map_err(ServerError::Artifacts)?;
+    let logs = TaskLogs::new(logs, cluster.clone(), artifacts.clone());
     let secrets = Arc::new(SecretStore::new(secrets, cluster.clone(), catalog.clone()));
     let (access, waiters) = (Arc::new(AccessMonitor::new(cluster.clone())), Default::default());
     Ok(Services { cluster, catalog, metrics, logs, artifacts, secrets, access, waiters })
@@ -415,6 +416,7 @@ impl Node {
         info!("shutting down");
         service_manager::report_stop();
         gateway.enter(Phase::Draining);
+        gateway.logs.hand_over().await;
         responder.services.artifacts.drain();
         handles.shutdown().await;
         gateway.enter(Phase::Closed);
@@ -423,7 +425,7 @@ impl Node {
             warn!("requests were still in progress: closing their connections");
         }
         jobs.stop();
-        gateway.logs.flush().await;
+        gateway.logs.local.flush().await;
         info!("stopped");
     }
 }

@@ -20,8 +20,8 @@ use crate::{
 
 /// The jobs that always run on a node with a key. `taskLogs` is missing, because it panics only on a write.
 const JOBS: &str = "access artifacts backups catchUp certificates compaction diskSpace eventMetrics health \
-    http leaderMetrics localKey membership memory peerListener peerTls raftSnapshots retention secrets \
-    snapshotCleanup stateSnapshots triggers verification waits";
+    http leaderMetrics localKey logBundles membership memory peerListener peerTls raftSnapshots retention \
+    secrets snapshotCleanup stateSnapshots triggers verification waits";
 /// On a new node, these jobs finish at once, so they can panic only at their start.
 const FINISHED: [&str; 2] = ["announce", "clockCorrection"];
 /// Keeps a busy machine from causing elections.
@@ -276,6 +276,7 @@ async fn a_panic_of_the_log_writer_loses_only_one_batch() {
     }
     node.await_restarts("taskLogs", 1).await;
     node.await_text(&format!("/tasks/{task}/logs"), "second line").await;
+    node.await_text(&format!("/tasks/{task}/logs"), "1 line was dropped").await;
 }
 
 #[tokio::test]

@@ -48,13 +48,13 @@ fn count(store: &ArtifactStore, files: &[Arc<Artifact>], up: &[NodeId]) -> Artif
     for file in files {
         counts.files += 1;
         let Some(listed) = file.nodes() else {
-            counts.lost += u64::from(file.is_lost() && !file.is_cache());
+            counts.lost += u64::from(file.is_lost() && file.is_of_run());
             continue;
         };
         // After a restore, the rows still list the nodes of the old cluster, so this node asks its disk.
         let others = || listed.iter().filter(|node| **node != me && members.contains(node));
         if others().next().is_none() && !disk.has(file.id()) {
-            counts.lost += u64::from(!file.is_cache());
+            counts.lost += u64::from(file.is_of_run());
         } else {
             let copies =
                 others().filter(|node| up.contains(node)).count() + usize::from(disk.is_intact(file.id()));

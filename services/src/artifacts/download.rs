@@ -7,7 +7,7 @@ use futures::{
     StreamExt, TryStreamExt,
     stream::{self, BoxStream},
 };
-use orc_domain::{Artifact, ArtifactCommand, ArtifactPlace};
+use orc_domain::{Artifact, ArtifactCommand, ArtifactPlace, Unavailable};
 
 use super::{
     ArtifactError, ArtifactStore,
@@ -33,6 +33,22 @@ impl ArtifactStore {
             let _held = &turn;
         });
         Ok(pieces.boxed())
+    }
+
+    /// Reads a part of a bundle of logs. Returns `None` if the file is lost.
+    pub(crate) async fn read_logs(
+        self: &Arc<Self>,
+        file: &Artifact,
+        range: Range<u64>,
+    ) -> Result<Option<Vec<u8>>, ArtifactError> {
+        let length = range.end - range.start;
+        let read = async { self.download(file, range).await?.try_collect::<Vec<Bytes>>().await };
+        match read.await.map(|pieces| pieces.concat()) {
+            Ok(bytes) if bytes.len() as u64 == length => Ok(Some(bytes)),
+            Ok(_) => Err(Unavailable::ShuttingDown.into()),
+            Err(error) if error.is_loss() => Ok(None),
+            Err(error) => Err(error),
+        }
     }
 }
 

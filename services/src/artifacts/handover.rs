@@ -90,7 +90,7 @@ async fn secure_files(store: &Arc<ArtifactStore>, leaving: NodeId) -> Result<Vec
     if let Some(node) = staying.iter().find(|node| !store.cluster.replica().is_member(**node)) {
         return Err(MembershipError::Left { node: node.0 }.into());
     }
-    let artifacts = files.iter().filter(|file| !file.is_cache());
+    let artifacts = files.iter().filter(|file| file.is_of_run());
     let mut stranded = artifacts.filter_map(|file| Some((file, handover.obstacle(store, leaving, file)?)));
     let Some((file, reason)) = stranded.next() else { return Ok(staying) };
     let (count, name) = (1 + stranded.count(), file.upload.name.clone());

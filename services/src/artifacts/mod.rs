@@ -121,7 +121,7 @@ impl ArtifactStore {
     }
 
     /// Proposes a command and waits until this node has applied it.
-    async fn propose(&self, command: ArtifactCommand) -> Result<(), ArtifactError> {
+    pub(crate) async fn propose(&self, command: ArtifactCommand) -> Result<(), ArtifactError> {
         let proposer = self.proposer.borrow().clone()?;
         let outcome = proposer.propose(Command::Artifact(command)).await?;
         outcome.result?;

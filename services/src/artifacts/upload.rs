@@ -57,6 +57,19 @@ impl ArtifactStore {
         }
         stored
     }
+
+    /// Makes the content of an open bundle of logs durable. A node writes one at a time, so it needs no turn.
+    pub(crate) async fn write_logs(
+        &self,
+        id: ArtifactId,
+        rest: Bytes,
+    ) -> Result<ArtifactContent, ArtifactError> {
+        let (room, mut body) = (rest.len() as u64, stream::empty().boxed());
+        let too_large = ArtifactRejection::FileTooLarge(room);
+        let mut incoming = Incoming { body: &mut body, rest, hash: Sha256::new(), bytes: 0, room, too_large };
+        let place = write(self, id, room, &mut incoming).await?;
+        Ok(ArtifactContent { sha256: incoming.hash.finalize().into(), bytes: room, place })
+    }
 }
 
 async fn transfer(

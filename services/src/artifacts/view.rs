@@ -53,6 +53,7 @@ pub fn kind(event: &ArtifactEvent) -> &'static str {
         ArtifactEvent::Stored(_) => "artifact.stored",
         ArtifactEvent::Moved { .. } => "artifact.moved",
         ArtifactEvent::Deleted { .. } => "artifact.deleted",
+        ArtifactEvent::Logs(_) => "artifact.logs",
     }
 }
 
@@ -75,6 +76,11 @@ pub fn describe(event: &ArtifactEvent) -> (String, Data) {
         }
         ArtifactEvent::Moved { id, nodes } => {
             (id.to_string(), data.text("artifactId", id).with("nodes", numbers(nodes)))
+        }
+        ArtifactEvent::Logs(changed) => {
+            let ids = changed.put.iter().map(Artifact::id).chain(changed.deleted.iter().copied());
+            let ids: Vec<String> = ids.map(|id| id.to_string()).collect();
+            (ids.first().cloned().unwrap_or_default(), data.with("artifactIds", ids))
         }
         ArtifactEvent::Deleted { ids, cause } => {
             let cause = match cause {

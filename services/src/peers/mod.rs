@@ -35,6 +35,8 @@ pub enum PeerRequest {
     DiskSpace,
     Heartbeats,
     ReadLogs(task_logs::Request),
+    /// Asks a node to store its logs before its removal. The answer says whether it has finished.
+    StoreLogs,
 }
 
 pub struct Responder {
@@ -65,14 +67,15 @@ impl Responder {
     }
 
     async fn answer(&self, request: &[u8]) -> Vec<u8> {
-        let Services { access, logs, secrets, .. } = &self.services;
+        let Services { access, cluster, logs, secrets, .. } = &self.services;
         let answer = match serde_json::from_slice(request) {
             Ok(PeerRequest::KnownRules {}) => to_vec(&rules::Answer { known_rules: self.rules.number() }),
             Ok(PeerRequest::HasSecrets(wanted)) => to_vec(&secrets.own_among(&wanted)),
             Ok(PeerRequest::AccessReport { rev }) => to_vec(&members::own_report(access, rev).await),
             Ok(PeerRequest::DiskSpace) => to_vec(&Vitals::of_disk(*self.room.borrow())),
             Ok(PeerRequest::Heartbeats) => to_vec(&Vitals::of_sessions(&self.coordinator)),
-            Ok(PeerRequest::ReadLogs(request)) => to_vec(&logs.read(request).await),
+            Ok(PeerRequest::ReadLogs(request)) => to_vec(&logs.read(cluster.node(), &request).await),
+            Ok(PeerRequest::StoreLogs) => to_vec(&logs.hand_over().await),
             // The coordinators have their own requests, and answer any other with `NotUnderstood`.
             Err(_) => return self.coordinator.handle_ask(request).await,
         };

@@ -10,12 +10,13 @@ use std::{
 
 use futures::future::join_all;
 use orc_domain::NodeId;
+use orc_raft::error::ReadError;
 
 use crate::{
     peers::PeerRequest,
-    replica::Cluster,
     task_logs::{
-        Answer, FoundLine, LineFilter, LogStore, Owner, Request,
+        Answer, FoundLine, LineFilter, Log, Owner, Request, TaskLogs,
+        gaps::Survey,
         merge::{Source, merge},
     },
 };
@@ -76,12 +77,12 @@ impl FromStr for LogCursor {
 pub type Answered = (NodeId, Option<Answer>);
 
 /// Sends a request to one node, which may be this one.
-pub async fn ask(cluster: Cluster, store: Arc<LogStore>, node: NodeId, request: Request) -> Answered {
-    if node == cluster.node() {
-        return (node, Some(store.read(request).await));
+pub async fn ask(logs: Arc<TaskLogs>, node: NodeId, request: Request) -> Answered {
+    if node == logs.cluster.node() {
+        return (node, Some(logs.read(node, &request).await));
     }
     let timeout = request.wait + if request.wanted.count { COUNT_TIMEOUT } else { RESPONSE_TIMEOUT };
-    let answer = cluster.ask(node, &PeerRequest::ReadLogs(request), timeout).await;
+    let answer = logs.cluster.ask(node, &PeerRequest::ReadLogs(request), timeout).await;
     (node, answer.ok().and_then(|bytes| serde_json::from_slice(&bytes).ok()))
 }
 
@@ -99,19 +100,32 @@ pub struct Gathered {
 }
 
 /// Requests the lines after `cursor` from all nodes, and advances `cursor` past the returned lines.
+/// The artifact store stands in for nodes that are silent or no longer members.
 pub async fn gather(
-    cluster: &Cluster,
-    store: &Arc<LogStore>,
-    owners: &[Owner],
+    logs: &Arc<TaskLogs>,
+    log: &Log,
     wanted: &LineFilter,
     cursor: &mut LogCursor,
-) -> Gathered {
-    let asked = cluster.members().into_iter().map(|node| {
-        let (after, wait) = (cursor.on(node, owners), Duration::ZERO);
-        let request = Request { after, wanted: wanted.clone(), wait };
-        ask(cluster.clone(), store.clone(), node, request)
-    });
-    merge_nodes(join_all(asked).await, wanted, cursor)
+) -> Result<Gathered, ReadError> {
+    let (owner, lifetime) = (log.owner, log.lifetime.clone());
+    let request =
+        |node| Request { after: cursor.on(node, &[owner]), wanted: wanted.clone(), wait: Duration::ZERO };
+    let asked = logs.cluster.members().into_iter().map(|node| ask(logs.clone(), node, request(node)));
+    let members = join_all(asked).await;
+    let survey = logs.cluster.inspect(move |state| Survey::of(state, owner, &lifetime)).await?;
+    let notices = survey.notices(owner, &members, wanted, cursor);
+    let mut answers: BTreeMap<NodeId, Option<Answer>> = members.into_iter().chain([notices]).collect();
+    let mut silent = Vec::new();
+    for node in survey.sources {
+        if !matches!(answers.get(&node), Some(Some(Answer::Lines { .. }))) {
+            let stored = logs.read(node, &request(node)).await;
+            silent.extend(answers.insert(node, Some(stored)).map(|_| node));
+        }
+    }
+    let mut gathered = merge_nodes(answers.into_iter().collect(), wanted, cursor);
+    gathered.total = gathered.total.filter(|_| silent.is_empty());
+    gathered.missing.extend(silent);
+    Ok(gathered)
 }
 
 /// Merges the nodes' responses, and advances `cursor` past the returned lines. The requests must have started
@@ -208,7 +222,7 @@ mod tests {
         };
         let lines: Vec<FoundLine> = times.iter().enumerate().map(line).collect();
         let upto = vec![(OWNER, 100)];
-        (NodeId(node), Some(Answer::Lines { lines, upto, more, earlier: None, total: None }))
+        (NodeId(node), Some(Answer::Lines { lines, upto, more, earlier: None, total: None, disk: None }))
     }
 
     fn check(answers: Vec<Answered>, limit: usize, tail: bool, times: &[u64], cursor: &str, more: bool) {

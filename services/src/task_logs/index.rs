@@ -1,8 +1,8 @@
-//! An in-memory index of the log files. Each log has at most two files. A file's name encodes the run or task
-//! that owns the log, the file's byte offset within the log, and the number of lines before that offset.
+//! An in-memory index of the log files. A file's name encodes the run or task that owns the log, and the file's
+//! offsets within the log. The index also knows which lines are not in the artifact store yet.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     fs, io,
     os::unix::fs::DirBuilderExt,
     path::{Path, PathBuf},
@@ -10,15 +10,33 @@ use std::{
     time::{Duration, Instant, SystemTime, UNIX_EPOCH},
 };
 
+use uuid::Uuid;
+
 use crate::task_logs::Owner;
 
 /// The assumed size of a disk block. Even a short file occupies a whole block.
 const BLOCK_BYTES: u64 = 4096;
+/// The maximum number of logs that wait for a notice about unwritten lines.
+const UNWRITTEN_MAX: usize = 4096;
 
 #[derive(Debug, Default)]
 pub(super) struct Index {
     logs: BTreeMap<Owner, Log>,
     bytes: u64,
+    unstored: BTreeSet<Owner>,
+    /// The time of the last line that was deleted before it was stored.
+    pub(super) deleted_unstored: Option<u64>,
+    /// The number of lines of each log that could not be written, until a notice says so.
+    pub(super) unwritten: BTreeMap<Owner, u64>,
+}
+
+/// The offsets of the lines of a log that are not in the artifact store.
+pub(super) struct Unstored {
+    pub(super) owner: Owner,
+    pub(super) start: u64,
+    pub(super) end: u64,
+    /// Changes when the log is thinned, and must be stored again.
+    thinned_end: Option<u64>,
 }
 
 #[derive(Debug)]
@@ -26,6 +44,8 @@ struct Log {
     /// The log's files, oldest first.
     files: Vec<LogFile>,
     written_at: u64,
+    /// The offset up to which the lines are in the artifact store.
+    stored: u64,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -34,26 +54,35 @@ pub(super) struct LogFile {
     pub(super) start: u64,
     /// The size of the file, in bytes.
     pub(super) length: u64,
-    /// Number of lines in the log before this file.
+    /// The number of lines before this file that were deleted together with their files.
     pub(super) lines_before: u64,
-    /// Number of lines in this file; `None` until they are counted.
-    pub(super) lines: Option<u64>,
+    /// The offset of the last line, if lines were removed from the file.
+    pub(super) thinned_end: Option<u64>,
+    /// Whether this process appends to the file.
+    pub(super) is_open: bool,
 }
 
 impl LogFile {
     pub(super) fn end(&self) -> u64 {
-        self.start + self.length
+        self.thinned_end.unwrap_or(self.start + self.length)
     }
 
     pub(super) fn path(&self, folder: &Path, owner: Owner) -> PathBuf {
-        folder.join(format!("{owner}.{:x}.{:x}.log", self.start, self.lines_before))
+        let end = self.thinned_end.map(|end| format!(".{end:x}")).unwrap_or_default();
+        folder.join(format!("{owner}.{:x}.{:x}{end}.log", self.start, self.lines_before))
     }
 
     fn of_name(name: &str) -> Option<(Owner, LogFile)> {
         let mut parts = name.strip_suffix(".log")?.split('.');
         let (owner, start, before) = (parts.next()?, parts.next()?, parts.next()?);
         let number = |text| u64::from_str_radix(text, 16).ok();
-        let file = LogFile { start: number(start)?, length: 0, lines_before: number(before)?, lines: None };
+        let file = LogFile {
+            start: number(start)?,
+            length: 0,
+            lines_before: number(before)?,
+            thinned_end: parts.next().and_then(number),
+            is_open: false,
+        };
         Some((owner.parse().ok()?, file))
     }
 
@@ -67,7 +96,7 @@ impl Index {
     pub(super) fn open(folder: &Path) -> io::Result<Index> {
         fs::DirBuilder::new().recursive(true).mode(0o700).create(folder)?;
         orc_runtime::exclude_other_users(folder);
-        let mut index = Index::default();
+        let (mut index, mut found) = (Index::default(), Vec::new());
         for entry in fs::read_dir(folder)? {
             let entry = entry?;
             let Some((owner, mut file)) = entry.file_name().to_str().and_then(LogFile::of_name) else {
@@ -77,7 +106,16 @@ impl Index {
             file.length = metadata.len();
             let written = metadata.modified().ok().and_then(|at| at.duration_since(UNIX_EPOCH).ok());
             let written_at = written.map_or(0, |at| u64::try_from(at.as_millis()).unwrap_or(u64::MAX));
-            index.put(owner, file, written_at);
+            found.push((owner, file, written_at));
+        }
+        found.sort_unstable_by_key(|(_, file, _)| (file.start, u64::MAX - file.end()));
+        for (owner, file, written_at) in found {
+            // A crash can leave the files from which a thinned file was made.
+            if file.end() <= index.end(owner) {
+                fs::remove_file(file.path(folder, owner))?;
+            } else {
+                index.put(owner, file, written_at);
+            }
         }
         Ok(index)
     }
@@ -94,7 +132,8 @@ impl Index {
 
     /// Adds a file, or replaces the one with the same offset.
     pub(super) fn put(&mut self, owner: Owner, file: LogFile, written_at: u64) {
-        let log = self.logs.entry(owner).or_insert_with(|| Log { files: Vec::new(), written_at });
+        let log = self.logs.entry(owner).or_insert_with(|| Log { files: Vec::new(), written_at, stored: 0 });
+        self.unstored.insert(owner);
         log.written_at = log.written_at.max(written_at);
         self.bytes += file.cost();
         match log.files.binary_search_by_key(&file.start, |known| known.start) {
@@ -103,12 +142,63 @@ impl Index {
         }
     }
 
-    /// Removes the oldest file of a log that has more than `keep` files.
-    pub(super) fn take_oldest(&mut self, owner: Owner, keep: usize) -> Option<LogFile> {
-        let log = self.logs.get_mut(&owner).filter(|log| log.files.len() > keep)?;
-        let file = log.files.remove(0);
-        self.bytes -= file.cost();
-        Some(file)
+    /// Replaces all files of a log.
+    pub(super) fn put_thinned(&mut self, owner: Owner, file: LogFile) {
+        let files = self.logs.remove(&owner).map(|log| log.files).unwrap_or_default();
+        self.bytes -= files.iter().map(LogFile::cost).sum::<u64>();
+        self.put(owner, file, now_ms());
+    }
+
+    /// Returns up to `count` logs with new lines. Short ones come first, so that a flood does not delay them.
+    pub(super) fn unstored(&self, count: usize) -> Vec<Unstored> {
+        let unstored = |&owner: &Owner| {
+            let log = &self.logs[&owner];
+            Unstored { owner, start: log.stored, end: self.end(owner), thinned_end: log.files[0].thinned_end }
+        };
+        let mut logs: Vec<Unstored> = self.unstored.iter().take(count).map(unstored).collect();
+        logs.sort_by_cached_key(|log| {
+            log.end.saturating_sub(log.start.max(self.logs[&log.owner].files[0].start))
+        });
+        logs
+    }
+
+    pub(super) fn has_unstored(&self) -> bool {
+        !self.unstored.is_empty()
+    }
+
+    pub(super) fn oldest_unstored(&self) -> Option<u64> {
+        self.unstored.iter().map(|owner| self.logs[owner].written_at).min()
+    }
+
+    /// Records that the lines before each `start` are stored.
+    pub(super) fn mark_stored(&mut self, logs: &[Unstored]) {
+        for &Unstored { owner, start, thinned_end, .. } in logs {
+            if let Some(log) = self.logs.get_mut(&owner).filter(|log| log.files[0].thinned_end == thinned_end)
+            {
+                log.stored = start;
+                if start >= self.end(owner) {
+                    self.unstored.remove(&owner);
+                }
+            }
+        }
+    }
+
+    /// Takes over the stored offsets after a restart. Logs that have expired in the store are not stored again.
+    pub(super) fn resume(&mut self, ends: &BTreeMap<Uuid, u64>, expired_until: u64) {
+        let mut logs = self.unstored(usize::MAX);
+        for log in &mut logs {
+            let has_expired = self.logs[&log.owner].written_at <= expired_until;
+            log.start = if has_expired { log.end } else { ends.get(&log.owner.id()).copied().unwrap_or(0) };
+        }
+        self.mark_stored(&logs);
+    }
+
+    pub(super) fn count_unwritten(&mut self, owner: Owner, lines: u64) {
+        if self.unwritten.len() < UNWRITTEN_MAX || self.unwritten.contains_key(&owner) {
+            *self.unwritten.entry(owner).or_default() += lines;
+        } else {
+            self.deleted_unstored = Some(now_ms());
+        }
     }
 
     /// Removes the logs whose last write is older than `before`. If the remaining logs exceed `bytes_max`,
@@ -122,6 +212,9 @@ impl Index {
         for (written_at, owner) in by_age {
             if written_at >= before && self.bytes <= room {
                 break;
+            }
+            if self.unstored.remove(&owner) {
+                self.deleted_unstored = self.deleted_unstored.max(Some(written_at));
             }
             let files = self.logs.remove(&owner).map(|log| log.files).unwrap_or_default();
             self.bytes -= files.iter().map(LogFile::cost).sum::<u64>();
@@ -149,14 +242,13 @@ pub(super) fn now_ms() -> u64 {
 mod tests {
     use super::*;
     use orc_domain::{RunId, TaskId};
-    use uuid::Uuid;
 
     fn owner(number: u128) -> Owner {
         Owner::Run(RunId(Uuid::from_u128(number)))
     }
 
     fn file(start: u64, length: u64) -> LogFile {
-        LogFile { start, length, lines_before: 7, lines: Some(1) }
+        LogFile { start, length, lines_before: 7, thinned_end: None, is_open: false }
     }
 
     #[test]
@@ -164,7 +256,7 @@ mod tests {
         for owner in [owner(5), Owner::from(TaskId::Single(Uuid::from_u128(9)))] {
             let path = file(4711, 0).path(Path::new("folder"), owner);
             let name = path.file_name().and_then(|name| name.to_str()).expect("a name");
-            let expected = LogFile { lines: None, ..file(4711, 0) };
+            let expected = file(4711, 0);
             assert_eq!(LogFile::of_name(name), Some((owner, expected)), "{name}");
         }
         assert_eq!(LogFile::of_name("notes.txt"), None);
@@ -187,14 +279,16 @@ mod tests {
     }
 
     #[test]
-    fn a_log_keeps_its_newest_files() {
+    fn a_log_that_is_thinned_during_its_upload_is_stored_again() {
         let mut index = Index::default();
-        for start in [20, 0, 10] {
-            index.put(owner(1), file(start, 10), 1);
+        for number in [1, 2] {
+            index.put(owner(number), file(0, 10), 1);
         }
-        assert_eq!(index.take_oldest(owner(1), 2).map(|file| file.start), Some(0));
-        assert_eq!(index.take_oldest(owner(1), 2), None);
-        assert_eq!(index.files(owner(1)).iter().map(|file| file.start).collect::<Vec<_>>(), [10, 20]);
-        assert_eq!(index.end(owner(1)), 30);
+        let mut logs = index.unstored(9);
+        logs.iter_mut().for_each(|log| log.start = log.end);
+        index.put_thinned(owner(1), LogFile { thinned_end: Some(10), ..file(0, 5) });
+        index.mark_stored(&logs);
+        let left: Vec<_> = index.unstored(9).iter().map(|log| (log.owner, log.start)).collect();
+        assert_eq!(left, [(owner(1), 0)]);
     }
 }

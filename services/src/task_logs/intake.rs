@@ -2,15 +2,19 @@
 //! reading, which slows down the programs that produce the lines. The pause is kept short, because it also
 //! delays the task results that arrive through the session.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
 use orc_api::{
-    LogStream, cut_log_line, dropped_log_lines,
+    LogStream, cut_log_line,
     session::{Log, Logged},
 };
-use orc_domain::{Job, Role, StepIx, TaskId, Token};
+use orc_domain::{ComponentId, Job, Role, Run, RunId, StepIx, TaskId, Token};
 
-use super::{Batch, LogStore, Owner, Record};
+use super::{Batch, Owner, Record, TaskLogs};
 use crate::{replica::Cluster, secrets::SecretStore};
 
 /// Once a session tracks this many attempts, it forgets the attempts of ended tasks.
@@ -20,9 +24,9 @@ const QUEUE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Receives the log lines of one session.
 pub struct LogIntake {
-    cluster: Cluster,
+    component: ComponentId,
     secrets: Arc<SecretStore>,
-    logs: Arc<LogStore>,
+    logs: Arc<TaskLogs>,
     known: BTreeMap<TaskId, LoggingAttempt>,
     /// Whether the last batch timed out waiting for queue space. If so, the next batch does not wait.
     overloaded: bool,
@@ -32,48 +36,83 @@ pub struct LogIntake {
 struct LoggingAttempt {
     token: u64,
     attempt: u32,
-    /// The number of lines dropped since the last stored batch.
-    lost: u64,
+    /// The log and the step. They are kept, because the task's run may end before its last line arrives.
+    place: (Owner, Option<StepIx>),
 }
 
 impl LogIntake {
-    pub fn new(cluster: Cluster, secrets: Arc<SecretStore>, logs: Arc<LogStore>) -> LogIntake {
-        LogIntake { cluster, secrets, logs, known: BTreeMap::new(), overloaded: false }
+    pub fn new(component: ComponentId, secrets: Arc<SecretStore>, logs: Arc<TaskLogs>) -> LogIntake {
+        logs.sessions.fetch_add(1, Ordering::Relaxed);
+        LogIntake { component, secrets, logs, known: BTreeMap::new(), overloaded: false }
     }
 
     /// Stores log lines. An attempt may keep logging when it is no longer current, for example while the
-    /// worker is stopping the program. `attempt_of` returns the number of an attempt that the sender may
-    /// log for. Lines of other attempts are dropped.
+    /// worker is stopping the program. `attempt_of` returns the number of a running attempt that the sender
+    /// may log for. Lines of other components' attempts are dropped.
     pub async fn take(&mut self, log: Log, attempt_of: impl FnOnce(TaskId, Token) -> Option<u32>) {
         let Ok(task) = log.task_id.parse::<TaskId>() else { return };
-        if self.known.get(&task).is_none_or(|known| known.token != log.token) {
-            let Some(attempt) = attempt_of(task, Token(log.token)) else {
-                return tracing::debug!(%task, token = log.token, lines = log.lines.len(), "dropping logs of a stale attempt");
+        let (cluster, token, count) = (&self.logs.cluster, log.token, log.lines.len() as u64);
+        if self.known.get(&task).is_none_or(|known| known.token != token) {
+            let attempt = match attempt_of(task, Token(token)) {
+                Some(attempt) => Some(attempt),
+                None => self.ended_attempt(task, Token(token)).await,
+            };
+            let Some(attempt) = attempt else {
+                return tracing::debug!(%task, token, lines = count, "dropping logs of an unknown attempt");
             };
             if self.known.len() >= ATTEMPTS_MAX {
-                self.known.retain(|task, _| self.cluster.task(task).is_some());
+                self.known.retain(|task, _| cluster.task(task).is_some());
             }
-            self.known.insert(task, LoggingAttempt { token: log.token, attempt, lost: 0 });
+            let runs = enclosing_runs(cluster, task).await;
+            let place = log_owner(task, |run| runs.get(run).cloned());
+            self.known.insert(task, LoggingAttempt { token, attempt, place });
         }
-        let Some(known) = self.known.get_mut(&task) else { return };
-        let count = log.lines.len() as u64;
-        let mut lines = log.lines;
-        if known.lost > 0 {
-            // The notice about dropped lines gets the timestamp of the first new line. If there is none, it
-            // gets `u64::MAX`, which `of_attempt` clamps to the current time.
-            let at = lines.first().map_or(u64::MAX, |line| line.at);
-            let text = dropped_log_lines(known.lost, "the node could not write as fast as they came");
-            lines.insert(0, Logged { stream: LogStream::System, at, text });
-        }
-        let batch = Batch::of_attempt(&self.cluster, &self.secrets, task, known.attempt, lines);
+        let Some(known) = self.known.get(&task).filter(|_| count > 0) else { return };
+        let batch = Batch::at(known.place, cluster, &self.secrets, task, known.attempt, log.lines);
         let within = if self.overloaded { Duration::ZERO } else { QUEUE_TIMEOUT };
-        let taken = self.logs.append_or_wait(batch, within).await;
-        self.overloaded = taken.is_err();
-        match taken {
-            Ok(()) => known.lost = 0,
-            Err(_overloaded) => known.lost += count,
+        self.overloaded = self.logs.local.append_or_wait(batch, within).await.is_err();
+        if self.overloaded {
+            self.logs.local.index.lock().count_unwritten(known.place.0, count);
         }
+        self.logs.announce().await;
     }
+
+    /// The number of an attempt that ran on this component.
+    async fn ended_attempt(&self, task: TaskId, token: Token) -> Option<u32> {
+        let cluster = &self.logs.cluster;
+        let row = cluster.find_task(task).await.ok()?;
+        let (ended, history) = match row {
+            Some(row) => {
+                let is_running = row.assignment.is_some() && !row.status.is_terminal();
+                (row.attempts.saturating_sub(u32::from(is_running)), row.history.clone())
+            }
+            None => {
+                let (run, step) = task.step()?;
+                let run = cluster.find_run(run).await.ok()??;
+                run.steps.get(usize::from(step)).map(|step| (step.attempts, step.history.clone()))?
+            }
+        };
+        let mut numbered = (1..=ended).rev().zip(history.iter().rev());
+        let own = numbered.find(|(_, attempt)| attempt.token == token && attempt.component == self.component);
+        own.map(|(number, _)| number)
+    }
+}
+
+impl Drop for LogIntake {
+    fn drop(&mut self) {
+        self.logs.sessions.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+/// The runs of the blocks and items around a task, even if they have ended.
+async fn enclosing_runs(cluster: &Cluster, task: TaskId) -> BTreeMap<RunId, Arc<Run>> {
+    let (mut runs, mut next) = (BTreeMap::new(), task.step().map(|(run, _)| run));
+    while let Some(id) = next {
+        let run = cluster.find_run(id).await.ok().flatten().filter(|run| run.block > 0);
+        next = run.as_ref().and_then(|run| run.parent.as_ref()).map(|parent| parent.run);
+        runs.extend(run.map(|run| (id, run)));
+    }
+    runs
 }
 
 impl Batch {
@@ -86,8 +125,18 @@ impl Batch {
         attempt: u32,
         lines: Vec<Logged>,
     ) -> Batch {
+        Batch::at(log_owner(task, |run| cluster.run(run)), cluster, secrets, task, attempt, lines)
+    }
+
+    fn at(
+        (owner, step): (Owner, Option<StepIx>),
+        cluster: &Cluster,
+        secrets: &SecretStore,
+        task: TaskId,
+        attempt: u32,
+        lines: Vec<Logged>,
+    ) -> Batch {
         let now = cluster.now().0;
-        let (owner, step) = log_owner(cluster, task);
         let child = (owner != Owner::from(task)).then_some(task);
         let redaction = secrets.redaction(Some(task));
         let record = |line: Logged| {
@@ -104,12 +153,12 @@ impl Batch {
     }
 }
 
-/// Determines where the log lines of a live task belong. Returns the log's owner (a run or task) and the
+/// Determines where the log lines of a task belong. Returns the log's owner (a run or task) and the
 /// step to record with each line.
-fn log_owner(cluster: &Cluster, task: TaskId) -> (Owner, Option<StepIx>) {
+fn log_owner(task: TaskId, find: impl Fn(&RunId) -> Option<Arc<Run>>) -> (Owner, Option<StepIx>) {
     let Some((mut run, step)) = task.step() else { return (Owner::from(task), None) };
     let mut place = Some(step);
-    while let Some(row) = cluster.run(&run).filter(|row| row.block > 0)
+    while let Some(row) = find(&run).filter(|row| row.block > 0)
         && let Some(parent) = &row.parent
     {
         run = parent.run;

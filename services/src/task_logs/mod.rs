@@ -1,13 +1,20 @@
 //! Task logs. Each node stores the logs of its connected components. The logs are kept in size-limited files,
-//! outside the replicated state. Readers merge the logs of all nodes.
+//! and copied to the artifact store in bundles. Readers merge the logs of all nodes. See decision 064.
 
+mod chunk;
+mod gaps;
 mod gather;
 mod index;
 mod intake;
 mod merge;
+mod pack;
 mod peer;
 mod read;
+mod service;
+mod ship;
+mod spans;
 mod store;
+mod thin;
 mod view;
 mod writer;
 
@@ -23,6 +30,8 @@ pub use self::{
     intake::{LogIntake, step_of},
     peer::{Answer, Request},
     read::{FoundLine, LineFilter},
+    service::TaskLogs,
+    ship::run,
     store::LogStore,
     view::Log,
 };
@@ -30,7 +39,7 @@ pub use self::{
 /// Limits for the logs stored on a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LogLimits {
-    /// The maximum size of the log of one run or task. The oldest lines are deleted first.
+    /// The maximum size of the log of one run or task. The attempts with the most lines lose them first.
     pub owner_bytes: u64,
     /// The maximum total size of all logs. The least recently written logs are deleted first.
     pub total_bytes: u64,
@@ -55,6 +64,12 @@ pub enum Owner {
 }
 
 impl Owner {
+    fn id(self) -> Uuid {
+        match self {
+            Owner::Run(RunId(id)) | Owner::Task(id) => id,
+        }
+    }
+
     /// The task that wrote a line of this log.
     pub fn task(self, step: Option<StepIx>) -> Option<TaskId> {
         match self {
@@ -90,7 +105,7 @@ impl FromStr for Owner {
     }
 }
 
-/// A stored line.
+/// A stored line. Thinning relies on the order of the fields.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Record {
     /// Milliseconds since 1970.
@@ -105,6 +120,12 @@ pub struct Record {
     pub attempt: u32,
     pub stream: LogStream,
     pub text: String,
+}
+
+impl Record {
+    fn notice(at: u64, text: String) -> Record {
+        Record { at, step: None, task: None, attempt: 0, stream: LogStream::System, text }
+    }
 }
 
 /// One task's lines, waiting to be written.

@@ -32,6 +32,9 @@ pub enum Answer {
         /// The number of all matching lines, if it was requested.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         total: Option<u64>,
+        /// See [`orc_domain::LogSource`]. Older nodes do not send this field.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        disk: Option<u32>,
     },
     /// The node could not read its disk.
     Failed,

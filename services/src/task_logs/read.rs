@@ -1,28 +1,28 @@
-//! Reads matching lines from a log, forwards or backwards, or counts them. Only files in the index are
-//! read. A file that is deleted in the meantime counts as empty.
+//! Reads matching lines from one node's part of a log, forwards or backwards, or counts them.
 
 use std::{
-    collections::BTreeSet,
-    collections::VecDeque,
-    fs::File,
-    io::{self, BufRead, BufReader, Read, Seek, SeekFrom},
-    os::unix::fs::FileExt,
-    path::Path,
+    collections::{BTreeSet, VecDeque},
+    io,
+    sync::Arc,
 };
 
 use aho_corasick::AhoCorasick;
-use orc_api::{LogStream, dropped_log_lines};
 use orc_domain::{RunId, StepIx, TaskId};
 use serde::{Deserialize, Serialize};
 
-use crate::task_logs::{Owner, Record, index::LogFile};
+use crate::task_logs::{
+    Answer, Owner, Record, Request,
+    chunk::{Chunk, number_field},
+    merge::{Source, merge},
+    spans::{Places, Spans},
+};
 
 /// The maximum number of bytes read from one log at a time. The limit is low because a log stream combines
 /// the lines from several nodes into one server-sent event.
 const BYTES_MAX: usize = 512 * 1024;
 
-/// The number of bytes that a backward read fetches at a time.
-const BLOCK_BYTES: u64 = 64 * 1024;
+/// This field marks a notice that stands for missing lines. It matches any text, and is not counted.
+const DROPPED: &str = r#""dropped":"#;
 
 /// A filter for log lines.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -49,8 +49,8 @@ pub struct LineFilter {
 }
 
 impl LineFilter {
-    fn accepts(&self, record: &Record) -> bool {
-        let has_text = || self.text.as_ref().is_none_or(|text| record.text.contains(&**text));
+    fn accepts(&self, record: &Record, is_gap: bool) -> bool {
+        let has_text = || is_gap || self.text.as_ref().is_none_or(|text| record.text.contains(&**text));
         if record.task.and_then(TaskId::step).is_some_and(|(run, _)| self.inner.contains(&run)) {
             return has_text();
         }
@@ -72,34 +72,43 @@ impl LineFilter {
 }
 
 /// Applies a filter to stored lines. Parsing is slow, so it first searches the raw bytes.
-struct Matcher<'a> {
-    wanted: &'a LineFilter,
+struct Matcher {
+    wanted: LineFilter,
     /// Each of these finds something in every matching line.
     searches: Vec<AhoCorasick>,
 }
 
-impl Matcher<'_> {
-    fn new(wanted: &LineFilter) -> Matcher<'_> {
+impl Matcher {
+    fn new(wanted: &LineFilter) -> Matcher {
         let quoted = wanted.text.as_ref().and_then(|text| serde_json::to_string(text).ok());
-        let text = quoted.map(|quoted| vec![quoted[1..quoted.len() - 1].to_owned()]);
+        let text = quoted.map(|quoted| vec![quoted[1..quoted.len() - 1].to_owned(), DROPPED.to_owned()]);
         // The lines of a child run are stored under a step of its parent.
         let steps = wanted.steps.as_ref().filter(|_| wanted.child.is_none()).map(|steps| {
             let fields = steps.iter().map(|step| format!(r#""step":{step},"#));
             fields.chain([r#""attempt":0,"#.to_owned()]).collect()
         });
         let searches = [text, steps].into_iter().flatten().filter_map(|any| AhoCorasick::new(any).ok());
-        Matcher { wanted, searches: searches.collect() }
+        Matcher { wanted: wanted.clone(), searches: searches.collect() }
     }
 
     fn may_match(&self, bytes: &[u8]) -> bool {
         self.searches.iter().all(|search| search.is_match(bytes))
     }
 
-    /// Returns `None` if the line does not match, or is a partial line that a crash left behind.
-    fn record(&self, line: &[u8]) -> Option<Record> {
-        let record = self.may_match(line).then(|| serde_json::from_slice(line).ok()).flatten();
-        record.filter(|record| self.wanted.accepts(record))
+    /// The lines of a chunk that may match.
+    fn candidates<'a>(&self, chunk: &'a Chunk) -> Vec<(u64, &'a [u8])> {
+        if self.may_match(&chunk.bytes) { chunk.lines() } else { Vec::new() }
     }
+
+    fn record(&self, line: &[u8]) -> Option<Record> {
+        let damaged = |_| Record::notice(0, "a line was lost here: its file is damaged".to_owned());
+        let record = self.may_match(line).then(|| serde_json::from_slice(line).unwrap_or_else(damaged));
+        record.filter(|record| self.wanted.accepts(record, is_gap(line)))
+    }
+}
+
+fn is_gap(line: &[u8]) -> bool {
+    number_field(line, r#"{"to":"#).is_some_and(|(_, rest)| rest.starts_with(DROPPED.as_bytes()))
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -110,183 +119,94 @@ pub struct FoundLine {
     pub record: Record,
 }
 
-/// The lines found in one log.
-#[derive(Debug, Default)]
-pub(super) struct Lines {
-    pub(super) found: VecDeque<FoundLine>,
-    /// The offset up to which the log was searched.
-    pub(super) upto: u64,
-    /// There are more lines after `upto`.
-    pub(super) more: bool,
-    /// The offset at which a backward read stopped. It is 0 if the read reached the start of the log.
-    pub(super) earlier: u64,
+pub(super) async fn answer(places: Places<'_>, request: &Request) -> Answer {
+    if let Some(store) = places.local {
+        store.await_lines(request).await;
+    }
+    read(places, request).await.unwrap_or_else(|error| {
+        tracing::warn!(%error, "logs of tasks cannot be read");
+        Answer::Failed
+    })
 }
 
-/// Reads the matching lines of a log after a byte offset.
-pub(super) fn forwards(
-    folder: &Path,
+async fn read(places: Places<'_>, request: &Request) -> io::Result<Answer> {
+    let (wanted, matcher) = (&request.wanted, Arc::new(Matcher::new(&request.wanted)));
+    let (mut sources, mut upto, mut earlier) = (Vec::new(), Vec::new(), Vec::new());
+    let (mut total, mut has_later) = (0, false);
+    for &(owner, offset) in &request.after {
+        let mut spans = Spans::of(places, owner).await?;
+        let offset = if wanted.tail && !wanted.before { spans.end() } else { offset };
+        let mut scan = Scan { owner, offset, found: VecDeque::new(), bytes: 0, is_full: false };
+        while !scan.is_full {
+            let Some(chunk) = spans.next(scan.offset, wanted.tail).await? else { break };
+            let matcher = matcher.clone();
+            scan = orc_runtime::reading(move || scan.through(&chunk, &matcher))
+                .await
+                .map_err(io::Error::other)?;
+        }
+        if wanted.count {
+            total += count(&mut spans, &matcher).await?;
+        }
+        let reached = offset.max(scan.offset);
+        let more = reached < spans.end();
+        has_later |= more;
+        upto.push((owner, reached));
+        earlier.push((owner, if scan.is_full { scan.offset } else { 0 }));
+        // After a backward read, `more` does not mean that a source has lines missing from the merge.
+        sources.push(Source { lines: scan.found, more: more && !wanted.tail });
+    }
+    let limit = if wanted.tail { usize::MAX } else { wanted.limit };
+    let (lines, more) = merge(sources, limit, |found| found.record.at);
+    let (earlier, total) = (wanted.tail.then_some(earlier), wanted.count.then_some(total));
+    let disk = places.local.map(|store| store.disk);
+    Ok(Answer::Lines { lines, upto, more: more || has_later, earlier, total, disk })
+}
+
+/// Collects one page of a log.
+struct Scan {
     owner: Owner,
-    files: &[LogFile],
-    after: u64,
-    wanted: &LineFilter,
-) -> io::Result<Lines> {
-    // An offset past the end means that the log was deleted and recreated since the caller last read it. In
-    // that case, read from the start.
-    let after = if files.last().is_none_or(|last| last.end() < after) { 0 } else { after };
-    let mut lines = Lines { upto: after, ..Lines::default() };
-    if let Some(oldest) = files.first()
-        && after < oldest.start
-    {
-        lines.upto = oldest.start;
-        lines.found.extend(gap(folder, owner, oldest)?);
-    }
-    let (matcher, mut bytes) = (Matcher::new(wanted), 0);
-    for file in files.iter().filter(|file| file.end() > after) {
-        lines.upto = lines.upto.max(file.start);
-        let Some(mut reader) = open(folder, owner, file, lines.upto)? else { continue };
-        let mut line = Vec::new();
-        while reader.read_until(b'\n', &mut line)? > 0 && line.ends_with(b"\n") {
-            let to = lines.upto + line.len() as u64;
-            if let Some(record) = matcher.record(&line) {
-                bytes += line.len();
-                lines.found.push_back(FoundLine { owner, to, record });
+    /// The offset at which the search continues.
+    offset: u64,
+    found: VecDeque<FoundLine>,
+    bytes: usize,
+    is_full: bool,
+}
+
+impl Scan {
+    fn through(mut self, chunk: &Chunk, matcher: &Matcher) -> Scan {
+        let LineFilter { tail, limit, .. } = matcher.wanted;
+        let mut lines = matcher.candidates(chunk);
+        lines.retain(|(to, _)| (*to <= self.offset) == tail);
+        if tail {
+            lines.reverse();
+        }
+        let is_full = |scan: &Scan| scan.found.len() >= limit || scan.bytes > BYTES_MAX;
+        for (to, line) in lines {
+            let Some(record) = matcher.record(line) else { continue };
+            // A backward read stops at the first line that does not fit, which proves that a page precedes it.
+            if tail && is_full(&self) {
+                return Scan { offset: to, is_full: true, ..self };
             }
-            lines.upto = to;
-            line.clear();
-            if lines.found.len() >= wanted.limit || bytes > BYTES_MAX {
-                lines.more = files.last().is_some_and(|last| last.end() > lines.upto);
-                return Ok(lines);
+            self.bytes += line.len();
+            self.found
+                .insert(if tail { 0 } else { self.found.len() }, FoundLine { owner: self.owner, to, record });
+            if !tail && is_full(&self) {
+                return Scan { offset: to, is_full: true, ..self };
             }
         }
-    }
-    // Any remaining bytes belong to a partial line or a deleted file. Skip them, or a client that follows the
-    // log would request them again in a busy loop.
-    lines.upto = files.last().map_or(0, LogFile::end);
-    Ok(lines)
-}
-
-/// Reads the last matching lines of a log before a byte offset.
-pub(super) fn backwards(
-    folder: &Path,
-    owner: Owner,
-    files: &[LogFile],
-    before: u64,
-    wanted: &LineFilter,
-) -> io::Result<Lines> {
-    let end = files.last().map_or(0, LogFile::end);
-    let mut lines = Lines { upto: before.min(end), more: before < end, ..Lines::default() };
-    let (matcher, mut bytes) = (Matcher::new(wanted), 0);
-    for file in files.iter().rev().filter(|file| file.start < before) {
-        let stopped_at = visit_backwards(folder, owner, file, before, &matcher, |to, length, record| {
-            if lines.found.len() >= wanted.limit || bytes > BYTES_MAX {
-                return false;
-            }
-            bytes += length;
-            lines.found.push_front(FoundLine { owner, to, record });
-            true
-        })?;
-        if let Some(earlier) = stopped_at {
-            return Ok(Lines { earlier, ..lines });
-        }
-    }
-    if let Some(oldest) = files.first().filter(|_| before > 0)
-        && let Some(notice) = gap(folder, owner, oldest)?
-    {
-        lines.found.push_front(notice);
-    }
-    Ok(lines)
-}
-
-/// Counts the matching lines of a log.
-pub(super) fn count(folder: &Path, owner: Owner, files: &[LogFile], wanted: &LineFilter) -> io::Result<u64> {
-    let (matcher, mut count) = (Matcher::new(wanted), 0);
-    for file in files {
-        visit_backwards(folder, owner, file, u64::MAX, &matcher, |_, _, _| {
-            count += 1;
-            true
-        })?;
-    }
-    Ok(count)
-}
-
-/// Passes the end offset, the length and the record of each matching line of a file to `take`, newest first.
-/// Returns the end offset of the first line for which `take` returns false.
-fn visit_backwards(
-    folder: &Path,
-    owner: Owner,
-    file: &LogFile,
-    before: u64,
-    matcher: &Matcher<'_>,
-    mut take: impl FnMut(u64, usize, Record) -> bool,
-) -> io::Result<Option<u64>> {
-    let Some(open) = open_file(folder, owner, file)? else { return Ok(None) };
-    let mut start = (before - file.start).min(file.length).min(open.metadata()?.len());
-    // The end of a line whose beginning is in the block before.
-    let mut rest = Vec::new();
-    while start > 0 {
-        let length = start.min(BLOCK_BYTES);
-        start -= length;
-        let mut block = vec![0; usize::try_from(length).expect("a block is small")];
-        open.read_exact_at(&mut block, start)?;
-        block.append(&mut rest);
-        let mut whole = &block[..];
-        if start > 0 {
-            whole.read_until(b'\n', &mut rest)?;
-        }
-        if !matcher.may_match(whole) {
-            continue;
-        }
-        let mut to = file.start + start + block.len() as u64;
-        for line in split_lines(whole)?.into_iter().rev() {
-            let record = matcher.record(line).filter(|_| line.ends_with(b"\n"));
-            if record.is_some_and(|record| !take(to, line.len(), record)) {
-                return Ok(Some(to));
-            }
-            to -= line.len() as u64;
-        }
-    }
-    Ok(None)
-}
-
-/// Unlike `split_inclusive`, `skip_until` examines many bytes at a time.
-fn split_lines(mut bytes: &[u8]) -> io::Result<Vec<&[u8]>> {
-    let mut lines = Vec::new();
-    while !bytes.is_empty() {
-        let line = bytes;
-        lines.push(&line[..bytes.skip_until(b'\n')?]);
-    }
-    Ok(lines)
-}
-
-/// Opens a file at an offset within the log. `None` if the file has been deleted.
-fn open(
-    folder: &Path,
-    owner: Owner,
-    file: &LogFile,
-    after: u64,
-) -> io::Result<Option<BufReader<io::Take<File>>>> {
-    let Some(mut open) = open_file(folder, owner, file)? else { return Ok(None) };
-    let skip = after.saturating_sub(file.start);
-    open.seek(SeekFrom::Start(skip))?;
-    Ok(Some(BufReader::new(open.take(file.length.saturating_sub(skip)))))
-}
-
-fn open_file(folder: &Path, owner: Owner, file: &LogFile) -> io::Result<Option<File>> {
-    match File::open(file.path(folder, owner)) {
-        Ok(open) => Ok(Some(open)),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        Err(error) => Err(error),
+        Scan { offset: if tail { chunk.start } else { chunk.end }, ..self }
     }
 }
 
-/// Builds a notice that says how many older lines were deleted. Returns `None` if no lines were deleted.
-fn gap(folder: &Path, owner: Owner, oldest: &LogFile) -> io::Result<Option<FoundLine>> {
-    let mut first = Vec::new();
-    if let Some(mut reader) = open(folder, owner, oldest, oldest.start)? {
-        reader.read_until(b'\n', &mut first)?;
+async fn count(spans: &mut Spans<'_>, matcher: &Arc<Matcher>) -> io::Result<u64> {
+    let (mut total, mut offset) = (0, 0);
+    while let Some(chunk) = spans.next(offset, false).await? {
+        let (matcher, after) = (matcher.clone(), std::mem::replace(&mut offset, chunk.end));
+        let count = move || {
+            let lines = matcher.candidates(&chunk).into_iter();
+            lines.filter(|(to, line)| *to > after && !is_gap(line) && matcher.record(line).is_some()).count()
+        };
+        total += orc_runtime::reading(count).await.map_err(io::Error::other)? as u64;
     }
-    let at = serde_json::from_slice(&first).map_or(0, |record: Record| record.at);
-    let text = dropped_log_lines(oldest.lines_before, "only so much of a log is kept");
-    let record = Record { at, step: None, task: None, attempt: 0, stream: LogStream::System, text };
-    Ok((oldest.lines_before > 0).then_some(FoundLine { owner, to: oldest.start, record }))
+    Ok(total)
 }

@@ -2,8 +2,10 @@
 //! it is being written.
 
 use std::{
-    io,
-    path::PathBuf,
+    fs,
+    io::{self, Write},
+    os::unix::fs::OpenOptionsExt,
+    path::{Path, PathBuf},
     sync::{
         Arc,
         atomic::{AtomicUsize, Ordering},
@@ -20,10 +22,8 @@ use tokio::{
 };
 
 use crate::task_logs::{
-    Answer, Batch, LogLimits, Request,
+    Batch, LogLimits, Request,
     index::Index,
-    merge::{Source, merge},
-    read,
     writer::{JOB, LogWriter, WriteCommand},
 };
 
@@ -41,11 +41,14 @@ const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 pub struct Overloaded;
 
 pub struct LogStore {
-    folder: PathBuf,
-    index: Arc<Mutex<Index>>,
+    pub(super) folder: PathBuf,
+    pub(super) limits: LogLimits,
+    /// See [`orc_domain::LogSource`].
+    pub(super) disk: u32,
+    pub(super) index: Arc<Mutex<Index>>,
     commands: SyncSender<WriteCommand>,
     queued: Arc<AtomicUsize>,
-    grown: watch::Receiver<()>,
+    pub(super) grown: watch::Receiver<()>,
 }
 
 impl LogStore {
@@ -66,9 +69,18 @@ impl LogStore {
             grown,
             failing: false,
             charged: 0,
+            writing: None,
         };
         jobs.spawn_thread(JOB, move || writer.run(&given))?;
-        Ok(Arc::new(LogStore { folder, index, commands, queued, grown: growth }))
+        Ok(Arc::new(LogStore {
+            disk: disk_id(&folder)?,
+            folder,
+            limits,
+            index,
+            commands,
+            queued,
+            grown: growth,
+        }))
     }
 
     /// Queues lines to be written soon.
@@ -115,69 +127,48 @@ impl LogStore {
         })
     }
 
-    /// Waits up to `FLUSH_TIMEOUT` for earlier lines to be written.
-    pub async fn flush(&self) {
+    /// Returns whether earlier lines were written within `FLUSH_TIMEOUT`. A hung disk cannot block readers.
+    pub async fn flush(&self) -> bool {
         let (reply, flushed) = oneshot::channel();
-        if self.commands.try_send(WriteCommand::Flush(reply)).is_ok() {
-            // Wait only for a limited time, so that a hung disk cannot block readers.
-            let _ = timeout(FLUSH_TIMEOUT, flushed).await;
-        }
+        let is_queued = self.commands.try_send(WriteCommand::Flush(reply)).is_ok();
+        is_queued && timeout(FLUSH_TIMEOUT, flushed).await.is_ok()
     }
 
-    /// Reads the lines that were accepted before the call. If there are none, waits for new ones as long as
+    /// Waits for the lines that were accepted before the call. If there are none, waits for new ones as long as
     /// the request allows.
-    pub async fn read(self: &Arc<Self>, request: Request) -> Answer {
+    pub(super) async fn await_lines(&self, request: &Request) {
         let deadline = Instant::now() + request.wait;
         let mut grown = self.grown.clone();
         grown.mark_unchanged();
         self.flush().await;
-        while !self.has_more(&request) {
+        while !self.has_more(request) {
             match timeout_at(deadline, grown.changed()).await {
                 Ok(Ok(())) => {}
                 Ok(Err(_)) | Err(_) => break,
-            }
-        }
-        let store = self.clone();
-        let read = orc_runtime::reading(move || store.read_now(&request)).await;
-        match read.unwrap_or_else(|error| Err(io::Error::other(error))) {
-            Ok(answer) => answer,
-            Err(error) => {
-                tracing::error!(%error, "logs of tasks cannot be read");
-                Answer::Failed
             }
         }
     }
 
     fn has_more(&self, request: &Request) -> bool {
         let index = self.index.lock();
-        request.after.iter().any(|(owner, after)| index.end(*owner) != *after)
+        request.after.iter().any(|(owner, after)| index.end(*owner) > *after)
     }
 
-    fn read_now(&self, request: &Request) -> io::Result<Answer> {
-        let (wanted, folder) = (&request.wanted, &self.folder);
-        let (mut sources, mut upto, mut earlier, mut total) = (Vec::new(), Vec::new(), Vec::new(), 0);
-        for &(owner, offset) in &request.after {
-            let files = self.index.lock().files(owner);
-            let lines = match (wanted.tail, wanted.before) {
-                (false, _) => read::forwards(folder, owner, &files, offset, wanted)?,
-                (true, false) => read::backwards(folder, owner, &files, u64::MAX, wanted)?,
-                (true, true) => read::backwards(folder, owner, &files, offset, wanted)?,
-            };
-            if wanted.count {
-                total += read::count(folder, owner, &files, wanted)?;
-            }
-            upto.push((owner, lines.upto));
-            earlier.push((owner, lines.earlier));
-            sources.push(Source { lines: lines.found, more: lines.more });
-        }
-        let has_later = sources.iter().any(|source| source.more);
-        let limit = if wanted.tail { usize::MAX } else { wanted.limit };
-        // After a backward read, `more` does not mean that a source has lines missing from the merge.
-        sources.iter_mut().for_each(|source| source.more &= !wanted.tail);
-        let (lines, more) = merge(sources, limit, |found| found.record.at);
-        let (earlier, total) = (wanted.tail.then_some(earlier), wanted.count.then_some(total));
-        Ok(Answer::Lines { lines, upto, more: more || has_later, earlier, total })
+    /// Whether any accepted line is not in the artifact store.
+    pub(super) fn has_unstored(&self) -> bool {
+        self.queued.load(Ordering::Acquire) > 0 || self.index.lock().has_unstored()
     }
+}
+
+/// Log files are not synced, so the id depends on the boot of the machine as well as on the folder.
+fn disk_id(folder: &Path) -> io::Result<u32> {
+    let path = folder.join("id");
+    if !path.exists() {
+        let mut file = fs::OpenOptions::new().append(true).create(true).mode(0o600).open(&path)?;
+        writeln!(file, "{}", uuid::Uuid::new_v4())?;
+    }
+    let boot = fs::read("/proc/sys/kernel/random/boot_id").unwrap_or_default();
+    Ok(crc32c::crc32c(&[fs::read(path)?, boot].concat()))
 }
 
 #[cfg(test)]

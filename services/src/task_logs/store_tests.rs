@@ -6,7 +6,15 @@ use tempfile::TempDir;
 use uuid::Uuid;
 
 use super::*;
-use crate::task_logs::{FoundLine, LineFilter, LogCursor, Owner, Record, merge_nodes};
+use crate::task_logs::{
+    Answer, FoundLine, LineFilter, LogCursor, Owner, Record, merge_nodes, read, spans::Places,
+};
+
+impl LogStore {
+    async fn read(&self, request: Request) -> Answer {
+        read::answer(Places { local: Some(self), stored: None }, &request).await
+    }
+}
 
 const RUN: Owner = Owner::Run(RunId(Uuid::from_u128(1)));
 const OTHER: Owner = Owner::Run(RunId(Uuid::from_u128(2)));
@@ -123,7 +131,7 @@ async fn logs_are_limited_in_total_size_and_age() {
         append(&opened, Owner::Run(RunId(Uuid::from_u128(number))), &["x"]);
         opened.flush().await;
     }
-    let files = || std::fs::read_dir(folder.path().join("logs")).expect("the folder").count();
+    let files = || std::fs::read_dir(folder.path().join("logs")).expect("the folder").count() - 1;
     append(&opened, OTHER, &["the last"]);
     opened.flush().await;
     // The writer thread deletes old files only after it has finished a burst of writes, so wait for the
@@ -153,9 +161,8 @@ async fn a_restart_keeps_complete_lines_and_skips_partial_ones() {
     append(&before, RUN, &["a", "b"]);
     before.flush().await;
     let (_, upto, _) = found(&before, 0, wanted(9)).await;
+    let path = before.index.lock().files(RUN)[0].path(&before.folder, RUN);
     drop(before);
-    let name = std::fs::read_dir(folder.path().join("logs")).expect("the folder").next().expect("a file");
-    let path = name.expect("an entry").path();
     let mut text = std::fs::read(&path).expect("the log");
     text.extend(br#"{"at":9,"att"#);
     std::fs::write(&path, &text).expect("written");
@@ -174,7 +181,6 @@ async fn a_restart_keeps_complete_lines_and_skips_partial_ones() {
         "lines from before and after the restart are counted: {}",
         kept[0]
     );
-    assert_eq!(texts(&after, u64::MAX, wanted(1)).await, kept[..1], "an unknown offset reads from the start");
 }
 
 #[tokio::test]
@@ -241,9 +247,8 @@ async fn a_follower_of_a_cut_or_deleted_log_waits_for_the_next_line() {
         let request = Request { after: vec![(RUN, upto)], wanted: wanted(9), wait: Duration::ZERO };
         assert!(!store.has_more(&request), "deleted: {deleted}");
         append(&store, RUN, &["next"]);
-        for after in [0, upto] {
-            assert_eq!(texts(&store, after, wanted(9)).await, ["next"], "deleted: {deleted}");
-        }
+        assert_eq!(texts(&store, upto, wanted(9)).await, ["next"], "deleted: {deleted}");
+        assert_eq!(texts(&store, 0, wanted(9)).await[0].contains("were lost"), deleted);
     }
 }
 
@@ -301,4 +306,62 @@ async fn backward_pages_have_the_lines_of_forward_pages() {
             "seed {seed}"
         );
     }
+}
+
+#[tokio::test]
+async fn the_step_with_the_most_lines_loses_them() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let before = store(&folder, limits(1_500_000, 1 << 30));
+    append(&before, RUN, &["test_a failed", "1 failed"]);
+    let cursor = found(&before, 0, wanted(1)).await.1;
+    let noise: Vec<String> = (0..3_000).map(|number| format!("{number:01000}")).collect();
+    for lines in noise.chunks(100) {
+        let records = lines.iter().map(|text| record(6, 1, text)).collect();
+        before.append(Batch { owner: RUN, records }).expect("the queue has space");
+    }
+    timeout(Duration::from_secs(60), async { while !before.flush().await {} }).await.expect("written");
+    drop(before);
+    let stores = [store(&folder, LogLimits::default())];
+    assert_eq!(texts(&stores[0], cursor, wanted(1)).await, ["1 failed"], "cursors stay valid");
+    for tail in [false, true] {
+        let (lines, _) = all_pages(&stores, LineFilter { tail, ..wanted(400) }).await;
+        let dropped = noise.len() - (lines.len() - 3);
+        assert_eq!(lines[..2], ["test_a failed", "1 failed"]);
+        assert!(lines[2].starts_with(&format!("{dropped} lines were dropped")), "{}", lines[2]);
+        assert!(lines[3..] == noise[dropped..]);
+    }
+    assert_eq!(texts(&stores[0], 0, LineFilter { steps: Some(vec![0]), ..wanted(9) }).await.len(), 2);
+}
+
+#[tokio::test]
+async fn many_short_attempts_of_one_step_leave_room_for_other_steps() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let store = store(&folder, limits(20_000, 1 << 30));
+    append(&store, RUN, &["early"]);
+    let records = (1..=500).map(|attempt| Record { attempt, ..record(6, 1, "x") }).collect();
+    store.append(Batch { owner: RUN, records }).expect("the queue has space");
+    let lines = texts(&store, 0, wanted(999)).await;
+    assert_eq!(lines[0], "early");
+    assert!(lines[1].starts_with(&format!("{} lines were dropped", 502 - lines.len())), "{lines:?}");
+}
+
+#[tokio::test]
+async fn lines_that_could_not_be_written_are_counted() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let store = store(&folder, LogLimits::default());
+    fs::remove_dir_all(&store.folder).expect("removed");
+    append(&store, RUN, &["a", "b"]);
+    store.flush().await;
+    fs::create_dir(&store.folder).expect("created");
+    assert!(texts(&store, 0, wanted(9)).await[0].starts_with("2 lines were dropped"));
+}
+
+#[tokio::test]
+async fn a_rotated_file_of_an_older_release_reports_the_lines_before_it() {
+    let folder = tempfile::tempdir().expect("a folder");
+    fs::create_dir(folder.path().join("logs")).expect("created");
+    let line = serde_json::to_string(&record(5, 0, "kept")).expect("JSON") + "\n";
+    fs::write(folder.path().join(format!("logs/{RUN}.400.9.log")), line).expect("written");
+    let lines = texts(&store(&folder, LogLimits::default()), 0, wanted(9)).await;
+    assert!(lines[0].starts_with("9 lines were dropped") && lines[1] == "kept", "{lines:?}");
 }

@@ -1,12 +1,12 @@
 //! Shows collected log lines with the names of their steps.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, ops::RangeInclusive, sync::Arc};
 
 use orc_api::{LogLine, LogPage, LogReport};
-use orc_domain::{BlockIx, Definition, NodeId, Role, RunId, StepDef, StepIx, TaskId, Text};
+use orc_domain::{BlockIx, Definition, NodeId, Role, RunId, StepDef, StepIx, TaskId, Text, Timestamp};
 use orc_raft::error::ReadError;
 
-use super::{FoundLine, Gathered, LogCursor, Owner};
+use super::{FoundLine, Gathered, LogCursor, Owner, gaps::CLUSTER};
 use crate::{
     render::{self, implied_block},
     replica::Cluster,
@@ -14,8 +14,10 @@ use crate::{
 
 /// The log lines of a run or task, which are distributed over all nodes.
 pub struct Log {
-    /// The runs or tasks under which the lines are stored.
-    pub owners: Vec<Owner>,
+    /// The run or task under which the lines are stored.
+    pub owner: Owner,
+    /// When the lines can have been written.
+    pub(super) lifetime: RangeInclusive<Timestamp>,
     /// The definition of the run, used to look up step names.
     definition: Option<Arc<Definition>>,
     /// The child runs that write to their parent's log, such as the item `evaluate[7]`.
@@ -34,8 +36,18 @@ struct Part {
 }
 
 impl Log {
-    pub fn new(owner: Owner, definition: Option<Arc<Definition>>) -> Log {
-        Log { owners: vec![owner], definition, parts: BTreeMap::new() }
+    pub fn new(
+        owner: Owner,
+        definition: Option<Arc<Definition>>,
+        created: Timestamp,
+        ended: Option<Timestamp>,
+    ) -> Log {
+        Log {
+            owner,
+            lifetime: created..=ended.unwrap_or(Timestamp(u64::MAX)),
+            definition,
+            parts: BTreeMap::new(),
+        }
     }
 
     /// Looks up the names of the child runs that wrote the collected lines.
@@ -109,8 +121,12 @@ impl Log {
         let run = task.and_then(TaskId::step).map(|(run, _)| run).or(root);
         let step = record.step.and_then(|step| self.definition.as_ref()?.steps.get(usize::from(step)));
         LogLine {
-            at: render::time(orc_domain::Timestamp(record.at)),
-            node: node.to_string(),
+            at: render::time(Timestamp(record.at).max(if record.attempt == 0 {
+                *self.lifetime.start()
+            } else {
+                Timestamp(0)
+            })),
+            node: if node == CLUSTER { "cluster".to_owned() } else { node.to_string() },
             task_id: task.map(|task| task.to_string()),
             run_id: run.map(|run| run.to_string()),
             step_id: step.map(|step| step.id.to_string()),

@@ -1,9 +1,8 @@
-//! The thread that writes log files and deletes old ones. Write errors are not reported to other threads, so
-//! lines that cannot be written are lost.
+//! The thread that writes log files, shortens full logs and deletes old ones.
 
 use std::{
-    fs::{self, File, OpenOptions},
-    io::{self, Read, Seek, Write},
+    fs::{self, OpenOptions},
+    io::{self, Write},
     os::unix::fs::OpenOptionsExt,
     path::PathBuf,
     sync::{
@@ -14,13 +13,15 @@ use std::{
     time::{Duration, Instant},
 };
 
+use orc_api::dropped_log_lines;
 use orc_runtime::jobs::panic_if_requested;
 use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
 
 use crate::task_logs::{
-    Batch, LogLimits, Owner,
+    Batch, LogLimits, Owner, Record,
     index::{Index, LogFile, now_ms},
+    thin::thin,
 };
 
 pub(super) const JOB: &str = "taskLogs";
@@ -28,8 +29,9 @@ pub(super) const JOB: &str = "taskLogs";
 const SWEEP: Duration = Duration::from_secs(60);
 /// The maximum number of commands to process before readers are notified.
 const BURST_MAX: usize = 256;
-/// A log consists of the current file and the previous file.
-const FILES_PER_LOG: usize = 2;
+/// A new file starts at the time in milliseconds, shifted by this many bits. A node that has lost or deleted a
+/// file therefore never uses its offsets again.
+const OFFSET_BITS: u32 = 20;
 
 pub(super) enum WriteCommand {
     /// Write these lines. The second field is their size in bytes, as charged to the queue.
@@ -50,6 +52,8 @@ pub(super) struct LogWriter {
     pub(super) failing: bool,
     /// The bytes of the queue that belong to the batch being written.
     pub(super) charged: usize,
+    /// The log and the number of lines of that batch, until they are written.
+    pub(super) writing: Option<(Owner, u64)>,
 }
 
 impl LogWriter {
@@ -72,16 +76,22 @@ impl LogWriter {
                 match command {
                     WriteCommand::Append(batch, bytes) => {
                         self.charged = bytes;
+                        self.writing = Some((batch.owner, batch.records.len() as u64));
                         panic_if_requested(JOB);
                         let appended = self.append(&batch);
+                        self.writing.take_if(|_| appended.is_ok());
                         self.release();
                         self.log_failure(batch.owner, appended);
                     }
                     WriteCommand::Flush(notify) => {
+                        self.report_unwritten();
                         // Sending fails only if the receiver has stopped waiting.
                         let _ = notify.send(());
                     }
                 }
+            }
+            if self.queued.load(Ordering::Acquire) == 0 {
+                self.report_unwritten();
             }
             self.grown.send_replace(());
             if swept.elapsed() >= SWEEP || self.index.lock().bytes() > self.limits.total_bytes {
@@ -92,6 +102,9 @@ impl LogWriter {
     }
 
     fn release(&mut self) {
+        if let Some((owner, lines)) = self.writing.take() {
+            self.index.lock().count_unwritten(owner, lines);
+        }
         self.queued.fetch_sub(std::mem::take(&mut self.charged), Ordering::AcqRel);
     }
 
@@ -104,85 +117,65 @@ impl LogWriter {
         self.failing = appended.is_err();
     }
 
-    /// Appends lines to a log. Starts a new file when the current one reaches half of the log's size limit.
-    fn append(&self, batch: &Batch) -> io::Result<()> {
-        let file_max = self.limits.owner_bytes / FILES_PER_LOG as u64;
-        let known = self.index.lock().files(batch.owner).pop();
-        let mut current = match known {
-            Some(LogFile { lines: None, .. }) | None => self.reopen(batch.owner, known)?,
-            Some(file) => file,
-        };
-        let (mut text, mut lines) = (Vec::new(), 0);
-        for record in &batch.records {
-            let line = serde_json::to_vec(record)?;
-            let length = current.length + text.len() as u64;
-            if length > 0 && length + line.len() as u64 >= file_max {
-                self.write(batch.owner, &mut current, &text, lines)?;
-                (text, lines) = (Vec::new(), 0);
-                current = self.next_file(batch.owner, &current);
+    fn report_unwritten(&self) {
+        loop {
+            let Some((owner, lines)) = self.index.lock().unwritten.pop_first() else { return };
+            let text = dropped_log_lines(lines, "the node's disk was too slow or failed");
+            if self.append(&Batch { owner, records: vec![Record::notice(now_ms(), text)] }).is_err() {
+                return self.index.lock().count_unwritten(owner, lines);
             }
-            text.extend(line);
-            text.push(b'\n');
-            lines += 1;
         }
-        self.write(batch.owner, &mut current, &text, lines)
     }
 
-    /// Reopens a log's last file after a restart and counts its lines. Starts a new log if there is no file.
-    fn reopen(&self, owner: Owner, known: Option<LogFile>) -> io::Result<LogFile> {
-        let Some(mut file) = known else {
-            return Ok(LogFile { start: 0, length: 0, lines_before: 0, lines: Some(0) });
-        };
-        let mut text = Vec::new();
-        let mut open = self.open(owner, &file)?;
-        open.rewind()?;
-        open.read_to_end(&mut text)?;
-        if text.last().is_some_and(|last| *last != b'\n') {
-            // The node stopped while writing the last line. Terminate that line, so that the next line is not
-            // appended to it.
-            open.write_all(b"\n")?;
+    /// Appends lines to a log. A log that exceeds its limit is thinned to half of it.
+    fn append(&self, batch: &Batch) -> io::Result<()> {
+        let (owner, mut text) = (batch.owner, Vec::new());
+        for record in &batch.records {
+            serde_json::to_writer(&mut text, record)?;
             text.push(b'\n');
         }
-        file.length = text.len() as u64;
-        file.lines = Some(text.iter().filter(|byte| **byte == b'\n').count() as u64);
-        Ok(file)
-    }
-
-    fn next_file(&self, owner: Owner, current: &LogFile) -> LogFile {
-        let lines_before = current.lines_before + current.lines.unwrap_or(0);
-        let next = LogFile { start: current.end(), length: 0, lines_before, lines: Some(0) };
-        let oldest = self.index.lock().take_oldest(owner, FILES_PER_LOG - 1);
-        oldest.into_iter().for_each(|file| self.remove(owner, &file));
-        next
-    }
-
-    fn write(&self, owner: Owner, file: &mut LogFile, text: &[u8], lines: u64) -> io::Result<()> {
         if text.is_empty() {
             return Ok(());
         }
-        let mut open = self.open(owner, file)?;
-        if let Err(error) = open.write_all(text) {
-            // The failed write may have left a partial line. Remove it, so that the next line is not appended
-            // to it.
-            open.set_len(file.length)?;
-            return Err(error);
+        self.write(owner, &text)?;
+        let files = self.index.lock().files(owner);
+        if files.iter().map(|file| file.length).sum::<u64>() > self.limits.owner_bytes {
+            let intact: Vec<LogFile> =
+                files.iter().copied().filter(|file| self.is_intact(owner, file)).collect();
+            if !intact.is_empty() {
+                let thinned = thin(&self.folder, owner, &intact, self.limits.owner_bytes / 2)?;
+                self.index.lock().put_thinned(owner, thinned);
+                files.iter().for_each(|file| self.remove(owner, file));
+            }
         }
-        file.length += text.len() as u64;
-        file.lines = file.lines.map(|count| count + lines);
-        self.index.lock().put(owner, *file, now_ms());
         Ok(())
     }
 
-    /// Opens a file for appending. If another program deleted or truncated the file, it is padded to its
-    /// former length. This keeps the readers' offsets valid.
-    fn open(&self, owner: Owner, file: &LogFile) -> io::Result<File> {
+    fn write(&self, owner: Owner, text: &[u8]) -> io::Result<()> {
+        let last = self.index.lock().files(owner).pop();
+        let mut file = last.filter(|file| file.is_open && self.is_intact(owner, file)).unwrap_or_else(|| {
+            let start = last.map_or(0, |file| file.end() + 1).max(now_ms() << OFFSET_BITS);
+            LogFile { start, length: 0, lines_before: 0, thinned_end: None, is_open: true }
+        });
         let path = file.path(&self.folder, owner);
-        let mut open = OpenOptions::new().read(true).append(true).create(true).mode(0o600).open(path)?;
-        if open.metadata()?.len() < file.length {
-            open.set_len(file.length - 1)?;
-            open.write_all(b"\n")?;
+        let open = || OpenOptions::new().append(true).create(true).mode(0o600).open(&path);
+        if let Err(error) = open()?.write_all(text) {
+            // The failed write may have left a partial line, or an empty file.
+            if file.length == 0 {
+                fs::remove_file(&path)?
+            } else {
+                open()?.set_len(file.length)?
+            }
+            return Err(error);
         }
-        Ok(open)
+        file.length += text.len() as u64;
+        self.index.lock().put(owner, file, now_ms());
+        Ok(())
+    }
+
+    /// Another program may have deleted or truncated the file.
+    fn is_intact(&self, owner: Owner, file: &LogFile) -> bool {
+        fs::metadata(file.path(&self.folder, owner)).is_ok_and(|found| found.len() == file.length)
     }
 
     fn sweep(&self, now: u64) {

@@ -139,7 +139,12 @@ impl Injector<'_> {
     async fn damage_one(&mut self, node: u64, stored: Stored) -> Result<File> {
         self.store_artifact(node).await?;
         self.cluster.client_of(node)?.cluster().snapshot().await?;
-        let path = self.rng.choice(stored.files(&self.cluster.data(node))?);
+        let mut paths = stored.files(&self.cluster.data(node))?;
+        if stored == Stored::Artifact {
+            // The folder also has bundles of logs, which this test does not read.
+            paths.retain(|path| self.bit_flips.artifacts.iter().any(|(id, _)| path.ends_with(id)));
+        }
+        let path = self.rng.choice(paths);
         let path = path.with_context(|| format!("node-{node} has no file of the kind {stored:?}"))?;
         let is_leader = self.cluster.leader().await? == node;
         let role = if is_leader { "the leader" } else { "a follower" };

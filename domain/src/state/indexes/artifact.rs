@@ -20,6 +20,7 @@ pub(crate) struct Artifacts {
     /// The caches by owner and key.
     pub(crate) by_key: BTreeMap<((Text, CacheScope), Text), ArtifactId>,
     pub(crate) caches: Files,
+    pub(crate) logs: BTreeSet<ArtifactId>,
     /// For each top-level run, the number of runs that hold its artifacts.
     pub(crate) holders: BTreeMap<RunId, u32>,
     pub(crate) artifact_bytes: u64,
@@ -51,7 +52,9 @@ impl Artifacts {
 
     pub(crate) fn add(&mut self, file: &Artifact) {
         let (task, name) = (file.upload.task, file.upload.name.clone());
-        if file.content.is_none() {
+        if file.logs.is_some() {
+            self.logs.insert(file.id());
+        } else if file.content.is_none() {
             self.uploads.insert((task, file.upload.kind, name), file.id());
         } else if file.is_cache() {
             self.by_key.insert((file.owner(), name), file.id());
@@ -65,7 +68,9 @@ impl Artifacts {
 
     pub(crate) fn remove(&mut self, file: &Artifact) {
         let (task, name) = (file.upload.task, file.upload.name.clone());
-        if file.content.is_none() {
+        if file.logs.is_some() {
+            self.logs.remove(&file.id());
+        } else if file.content.is_none() {
             self.uploads.remove(&(task, file.upload.kind, name));
         } else if file.is_cache() {
             self.by_key.remove(&(file.owner(), name));

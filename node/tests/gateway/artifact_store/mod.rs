@@ -1,5 +1,6 @@
 //! The store for artifacts and caches on real nodes: copies, repair, limits, cleanup, S3 and the commands.
 
+mod logs;
 mod removal;
 
 use std::{
@@ -433,6 +434,7 @@ async fn an_object_store_keeps_the_files_instead_of_the_disks() {
     assert!(!listing("uploads").await.contains("art_"), "the parts of a failed upload are removed");
     fixture.delete_run().await;
     until(|| async { (!listing("list-type=2").await.contains("art_")).then_some(()) }).await;
+    logs::check_object_store(&settings).await;
 }
 
 /// Imitates S3. It answers the first download with 404, and later ones with 30 bytes in three seconds.

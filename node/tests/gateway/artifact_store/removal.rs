@@ -21,7 +21,7 @@ impl Fixture {
     }
 
     /// Removes the oldest node, and kills it at once.
-    async fn remove_oldest(&mut self, id: u64, flags: &[&str]) {
+    pub(super) async fn remove_oldest(&mut self, id: u64, flags: &[&str]) {
         // A leader that removes itself may stop before it answers, so the command asks the other nodes.
         let _oldest = self.nodes.remove(0);
         self.orc(&[&["cluster", "remove", &id.to_string(), "--yes", "--timeout=3m"], flags].concat()).await;

@@ -118,5 +118,6 @@ fn artifact() -> Artifact {
         seq: 5,
         content,
         scope: Default::default(),
+        logs: None,
     }
 }

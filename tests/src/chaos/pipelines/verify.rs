@@ -135,10 +135,16 @@ pub(super) async fn nothing_remains(scene: &Scene) -> Result<()> {
     equal_hashes(&scene.cluster.client()?, 3, EQUAL_WITHIN).await.map(drop)
 }
 
-/// The files in the nodes' stores, except whole caches.
+/// The files in the nodes' stores, except whole caches and bundles of logs.
 async fn stored_files(scene: &Scene) -> Result<Vec<PathBuf>> {
     let mut caches = scene.events("artifact.stored").await?;
     caches.retain(|event| event["data"]["cache"] == true);
+    let bundles = scene.events("artifact.logs").await?;
+    let bundles: Vec<_> =
+        bundles.iter().filter_map(|event| event["data"]["artifactIds"].as_array()).flatten().collect();
+    let is_logs = |path: &Path| {
+        bundles.iter().filter_map(|id| id.as_str()).any(|id| path.to_string_lossy().contains(id))
+    };
     let is_cache = |path: &Path| {
         caches.iter().any(|event| event["subject"].as_str().is_some_and(|id| path.ends_with(id)))
     };
@@ -148,7 +154,7 @@ async fn stored_files(scene: &Scene) -> Result<Vec<PathBuf>> {
     while let Some(path) = pending.pop() {
         if path.is_dir() {
             pending.extend(fs::read_dir(path)?.flatten().map(|entry| entry.path()));
-        } else if path.exists() && !is_cache(&path) {
+        } else if path.exists() && !is_cache(&path) && !is_logs(&path) {
             files.push(path);
         }
     }
