@@ -39,6 +39,7 @@ pub use crate::model::access::{
     AccessMode, AccessRole, AccessRows, AccessSettings, AccessToken, LOCAL_NAME, Permissions, STARTERS_LABEL,
     Sealed, StoredSecret, TokenHash, TokenId, TokenKind, TokenLimits, USER_LABEL,
 };
+pub use crate::model::approval::ApprovalBinding;
 pub use crate::model::artifact::{
     Artifact, ArtifactCommand, ArtifactContent, ArtifactDeletion, ArtifactEvent, ArtifactHold, ArtifactId,
     ArtifactKind, ArtifactLimits, ArtifactPlace, ArtifactRejection, ArtifactUpload,

@@ -6,7 +6,7 @@ use core::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    AccessMode, AccessRole, Command, ComponentId, NodeId, Note, Refusals, Sealed, TaskId, Text, Token,
+    AccessMode, AccessRole, Command, ComponentId, NodeId, Note, Refusals, RunId, Sealed, TaskId, Text, Token,
     TokenHash, TokenId, TokenLimits,
 };
 
@@ -126,4 +126,6 @@ pub enum AccessRejection {
     SecretUnknown(Text),
     #[error("secret {0} has changed in the meantime")]
     SecretChanged(Text),
+    #[error("the variables of run {0} can no longer be set, because an approval covers their values")]
+    BoundByApproval(RunId),
 }

@@ -77,6 +77,7 @@ pub struct CreateRun {
     /// The deduplication key. If a live run of the workflow has the same key, that run is returned and no new
     /// run starts.
     pub dedupe: Option<Text>,
+    pub binding: Option<Box<crate::ApprovalBinding>>,
     pub flow: Option<Box<RunFlow>>,
     pub inbox: Option<Box<EventInbox>>,
     /// Whether a retry repeats all steps. `None` for other runs, and before version 5 of the rules.
@@ -95,6 +96,7 @@ layout! {
     4 since V5: starts_over;
     5 since V5: age;
     6 since V5: membership;
+    7 since V5: binding;
 }
 
 impl CreateRun {
@@ -115,6 +117,7 @@ impl CreateRun {
             kept: Vec::new(),
             group: None,
             dedupe: None,
+            binding: None,
             flow: None,
             inbox: None,
             starts_over: None,

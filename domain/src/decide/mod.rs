@@ -2,6 +2,7 @@
 //! module then applies the events.
 
 pub mod access;
+pub mod approval;
 pub mod artifact;
 pub mod assign;
 pub mod begin;
@@ -110,7 +111,7 @@ pub(crate) fn decide(state: &State, command: &Command) -> Decided {
             scheduling::record_evaluation(state, *run, *point, evaluation)
         }
         Command::PlayStep { run, step } => manual::play(state, *run, *step),
-        Command::SetVars { run, vars } => vars::set(state, *run, vars),
+        Command::SetVars { run, vars } => vars::set_by_caller(state, *run, vars),
         Command::CompleteTaskWithVars { task, token, output, vars } => {
             vars::complete_task(state, *task, *token, output, vars)
         }

@@ -4,7 +4,7 @@ use alloc::{collections::BTreeMap, format, vec, vec::Vec};
 
 use crate::{
     command::rejection::Rejection,
-    decide::{Decided, run::live, step, task},
+    decide::{Decided, approval, run::live, step, task},
     model::{
         control::FlowEvent,
         ids::{Json, RunId, TaskId, Text, Token},
@@ -16,7 +16,12 @@ use crate::{
 /// The maximum total size of the values of a run's variables, in bytes of JSON.
 const BYTES_MAX: usize = 64 * 1024;
 
-pub(super) fn set(state: &State, id: RunId, vars: &[(Text, Json)]) -> Decided {
+pub(super) fn set_by_caller(state: &State, id: RunId, vars: &[(Text, Json)]) -> Decided {
+    approval::check_unbound(state, id)?;
+    set(state, id, vars)
+}
+
+fn set(state: &State, id: RunId, vars: &[(Text, Json)]) -> Decided {
     let mut run = live(state, id)?;
     while let Some(parent) = run.parent.as_ref().filter(|_| run.block != 0) {
         run = live(state, parent.run)?;

@@ -4,6 +4,7 @@
 //! As an exception, a few commands write without an event. See `write_without_event` in `apply.rs`.
 
 pub(crate) mod access;
+mod approval;
 mod artifact;
 mod child;
 mod debounce;
@@ -64,7 +65,10 @@ pub(crate) fn evolve(state: &mut State, event: &Event) {
             state.change_run(*run, |run| run.steps[*step as usize].decision = Some(decision.clone()));
         }
         Event::StepStarted { run, step, config } => run::step_started(state, *run, *step, config.as_ref()),
-        Event::StepEnded { run, step, outcome } => run::step_ended(state, *run, *step, outcome),
+        Event::StepEnded { run, step, outcome } => {
+            approval::step_ended(state, *run, *step, outcome);
+            run::step_ended(state, *run, *step, outcome);
+        }
         Event::TaskCreated(task) => state.add_task((**task).clone()),
         Event::DependencyCompleted { task, dependency } => {
             task::dependency_completed(state, task, dependency)
@@ -121,6 +125,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event) {
         }
         Event::ApprovalAwaited { run, step, request } => {
             state.set_work(*run, *step, Work::Approval(request.clone()));
+            approval::requested(state, *run);
         }
         Event::MessageAwaited { run, step, request } => {
             state.set_work(*run, *step, Work::Message(request.clone()));

@@ -110,6 +110,7 @@ pub struct Run {
     pub origin: Origin,
     /// How long the run is retained after it ends. Defaults to the cluster's setting.
     pub retention: Option<Duration>,
+    pub binding: Option<Box<crate::ApprovalBinding>>,
     pub flow: Option<Box<RunFlow>>,
     /// Only set for a workflow's run that has a wait with `since: run`.
     pub inbox: Option<Box<EventInbox>>,
@@ -133,6 +134,7 @@ layout! {
     5 since V5: membership;
     6 since V5: is_uninterruptible;
     7 since V5: has_released_slot;
+    8 since V5: binding;
 }
 
 /// A run's concurrency group.
@@ -195,6 +197,7 @@ impl Run {
             dedupe: create.dedupe.clone(),
             kept: create.kept.clone(),
             retention: definition.retention,
+            binding: create.binding.clone(),
             flow: create.flow.clone(),
             inbox: create.inbox.clone(),
             age: create.age,

@@ -6,11 +6,11 @@ const HOUR: Duration = Duration::from_secs(3600);
 const HASH: TokenHash = TokenHash([7; 32]);
 const ENDED: Rejection = Rejection::Access(AccessRejection::CallerEnded);
 
-fn id(name: &str) -> TokenId {
+pub(super) fn id(name: &str) -> TokenId {
     format!("{name:0>10}").parse().expect("an id")
 }
 
-fn by(name: &str, command: impl Into<Command>) -> Command {
+pub(super) fn by(name: &str, command: impl Into<Command>) -> Command {
     command.into().by(Caller::Token(id(name)), None)
 }
 
@@ -28,7 +28,7 @@ fn post() -> Command {
     Command::PostEvent { kind: "built".into(), data: Json::null() }
 }
 
-fn in_mode(mode: AccessMode) -> Cluster {
+pub(super) fn in_mode(mode: AccessMode) -> Cluster {
     let mut cluster = Cluster::new();
     for name in [ANN, BOB, "eve"] {
         cluster.ok(add(id(name), name));
@@ -133,7 +133,7 @@ fn only_the_owner_speaks_for_a_component_while_access_is_on() {
 }
 
 /// An approval with `selfApproval: false`, and a manual step.
-fn reviewed() -> Arc<Definition> {
+pub(super) fn reviewed() -> Arc<Definition> {
     let kind = StepKind::Approval {
         request: "{}".into(),
         templated: false,
@@ -146,7 +146,7 @@ fn reviewed() -> Arc<Definition> {
     definition(8, steps)
 }
 
-fn approve(run: RunId, name: &str) -> Command {
+pub(super) fn approve(run: RunId, name: &str) -> Command {
     Command::DecideApproval {
         run,
         step: 0,

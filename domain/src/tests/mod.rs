@@ -2,6 +2,7 @@
 //! fixture (a cluster with a single state) and shorthands for commands.
 
 mod access;
+mod approvals;
 mod artifact;
 mod attempts;
 mod backlog;

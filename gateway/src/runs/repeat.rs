@@ -49,8 +49,18 @@ pub async fn rerun(gateway: Arc<Gateway>, call: Call) -> Answered {
     gateway.repeat(&call, wanted).await
 }
 
-/// Whether the reused results may include an approval that needs a second person. An approval inside a block
-/// counts as soon as any result is reused.
+fn refuse_reused_approval(create: &CreateRun, definition: &Definition) -> Result<(), Refusal> {
+    let Some(place) = create.binding.as_ref().and_then(|binding| binding.approved.first()) else {
+        return Ok(());
+    };
+    let step = &definition.steps[usize::from(*place)].id;
+    let detail = format!("this rerun changes inputs, but would reuse the approval in step `{step}`");
+    Err(Refusal::new(codes::FORBIDDEN, detail)
+        .hint(format!("rerun from `{step}`, so that the change is approved, too")))
+}
+
+/// Whether the reused results may include an approval that needs a second person. Runs from before version 5
+/// of the rules have no binding, so an approval inside a block counts as soon as any result is reused.
 fn may_reuse_approval(create: &CreateRun, definition: &Definition) -> bool {
     let is_guarded = |step: &StepDef| step.options.self_approval == Some(false);
     let reuses_results = !(create.carried.is_empty() && create.kept.is_empty());
@@ -138,6 +148,9 @@ impl Gateway {
         }
         if let Some(start) = start {
             progress::continue_at(&self.cluster, &run, &definition, start, &mut create).await?;
+        }
+        if create.inputs != run.inputs || create.definition != run.definition {
+            refuse_reused_approval(&create, &definition)?;
         }
         Ok((create, executed))
     }

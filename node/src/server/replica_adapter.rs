@@ -133,7 +133,7 @@ impl ReplicatedState for ReplicaAdapter {
     }
 
     fn child<'a>(&'a self, call: &'a WorkflowCall) -> BoxFuture<'a, Result<ChildStart, Failure>> {
-        Box::pin(self.catalog.child(&call.name, call.version, &call.inputs))
+        Box::pin(self.catalog.child(call))
     }
 
     fn schedule(&self, id: &ScheduleId) -> Option<Arc<Schedule>> {

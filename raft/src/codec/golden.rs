@@ -154,8 +154,6 @@ fn reconnection() -> Command {
 
 pub(super) fn proposals() -> Vec<Proposal> {
     let create = CreateRun {
-        id: id(1),
-        definition: DefinitionId([7; 16]),
         body: Some(Arc::new(definition())),
         inputs: Json::from("{}"),
         labels: labels(),
@@ -168,11 +166,7 @@ pub(super) fn proposals() -> Vec<Proposal> {
         group: None,
         dedupe: None,
         origin: origin(),
-        flow: None,
-        inbox: None,
-        starts_over: None,
-        age: None,
-        membership: None,
+        ..CreateRun::new(id(1), DefinitionId([7; 16]))
     };
     let ended = Origin { by: StartedBy::Ended("workflow-1".into()), ..origin() };
     let after = CreateRun { body: None, origin: ended, ..create.clone() };

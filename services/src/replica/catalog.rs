@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use orc_domain::{
-    ChildStart, Definition, DefinitionId, Failure, Json, Labels, Rules, ScheduleSpec, TITLE_LABEL, Text,
-    Timestamp, WorkflowName, WorkflowRef,
+    ChildStart, Definition, DefinitionId, Failure, Json, Labels, Rules, ScheduleSpec, TITLE_LABEL, Timestamp,
+    Workflow, WorkflowName, WorkflowRef,
 };
 use orc_raft::{error::ReadError, replica::Replica};
-use orc_workflow::expression::group_of;
+use orc_workflow::expression::{WorkflowCall, group_of};
 use serde_json::{Value, json};
 
 use orc_workflow::definition::{Compiled, Definitions};
@@ -84,15 +84,12 @@ impl Catalog {
     }
 
     /// Validates the inputs of a `workflow` step and prepares its child run.
-    pub async fn child(
-        &self,
-        name: &Text,
-        version: Option<u32>,
-        inputs: &Json,
-    ) -> Result<ChildStart, Failure> {
+    pub async fn child(&self, call: &WorkflowCall) -> Result<ChildStart, Failure> {
+        let WorkflowCall { name, inputs, .. } = call;
         let unknown = |error: &dyn std::fmt::Display| Failure::new("WORKFLOW_UNKNOWN", error.to_string());
         let name: WorkflowName = name.parse().map_err(|error: orc_domain::BadId| unknown(&error))?;
-        let stored = self.stored(&name, version.map(u64::from)).await.map_err(|error| unknown(&error))?;
+        let version = self.called_version(&name, call).await?;
+        let stored = self.stored(&name, version).await.map_err(|error| unknown(&error))?;
         if self.replica.reader().workflow(&name).is_some_and(|workflow| workflow.paused) {
             return Err(Failure::new("WORKFLOW_PAUSED", format!("workflow {name} is paused")));
         }
@@ -111,6 +108,29 @@ impl Catalog {
             body: Some(stored.definition),
             inputs,
             group,
+        })
+    }
+
+    /// After the request of an approval, a run calls only versions that existed at that moment.
+    async fn called_version(&self, name: &WorkflowName, call: &WorkflowCall) -> Result<Option<u64>, Failure> {
+        let (reader, wanted) = (self.replica.reader(), call.version.map(u64::from));
+        let top =
+            std::iter::successors(reader.run(&call.run), |run| reader.run(&run.parent.as_ref()?.run)).last();
+        let Some(rev) = top.and_then(|run| run.binding.as_ref().map(|binding| binding.rev)) else {
+            return Ok(wanted);
+        };
+        if let Some(unchanged) = reader.workflow(name).filter(|workflow| workflow.rev <= rev) {
+            return Ok(wanted.or(Some(unchanged.version)));
+        }
+        let page = reader.list_workflow_versions(name.clone(), None, Workflow::VERSIONS_MAX as usize).await;
+        let rows = page.map_err(|error| Failure::new("WORKFLOW_UNKNOWN", error.to_string()))?.rows;
+        let found =
+            rows.iter().find(|row| row.rev <= rev && wanted.is_none_or(|wanted| wanted == row.version));
+        found.map(|row| Some(row.version)).ok_or_else(|| {
+            let message = format!(
+                "workflow {name} has no matching version from before this run's approval: start a new run"
+            );
+            Failure::new("WORKFLOW_UNKNOWN", message)
         })
     }
 }

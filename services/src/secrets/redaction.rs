@@ -136,6 +136,7 @@ impl Scope {
         let runs: Vec<_> =
             std::iter::successors(Some(run), |run| cluster.run(&run.parent.as_ref()?.run)).collect();
         let begun = runs.last()?.created_at;
+        let bound = runs.last()?.binding.as_ref().map(|binding| binding.rev);
         let mut pending: Vec<_> =
             runs.iter().map(|run| cluster.definition(&run.definition)).collect::<Option<_>>()?;
         let (mut visited, mut received) = (BTreeSet::new(), BTreeSet::new());
@@ -151,8 +152,8 @@ impl Scope {
                 {
                     pending.extend(cluster.definition(&called.definition));
                     // An earlier version is not in memory. It can have used any secret that its workflow may use.
-                    if version.map_or(called.applied_at > begun, |pinned| u64::from(pinned) != called.version)
-                    {
+                    let is_newer = called.applied_at > begun || bound.is_some_and(|rev| called.rev > rev);
+                    if version.map_or(is_newer, |pinned| u64::from(pinned) != called.version) {
                         let usable = known.hidden().filter(|(name, _)| {
                             known.get(name, Some(&called.name)) != Err(Absence::OutOfScope)
                         });

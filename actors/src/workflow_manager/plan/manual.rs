@@ -14,6 +14,7 @@ pub fn play(
     let mut progress = Progress { carried: results_around(run, &definition.steps, step), kept: Vec::new() };
     progress.fit()?;
     let mut create = CreateRun { carried: progress.carried, dedupe: None, ..rerun };
+    create.keep_binding(run);
     create.flow = run.flow_for_retry();
     create.inbox = run.inbox.clone();
     if let Some(failure) = failure_to_inherit(run) {

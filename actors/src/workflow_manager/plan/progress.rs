@@ -65,6 +65,7 @@ pub async fn continue_at(
     }
     let progress = Progress::of(archive, run, definition, start).await?;
     (create.carried, create.kept) = (progress.carried, progress.kept);
+    create.keep_binding(run);
     create.flow = run.flow_for_retry();
     Ok(())
 }

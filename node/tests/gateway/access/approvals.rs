@@ -1,9 +1,11 @@
-//! Tests that the token says who decides an approval, and that `selfApproval: false` demands a second person.
+//! Tests that the token says who decides an approval, that `selfApproval: false` demands a second person, and
+//! that an approval binds the rest of its run.
 
 use reqwest::Method;
 use serde_json::json;
 
 use super::{
+    limits::{check, store_and_start},
     support::Secured,
     workers::{ended, id_of, poll, register, start_run},
 };
@@ -99,4 +101,53 @@ async fn an_indirect_start_excludes_its_user() {
     let task = cluster.http(0, poll(&cluster.admin(0), "tasks").await["credential"].as_str().unwrap());
     task.post("/runs", r#"{"workflow":"deploy"}"#).await.ok(201);
     assert_excluded(&cluster, &[&ann], "task").await;
+}
+
+/// Stores `ship`, whose output is `number`.
+async fn store_ship(user: &NodeClient, number: u32) {
+    let outputs = json!({ "number": format!("${{{{ {number} }}}}") });
+    let ship = json!({ "name": "ship", "steps": [{ "delay": "1ms" }], "outputs": outputs });
+    user.post("/workflows", &ship.to_string()).await.ok(201);
+}
+
+/// Starts a workflow that calls `deploy` for its approval, and then `ship`.
+async fn start_release(user: &NodeClient) -> String {
+    store_ship(user, 1).await;
+    let release = json!({
+        "id": "release",
+        "name": "Release",
+        "inputs": { "v": { "type": "string", "default": "1" } },
+        "vars": { "target": "staging" },
+        "steps": [
+            { "id": "gate", "workflow": "deploy" },
+            { "id": "ship", "workflow": "ship" },
+            { "id": "again", "workflow": "ship", "manual": true },
+        ],
+    });
+    store_and_start(user, release).await
+}
+
+#[tokio::test]
+async fn nothing_that_changes_after_the_request_runs_as_approved() {
+    let (_cluster, ann, ben) = setup().await;
+    let shipped =
+        async |run: &str, step: usize| ended(&ann, run, "completed").await["steps"][step]["output"].clone();
+    let run = start_release(&ann).await;
+    let id = pending(&ben).await;
+    check(&ann, &[("RUN", &run)], r#"409 POST /runs/RUN/vars {"target":"production"}"#).await;
+    store_ship(&ann, 2).await;
+    ben.post(&format!("/approvals/{id}/approve"), "").await.ok(200);
+    assert_eq!(shipped(&run, 1).await["number"], 1);
+
+    let unchanged = r#"{"fromStep":"ship","inputs":{"v":"1"}}"#;
+    for (route, body, step) in [("rerun", unchanged, 1), ("steps/again/play", "{}", 2)] {
+        let next = id_of(&ann.post(&format!("/runs/{run}/{route}"), body).await.ok(201));
+        assert_eq!(shipped(&next, step).await["number"], 1, "{route}");
+        check(&ann, &[("RUN", &next)], r#"403 POST /runs/RUN/rerun {"fromStep":"ship","inputs":{"v":"2"}}"#)
+            .await;
+    }
+    let changed = r#"{"fromStep":"gate","inputs":{"v":"2"}}"#;
+    let next = id_of(&ann.post(&format!("/runs/{run}/rerun"), changed).await.ok(201));
+    ben.post(&format!("/approvals/{}/approve", pending(&ben).await), "").await.ok(200);
+    assert_eq!(shipped(&next, 1).await["number"], 2);
 }

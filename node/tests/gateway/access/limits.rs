@@ -6,7 +6,7 @@ use super::{support::Secured, workers::id_of};
 use crate::node::{NodeClient, until};
 
 /// Each line has the expected status, a method, a path and an optional body. `names` replaces placeholders.
-async fn check(client: &NodeClient, names: &[(&str, &str)], table: &str) {
+pub async fn check(client: &NodeClient, names: &[(&str, &str)], table: &str) {
     for line in table.trim().lines() {
         let filled =
             names.iter().fold(line.trim().to_owned(), |line, (name, value)| line.replace(name, value));
@@ -26,7 +26,7 @@ async fn start(client: &NodeClient, body: Value) -> String {
     client.post("/runs", &body.to_string()).await.ok(201)["runId"].as_str().expect("an id").to_owned()
 }
 
-async fn store_and_start(admin: &NodeClient, workflow: Value) -> String {
+pub async fn store_and_start(admin: &NodeClient, workflow: Value) -> String {
     admin.post("/workflows", &workflow.to_string()).await.ok(201);
     start(admin, json!({ "workflow": workflow["id"] })).await
 }

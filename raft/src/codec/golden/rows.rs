@@ -178,6 +178,7 @@ pub(super) fn run() -> Run {
         kept: vec![ReusedItems { step: 1, items: vec![(2, Item::new("1"), Json::null())] }],
         origin: origin(),
         retention: Some(Duration::from_secs(8)),
+        binding: None,
         flow: None,
         inbox: None,
         age: None,

@@ -1,0 +1,93 @@
+//! Keeps callers from changing what an approver is asked about.
+
+use alloc::{boxed::Box, collections::BTreeSet, vec::Vec};
+
+use crate::{
+    AccessRejection, ApprovalBinding, BlockIx, CreateRun, Definition, Rejection, Rules, Run, RunId, State,
+    StepDef, StepIx, StepKind, WorkflowName, decide::step,
+};
+
+/// Rejects a caller's change to a run that has requested an approval, or is preparing the request.
+pub(super) fn check_unbound(state: &State, id: RunId) -> Result<(), Rejection> {
+    let runs = || state.enclosing_workflow_runs(id);
+    if state.rules() >= Rules::V5
+        && (runs().any(|run| run.binding.is_some()) || runs().next().is_some_and(|run| is_asking(state, run)))
+    {
+        return Err(AccessRejection::BoundByApproval(id).into());
+    }
+    Ok(())
+}
+
+/// Whether a started step or handler leads to an approval. It may have copied variables for the prompt
+/// already: into an evaluation that is not recorded yet, into items, or into the inputs of a template or call.
+fn is_asking(state: &State, run: &Run) -> bool {
+    let own = step::definition(state, run);
+    let started = (0..).zip(&run.steps).filter(|(_, progress)| progress.is_executing());
+    let steps =
+        started.flat_map(|(place, _)| with_jumped(&own.steps, place)).map(|step| (own, step)).collect();
+    let children = state.indexes.children(&run.id).filter_map(|child| state.runs.get(&child));
+    let lists = children.map(|child| (step::definition(state, child), child.block)).collect();
+    finds_approval(state, steps, lists)
+}
+
+/// Whether a step of a run is an approval, contains one, calls one, or can jump over one.
+pub(crate) fn leads_to_approval(state: &State, run: &Run, place: StepIx) -> bool {
+    let own = step::definition(state, run);
+    let steps = with_jumped(own.block(run.block), place).iter().map(|step| (own, step));
+    finds_approval(state, steps.collect(), Vec::new())
+}
+
+/// A step, and the steps up to the target of its `goto`.
+fn with_jumped(steps: &[StepDef], place: StepIx) -> &[StepDef] {
+    let first = usize::from(place);
+    let target = steps[first].goto_target().map_or(0, usize::from);
+    &steps[first..target.clamp(first + 1, steps.len())]
+}
+
+fn finds_approval<'a>(
+    state: &'a State,
+    mut steps: Vec<(&'a Definition, &'a StepDef)>,
+    mut lists: Vec<(&'a Definition, BlockIx)>,
+) -> bool {
+    let mut seen = BTreeSet::new();
+    loop {
+        if let Some((definition, step)) = steps.pop() {
+            if matches!(step.kind, StepKind::Approval { .. }) {
+                return true;
+            }
+            lists.extend(inner_list(state, definition, step));
+        } else if let Some((definition, block)) = lists.pop() {
+            if seen.insert((definition.id, block)) {
+                steps.extend(definition.block(block).iter().map(|step| (definition, step)));
+            }
+        } else {
+            return false;
+        }
+    }
+}
+
+/// The list of steps that a step executes. For a call, the rules know only the latest version.
+fn inner_list<'a>(
+    state: &'a State,
+    definition: &'a Definition,
+    step: &StepDef,
+) -> Option<(&'a Definition, BlockIx)> {
+    match &step.kind {
+        StepKind::ForEach { block, .. } => Some((definition, *block)),
+        StepKind::Block(block) => Some((definition, block.body)),
+        StepKind::Workflow { name, detach: false, .. } => {
+            let called = state.workflows.get(&name.parse::<WorkflowName>().ok()?)?;
+            Some((state.definitions.get(&called.definition)?, 0))
+        }
+        _ => None,
+    }
+}
+
+/// The binding that a detached run inherits. A workflow that starts itself passes none on, because an endless
+/// chain of runs would otherwise never get a new version.
+pub(super) fn inherited(state: &State, starter: RunId, create: &CreateRun) -> Option<Box<ApprovalBinding>> {
+    let top = state.enclosing_workflow_runs(starter).last()?;
+    let [own, started] =
+        [&top.origin, &create.origin].map(|of| of.workflow.as_ref().map(|stored| &stored.name));
+    top.binding.as_ref().filter(|_| own != started).map(|binding| ApprovalBinding::since(binding.rev))
+}

@@ -1,0 +1,42 @@
+//! Records in the top-level run that an approval was requested, granted or skipped.
+
+use crate::{
+    ApprovalBinding, Role, Rules, RunId, Skip, State, StepIx, StepOutcome, Work,
+    decide::approval::leads_to_approval,
+};
+
+pub(super) fn requested(state: &mut State, id: RunId) {
+    bind(state, id, None);
+}
+
+pub(super) fn step_ended(state: &mut State, id: RunId, place: StepIx, outcome: &StepOutcome) {
+    let Some(run) = state.runs.get(&id) else { return };
+    let step = &run.steps[usize::from(place)];
+    // A skipped approval counts, because other values might have needed it.
+    let is_passed = match outcome {
+        StepOutcome::Skipped { why: Skip::Chosen, .. } => leads_to_approval(state, run, place),
+        StepOutcome::Completed(_) if step.is_false() => leads_to_approval(state, run, place),
+        StepOutcome::Completed(_) => matches!(step.work.as_deref(), Some(Work::Approval(_))),
+        _ => false,
+    };
+    if is_passed {
+        bind(state, id, Some(place));
+    }
+}
+
+fn bind(state: &mut State, mut id: RunId, mut approved: Option<StepIx>) {
+    if state.rules() < Rules::V5 {
+        return;
+    }
+    while let Some(parent) = state.runs.get(&id).and_then(|run| run.parent.as_ref()) {
+        id = parent.run;
+        approved = match parent.role {
+            Role::Item { step, .. } | Role::Round { step, .. } | Role::Step(step) => approved.and(Some(step)),
+            Role::Handler(_) => None,
+        };
+    }
+    let rev = state.meta.rev;
+    state.change_run(id, |run| {
+        run.binding.get_or_insert_with(|| ApprovalBinding::since(rev)).approved.extend(approved);
+    });
+}
