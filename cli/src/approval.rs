@@ -150,7 +150,8 @@ pub(crate) async fn decide_for_run(
     }
 }
 
-/// Returns the path and the id of each matching approval. Searches the items only if no other step matches.
+/// Returns the path and the id of each matching approval. Searches items and called workflows only if no other
+/// step matches.
 async fn pending(client: &Client, run: &str, wanted: Option<&str>) -> Result<Vec<(String, String)>, Failure> {
     let (mut found, mut item_count) = (Vec::new(), 0);
     let mut open = vec![(run.to_owned(), String::new())];
@@ -164,6 +165,8 @@ async fn pending(client: &Client, run: &str, wanted: Option<&str>) -> Result<Vec
         if item.is_empty() && !found.is_empty() {
             break;
         }
+        let calls = report.steps().filter(|step| step.kind == "workflow" && !step.status.is_terminal());
+        open.extend(calls.filter_map(|step| Some((step.child_run_id.clone()?, path_in(&item, &step.id)))));
         for step in report.steps().filter(|step| step.items.is_some() && !step.status.is_terminal()) {
             let query =
                 ItemsQuery { status: Some("running".to_owned()), limit: Some(ITEMS_MAX), cursor: None };
@@ -185,12 +188,13 @@ async fn pending(client: &Client, run: &str, wanted: Option<&str>) -> Result<Vec
     Ok(found)
 }
 
-/// The path of a step inside an item. The item's body has the id of its `foreach`, which is not repeated.
+/// The path of a step inside an item or a call. An item's body has the id of its `foreach`, which is not
+/// repeated.
 fn path_in(item: &str, step: &str) -> String {
     let (first, rest) = step.split_at(step.find('.').unwrap_or(step.len()));
     match without_indexes(item).rsplit('.').next() {
         Some("") => step.to_owned(),
-        Some(each) if each == first => format!("{item}{rest}"),
+        Some(each) if each == first && item.ends_with(']') => format!("{item}{rest}"),
         _ => format!("{item}.{step}"),
     }
 }

@@ -154,7 +154,7 @@ impl State {
     }
 
     /// The runs among a live run and its ancestors that execute a whole workflow, innermost first.
-    pub(crate) fn enclosing_workflow_runs(&self, run: RunId) -> impl Iterator<Item = &Run> {
+    pub fn enclosing_workflow_runs(&self, run: RunId) -> impl Iterator<Item = &Run> {
         core::iter::successors(self.runs.get(&run), |run| self.runs.get(&run.parent.as_ref()?.run))
             .filter(|run| run.block == 0 || run.parent.is_none())
     }

@@ -187,9 +187,11 @@ impl Gateway {
             {
                 return Ok(());
             }
-            // The steps and logs of a run show its child runs, so these may be read, too.
+            // The steps and logs of a run show its child runs, so these may be read, too. Their approvals
+            // count as its own.
+            let includes_children = reads || endpoint.scope == Scope::Approval;
             next = self
-                .limited_run(call, run.parent.as_ref().filter(|_| reads).map(|parent| parent.run))
+                .limited_run(call, run.parent.as_ref().filter(|_| includes_children).map(|parent| parent.run))
                 .await?;
         }
         Err(beyond(&call.caller, if reads { "read this run" } else { "change this run" }))

@@ -43,10 +43,9 @@ pub async fn list(gateway: Arc<Gateway>, call: Call) -> Answered {
                 let mut all = state.approvals(from, usize::MAX);
                 all.retain(|(run, _)| {
                     state
-                        .runs
-                        .get(run)
-                        .and_then(|run| run.origin.workflow.as_ref())
-                        .is_some_and(|stored| names.iter().any(|name| name == stored.name.as_str()))
+                        .enclosing_workflow_runs(*run)
+                        .filter_map(|run| run.origin.workflow.as_ref())
+                        .any(|stored| names.iter().any(|name| name == stored.name.as_str()))
                 });
                 all
             };

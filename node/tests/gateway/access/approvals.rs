@@ -151,3 +151,19 @@ async fn nothing_that_changes_after_the_request_runs_as_approved() {
     ben.post(&format!("/approvals/{}/approve", pending(&ben).await), "").await.ok(200);
     assert_eq!(shipped(&next, 1).await["number"], 2);
 }
+
+#[tokio::test]
+async fn an_approval_in_a_called_workflow_belongs_to_the_calling_run_too() {
+    let (cluster, ann, _) = setup().await;
+    let run = start_release(&ann).await;
+    let id = pending(&ann).await;
+    let token =
+        cluster.token_with(json!({ "name": "cy", "roles": ["approver"], "workflows": ["release"] })).await;
+    assert_eq!(
+        cluster.http(0, &token).read("/approvals?workflow=release").await.ok(200)["items"][0]["id"],
+        id
+    );
+    let output = cluster.orc(&token).args(["runs", "approve", &run, "gate.block.ask"]).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    ended(&ann, &run, "completed").await;
+}
