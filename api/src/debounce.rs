@@ -15,13 +15,16 @@ pub struct WorkflowReport {
     /// The runs that are held back.
     #[serde(flatten)]
     pub runs: DebouncedRuns,
+    /// The newest retired version, if there is one.
+    #[serde(rename = "retiredThrough", skip_serializing_if = "Option::is_none")]
+    pub retired_through: Option<u64>,
 }
 
 impl WorkflowReport {
     /// Combines a workflow with the runs that its triggers hold back.
     #[must_use]
     pub fn new(workflow: WorkflowView, runs: DebouncedRuns) -> Self {
-        Self { workflow, runs }
+        Self { workflow, runs, retired_through: None }
     }
 }
 

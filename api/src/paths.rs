@@ -107,6 +107,9 @@ routes! {
     WORKFLOW_VERSIONS = "/api/v1/workflows/{name}/versions": GET [Read, Workflow] "orc workflow versions {}";
     /// `GET` reads one version of a workflow, including its definition.
     WORKFLOW_VERSION = "/api/v1/workflows/{name}/versions/{version}": GET [Read, Workflow];
+    /// `POST`: retires this version and all older ones.
+    WORKFLOW_RETIRE = "/api/v1/workflows/{name}/versions/{version}/retire":
+        POST [Write] "orc workflow retire {} {}";
     /// `GET` compares two versions of a workflow.
     WORKFLOW_DIFF = "/api/v1/workflows/{name}/versions/{version}/diff/{other}": GET [Read, Workflow];
     /// `GET` reads the steps of a workflow and their dependencies as a graph.

@@ -151,6 +151,15 @@ impl Workflows {
         self.client.call(Call::mutation(Method::POST, paths::fill(paths::WORKFLOW_RESUME, name))).await
     }
 
+    /// Retires this version and all older ones, so that they start no more runs.
+    ///
+    /// # Errors
+    /// Returns an [`Error`] if the call fails.
+    pub async fn retire(&self, name: &str, version: u64) -> Result<(), Error> {
+        let path = paths::fill(&paths::fill(paths::WORKFLOW_RETIRE, name), &version.to_string());
+        self.client.call_unit(Call::mutation(Method::POST, path)).await
+    }
+
     /// Deletes a workflow with its versions and schedules. Its active runs continue.
     ///
     /// # Errors

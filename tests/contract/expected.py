@@ -34,6 +34,7 @@ INVALID_BODIES = [
     ("a variable must be declared", "POST /tasks/{id}/complete", "can set variables"),
     ("only a manual step can be started", "POST /runs/{id}/steps/.+", "cannot be started"),
     ("data must fit the form", "POST /approvals/{id}/(approve|reject)", "does not fit the form"),
+    ("the latest version stays usable", "POST /workflows/.+/retire", "can be retired"),
     ("a batch needs a filter", "POST /batches", "^an empty filter"),
     ("a calendar has its own syntax", SCHEDULES, "is not a (cron pattern|time zone)|never occurs"),
     ("a new schedule needs an id", "POST /schedules", "needs an `id`"),

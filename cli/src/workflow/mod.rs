@@ -141,10 +141,19 @@ pub enum WorkflowCommand {
         name: String,
     },
     /// Resumes a paused workflow
-    #[command(after_help = "Example:\n  orc workflow resume nightly-eval")]
+    #[command(alias = "re", after_help = "Example:\n  orc workflow resume nightly-eval")]
     Resume {
         /// The workflow's name
         name: String,
+    },
+    /// Keeps a version and all older ones from starting runs, for good; active runs continue
+    #[command(after_help = "Example:\n  orc workflow retire nightly-eval 3")]
+    Retire {
+        /// The workflow's name
+        name: String,
+        /// The newest version to retire
+        #[arg(value_name = "VERSION")]
+        through: u64,
     },
     /// Deletes a workflow with its versions and schedules; active runs continue
     #[command(visible_alias = "rm", after_help = "Example:\n  orc workflow delete nightly-eval --yes")]

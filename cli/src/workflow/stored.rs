@@ -110,6 +110,11 @@ async fn execute(out: &Out, client: &Client, command: WorkflowCommand) -> Result
         WorkflowCommand::Graph { workflow, format } => graph(out, client, &workflow, format.into()).await,
         WorkflowCommand::Pause { name } => print_status(out, &workflows.pause(&name).await?),
         WorkflowCommand::Resume { name } => print_status(out, &workflows.resume(&name).await?),
+        WorkflowCommand::Retire { name, through } => {
+            workflows.retire(&name, through).await?;
+            let retired = serde_json::json!({ "name": name, "retiredThrough": through });
+            out.item(&retired, &name, || format!("Workflow {name}@{through} and older versions are retired"))
+        }
         WorkflowCommand::Delete { name } => {
             workflows.delete(&name).await?;
             let gone = serde_json::json!({ "name": name, "deleted": true });

@@ -389,6 +389,11 @@ pub enum Command {
         run: RunId,
         labels: Labels,
     },
+    /// Keeps this version of a workflow and all older ones from starting runs.
+    RetireVersions {
+        name: WorkflowName,
+        version: u64,
+    },
 }
 
 const SCHEDULING: Feature = Feature { rules_min: Rules::V3, name: "a rate limit or fairness key" };
@@ -454,6 +459,9 @@ impl Command {
             Command::DeleteWorkflow { name, .. } => Operation::DeleteWorkflow.on(name),
             Command::PauseWorkflow { name, .. } => Operation::PauseWorkflow.on(name),
             Command::ResumeWorkflow { name, .. } => Operation::ResumeWorkflow.on(name),
+            Command::RetireVersions { name, .. } => {
+                Operation::RetireVersions.on(name).since(Rules::V5, "retiring a version")
+            }
             Command::DeleteSchedule { schedule, .. } => Operation::DeleteSchedule.on(schedule),
             Command::PauseSchedule { schedule, .. } => Operation::PauseSchedule.on(schedule),
             Command::ResumeSchedule { schedule, .. } => Operation::ResumeSchedule.on(schedule),
@@ -587,4 +595,5 @@ operations! {
     DeleteCache => "cache.delete",
     Configure => "cluster.configure",
     RaiseRules => "cluster.upgrade",
+    RetireVersions => "workflow.retire",
 }

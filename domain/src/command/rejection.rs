@@ -166,6 +166,8 @@ pub enum Rejection {
     /// A repeated run would replace the work of `run`.
     #[error("the newer run {run} has entered the concurrency group `{group}`, and this run would replace it")]
     Outdated { group: Text, run: RunId },
+    #[error("version {version} of workflow {name} is retired, so it starts no runs")]
+    VersionRetired { name: WorkflowName, version: u64 },
 }
 
 /// The status change that the caller requested for a run.

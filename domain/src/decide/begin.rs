@@ -279,6 +279,8 @@ impl<'a> StepContext<'a> {
                 format!("workflows call one another {CALL_DEPTH_MAX} deep: end that by an `if`, or `detach`");
             return Err(Failure::new("CALLS_TOO_DEEP", message));
         }
+        super::workflow::check_not_retired(self.state, &workflow.name, workflow.version)
+            .map_err(|retired| Failure::new("WORKFLOW_RETIRED", format!("{retired}")))?;
         child::check_room(self.state, detach)?;
         let blank = child::blank(self.state, self.run, Role::Step(self.place));
         let mut create = CreateRun {

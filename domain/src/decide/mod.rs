@@ -148,6 +148,7 @@ pub(crate) fn decide(state: &State, command: &Command) -> Decided {
         Command::DeleteWorkflow { name, expect } => workflow::delete(state, name, *expect),
         Command::PauseWorkflow { name } => workflow::pause(state, name),
         Command::ResumeWorkflow { name } => workflow::resume(state, name),
+        Command::RetireVersions { name, version } => workflow::retire(state, name, *version),
         Command::SetSchedule { spec, expect } => schedule::set(state, spec, *expect),
         Command::DeleteSchedule { schedule } => schedule::delete(state, schedule),
         Command::PauseSchedule { schedule } => schedule::pause(state, schedule),

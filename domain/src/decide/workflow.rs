@@ -1,7 +1,7 @@
 //! Decisions about named workflows: applying, pausing and deleting them, and checking whether they may start
 //! runs.
 
-use alloc::{boxed::Box, string::ToString, vec, vec::Vec};
+use alloc::{boxed::Box, format, string::ToString, vec, vec::Vec};
 
 use crate::{
     command::{
@@ -129,7 +129,18 @@ pub(super) fn resume(state: &State, name: &WorkflowName) -> Decided {
     Ok(if paused { vec![Event::Workflow(WorkflowEvent::Resumed { name: name.clone() })] } else { Vec::new() })
 }
 
-/// Rejects paused workflows and unknown versions.
+pub(super) fn retire(state: &State, name: &WorkflowName, version: u64) -> Decided {
+    let Workflow { version: latest, retired_through, .. } = *known(state, name)?;
+    if version >= latest {
+        return Err(Rejection::Invalid(format!(
+            "only versions before {name}@{latest} can be retired: apply a newer one, or pause the workflow"
+        )));
+    }
+    let retired = Event::Workflow(WorkflowEvent::Retired { name: name.clone(), version });
+    Ok(Vec::from_iter((version > retired_through).then_some(retired)))
+}
+
+/// Rejects paused workflows, and unknown or retired versions.
 pub(super) fn may_start(state: &State, name: &WorkflowName, version: u64) -> Result<(), Rejection> {
     let workflow = known(state, name)?;
     if workflow.paused {
@@ -137,6 +148,13 @@ pub(super) fn may_start(state: &State, name: &WorkflowName, version: u64) -> Res
     }
     if version == 0 || version > workflow.version {
         return Err(Rejection::WorkflowUnknown { name: name.clone() });
+    }
+    check_not_retired(state, name, version)
+}
+
+pub(super) fn check_not_retired(state: &State, name: &WorkflowName, version: u64) -> Result<(), Rejection> {
+    if state.workflows.get(name).is_some_and(|workflow| version <= workflow.retired_through) {
+        return Err(Rejection::VersionRetired { name: name.clone(), version });
     }
     Ok(())
 }

@@ -197,6 +197,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event) {
         Event::Workflow(WorkflowEvent::Labelled { name, labels }) => workflow::labelled(state, name, labels),
         Event::Workflow(WorkflowEvent::Deleted { name }) => state.drop_workflow(name),
         Event::Workflow(WorkflowEvent::Paused { name }) => workflow::paused(state, name, true),
+        Event::Workflow(WorkflowEvent::Retired { name, version }) => workflow::retired(state, name, *version),
         Event::Workflow(WorkflowEvent::Resumed { name }) => workflow::paused(state, name, false),
         Event::Workflow(WorkflowEvent::Debounced(held)) => debounce::held(state, held),
         Event::Workflow(WorkflowEvent::DebounceEnded { id, .. }) => debounce::ended(state, id),

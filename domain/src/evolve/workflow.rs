@@ -19,6 +19,7 @@ pub(super) fn applied(state: &mut State, name: &WorkflowName, version: u64, defi
         paused: known.is_some_and(|known| known.paused),
         created_at: known.map_or(now, |known| known.created_at),
         applied_at: now,
+        retired_through: known.map_or(0, |known| known.retired_through),
         rev,
     };
     state.put_workflow(workflow);
@@ -37,4 +38,9 @@ pub(super) fn labelled(state: &mut State, name: &WorkflowName, labels: &Labels) 
 pub(super) fn paused(state: &mut State, name: &WorkflowName, paused: bool) {
     let rev = state.meta.rev;
     state.workflows.update(name, |workflow| (workflow.paused, workflow.rev) = (paused, rev));
+}
+
+pub(super) fn retired(state: &mut State, name: &WorkflowName, version: u64) {
+    let rev = state.meta.rev;
+    state.workflows.update(name, |workflow| (workflow.retired_through, workflow.rev) = (version, rev));
 }

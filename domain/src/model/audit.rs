@@ -153,11 +153,11 @@ impl AccessFact {
     pub fn series(&self) -> AuditSeries {
         use Operation::{
             ApplyWorkflow, Approve, Configure, DeleteSchedule, DeleteSnapshot, DeleteWorkflow, RaiseRules,
-            Reject, RestoreSnapshot, SetSchedule,
+            Reject, RestoreSnapshot, RetireVersions, SetSchedule,
         };
         match self {
             AccessFact::Did(ApplyWorkflow | DeleteWorkflow | SetSchedule | DeleteSchedule, _)
-            | AccessFact::Did(Approve | Reject, _) => AuditSeries::Workflows,
+            | AccessFact::Did(Approve | Reject | RetireVersions, _) => AuditSeries::Workflows,
             AccessFact::Did(RestoreSnapshot | DeleteSnapshot | Configure | RaiseRules, _) => {
                 AuditSeries::Administration
             }

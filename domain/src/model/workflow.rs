@@ -11,9 +11,10 @@ use crate::{
         names::{ScheduleId, WorkflowName},
     },
     rules::Rules,
+    stored::layout,
 };
 
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Workflow {
     pub name: WorkflowName,
     /// The number of the latest version. Versions start at 1, and all of them are stored.
@@ -28,6 +29,14 @@ pub struct Workflow {
     pub applied_at: Timestamp,
     /// Log index of the last change.
     pub rev: u64,
+    /// The versions up to this one start no runs. 0 if none is retired.
+    pub retired_through: u64,
+}
+
+layout! {
+    Workflow;
+    fixed: name version definition [paused] created_at applied_at rev;
+    4 since V5: retired_through;
 }
 
 impl Workflow {
@@ -158,5 +167,10 @@ pub enum WorkflowEvent {
         trigger: Text,
         key: Text,
         run: Option<RunId>,
+    },
+    /// This version and all older ones start no more runs.
+    Retired {
+        name: WorkflowName,
+        version: u64,
     },
 }

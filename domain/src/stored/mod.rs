@@ -5,7 +5,8 @@ pub(crate) mod tags;
 
 /// Implements `Serialize`, `Deserialize` and `fields_rules_min` for a struct that can gain fields.
 ///
-/// - `fixed` lists the original fields in their stored order. One of them, in brackets, is an `Option`.
+/// - `fixed` lists the original fields in their stored order. One of them, in brackets, is an `Option`
+///   or a `bool`.
 /// - `v3` and `v4` list the fields of two frozen [`tags`].
 /// - A line such as `4 since V5: name;` adds a numbered field. Its default value is not stored.
 ///
@@ -41,7 +42,7 @@ macro_rules! layout {
                 let mut writer = Writer::new(tuple, &[$($(is_set($v3)),+)?], &[$(is_set($v4))?]);
                 $(writer.fixed($head)?;)*
                 $(if is_set($field) { writer.numbered($number, $field)?; })*
-                writer.option($option.as_ref())?;
+                writer.option(tags::Tagged::as_option($option))?;
                 $($(writer.v3($v3)?;)+)?
                 $(writer.v4($v4.as_ref())?;)?
                 $(writer.fixed($rest)?;)*

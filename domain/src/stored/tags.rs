@@ -36,6 +36,37 @@ pub(crate) fn since<T: Default + PartialEq>(rules: Rules, field: &T) -> Rules {
     if is_set(field) { rules } else { Rules::V0 }
 }
 
+/// A field that is encoded with the tag 0 or 1, which leaves the higher tags free.
+pub(crate) trait Tagged {
+    type Value;
+    fn as_option(&self) -> Option<&Self::Value>;
+    fn from_option(option: Option<Self::Value>) -> Self;
+}
+
+impl<T> Tagged for Option<T> {
+    type Value = T;
+
+    fn as_option(&self) -> Option<&T> {
+        self.as_ref()
+    }
+
+    fn from_option(option: Option<T>) -> Self {
+        option
+    }
+}
+
+impl Tagged for bool {
+    type Value = ();
+
+    fn as_option(&self) -> Option<&()> {
+        self.then_some(&())
+    }
+
+    fn from_option(option: Option<()>) -> Self {
+        option.is_some()
+    }
+}
+
 pub(crate) struct Writer<S> {
     tuple: S,
     frozen_tag: Option<u32>,
@@ -98,12 +129,12 @@ impl<'a, 'de, A: SeqAccess<'de>> Reader<'a, A> {
         Ok(field)
     }
 
-    pub(crate) fn option<T: Deserialize<'de>>(&mut self) -> Result<Option<T>, A::Error> {
-        match self.tag {
-            SOME => next(self.tuple).map(Some),
-            V3 | V4 => next(self.tuple),
-            _ => Ok(None),
-        }
+    pub(crate) fn option<T: Tagged<Value: Deserialize<'de>>>(&mut self) -> Result<T, A::Error> {
+        Ok(T::from_option(match self.tag {
+            SOME => Some(next(self.tuple)?),
+            V3 | V4 => next(self.tuple)?,
+            _ => None,
+        }))
     }
 
     pub(crate) fn v3<T: Deserialize<'de> + Default>(&mut self) -> Result<T, A::Error> {

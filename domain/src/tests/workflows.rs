@@ -134,3 +134,28 @@ fn workflows_and_their_versions_are_limited() {
     let empty = ApplyWorkflow { definition: definition(1, Vec::new()), ..apply_workflow("empty", 1) };
     assert!(matches!(cluster.refused(Command::ApplyWorkflow(Box::new(empty))), Rejection::Invalid(_)));
 }
+
+#[test]
+fn a_retired_version_can_be_neither_started_nor_called() {
+    let mut cluster = Cluster::new();
+    let retire = |version| Command::RetireVersions { name: named("deploy"), version };
+    cluster.ok(applied("deploy", 1));
+    cluster.ok(run_of(1, 1, 1));
+    assert!(matches!(cluster.refused(retire(1)), Rejection::Invalid(_)));
+    for command in [applied("deploy", 2), retire(1), retire(0), applied("deploy", 3), run_of(2, 3, 3)] {
+        cluster.ok(command);
+    }
+    assert_eq!(
+        cluster.refused(run_of(3, 1, 1)),
+        Rejection::VersionRetired { name: named("deploy"), version: 1 }
+    );
+    assert_eq!(cluster.run(1).status, RunStatus::Running);
+
+    let (whole, Evaluation::Child(mut start)) = calls::calls(false, None) else { unreachable!() };
+    start.workflow.name = named("deploy");
+    cluster.start(4, whole);
+    cluster.evaluated(4, 0, Evaluation::Child(start));
+    assert_eq!(cluster.run(4).error.as_ref().map(|error| &*error.code), Some("WORKFLOW_RETIRED"));
+    let row = cluster.state.workflows.get(&named("deploy")).unwrap();
+    assert_eq!(recorded::codec::try_decode(&recorded::codec::encode(row)), Some(row.clone()));
+}

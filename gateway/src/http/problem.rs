@@ -295,6 +295,8 @@ impl From<Rejection> for Refusal {
                 .hint("GET /api/v1/tasks/dead lists those that gave up: they failed or timed out"),
             Rejection::WorkflowUnknown { .. } => Refusal::not_found(detail)
                 .hint("GET /api/v1/workflows lists workflows; POST a document there to keep one"),
+            Rejection::VersionRetired { name, .. } => Refusal::new(codes::INVALID_TRANSITION, detail)
+                .hint(format!("start the latest version: `orc run {name}`")),
             Rejection::WorkflowPaused { name } => Refusal::new(codes::INVALID_TRANSITION, detail)
                 .hint(format!("POST /api/v1/workflows/{name}/resume lets it start runs again")),
             Rejection::WorkflowConflict { version, .. } | Rejection::ScheduleConflict { version, .. } => {

@@ -139,6 +139,7 @@ static HANDLERS: &[((&str, &str), Handler)] = handlers! {
     WORKFLOW_GRAPH => GET workflow_versions::graph;
     WORKFLOW_PAUSE => POST workflows::pause;
     WORKFLOW_RESUME => POST workflows::resume;
+    WORKFLOW_RETIRE => POST workflow_versions::retire;
     WORKFLOW_SCHEMA => GET workflow_versions::schema;
     SCHEDULES => GET schedules::list, POST schedules::create;
     SCHEDULE => GET schedules::get, PUT schedules::put, DELETE schedules::delete;

@@ -125,6 +125,7 @@ impl Gateway {
         if !is_playable(run, &run.steps[usize::from(step)]) {
             return Err(not_playable(run, step, path));
         }
+        self.refuse_deleted_version(run).await?;
         self.check_compensations(run, definition, path).await?;
         if lacks_workspace(&files::Gone::of(&self.cluster, run, definition).await?, run, definition, step) {
             return Err(self.explain_missing_workspace(run, step, path).await?);

@@ -11,6 +11,7 @@ use orc_actors::plan::{
 use orc_api::{RepeatQuery, RerunRun, RetryRun, codes};
 use orc_domain::{
     CreateRun, Definition, Earlier, Origin, Repeat, Rules, Run, RunId, RunStatus, StartedBy, StepDef,
+    WorkflowRef,
 };
 use uuid::Uuid;
 
@@ -105,8 +106,21 @@ impl Gateway {
             let refusal = Refusal::new(codes::INVALID_TRANSITION, detail);
             return Err(refusal.hint(format!("wait for its end: GET /api/v1/runs/{id}/wait")));
         }
+        self.refuse_deleted_version(&run).await?;
         let definition = self.run_definition(&run).await?;
         Ok((run, definition))
+    }
+
+    /// Version numbers start again after a deletion. An older run must not pass its steps off as a new version.
+    pub(super) async fn refuse_deleted_version(&self, run: &Run) -> Result<(), Refusal> {
+        let Some(WorkflowRef { name, version }) = &run.origin.workflow else { return Ok(()) };
+        let row = self.cluster.find_workflow_version(name.clone(), *version).await?;
+        if row.is_some_and(|row| row.rev > run.created_rev && row.definition != run.definition) {
+            let detail = format!("workflow {name} was deleted and replaced after run {} had started", run.id);
+            return Err(Refusal::new(codes::INVALID_TRANSITION, detail)
+                .hint(format!("start a new run: `orc run {name}`")));
+        }
+        Ok(())
     }
 
     /// Prepares the new run for a retry. With `failed_only`, the run reuses the completed steps.

@@ -70,7 +70,8 @@ pub async fn get(gateway: Arc<Gateway>, call: Call) -> Answered {
     view.hooks = render::hooks(name.as_str(), &stored.compiled.triggers);
     view.definition = Some(raw(&stored.definition.source));
     let held = gateway.cluster.reader().inspect(move |state| state.debounced_runs(&name)).await?;
-    let view = render::report(view, held);
+    let mut view = render::report(view, held);
+    view.retired_through = (workflow.retired_through > 0).then_some(workflow.retired_through);
     Ok(Reply::json(&view).header(header::ETAG, &headers::entity_tag(workflow.version)))
 }
 

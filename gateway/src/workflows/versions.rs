@@ -1,10 +1,10 @@
-//! Handlers that list, read, compare and draw the versions of a workflow. The JSON schema of workflow files
-//! is served here, too.
+//! Handlers that list, read, compare, draw and retire the versions of a workflow. The JSON schema of workflow
+//! files is served here, too.
 
 use std::sync::Arc;
 
 use orc_api::{DefinitionQuery, GraphQuery, WorkflowDiff, WorkflowsQuery, headers};
-use orc_domain::{Definition, WorkflowVersion};
+use orc_domain::{Command, Definition, WorkflowVersion};
 use similar::TextDiff;
 use warp::http::{StatusCode, header};
 
@@ -70,6 +70,13 @@ pub async fn diff(gateway: Arc<Gateway>, call: Call) -> Answered {
     let diff = text.unified_diff().header(&titles.0, &titles.1).to_string();
     let same = before == after;
     Ok(Reply::json(&WorkflowDiff { name: name.to_string(), from, to, same, diff }))
+}
+
+/// `POST /workflows/{name}/versions/{version}/retire`
+pub async fn retire(gateway: Arc<Gateway>, call: Call) -> Answered {
+    let command = Command::RetireVersions { name: call.workflow_name()?, version: number(&call, "version")? };
+    let accepted = gateway.command(&call, command).await?;
+    Ok(Reply::nothing().rev(accepted.rev).replayed(accepted.replayed))
 }
 
 /// `GET /workflows/{name}/graph`

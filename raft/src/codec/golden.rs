@@ -293,6 +293,7 @@ fn forms() -> Vec<(&'static str, String)> {
         paused: true,
         created_at: Timestamp(1),
         applied_at: Timestamp(2),
+        retired_through: 0,
         rev: 300,
     };
     let workflow_version =

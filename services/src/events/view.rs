@@ -648,6 +648,7 @@ fn workflow_kind(event: &WorkflowEvent) -> &'static str {
         WorkflowEvent::Applied { .. } => "definition.applied",
         WorkflowEvent::Deleted { .. } => "definition.deleted",
         WorkflowEvent::Paused { .. } => "definition.paused",
+        WorkflowEvent::Retired { .. } => "definition.retired",
         WorkflowEvent::Resumed { .. } => "definition.resumed",
         WorkflowEvent::StartsSkipped(_) => "trigger.skipped",
         WorkflowEvent::Debounced(_) => "trigger.debounced",
@@ -679,6 +680,9 @@ fn describe_workflow(event: &WorkflowEvent) -> EventContent {
         WorkflowEvent::Deleted { name }
         | WorkflowEvent::Paused { name }
         | WorkflowEvent::Resumed { name } => of_workflow(name),
+        WorkflowEvent::Retired { name, version } => {
+            of_workflow(name).and(|data| data.with("version", *version))
+        }
         WorkflowEvent::Labelled { name, labels } => of_workflow(name)
             .and(|data| data.with("labels", serde_json::json!(crate::render::labels(labels)))),
         WorkflowEvent::Debounced(held) => of_workflow(&held.last.id.0).and(|data| {

@@ -67,6 +67,13 @@ fn versions() -> Vec<Operation> {
             .query::<WorkflowsQuery>()
             .reads()
             .ok::<Page<WorkflowVersionView>>("One page of versions, newest first."),
+        post(WORKFLOW_RETIRE, "retireWorkflowVersions", "Retire old versions")
+            .about(
+                "This version and all older ones start no more runs. The latest version cannot be retired.",
+            )
+            .writes()
+            .fails(&[409])
+            .empty(204, "The versions are retired."),
         get(WORKFLOW_VERSION, "getWorkflowVersion", "Get a version")
             .query::<DefinitionQuery>()
             .reads()

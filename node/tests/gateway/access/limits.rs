@@ -185,3 +185,25 @@ async fn a_changed_rerun_cannot_reuse_the_approval_of_a_second_person() {
         201 POST /runs/RUN/rerun {"fromStep":"a"}"#;
     check(&admin, &[("RUN", &run)], table).await;
 }
+
+#[tokio::test]
+async fn a_retired_or_deleted_version_does_not_bypass_a_later_approval() {
+    let cluster = Secured::start(1).await;
+    let admin = cluster.admin(0);
+    let run = store_and_start(&admin, workflow("web")).await;
+    let gated = r#"{"id":"web","name":"Web","steps":[{"approval":{"prompt":"Go?"}}]}"#;
+    admin.post("/workflows", gated).await.ok(201);
+    let output = cluster.orc(&cluster.admin_token).args(["workflow", "retire", "web", "1"]).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    assert_eq!(admin.read("/workflows/web").await.ok(200)["retiredThrough"], 1);
+    let table = r#"
+        200 POST /runs/RUN/terminate
+        409 POST /runs {"workflow":"web","version":1}
+        409 POST /runs/RUN/retry
+        409 POST /runs/RUN/rerun
+        201 POST /runs {"workflow":"web"}
+        204 DELETE /workflows/web
+        201 POST /workflows GATED
+        409 POST /runs/RUN/rerun"#;
+    check(&admin, &[("GATED", gated), ("RUN", &run)], table).await;
+}

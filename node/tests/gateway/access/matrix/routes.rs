@@ -53,6 +53,7 @@ write        kp  PUT,DELETE state/keys/:key
 write        kp  POST       state/txn state/keys/:key/versions/:number/restore
 write        p   POST       events
 write        -   POST       workflows schedules tasks tasks/:task/cancel tasks/:task/retry
+write        -   POST       workflows/:workflow/versions/:number/retire
 write        -   PUT,DELETE schedules/:schedule workflows/:workflow
 write        -   PATCH      tasks/:task
 write        -   POST       components/broadcast components/:component/messages
