@@ -86,7 +86,7 @@ pub fn apply(state: &mut State, entry: &Entry) -> Applied {
     let answer = answer(transition.state, command, duplicate, first, seq_before);
     // The audit event comes after the answer, which counts any event as a change.
     if author.is_some()
-        && let Some(fact) = command.describe().audit(transition.state.access().audit_all, duplicate)
+        && let Some(fact) = command.audit(transition.state, duplicate)
     {
         transition.record(alloc::vec![fact.by(author)]);
     }

@@ -1,10 +1,11 @@
 //! The result of [`Command::describe`](crate::Command::describe), and the audit record that follows from it.
 
-use alloc::{format, string::ToString};
+use alloc::{format, string::ToString, vec::Vec};
 use core::fmt::Display;
 
 use crate::{
-    AccessFact, CreateRun, DeadMessages, DeadSelection, Definition, Operation, Rules, RunId, Subject, Text,
+    AccessFact, Command, CreateRun, DeadMessages, DeadSelection, Definition, Operation, Rules, RunId, State,
+    StateKey, Subject, Text,
 };
 
 const TEXT_BYTES_MAX: usize = 600;
@@ -93,7 +94,7 @@ impl Description<'_> {
 
     pub(super) fn starting(self, create: &CreateRun) -> Self {
         self.using(create.body.as_deref().map(Feature::of_workflow))
-            .since(create.fields_rules_min(), "this run")
+            .since(create.fields_rules_min().max(create.origin.fields_rules_min()), "this run")
     }
 
     pub(super) fn since(self, rules_min: Rules, name: &'static str) -> Self {
@@ -104,18 +105,44 @@ impl Description<'_> {
         let newer = feature.filter(|feature| feature.rules_min > self.feature.rules_min);
         Description { feature: newer.unwrap_or(self.feature), ..self }
     }
+}
+
+impl Command {
+    /// The variables, the edited step or the reserved keys that the audit names for this command.
+    pub fn changed_names(&self) -> Vec<Text> {
+        match self {
+            Command::SetVars { vars, .. } => vars.iter().map(|(name, _)| name.clone()).collect(),
+            Command::CreateRun(create) => Vec::from_iter(create.origin.edited_step.clone()),
+            Command::SetState { key, .. } => reserved_keys([key]),
+            Command::Transact(transaction) => {
+                reserved_keys(transaction.writes.iter().map(|write| &write.key))
+            }
+            _ => Vec::new(),
+        }
+    }
 
     /// Returns `None` if the audit leaves the command out. `duplicate` is the run that answered a start.
-    pub(crate) fn audit(&self, audit_all: bool, duplicate: Option<RunId>) -> Option<AccessFact> {
-        let operation = self.operation.filter(|_| audit_all || !self.is_frequent)?;
-        let subject = match self.target {
+    pub(crate) fn audit(&self, state: &State, duplicate: Option<RunId>) -> Option<AccessFact> {
+        let Description { target, operation, is_frequent, .. } = self.describe();
+        let names = if state.rules() >= Rules::V5 { self.changed_names() } else { Vec::new() };
+        let operation =
+            operation.filter(|_| !is_frequent || !names.is_empty() || state.access().audit_all)?;
+        let subject = match target {
             Target::Cluster => Subject::Cluster,
             Target::Run(run) => Subject::Run(duplicate.unwrap_or(run)),
             Target::Named { first, more: 0 } => Subject::Named(shortened(&first.to_string())),
             Target::Named { first, more } => Subject::Named(shortened(&format!("{first} and {more} more"))),
         };
-        Some(AccessFact::Did(operation, subject))
+        Some(match names.is_empty() {
+            true => AccessFact::Did(operation, subject),
+            false => AccessFact::Changed(operation, subject, names),
+        })
     }
+}
+
+/// Selects the keys in which the cluster keeps its own data, such as budgets.
+pub(crate) fn reserved_keys<'a>(keys: impl IntoIterator<Item = &'a StateKey>) -> Vec<Text> {
+    keys.into_iter().map(StateKey::as_str).filter(|key| key.starts_with("orc.")).map(Text::from).collect()
 }
 
 pub(crate) fn shortened(text: &str) -> Text {

@@ -4,10 +4,10 @@ use alloc::{boxed::Box, format, vec, vec::Vec};
 use core::time::Duration;
 
 use crate::{
-    AccessCommand, AccessFact, AccessRejection, AccessSettings, AccessToken, Author, Caller, LOCAL_NAME,
-    Limited, NewToken, Note, Refusals, RefusedCalls, Rejection, Sealed, State, Text, TokenHash, TokenId,
-    TokenKind, TokenLimits,
-    command::description::shortened,
+    AccessCommand, AccessFact, AccessRejection, AccessSettings, AccessToken, Author, Caller, Event,
+    LOCAL_NAME, Limited, NewToken, Note, Operation, Refusals, RefusedCalls, Rejection, Rules, RunId, Sealed,
+    State, StateKey, Subject, Text, TokenHash, TokenId, TokenKind, TokenLimits,
+    command::description::{reserved_keys, shortened},
     decide::{Decided, legacy},
 };
 
@@ -220,4 +220,15 @@ fn refused(refusals: &Refusals) -> AccessFact {
         count: calls.count,
     });
     AccessFact::Refused(Refusals { examples: examples.collect(), ..*refusals })
+}
+
+/// The audit record of a `state` step that changes reserved keys.
+pub(super) fn step_wrote<'a>(
+    state: &State,
+    run: RunId,
+    keys: impl Iterator<Item = &'a StateKey>,
+) -> Option<Event> {
+    let names = reserved_keys(keys);
+    (state.rules() >= Rules::V5 && !names.is_empty())
+        .then(|| AccessFact::Changed(Operation::Transact, Subject::Run(run), names).by(None))
 }

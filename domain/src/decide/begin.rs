@@ -289,7 +289,12 @@ impl<'a> StepContext<'a> {
             inputs: inputs.clone(),
             labels: labels.clone(),
             group: group.clone(),
-            origin: Origin { by: StartedBy::Run, workflow: Some(workflow.clone()), trigger: None },
+            origin: Origin {
+                by: StartedBy::Run,
+                workflow: Some(workflow.clone()),
+                trigger: None,
+                edited_step: None,
+            },
             ..blank
         };
         self.state.drop_claimed_users(&mut create.labels);
@@ -385,6 +390,7 @@ impl<'a> StepContext<'a> {
             versions.push(format!("\"{key}\":{}", change.version));
             events.push(Event::StateChanged(change));
         }
+        events.extend(super::access::step_wrote(self.state, self.run.id, changed.keys().copied()));
         let read =
             |key| changed.get(key).copied().unwrap_or_else(|| value_of(key)).map_or("null", Json::as_str);
         let read: Vec<(&StateKey, &str)> = reads.iter().map(|key| (key, read(key))).collect();

@@ -24,7 +24,8 @@ pub(super) fn changed(state: &mut State, event: &AccessEvent) {
             state.tokens.update(id, |row| row.revoked_at = Some(now));
         }
         AccessFact::SecretDeleted { name } => state.secrets.remove(name),
-        AccessFact::Did(Operation::PlayStep, Subject::Run(run)) => {
+        AccessFact::Did(Operation::PlayStep, Subject::Run(run))
+        | AccessFact::Changed(Operation::SetVars, Subject::Run(run), _) => {
             // The top-level run gets the name, because an approval may follow outside the step's block. The step
             // may have ended its block within this command.
             let runs = core::iter::successors(state.runs.latest(run), |run| {
@@ -37,7 +38,7 @@ pub(super) fn changed(state: &mut State, event: &AccessEvent) {
         }
         // See `store_secret`.
         AccessFact::SecretSet { .. } | AccessFact::SecretRewrapped { .. } => {}
-        AccessFact::Did(..) | AccessFact::Noted(_) | AccessFact::Refused(_) => {}
+        AccessFact::Did(..) | AccessFact::Changed(..) | AccessFact::Noted(_) | AccessFact::Refused(_) => {}
     }
 }
 

@@ -10,7 +10,7 @@ use crate::model::ids::{BadId, Text, Timestamp};
 /// Names the user who started a run or owns a component.
 pub const USER_LABEL: &str = "orc.user";
 /// Lists the further users who count as starters of a run, separated by commas. They started a run that this
-/// run repeats or descends from, or one of its manual steps.
+/// run repeats or descends from, played one of its manual steps, or set one of its variables.
 pub const STARTERS_LABEL: &str = "orc.starters";
 /// The name of a caller with a node's local key. No token can have this name.
 pub const LOCAL_NAME: &str = "local";

@@ -54,6 +54,8 @@ pub enum AccessFact {
     Did(Operation, Subject),
     Noted(Note),
     Refused(Refusals),
+    /// Like `Did`, with the names of the changed variables, step or reserved keys.
+    Changed(Operation, Subject, Vec<Text>),
 }
 
 /// Announces an action that is no command of the log, such as a backup.
@@ -105,7 +107,7 @@ impl fmt::Display for Subject {
 pub enum AuditSeries {
     /// Everyday work and refused calls.
     Routine,
-    /// Changes of workflows and schedules, and decisions of approvers.
+    /// Changes of workflows, schedules and reserved keys, edited reruns, and decisions of approvers.
     Workflows,
     /// Changes of access, secrets and the cluster.
     Administration,
@@ -128,7 +130,7 @@ impl AccessFact {
             AccessFact::SecretSet { .. } => "secret.set",
             AccessFact::SecretRewrapped { .. } => "secret.rewrap",
             AccessFact::SecretDeleted { .. } => "secret.delete",
-            AccessFact::Did(operation, _) => operation.name(),
+            AccessFact::Did(operation, _) | AccessFact::Changed(operation, ..) => operation.name(),
             AccessFact::Noted(note) => &note.what,
             AccessFact::Refused(_) => "access.refused",
         }
@@ -143,7 +145,7 @@ impl AccessFact {
             AccessFact::SecretSet { name, .. }
             | AccessFact::SecretRewrapped { name }
             | AccessFact::SecretDeleted { name } => name.to_string(),
-            AccessFact::Did(_, subject) => subject.to_string(),
+            AccessFact::Did(_, subject) | AccessFact::Changed(_, subject, _) => subject.to_string(),
             AccessFact::Noted(note) => note.subject.to_string(),
             AccessFact::Refused(refusals) => refusals.node.to_string(),
         }
@@ -161,6 +163,8 @@ impl AccessFact {
             AccessFact::Did(RestoreSnapshot | DeleteSnapshot | Configure | RaiseRules, _) => {
                 AuditSeries::Administration
             }
+            AccessFact::Changed(Operation::SetVars, ..) => AuditSeries::Routine,
+            AccessFact::Changed(..) => AuditSeries::Workflows,
             AccessFact::Did(..) | AccessFact::Refused(_) => AuditSeries::Routine,
             AccessFact::Added(token) if token.kind == TokenKind::Session => AuditSeries::Routine,
             AccessFact::Revoked { kind: TokenKind::Session, .. } => AuditSeries::Routine,

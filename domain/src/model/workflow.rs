@@ -73,19 +73,32 @@ pub struct WorkflowRef {
 }
 
 /// Where a run comes from.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Origin {
     pub by: StartedBy,
     /// The stored workflow, or `None` if the request contained an inline definition.
     pub workflow: Option<WorkflowRef>,
     /// A JSON object that describes the cause of the run. Expressions can read it as `trigger`.
     pub trigger: Option<Json>,
+    /// The step whose input a rerun has replaced last. The definition then differs from the stored version.
+    pub edited_step: Option<Text>,
+}
+
+layout! {
+    Origin;
+    fixed: by workflow [trigger];
+    4 since V5: edited_step;
 }
 
 impl Origin {
-    /// Whether the caller supplied the definition. Such a run can claim the name of any stored workflow.
+    /// The stored workflow whose rights the run has. An edited run has those of a file.
+    pub fn trusted_workflow(&self) -> Option<&WorkflowName> {
+        self.workflow.as_ref().filter(|_| self.edited_step.is_none()).map(|stored| &stored.name)
+    }
+
+    /// Whether the caller supplied or edited the definition. Such a run can claim the name of any stored workflow.
     pub fn is_file(&self) -> bool {
-        self.workflow.is_none()
+        self.trusted_workflow().is_none()
     }
 
     /// Returns the workflow name under which concurrency groups and `dedupe` keys are looked up. A stored

@@ -256,3 +256,46 @@ fn a_rewrap_never_replaces_a_newer_value() {
     let secret = &cluster.state.access_rows().secrets["A"];
     assert_eq!((secret.version, &secret.sealed), (2, &sealed(9)));
 }
+
+fn changed_names(cluster: &Cluster) -> Vec<Text> {
+    let names = |recorded: &Arc<Recorded>| match &recorded.event.access()?.fact {
+        AccessFact::Changed(.., names) => Some(names.clone()),
+        _ => None,
+    };
+    cluster.state.journal.events.iter().filter_map(names).flatten().collect()
+}
+
+#[test]
+fn a_user_who_sets_a_variable_is_recorded_and_cannot_approve() {
+    let mut cluster = in_mode(AccessMode::On);
+    cluster.connect("gpu", 1, vec![]);
+    cluster.start(1, approvals::with_target(vec![approvals::ask(&[1]), step("build", &[], does("a"))]));
+    cluster.ok(by(BOB, approvals::set_target(run_id(1))));
+    cluster.complete(step_task(1, 1), "1");
+    assert_starters(&mut cluster, run_id(1), &[BOB]);
+    assert_eq!(changed_names(&cluster), [Text::from("target")]);
+}
+
+#[test]
+fn changes_of_reserved_keys_are_always_recorded() {
+    let mut cluster = in_mode(AccessMode::On);
+    let key = |name: &str| name.parse::<StateKey>().unwrap();
+    for (name, value) in [("orchid", Some("1")), ("orc.a", Some("1")), ("orc.a", None)] {
+        cluster.ok(by(
+            ANN,
+            Command::SetState { key: key(name), value: value.map(Json::from), expect: Expect::Any },
+        ));
+    }
+    let writes = vec![(key("a"), "1".into()), (key("orc.b"), "1".into())];
+    let kind = StepKind::State {
+        writes,
+        templated: false,
+        reads: vec![],
+        if_version: None,
+        deletes: vec![],
+        snapshot: None,
+    };
+    cluster.start_run(1, vec![step("write", &[], kind)]);
+    assert_eq!(audit(&cluster), ["state.set", "state.delete", "state.transact"]);
+    assert_eq!(changed_names(&cluster), ["orc.a", "orc.a", "orc.b"].map(Text::from));
+}

@@ -16,6 +16,7 @@ fn event(key: u64, seq: u64) -> Command {
         by: StartedBy::Event("push".into()),
         workflow: Some(WorkflowRef { name: named("deploy"), version: 1 }),
         trigger: Some(format!(r#"{{"n":{seq}}}"#).into()),
+        edited_step: None,
     };
     let definition = apply_workflow("deploy", 1).definition.id;
     Command::DebounceRun(Box::new(DebounceRun {

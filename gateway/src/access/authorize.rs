@@ -164,7 +164,9 @@ impl Gateway {
             Principal::Local => orc_domain::Caller::Local(self.cluster.node()),
         };
         // Only the audit needs the request id.
-        let is_audited = !command.describe().is_frequent || self.cluster.access().settings.audit_all;
+        let is_audited = !command.describe().is_frequent
+            || !command.changed_names().is_empty()
+            || self.cluster.access().settings.audit_all;
         command.by(author, is_audited.then(|| caller.request_id().clone()))
     }
 }

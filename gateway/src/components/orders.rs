@@ -138,7 +138,7 @@ impl Gateway {
         payload: &Json,
     ) -> Result<Option<(Json, TaskSecrets)>, Failure> {
         let known = LazyCell::new(|| self.secrets.current());
-        let stored = run.origin.workflow.as_ref().map(|stored| &stored.name);
+        let stored = run.origin.trusted_workflow();
         let mut used = TaskSecrets::default();
         let filled = fill_secrets(config, payload, |name| {
             known.get(name, stored).ok().inspect(|value| used.insert(name, value))

@@ -88,7 +88,14 @@ impl Gateway {
     async fn approval(&self, run: RunId, step: StepIx) -> Result<Option<ApprovalView>, Refusal> {
         let Some(run) = self.cluster.run(&run) else { return Ok(None) };
         let definition = self.cluster.find_definition(run.definition).await?;
-        Ok(definition.and_then(|definition| approval(&run, &definition, step)))
+        let mut view = definition.and_then(|definition| approval(&run, &definition, step));
+        let top = std::iter::successors(Some(run), |run| self.cluster.run(&run.parent.as_ref()?.run)).last();
+        if let Some(view) = &mut view
+            && top.is_some_and(|top| top.origin.edited_step.is_some())
+        {
+            view.workflow.push_str(" (edited)");
+        }
+        Ok(view)
     }
 
     /// Checks the approver's data against the approval's form. If the step is not waiting for an approval,

@@ -246,7 +246,7 @@ impl Gateway {
         let refused = |refusal: Refusal| CommandError::Refused(refusal.detail().to_owned());
         self.has_room().map_err(refused)?;
         let (create, definition) = self.plan_retry(run, true).await.map_err(refused)?;
-        let stored = create.origin.workflow.as_ref().map(|stored| &stored.name);
+        let stored = create.origin.trusted_workflow();
         self.secrets
             .require(&definition, stored)
             .await

@@ -25,6 +25,9 @@ use crate::{
     runs::{start::created, trace::leave_trace},
 };
 
+/// Shows users the step whose input a rerun has replaced.
+const EDITED_LABEL: &str = "orc.edited";
+
 /// `POST /runs/{id}/retry`
 pub async fn retry(gateway: Arc<Gateway>, call: Call) -> Answered {
     let id = call.run_id()?;
@@ -155,6 +158,10 @@ impl Gateway {
         };
         let mut create =
             CreateRun { definition: executed.id, ..again(&run, Repeat::Rerun, self.cluster.rules()) };
+        if let Some(step) = body.from_step.as_deref().filter(|_| body.step_input.is_some()) {
+            create.labels.insert(EDITED_LABEL.into(), step.into());
+            create.origin.edited_step = (self.cluster.rules() >= Rules::V5).then(|| step.into());
+        }
         if let Some(edits) = &body.inputs {
             let compiled =
                 self.catalog.definitions.stored(definition.source.as_str(), &self.cluster.config());

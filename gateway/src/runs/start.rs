@@ -163,7 +163,7 @@ impl Gateway {
         let wanted = match wanted {
             Ok((mut create, definition)) => {
                 continue_trace(call, &mut create.labels);
-                let stored = create.origin.workflow.as_ref().map(|stored| &stored.name);
+                let stored = create.origin.trusted_workflow();
                 let may_start = self.secrets.require(&definition, stored).await;
                 may_start.map(|()| (create, definition)).map_err(Refusal::from)
             }

@@ -20,6 +20,7 @@ pub(super) fn kind(event: &AccessEvent) -> &'static str {
         | AccessFact::SecretRewrapped { .. }
         | AccessFact::SecretDeleted { .. }
         | AccessFact::Did(..)
+        | AccessFact::Changed(..)
         | AccessFact::Noted(_) => "access.did",
     }
 }
@@ -34,6 +35,7 @@ pub(super) fn describe(event: &AccessEvent) -> EventContent {
         AccessFact::Revoked { name, .. } => data.text("tokenName", name),
         AccessFact::Joined { node, .. } => data.text("node", node),
         AccessFact::SecretSet { workflows, .. } => data.maybe("workflows", patterns(workflows)),
+        AccessFact::Changed(.., names) => data.maybe("changed", patterns(names)),
         AccessFact::Refused(refusals) => data
             .with("count", refusals.count)
             .with("examples", refusals.examples.iter().map(example).collect::<Value>()),

@@ -142,7 +142,7 @@ impl SecretStore {
         {
             return None;
         }
-        let stored = run.origin.workflow.as_ref().map(|stored| &stored.name);
+        let stored = run.origin.trusted_workflow();
         let absent = self.absent_secrets(definition, stored);
         if absent.is_empty() || self.confirmed.contains(&definition.id) {
             return None;

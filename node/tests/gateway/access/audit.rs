@@ -3,7 +3,11 @@
 use reqwest::{Method, Response};
 use serde_json::{Value, json};
 
-use super::support::Secured;
+use super::{
+    limits::store_and_start,
+    support::Secured,
+    workers::{id_of, register},
+};
 use crate::{
     driver::{ended, start_run},
     node::{NodeClient, WAIT_TIMEOUT, until},
@@ -123,4 +127,45 @@ async fn a_stream_resumes_on_another_node_after_the_events_are_gone() {
     subjects.sort_unstable();
     expected.sort_unstable();
     assert_eq!(subjects, expected);
+}
+
+#[tokio::test]
+async fn an_edited_rerun_is_shown_as_edited_and_gets_no_limited_secret() {
+    let cluster = Secured::start(1).await;
+    let admin = cluster.admin(0);
+    let stored = admin.put("/secrets/PROD", r#"{"value":"dummy-prod-value","workflows":["web"]}"#).await;
+    assert!(stored.status < 300, "{}", stored.text);
+    let steps = json!([{ "id": "ship", "action": "a", "retry": 1 }]);
+    let mut run = store_and_start(&admin, json!({ "id": "web", "name": "Web", "steps": steps })).await;
+    admin.post(&format!("/runs/{run}/terminate"), "").await.ok(200);
+    register(&admin).await;
+    for body in [r#"{"fromStep":"ship","stepInput":{"t":"${{ secrets.PROD }}"}}"#, "{}"] {
+        run = id_of(&admin.post(&format!("/runs/{run}/rerun"), body).await.ok(201));
+        let view = until(|| async {
+            assert!(
+                !admin
+                    .post("/components/w/poll", r#"{"wait":10}"#)
+                    .await
+                    .ok(200)
+                    .to_string()
+                    .contains("dummy")
+            );
+            Some(admin.read(&format!("/runs/{run}")).await.ok(200)).filter(|view| view["status"] == "failed")
+        })
+        .await;
+        assert_eq!([&view["error"]["code"], &view["labels"]["orc.edited"]], ["SECRET_MISSING", "ship"]);
+        let record = items(&admin, &format!("/access/log?subject={run}")).await.remove(0);
+        assert_eq!(record["data"]["changed"], json!(["ship"]));
+    }
+}
+
+#[tokio::test]
+async fn a_transaction_cannot_hide_the_change_of_a_budget() {
+    let cluster = Secured::start(1).await;
+    let admin = cluster.admin(0);
+    let ops = ["a", "orc.budget.workflow.web"].map(|key| json!({ "op": "set", "key": key, "value": {} }));
+    admin.post("/state/txn", &json!({ "ops": ops }).to_string()).await.ok(200);
+    let record = items(&admin, "/access/log?what=state.*").await.remove(0);
+    assert_eq!(record["data"]["changed"], json!(["orc.budget.workflow.web"]));
+    assert!(record["data"]["requestId"].is_string(), "{record}");
 }

@@ -83,7 +83,12 @@ pub(super) fn definition() -> Definition {
 
 pub(super) fn origin() -> Origin {
     let workflow = Some(WorkflowRef { name: "flow".parse().unwrap(), version: 300 });
-    Origin { by: StartedBy::Webhook("github".into()), workflow, trigger: Some(Json::from("{}")) }
+    Origin {
+        by: StartedBy::Webhook("github".into()),
+        workflow,
+        trigger: Some(Json::from("{}")),
+        edited_step: None,
+    }
 }
 
 pub(super) fn spec() -> ScheduleSpec {
