@@ -442,6 +442,9 @@ pub struct AuditQuery {
     /// Selects the records after this sequence number. By default, a stream has only new records.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub since: Option<u64>,
+    /// The id of the cluster that `since` comes from. Another cluster, such as a restored one, refuses the call.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cluster: Option<String>,
     /// Selects the records of the caller with this name.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,

@@ -41,6 +41,9 @@ pub struct AuditArgs {
     /// Starts after a record's number, or at a time (2h, 2026-03-01T00:00:00Z) [default: the newest records]
     #[arg(long, value_name = "SEQ|TIME", value_parser = position)]
     since: Option<Position>,
+    /// Fails unless the cluster has this id; a restored cluster has a new id and uses numbers again
+    #[arg(long, value_name = "ID")]
+    cluster: Option<String>,
     /// Ends before a record's number or a time
     #[arg(long, value_name = "SEQ|TIME", value_parser = position, conflicts_with = "follow")]
     until: Option<Position>,
@@ -75,7 +78,7 @@ pub(crate) async fn run(global: &Global, out: &Out, args: AuditArgs) -> Result<(
     (query.name, query.what, query.subject) = (args.name, args.what, args.subject);
     (query.since, query.from) = args.since.map(|at| (at.seq, at.time)).unwrap_or_default();
     (query.before, query.until) = args.until.map(|at| (at.seq, at.time)).unwrap_or_default();
-    query.limit = Some(args.limit);
+    (query.limit, query.cluster) = (Some(args.limit), args.cluster);
     with_timeout(global, async {
         if !args.follow || args.since.is_none() {
             query.sort = args.since.is_none().then(|| "-seq".to_owned());

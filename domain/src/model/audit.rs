@@ -66,6 +66,11 @@ pub struct Note {
     pub subject: Text,
 }
 
+impl Note {
+    /// The first record of a restored cluster. Its subject is the id of that cluster.
+    pub const RESTORE: &str = "cluster.restore";
+}
+
 /// The calls that one node has refused since its last report.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Refusals {

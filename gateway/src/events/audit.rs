@@ -3,8 +3,8 @@
 
 use std::sync::Arc;
 
-use orc_api::{AuditQuery, EventPage};
-use orc_domain::Recorded;
+use orc_api::{AuditQuery, EventPage, codes};
+use orc_domain::{Note, Recorded};
 use orc_raft::{error::ReadError, store};
 use orc_services::events::{EventNames, view::envelope};
 use orc_workflow::pattern::Pattern;
@@ -80,6 +80,7 @@ pub async fn list(gateway: Arc<Gateway>, call: Call) -> Answered {
         is_newest_first(query.sort.as_deref())?,
     );
     gateway.await_consistency(&call).await?;
+    check_position(&gateway, query, query.since).await?;
     let page = gateway.cluster.audit(search).await?;
     // A read that reveals only earlier reads is not recorded. Otherwise, paging would never reach the end.
     if !page.records.iter().filter_map(|record| record.event.access()).all(|event| event.fact.what() == READ)
@@ -88,7 +89,8 @@ pub async fn list(gateway: Arc<Gateway>, call: Call) -> Answered {
     }
     let items = page.records.iter().map(|record| envelope(record, &EventNames::default()));
     let items = paging::within_bytes(items, |event| event.data.get().len());
-    Ok(Reply::json(&EventPage { items, first_seq: page.first_seq, last_seq: page.last_seq }))
+    Ok(Reply::json(&EventPage { items, first_seq: page.first_seq, last_seq: page.last_seq })
+        .cluster(gateway.cluster.replica().cluster()))
 }
 
 /// `GET /access/log/stream`
@@ -97,9 +99,32 @@ pub async fn stream(gateway: Arc<Gateway>, call: Call) -> Answered {
     let since = resume(&call, filter.query.since)?.or(filter.query.from.map(|_| 0));
     gateway.note(&call, READ, "audit").await?;
     gateway.await_consistency(&call).await?;
+    check_position(&gateway, &filter.query, since).await?;
     let after = since.unwrap_or_else(|| gateway.cluster.last_seq());
     let wanted = EventFilter { audit: AuditView::Only(Arc::new(filter)), ..EventFilter::default() };
     gateway.feed(&call, wanted, after).await
+}
+
+/// A restored cluster uses the numbers after its backup again. A reader that resumed at a number of the old
+/// cluster would miss records.
+async fn check_position(gateway: &Gateway, query: &AuditQuery, since: Option<u64>) -> Result<(), Refusal> {
+    let own = gateway.cluster.replica().cluster().to_string();
+    let is_ahead = since.is_some_and(|since| since > gateway.cluster.last_seq());
+    if !query.cluster.as_ref().map_or(is_ahead, |named| *named != own) {
+        return Ok(());
+    }
+    let filter = Box::new(|record: &Recorded| {
+        record.event.access().is_some_and(|event| event.fact.what() == Note::RESTORE)
+    });
+    let search = store::AuditQuery { seqs: 1..u64::MAX, newest_first: true, limit: 1, filter };
+    let shared = gateway.cluster.audit(search).await?.records.first().map(|restore| restore.seq - 1);
+    if shared.is_none() && query.cluster.is_none() {
+        return Ok(());
+    }
+    let detail = "this position in the audit log belongs to another cluster, or to the time before a restore";
+    let resumed = shared.min(since).unwrap_or(0);
+    Err(Refusal::new(codes::INVALID_TRANSITION, detail)
+        .hint(format!("continue with `orc audit --cluster {own} --since {resumed}`")))
 }
 
 /// Reads the next stored records of a stream.

@@ -107,6 +107,7 @@ async fn a_backup_can_be_restored_as_a_new_cluster() {
     assert_eq!((&kept["value"], &kept["version"]), (&json!("kept"), &json!(1)));
     let events = new.client().read("/events?since=0&limit=1").await.ok(200);
     assert_eq!(events["firstSeq"], 1, "the backup contains the history");
+    assert_audit_shows_restore(&folder.path().join("new"), &old, &cluster).await;
     // The backup contains the addresses of the original node. The restored node must replace them with its
     // own.
     until(|| async {
@@ -115,6 +116,19 @@ async fn a_backup_can_be_restored_as_a_new_cluster() {
     })
     .await;
     new.client().put("/state/keys/backed.last", r#"{"value": "goes on"}"#).await.ok(200);
+}
+
+async fn assert_audit_shows_restore(data: &Path, old: &Value, new: &Value) {
+    let admin = crate::access::support::local_client(data);
+    let [old, new] = [old, new].map(|cluster| cluster["clusterId"].as_str().expect("an id"));
+    let page = admin.read(&format!("/access/log?what=cluster.restore&cluster={new}")).await.ok(200);
+    let seq = page["items"][0]["seq"].as_u64().expect("the restore has a record");
+    for query in [format!("?since={seq}&cluster={old}"), "?since=99999".into(), "/stream?since=99999".into()]
+    {
+        let answer = admin.read(&format!("/access/log{query}")).await;
+        let hint = format!("--cluster {new} --since {}", seq - 1);
+        assert!(answer.status == 409 && answer.text.contains(&hint), "{}", answer.text);
+    }
 }
 
 #[tokio::test]

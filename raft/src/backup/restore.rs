@@ -10,7 +10,7 @@ use std::{
     time::SystemTime,
 };
 
-use orc_domain::{Command, Timestamp, Token};
+use orc_domain::{AccessCommand, Command, Note, Timestamp, Token};
 use orc_runtime::tls::{ClusterKey, KEY_FILE};
 use uuid::Uuid;
 
@@ -110,7 +110,7 @@ fn build(mut source: Source, path: &Path, data: &Path, node_id: u64) -> Result<R
     }
     let log_folder = folders.log();
     create_folder(&log_folder).map_err(file(&log_folder))?;
-    let first = first_record(manifest.applied(), node_id);
+    let first = first_record(manifest.applied(), node_id, identity.cluster_id);
     log::create_after(&log_folder, identity.incarnation, manifest.applied(), &first)
         .map_err(BackupError::Folder)?;
     sync_folder(&log_folder).map_err(file(log_folder))?;
@@ -126,13 +126,15 @@ fn build(mut source: Source, path: &Path, data: &Path, node_id: u64) -> Result<R
 ///
 /// The first new token is the current time in milliseconds, multiplied by 1024. New tokens are therefore
 /// higher than all earlier ones, and differ between clusters that were restored from the same backup.
-fn first_record(after: LogId, node_id: u64) -> LogEntry {
+fn first_record(after: LogId, node_id: u64, cluster: Uuid) -> LogEntry {
     let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     let millis = u64::try_from(since.as_millis()).unwrap_or(0);
     let command = Command::StartFromBackup { token_min: Token(millis << 10) };
+    // Rules without an audit reject the note.
+    let note = AccessCommand::Note(Note { what: Note::RESTORE.into(), subject: cluster.to_string().into() });
+    let proposals = [command, note.into()].map(|command| encode_proposal(&command.into()));
     // A timestamp of zero leaves the cluster time as it is in the backup. Only a leader advances the time.
-    let batch =
-        Batch::pack(Timestamp(0), &[encode_proposal(&command.into())]).expect("one small proposal fits");
+    let batch = Batch::pack(Timestamp(0), &proposals).expect("two small proposals fit");
     let leader = LeaderId::new(after.leader_id.term + 1, node_id);
     LogEntry { log_id: LogId::new(leader, after.index + 1), payload: Payload::Normal(batch) }
 }

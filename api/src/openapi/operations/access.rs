@@ -56,11 +56,13 @@ fn administration() -> Vec<Operation> {
             .ok::<AccessStatus>("The mode, and what each node reports."),
         get(ACCESS_LOG, "listAudit", "List the audit log")
             .query::<AuditQuery>()
+            .fails(&[409])
             .reads()
             .example_query("what=token.*")
             .ok::<EventPage>("One page of [records](/docs/operations/audit)."),
         get(ACCESS_LOG_STREAM, "streamAudit", "Follow the audit log")
             .query::<AuditQuery>()
+            .fails(&[409])
             .without(&["limit", "sort"])
             .reads()
             .stream("Each message is an `Event`."),
