@@ -31,6 +31,7 @@ use crate::{
         workflow::WorkflowEvent,
     },
     react::{FollowUp, effects_of, react},
+    rules::Rules,
     state::{AnswerRecord, State},
 };
 
@@ -59,7 +60,12 @@ pub fn apply(state: &mut State, entry: &Entry) -> Applied {
         Ok(author) => author,
         Err(rejection) => return rejected(entry, rejection),
     };
-    if let Some(outcome) = entry.proposal.idempotency.and_then(|idempotency| replay(state, idempotency)) {
+    let given = entry.proposal.idempotency;
+    let owner = author.as_ref().filter(|_| state.rules() >= Rules::V5).map(Author::key_owner);
+    let owned = given.map(|given| owner.map_or(given, |owner| given.owned_by(owner)));
+    // The first call may have had no owner: it came before an upgrade, or before its sender had a token.
+    let unowned = || state.earlier_outcome(&owner.and(given)?);
+    if let Some(outcome) = owned.and_then(|owned| replay(state, owned)).or_else(unowned) {
         return Applied { outcome, effects: Vec::new() };
     }
     let (command, seq_before) = (entry.proposal.command.inner(), state.meta.seq);
@@ -91,7 +97,7 @@ pub fn apply(state: &mut State, entry: &Entry) -> Applied {
         transition.record(alloc::vec![fact.by(author)]);
     }
     let effects = transition.effects;
-    if let Some(idempotency) = entry.proposal.idempotency {
+    if let Some(idempotency) = owned {
         store_answer(state, idempotency, answer.clone());
     }
     Applied { outcome: Outcome { rev: entry.rev, replayed: false, result: Ok(answer) }, effects }

@@ -72,6 +72,18 @@ pub struct Idempotency {
     pub request: u64,
 }
 
+impl Idempotency {
+    /// The owner of the keys of all tasks. A retried run has new tasks, which must find the earlier answers.
+    pub const TASKS: &str = "task:";
+
+    /// Makes the key specific to a name. Keys are hashes already, so a caller cannot aim at another name's key.
+    pub fn owned_by(self, name: &str) -> Idempotency {
+        let salt = name.bytes().fold(1, |hash, byte| crate::model::child::mix(hash ^ u64::from(byte)));
+        let key = u128::from_be_bytes(self.key.0) ^ u128::from(salt);
+        Idempotency { key: IdempotencyKey(key.to_be_bytes()), ..self }
+    }
+}
+
 /// A request to change the state, which may be rejected. Commands are stored in the log, so add new variants
 /// only at the end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -26,6 +26,13 @@ pub struct Author {
     pub request_id: Option<Text>,
 }
 
+impl Author {
+    /// The name to which the caller's idempotency keys belong.
+    pub(crate) fn key_owner(&self) -> &str {
+        if matches!(self.caller, Caller::Attempt(..)) { crate::Idempotency::TASKS } else { &self.name }
+    }
+}
+
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum AccessFact {
     ModeSet(AccessSettings),

@@ -299,3 +299,29 @@ fn changes_of_reserved_keys_are_always_recorded() {
     assert_eq!(audit(&cluster), ["state.set", "state.delete", "state.transact"]);
     assert_eq!(changed_names(&cluster), ["orc.a", "orc.a", "orc.b"].map(Text::from));
 }
+
+#[test]
+fn an_idempotency_key_belongs_to_a_name_and_outlasts_the_upgrade() {
+    let mut cluster = Cluster::under(Rules::V4);
+    for (token, name) in [(ANN, ANN), ("ann2", ANN), (BOB, BOB), ("eve", "eve")] {
+        cluster.ok(add(id(token), name));
+    }
+    let call = |cluster: &mut Cluster, token, key, request| {
+        let idempotency = Some(Idempotency { key: IdempotencyKey([key; 16]), request });
+        let Outcome { replayed, result, .. } =
+            cluster.propose(Proposal { command: by(token, post()), idempotency });
+        result.ok().map(|_| replayed)
+    };
+    assert_eq!(call(&mut cluster, ANN, 1, 1), Some(false));
+    cluster.ok(Command::RaiseRules { to: Rules::V5 });
+    for (token, key, request, replayed) in [
+        (ANN, 1, 1, Some(true)),
+        (ANN, 2, 1, Some(false)),
+        ("ann2", 2, 1, Some(true)),
+        (ANN, 2, 2, None),
+        (BOB, 2, 1, Some(false)),
+        ("eve", 2, 2, Some(false)),
+    ] {
+        assert_eq!(call(&mut cluster, token, key, request), replayed, "{token} {key} {request}");
+    }
+}

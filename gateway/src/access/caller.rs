@@ -6,7 +6,7 @@ use std::sync::{
 };
 
 use orc_api::routes::Endpoint;
-use orc_domain::{AccessRole, AccessToken, LOCAL_NAME, Text};
+use orc_domain::{AccessRole, AccessToken, Idempotency, LOCAL_NAME, Text};
 
 pub use crate::access::task::TaskGrant;
 use crate::{
@@ -63,6 +63,12 @@ impl Caller {
             Principal::Local => Some(LOCAL_NAME),
             Principal::Anonymous | Principal::Task(_) => None,
         }
+    }
+
+    /// The key under which the rules store the answer to this caller.
+    pub(crate) fn own_key(&self, given: Idempotency) -> Idempotency {
+        let owner = self.task().map(|_| Idempotency::TASKS).or(self.name());
+        owner.map_or(given, |owner| given.owned_by(owner))
     }
 
     pub fn is_anonymous(&self) -> bool {

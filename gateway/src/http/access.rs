@@ -65,7 +65,7 @@ impl Gateway {
     pub async fn was_answered(&self, call: &Call) -> Result<bool, Refusal> {
         let Some(idempotency) = call.idempotency()? else { return Ok(false) };
         self.await_consistency(call).await?;
-        Ok(self.cluster.earlier_outcome(idempotency).await?.is_some())
+        Ok(self.cluster.earlier_outcome([call.caller.own_key(idempotency), idempotency]).await?.is_some())
     }
 
     /// Proposes a command. If the state machine rejects it, returns an HTTP refusal, which may include

@@ -78,10 +78,17 @@ impl Batches {
         self.0.lock().iter().find(|batch| batch.id == id).cloned()
     }
 
-    /// Finds the batch started by an earlier call with the same idempotency key.
-    pub fn started_by(&self, idempotency: &Idempotency) -> Option<Result<Arc<Batch>, Refusal>> {
+    /// Finds the batch started by an earlier call with the same name and idempotency key.
+    pub fn started_by(
+        &self,
+        caller: &Caller,
+        idempotency: &Idempotency,
+    ) -> Option<Result<Arc<Batch>, Refusal>> {
         let batches = self.0.lock();
-        let same = |batch: &&Arc<Batch>| batch.wanted.idempotency.is_some_and(|of| of.key == idempotency.key);
+        let same = |batch: &&Arc<Batch>| {
+            batch.wanted.caller.name() == caller.name()
+                && batch.wanted.idempotency.is_some_and(|of| of.key == idempotency.key)
+        };
         let known = batches.iter().find(same)?;
         if known.wanted.idempotency.as_ref() == Some(idempotency) {
             return Some(Ok(known.clone()));

@@ -44,7 +44,9 @@ pub async fn start(gateway: Arc<Gateway>, call: Call) -> Answered {
     let query = query(&gateway, &body)?;
     let reason = checked_reason(body.reason.as_deref())?;
     let idempotency = call.idempotency()?;
-    if let Some(known) = idempotency.and_then(|idempotency| gateway.batches.started_by(&idempotency)) {
+    if let Some(known) =
+        idempotency.and_then(|idempotency| gateway.batches.started_by(&call.caller, &idempotency))
+    {
         let known = known?;
         return accepted(&known, known.more).map(|reply| reply.replayed(true));
     }

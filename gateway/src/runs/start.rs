@@ -186,7 +186,11 @@ impl Gateway {
         idempotency: Option<Idempotency>,
     ) -> Result<Option<Accepted>, Refusal> {
         let Some(idempotency) = idempotency else { return Ok(None) };
-        let Some(outcome) = self.cluster.earlier_outcome(idempotency).await? else { return Ok(None) };
+        let Some(outcome) =
+            self.cluster.earlier_outcome([call.caller.own_key(idempotency), idempotency]).await?
+        else {
+            return Ok(None);
+        };
         Ok(Some(self.accepted(call, outcome).await?))
     }
 

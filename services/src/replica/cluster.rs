@@ -87,9 +87,9 @@ impl Cluster {
         self.replica.wait_applied(rev, APPLY_TIMEOUT).await
     }
 
-    /// The outcome of an earlier, identical call with this idempotency key.
-    pub async fn earlier_outcome(&self, idempotency: Idempotency) -> Result<Option<Outcome>, ReadError> {
-        self.reader().inspect(move |state| state.earlier_outcome(&idempotency)).await
+    /// The outcome of an earlier, identical call with one of these idempotency keys.
+    pub async fn earlier_outcome(&self, keys: [Idempotency; 2]) -> Result<Option<Outcome>, ReadError> {
+        self.reader().inspect(move |state| keys.iter().find_map(|key| state.earlier_outcome(key))).await
     }
 
     /// The nodes of the cluster, including this one.
