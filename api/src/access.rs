@@ -53,6 +53,8 @@ open_enum! {
         Metrics => "metrics",
         /// Makes every call.
         Admin => "admin",
+        /// Reads, and starts the latest versions of the token's workflows.
+        Starter => "starter",
     }
 }
 

@@ -39,7 +39,7 @@ routes! {
     CALLS = "/api/v1/calls": GET [Any];
 
     /// `POST` starts a run. `GET` lists runs.
-    RUNS = "/api/v1/runs": GET [Read, RunList] "orc runs list", POST [Write, Start] @adds "orc run";
+    RUNS = "/api/v1/runs": GET [Read, RunList] "orc runs list", POST [Write | Start, Start] @adds "orc run";
     /// `GET` reads a run. `DELETE` deletes a run that has ended.
     RUN = "/api/v1/runs/{id}": GET [Read, Run] "orc runs get {}", DELETE [Operate] "orc runs delete {}";
     /// `GET` waits for a run to end. If `timeout` expires first, the answer is the current state of the run.

@@ -28,6 +28,8 @@ pub enum Need {
     Metrics,
     Read,
     Write,
+    /// Starts the latest version of a stored workflow, without overriding its settings.
+    Start,
     Approve,
     Work,
     Operate,

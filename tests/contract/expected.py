@@ -45,7 +45,7 @@ INVALID_BODIES = [
     ("an operation's fields must agree", "POST /state/txn", "exactly one of|`set` needs|`delete` has|written twice"),
     ("conditions and writes share a limit", "POST /state/txn", "^a transaction has 1 to 1000 conditions and writes"),
     ("a deletion has no value", "(GET|POST) /state/.+", "is a delete, it has no value"),
-    ("limits must fit the roles", "POST /access/tokens", "cannot be limited|^`actions` limits"),
+    ("limits must fit the roles", "POST /access/tokens", "cannot be limited|`starter` needs|^`actions` limits"),
     ("some names are reserved", "POST /access/tokens", "begins with a letter or digit|a node's local key"),
     ("some names are reserved", "POST /events", "looks like a built-in event"),
     ("a pattern has its own syntax", "POST /access/tokens|PUT /secrets/{name}", "is not a pattern|patterns of at most"),

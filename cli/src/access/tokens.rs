@@ -23,7 +23,7 @@ use crate::{
 pub enum TokenCommand {
     /// Creates a token and prints it. It cannot be shown again
     #[command(
-        after_help = "Examples:\n  orc --local data token create ann --role admin\n  orc token create ci --role developer --workflows 'deploy-*' --ttl 30d --export\n  orc token create gpu --role worker --actions 'train_*' --out gpu.token"
+        after_help = "Examples:\n  orc --local data token create ann --role admin\n  orc token create ci --role starter --workflows 'deploy-*' --ttl 30d --export\n  orc token create gpu --role worker --actions 'train_*' --out gpu.token"
     )]
     Create(Box<CreateArgs>),
     /// Lists the valid tokens, without their secrets
@@ -74,7 +74,8 @@ pub struct CreateArgs {
     out: Option<PathBuf>,
 }
 
-const ROLES: [&str; 7] = ["viewer", "developer", "operator", "approver", "worker", "metrics", "admin"];
+const ROLES: [&str; 8] =
+    ["viewer", "starter", "developer", "operator", "approver", "worker", "metrics", "admin"];
 
 const COLUMNS: [Column<TokenInfo>; 6] = [
     column("ID", |token, _| token.id.clone()),

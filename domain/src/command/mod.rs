@@ -501,6 +501,9 @@ impl Command {
             // These commands write audit events of their own.
             Command::Access(command) => match **command {
                 AccessCommand::SetSecret { .. } => unaudited().using(Some(Feature::STORING_SECRETS)),
+                AccessCommand::AddToken(ref new) if new.roles.contains(&crate::AccessRole::Starter) => {
+                    unaudited().since(Rules::V5, "the role `starter`")
+                }
                 AccessCommand::DeleteSecret { .. } => unaudited().since(Rules::V4, "deleting a secret"),
                 _ => unaudited().since(Rules::V4, "access control"),
             },

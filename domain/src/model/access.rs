@@ -58,10 +58,11 @@ pub enum AccessRole {
     Worker,
     Metrics,
     Admin,
+    Starter,
 }
 
 impl AccessRole {
-    pub const ALL: [AccessRole; 7] = [
+    pub const ALL: [AccessRole; 8] = [
         Self::Viewer,
         Self::Developer,
         Self::Operator,
@@ -69,6 +70,7 @@ impl AccessRole {
         Self::Worker,
         Self::Metrics,
         Self::Admin,
+        Self::Starter,
     ];
 
     /// The name that users see.
@@ -81,6 +83,7 @@ impl AccessRole {
             AccessRole::Worker => "worker",
             AccessRole::Metrics => "metrics",
             AccessRole::Admin => "admin",
+            AccessRole::Starter => "starter",
         }
     }
 

@@ -138,6 +138,7 @@ impl Caller {
 pub(super) fn covers(role: AccessRole, need: Need) -> bool {
     let needs: &[Need] = match role {
         AccessRole::Viewer => &[Need::Read],
+        AccessRole::Starter => &[Need::Read, Need::Start],
         AccessRole::Developer => &[Need::Read, Need::Write],
         AccessRole::Operator => &[Need::Read, Need::Write, Need::Operate, Need::Metrics],
         AccessRole::Approver => &[Need::Read, Need::Approve],

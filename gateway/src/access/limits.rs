@@ -14,7 +14,7 @@ use warp::http::Method;
 use crate::{
     Gateway,
     access::{
-        Caller, Principal, Scope,
+        Caller, Need, Principal, Scope,
         patterns::{any_covers, of_prefix},
         refusals::Reason,
     },
@@ -138,12 +138,7 @@ impl Gateway {
                     .collect();
                 check_list(call, &names, workflows)
             }
-            Scope::Start => match call.json()? {
-                StartRun { workflow: Some(name), definition: None, .. } => {
-                    within(reach.started, &name, "start this workflow")
-                }
-                _ => Err(beyond(caller, "start a workflow from a file, only a stored one by its name")),
-            },
+            Scope::Start => check_start(call, reach.started),
             Scope::Workflow => within(workflows, &call.param("name")?, "use this workflow in this way"),
             Scope::Schedule => self.check_schedule(call, workflows).await,
             Scope::Approval => {
@@ -226,6 +221,25 @@ impl Gateway {
         self.await_consistency(call).await?;
         Ok(self.cluster.artifact(id).await?.map(|file| file.run))
     }
+}
+
+fn check_start(call: &Call, workflows: &[Text]) -> Result<(), Refusal> {
+    let body: StartRun = call.json()?;
+    let Some(name) = body.workflow.as_ref().filter(|_| body.definition.is_none()) else {
+        return Err(beyond(&call.caller, "start a workflow from a file, only a stored one by its name"));
+    };
+    require(call, any_covers(workflows, name), "start this workflow")?;
+    let overrides = [
+        ("`version`", body.version.is_some()),
+        ("`concurrencyKey`", body.concurrency_key.is_some()),
+        ("`priority`", body.priority.is_some()),
+        ("`trigger`", body.trigger.is_some()),
+        ("labels that begin with `orc.`", body.labels.keys().any(|label| label.starts_with("orc."))),
+    ];
+    let is_starter = call.caller.has(Need::Start) && !call.caller.has(Need::Write);
+    let Some((field, _)) = overrides.iter().find(|(_, is_set)| is_starter && *is_set) else { return Ok(()) };
+    let refusal = Refusal::new(codes::FORBIDDEN, format!("the role `starter` may not set {field}"));
+    Err(refusal.hint("leave that out, or use a token with the role `developer`"))
 }
 
 /// `stepInput` replaces a script. New inputs for later steps would skip the tests and approvals before them.

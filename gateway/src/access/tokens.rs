@@ -106,13 +106,17 @@ fn roles(request: &CreateToken) -> Result<Vec<AccessRole>, Refusal> {
 
 /// Refuses limits that would make one of the roles useless, or that would not limit anything.
 fn limits(request: &CreateToken, roles: &[AccessRole]) -> Result<TokenLimits, Refusal> {
-    use AccessRole::{Admin, Metrics, Worker};
+    use AccessRole::{Admin, Metrics, Starter, Worker};
     let CreateToken { workflows, keys, actions, .. } = request;
     if let Some(role) = roles.iter().find(|role| matches!(role, Admin | Metrics | Worker))
         && !(workflows.is_empty() && keys.is_empty())
     {
         let detail = format!("the role `{}` cannot be limited to workflows or keys", role.name());
         return Err(Refusal::invalid("/roles", detail).hint("use the role developer, approver or viewer"));
+    }
+    if roles.contains(&Starter) && workflows.is_empty() {
+        let refusal = Refusal::invalid("/workflows", "the role `starter` needs a list of workflows");
+        return Err(refusal.hint("add --workflows 'deploy-*', or '**' for all stored workflows"));
     }
     if !actions.is_empty() && (!roles.contains(&Worker) || roles.contains(&Admin)) {
         let detail =

@@ -207,3 +207,27 @@ async fn a_retired_or_deleted_version_does_not_bypass_a_later_approval() {
         409 POST /runs/RUN/rerun"#;
     check(&admin, &[("GATED", gated), ("RUN", &run)], table).await;
 }
+
+#[tokio::test]
+async fn a_starter_only_starts_the_latest_version_and_reads() {
+    let cluster = Secured::start(1).await;
+    let admin = cluster.admin(0);
+    let run = store_and_start(&admin, workflow("web")).await;
+    check(&admin, &[], r#"422 POST /access/tokens {"name":"ci","roles":["starter"]}"#).await;
+    let token = cluster.token_with(json!({ "name": "ci", "roles": ["starter"], "workflows": ["web"] })).await;
+    let table = r#"
+        201 POST /runs {"workflow":"web","dedupe":"a","labels":{"team":"a"}}
+        200 GET /runs/RUN
+        403 POST /runs {"workflow":"payroll"}
+        403 POST /runs {"definition":{"name":"web"}}
+        403 POST /runs {"workflow":"web","version":1}
+        403 POST /runs {"workflow":"web","concurrencyKey":"mine"}
+        403 POST /runs {"workflow":"web","priority":"high"}
+        403 POST /runs {"workflow":"web","trigger":{}}
+        403 POST /runs {"workflow":"web","labels":{"orc.title":"Staging"}}
+        403 POST /workflows/web/resume
+        403 POST /runs/RUN/vars {"a":1}
+        403 POST /runs/RUN/cancel
+        403 POST /runs/RUN/rerun"#;
+    check(&cluster.http(0, &token), &[("RUN", &run)], table).await;
+}

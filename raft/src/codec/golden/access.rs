@@ -81,7 +81,7 @@ fn token() -> AccessToken {
         kind: TokenKind::Session,
         name: "bob".into(),
         hash: HASH,
-        roles: AccessRole::ALL.to_vec(),
+        roles: AccessRole::ALL[..7].to_vec(),
         limits: TokenLimits {
             workflows: vec!["w".into()],
             keys: vec!["k".into()],
