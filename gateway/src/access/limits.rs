@@ -2,13 +2,16 @@
 //! and queries are parsed as the handler parses them. A missing run or schedule gets the same answer as one
 //! beyond the limit, so a refusal does not reveal what exists.
 
-use std::sync::Arc;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use orc_api::{
     EventsQuery, KeysQuery, PostEvent, RerunRun, RunCauseQuery, RunsQuery, StartRun, StateTransaction,
     WatchQuery, codes,
 };
-use orc_domain::{Run, RunId, Text};
+use orc_domain::{ArtifactId, Run, RunId, State, Text};
 use warp::http::Method;
 
 use crate::{
@@ -81,7 +84,8 @@ pub(super) fn reaches_scope(caller: &Caller) -> bool {
 impl Gateway {
     /// Checks a call of a caller for which [`Caller::is_limited`] holds.
     pub(crate) async fn check_limits(&self, call: &Call) -> Result<(), Refusal> {
-        self.judge(call, self.check_scope(call).await)
+        self.judge(call, self.check_scope(call).await)?;
+        self.judge(call, self.check_references(call).await)
     }
 
     /// Checks a run that a handler reads in place of the run that the call names.
@@ -169,18 +173,30 @@ impl Gateway {
     async fn check_run(&self, call: &Call, id: Option<RunId>, workflows: &[Text]) -> Result<(), Refusal> {
         let endpoint = call.caller.endpoint;
         let reads = endpoint.method == Method::GET || endpoint.scope == Scope::Awaited;
+        let is_within = self.reaches_run(call, id, workflows, reads).await?;
+        require(call, is_within, if reads { "read this run" } else { "change this run" })
+    }
+
+    async fn reaches_run(
+        &self,
+        call: &Call,
+        id: Option<RunId>,
+        workflows: &[Text],
+        reads: bool,
+    ) -> Result<bool, Refusal> {
+        let endpoint = call.caller.endpoint;
         let mut next = self.limited_run(call, id).await?;
         while let Some(run) = next {
             if let Some(grant) = call.caller.task() {
                 let signals_own = endpoint.scope == Scope::Signal && grant.runs.contains(&run.id);
                 if signals_own || (reads && self.task_may_read(grant, run.id).await?) {
-                    return Ok(());
+                    return Ok(true);
                 }
             }
             // A file can claim any name, so only the id of a stored workflow counts.
             if run.origin.workflow.as_ref().is_some_and(|stored| any_covers(workflows, stored.name.as_str()))
             {
-                return Ok(());
+                return Ok(true);
             }
             // The steps and logs of a run show its child runs, so these may be read, too. Their approvals
             // count as its own.
@@ -189,7 +205,32 @@ impl Gateway {
                 .limited_run(call, run.parent.as_ref().filter(|_| includes_children).map(|parent| parent.run))
                 .await?;
         }
-        Err(beyond(&call.caller, if reads { "read this run" } else { "change this run" }))
+        Ok(false)
+    }
+
+    /// A step receives every artifact that its values name, so a caller may pass only those that it can read.
+    async fn check_references(&self, call: &Call) -> Result<(), Refusal> {
+        use Scope::{Approval, Rerun, Signal, Start};
+        if !matches!(call.caller.endpoint.scope, Start | Rerun | Scope::Run | Signal | Approval) {
+            return Ok(());
+        }
+        // The handler refuses a body that is no text.
+        let mut ids = artifact_ids(orc_workflow::text::decode(&call.body).unwrap_or_default().as_bytes());
+        if let Some(task) = call.caller.task().and_then(|grant| self.cluster.task(&grant.task)) {
+            ids.retain(|id| !task.payload.as_str().contains(&id.to_string()));
+        }
+        if ids.is_empty() {
+            return Ok(());
+        }
+        self.cluster.read_barrier().await?;
+        let owners = move |state: &State| -> BTreeMap<RunId, ArtifactId> {
+            ids.into_iter().filter_map(|id| Some((state.artifacts.get(&id)?.run, id))).collect()
+        };
+        for (run, id) in self.cluster.inspect(owners).await? {
+            let may_read = self.reaches_run(call, Some(run), Reach::of(&call.caller).started, true).await?;
+            require(call, may_read, &format!("pass on the artifact {id}, which it cannot read"))?;
+        }
+        Ok(())
     }
 
     async fn check_awaited(&self, call: &Call, workflows: &[Text]) -> Result<(), Refusal> {
@@ -221,6 +262,24 @@ impl Gateway {
         self.await_consistency(call).await?;
         Ok(self.cluster.artifact(id).await?.map(|file| file.run))
     }
+}
+
+/// Finds ids in JSON text. Escapes are resolved at any depth, because a string can hold JSON again.
+fn artifact_ids(json: &[u8]) -> BTreeSet<ArtifactId> {
+    const ID_BYTES: usize = 36;
+    let mut plain = Vec::new();
+    for &byte in json {
+        plain.push(byte);
+        while let [.., b'\\', b'u', b'0', b'0', high, low] = plain[..]
+            && let Ok(decoded) = hex::decode([high, low])
+        {
+            plain.truncate(plain.len() - 6);
+            while plain.pop_if(|last| *last == b'\\').is_some() {}
+            plain.extend(decoded);
+        }
+    }
+    let found = plain.windows(ID_BYTES).filter(|text| text.starts_with(b"art_"));
+    found.filter_map(|text| std::str::from_utf8(text).ok()?.parse::<ArtifactId>().ok()).collect()
 }
 
 fn check_start(call: &Call, workflows: &[Text]) -> Result<(), Refusal> {

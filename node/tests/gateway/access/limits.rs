@@ -2,7 +2,10 @@
 
 use serde_json::{Value, json};
 
-use super::{support::Secured, workers::id_of};
+use super::{
+    support::Secured,
+    workers::{ended, id_of, spawn_worker},
+};
 use crate::node::{NodeClient, until};
 
 /// Each line has the expected status, a method, a path and an optional body. `names` replaces placeholders.
@@ -230,4 +233,37 @@ async fn a_starter_only_starts_the_latest_version_and_reads() {
         403 POST /runs/RUN/cancel
         403 POST /runs/RUN/rerun"#;
     check(&cluster.http(0, &token), &[("RUN", &run)], table).await;
+}
+
+#[tokio::test]
+async fn a_limited_token_passes_on_only_artifacts_that_it_can_read() {
+    let cluster = Secured::start(1).await;
+    let admin = cluster.admin(0);
+    let _worker = spawn_worker(&cluster, cluster.orc(&cluster.admin_token), &["--allow", "run"]);
+    let build = async |name: &str| {
+        let steps = json!([{ "run": "echo 1 > out", "artifacts": { "out": "out" } }]);
+        let inputs = json!({ "a": { "type": "string", "default": "" } });
+        let run =
+            store_and_start(&admin, json!({ "id": name, "name": name, "inputs": inputs, "steps": steps }))
+                .await;
+        ended(&admin, &run, "completed").await;
+        (id_of(&admin.read(&format!("/runs/{run}/artifacts")).await.ok(200)["items"][0]), run)
+    };
+    let ((own, run), (other, _)) = (build("web").await, build("payroll").await);
+    let token =
+        cluster.token_with(json!({ "name": "ci", "roles": ["developer"], "workflows": ["web"] })).await;
+    let table = r#"
+        201 POST /runs {"workflow":"web","inputs":{"a":"OWN"}}
+        403 POST /runs {"workflow":"web","inputs":{"a":"art_OTHER"}}
+        403 POST /runs {"workflow":"web","inputs":{"a":"a\u0072t_OTHER"}}
+        403 POST /runs {"workflow":"web","inputs":{"a":"\"a\\u0072t_OTHER\""}}
+        403 POST /runs {"workflow":"web","trigger":{"body":[{"id":"art_OTHER"}]}}
+        403 POST /runs/RUN/rerun {"inputs":{"a":"art_OTHER"}}
+        403 POST /runs/RUN/vars {"a":"art_OTHER"}
+        403 POST /runs/RUN/signals/go {"data":"art_OTHER"}"#;
+    check(&cluster.http(0, &token), &[("OWN", &own), ("OTHER", &other[4..]), ("RUN", &run)], table).await;
+    let body = json!({ "workflow": "web", "inputs": { "a": other } });
+    let wide: Vec<u8> = format!("\u{feff}{body}").encode_utf16().flat_map(u16::to_le_bytes).collect();
+    let request = cluster.http(0, &token).request(reqwest::Method::POST, "/api/v1/runs").body(wide);
+    assert_eq!(request.send().await.unwrap().status(), 403);
 }
