@@ -23,6 +23,8 @@ mod stored;
 #[cfg(test)]
 mod tests;
 
+pub mod pattern;
+
 pub use crate::apply::{Applied, apply};
 pub use crate::command::access::{AccessCommand, AccessRejection, Caller, CommandBy, NewToken};
 pub use crate::command::answer::{Answer, Outcome, Unavailable};

@@ -6,7 +6,8 @@ pub mod calendar;
 pub mod definition;
 pub mod expression;
 pub mod json;
-pub mod pattern;
 pub mod surrogates;
 pub mod text;
 mod zones;
+
+pub use orc_domain::pattern;

@@ -504,6 +504,11 @@ impl Command {
                 AccessCommand::AddToken(ref new) if new.roles.contains(&crate::AccessRole::Starter) => {
                     unaudited().since(Rules::V5, "the role `starter`")
                 }
+                AccessCommand::AddToken(ref new)
+                    if new.roles.contains(&crate::AccessRole::Worker) && !new.limits.workflows.is_empty() =>
+                {
+                    unaudited().since(Rules::V5, "limiting a worker to workflows")
+                }
                 AccessCommand::DeleteSecret { .. } => unaudited().since(Rules::V4, "deleting a secret"),
                 _ => unaudited().since(Rules::V4, "access control"),
             },

@@ -101,7 +101,14 @@ fn worker_for<'a>(state: &'a State, queue: &ReadyQueue<'_>) -> Option<&'a Compon
         true => worker.fits(action, labels) && !(worker.is_fallback(labels) && *has_provider),
         false => worker.has_labels(labels),
     };
-    free.iter().filter_map(|(_, id)| state.components.get(id)).find(fits)
+    free.iter()
+        .filter_map(|(_, id)| state.components.get(id))
+        .filter(fits)
+        .find(|worker| serves(state, worker, queue))
+}
+
+fn serves(state: &State, worker: &Component, queue: &ReadyQueue<'_>) -> bool {
+    state.rules() < Rules::V5 || worker.serves(queue.workflow)
 }
 
 /// Whether the queue can wait for a worker that is known to have its provider, even if that worker is busy.
@@ -111,6 +118,7 @@ fn has_worker_with_provider(state: &State, queue: &ReadyQueue<'_>) -> bool {
         takes_tasks
             && worker.capabilities.contains(queue.action)
             && worker.fits(queue.action, queue.labels)
+            && serves(state, worker, queue)
             && !worker.is_fallback(queue.labels)
     })
 }

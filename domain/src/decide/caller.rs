@@ -4,9 +4,10 @@
 use alloc::format;
 
 use crate::{
-    AccessCommand, AccessMode, AccessRejection, Author, Caller, Command, ComponentId, CreateRun, Event,
-    LOCAL_NAME, MessageCommand, Rejection, State, Text, TokenKind, USER_LABEL,
+    AccessCommand, AccessMode, AccessRejection, AccessToken, Author, Caller, Command, ComponentId, CreateRun,
+    Event, LOCAL_NAME, MessageCommand, Rejection, State, Text, TokenKind, USER_LABEL,
     decide::{Decided, access, component, decide, legacy},
+    model::component::WORKFLOWS_LABEL,
     state::access::add_starter,
 };
 
@@ -51,6 +52,11 @@ pub(crate) fn decide_by(state: &State, command: &Command, by: &Author) -> Decide
         Command::RegisterComponent(info) => {
             let mut info = info.clone();
             info.labels.insert(USER_LABEL.into(), by.name.clone());
+            if let Caller::Token(id) = by.caller
+                && let Some(limit) = state.tokens.get(&id).and_then(AccessToken::worker_limit)
+            {
+                info.labels.insert(WORKFLOWS_LABEL.into(), limit);
+            }
             component::register(state, &info)
         }
         Command::DecideApproval { by: name, .. }

@@ -6,7 +6,7 @@ use crate::{
     event::Event,
     evolve::workspace,
     model::{
-        component::DISK_LABEL,
+        component::{DISK_LABEL, WORKFLOWS_LABEL},
         ids::{ComponentId, TaskId, Text, Timestamp},
         run::Failure,
         scheduling::{Fairness, RateLimit, RateWindow, SchedulerRow, SchedulingEvent, TurnKey},
@@ -44,9 +44,17 @@ pub(super) fn after(state: &mut State, event: &Event) {
     match event {
         Event::StepStarted { run, step, .. } => {
             let id = TaskId::Step(*run, *step);
+            name_workflow(state, id);
             if state.tasks.get(&id).is_some_and(|task| task.placement.is_some()) {
                 workspace::step_started(state, *run, *step);
                 join_windows(state, &id);
+            }
+        }
+        Event::ComponentRegistered(info) if info.labels.contains_key(WORKFLOWS_LABEL) => {
+            let unnamed = state.tasks.iter().filter(|(_, task)| task.workflow.is_none());
+            let ids: alloc::vec::Vec<TaskId> = unnamed.map(|(id, _)| *id).collect();
+            for id in ids {
+                name_workflow(state, id);
             }
         }
         Event::TaskCreated(task) => task.rate_limits().iter().for_each(|limit| tighten(state, limit)),
@@ -66,6 +74,22 @@ pub(super) fn after(state: &mut State, event: &Event) {
         let begins = !state.indexes.scheduler.disks.absences.contains_key(&disk);
         let until = state.meta.now + state.config().disconnect_grace.saturating_mul(Workspace::GRACE_FACTOR);
         set_row(state, SchedulerRow::Absence(disk, until), begins);
+    }
+}
+
+/// Sets [`Task::workflow`] if a limited worker may execute the task.
+fn name_workflow(state: &mut State, id: TaskId) {
+    let limited = &state.indexes.scheduler.limited_workers;
+    if limited.is_empty() || state.rules() < Rules::V5 || !state.tasks.contains(&id) {
+        return;
+    }
+    let workflow = id.step().and_then(|(run, _)| state.runs.get(&run)?.origin.trusted_workflow().cloned());
+    let is_served = limited
+        .values()
+        .filter_map(|ids| state.components.get(ids.first()?))
+        .any(|worker| worker.serves(workflow.as_ref()));
+    if is_served {
+        state.change_task(&id, |task| task.workflow = workflow);
     }
 }
 

@@ -174,6 +174,12 @@ pub struct AccessToken {
 }
 
 impl AccessToken {
+    /// The value of [`Component::workflow_limit`](crate::Component::workflow_limit) for this token's workers.
+    pub fn worker_limit(&self) -> Option<Text> {
+        let is_limited = self.roles == [AccessRole::Worker] && !self.limits.workflows.is_empty();
+        is_limited.then(|| self.limits.workflows.join(",").into())
+    }
+
     pub fn is_valid(&self, now: Timestamp) -> bool {
         self.revoked_at.is_none() && self.expires_at.is_none_or(|end| now < end)
     }

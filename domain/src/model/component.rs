@@ -9,6 +9,7 @@ use crate::model::{
     ids::{ActionName, ComponentId, Labels, NodeId, SessionId, TaskId, Text, Timestamp, Token},
     task::Task,
 };
+use crate::{WorkflowName, pattern::Pattern};
 
 /// Identifies the folder in which a worker keeps workspaces. The value survives a restart of the worker.
 pub(crate) const DISK_LABEL: &str = "orc.disk";
@@ -19,6 +20,8 @@ pub(crate) const CONTAINER_LABEL: &str = "orc.container";
 pub(crate) const HOST_LABEL: &str = "orc.host";
 /// Followed by an action, this demands a worker that also offers that action.
 pub(crate) const ACTION_PREFIX: &str = "orc.action.";
+/// The patterns of the workflows to which a worker is limited, separated by commas. They come from its token.
+pub(crate) const WORKFLOWS_LABEL: &str = "orc.workflows";
 const PROVIDER_PREFIX: &str = "orc.provider.";
 /// The value of a provider label if the worker did not find the program. A step may still install it.
 const FALLBACK: &str = "fallback";
@@ -119,6 +122,17 @@ impl Component {
         self.labels.get(crate::USER_LABEL)
     }
 
+    pub fn workflow_limit(&self) -> Option<&Text> {
+        self.labels.get(WORKFLOWS_LABEL)
+    }
+
+    /// Whether the worker's limit, if it has one, includes the workflow. See [`Task::workflow`].
+    pub fn serves(&self, workflow: Option<&WorkflowName>) -> bool {
+        let Some(limit) = self.workflow_limit() else { return true };
+        let mut patterns = limit.split(',').filter_map(|pattern| pattern.parse::<Pattern>().ok());
+        workflow.is_some_and(|name| patterns.any(|pattern| pattern.matches(name.as_str())))
+    }
+
     pub fn status(&self) -> ComponentStatus {
         match &self.session {
             None => ComponentStatus::Disconnected,
@@ -172,7 +186,7 @@ impl Component {
 
     /// Whether the component's labels allow it to run the task.
     pub fn accepts(&self, task: &Task) -> bool {
-        self.fits(&task.action, &task.labels)
+        self.fits(&task.action, &task.labels) && self.serves(task.workflow.as_ref())
     }
 
     pub(crate) fn fits(&self, action: &str, demanded: &Labels) -> bool {

@@ -69,6 +69,9 @@ pub struct Task {
     pub history: Vec<Attempt>,
     pub placement: Option<Box<Placement>>,
     pub overdue: Option<Box<Overdue>>,
+    /// The stored workflow of the step, but only if a worker is limited to it. Each value has its own queues,
+    /// and an assignment looks at all queues.
+    pub workflow: Option<crate::WorkflowName>,
 }
 
 layout! {
@@ -78,6 +81,7 @@ layout! {
         cancel output error run_at total_timeout heartbeat_timeout [requeued_from] history;
     v3: placement;
     4 since V5: overdue;
+    5 since V5: workflow;
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -220,6 +224,7 @@ impl Task {
             history: Vec::new(),
             placement: None,
             overdue: None,
+            workflow: None,
         }
     }
 

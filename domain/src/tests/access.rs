@@ -6,11 +6,11 @@ const HOUR: Duration = Duration::from_secs(3600);
 const HASH: TokenHash = TokenHash([7; 32]);
 const ENDED: Rejection = Rejection::Access(AccessRejection::CallerEnded);
 
-pub(super) fn id(name: &str) -> TokenId {
+fn id(name: &str) -> TokenId {
     format!("{name:0>10}").parse().expect("an id")
 }
 
-pub(super) fn by(name: &str, command: impl Into<Command>) -> Command {
+fn by(name: &str, command: impl Into<Command>) -> Command {
     command.into().by(Caller::Token(id(name)), None)
 }
 
@@ -28,7 +28,7 @@ fn post() -> Command {
     Command::PostEvent { kind: "built".into(), data: Json::null() }
 }
 
-pub(super) fn in_mode(mode: AccessMode) -> Cluster {
+fn in_mode(mode: AccessMode) -> Cluster {
     let mut cluster = Cluster::new();
     for name in [ANN, BOB, "eve"] {
         cluster.ok(add(id(name), name));
@@ -324,4 +324,50 @@ fn an_idempotency_key_belongs_to_a_name_and_outlasts_the_upgrade() {
     ] {
         assert_eq!(call(&mut cluster, token, key, request), replayed, "{token} {key} {request}");
     }
+}
+
+#[test]
+fn a_limited_worker_gets_only_unedited_runs_of_its_workflows() {
+    let mut cluster = in_mode(AccessMode::On);
+    let limits = TokenLimits { workflows: vec!["test".into(), "deploy-*".into()], ..TokenLimits::default() };
+    let token = NewToken {
+        id: id("prod"),
+        name: "prod".into(),
+        hash: HASH,
+        roles: vec![AccessRole::Worker],
+        limits,
+        ttl: None,
+    };
+    let add = Command::from(AccessCommand::AddToken(token));
+    assert_eq!(add.describe().feature.rules_min, Rules::V5);
+    for command in [add, workflows::applied("deploy-a", 1), workflows::applied("other", 1)] {
+        cluster.ok(command);
+    }
+    let start = |run, name: Option<&str>, edited: Option<&str>| {
+        let workflow = name.map(|name| WorkflowRef { name: workflows::named(name), version: 1 });
+        let origin = Origin { workflow, edited_step: edited.map(Text::from), ..Origin::default() };
+        Command::CreateRun(Box::new(CreateRun {
+            origin,
+            ..CreateRun::new(run_id(run), definition(1, vec![]).id)
+        }))
+    };
+    let Command::RegisterComponent(mut info) = registration("w", 9) else { unreachable!() };
+    info.labels.insert("orc.workflows".into(), "**".into());
+    let (component, session) = (info.id.clone(), SessionId(Uuid::max()));
+    for command in [
+        Command::CreateTasks { tasks: vec![new_task(1, "a", &[])] },
+        start(1, None, None),
+        start(2, Some("other"), None),
+        start(3, Some("deploy-a"), Some("one")),
+        start(4, Some("deploy-a"), None),
+        by("prod", Command::RegisterComponent(info)),
+        Command::ConnectComponent { component, session, node: NodeId(1), held: vec![] },
+        start(5, Some("deploy-a"), None),
+    ] {
+        cluster.ok(command);
+    }
+    let running: Vec<TaskId> = cluster.state.running().values().flatten().copied().collect();
+    assert_eq!(running, [step_task(4, 0), step_task(5, 0)]);
+    cluster.connect("any", 9, vec![]);
+    assert_eq!(cluster.state.counts().tasks_running, 6);
 }

@@ -109,6 +109,8 @@ impl Caller {
     /// Whether the caller reaches only certain workflows or keys.
     pub fn is_limited(&self) -> bool {
         match &self.principal {
+            // The rules apply the limit of a worker when they assign tasks.
+            Principal::Token(token) if token.roles == [AccessRole::Worker] => false,
             Principal::Token(token) => !(token.limits.workflows.is_empty() && token.limits.keys.is_empty()),
             Principal::Task(_) => true,
             Principal::Anonymous | Principal::Local => false,

@@ -3,8 +3,8 @@
 
 use orc_api::codes;
 use orc_domain::{
-    AccessMode, AccessRejection, ActionName, Command, Component, ComponentId, RegisterComponent, Rejection,
-    Task, TaskId, Token,
+    AccessMode, AccessRejection, AccessToken, ActionName, Command, Component, ComponentId, RegisterComponent,
+    Rejection, Task, TaskId, Token,
 };
 
 use crate::{
@@ -55,11 +55,13 @@ impl Gateway {
     }
 
     /// Checks a poll. A polling worker registers only once, perhaps before it had a token, so its poll claims a
-    /// component without an owner.
+    /// component without an owner, and applies the limit of its token.
     pub(crate) async fn check_poll(&self, caller: &Caller, row: &Component) -> Result<(), Refusal> {
         self.check_owner(caller, &row.id)?;
         self.check_actions(caller, &row.capabilities)?;
-        if row.owner().is_none() && self.enforces() {
+        let limit = caller.token().and_then(AccessToken::worker_limit);
+        let lacks_limit = limit.is_some() && limit.as_ref() != row.workflow_limit();
+        if lacks_limit || (row.owner().is_none() && self.enforces()) {
             let Component { id, name, kind, version, capabilities, labels, slots, ttl, .. } = row.clone();
             let info = RegisterComponent { id, name, kind, version, capabilities, labels, slots, ttl };
             self.propose_as(caller, None, Command::RegisterComponent(Box::new(info))).await?.result?;

@@ -108,11 +108,17 @@ fn roles(request: &CreateToken) -> Result<Vec<AccessRole>, Refusal> {
 fn limits(request: &CreateToken, roles: &[AccessRole]) -> Result<TokenLimits, Refusal> {
     use AccessRole::{Admin, Metrics, Starter, Worker};
     let CreateToken { workflows, keys, actions, .. } = request;
+    let is_worker = roles.iter().all(|role| *role == Worker);
+    if is_worker && workflows.iter().any(|pattern| pattern.contains(',')) {
+        let refusal = Refusal::invalid("/workflows", "a text with a comma is not a pattern of workflows");
+        return Err(refusal.hint("give each pattern as an item of the list"));
+    }
     if let Some(role) = roles.iter().find(|role| matches!(role, Admin | Metrics | Worker))
-        && !(workflows.is_empty() && keys.is_empty())
+        && !((is_worker || workflows.is_empty()) && keys.is_empty())
     {
-        let detail = format!("the role `{}` cannot be limited to workflows or keys", role.name());
-        return Err(Refusal::invalid("/roles", detail).hint("use the role developer, approver or viewer"));
+        let detail = format!("the role `{}` cannot be limited in this way", role.name());
+        let hint = "use the role starter, developer, approver or viewer; `worker` alone can have workflows";
+        return Err(Refusal::invalid("/roles", detail).hint(hint));
     }
     if roles.contains(&Starter) && workflows.is_empty() {
         let refusal = Refusal::invalid("/workflows", "the role `starter` needs a list of workflows");

@@ -39,6 +39,15 @@ pub fn of_absent_worker(task: &Task, workers: &[Arc<Component>]) -> Option<Waiti
 
 /// Says what the connected `workers` lack for this task. The labels that `orc` sets are put into words.
 pub fn missing(task: &Task, workers: &[&Component]) -> String {
+    let is_barred =
+        |worker: &&&Component| worker.satisfies(&task.labels) && !worker.serves(task.workflow.as_ref());
+    if let Some(worker) = workers.iter().find(is_barred) {
+        let limit = worker.workflow_limit().cloned().unwrap_or_default();
+        return format!(
+            "the worker {} takes only unedited runs of the stored workflows `{limit}`",
+            worker.id
+        );
+    }
     let lacking = task.labels.iter().filter(|(name, value)| {
         let label = Labels::from([((*name).clone(), (*value).clone())]);
         !workers.iter().any(|worker| worker.satisfies(&label))

@@ -64,10 +64,10 @@ pub(crate) type Place = u64;
 
 /// Tasks with the same action, labels and priority are in the same queue. The flag separates the tasks with
 /// rate limits or a fairness key, whose order is kept in [`lanes`].
-type Queue = (ActionName, Labels, Priority, bool);
+type Queue = (ActionName, Labels, Priority, Option<crate::WorkflowName>, bool);
 
 fn queue_of(task: &Task) -> Queue {
-    (task.action.clone(), task.labels.clone(), task.priority, task.is_paced())
+    (task.action.clone(), task.labels.clone(), task.priority, task.workflow.clone(), task.is_paced())
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -9,6 +9,7 @@ use crate::{
         component::{Component, DISK_LABEL},
         group::Age,
         ids::{ActionName, ComponentId, Labels, Priority, TaskId, Text, Timestamp},
+        names::WorkflowName,
         scheduling::{RateLimit, Rotation, SchedulerRow},
         task::{Task, WakeUp},
         workspace::{Workspace, WorkspaceKey},
@@ -33,6 +34,8 @@ pub(crate) struct Scheduler {
     pub folders: BTreeMap<(Text, Text), WorkspaceKey>,
     pub expiries: BTreeSet<(Timestamp, WorkspaceKey)>,
     pub disks: Disks,
+    /// The workers that are limited to workflows, by their limit.
+    pub limited_workers: BTreeMap<Text, BTreeSet<ComponentId>>,
     /// The keys of the rows of newest holders: those of stored workflows, and those of files.
     pub newest: [BTreeSet<(Age, Text)>; 2],
 }
@@ -51,6 +54,7 @@ pub(crate) struct Disks {
 pub(crate) struct ReadyQueue<'a> {
     pub action: &'a ActionName,
     pub labels: &'a Labels,
+    pub workflow: Option<&'a WorkflowName>,
     pub priority: Priority,
     pub head: Head,
 }
@@ -61,6 +65,7 @@ impl<'a> ReadyQueue<'a> {
         ReadyQueue {
             action: &task.action,
             labels: &task.labels,
+            workflow: task.workflow.as_ref(),
             priority: task.priority,
             head: Head::default(),
         }
@@ -79,9 +84,10 @@ impl Indexes {
             (queue, Head { oldest, unkeyed: oldest, keyed: None })
         });
         let all = plain.chain(self.scheduler.lanes.heads());
-        all.map(|((action, labels, priority, _), head)| ReadyQueue {
+        all.map(|((action, labels, priority, workflow, _), head)| ReadyQueue {
             action,
             labels,
+            workflow: workflow.as_ref(),
             priority: *priority,
             head,
         })
@@ -136,6 +142,9 @@ impl Scheduler {
     }
 
     pub(super) fn set_component(&mut self, component: &Component, is_in: bool) {
+        if let Some(limit) = component.workflow_limit() {
+            set_entry(&mut self.limited_workers, limit, &component.id, is_in);
+        }
         if let Some(disk) = component.session.as_ref().and(component.labels.get(DISK_LABEL)) {
             set_entry(&mut self.disks.workers, disk, &component.id, is_in);
             self.disks.check(disk);

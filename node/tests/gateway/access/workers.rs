@@ -235,3 +235,34 @@ async fn switching_access_on_ends_the_sessions_that_it_would_refuse() {
     cluster.http(0, &token).post("/components/w/poll", r#"{"wait":1}"#).await.ok(200);
     assert_eq!(admin.read("/components/w").await.ok(200)["labels"]["orc.user"], "gpu");
 }
+
+#[tokio::test]
+async fn a_workflow_and_its_workers_can_be_reserved_for_each_other() {
+    let cluster = Secured::start(1).await;
+    let admin = cluster.admin(0);
+    let stranger = cluster.http(0, &cluster.token("other", &["worker"]).await);
+    let claim = r#"{"capabilities":["a"],"slots":4,"labels":{"orc.user":"prod"}}"#;
+    stranger.put("/components/other", claim).await.ok(200);
+    let defaults = json!({ "labels": { "orc.user": "prod" } });
+    let web = json!({ "id": "web", "name": "web", "defaults": defaults, "steps": [{ "action": "a" }] });
+    let file = start_run(&admin, web.clone()).await;
+    let stored = super::limits::store_and_start(&admin, web).await;
+    stranger.post("/components/other/poll", r#"{"wait":10}"#).await.ok(200);
+
+    // The component is older than the limited token.
+    register(&cluster.http(0, &cluster.token("prod", &["worker"]).await)).await;
+    let limited = json!({ "name": "prod", "roles": ["worker"], "workflows": ["web"] });
+    let worker = cluster.http(0, &cluster.token_with(limited).await);
+    assert_eq!(poll(&worker, "tasks").await["runId"], stored);
+    worker.read(&format!("/runs/{stored}")).await.problem(403, "FORBIDDEN");
+    until(|| async {
+        worker.post("/components/w/heartbeat", "{}").await;
+        admin
+            .read(&format!("/runs/{file}/explain"))
+            .await
+            .text
+            .contains("takes only unedited runs")
+            .then_some(())
+    })
+    .await;
+}

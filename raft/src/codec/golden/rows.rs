@@ -240,6 +240,7 @@ pub(super) fn task() -> Task {
         }],
         placement: None,
         overdue: None,
+        workflow: None,
     }
 }
 

@@ -2,7 +2,8 @@
 //! matches any number of segments, so `app.**` also matches `app.db.url` and `app`. `*` can also match part
 //! of a segment, as in `job-*.state`.
 
-use std::str::FromStr;
+use alloc::{borrow::ToOwned, string::String, vec::Vec};
+use core::str::FromStr;
 
 /// The maximum length of a pattern, in bytes.
 const LENGTH_MAX: usize = 512;
