@@ -26,13 +26,49 @@ pub struct RunReport {
     /// The run's span. Absent unless the node exports traces.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub trace: Option<TraceContext>,
+    /// The innermost step that made the run fail.
+    #[serde(rename = "failedStep", skip_serializing_if = "Option::is_none")]
+    pub failed_step: Option<FailedStep>,
+    /// The paths of up to 20 steps that passed only on a later attempt, each with the number of that attempt.
+    #[serde(default, rename = "retriedSteps", skip_serializing_if = "BTreeMap::is_empty")]
+    pub retried_steps: BTreeMap<String, u32>,
+}
+
+/// A failed step, which may be inside items, blocks and called workflows.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct FailedStep {
+    /// The path for display, such as `tests[3.11].pytest`. An item is named by its key or value if that is short.
+    pub path: String,
+    /// The run or child run that has the step.
+    pub run_id: String,
+    /// The id of the step in that run.
+    pub step_id: String,
+}
+
+impl FailedStep {
+    /// Describes the step `step_id` of the run `run_id`.
+    #[must_use]
+    pub fn new(path: String, run_id: String, step_id: String) -> Self {
+        Self { path, run_id, step_id }
+    }
 }
 
 impl RunReport {
     /// Combines a run with the details of its pipeline.
     #[must_use]
     pub fn new(run: RunView, pipeline: Option<PipelineView>) -> Self {
-        Self { run, pipeline, url: None, running_since: BTreeMap::new(), trace: None }
+        Self {
+            run,
+            pipeline,
+            url: None,
+            running_since: BTreeMap::new(),
+            trace: None,
+            failed_step: None,
+            retried_steps: BTreeMap::new(),
+        }
     }
 
     /// The steps of the run. Each block is followed by its inner steps.
@@ -61,9 +97,13 @@ impl<'de> Deserialize<'de> for RunReport {
             #[serde(default, rename = "runningSince")]
             running_since: BTreeMap<String, Timestamp>,
             trace: Option<TraceContext>,
+            #[serde(rename = "failedStep")]
+            failed_step: Option<FailedStep>,
+            #[serde(default, rename = "retriedSteps")]
+            retried_steps: BTreeMap<String, u32>,
         }
         let text = Raw::deserialize(deserializer)?;
-        let Added { pipeline, url, running_since, trace } =
+        let Added { pipeline, url, running_since, trace, failed_step, retried_steps } =
             serde_json::from_str(text.get()).map_err(Error::custom)?;
         Ok(Self {
             run: serde_json::from_str(text.get()).map_err(Error::custom)?,
@@ -71,6 +111,8 @@ impl<'de> Deserialize<'de> for RunReport {
             url,
             running_since,
             trace,
+            failed_step,
+            retried_steps,
         })
     }
 }

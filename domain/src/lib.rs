@@ -70,6 +70,7 @@ pub use crate::model::following::{
 };
 pub use crate::model::group::{Age, GroupScope, HeldGroup, Membership, NewestHolder};
 pub use crate::model::health::{ErrorContext, HealthEvent, HealthReport};
+pub use crate::model::highlights::{FailedStep, Highlights};
 pub use crate::model::ids::{
     ActionName, BadId, BlockIx, ComponentId, DefinitionId, IdempotencyKey, Json, Labels, NodeId, Priority,
     RunId, SessionId, StateKey, StepIx, TaskId, Text, Timestamp, Token,

@@ -141,3 +141,31 @@ test('a node that does not answer is named, and its lines appear when it is back
   await expect.poll(() => visibleLines(page)).toEqual(['from the leader', 'from a follower']);
   await page.getByText('did not answer').waitFor({ state: 'detached' });
 });
+
+test('a failed run names the innermost step with its last lines, and a step that passed late', async () => {
+  const steps = [
+    { id: 'lint', action: 'check' },
+    { id: 'pytest', action: 'check', retry: 1 },
+  ];
+  const run = await dashboard.run({
+    definition: { name: 'Checks', steps: [{ id: 'tests', foreach: { items: ['3.11'] }, steps }] },
+  });
+  await dashboard.call('PUT', '/components/checker', { capabilities: ['check'], slots: 1, ttl: '10m' });
+  for (const [index, result] of ['fail', 'complete', 'fail'].entries()) {
+    const { tasks } = await dashboard.call('POST', '/components/checker/poll', { wait: '25s' });
+    const [{ taskId, token }] = tasks;
+    await fetch(`${dashboard.urls[0]}/api/v1/tasks/${taskId}/logs?token=${token}`, {
+      method: 'POST',
+      headers: { 'content-type': 'application/x-ndjson' },
+      body: JSON.stringify({ text: `${index} ${MARKUP}` }),
+    });
+    const error = result === 'fail' ? { code: 'EXIT_1', message: 'exit code 1', retryable: true } : undefined;
+    await dashboard.call('POST', `/tasks/${taskId}/${result}`, { token, error });
+  }
+  const page = await dashboard.open(`runs/${run}`);
+  expect(await page.getByTestId('last-lines').textContent()).toBe(
+    `Last lines of tests[3.11].pytest2 ${MARKUP}`,
+  );
+  await page.getByText('tests[3.11].lint passed only on attempt 2').waitFor();
+  await expectAccessible(page);
+});

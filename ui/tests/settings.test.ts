@@ -16,7 +16,7 @@ test('an admin creates a token, sees its secret once, and revokes it', async () 
   await page.getByRole('dialog').getByRole('alert').waitFor();
   await page.getByRole('checkbox', { name: /^developer/ }).check();
   await page.getByLabel('Expires after').fill('never');
-  await page.getByRole('dialog').getByText('Limits').click();
+  await page.getByRole('dialog').getByText('Limits', { exact: true }).click();
   await page.getByLabel('Only these workflows').fill('deploy.*, release');
   await expectAccessible(page, 'settings-new-token');
   await page.getByTestId('submit').click();

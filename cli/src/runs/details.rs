@@ -62,6 +62,7 @@ pub(super) fn run_text(out: &Out, report: &RunReport, items: &Items) -> String {
     }
     let mut relations = relations(view);
     relations.extend(pipeline::run_lines(report).iter().map(|line| format!("\n  {line}")));
+    relations.extend(super::highlights::retried_lines(report).map(|line| format!("\n  {line}")));
     let items = items_text(out, items);
     format!(
         "{}  {}  started {started}\n{first}{relations}\n\n{table}{items}",

@@ -2,6 +2,7 @@
 
 mod details;
 mod follow;
+mod highlights;
 mod manual;
 mod pipeline;
 mod progress;
@@ -29,7 +30,7 @@ use crate::{
     connect::{client, with_timeout},
     logs::{self, RunLogsArgs},
     output::{
-        Column, column, explain, ids_column, optional_column, spare_column, style, text_column,
+        Column, column, ids_column, optional_column, spare_column, style, text_column,
         watch::{WatchArg, show_or_watch},
         wide,
     },
@@ -256,8 +257,7 @@ pub(crate) async fn run(global: &Global, out: &Out, command: RunsCommand) -> Res
         RunsCommand::Explain { id } => {
             with_timeout(global, async {
                 let id = ids::run(&client, &id, Access::Read).await?;
-                let explanation = client.runs().explain(&id).await?;
-                out.item(&explanation, &explanation.id, || explain::text(out, &explanation))
+                highlights::explain(out, &client, &id).await
             })
             .await
         }

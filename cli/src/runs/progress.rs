@@ -96,6 +96,10 @@ impl Progress {
             }
         }
         self.draw_run(&report.run);
+        if report.run.status.is_terminal() {
+            self.finish();
+            super::highlights::retried_lines(report).for_each(|line| note(&line));
+        }
     }
 
     /// Removes the lines that are updated in place. The lines of finished steps remain.

@@ -191,8 +191,9 @@ fn collect(state: &State, run: &Run, place: StepIx, progress: &ForEachProgress) 
     let Some((index, item)) = failed else { return step::complete(state, run, place, output) };
     let failure = item.outcome.as_ref().and_then(StepOutcome::failure);
     let why = failure.map_or_else(String::new, |failure| format!(": {}", failure.message));
+    let first = step.item_name(index);
     let message =
-        format!("{} of {} items failed, the first is item {index}{why}", progress.failed, progress.total);
+        format!("{} of {} items failed, the first is {first}{why}", progress.failed, progress.total);
     vec![collected(output), ended(StepOutcome::Failed(Failure::new("ITEM_FAILED", message)))]
 }
 
@@ -334,7 +335,7 @@ fn cancel_other_items(
     outcome: &StepOutcome,
 ) -> Vec<Event> {
     let why = outcome.failure().map_or("it was cancelled", |failure| &failure.message);
-    let message = format!("item {index} failed: {why}");
+    let message = format!("{} failed: {why}", run.steps[usize::from(step)].item_name(index as usize));
     let outcome = StepOutcome::Failed(Failure::new("ITEM_FAILED", message));
     let mut events = vec![Event::StepStopping { run: run.id, step, outcome }];
     events.extend(cancel_all(state, run.id, step, &Text::from("another item failed")));

@@ -79,9 +79,11 @@ impl<'a> JoinedItems<'a> {
             return step::complete(state, run, place, output);
         }
         let why = items.enumerate().find_map(|(index, item)| match item.outcome.as_ref()? {
-            StepOutcome::Failed(failure) | StepOutcome::TimedOut(failure) => {
-                Some(format!(", but item {index} failed: {}", failure.message))
-            }
+            StepOutcome::Failed(failure) | StepOutcome::TimedOut(failure) => Some(format!(
+                ", but {} failed: {}",
+                self.context.progress().item_name(index),
+                failure.message
+            )),
             _ => None,
         });
         let (id, count, total) = (&self.context.step().id, self.join.count, self.progress.total);

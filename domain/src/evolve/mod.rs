@@ -11,6 +11,7 @@ mod debounce;
 mod flow;
 mod following;
 mod groups;
+mod highlights;
 mod idle;
 mod key;
 mod legacy;

@@ -168,6 +168,9 @@ pub(super) fn ended(state: &mut State, event: &Event) {
     {
         flow::child_ended(state, *id, *parent, *step);
     }
+    if let Some(parent) = parent.as_deref().filter(|_| state.rules() >= Rules::V5) {
+        crate::evolve::highlights::child_ended(state, *id, parent);
+    }
     crate::evolve::schedule::run_ended(state, *id);
     state.archive_run(*id);
 }
@@ -323,7 +326,7 @@ pub(super) fn step_def<'a>(state: &'a State, run: &Run, place: StepIx) -> &'a St
     &step_defs(state, run)[usize::from(place)]
 }
 
-fn step_defs<'a>(state: &'a State, run: &Run) -> &'a [StepDef] {
+pub(super) fn step_defs<'a>(state: &'a State, run: &Run) -> &'a [StepDef] {
     let definition = state.definitions.get(&run.definition).expect("a live run's definition is in memory");
     definition.block(run.block)
 }

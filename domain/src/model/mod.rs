@@ -16,6 +16,7 @@ pub mod flow;
 pub mod following;
 pub mod group;
 pub mod health;
+pub mod highlights;
 pub mod ids;
 pub mod key;
 pub mod log_bundle;

@@ -9,6 +9,7 @@ use crate::model::{
     control::Manual,
     following::EventWait,
     group::HeldGroup,
+    highlights::Highlights,
     ids::{Json, RunId, StepIx, Text, Timestamp},
     round::BlockProgress,
     run::Failure,
@@ -46,6 +47,8 @@ pub struct Step {
     /// The outcome of an unsuccessful step while its `outputs` are being evaluated.
     pub ends_as: Option<Box<StepOutcome>>,
     pub held_group: Option<Box<HeldGroup>>,
+    /// What the ended child runs of the step have reported.
+    pub inner: Option<Box<Highlights>>,
 }
 
 layout! {
@@ -55,6 +58,7 @@ layout! {
     v3: manual;
     4 since V5: ends_as;
     5 since V5: held_group;
+    6 since V5: inner;
 }
 
 impl Step {
@@ -119,6 +123,7 @@ impl Step {
             manual: None,
             held_group: None,
             ends_as: None,
+            inner: None,
         }
     }
 }

@@ -123,7 +123,46 @@ fn without_fail_fast_all_items_finish() {
     assert_eq!(cluster.steps(1), ["failed", "skipped"]);
     assert_eq!(cluster.output(1, 0), Some("[0,null,2]"));
     let message = cluster.run(1).error.as_ref().map(|error| error.message.to_string());
-    assert_eq!(message.as_deref(), Some("1 of 3 items failed, the first is item 1: it broke"));
+    assert_eq!(
+        message.as_deref(),
+        Some("1 of 3 items failed, the first is item 1 (`each[1].work`): it broke")
+    );
+}
+
+#[test]
+fn a_failure_names_the_item_and_its_innermost_step() {
+    for (value, inner, path) in [
+        ("\"3.11\"", "pytest", "each[3.11].pytest"),
+        ("20", "each", "each[20]"),
+        ("{\"os\":1}", "each_os", "each[1].each_os"),
+    ] {
+        let mut cluster = Cluster::new();
+        cluster.connect(ANN, 10, vec![]);
+        let definition = foreach(5, true, vec![step(inner, &[], does("a"))]);
+        cluster.start(1, definition.clone());
+        cluster.evaluated(1, 0, Evaluation::Items(vec![Item::new("0"), Item::new(value)]));
+        let items = cluster.children(1);
+        cluster.fail(TaskId::Step(items[1], 0), "BROKEN");
+        cluster.fail(TaskId::Step(items[0], 0), "BROKEN");
+        let failed = cluster.run(1).highlights(&definition.steps).failed.unwrap();
+        assert_eq!((&*failed.path, failed.run, &*failed.step), (path, items[1], inner));
+        assert!(cluster.run(1).error.as_ref().unwrap().message.contains(path));
+    }
+}
+
+#[test]
+fn a_run_knows_which_item_passed_only_on_a_later_attempt() {
+    let mut cluster = Cluster::new();
+    cluster.connect(ANN, 10, vec![]);
+    let definition = foreach(5, true, work());
+    cluster.start(1, definition.clone());
+    cluster.give(1, 2);
+    let items = cluster.children(1);
+    cluster.complete_child(items[0], "0");
+    cluster.connect(ANN, 10, vec![]);
+    cluster.pass(Duration::from_secs(5));
+    cluster.complete_child(items[1], "1");
+    assert_eq!(cluster.run(1).highlights(&definition.steps).retried, [("each[1].work".into(), 2)]);
 }
 
 #[test]

@@ -4,8 +4,8 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use futures::{FutureExt, future::BoxFuture};
 use orc_actors::plan::{files, manual, reuse::last_round};
-use orc_api::{PipelineView, RunReport, RunView};
-use orc_domain::{Definition, Run, RunId, RunStatus, Step, StepIx};
+use orc_api::{FailedStep, PipelineView, RunReport, RunView};
+use orc_domain::{Definition, Highlights, Run, RunId, RunStatus, Step, StepIx};
 
 use crate::{
     Gateway,
@@ -49,6 +49,13 @@ impl Gateway {
         let mut report = self.read_report(run, parent, &mut reading).await?;
         report.url = Some(self.links.run(&report.run.id));
         report.trace = self.trace_of_run(run).await?;
+        if let Some(definition) = &reading.definition {
+            let Highlights { failed, retried } = run.highlights(definition.block(run.block));
+            report.failed_step = failed
+                .map(|at| FailedStep::new(at.path.to_string(), at.run.to_string(), at.step.to_string()));
+            report.retried_steps =
+                retried.into_iter().map(|(path, attempt)| (path.to_string(), attempt)).collect();
+        }
         if let Some((pipeline, definition)) = report.pipeline.as_mut().zip(reading.definition) {
             pipeline.truncated = reading.truncated;
             self.add_workspaces(pipeline, run, &definition).await?;

@@ -57,16 +57,23 @@ fn describe(report: &RunReport) -> (Phase, String) {
         Some(step) => format!("{text} at step {}", name(step)),
         None => text.to_owned(),
     };
+    // Items and called workflows are not among the steps of the report.
+    let inner =
+        report.failed_step.as_ref().filter(|failed| report.steps().all(|step| step.id != failed.path));
+    let failed = |text: &str| match inner {
+        Some(inner) => format!("{text} at step {}", inner.path),
+        None => at(text, failed_step(report)),
+    };
     let took = run.duration_ms.map(|ms| format!(" in {}", duration(ms))).unwrap_or_default();
     match &run.status {
         RunStatus::Queued => (Phase::Queued, "Queued".to_owned()),
         RunStatus::Completed if run.conclusion.as_deref() == Some("gated") => {
             let is_gate = |step: &&StepView| step.kind == "condition" && step.decision == Some(false);
-            (Phase::Gated, at("Gated", report.steps().filter(is_gate).last()))
+            (Phase::Gated, at("Gated", report.steps().filter(is_gate).last()) + &retried(report))
         }
-        RunStatus::Completed => (Phase::Completed, format!("Completed{took}")),
-        RunStatus::Failed => (Phase::Failed, at("Failed", failed_step(report))),
-        RunStatus::TimedOut => (Phase::TimedOut, at("Timed out", failed_step(report))),
+        RunStatus::Completed => (Phase::Completed, format!("Completed{took}{}", retried(report))),
+        RunStatus::Failed => (Phase::Failed, failed("Failed")),
+        RunStatus::TimedOut => (Phase::TimedOut, failed("Timed out")),
         RunStatus::Cancelled => (Phase::Cancelled, "Cancelled".to_owned()),
         RunStatus::Paused => (Phase::Running, "Paused".to_owned()),
         _ => {
@@ -75,6 +82,14 @@ fn describe(report: &RunReport) -> (Phase, String) {
                 None => (Phase::Running, "Running".to_owned()),
             }
         }
+    }
+}
+
+fn retried(report: &RunReport) -> String {
+    let Some((path, attempt)) = report.retried_steps.first_key_value() else { return String::new() };
+    match report.retried_steps.len() {
+        1 => format!(", but {path} passed only on attempt {attempt}"),
+        _ => format!(", but {path} and other steps passed only on a later attempt"),
     }
 }
 
@@ -119,6 +134,20 @@ mod tests {
         for (text, expected) in [("äöüß", "äöüß"), ("äöüßé", "äöü…"), ("a\r\nb", "a  b")] {
             assert_eq!(one_line(text, 4), expected);
         }
+    }
+
+    #[test]
+    fn a_status_names_the_failed_item_and_a_late_pass() {
+        let description = |status: &str| {
+            let report = serde_json::json!({
+                "id": "run_1", "workflow": "ci", "status": status, "createdAt": "2026-01-01T00:00:00.000Z",
+                "failedStep": { "path": "tests[3.11].pytest", "runId": "run_2", "stepId": "pytest" },
+                "retriedSteps": { "lint": 2 },
+            });
+            describe(&serde_json::from_str(&report.to_string()).unwrap()).1
+        };
+        assert_eq!(description("failed"), "Failed at step tests[3.11].pytest");
+        assert_eq!(description("completed"), "Completed, but lint passed only on attempt 2");
     }
 
     #[test]

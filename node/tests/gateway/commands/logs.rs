@@ -161,3 +161,26 @@ async fn logs_are_followed_until_the_run_ends_or_the_command_is_stopped() {
     assert_eq!(ended(&node, &run).await["status"], "completed");
     assert_eq!(orc(&node, &[&follow[..], &["--tail", "1"]].concat()).await, "the last");
 }
+
+#[tokio::test]
+async fn summaries_name_the_failed_test_and_a_late_pass() {
+    let node = shared().await;
+    let worker = PollingWorker::new(&node, "cmd-tester", &["cmd-test"]).await;
+    let steps = json!([{"id": "lint", "action": "cmd-test"}, {"id": "pytest", "action": "cmd-test"}]);
+    let tests = json!({"id": "tests", "foreach": {"items": ["3.11"]}, "steps": steps});
+    let run = start_run(&node, &json!({"name": "cmd-tested", "steps": [tests]})).await;
+    let lint = worker.take().await;
+    let failure = json!({"token": lint["token"], "error": {"code": "X", "message": "x", "retryable": true}});
+    let path = format!("/tasks/{}/fail", lint["taskId"].as_str().expect("an id"));
+    node.post(&path, &failure.to_string()).await.ok(200);
+    worker.complete(json!({})).await;
+    let test = worker.take().await;
+    say(&node, &test, "{\"text\":\"FAILED test_a\"}\n{\"text\":\"warning\",\"stream\":\"stderr\"}").await;
+    worker.fail_taken(&test).await;
+    ended(&node, &run).await;
+
+    let late = "tests[3.11].lint passed only on attempt 2";
+    assert_contains(&orc(&node, &["runs", "get", &run]).await, &["`tests[3.11].pytest`", late]);
+    let lines = "Last lines of tests[3.11].pytest:\n  FAILED test_a\n  warning";
+    assert_contains(&orc(&node, &["runs", "explain", &run]).await, &[lines, late]);
+}

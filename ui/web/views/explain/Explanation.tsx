@@ -1,5 +1,6 @@
 // Explains why a run or a task waits or how it ended, with the causes and what would help.
 
+import type { ComponentChildren } from 'preact';
 import type { Api } from '../../api/types';
 import { link } from '../../app/location';
 import { capitalized, count } from '../../format/text';
@@ -17,9 +18,10 @@ interface Props {
   explanation: Explained;
   /** The link to the step or task with this id. */
   hrefOf?: (id: string) => string;
+  children?: ComponentChildren;
 }
 
-export function Explanation({ subject, explanation, hrefOf }: Props) {
+export function Explanation({ subject, explanation, hrefOf, children }: Props) {
   const { tone } = lookOf(explanation.status);
   const causes = rootCauses(explanation);
   const hints = new Set([explanation, ...causes].flatMap(({ unblock }) => unblock ?? []));
@@ -46,6 +48,7 @@ export function Explanation({ subject, explanation, hrefOf }: Props) {
             {lines.slice(shown)}
           </details>
         )}
+        {children}
         {[...hints].map((hint) => (
           <p key={hint} class="muted">
             <LinkedProse text={capitalized(hint)} />

@@ -15,6 +15,7 @@ import { ChildrenTab } from './ChildrenTab';
 import { DataTab } from './DataTab';
 import { DefinitionTab } from './DefinitionTab';
 import { EventsTab } from './EventsTab';
+import { LastLines, RetriedSteps } from './Highlights';
 import { type LoadedRun, loadRun } from './load';
 import { RunActions } from './RunActions';
 import { RunFacts } from './RunFacts';
@@ -77,7 +78,12 @@ function Body({ run, steps, explanation, approvals }: LoadedRun) {
   return (
     <>
       <RunFacts run={run} />
-      {explanation && <Explanation subject="run" explanation={explanation} hrefOf={hrefOf} />}
+      {explanation && (
+        <Explanation subject="run" explanation={explanation} hrefOf={hrefOf}>
+          {run.failedStep && <LastLines {...run.failedStep} />}
+        </Explanation>
+      )}
+      <RetriedSteps run={run} />
       {approvals.map((approval) => (
         <Card key={approval.id}>
           <Approval approval={approval} />

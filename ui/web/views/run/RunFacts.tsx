@@ -28,6 +28,7 @@ export function RunFacts({ run }: { run: Report }) {
     Duration: run.startedAt && <Elapsed from={run.startedAt} to={run.endedAt} />,
     Trigger: TRIGGERS[run.startedBy] ?? run.startedBy,
     User: run.labels['orc.user'],
+    'Edited step': run.labels['orc.edited'],
     Group: run.group,
     'Stored signals': run.signals || undefined,
     Labels: Object.keys(labels).length > 0 && <Labels labels={labels} />,

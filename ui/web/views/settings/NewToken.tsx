@@ -8,6 +8,7 @@ import { LIMITS } from './limits';
 
 const ROLES: Record<Api<'TokenRole'>, string> = {
   viewer: 'reads',
+  starter: 'starts and reads the workflows in its limits',
   developer: 'stores and runs workflows, writes keys',
   approver: 'reads and approves',
   operator: 'is a developer who also runs the cluster',

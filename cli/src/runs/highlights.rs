@@ -1,0 +1,49 @@
+//! Shows the step that made a run fail, and the steps that passed only on a later attempt.
+
+use orc_client::{
+    Client,
+    wire::{LogsQuery, RunReport},
+};
+
+use crate::{
+    Failure, Out,
+    output::{
+        explain,
+        style::{Color, paint},
+        terminal::visible,
+    },
+};
+
+const LAST_LINES: u32 = 25;
+
+pub(super) fn retried_lines(report: &RunReport) -> impl Iterator<Item = String> {
+    let steps = report.retried_steps.iter();
+    steps.map(|(path, attempt)| paint(Color::Yellow, &format!("{path} passed only on attempt {attempt}")))
+}
+
+/// `orc runs explain`
+pub(super) async fn explain(out: &Out, client: &Client, id: &str) -> Result<(), Failure> {
+    let explanation = client.runs().explain(id).await?;
+    let mut lines = vec![explain::text(out, &explanation)];
+    if !out.is_structured() {
+        let report = client.runs().report(id).await?;
+        lines.extend(retried_lines(&report).map(|line| format!("  {line}")));
+        lines.extend(last_lines(client, &report).await);
+    }
+    out.item(&explanation, &explanation.id, || lines.join("\n"))
+}
+
+async fn last_lines(client: &Client, report: &RunReport) -> Option<String> {
+    let failed = report.failed_step.as_ref()?;
+    let query =
+        LogsQuery { step: Some(failed.step_id.clone()), tail: Some(LAST_LINES), ..LogsQuery::default() };
+    let page = match client.runs().handle(&failed.run_id).logs(&query).await {
+        Ok(page) => page,
+        Err(error) => return Some(format!("\nThe log of {} cannot be read: {error}", failed.path)),
+    };
+    let last = page.items.iter().map(|line| line.attempt).max();
+    let shown = page.items.iter().filter(|line| line.attempt == 0 || Some(line.attempt) == last);
+    let mut lines: Vec<String> = shown.map(|line| format!("  {}", visible(&line.text))).collect();
+    lines.extend(page.missing.iter().map(|node| format!("  ({node} does not answer: lines may be missing)")));
+    (!lines.is_empty()).then(|| format!("\nLast lines of {}:\n{}", failed.path, lines.join("\n")))
+}

@@ -1,0 +1,48 @@
+// The step that made a run fail, and the steps that passed only on a later attempt.
+
+import { useQuery } from '../../api/query';
+import type { Api } from '../../api/types';
+import { Notice } from '../../kit/Notice';
+import { pieces } from '../logs/ansi';
+import { RunLink } from './RunLink';
+import type { Report } from './steps';
+
+const LAST_LINES = 25;
+
+export function LastLines({ path, runId, stepId }: Api<'FailedStep'>) {
+  const query = { step: stepId, tail: LAST_LINES };
+  const items = useQuery('/runs/{id}/logs', { path: { id: runId }, query }).data?.items ?? [];
+  const last = Math.max(...items.map(({ attempt = 0 }) => attempt));
+  const lines = items.filter(({ attempt }) => !attempt || attempt === last).map(({ text }) => plain(text));
+  if (lines.length === 0) return null;
+  return (
+    <div data-testid="last-lines">
+      <p>
+        Last lines of{' '}
+        <RunLink id={runId} step={stepId}>
+          {path}
+        </RunLink>
+      </p>
+      {/* biome-ignore lint/a11y/noNoninteractiveTabindex: the box scrolls, also with the keyboard */}
+      <div class="run-last-lines" tabIndex={0}>
+        <pre>{lines.join('\n')}</pre>
+      </div>
+    </div>
+  );
+}
+
+function plain(line: string): string {
+  return pieces(line)
+    .map(({ text }) => text)
+    .join('');
+}
+
+export function RetriedSteps({ run }: { run: Report }) {
+  const steps = Object.entries(run.retriedSteps ?? {});
+  if (steps.length === 0) return null;
+  return (
+    <Notice tone="warn">
+      {steps.map(([path, attempt]) => `${path} passed only on attempt ${attempt}.`).join(' ')}
+    </Notice>
+  );
+}
