@@ -511,4 +511,30 @@ mod tests {
             assert_eq!(ctx.logged()[0].text, line);
         }
     }
+
+    /// Cancels a script after it has logged a number of lines, and returns the output that it leaves.
+    async fn cancelled(payload: Value, lines: usize) -> Value {
+        let ((ctx, stop), grace) = (context(), Duration::from_secs(60));
+        let ctx = ctx.with_grace(Some(wire::setup::Grace::new(grace, grace)));
+        let work = tokio::spawn(outcome_of(ctx.clone(), payload));
+        while ctx.logged().len() < lines && !work.is_finished() {
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+        stop.cancel("enough");
+        assert_eq!(work.await.unwrap().unwrap_err().code, "CANCELLED");
+        serde_json::from_str(ctx.left().unwrap().get()).unwrap()
+    }
+
+    #[tokio::test]
+    async fn each_process_gets_one_sigterm_and_the_grace_of_its_step() {
+        let script = r"
+import os, signal, time
+os.fork(); os.fork()
+if os.fork() == 0: os.setsid()
+r, w = os.pipe(); os.set_blocking(w, False); signal.set_wakeup_fd(w)
+signal.signal(signal.SIGTERM, lambda *_: 0)
+os.write(2, b'up\n'); os.read(r, 1); time.sleep(2.2); os.write(w, b'x')
+os.write(1, b'%d' % len(os.read(r, 9)))";
+        assert_eq!(cancelled(json!({ "run": script, "shell": "python3" }), 8).await["stdout"], "11111111");
+    }
 }

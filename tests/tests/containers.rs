@@ -94,7 +94,8 @@ impl Fixture {
             "image": { "name": self.image, "user": "root" },
             "services": { "db": { "image": self.image, "command": ["sleep", "600"] } },
             "retry": { "limit": 1, "maxLost": 0 },
-            "run": "mkdir -p a/b $ORC_OUTPUT.d/b; trap 'echo got TERM' TERM; echo began; while :; do sleep 0.1; done",
+            "run": "mkdir -p a/b $ORC_OUTPUT.d/b; trap 'echo got TERM' TERM; echo began; while :; do sleep 0.1 || :; done",
+            "cancelGrace": "5s",
         })
     }
 
@@ -335,4 +336,17 @@ async fn another_user_is_refused_in_a_fixed_working_directory() -> Result<()> {
     test.fails(step, "INVALID_CONTAINER", "--workdir").await?;
     assert_eq!(project.metadata()?.mode(), mode);
     Ok(())
+}
+
+#[tokio::test]
+async fn the_commands_of_a_stopped_script_get_sigterm_and_time_to_clean_up() -> Result<()> {
+    let Some(test) = Fixture::start().await? else { return Ok(()) };
+    let deploy = "trap 'sleep 0.5; echo lock=freed >$ORC_OUTPUT; exit 1' TERM; echo began; while :; do sleep 0.1; done";
+    let step = json!({ "run": "sh -c \"$DEPLOY\"; true", "env": { "DEPLOY": deploy }, "cancelGrace": "1m" });
+    let run = test.submit(json!([step])).await?;
+    test.logs(&run, "began").await?;
+    test.post(&format!("runs/{run}/cancel"), json!({})).await?;
+    let view = test.ended(&format!("runs/{run}")).await?;
+    assert_eq!(view["steps"][0]["output"]["lock"], "freed", "{view}");
+    test.nothing_remains(&run).await
 }

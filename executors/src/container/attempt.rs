@@ -127,7 +127,7 @@ impl<'a> Attempt<'a> {
         self.call_within(arguments, input, CALL_WITHIN).await
     }
 
-    async fn call_within(
+    pub(super) async fn call_within(
         &self,
         arguments: &[&str],
         input: &str,

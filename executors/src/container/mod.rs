@@ -86,10 +86,7 @@ async fn execute(attempt: &mut Attempt<'_>, job: &Job<'_>, program: Program) -> 
         ..program
     };
     // Newer Docker clients detach on SIGTERM, which would leave the script no time to end.
-    let stop = async {
-        let sent = attempt.call(&["kill", "--signal=TERM", &name], "").await;
-        sent.is_ok_and(|sent| sent.exit_code() == 0)
-    };
+    let stop = script::stop(attempt, &name, !job.engine.is_podman);
     let finished = process::run_with_stop(client, ctx, attempt.folder, Box::pin(stop)).await?;
     match script::failure(attempt, &name, job.container, &finished).await {
         Some(error) => Err(Stopped { error, partial: Some(finished) }),

@@ -128,6 +128,30 @@ async fn lend(
     Ok(())
 }
 
+/// Sends SIGTERM to each process of the container, and waits for them. Returns whether a signal was sent.
+pub(super) async fn stop(attempt: &Attempt<'_>, name: &str, has_init: bool) -> bool {
+    // The init process exits with the script's shell, and the kernel then kills the shell's commands.
+    if has_init && !signal(attempt, name, "STOP").await {
+        return false;
+    }
+    let first = if has_init { "init" } else { "script" };
+    let exec =
+        ["exec", "--user=0", "--workdir=/", name, "/bin/sh", "-c", include_str!("stop.sh"), "sh", first];
+    let stopped = attempt.call_within(&exec, "", attempt.ctx.grace()).await;
+    // In an image without a shell, only the script's own process can be reached.
+    let is_sent = stopped.is_ok_and(|call| call.exit_code() == 0) || signal(attempt, name, "TERM").await;
+    if has_init {
+        signal(attempt, name, "CONT").await;
+    }
+    is_sent
+}
+
+/// Sends a signal to the first process of a container. Returns whether that succeeded.
+pub(super) async fn signal(attempt: &Attempt<'_>, name: &str, signal: &str) -> bool {
+    let option = format!("--signal={signal}");
+    attempt.call(&["kill", &option, name], "").await.is_ok_and(|call| call.exit_code() == 0)
+}
+
 /// Returns the error for a script that did not end by itself.
 pub(super) async fn failure(
     attempt: &Attempt<'_>,

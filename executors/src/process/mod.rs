@@ -18,11 +18,11 @@ use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
-use orc_client::wire::{codes, trace::TraceContext};
+use orc_client::wire::{LogStream, codes, trace::TraceContext};
 use orc_client::{TaskCtx, TaskError};
 use tokio::io::AsyncWriteExt;
 use tokio::process::{Child, ChildStdin, Command};
-use tokio::time::{sleep, timeout, timeout_at};
+use tokio::time::{sleep, timeout};
 
 pub(crate) use folder::{
     ABANDONED_AGE_MIN, Folder, PREFIX as FOLDER_PREFIX, remove_abandoned, remove_unused,
@@ -38,8 +38,6 @@ use crate::redaction::Redaction;
 /// The environment variables that a program always inherits from the worker, even if `Program::scrubbed` is
 /// set.
 const INHERITED_VARIABLES: [&str; 5] = ["PATH", "HOME", "LANG", "TZ", "TMPDIR"];
-/// How long to wait for processes to exit after SIGTERM.
-const TERM_GRACE: Duration = Duration::from_secs(2);
 /// How long to wait for the output streams to close after the last process has exited.
 const OUTPUT_GRACE: Duration = Duration::from_secs(1);
 
@@ -175,12 +173,20 @@ async fn supervise<D: Future<Output = Result<(), TaskError>>>(
             (status.map_err(|error| TaskError::new("WAIT_FAILED", error.to_string()))?, None)
         }
         Err(error) => {
-            let deadline = tokio::time::Instant::now() + TERM_GRACE;
-            if timeout_at(deadline, stop).await != Ok(true) {
-                tree.terminate();
+            let shutdown = async {
+                if !stop.await {
+                    tree.terminate();
+                }
+                // Reap the child while waiting for its descendants to exit.
+                tokio::join!(child.wait(), tree.wait_until_empty()).1
+            };
+            if ctx.alive_while(timeout(ctx.grace(), Box::pin(shutdown))).await.is_err() {
+                let line = format!(
+                    "Killed the program after {:?}: raise `cancelGrace` if it needs longer to stop",
+                    ctx.grace()
+                );
+                ctx.log_to(&LogStream::System, line);
             }
-            // Reap the child while waiting for its descendants to exit.
-            timeout_at(deadline, async { tokio::join!(child.wait(), tree.wait_until_empty()).1 }).await.ok();
             tree.kill().await;
             match timeout(OUTPUT_GRACE, child.wait()).await {
                 Ok(Ok(status)) => (status, Some(error)),

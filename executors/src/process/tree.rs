@@ -8,7 +8,7 @@ use std::collections::HashSet;
 use std::fs;
 use std::time::Duration;
 
-use rustix::process::{Pid, Signal, kill_process, kill_process_group};
+use rustix::process::{Pid, Signal, getpgid, kill_process, kill_process_group};
 use tokio::process::Child;
 use tokio::time::sleep;
 
@@ -34,9 +34,11 @@ impl Tree {
         Self { group, marker: format!("{MARKER}={marker}").into_bytes(), empty: false }
     }
 
-    /// Sends SIGTERM to all processes.
+    /// Sends SIGTERM to each process once. Many tools skip their cleanup after a second signal.
     pub(super) fn terminate(&self) {
-        self.signal(&self.members(), Signal::TERM);
+        let mut outside_group = self.members();
+        outside_group.retain(|member| getpgid(Some(*member)) != Ok(self.group));
+        self.signal(&outside_group, Signal::TERM);
     }
 
     /// Waits until no process is left, without sending a signal.
