@@ -76,6 +76,7 @@ async fn exec(argv: Vec<OsString>, workdir: Workdir, ctx: TaskCtx, payload: Raw)
         timeout: None,
         output_bytes: OUTPUT_BYTES_MAX,
         output_log: OutputLog::Nothing,
+        ..Program::default()
     };
     program.add_access(&ctx, &folder)?;
     let finished = process::run(program, &ctx, &folder).await?;

@@ -1,10 +1,12 @@
 //! Reads the files `$ORC_OUTPUT` and `$ORC_VARS`, which have the same format.
 
+use std::io::Read;
 use std::path::Path;
 use std::{fs, io};
 
 use orc_client::wire::codes;
 use orc_client::{TaskCtx, TaskError};
+use rustix::fs::{Mode, OFlags};
 use serde_json::{Map, Value};
 
 use crate::{RESULT_BYTES_MAX, too_large};
@@ -32,18 +34,36 @@ pub(crate) fn read(name: &str, path: &Path) -> Result<Map<String, Value>, TaskEr
         return Err(too_large());
     }
     let text = fs::read_to_string(path).map_err(unreadable)?;
-    if text.trim_start().starts_with('{') {
-        return crate::json::parse(&text)
-            .and_then(serde_json::from_value)
-            .map_err(|error| invalid(name, &format!("is not a JSON object: {error}")));
+    let mut output = Map::new();
+    parse(name, &text, &mut output).map(|()| output)
+}
+
+/// Returns the values before the first mistake. Links are not followed, because a container may still be running.
+pub(crate) fn read_so_far(path: &Path) -> Map<String, Value> {
+    let (mut output, mut bytes) = (Map::new(), Vec::new());
+    let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
+    if let Ok(file) = rustix::fs::open(path, flags, Mode::empty()).map(fs::File::from)
+        && file.metadata().is_ok_and(|file| file.is_file() && file.len() <= RESULT_BYTES_MAX as u64)
+        && file.take(RESULT_BYTES_MAX as u64).read_to_end(&mut bytes).is_ok()
+    {
+        parse("", &String::from_utf8_lossy(&bytes), &mut output).ok();
     }
-    read_lines(name, &text)
+    output
+}
+
+fn parse(name: &str, text: &str, output: &mut Map<String, Value>) -> Result<(), TaskError> {
+    if text.trim_start().starts_with('{') {
+        *output = crate::json::parse(text)
+            .and_then(serde_json::from_value)
+            .map_err(|error| invalid(name, &format!("is not a JSON object: {error}")))?;
+        return Ok(());
+    }
+    read_lines(name, text, output)
 }
 
 /// Parses `key=value` lines. A multi-line value uses heredoc syntax. It starts after the line `key<<WORD` and
 /// ends before the line `WORD`.
-fn read_lines(name: &str, text: &str) -> Result<Map<String, Value>, TaskError> {
-    let mut output = Map::new();
+fn read_lines(name: &str, text: &str, output: &mut Map<String, Value>) -> Result<(), TaskError> {
     let mut lines = text.lines();
     while let Some(line) = lines.next() {
         if line.trim().is_empty() {
@@ -67,7 +87,7 @@ fn read_lines(name: &str, text: &str) -> Result<Map<String, Value>, TaskError> {
         };
         output.insert(key.trim().to_owned(), read_value(value));
     }
-    Ok(output)
+    Ok(())
 }
 
 /// Parses a value as JSON and falls back to a string. Text that looks like a number stays a string if the
@@ -89,8 +109,12 @@ mod tests {
 
     #[test]
     fn multi_line_values_use_heredoc_syntax() {
-        let read =
-            |text: &str| read_lines("$ORC_OUTPUT", text).map(Value::Object).map_err(|error| error.message);
+        let read = |text: &str| {
+            let mut output = Map::new();
+            read_lines("$ORC_OUTPUT", text, &mut output)
+                .map(|()| Value::Object(output))
+                .map_err(|error| error.message)
+        };
         let text = "notes<<EOF\nfixed a=b\n\n  \"quotes\"\nEOF\n\n rows = 10\ncommand=cat <<EOF\n";
         let expected = json!({ "notes": "fixed a=b\n\n  \"quotes\"", "rows": 10, "command": "cat <<EOF" });
         assert_eq!(read(text), Ok(expected));

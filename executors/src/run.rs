@@ -13,10 +13,10 @@ use futures::future::BoxFuture;
 use orc_client::wire::{self, Millis, Raw, codes};
 use orc_client::{TaskCtx, TaskError, TaskHandler};
 use serde::Deserialize;
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
 use crate::process::{self, Finished, Folder, OutputLog, Program, Stopped, TAIL_BYTES};
-use crate::setup::StepSetup;
+use crate::setup::{Prepared, StepSetup};
 use crate::shell::Shell;
 use crate::{ContainerEngine, RESULT_BYTES_MAX, SETUP_LABEL, Workdir, container, output, too_large};
 
@@ -43,7 +43,12 @@ impl TaskHandler for Scripts {
                 let message = format!("the payload does not match the type of the handler: {error}");
                 TaskError::permanent(codes::INVALID_PAYLOAD, message)
             })?;
-            Ok(wire::raw(&run(ctx, task, scripts).await?).expect("JSON values serialize"))
+            let output = run(ctx.clone(), task, scripts).await.inspect_err(|error| {
+                if is_stop(error) && ctx.left().is_none() {
+                    leave(&ctx, None, true, &Map::new());
+                }
+            })?;
+            Ok(wire::raw(&output).expect("JSON values serialize"))
         }
         .boxed()
     }
@@ -143,7 +148,7 @@ async fn run(ctx: TaskCtx, mut run: Run, scripts: Scripts) -> Result<Value, Task
     let prepared = setup.prepare(&ctx, &dir, setup.home(folder.path(), &mut run.env)).await?;
     let mut env: Vec<(OsString, OsString)> =
         run.env.into_iter().map(|(name, value)| (name.into(), value.into())).collect();
-    env.push(("ORC_INPUT".into(), files.input.into()));
+    env.push(("ORC_INPUT".into(), files.input.clone().into()));
     env.push(("ORC_OUTPUT".into(), files.output.clone().into()));
     env.push(("ORC_VARS".into(), files.vars.clone().into()));
     if let Some(workspace) = &dir.workspace {
@@ -159,6 +164,7 @@ async fn run(ctx: TaskCtx, mut run: Run, scripts: Scripts) -> Result<Value, Task
         timeout: run.timeout.map(Duration::from),
         output_bytes: TAIL_BYTES,
         output_log: OutputLog::Lines,
+        ..Program::default()
     };
     // An image may set its own `ORC_ADDR`, which stays in effect while access is open.
     if setup.container.is_none() || ctx.credential().is_some() {
@@ -167,17 +173,30 @@ async fn run(ctx: TaskCtx, mut run: Run, scripts: Scripts) -> Result<Value, Task
     let ended = match scripts.engine.as_ref().zip(setup.container.as_ref()) {
         Some((engine, container)) => {
             let is_root_fixed = scripts.workdir.is_fixed(&dir);
+            let on_stop =
+                |partial: Option<&Finished>| leave(&ctx, partial, true, &output::read_so_far(&files.output));
             let job = container::Job {
                 engine,
                 container,
                 services: &setup.services,
                 root: &dir.root,
                 is_root_fixed,
+                on_stop: &on_stop,
             };
             Box::pin(container::run(job, program, &ctx, &folder)).await
         }
         None => process::run(program, &ctx, &folder).await,
     };
+    conclude(&ctx, ended, &files, &prepared).await
+}
+
+/// Reads what the script has written, and stores its files.
+async fn conclude(
+    ctx: &TaskCtx,
+    ended: Result<Finished, Stopped>,
+    files: &Files,
+    prepared: &Prepared<'_>,
+) -> Result<Value, TaskError> {
     let (finished, failure) = match ended {
         Ok(finished) => {
             let failure = finished.failure();
@@ -186,24 +205,37 @@ async fn run(ctx: TaskCtx, mut run: Run, scripts: Scripts) -> Result<Value, Task
         Err(Stopped { error, partial: Some(finished) }) => (finished, Some(error)),
         Err(Stopped { error, partial: None }) => return Err(error),
     };
+    let is_stopped = failure.as_ref().is_some_and(is_stop);
     let output = output::read("$ORC_OUTPUT", &files.output);
     // A failed script may have left an incomplete line in `$ORC_OUTPUT`. The script's own failure comes
     // first, because it explains more than the error from parsing that file.
     let failure = failure
         .or_else(|| output.as_ref().err().cloned())
-        .or_else(|| output::set_vars(&ctx, &files.vars).err());
-    let mut output = output.unwrap_or_default();
-    let Some(failure) = prepared.finish(&mut output, failure).await else { return result(&finished, output) };
-    let left = result(&finished, output).or_else(|_| result(&finished, Map::new()));
-    if let Ok(left) = left {
-        ctx.leave(&left);
+        .or_else(|| output::set_vars(ctx, &files.vars).err());
+    let mut output = output.unwrap_or_else(|_| output::read_so_far(&files.output));
+    let keep = |output: &Map<String, Value>| leave(ctx, Some(&finished), is_stopped, output);
+    let failure = prepared.finish(&mut output, failure, &keep).await;
+    failure.map_or_else(|| result(&finished, &output), Err).inspect_err(|_| keep(&output))
+}
+
+fn is_stop(error: &TaskError) -> bool {
+    error.code == codes::CANCELLED || error.code == codes::TASK_TIMEOUT
+}
+
+/// Sets the output of an unsuccessful attempt. A stopped script has no exit code: its trap may exit with 0.
+fn leave(ctx: &TaskCtx, finished: Option<&Finished>, is_stopped: bool, output: &Map<String, Value>) {
+    let left = finished
+        .and_then(|finished| result(finished, output).or_else(|_| result(finished, &Map::new())).ok());
+    let mut left = left.unwrap_or_else(|| json!({ "stdout": "", "stderr": "" }));
+    if is_stopped {
+        left["exitCode"] = Value::Null;
     }
-    Err(failure)
+    ctx.leave(&left);
 }
 
 /// Adds the exit code and the tails of stdout and stderr to the script's output. The tails are shortened if
 /// the result would be too large.
-fn result(finished: &Finished, output: Map<String, Value>) -> Result<Value, TaskError> {
+fn result(finished: &Finished, output: &Map<String, Value>) -> Result<Value, TaskError> {
     for bytes in [TAIL_BYTES, SHORT_TAIL_BYTES] {
         let mut result = output.clone();
         let (stdout, stderr) = (finished.stdout.last(bytes), finished.stderr.last(bytes));
@@ -225,7 +257,6 @@ fn result(finished: &Finished, output: Map<String, Value>) -> Result<Value, Task
 mod tests {
     use std::time::Instant;
 
-    use serde_json::json;
     use tokio::fs::read_to_string;
 
     use super::*;
@@ -536,5 +567,13 @@ signal.signal(signal.SIGTERM, lambda *_: 0)
 os.write(2, b'up\n'); os.read(r, 1); time.sleep(2.2); os.write(w, b'x')
 os.write(1, b'%d' % len(os.read(r, 9)))";
         assert_eq!(cancelled(json!({ "run": script, "shell": "python3" }), 8).await["stdout"], "11111111");
+    }
+
+    #[tokio::test]
+    async fn a_stopped_script_leaves_its_complete_values_and_no_exit_code() {
+        let script = r"exec 2>/dev/null; trap 'echo dump; exit 0' TERM; printf 'vm=17\nnotes<<END\nha' >$ORC_OUTPUT
+            echo up; while :; do sleep 0.05; done";
+        let expected = json!({ "vm": 17, "exitCode": null, "stdout": "up\ndump\n", "stderr": "" });
+        assert_eq!(cancelled(json!({ "run": script }), 1).await, expected);
     }
 }

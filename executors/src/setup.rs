@@ -208,28 +208,34 @@ impl Prepared<'_> {
     }
 
     /// Uploads the artifacts, saves the cache, and adds `artifacts` and `cacheHit` to the output. `failure` is
-    /// the error of the program. The result is the first error of the attempt.
+    /// the error of the program. The result is the first error of the attempt. `leave` receives the output
+    /// before each upload, because the attempt may run out of time during it.
     pub(crate) async fn finish(
         &self,
         output: &mut Map<String, Value>,
         mut failure: Option<TaskError>,
+        leave: &(dyn Fn(&Map<String, Value>) + Sync),
     ) -> Option<TaskError> {
-        let mut references = Map::new();
+        if !self.setup.artifacts.is_empty() {
+            let missing = self.setup.artifacts.keys().map(|name| (name.clone(), Value::Null));
+            output.insert("artifacts".to_owned(), Value::Object(missing.collect()));
+        }
         for (name, artifact) in &self.setup.artifacts {
-            let mut reference = None;
-            if !self.ctx.is_cancelled() && (failure.is_none() || artifact.when == When::Always) {
-                match Box::pin(self.store(name, artifact)).await {
-                    Ok(stored) => reference = stored,
-                    Err(error) if failure.is_some() => self.log(format!("Warning: {}", error.message)),
-                    Err(error) => failure = Some(error),
-                }
+            leave(output);
+            let store = Box::pin(self.store(name, artifact));
+            let stored = if artifact.when == When::Always && !self.ctx.is_lost() {
+                self.ctx.alive_while(store).await
+            } else if failure.is_none() && !self.ctx.is_cancelled() {
+                self.unless_cancelled(store).await.flatten()
             } else {
                 failure.get_or_insert_with(stopped);
+                continue;
+            };
+            match stored {
+                Ok(reference) => output["artifacts"][name] = json!(reference),
+                Err(error) if failure.is_some() => self.log(format!("Warning: {}", error.message)),
+                Err(error) => failure = Some(error),
             }
-            references.insert(name.clone(), json!(reference));
-        }
-        if !references.is_empty() {
-            output.insert("artifacts".to_owned(), references.into());
         }
         if !self.setup.cache.is_empty() {
             output.insert("cacheHit".to_owned(), self.cache_hit.into());
@@ -265,7 +271,7 @@ impl Prepared<'_> {
         selection: io::Result<Selection>,
     ) -> Result<Option<ArtifactRef>, TaskError> {
         let (selection, began) = (Arc::new(selection.map_err(files_failed)?), Instant::now());
-        let survey = self.unless_cancelled(files::measure(selection.clone())).await?.map_err(files_failed)?;
+        let survey = files::measure(selection.clone()).await.map_err(files_failed)?;
         for warning in survey.warnings(name) {
             self.log(format!("Warning: {warning}"));
         }
@@ -275,8 +281,8 @@ impl Prepared<'_> {
         let (store, upload) = (self.client()?.artifacts(), upload.at_least(survey.bytes));
         let progress = Arc::new(AtomicU64::new(0));
         let work = store.upload(&upload, || files::packed(selection.clone(), progress.clone()));
-        let work = self.unless_cancelled(work);
-        let stored = self.with_progress(&format!("Uploading {name}"), survey.bytes, &progress, work).await?;
+        let stored =
+            self.with_progress(&format!("Uploading {name}"), survey.bytes, &progress, Box::pin(work)).await;
         let reference = stored.map_err(transfer_failed)?.reference();
         self.log(format!("Uploaded {name}: {}", summary(survey.entries, began)));
         Ok(Some(reference))

@@ -36,6 +36,15 @@ testEachCli("an agent reads a file of its workspace, and its answer becomes the 
   assert.deepEqual(await balances(run.id), {}, "a step without a budget needs no state key");
 });
 
+testEachCli("a stopped agent without a budget leaves its cost", async (t, cli) => {
+  const { api } = await startAgents(t, cli, ({ turn }) => (turn === 0 ? bash("true") : NEVER));
+  const runId = await startRun({ steps: [{ ...agent("hang"), cancelGrace: "30s" }] });
+  await eventually("the agent waits for its second answer", () => api.requests.length === 2);
+  await cluster.call("POST", `/runs/${runId}/cancel`, {});
+
+  assert.equal((await cluster.ended(runId)).steps[0].output.agent.costUsd, usd(1));
+});
+
 testEachCli("a denied tool fails the step, and the result names it", async (t, cli) => {
   const { env } = await startAgents(t, cli, ({ turn }) =>
     turn === 0 ? { tool: "Write", input: { file_path: join(env.HOME, "x"), content: "" } } : { text: "Done." },

@@ -92,7 +92,7 @@ impl Fixture {
     fn endless(&self) -> Value {
         json!({
             "image": { "name": self.image, "user": "root" },
-            "services": { "db": { "image": self.image, "command": ["sleep", "600"] } },
+            "services": { "db": { "image": self.image, "command": ["sh", "-c", "echo stuck; sleep 600"] } },
             "retry": { "limit": 1, "maxLost": 0 },
             "run": "mkdir -p a/b $ORC_OUTPUT.d/b; trap 'echo got TERM' TERM; echo began; while :; do sleep 0.1 || :; done",
             "cancelGrace": "5s",
@@ -256,6 +256,7 @@ async fn nothing_remains_after_a_cancel_or_a_timeout() -> Result<()> {
     let run = test.begin().await?;
     test.post(&format!("runs/{run}/cancel"), json!({})).await?;
     test.logs(&run, "got TERM").await?;
+    test.logs(&run, "[db] stuck").await?;
     test.nothing_remains(&run).await?;
     // The short limits expire while the containers are being created.
     for limit in ["200ms", "700ms", "3s"] {

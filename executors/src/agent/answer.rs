@@ -6,7 +6,7 @@ use orc_client::wire::codes;
 use serde_json::{Map, Value, json};
 
 use super::account::Account;
-use super::stream::ResultMessage;
+use super::stream::{self, ResultMessage};
 use crate::process::Finished;
 use crate::{RESULT_BYTES_MAX, cut, too_large};
 
@@ -56,6 +56,15 @@ impl Answer {
         let text = result.map_or_else(|| finished.stdout.text().trim_end().to_owned(), ResultMessage::text);
         let truncated = result.is_none() && finished.stdout.is_longer_than(usize::MAX);
         Self { text, truncated, metadata: result.map(ResultMessage::metadata).unwrap_or_default() }
+    }
+
+    /// Like [`Answer::of`], but the agent's messages so far stand in for a missing final answer.
+    pub(super) fn of_failed(finished: &Finished, result: Option<&ResultMessage>) -> Self {
+        let answer = Self::of(finished, result);
+        if result.is_some() && !answer.text.is_empty() {
+            return answer;
+        }
+        Self { text: stream::text_so_far(&finished.stdout.text()).unwrap_or(answer.text), ..answer }
     }
 
     /// An answer from an agent that reports nothing but its text.

@@ -26,7 +26,7 @@ use orc_client::{TaskCtx, TaskError, TaskHandler};
 use serde_json::{Map, Value};
 
 use crate::process::{self, Finished, Folder, OutputLog, Program, Stopped};
-use crate::setup::StepSetup;
+use crate::setup::{Prepared, StepSetup};
 use account::{Account, BUDGET_UNSUPPORTED};
 use answer::{Answer, OutputSchema};
 use mcp::McpServers;
@@ -123,22 +123,35 @@ async fn run_agent(agents: Arc<Agents>, ctx: TaskCtx, payload: Raw) -> Result<Ra
         timeout: request.timeout.map(Duration::from),
         output_bytes: OUTPUT_BYTES_MAX,
         output_log: OutputLog::Lines,
+        ..Program::default()
     };
     program.add_access(&ctx, &folder)?;
     let mut session = None;
     if provider.is_claude_code {
         defaults::apply(&mut program);
+        // Claude Code prints its cost after SIGINT, but not after SIGTERM. Under a budget, the meter knows it.
+        program.is_interrupted_first = account.left_usd().is_none();
         session = Some(Session::begin(&mut program, &ctx, account.lost_attempts()).await?);
     }
     let ended = execute(program, &ctx, &folder, &mut account, &request).await;
     if let Some(session) = session {
         session.end(&ctx).await;
     }
-    let Ended { finished, result, failure } = ended?;
-    let mut answer = match (&result, account.cost_usd()) {
-        // An agent that was stopped at its budget has printed only a stream of messages.
-        (None, Some(_)) => Answer::from_text(String::new()),
-        _ => Answer::of(&finished, result.as_ref()),
+    conclude(&ctx, ended?, schema, account, &prepared).await
+}
+
+/// Builds the output, and stores the agent's files. A failed attempt leaves its text and its cost.
+async fn conclude(
+    ctx: &TaskCtx,
+    ended: Ended,
+    schema: Option<OutputSchema>,
+    mut account: Account,
+    prepared: &Prepared<'_>,
+) -> Result<Raw, TaskError> {
+    let Ended { finished, result, failure } = ended;
+    let mut answer = match failure {
+        Some(_) => Answer::of_failed(&finished, result.as_ref()),
+        None => Answer::of(&finished, result.as_ref()),
     };
     answer.set_costs(&account);
     let output = match (failure, schema) {
@@ -146,25 +159,28 @@ async fn run_agent(agents: Arc<Agents>, ctx: TaskCtx, payload: Raw) -> Result<Ra
         (None, Some(schema)) => answer.to_json_output(&schema),
         (None, None) => answer.to_text_output(),
     };
-    let mut files = Map::new();
-    let failure = prepared.finish(&mut files, output.as_ref().err().cloned()).await;
-    let output = failure.map_or(output, Err);
-    let with_files = |mut output: Value| {
-        if let Value::Object(fields) = &mut output {
-            fields.extend(files.clone());
+    let leave = |files: &Map<String, Value>| {
+        if let Ok(left) = answer.to_text_output() {
+            ctx.leave(&with_files(left, files));
         }
-        output
     };
+    let mut files = Map::new();
+    let failure = prepared.finish(&mut files, output.as_ref().err().cloned(), &leave).await;
+    let output = failure.map_or(output, Err);
     if output.is_err() {
+        leave(&files);
         account.close().await;
-        let has_report = result.is_some() || account.cost_usd().is_some() || !files.is_empty();
-        if let Some(left) = answer.to_text_output().ok().filter(|_| has_report) {
-            ctx.leave(&with_files(left));
-        }
     }
     let output = output.map_err(|error| answer.with_cost(error))?;
-    wire::raw(&with_files(output))
+    wire::raw(&with_files(output, &files))
         .map_err(|error| TaskError::permanent(codes::INVALID_OUTPUT, error.to_string()))
+}
+
+fn with_files(mut output: Value, files: &Map<String, Value>) -> Value {
+    if let Value::Object(fields) = &mut output {
+        fields.extend(files.clone());
+    }
+    output
 }
 
 fn read_request(payload: &Raw) -> Result<Request, TaskError> {
@@ -223,7 +239,7 @@ async fn execute(
     };
     let (finished, stop) = match ended {
         Ok(finished) => (finished, None),
-        Err(Stopped { error, partial: Some(finished) }) if has_budget => (finished, Some(error)),
+        Err(Stopped { error, partial: Some(finished) }) => (finished, Some(error)),
         Err(stopped) => return Err(stopped.error),
     };
     let result = ResultMessage::of(&finished.stdout.text());

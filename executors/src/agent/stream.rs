@@ -41,6 +41,19 @@ fn block(block: &Value) -> String {
     text.unwrap_or_else(|| block.to_string())
 }
 
+/// Joins the texts of the agent's messages. Returns `None` if the output is not `stream-json`.
+pub(super) fn text_so_far(output: &str) -> Option<String> {
+    let kinds = ["system", "assistant", "user", "control_response"];
+    output.lines().find(|line| kinds.iter().any(|kind| message(line, kind).is_some()))?;
+    let mut texts = Vec::new();
+    for said in output.lines().filter_map(|line| message(line, "assistant")).map(Value::Object) {
+        let content = &said["message"]["content"];
+        let blocks = content.as_array().into_iter().flatten().map(|block| &block["text"]);
+        texts.extend(blocks.chain([content]).filter_map(Value::as_str).map(str::to_owned));
+    }
+    Some(texts.join("\n"))
+}
+
 /// Parses a line of `stream-json` output. Returns `None` unless the line is a message of type `kind`.
 pub(super) fn message(line: &str, kind: &str) -> Option<Map<String, Value>> {
     if !line.trim_start().starts_with('{') {

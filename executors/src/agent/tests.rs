@@ -260,3 +260,27 @@ async fn an_agent_does_not_start_if_no_cluster_records_its_budget() {
     let failure = outcome("true", json!({ "prompt": "p", "orc.budget": {} })).await.expect_err("refused");
     assert_eq!((failure.code.as_str(), failure.retryable), ("BUDGET_UNSUPPORTED", true));
 }
+
+#[tokio::test]
+async fn a_stopped_agent_leaves_its_text_and_its_cost() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let script = r#"#!/usr/bin/env python3
+import signal, sys, time
+signal.signal(signal.SIGINT, lambda *_: sys.exit(print('{"type":"result","total_cost_usd":0.25}')))
+print('{"type":"assistant","message":{"content":[{"type":"text","text":"I look."}]}}', flush=True)
+print("up", file=sys.stderr, flush=True)
+while True: time.sleep(0.05)"#;
+    install(&folder.path().join("claude"), script);
+    let path = format!("{}:{}", folder.path().display(), std::env::var("PATH").expect("a path"));
+    let payload = json!({ "prompt": "p", "env": { "PATH": path, "CLAUDE_CONFIG_DIR": folder.path() } });
+    let ((ctx, stop), grace) = (context(), Duration::from_secs(60));
+    let ctx = ctx.with_grace(Some(wire::setup::Grace::new(grace, grace)));
+    let work = tokio::spawn(run_handler(ctx.clone(), Agents::default(), payload));
+    while ctx.logged().len() < 2 && !work.is_finished() {
+        yield_now().await;
+    }
+    stop.cancel("enough");
+    assert_eq!(work.await.expect("no panic").expect_err("cancelled").code, "CANCELLED");
+    let left: Value = serde_json::from_str(ctx.left().expect("an output").get()).expect("JSON");
+    assert_eq!(left, json!({ "text": "I look.", "agent": { "costUsd": 0.25 } }));
+}

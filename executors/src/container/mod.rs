@@ -35,6 +35,8 @@ pub(crate) struct Job<'a> {
     pub(crate) root: &'a Path,
     /// Whether `root` is the operator's own folder, whose owners and permissions must not change.
     pub(crate) is_root_fixed: bool,
+    /// Receives the output of a cancelled script at once, because the removal can outlast the attempt's grace.
+    pub(crate) on_stop: &'a (dyn Fn(Option<&Finished>) + Sync),
 }
 
 /// Like [`process::run`], but in a container. All containers are removed when the attempt ends, even if the
@@ -50,8 +52,15 @@ pub(crate) async fn run(
     ctx.alive_while(async {
         let outcome = Box::pin(execute(&mut attempt, &job, program)).await;
         let succeeded = outcome.as_ref().is_ok_and(|finished| finished.exit_code() == 0);
-        if !succeeded && !ctx.is_cancelled() {
-            services::show_logs(&attempt, job.services).await;
+        if let Err(stopped) = &outcome
+            && ctx.is_cancelled()
+        {
+            (job.on_stop)(stopped.partial.as_ref());
+        }
+        if !succeeded {
+            let kill =
+                async { outcome.is_err() && script::signal(&attempt, &attempt.name("script"), "KILL").await };
+            Box::pin(futures::future::join(kill, services::show_logs(&attempt, job.services))).await;
         }
         attempt.remove().await?;
         remove_links(folder.path()).map_err(|error| {

@@ -16,7 +16,9 @@ const FORMATTER_INPUT_BYTES_MAX: usize = 1024 * 1024;
 pub(crate) type LineFormatter = Arc<dyn Fn(&str) -> Option<String> + Send + Sync>;
 
 /// How the standard output of a program is logged.
+#[derive(Default)]
 pub(crate) enum OutputLog {
+    #[default]
     Nothing,
     Lines,
     Formatted(LineFormatter),

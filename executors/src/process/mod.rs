@@ -44,6 +44,7 @@ const OUTPUT_GRACE: Duration = Duration::from_secs(1);
 /// The size limit that Linux sets for an environment variable, including its name.
 pub(crate) const VARIABLE_BYTES_MAX: usize = 128 * 1024;
 
+#[derive(Default)]
 pub(crate) struct Program {
     pub(crate) argv: Vec<OsString>,
     pub(crate) dir: Option<PathBuf>,
@@ -57,6 +58,8 @@ pub(crate) struct Program {
     pub(crate) output_bytes: usize,
     /// How standard output is logged. Standard error is always logged.
     pub(crate) output_log: OutputLog,
+    /// Whether a stop begins with SIGINT, unless the attempt is lost. SIGTERM follows within half of the grace.
+    pub(crate) is_interrupted_first: bool,
 }
 
 /// How many bytes from the end of a program's output stream are kept by default.
@@ -174,6 +177,10 @@ async fn supervise<D: Future<Output = Result<(), TaskError>>>(
         }
         Err(error) => {
             let shutdown = async {
+                if program.is_interrupted_first && !ctx.is_lost() {
+                    tree.interrupt();
+                    timeout(ctx.grace() / 2, child.wait()).await.ok();
+                }
                 if !stop.await {
                     tree.terminate();
                 }

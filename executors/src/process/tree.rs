@@ -41,6 +41,11 @@ impl Tree {
         self.signal(&outside_group, Signal::TERM);
     }
 
+    /// Sends SIGINT to the process group, as Ctrl-C does.
+    pub(super) fn interrupt(&self) {
+        kill_process_group(self.group, Signal::INT).ok();
+    }
+
     /// Waits until no process is left, without sending a signal.
     pub(super) async fn wait_until_empty(&self) {
         let mut pause = POLL_INTERVAL;

@@ -193,8 +193,8 @@ impl Prepared<'_> {
         }
         let key = format!("{}{}", part.key, if has_failed { FAILED } else { "" });
         let upload = Upload::cache(self.ctx.task_id(), self.ctx.token(), &part.stored_name(&key));
-        let stored =
-            self.upload(&format!("cache {key}"), upload, self.select(part.base, &part.patterns)).await?;
+        let (name, selection) = (format!("cache {key}"), self.select(part.base, &part.patterns));
+        let stored = self.unless_cancelled(self.upload(&name, upload, selection)).await??;
         let empty = || {
             TaskError::permanent(FILES_FAILED, super::no_match(&self.folder_of(part.base), &part.patterns))
         };

@@ -117,6 +117,32 @@ async fn parallel_steps_can_unpack_the_same_read_only_folder() {
 }
 
 #[tokio::test]
+async fn a_timeout_keeps_the_late_lines_the_output_and_the_always_artifacts() {
+    const HANG: &str = "trap 'echo why >report; echo dump; exit 0' TERM; printf 'test_x '; sleep 600 & wait";
+    let mut fixture = Fixture::new().await;
+    fixture.worker("scripts", &["--allow", "run", "--slots", "2", "--agent", &format!("hang={HANG}")]).await;
+    let time_out = async |mut step: Value| {
+        (step["id"], step["timeout"], step["retry"]) = (json!("test"), json!("4s"), json!(1));
+        step["artifacts"] = json!({"dist": "report", "report": {"paths": ["report"], "when": "always"}});
+        let cleanup = json!({"run": "echo found $(cat report)", "files": ["test.report"]});
+        let view =
+            run(&fixture.client, &json!({"name": "f", "steps": [step], "finally": [cleanup]}), "failed")
+                .await;
+        let (logs, step) = (logs(&fixture.client, &view).await, &view["steps"][0]);
+        assert!(logs.contains("test_x dump") && logs.contains("found why"), "{logs}");
+        assert!(
+            step["error"]["code"] == "TASK_TIMEOUT" && step["output"]["artifacts"]["dist"].is_null(),
+            "{view}"
+        );
+        step["output"].clone()
+    };
+    let agent = json!({"agent": {"provider": "hang", "prompt": "p"}});
+    let (script, agent) = tokio::join!(time_out(json!({"run": HANG})), time_out(agent));
+    assert_eq!((script.get("exitCode"), &script["stdout"]), (Some(&Value::Null), &json!("test_x dump\n")));
+    assert_eq!(agent["text"], "test_x dump");
+}
+
+#[tokio::test]
 async fn an_empty_artifact_is_an_error_and_a_failed_step_can_leave_files() {
     let mut fixture = Fixture::new().await;
     fixture.worker("scripts", &["--allow", "run"]).await;

@@ -11,7 +11,8 @@ use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use super::events::{Event, Events};
 use super::server::{AGENT_FAILED, Delivery, Message, Role, Server};
-use super::terminal::Transcript;
+use super::terminal::{Transcript, without_padding};
+use crate::agent::answer::Answer;
 use crate::redaction::in_outputs;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -127,6 +128,8 @@ impl Turn<'_> {
         loop {
             self.watch(prompt, progress).await?;
             let screen = self.hide(&progress.text, End::Growing);
+            // A cancel or a timeout drops this future.
+            self.ctx.leave(&Answer::from_text(without_padding(&screen)).to_text_output().ok());
             self.log(progress.transcript.settled(&screen)).await;
             if !self.server.is_stable().await? && progress.ended_at.is_none() {
                 idle = None;
