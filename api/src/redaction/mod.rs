@@ -296,7 +296,8 @@ impl Redacted {
 
 /// Returns a text and its lines, as far as they are long enough to be searched for.
 fn with_lines(text: &str, part: Part) -> impl Iterator<Item = (&str, Part)> {
-    let lines = text.lines().filter(|line| line.len() < text.len()).map(|line| (line.trim(), Part::Line));
+    let lines =
+        text.split(['\r', '\n']).filter(|line| line.len() < text.len()).map(|line| (line.trim(), Part::Line));
     let bytes_min = |part| if part == Part::Line { LINE_BYTES_MIN } else { SECRET_BYTES_MIN };
     lines.chain([(text, part)]).filter(move |(text, part)| text.len() >= bytes_min(*part))
 }

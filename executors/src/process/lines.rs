@@ -7,10 +7,13 @@ use orc_client::TaskCtx;
 use orc_client::wire::{LOG_LINE_BYTES_MAX, LogStream};
 
 use super::streams::Exit;
+use super::tail::Tail;
 use crate::redaction::Redaction;
 
 /// Lines are truncated to about this many bytes before they are passed to a [`LineFormatter`].
 const FORMATTER_INPUT_BYTES_MAX: usize = 1024 * 1024;
+/// How much of the end of a cut line is logged on a line of its own.
+const END_BYTES: usize = 2048;
 
 /// Converts a machine-readable line to human-readable text. `None` leaves the line out of the log.
 pub(crate) type LineFormatter = Arc<dyn Fn(&str) -> Option<String> + Send + Sync>;
@@ -33,11 +36,24 @@ pub(super) struct Lines {
     line: Vec<u8>,
     /// Whether the end of `line` was dropped.
     is_cut: bool,
+    /// The end of a line that is too long for the log.
+    tail: Option<Tail>,
+    /// Whether a carriage return has ended the last line, so that a line feed adds no empty one.
+    is_after_return: bool,
 }
 
 impl Lines {
     pub(super) fn new(ctx: TaskCtx, stream: LogStream, redaction: Redaction) -> Self {
-        Self { ctx, stream, formatter: None, redaction, line: Vec::new(), is_cut: false }
+        Self {
+            ctx,
+            stream,
+            formatter: None,
+            redaction,
+            line: Vec::new(),
+            is_cut: false,
+            tail: None,
+            is_after_return: false,
+        }
     }
 
     /// Creates the logger for a program's standard output. Returns `None` if that output is not logged.
@@ -52,15 +68,28 @@ impl Lines {
 
     /// Appends `chunk` and logs every complete line. Waits while the log buffer is full.
     pub(super) async fn push(&mut self, chunk: &[u8]) {
-        for (index, piece) in chunk.split(|&byte| byte == b'\n').enumerate() {
-            if index > 0 {
+        for piece in chunk.split_inclusive(|byte| matches!(byte, b'\n' | b'\r')) {
+            let [text @ .., last @ (b'\n' | b'\r')] = piece else { return self.append(piece) };
+            self.append(text);
+            if !self.line.is_empty() || (*last == b'\n' && !self.is_after_return) {
                 self.log(Exit::Success).await;
+                self.is_after_return = true;
             }
-            let max = self.formatter.as_ref().map_or(LOG_LINE_BYTES_MAX, |_| FORMATTER_INPUT_BYTES_MAX);
-            let room = (max + self.redaction.redactor.margin_bytes()).saturating_sub(self.line.len());
-            self.is_cut |= piece.len() > room;
-            self.line.extend(&piece[..piece.len().min(room)]);
+            self.is_after_return &= *last == b'\r';
         }
+    }
+
+    fn append(&mut self, piece: &[u8]) {
+        let max = self.formatter.as_ref().map_or(LOG_LINE_BYTES_MAX, |_| FORMATTER_INPUT_BYTES_MAX);
+        if self.tail.is_none() && self.line.len() + piece.len() > max {
+            self.tail.insert(Tail::new(END_BYTES, self.redaction.clone())).push(&self.line);
+        }
+        if let Some(tail) = &mut self.tail {
+            tail.push(piece);
+        }
+        let room = (max + self.redaction.redactor.margin_bytes()).saturating_sub(self.line.len());
+        self.is_cut |= piece.len() > room;
+        self.line.extend(&piece[..piece.len().min(room)]);
     }
 
     /// Logs the last line if the stream ended without a line break.
@@ -78,12 +107,17 @@ impl Lines {
         if end == End::Cut || exit == Exit::Killed {
             line.to_mut().push_str(CUT_MARK);
         }
+        let tail = self.tail.take().filter(|_| end == End::Cut || line.len() > LOG_LINE_BYTES_MAX);
         let text = match &self.formatter {
             Some(formatter) => formatter(&line).map(Into::into),
             None => Some(line),
         };
         if let Some(text) = text {
             self.ctx.log_in_turn(&self.stream, text).await;
+        }
+        if let Some(mut tail) = tail {
+            tail.exit = exit;
+            self.ctx.log_in_turn(&self.stream, self.redaction.line(&tail.quote(END_BYTES), exit.end())).await;
         }
         self.line.clear();
     }
@@ -102,13 +136,29 @@ mod tests {
         assert_eq!(ctx.logged(), []);
         lines.push(b"e\r\n\ntw\xffo\nlo").await;
         lines.push(&vec![b'x'; 2 * LOG_LINE_BYTES_MAX]).await;
-        lines.push(b"\nend").await;
+        lines.push(b" ERROR\nend").await;
         lines.end(Exit::Success).await;
         let logged = ctx.logged();
         assert!(logged.iter().all(|line| line.stream == LogStream::Stderr));
         let texts: Vec<&str> = logged.iter().map(|line| line.text.as_str()).collect();
-        assert_eq!((&texts[..3], texts[4]), (&["one", "", "tw\u{fffd}o"][..], "end"));
+        assert_eq!((&texts[..3], texts[5]), (&["one", "", "tw\u{fffd}o"][..], "end"));
         assert!(texts[3].starts_with("lox") && texts[3].ends_with("x…"), "a long line is cut");
+        assert!(texts[4].starts_with("…x") && texts[4].ends_with("x ERROR"), "its end is kept");
         assert_eq!(texts[3].len(), LOG_LINE_BYTES_MAX + '…'.len_utf8());
+    }
+
+    #[tokio::test]
+    async fn a_carriage_return_ends_a_line_and_reveals_no_secret() {
+        for size in [1, 2, 100] {
+            let (ctx, _stop) = context();
+            let key = [("KEY".to_owned(), "first-half\rsecond-half".to_owned())];
+            let mut lines =
+                Lines::new(ctx.clone(), LogStream::Stdout, Redaction::with_credentials(&ctx, &key));
+            for chunk in b"\r1/2\r2/2 ERROR\r\r\n\r\nfirst-half\rsecond-half\r".chunks(size) {
+                lines.push(chunk).await;
+            }
+            let texts: Vec<String> = ctx.logged().into_iter().map(|line| line.text).collect();
+            assert_eq!(texts, ["1/2", "2/2 ERROR", "", "***", "***"]);
+        }
     }
 }

@@ -28,7 +28,7 @@ pub(crate) struct Tail {
     bytes: VecDeque<u8>,
     max: usize,
     redaction: Redaction,
-    exit: Exit,
+    pub(super) exit: Exit,
 }
 
 impl Tail {
@@ -83,7 +83,7 @@ impl Tail {
             .into_owned()
     }
 
-    fn push(&mut self, chunk: &[u8]) {
+    pub(super) fn push(&mut self, chunk: &[u8]) {
         self.bytes.extend(chunk);
         let excess = self.bytes.len().saturating_sub(self.max + self.redaction.redactor.margin_bytes());
         self.bytes.drain(..excess);
