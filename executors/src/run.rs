@@ -576,4 +576,10 @@ os.write(1, b'%d' % len(os.read(r, 9)))";
         let expected = json!({ "vm": 17, "exitCode": null, "stdout": "up\ndump\n", "stderr": "" });
         assert_eq!(cancelled(json!({ "run": script }), 1).await, expected);
     }
+
+    #[tokio::test]
+    async fn the_error_quotes_stdout_if_stderr_is_empty() {
+        let failure = outcome(json!({ "run": "echo FAILED test_x; exit 1" })).await.unwrap_err();
+        assert_eq!(failure.message, "exit code 1: FAILED test_x");
+    }
 }

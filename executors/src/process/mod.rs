@@ -71,6 +71,8 @@ pub(crate) struct Finished {
     status: ExitStatus,
     pub(crate) stdout: Tail,
     pub(crate) stderr: Tail,
+    /// Whether standard output is text for people, and not a result.
+    has_readable_stdout: bool,
 }
 
 impl Finished {
@@ -80,12 +82,18 @@ impl Finished {
         self.status.code().unwrap_or_else(|| 128 + self.status.signal().unwrap_or_default())
     }
 
+    /// Quotes the end of standard error, or else that of standard output, where test runners report failures.
+    pub(crate) fn quote(&self, bytes: usize) -> String {
+        let stderr = self.stderr.quote(bytes);
+        if self.has_readable_stdout && stderr.trim().is_empty() { self.stdout.quote(bytes) } else { stderr }
+    }
+
     /// The error for an exit status other than 0.
     pub(crate) fn failure(&self) -> Option<TaskError> {
         let code = self.exit_code();
-        let message = || match self.stderr.quote(2048).trim() {
+        let message = || match self.quote(2048).trim() {
             "" => format!("exit code {code}"),
-            stderr => format!("exit code {code}: {stderr}"),
+            printed => format!("exit code {code}: {printed}"),
         };
         (code != 0).then(|| TaskError::new(format!("EXIT_{code}"), message()))
     }
@@ -206,7 +214,8 @@ async fn supervise<D: Future<Output = Result<(), TaskError>>>(
     // Keep sending heartbeats while the last log lines are flushed.
     let output = async { tokio::join!(stdout.finish(OUTPUT_GRACE, exit), stderr.finish(OUTPUT_GRACE, exit)) };
     let (stdout, stderr) = ctx.alive_while(output).await;
-    let finished = Finished { status, stdout, stderr };
+    let has_readable_stdout = matches!(program.output_log, OutputLog::Lines);
+    let finished = Finished { status, stdout, stderr, has_readable_stdout };
     ctx.alive_while(streams::report_hidden(&finished, &program.output_log, ctx)).await;
     match error {
         None => Ok(finished),
@@ -260,7 +269,7 @@ pub(crate) async fn capture(child: &mut Child, input: &[u8], ctx: &TaskCtx) -> i
     let status = child.wait().await?;
     let exit = Exit::of(status);
     let (stdout, stderr) = tokio::join!(stdout.finish(OUTPUT_GRACE, exit), stderr.finish(OUTPUT_GRACE, exit));
-    Ok(Finished { status, stdout, stderr })
+    Ok(Finished { status, stdout, stderr, has_readable_stdout: false })
 }
 
 /// Explains why a program could not start. The OS error alone does not distinguish a missing working
