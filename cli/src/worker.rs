@@ -43,6 +43,9 @@ pub struct WorkerArgs {
     /// Adds an AgentAPI server as a provider for the `agent` action
     #[arg(long, value_name = "NAME=URL")]
     agentapi: Vec<String>,
+    /// Variable for scripts, their containers and agents; without a value, the worker passes on its own
+    #[arg(long, value_name = "NAME[=VALUE]")]
+    env: Vec<String>,
     /// Working directory of scripts and agents; {run} stands for the run's id [default: a new folder for
     /// each]
     #[arg(long, env = "ORC_WORKER_WORKDIR", value_name = "FOLDER")]
@@ -95,6 +98,7 @@ pub(super) async fn run(global: &Global, args: WorkerArgs) -> Result<(), Failure
     let mut actions: Vec<&str> =
         args.allow.iter().map(|action| action.trim()).filter(|action| !action.is_empty()).collect();
     let mut workdir = args.workdir.map(Workdir::at).unwrap_or_default().keep(args.keep_workdir);
+    workdir = workdir.with_env(variables(&args.env)?);
     let runs_programs = !args.exec.is_empty()
         || !args.agent.is_empty()
         || !args.agentapi.is_empty()
@@ -129,6 +133,26 @@ pub(super) async fn run(global: &Global, args: WorkerArgs) -> Result<(), Failure
         Ok(ended) => Ok(ended?),
         Err(panic) => std::panic::resume_unwind(panic.into_panic()),
     }
+}
+
+/// A value may contain a password, so `--env` is parsed here: an error of `clap` would repeat it.
+fn variables(given: &[String]) -> Result<Vec<(String, String)>, Failure> {
+    let mut variables = Vec::new();
+    for text in given {
+        let (name, value) =
+            text.split_once('=').map_or((text.as_str(), None), |(name, value)| (name, Some(value)));
+        let is_name = name.starts_with(|first: char| !first.is_ascii_digit())
+            && name.chars().all(|char| char.is_ascii_alphanumeric() || char == '_');
+        if !is_name || name.starts_with("ORC_") {
+            let message = "--env: write NAME or NAME=VALUE. A name has letters, digits and `_`, and does not begin with ORC_";
+            return Err(Failure::Usage(message.to_owned()));
+        }
+        match value.map(str::to_owned).or_else(|| std::env::var(name).ok()) {
+            Some(value) => variables.push((name.to_owned(), value)),
+            None => tracing::warn!(name, "--env names a variable that the worker does not have"),
+        }
+    }
+    Ok(variables)
 }
 
 /// Registers the actions of `--allow`.

@@ -145,6 +145,7 @@ async fn run(ctx: TaskCtx, mut run: Run, scripts: Scripts) -> Result<Value, Task
     let folder = Folder::new()?;
     let files = Files::write(folder.path(), &run, &shell)?;
     let dir = scripts.workdir.enter(&ctx, run.workdir, &files.work).await?;
+    let credentials = scripts.workdir.pass_env(&mut run.env);
     let prepared = setup.prepare(&ctx, &dir, setup.home(folder.path(), &mut run.env)).await?;
     let mut env: Vec<(OsString, OsString)> =
         run.env.into_iter().map(|(name, value)| (name.into(), value.into())).collect();
@@ -160,6 +161,7 @@ async fn run(ctx: TaskCtx, mut run: Run, scripts: Scripts) -> Result<Value, Task
         dir: Some(dir.path.clone()),
         scrubbed: true,
         env,
+        credentials,
         input: Vec::new(),
         timeout: run.timeout.map(Duration::from),
         output_bytes: TAIL_BYTES,

@@ -1,5 +1,6 @@
 //! Creates the working directories of scripts and agents, and removes unused directories.
 
+use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -30,6 +31,7 @@ const CLEANUP_INTERVAL: Duration = Duration::from_secs(600);
 pub struct Workdir {
     shared: Option<Arc<Shared>>,
     pub(crate) workspaces: Option<Workspaces>,
+    env: Vec<(String, String)>,
 }
 
 #[derive(Debug)]
@@ -91,7 +93,7 @@ impl Workdir {
     /// Uses the given folder on the worker's machine. The folder is created if it does not exist.
     #[must_use]
     pub fn at(folder: impl Into<String>) -> Self {
-        Self { shared: Some(Shared::new(folder.into(), DEFAULT_RETENTION)), workspaces: None }
+        Self { shared: Some(Shared::new(folder.into(), DEFAULT_RETENTION)), ..Self::default() }
     }
 
     /// Sets how long the folder of a run is kept after its last use (default one week).
@@ -104,6 +106,20 @@ impl Workdir {
     #[must_use]
     pub fn with_workspaces(self, workspaces: Workspaces) -> Self {
         Self { workspaces: Some(workspaces), ..self }
+    }
+
+    /// Gives these variables to the scripts and agents that work here. A step's `env` takes precedence.
+    #[must_use]
+    pub fn with_env(self, env: Vec<(String, String)>) -> Self {
+        Self { env, ..self }
+    }
+
+    /// Adds the worker's variables to those of a step, and returns the credentials among them.
+    pub(crate) fn pass_env(&self, env: &mut BTreeMap<String, String>) -> Vec<(String, String)> {
+        for (name, value) in self.env.iter().rev() {
+            env.entry(name.clone()).or_insert_with(|| value.clone());
+        }
+        crate::credentials::among(self.env.iter().map(|(name, value)| (name.into(), value.into())))
     }
 
     /// Whether an attempt works in a folder of the operator, and not in one that the worker has made.

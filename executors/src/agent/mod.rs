@@ -111,6 +111,7 @@ async fn run_agent(agents: Arc<Agents>, ctx: TaskCtx, payload: Raw) -> Result<Ra
     let folder = Folder::new()?;
     let dir = agents.workdir.enter(&ctx, request.workdir.clone(), folder.path()).await?;
     let setup = StepSetup::of(&ctx)?;
+    let credentials = agents.workdir.pass_env(&mut request.env);
     let prepared = setup.prepare(&ctx, &dir, setup.home(folder.path(), &mut request.env)).await?;
     let mut env = request.environment(std::env::vars_os());
     env.extend(dir.workspace.iter().map(|workspace| ("ORC_WORKSPACE".into(), workspace.path().into())));
@@ -119,6 +120,7 @@ async fn run_agent(agents: Arc<Agents>, ctx: TaskCtx, payload: Raw) -> Result<Ra
         dir: Some(dir.path.clone()),
         scrubbed: true,
         env,
+        credentials,
         input: request.full_prompt().into_bytes(),
         timeout: request.timeout.map(Duration::from),
         output_bytes: OUTPUT_BYTES_MAX,

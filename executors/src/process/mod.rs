@@ -52,6 +52,8 @@ pub(crate) struct Program {
     pub(crate) scrubbed: bool,
     /// Additional environment variables.
     pub(crate) env: Vec<(OsString, OsString)>,
+    /// Values to hide in the output, besides secrets and the credentials that the program inherits.
+    pub(crate) credentials: Vec<(String, String)>,
     pub(crate) input: Vec<u8>,
     pub(crate) timeout: Option<Duration>,
     /// How many bytes of standard output are kept. The limit for standard error is always [`TAIL_BYTES`].

@@ -45,7 +45,8 @@ pub(super) fn read(child: &mut Child, program: &Program, ctx: &TaskCtx) -> (Read
     // The client of a container engine inherits all variables too, but its output is that of the container.
     let inherits_all = !program.scrubbed && matches!(program.output_log, OutputLog::Nothing);
     let passed = env::vars_os().filter(|variable| inherits_all || program.env.contains(variable));
-    let of_stderr = Redaction::with_credentials(ctx, &credentials::among(passed));
+    let of_stderr =
+        Redaction::with_credentials(ctx, &[credentials::among(passed), program.credentials.clone()].concat());
     let of_stdout =
         Redaction { keeps_json: matches!(program.output_log, OutputLog::Formatted(_)), ..of_stderr.clone() };
     let stdout = Reader::start(

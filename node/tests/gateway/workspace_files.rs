@@ -76,6 +76,22 @@ async fn a_workspace_survives_a_killed_worker_and_is_removed_after_its_run() {
 }
 
 #[tokio::test]
+async fn scripts_get_ci_and_the_variables_of_their_worker() {
+    let (fixture, temp) = (Fixture::new().await, tempfile::tempdir().unwrap());
+    let mut refused = worker(&fixture.client, temp.path(), &["--env=ORC_TOKEN"]);
+    assert!(!refused.wait().await.unwrap().success());
+    let flags = ["--env=A=b=c", "--env=NPM_TOKEN=0123456789", "--env=CARGO_PKG_NAME", "--env=NOT_SET"];
+    let _worker = worker(&fixture.client, temp.path(), &flags);
+    let steps = json!([
+        {"run": "echo $CI $A $NPM_TOKEN ${NOT_SET-none} $CARGO_PKG_NAME"},
+        {"run": "echo $CI $A", "env": {"CI": "false", "A": "own"}},
+    ]);
+    let view = run(&fixture.client, &json!({"name": "w", "steps": steps}), "completed").await;
+    let expected = format!("true b=c *** none {}", std::env::var("CARGO_PKG_NAME").unwrap_or_default());
+    assert_eq!([stdout(&view, 0), stdout(&view, 1)], [expected.trim(), "false own"]);
+}
+
+#[tokio::test]
 async fn a_missing_folder_is_a_lost_workspace() {
     let (fixture, temp) = (Fixture::new().await, tempfile::tempdir().unwrap());
     let _worker = worker(&fixture.client, temp.path(), &[]);

@@ -1,6 +1,7 @@
 //! Determines the program that runs a step's script, and makes scripts stop at the first command that fails.
 //! `orc_executors` runs the scripts.
 
+use orc_domain::Rules;
 use serde_json::{Map, Value as JsonValue};
 
 use super::{inherit::Defaults, read::Reader, template};
@@ -57,6 +58,17 @@ pub(super) fn finish(reader: &mut Reader<'_>, config: &mut Map<String, JsonValue
         config.extend(value.map(|value| (key.to_owned(), value)));
     }
     reader.revisions.insert("scripts stop at the first failure");
+    set_ci(reader, config);
+}
+
+/// Tools behave differently under `CI=true`. The compiler sets it, so stored versions keep their behaviour.
+fn set_ci(reader: &mut Reader<'_>, config: &mut Map<String, JsonValue>) {
+    if reader.rules >= Rules::V5
+        && let JsonValue::Object(env) = config.entry("env").or_insert_with(|| Map::new().into())
+    {
+        env.entry("CI").or_insert_with(|| "true".into());
+        reader.revisions.insert("scripts get CI");
+    }
 }
 
 /// The program and arguments of a `#!` line.

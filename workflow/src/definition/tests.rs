@@ -58,10 +58,14 @@ fn steps(text: &str) -> Vec<StepDef> {
     compiled(&workflow(text)).definition.steps.clone()
 }
 
+/// The config leaves out `CI=true`, which every script has.
 fn task(step: &StepDef) -> (&str, Value, bool) {
     match &step.kind {
         StepKind::Task { action, config, templated } => {
-            (action, serde_json::from_str(config.as_str()).expect("config is JSON"), *templated)
+            let config = [r#""env":{"CI":"true"},"#, r#""CI":"true","#, r#","CI":"true""#]
+                .iter()
+                .fold(config.as_str().to_owned(), |config, form| config.replace(form, ""));
+            (action, serde_json::from_str(&config).expect("config is JSON"), *templated)
         }
         other => panic!("not a task: {other:?}"),
     }
