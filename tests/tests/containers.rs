@@ -351,3 +351,17 @@ async fn the_commands_of_a_stopped_script_get_sigterm_and_time_to_clean_up() -> 
     assert_eq!(view["steps"][0]["output"]["lock"], "freed", "{view}");
     test.nothing_remains(&run).await
 }
+
+#[tokio::test]
+async fn every_user_has_an_account_and_a_home_and_modes_are_restored() -> Result<()> {
+    let Some(test) = Fixture::start().await? else { return Ok(()) };
+    let other = "whoami; mkdir ~/.cache; grep -F 'directory = *' /etc/gitconfig; umask 077; cat key >copy";
+    let steps = json!([
+        { "run": "whoami; fallocate -l 80M /dev/shm/large; umask 077; echo hush >key" },
+        { "image": { "name": test.image, "user": "1001" }, "run": other },
+        { "run": "stat -c %a key copy" },
+    ]);
+    let run = test.run(steps).await?;
+    assert_eq!(run["outputs"]["stdout"], "600\n600\n", "{run}");
+    Ok(())
+}

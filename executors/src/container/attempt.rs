@@ -2,6 +2,7 @@
 //! which the cleanup finds it.
 
 use std::collections::BTreeMap;
+use std::io::Read;
 use std::process::Stdio;
 use std::time::Duration;
 
@@ -11,6 +12,7 @@ use tokio::process::Command;
 use tokio::time::timeout;
 
 use super::cleanup::Cleanup;
+use super::modes::SavedModes;
 use super::options::Environment;
 use super::{CONTAINER_FAILED, ContainerEngine, Job};
 use crate::process::{self, Finished, Folder};
@@ -25,6 +27,8 @@ pub(super) struct Attempt<'a> {
     pub(super) folder: &'a Folder,
     engine: &'a ContainerEngine,
     cleanup: Cleanup,
+    /// The modes in the working folder, if another user got access to it.
+    pub(super) modes: Option<SavedModes>,
 }
 
 /// A container to create.
@@ -46,7 +50,7 @@ impl<'a> Attempt<'a> {
                 format!("the worker needs /bin/sh to remove containers: {error}"),
             )
         })?;
-        Ok(Self { ctx, folder, engine: job.engine, cleanup })
+        Ok(Self { ctx, folder, engine: job.engine, cleanup, modes: None })
     }
 
     /// The engine's name for a container or network of this attempt.
@@ -61,7 +65,7 @@ impl<'a> Attempt<'a> {
             return Ok(config);
         }
         self.ctx.log(format!("pulling the image {image}"));
-        let pulled = self.call_within(&["pull", "--quiet", "--", image], "", PULL_WITHIN).await?;
+        let pulled = self.call_within(&["pull", "--quiet", "--", image], b"", PULL_WITHIN).await?;
         if pulled.exit_code() != 0 {
             let message = format!(
                 "the image {image} could not be pulled: {}. Check its name, and whether the worker's user is \
@@ -98,6 +102,38 @@ impl<'a> Attempt<'a> {
         self.change(self.command(&["start", name]), "", &format!("start {what}")).await
     }
 
+    /// Reads a file in a container's `/etc`. A missing file is empty. A link or a large file gives `None`.
+    pub(super) async fn read_etc(&self, container: &str, file: &str) -> Option<String> {
+        let copied = self.call(&["cp", &format!("{container}:/etc/{file}"), "-"], "").await.ok()?;
+        if copied.exit_code() != 0 {
+            let error = copied.stderr.text().to_lowercase();
+            return ["could not find", "no such"].iter().any(|words| error.contains(words)).then(String::new);
+        }
+        let (bytes, mut text) = (copied.stdout.bytes()?, String::new());
+        let mut archive = tar::Archive::new(bytes.as_slice());
+        let mut entry = archive.entries().ok()?.next()?.ok()?;
+        (entry.header().entry_type().is_file() && entry.read_to_string(&mut text).is_ok()).then_some(text)
+    }
+
+    /// Writes files to a container's `/etc`. Most scripts work without them, so a failure is only a warning.
+    pub(super) async fn write_etc(&self, container: &str, files: &[(&str, String)]) {
+        let mut archive = tar::Builder::new(Vec::new());
+        for (name, text) in files {
+            let mut header = tar::Header::new_gnu();
+            header.set_mode(0o644);
+            header.set_size(text.len() as u64);
+            archive.append_data(&mut header, name, text.as_bytes()).expect("the names are plain");
+        }
+        let archive = archive.into_inner().expect("writing to memory succeeds");
+        let reason =
+            match self.call_within(&["cp", "-", &format!("{container}:/etc")], &archive, CALL_WITHIN).await {
+                Ok(copied) if copied.exit_code() == 0 => return,
+                Ok(copied) => copied.quote(QUOTE_BYTES),
+                Err(error) => error.message,
+            };
+        self.ctx.log(format!("Warning: /etc was not prepared for the script's user: {}", reason.trim()));
+    }
+
     /// The `State` object of a container.
     pub(super) async fn state(&self, name: &str) -> Result<Value, TaskError> {
         self.inspect(&["container", "inspect", "--format={{json .State}}", name]).await
@@ -106,6 +142,9 @@ impl<'a> Attempt<'a> {
     /// Removes everything. A failure fails the attempt, because a remaining container can still change files.
     pub(super) async fn remove(self) -> Result<(), TaskError> {
         if self.cleanup.run().await {
+            if let Some(modes) = self.modes {
+                modes.restore().await;
+            }
             return Ok(());
         }
         let message = format!(
@@ -124,18 +163,18 @@ impl<'a> Attempt<'a> {
 
     /// Makes a call that may be interrupted at any time.
     pub(super) async fn call(&self, arguments: &[&str], input: &str) -> Result<Finished, TaskError> {
-        self.call_within(arguments, input, CALL_WITHIN).await
+        self.call_within(arguments, input.as_bytes(), CALL_WITHIN).await
     }
 
     pub(super) async fn call_within(
         &self,
         arguments: &[&str],
-        input: &str,
+        input: &[u8],
         limit: Duration,
     ) -> Result<Finished, TaskError> {
         let call = async {
             let mut child = self.command(arguments).kill_on_drop(true).spawn()?;
-            timeout(limit, process::capture(&mut child, input.as_bytes(), self.ctx)).await?
+            timeout(limit, process::capture(&mut child, input, self.ctx)).await?
         };
         call.await.map_err(|error| self.failed(&format!("run `{}`", arguments[0]), &error.to_string()))
     }

@@ -5,9 +5,11 @@
 mod attempt;
 mod cleanup;
 mod engine;
+mod modes;
 mod options;
 mod script;
 mod services;
+mod user;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -23,6 +25,8 @@ pub use engine::{ContainerEngine, NoContainerEngine};
 
 use crate::process::{self, Finished, Folder, Program, Stopped};
 
+/// The path at which a container sees `home` in the attempt's folder.
+pub(crate) const HOME: &str = "/home/orc";
 const CONTAINER_FAILED: &str = "CONTAINER_FAILED";
 const OUT_OF_MEMORY: &str = "OUT_OF_MEMORY";
 
@@ -62,6 +66,7 @@ pub(crate) async fn run(
                 async { outcome.is_err() && script::signal(&attempt, &attempt.name("script"), "KILL").await };
             Box::pin(futures::future::join(kill, services::show_logs(&attempt, job.services))).await;
         }
+        Box::pin(user::prepare_return(&mut attempt, job.root)).await;
         attempt.remove().await?;
         remove_links(folder.path()).map_err(|error| {
             TaskError::new("NO_FOLDER", format!("the script left its folder unusable: {error}"))

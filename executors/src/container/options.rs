@@ -9,6 +9,8 @@ use orc_client::TaskError;
 use super::Job;
 
 const SERVICES_MAX: usize = 16;
+/// The size of `/dev/shm` without a memory limit. The engines' 64 MiB are too few for browsers.
+const SHARED_MEMORY_BYTES: u64 = 2 << 30;
 /// The engines refuse lines of 64 KiB or more in a file of variables.
 const LINE_BYTES_MAX: usize = 60 * 1024;
 /// With these prefixes, podman would read an image from the worker's files.
@@ -53,9 +55,9 @@ fn is_word(text: &str, signs: &str) -> bool {
         && text.chars().all(|char| char.is_ascii_alphanumeric() || signs.contains(char))
 }
 
-/// The options that limit memory, including swap, and processors.
+/// The options that limit memory, including swap, as well as `/dev/shm` and processors.
 pub(super) fn limits(memory: Option<u64>, cpus: Option<f64>) -> Vec<String> {
-    let mut options = Vec::new();
+    let mut options = vec![format!("--shm-size={}", memory.unwrap_or(SHARED_MEMORY_BYTES))];
     if let Some(bytes) = memory {
         options.extend([format!("--memory={bytes}"), format!("--memory-swap={bytes}")]);
     }

@@ -9,11 +9,12 @@ use orc_client::wire::container::Container;
 
 use super::attempt::{Attempt, NewContainer, QUOTE_BYTES};
 use super::options::{limits, mount};
-use super::{Job, OUT_OF_MEMORY};
+use super::user::{lend, register};
+use super::{HOME, Job, OUT_OF_MEMORY};
 use crate::process::{self, Finished, Program};
 
 /// The path is the same in every run, because build tools store absolute paths in their caches.
-const WORKSPACE: &str = "/workspace";
+pub(super) const WORKSPACE: &str = "/workspace";
 /// The exit code of a process that SIGKILL has ended.
 const KILLED: i32 = 137;
 
@@ -27,8 +28,14 @@ pub(super) async fn create(
     attempt.image(image).await?;
     let folder = attempt.folder.path();
     let root = std::path::absolute(job.root).map_err(no_folder)?;
+    let home = folder.join("home");
+    std::fs::create_dir_all(&home).map_err(no_folder)?;
     let mut options = limits(*memory, *cpus);
-    options.extend([mount(&root, Path::new(WORKSPACE)), mount(folder, folder)]);
+    options.extend([
+        mount(&root, Path::new(WORKSPACE)),
+        mount(folder, folder),
+        mount(&home, Path::new(HOME)),
+    ]);
     options.push(format!("--workdir={}", workdir(job.root, program.dir.as_deref())?.display()));
     // The worker logs the output. A copy in the engine's log would keep secrets unmasked.
     options.extend(["--log-driver=none".to_owned(), "--no-healthcheck".to_owned()]);
@@ -39,22 +46,20 @@ pub(super) async fn create(
     }
     let mut env = variables(attempt, job.root, program);
     let (uid, gid) = job.engine.owner;
-    if let Some(user) = user.clone().map(crate::text) {
-        options.extend([format!("--user={user}"), format!("--group-add={gid}")]);
+    let user = user.clone().map_or_else(|| format!("{uid}:{gid}"), crate::text);
+    options.push(format!("--user={user}"));
+    if job.container.user.is_some() {
+        options.push(format!("--group-add={gid}"));
         let mut folders = vec![folder];
         folders.extend((!root.starts_with(folder)).then_some(root.as_path()));
         lend(attempt, job, &user, &folders).await?;
-    } else {
-        options.push(format!("--user={uid}:{gid}"));
-        if uid != 0 {
-            // The image has no home folder for the worker's user.
-            let home = folder.join("home");
-            std::fs::create_dir_all(&home).map_err(no_folder)?;
-            env.entry("HOME".to_owned()).or_insert(home.display().to_string());
-        }
+    } else if uid != 0 {
+        // The image has no home folder for the worker's user.
+        env.entry("HOME".to_owned()).or_insert_with(|| HOME.to_owned());
     }
     let (name, argv) = (attempt.name("script"), program.argv.iter().map(text).collect());
     attempt.create(NewContainer { name: &name, image, options, env, argv }).await?;
+    register(attempt, job, &name, &user).await;
     Ok(name)
 }
 
@@ -80,54 +85,6 @@ fn variables(attempt: &Attempt<'_>, root: &Path, program: &Program) -> BTreeMap<
         .collect()
 }
 
-/// Lets another user write to the folders, and creates the containers that give the files back. The cleanup
-/// starts them. Each folder has its own, because the other folder may be gone by then.
-async fn lend(
-    attempt: &mut Attempt<'_>,
-    job: &Job<'_>,
-    user: &str,
-    folders: &[&Path],
-) -> Result<(), TaskError> {
-    let (uid, gid) = job.engine.owner;
-    let is_root = matches!(user.split(':').next(), Some("root" | "0"));
-    if is_root && uid == 0 {
-        return Ok(());
-    }
-    if job.is_root_fixed {
-        let message = format!(
-            "`user: {user}` would change the owners and permissions in {}, which is the worker's --workdir: \
-             give the step a `workspace`, or remove `user`",
-            job.root.display()
-        );
-        return Err(TaskError::permanent("INVALID_CONTAINER", message));
-    }
-    // Parallel steps of the same user keep their access through the group.
-    let share = if is_root { String::new() } else { format!("chmod -R g+rwX {WORKSPACE}; ") };
-    let give_back = format!("{share}chown -hR {uid}:{gid} {WORKSPACE}");
-    for (index, folder) in folders.iter().enumerate() {
-        if !is_root {
-            // The exit status is ignored: some files may belong to a step that runs at the same time.
-            let mut chmod = tokio::process::Command::new("chmod");
-            chmod
-                .args(["-fR", "g+rwX", "--"])
-                .arg(folder)
-                .kill_on_drop(true)
-                .status()
-                .await
-                .map_err(no_folder)?;
-        }
-        let chown = NewContainer {
-            name: &attempt.name(&format!("chown{index}")),
-            image: &job.container.image,
-            options: vec![mount(folder, Path::new(WORKSPACE)), "--user=0:0".into(), "--network=none".into()],
-            env: BTreeMap::new(),
-            argv: ["/bin/sh", "-c", &give_back].map(str::to_owned).into(),
-        };
-        attempt.create(chown).await?;
-    }
-    Ok(())
-}
-
 /// Sends SIGTERM to each process of the container, and waits for them. Returns whether a signal was sent.
 pub(super) async fn stop(attempt: &Attempt<'_>, name: &str, has_init: bool) -> bool {
     // The init process exits with the script's shell, and the kernel then kills the shell's commands.
@@ -137,7 +94,7 @@ pub(super) async fn stop(attempt: &Attempt<'_>, name: &str, has_init: bool) -> b
     let first = if has_init { "init" } else { "script" };
     let exec =
         ["exec", "--user=0", "--workdir=/", name, "/bin/sh", "-c", include_str!("stop.sh"), "sh", first];
-    let stopped = attempt.call_within(&exec, "", attempt.ctx.grace()).await;
+    let stopped = attempt.call_within(&exec, b"", attempt.ctx.grace()).await;
     // In an image without a shell, only the script's own process can be reached.
     let is_sent = stopped.is_ok_and(|call| call.exit_code() == 0) || signal(attempt, name, "TERM").await;
     if has_init {
@@ -190,6 +147,6 @@ fn text(word: &OsString) -> String {
     word.to_string_lossy().into_owned()
 }
 
-fn no_folder(error: std::io::Error) -> TaskError {
+pub(super) fn no_folder(error: std::io::Error) -> TaskError {
     TaskError::new("NO_FOLDER", format!("the container's folders cannot be prepared: {error}"))
 }

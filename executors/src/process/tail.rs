@@ -77,6 +77,11 @@ impl Tail {
         Some(self.redaction.redactor.redact_excerpt(&self.end(self.max), cuts, &in_outputs)?.notice(place))
     }
 
+    /// The whole stream, unless its beginning was dropped. It may contain secrets.
+    pub(crate) fn bytes(&self) -> Option<Vec<u8>> {
+        (!self.is_longer_than(usize::MAX)).then(|| self.bytes.iter().copied().collect())
+    }
+
     fn end(&self, count: usize) -> String {
         let (front, back) = self.bytes.as_slices();
         String::from_utf8_lossy(&[front, back].concat()[self.bytes.len().saturating_sub(count)..])
