@@ -56,6 +56,7 @@ impl TaskHandler for Scripts {
     fn worker_labels(&self) -> Vec<(String, String)> {
         let labels = [
             Some(SETUP_LABEL),
+            Some(("orc.script", "2")),
             Some(crate::CACHE_LABEL),
             self.engine.is_some().then_some(("orc.container", "true")),
             self.containers_only.then_some(("orc.host", "false")),
@@ -166,6 +167,7 @@ async fn run(ctx: TaskCtx, mut run: Run, scripts: Scripts) -> Result<Value, Task
         timeout: run.timeout.map(Duration::from),
         output_bytes: TAIL_BYTES,
         output_log: OutputLog::Lines,
+        merges_streams: setup.merge_streams,
         ..Program::default()
     };
     // An image may set its own `ORC_ADDR`, which stays in effect while access is open.

@@ -30,7 +30,7 @@ const FILES_FAILED: &str = "FILES_FAILED";
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Default, Deserialize)]
-#[serde(default)]
+#[serde(default, rename_all = "camelCase")]
 pub(crate) struct StepSetup {
     artifacts: BTreeMap<String, ArtifactSetup>,
     files: Vec<FilesSetup>,
@@ -38,6 +38,7 @@ pub(crate) struct StepSetup {
     cache: Vec<CacheSetup>,
     pub(crate) container: Option<Container>,
     pub(crate) services: BTreeMap<String, Service>,
+    pub(crate) merge_streams: bool,
 }
 
 #[derive(Debug, Default, Deserialize)]

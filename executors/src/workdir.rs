@@ -182,7 +182,8 @@ impl Workdir {
     ) -> Result<AttemptDir, TaskError> {
         let Some(shared) = &self.shared else {
             // A relative `workdir` starts at the worker's current directory only if the step has no setup.
-            let is_contained = ctx.setup().is_some_and(|setup| !setup.step.is_empty());
+            let is_contained =
+                ctx.setup().is_some_and(|setup| setup.step.keys().any(|field| field != "mergeStreams"));
             if let Some(step_dir) = step_dir.as_ref().filter(|path| is_contained && path.is_relative()) {
                 crate::files::open_inside(temp_dir, step_dir, true).map_err(|error| {
                     TaskError::permanent("NO_FOLDER", format!("the `workdir` cannot be made: {error}"))

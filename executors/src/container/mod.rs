@@ -95,6 +95,7 @@ async fn execute(attempt: &mut Attempt<'_>, job: &Job<'_>, program: Program) -> 
         argv: [job.engine.program.as_str(), "start", "--attach", &name].map(Into::into).into(),
         dir: None,
         scrubbed: false,
+        merges_streams: false,
         env: Vec::new(),
         timeout: program.timeout.map(|timeout| timeout.saturating_sub(begun.elapsed())),
         ..program

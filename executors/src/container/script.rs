@@ -57,7 +57,11 @@ pub(super) async fn create(
         // The image has no home folder for the worker's user.
         env.entry("HOME".to_owned()).or_insert_with(|| HOME.to_owned());
     }
-    let (name, argv) = (attempt.name("script"), program.argv.iter().map(text).collect());
+    // The engine reads two pipes, so the streams must be merged inside the container.
+    let merge: &[&str] =
+        if program.merges_streams { &["/bin/sh", "-c", "exec \"$@\" 2>&1", "sh"] } else { &[] };
+    let argv = merge.iter().map(|word| (*word).to_owned()).chain(program.argv.iter().map(text)).collect();
+    let name = attempt.name("script");
     attempt.create(NewContainer { name: &name, image, options, env, argv }).await?;
     register(attempt, job, &name, &user).await;
     Ok(name)

@@ -60,6 +60,8 @@ pub(crate) struct Program {
     pub(crate) output_bytes: usize,
     /// How standard output is logged. Standard error is always logged.
     pub(crate) output_log: OutputLog,
+    /// Whether standard error goes into the pipe of standard output.
+    pub(crate) merges_streams: bool,
     /// Whether a stop begins with SIGINT, unless the attempt is lost. SIGTERM follows within half of the grace.
     pub(crate) is_interrupted_first: bool,
 }
@@ -243,7 +245,8 @@ fn spawn(program: &Program, ctx: &TaskCtx, marker: &str) -> Result<Child, TaskEr
     command.envs(trace_variables(ctx, program));
     command.envs(program.env.iter().map(|(name, value)| (name, value)));
     command.envs(attempt_variables(ctx)).env(tree::MARKER, marker);
-    command.spawn().map_err(|error| TaskError::permanent("SPAWN_FAILED", why_not_started(program, &error)))
+    let child = if program.merges_streams { streams::spawn_merged(command) } else { command.spawn() };
+    child.map_err(|error| TaskError::permanent("SPAWN_FAILED", why_not_started(program, &error)))
 }
 
 /// The environment variables that tell a program which attempt it executes.

@@ -1,12 +1,13 @@
 //! Connects the output streams of a program to the attempt's log and to their tails. Both hide secrets.
 
-use std::env;
+use std::os::fd::OwnedFd;
 use std::process::ExitStatus;
+use std::{env, io};
 
 use orc_api::redaction::End;
 use orc_client::TaskCtx;
 use orc_client::wire::LogStream;
-use tokio::process::Child;
+use tokio::process::{Child, ChildStderr, ChildStdout, Command};
 
 use super::lines::Lines;
 use super::tail::{Reader, Tail};
@@ -38,6 +39,15 @@ impl Exit {
     pub(super) fn end(self) -> End {
         if self == Self::Success { End::Complete } else { End::Open }
     }
+}
+
+/// Starts a program with one pipe for both streams. The child's `stderr` is a pipe that has already ended.
+pub(super) fn spawn_merged(mut command: Command) -> io::Result<Child> {
+    let ((reader, writer), (ended, _)) = (io::pipe()?, io::pipe()?);
+    let mut child = command.stdout(writer.try_clone()?).stderr(writer).spawn()?;
+    child.stdout = Some(ChildStdout::from_std(OwnedFd::from(reader).into())?);
+    child.stderr = Some(ChildStderr::from_std(OwnedFd::from(ended).into())?);
+    Ok(child)
 }
 
 /// Starts the readers of standard output and standard error.

@@ -92,6 +92,17 @@ async fn scripts_get_ci_and_the_variables_of_their_worker() {
 }
 
 #[tokio::test]
+async fn merged_streams_keep_the_order_of_their_lines() {
+    let (fixture, temp) = (Fixture::new().await, tempfile::tempdir().unwrap());
+    let _worker = worker(&fixture.client, temp.path(), &[]);
+    let script = "echo 1; echo 2 >&2; echo 3";
+    let steps = json!([{"run": script}, {"run": script, "mergeStreams": false}]);
+    let definition = json!({"name": "w", "defaults": {"mergeStreams": true}, "steps": steps});
+    let view = run(&fixture.client, &definition, "completed").await;
+    assert_eq!([stdout(&view, 0), stdout(&view, 1)], ["1\n2\n3", "1\n3"]);
+}
+
+#[tokio::test]
 async fn a_missing_folder_is_a_lost_workspace() {
     let (fixture, temp) = (Fixture::new().await, tempfile::tempdir().unwrap());
     let _worker = worker(&fixture.client, temp.path(), &[]);

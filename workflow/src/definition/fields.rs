@@ -47,7 +47,7 @@ impl Form {
     fn pipeline_fields(self) -> Vec<&'static str> {
         let own: &[&str] = match self {
             Form::Task => &["workspace"],
-            Form::Run => &["workspace", "artifacts", "files", "image", "services"],
+            Form::Run => &["workspace", "artifacts", "files", "image", "services", "mergeStreams"],
             Form::Agent => &["workspace", "artifacts", "files"],
             Form::Parallel => &["join"],
             Form::Block => &["steps", "env", "labels"],
@@ -66,7 +66,7 @@ impl Form {
             fields.extend(["rateLimit", "fairness"]);
         }
         if self.holds_steps() {
-            fields.extend(["workspace", "image", "timeout", "retry", "onFailure", "finally"]);
+            fields.extend(["workspace", "image", "mergeStreams", "timeout", "retry", "onFailure", "finally"]);
         }
         fields
     }

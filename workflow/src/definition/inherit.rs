@@ -30,6 +30,7 @@ pub(super) struct Defaults<'n> {
     pub(super) workspace: Option<WorkspaceUse>,
     /// The `container` field of a script's setup.
     pub(super) container: Option<JsonValue>,
+    pub(super) merges_streams: bool,
     pub(super) rate_limits: Vec<RateLimit>,
     pub(super) fairness: Option<Fairness>,
     /// The workflow's id, followed by the name of the current template. Default keys begin with it.
@@ -60,6 +61,7 @@ impl<'n> Defaults<'n> {
             script: Labels::new(),
             workspace: None,
             container: None,
+            merges_streams: false,
             rate_limits: Vec::new(),
             fairness: None,
             namespace: workflow.to_owned(),
@@ -88,7 +90,7 @@ impl<'n> Defaults<'n> {
         if !reader.fields(
             node,
             "`defaults`",
-            &["timeout", "retry", "labels", "env", "image", "shell", "workdir"],
+            &["timeout", "retry", "labels", "env", "image", "shell", "workdir", "mergeStreams"],
             &[],
         ) {
             return;
@@ -177,6 +179,7 @@ impl<'n> Defaults<'n> {
         if let Some(labels) = parent.get("labels").filter(|_| !reader.report.is_stored) {
             reader.templates(labels);
         }
+        self.merges_streams = reader.boolean(parent, "mergeStreams").unwrap_or(self.merges_streams);
         if let Some(image) = parent.get("image") {
             reader.uses_pipeline_forms = true;
             self.container = container::image(reader, image);

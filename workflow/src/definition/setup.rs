@@ -56,9 +56,13 @@ pub(super) fn read(
         ("cache", cache.map(|given| file_cache::read(reader, given, &mut options.labels))),
         ("container", own.container.clone().filter(|_| is_script)),
         ("services", node.get("services").map(|given| container::services(reader, given))),
+        ("mergeStreams", (is_script && own.merges_streams).then_some(JsonValue::Bool(true))),
     ];
     fields.extend(parts.into_iter().filter_map(|(name, part)| Some((name.to_owned(), part?))));
     options.extra.has_setup = !fields.is_empty();
+    if fields.contains_key("mergeStreams") {
+        options.labels.insert(Text::from("orc.script"), Text::from("2"));
+    }
     if let Some(container) = fields.get("container") {
         reader.growth.add("image", stored_bytes(container));
         options.labels.insert(Text::from("orc.container"), Text::from("true"));

@@ -134,7 +134,7 @@ fn stored_workflow(
             format!("`{name}` is no template, so it names a stored workflow: did you mean `{near}`?");
         reader.report.warn_once(target, &warning);
     }
-    for field in ["workspace", "image", "rateLimit", "fairness", "env", "labels"] {
+    for field in ["workspace", "image", "mergeStreams", "rateLimit", "fairness", "env", "labels"] {
         if let Some(node) = step.get(field) {
             let message =
                 format!("`{name}` is no template, and a stored workflow does not inherit `{field}`");
