@@ -23,6 +23,12 @@ pub struct Container {
     /// A user id, or text of the form `USER[:GROUP]`. The default is the worker's user.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub user: Option<Value>,
+    /// Whether the image is pulled even if the engine has it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub pull: bool,
+    /// `all`, or a number of GPUs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub gpus: Option<String>,
 }
 
 /// A container that runs beside a script, such as a database.
@@ -38,6 +44,15 @@ pub struct Service {
     /// Replaces the image's command. The image's entry point stays.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub command: Vec<Value>,
+    /// Replaces the image's entry point, and discards the image's command.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub entrypoint: Option<Vec<Value>>,
+    /// The services that must be ready before this one starts.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub needs: Vec<String>,
+    /// Whether the image is pulled even if the engine has it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub pull: bool,
     /// A shell command that succeeds in the service's container once the service is ready.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ready: Option<String>,

@@ -60,6 +60,9 @@ pub struct WorkerArgs {
     /// Program that runs containers for --allow container [default: docker, or else podman]
     #[arg(long, env = "ORC_WORKER_CONTAINER_ENGINE", value_name = "PROGRAM")]
     container_engine: Option<String>,
+    /// Lets containers use this machine's GPUs if their image has `gpus`
+    #[arg(long)]
+    container_gpus: bool,
     /// Maximum number of concurrent tasks [default: the number of processors]
     #[arg(long, env = "ORC_WORKER_SLOTS", value_parser = clap::value_parser!(u32).range(1..=10_000))]
     slots: Option<u32>,
@@ -106,7 +109,7 @@ pub(super) async fn run(global: &Global, args: WorkerArgs) -> Result<(), Failure
     if runs_programs || args.workspaces.is_some() {
         workdir = add_workspaces(workdir, args.workspaces.as_deref(), args.name.as_deref(), client).await?;
     }
-    worker = offer(worker, &actions, &workdir, args.container_engine.as_deref()).await?;
+    worker = offer(worker, &actions, &workdir, args.container_engine.as_deref(), args.container_gpus).await?;
     for (action, command) in &args.exec {
         worker = worker.handler(action, orc_executors::exec_handler_in(shell(command), workdir.clone()));
         actions.push(action);
@@ -161,8 +164,13 @@ async fn offer(
     allow: &[&str],
     workdir: &Workdir,
     engine: Option<&str>,
+    allows_gpus: bool,
 ) -> Result<Worker, Failure> {
-    let engine = if allow.contains(&CONTAINER) { Some(connect_engine(engine).await?) } else { None };
+    let engine = if allow.contains(&CONTAINER) {
+        Some(connect_engine(engine).await?.with_gpus(allows_gpus))
+    } else {
+        None
+    };
     let actions: Vec<&str> = allow.iter().copied().filter(|action| *action != CONTAINER).collect();
     let worker = orc_executors::builtin_in(worker, &actions, workdir)
         .map_err(|error| Failure::Usage(format!("--allow: {error}, {CONTAINER}")))?;

@@ -59,6 +59,7 @@ impl TaskHandler for Scripts {
             Some(("orc.script", "2")),
             Some(crate::CACHE_LABEL),
             self.engine.is_some().then_some(("orc.container", "true")),
+            self.engine.as_ref().is_some_and(|engine| engine.allows_gpus).then_some(("orc.gpu", "true")),
             self.containers_only.then_some(("orc.host", "false")),
         ];
         labels.into_iter().flatten().map(|(name, value)| (name.to_owned(), value.to_owned())).collect()

@@ -365,3 +365,32 @@ async fn every_user_has_an_account_and_a_home_and_modes_are_restored() -> Result
     assert_eq!(run["outputs"]["stdout"], "600\n600\n", "{run}");
     Ok(())
 }
+
+#[tokio::test]
+async fn a_service_starts_after_those_that_it_needs() -> Result<()> {
+    let Some(test) = Fixture::start().await? else { return Ok(()) };
+    let (image, ready) = (&test.image, "test -e /tmp/ready");
+    let connect = "cat </dev/tcp/zookeeper/5000; touch /tmp/ready; sleep 600";
+    let services = json!({
+        "zookeeper": { "image": image, "entrypoint": ["perl", "-e", SERVER], "ready": ready },
+        "kafka": { "image": image, "needs": "zookeeper", "command": ["bash", "-ec", connect], "ready": ready },
+    });
+    let step = json!({ "services": services, "mergeStreams": true, "run": "echo 1; echo 2 >&2; echo 3" });
+    let run = test.run(json!([step])).await?;
+    assert_eq!(run["outputs"]["stdout"], "1\n2\n3\n", "{run}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_step_can_ask_for_a_fresh_image_and_for_gpus() -> Result<()> {
+    let Some(test) = Fixture::start().await? else { return Ok(()) };
+    let fresh = json!({ "image": { "name": test.image, "pull": "always" }, "run": "true" });
+    test.fails(fresh, "IMAGE_UNAVAILABLE", "no registry").await?;
+    let mut with_gpus = worker(&test.cluster, "gpus")?;
+    with_gpus.command.arg("--container-gpus");
+    with_gpus.start()?;
+    // The step's verdict depends on the machine.
+    test.run(json!([{ "image": { "name": test.image, "gpus": 1 }, "run": "true" }])).await?;
+    assert!(test.calls()?.contains(" --gpus=1 "), "{}", test.calls()?);
+    Ok(())
+}

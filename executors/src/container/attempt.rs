@@ -59,9 +59,9 @@ impl<'a> Attempt<'a> {
     }
 
     /// Returns the configuration of an image. The image is pulled if the engine lacks it.
-    pub(super) async fn image(&self, image: &str) -> Result<Value, TaskError> {
+    pub(super) async fn image(&self, image: &str, always_pulls: bool) -> Result<Value, TaskError> {
         let inspect = ["image", "inspect", "--format={{json .Config}}", "--", image];
-        if let Ok(config) = self.inspect(&inspect).await {
+        if !always_pulls && let Ok(config) = self.inspect(&inspect).await {
             return Ok(config);
         }
         self.ctx.log(format!("pulling the image {image}"));

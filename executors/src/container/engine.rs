@@ -21,6 +21,7 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(30);
 pub struct ContainerEngine {
     pub(super) program: String,
     pub(super) is_podman: bool,
+    pub(crate) allows_gpus: bool,
     /// The user and group ids in a container whose files belong to the worker outside it.
     pub(super) owner: (u32, u32),
     /// The label of all containers and networks whose workers share this worker's temporary folder. Only for
@@ -55,6 +56,12 @@ impl ContainerEngine {
         Err(NoContainerEngine(reasons.join("; ")))
     }
 
+    /// Sets whether a step may ask for the machine's GPUs. By default, it may not.
+    #[must_use]
+    pub fn with_gpus(self, allows_gpus: bool) -> Self {
+        Self { allows_gpus, ..self }
+    }
+
     async fn probe(program: &str) -> Result<Self, NoContainerEngine> {
         let info = ask(program, &["info", "--format", "{{json .}}"]).await?;
         let info: Value = serde_json::from_str(&info)
@@ -71,6 +78,7 @@ impl ContainerEngine {
         Ok(Self {
             program: program.to_owned(),
             is_podman: info["host"].is_object(),
+            allows_gpus: false,
             owner: if is_rootless { (0, 0) } else { (geteuid().as_raw(), getegid().as_raw()) },
             scope: format!("orc.scope={scope:.16x}"),
         })

@@ -39,6 +39,11 @@ pub(super) fn check(job: &Job<'_>) -> Result<(), TaskError> {
     if let Some(name) = job.services.keys().find(|name| !is_word(name, "-_.")) {
         return Err(invalid(format!("the name of a service is a host name, such as `db`, not `{name}`")));
     }
+    if job.container.gpus.as_ref().is_some_and(|gpus| !job.engine.allows_gpus || !is_word(gpus, "")) {
+        return Err(invalid(
+            "`gpus` is `all` or a number, and needs a worker with --container-gpus".to_owned(),
+        ));
+    }
     if job.services.len() > SERVICES_MAX {
         return Err(invalid(format!("a step may have {SERVICES_MAX} services, not {}", job.services.len())));
     }

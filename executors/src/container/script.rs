@@ -24,13 +24,14 @@ pub(super) async fn create(
     job: &Job<'_>,
     program: &Program,
 ) -> Result<String, TaskError> {
-    let Container { image, memory, cpus, user, .. } = job.container;
-    attempt.image(image).await?;
+    let Container { image, memory, cpus, user, pull, gpus, .. } = job.container;
+    attempt.image(image, *pull).await?;
     let folder = attempt.folder.path();
     let root = std::path::absolute(job.root).map_err(no_folder)?;
     let home = folder.join("home");
     std::fs::create_dir_all(&home).map_err(no_folder)?;
     let mut options = limits(*memory, *cpus);
+    options.extend(gpus.iter().map(|gpus| format!("--gpus={gpus}")));
     options.extend([
         mount(&root, Path::new(WORKSPACE)),
         mount(folder, folder),

@@ -11,7 +11,7 @@ use tokio::time::{sleep, timeout};
 
 use super::OUT_OF_MEMORY;
 use super::attempt::{Attempt, NewContainer, QUOTE_BYTES};
-use super::options::limits;
+use super::options::{invalid, limits};
 use super::script::memory_advice;
 
 type Services = BTreeMap<String, Service>;
@@ -25,11 +25,21 @@ pub(super) async fn start(attempt: &mut Attempt<'_>, services: &Services) -> Res
     if !services.is_empty() {
         attempt.create_network().await?;
     }
-    for (name, service) in services {
-        let config = attempt.image(&service.image).await?;
-        let words = |field: &str| config[field].as_array().cloned().unwrap_or_default();
-        let command = if service.command.is_empty() { words("Cmd") } else { service.command.clone() };
-        let argv = words("Entrypoint").into_iter().chain(command).map(crate::text).collect();
+    let mut started = Vec::new();
+    while started.len() < services.len() {
+        let unstarted = services.iter().filter(|(name, _)| !started.contains(name));
+        let (name, service) = unstarted
+            .filter(|(_, service)| service.needs.iter().all(|need| started.contains(&need)))
+            .min_by_key(|(_, service)| service.needs.len())
+            .ok_or_else(|| {
+                invalid("the `needs` of the services have a cycle or an unknown name".to_owned())
+            })?;
+        started.push(name);
+        let config = attempt.image(&service.image, service.pull).await?;
+        for need in &service.needs {
+            wait_for(attempt, need, &services[need]).await?;
+        }
+        let argv = argv(service, &config);
         let env =
             service.env.iter().map(|(name, value)| (name.clone(), crate::text(value.clone()))).collect();
         let mut options = limits(service.memory, service.cpus);
@@ -40,6 +50,14 @@ pub(super) async fn start(attempt: &mut Attempt<'_>, services: &Services) -> Res
         attempt.start(&container, &format!("the service {name}")).await?;
     }
     Ok(())
+}
+
+fn argv(service: &Service, image: &Value) -> Vec<String> {
+    let words = |field: &str| image[field].as_array().cloned().unwrap_or_default();
+    let keeps_command = service.command.is_empty() && service.entrypoint.as_ref().is_none_or(Vec::is_empty);
+    let command = if keeps_command { words("Cmd") } else { service.command.clone() };
+    let entrypoint = service.entrypoint.clone().unwrap_or_else(|| words("Entrypoint"));
+    entrypoint.into_iter().chain(command).map(crate::text).collect()
 }
 
 pub(super) async fn wait_until_ready(attempt: &Attempt<'_>, services: &Services) -> Result<(), TaskError> {

@@ -78,6 +78,9 @@ fn ability(label: &str) -> Option<String> {
         ("orc.budget", _) => "keeps to budgets (a current `orc worker --allow agent` does)".to_owned(),
         ("orc.cache", _) => "supports this form of `cache` (a current `orc worker` does)".to_owned(),
         ("orc.script", _) => "knows all fields of this script (a current `orc worker` does)".to_owned(),
+        ("orc.gpu", _) => {
+            "gives GPUs to containers (`orc worker --allow container --container-gpus`)".to_owned()
+        }
         ("orc.container", _) => "can start containers (`orc worker --allow run,container`)".to_owned(),
         ("orc.setup" | "orc.disk", _) => {
             "supports workspaces, files and variables (a current `orc worker` does)".to_owned()

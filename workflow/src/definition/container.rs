@@ -1,5 +1,7 @@
 //! Reads `image` and `services` into the form in which a worker receives them.
 
+use std::collections::BTreeSet;
+
 use serde_json::{Map, Value as JsonValue, json};
 
 use super::{
@@ -13,12 +15,12 @@ const SERVICES_MAX: usize = 16;
 /// Docker refuses a smaller memory limit.
 const MEMORY_MIN: f64 = 6.0 * 1024.0 * 1024.0;
 
-/// Reads a name or `{ name, memory, cpus, user }`. `false` turns off an inherited image.
+/// Reads a name or `{ name, memory, cpus, user, pull, gpus }`. `false` turns off an inherited image.
 pub(super) fn image(reader: &mut Reader<'_>, node: &Node) -> Option<JsonValue> {
     if node.value == Value::Bool(false) {
         return None;
     }
-    let name = reader.short_form(node, "`image`", &["name", "memory", "cpus", "user"]);
+    let name = reader.short_form(node, "`image`", &["name", "memory", "cpus", "user", "pull", "gpus"]);
     let mut container = with_limits(reader, node, name);
     if let Some(user) = node.get("user") {
         container["user"] = match &user.value {
@@ -26,33 +28,80 @@ pub(super) fn image(reader: &mut Reader<'_>, node: &Node) -> Option<JsonValue> {
             _ => json!(reader.templated_text(user, "`user`")),
         };
     }
+    if let Some(gpus) = node.get("gpus") {
+        container["gpus"] = match &gpus.value {
+            Value::Number(_) => json!(reader.integer(node, "gpus", 1..=64).map(|count| count.to_string())),
+            _ => json!(reader.choice(node, "gpus", [("all", "all")])),
+        };
+    }
     Some(container)
+}
+
+/// Whether the containers of a setup have a field that a worker without `orc.script=2` would ignore.
+pub(super) fn has_newer_fields(setup: &Map<String, JsonValue>) -> bool {
+    let services = setup.get("services").and_then(JsonValue::as_object).into_iter().flat_map(Map::values);
+    let mut containers = services.chain(setup.get("container"));
+    containers.any(|container| {
+        ["pull", "gpus", "entrypoint", "needs"].iter().any(|field| container.get(field).is_some())
+    })
 }
 
 pub(super) fn services(reader: &mut Reader<'_>, node: &Node) -> JsonValue {
     let mut services = Map::new();
     for entry in reader.named_entries(node, "`services`", SERVICES_MAX) {
         reader.check_short_name(&entry.place(), &entry.key, "a service");
-        services.insert(entry.key.clone(), service(reader, &entry.value));
+        let mut service = service(reader, &entry.value);
+        let needs = reader.text_list(&entry.value, "needs");
+        if !needs.is_empty() {
+            service["needs"] = needs.iter().map(|(_, name)| *name).collect();
+        }
+        services.insert(entry.key.clone(), service);
     }
+    check_needs(reader, node, &services);
     JsonValue::Object(services)
 }
 
+fn check_needs(reader: &mut Reader<'_>, node: &Node, services: &Map<String, JsonValue>) {
+    let mut started = BTreeSet::<&str>::new();
+    for (name, service) in services.iter().cycle().take(services.len().min(SERVICES_MAX) * services.len()) {
+        let mut needs = service["needs"].as_array().into_iter().flatten().filter_map(JsonValue::as_str);
+        if needs.all(|need| started.contains(need)) {
+            started.insert(name.as_str());
+        }
+    }
+    for name in services.keys().filter(|name| !started.contains(name.as_str())) {
+        let message = format!(
+            "the service `{name}` can never start: `needs` must name other services, without a cycle"
+        );
+        reader.report.at(
+            node.get(name).and_then(|service| service.get("needs")).unwrap_or(node),
+            code::BAD_VALUE,
+            message,
+        );
+    }
+}
+
 fn service(reader: &mut Reader<'_>, node: &Node) -> JsonValue {
-    let known = ["image", "env", "command", "ready", "readyTimeout", "memory", "cpus"];
+    let known =
+        ["image", "env", "command", "ready", "readyTimeout", "memory", "cpus", "pull", "entrypoint", "needs"];
     let name = reader.short_form(node, "a service", &known);
     let mut service = with_limits(reader, node, name);
     if let Some(env) = node.get("env") {
         reader.task_templates(env);
         service["env"] = reader.text_map(node, "env").into_iter().collect();
     }
-    if let Some(command) = node.get("command") {
+    for field in ["entrypoint", "command"] {
+        let Some(command) = node.get(field) else { continue };
         let is_word = |word: &Node| matches!(word.value, Value::Text(_) | Value::Number(_) | Value::Bool(_));
         if !matches!(&command.value, Value::List(words) if words.iter().all(is_word)) {
-            reader.wrong_type(command, "`command`", "a list of words such as [redis-server, --port, 7000]");
+            reader.wrong_type(
+                command,
+                &format!("`{field}`"),
+                "a list of words such as [redis-server, --port, 7000]",
+            );
         }
         reader.templates(command);
-        service["command"] = command.to_json();
+        service[field] = command.to_json();
     }
     if let Some(ready) = node.get("ready") {
         if reader.text(ready, "`ready`").is_some_and(template::has_any) {
@@ -70,6 +119,9 @@ fn service(reader: &mut Reader<'_>, node: &Node) -> JsonValue {
 /// Reads the fields that every container has.
 fn with_limits(reader: &mut Reader<'_>, node: &Node, name: Option<&Node>) -> JsonValue {
     let mut container = json!({ "image": name.and_then(|name| image_name(reader, name)) });
+    if reader.choice(node, "pull", [("missing", false), ("always", true)]) == Some(true) {
+        container["pull"] = true.into();
+    }
     if let Some(memory) = node.get("memory") {
         match bytes_of(memory).filter(|bytes| (MEMORY_MIN..1e15).contains(bytes)) {
             Some(bytes) => container["memory"] = json!(bytes as u64),

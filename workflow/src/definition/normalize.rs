@@ -147,8 +147,10 @@ fn all_as_written(node: &mut Node) {
 fn normalize_step_texts(step: &mut Node) {
     for service in step.get_mut("services").map(Node::entries_mut).unwrap_or_default() {
         texts(&mut service.value, &["env"]);
-        if let Some(Value::List(words)) = service.value.get_mut("command").map(|command| &mut command.value) {
-            words.iter_mut().for_each(as_written);
+        for field in ["entrypoint", "command"] {
+            if let Some(Value::List(words)) = service.value.get_mut(field).map(|command| &mut command.value) {
+                words.iter_mut().for_each(as_written);
+            }
         }
     }
     texts(step, &["env", "labels"]);

@@ -60,12 +60,13 @@ pub(super) fn read(
     ];
     fields.extend(parts.into_iter().filter_map(|(name, part)| Some((name.to_owned(), part?))));
     options.extra.has_setup = !fields.is_empty();
-    if fields.contains_key("mergeStreams") {
+    if fields.contains_key("mergeStreams") || container::has_newer_fields(fields) {
         options.labels.insert(Text::from("orc.script"), Text::from("2"));
     }
     if let Some(container) = fields.get("container") {
         reader.growth.add("image", stored_bytes(container));
         options.labels.insert(Text::from("orc.container"), Text::from("true"));
+        options.labels.extend(container.get("gpus").map(|_| (Text::from("orc.gpu"), Text::from("true"))));
     } else if let Some(services) = node.get("services").filter(|_| is_script && !reader.expansion.is_trial) {
         reader.report.at(services, code::MISSING_FIELD, "`services` need an `image` for the script");
         reader.report.hint("only a script in a container can reach its services");

@@ -219,3 +219,26 @@ fn a_join_counts_items_unless_the_step_is_a_group() {
         assert_eq!((compiled.rules_min(), super::schema::mistakes(&text)), (rules, vec![]));
     }
 }
+
+#[test]
+fn a_field_that_older_workers_would_ignore_needs_a_label() {
+    for (fields, is_newer) in [
+        ("image: { name: a, pull: missing }, mergeStreams: false", false),
+        ("mergeStreams: true", true),
+        ("image: { name: a, pull: always }", true),
+        ("image: { name: a, gpus: all }", true),
+        ("image: { name: a, gpus: 2 }", true),
+        ("image: a, services: { z: a, k: { image: a, needs: z } }", true),
+        ("image: a, services: { k: { image: a, entrypoint: [sh] } }", true),
+    ] {
+        let text = format!("- {{ run: x, {fields} }}");
+        let labels = steps(&text)[0].labels.clone();
+        assert_eq!(labels.contains_key("orc.script"), is_newer, "{text}");
+        assert_eq!(labels.contains_key("orc.gpu"), fields.contains("gpus"), "{text}");
+        assert_eq!(schema::mistakes(&workflow(&text)), [""; 0], "{text}");
+    }
+    refused(
+        &workflow("- { run: x, image: a, services: { k: { image: a, needs: §[k] } } }"),
+        "`k` can never start",
+    );
+}
