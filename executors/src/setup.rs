@@ -107,7 +107,10 @@ impl StepSetup {
         dir: &'a AttemptDir,
         home: Option<Home>,
     ) -> Result<Prepared<'a>, TaskError> {
-        let mut prepared = Prepared { setup: self, ctx, dir, home, cache_hit: true, unsaved: Vec::new() };
+        let mounted = self.container.as_ref().map(|_| files::open_inside(&dir.root, Path::new(""), false));
+        let mounted = mounted.transpose().map_err(files_failed)?;
+        let mut prepared =
+            Prepared { setup: self, ctx, dir, mounted, home, cache_hit: true, unsaved: Vec::new() };
         ctx.alive_while(Box::pin(prepared.fetch())).await?;
         Ok(prepared)
     }
@@ -118,6 +121,8 @@ pub(crate) struct Prepared<'a> {
     setup: &'a StepSetup,
     ctx: &'a TaskCtx,
     dir: &'a AttemptDir,
+    /// The folder of a container. It is opened in advance, because the script could replace it with a link.
+    mounted: Option<File>,
     home: Option<Home>,
     /// Whether each cache was restored with its exact key.
     cache_hit: bool,
@@ -295,12 +300,19 @@ impl Prepared<'_> {
         if self.setup.container.is_some() {
             let inside = working.strip_prefix(root).or_else(|_| working.strip_prefix(crate::run::MOUNT));
             let inside: PathBuf = inside.unwrap_or(working).join(path);
-            return files::open_inside(root, &inside, create);
+            return self.open_in_root(&inside, create);
         }
         if create {
             std::fs::create_dir_all(working).map_err(files::about(working))?;
         }
         files::open_inside(working, Path::new(path), create)
+    }
+
+    fn open_in_root(&self, path: &Path, create: bool) -> io::Result<File> {
+        match &self.mounted {
+            Some(root) => files::open_below(root.try_clone()?, path, create),
+            None => files::open_inside(&self.dir.root, path, create),
+        }
     }
 
     /// The absolute path at which the program sees a folder of its attempt.
@@ -399,5 +411,31 @@ fn size(bytes: u64) -> String {
         0..1024 => format!("{bytes} B"),
         1024..1_048_576 => format!("{:.1} KiB", bytes as f64 / 1024.0),
         _ => format!("{:.1} MiB", bytes as f64 / 1_048_576.0),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::{MetadataExt, symlink};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_container_cannot_redirect_uploads_by_replacing_its_folders() {
+        let ((ctx, _stop), attempt) = (crate::tests::context(), tempfile::tempdir().unwrap());
+        let [work, moved, home] = ["work", "moved", "home"].map(|name| attempt.path().join(name));
+        std::fs::create_dir(&work).unwrap();
+        let setup = StepSetup::deserialize(json!({"container": {"image": "a"}})).unwrap();
+        let dir = crate::Workdir::default().enter(&ctx, None, &work).await.unwrap();
+        let prepared = setup.prepare(&ctx, &dir, Some(Home::Container(attempt.path().into()))).await.unwrap();
+        std::fs::rename(&work, &moved).unwrap();
+        for link in [work, home] {
+            symlink(attempt.path(), link).unwrap();
+        }
+        assert_eq!(
+            prepared.open("", false).unwrap().metadata().unwrap().ino(),
+            moved.metadata().unwrap().ino()
+        );
+        assert!(prepared.open_base(Base::Home, false).is_err());
     }
 }

@@ -55,7 +55,7 @@ pub(crate) fn open_inside(root: &Path, path: &Path, create: bool) -> io::Result<
     open_below(File::open(root).map_err(about(root))?, path, create)
 }
 
-fn open_below(root: File, path: &Path, create: bool) -> io::Result<File> {
+pub(crate) fn open_below(root: File, path: &Path, create: bool) -> io::Result<File> {
     let open = |parent, name| open_folder(&parent, name, create);
     names(path).and_then(|names| names.into_iter().try_fold(root, open)).map_err(about(path))
 }

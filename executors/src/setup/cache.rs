@@ -58,7 +58,7 @@ impl StepSetup {
             return None;
         }
         if self.container.is_some() {
-            env.entry("HOME".to_owned()).or_insert_with(|| attempt.join("home").display().to_string());
+            env.entry("HOME".to_owned()).or_insert_with(|| crate::container::HOME.to_owned());
             return Some(Home::Container(attempt.to_owned()));
         }
         let home = env.get("HOME").map(PathBuf::from).or_else(std::env::home_dir)?;
@@ -218,7 +218,7 @@ impl Prepared<'_> {
         match (base, &self.home) {
             (Base::Up(0), _) => self.open("", create),
             (Base::Up(_), _) => match self.folder_of(base).strip_prefix(self.seen_at(&self.dir.root)) {
-                Ok(inside) => files::open_inside(&self.dir.root, inside, create),
+                Ok(inside) => self.open_in_root(inside, create),
                 Err(_) => Err(io::Error::other(format!("`{}` leaves the step's folder", base.prefix()))),
             },
             (Base::Home, Some(Home::Container(attempt))) => {
