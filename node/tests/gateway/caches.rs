@@ -7,7 +7,7 @@ use orc_client::{Client, Upload};
 use serde_json::{Value, json};
 
 use crate::{
-    driver::{PollingWorker, ended, start_run, start_with},
+    driver::{PollingWorker, ended, id_of, start_run, start_with},
     examples::Fixture,
     workspace_files::{logs, retry, run, stdout},
 };
@@ -171,4 +171,15 @@ async fn neither_a_draft_nor_a_pull_request_nor_its_calls_write_the_shared_cache
         let id = start_with(node, &json!({"workflow": "c", "inputs": {"who": who}})).await;
         assert_eq!(stdout(&ended(node, &id).await, 0), restored, "{who}");
     }
+}
+
+#[tokio::test]
+async fn a_scheduled_run_has_the_scope_of_its_workflow() {
+    let fixture = Fixture::new().await;
+    let node = &fixture.client;
+    let definition = json!({"name": "c", "steps": [{"delay": "1ms"}], "cache": {"scope": "${{ trigger.type }}"},
+        "triggers": {"cron": [{"id": "yearly", "schedule": "0 0 1 1 *"}]}});
+    node.put("/workflows/c", &definition.to_string()).await.ok(201);
+    let id = id_of(&node.post("/schedules/c.yearly/trigger", "{}").await.json());
+    assert_eq!(ended(node, &id).await["labels"]["orc.cacheScope"], "cron");
 }

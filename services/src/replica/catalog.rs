@@ -77,8 +77,9 @@ impl Catalog {
         let stored = self.stored(&spec.workflow, None).await.ok()?;
         let trigger =
             json!({"type": "cron", "schedule": spec.id.as_str(), "scheduledAt": instant.0, "manual": manual});
-        let mut labels =
-            stored.compiled.computed_labels(&spec.inputs, Some(&Json::from(trigger.to_string())));
+        let trigger = Json::from(trigger.to_string());
+        let mut labels = stored.compiled.computed_labels(&spec.inputs, Some(&trigger));
+        stored.compiled.set_cache_scope(&mut labels, &spec.inputs, Some(&trigger));
         labels.retain(|name, _| rules >= Rules::V5 || &**name == TITLE_LABEL);
         (!labels.is_empty()).then_some((stored.definition.id, labels))
     }

@@ -22,7 +22,8 @@ pub(super) fn record(
         return;
     }
     definition.options.has_default_timeout = Some(!has_timeout);
-    definition.options.has_title = Some(!label_templates.is_empty());
+    definition.options.has_title =
+        Some(!label_templates.is_empty() || definition.options.cache_scope.is_some());
     for step in definition.steps.iter_mut().chain(definition.blocks.iter_mut().flatten()) {
         let inferred = step.runs_after_failure();
         step.options.runs_after_failure = step.only_if.as_deref().map(runs_after_failure);
