@@ -64,6 +64,8 @@ struct Attempt {
     component: String,
     assigned: usize,
     ended: Option<usize>,
+    /// Whether the attempt was asked to stop at a time limit. Its result then only ends it.
+    is_overdue: bool,
 }
 
 /// An event that records a reported result.
@@ -101,15 +103,22 @@ impl LoggedAttempts {
         let mut logged = LoggedAttempts::default();
         for (index, event) in log.events.iter().enumerate() {
             let kind = event.kind.as_str();
-            let ends = kind == "step.returned" || ending(kind).is_some();
+            let ends = matches!(kind, "step.returned" | "step.ending") || ending(kind).is_some();
             let of_task = kind.starts_with("task.") || kind.starts_with("step.");
-            if !of_task || !(ends || matches!(kind, "task.assigned" | "task.attemptFailed")) {
+            if !of_task
+                || !(ends || matches!(kind, "task.assigned" | "task.timingOut" | "task.attemptFailed"))
+            {
                 continue;
             }
             let fields: EventData = event.data().with_context(|| log.place(index).to_string())?;
             let Some(task) = fields.task() else { continue };
             if kind == "task.assigned" {
                 logged.assigned(task, &fields, index);
+                continue;
+            }
+            if kind == "task.timingOut" {
+                let token = logged.running.get(&task).copied().unwrap_or_default();
+                logged.attempts.entry((task, token)).and_modify(|attempt| attempt.is_overdue = true);
                 continue;
             }
             let result: ResultData = event.data().with_context(|| log.place(index).to_string())?;
@@ -137,7 +146,12 @@ impl LoggedAttempts {
     fn assigned(&mut self, task: String, fields: &EventData, index: usize) {
         let (token, component) = (fields.token.unwrap_or_default(), fields.component_id.clone());
         self.running.insert(task.clone(), token);
-        let attempt = Attempt { component: component.unwrap_or_default(), assigned: index, ended: None };
+        let attempt = Attempt {
+            component: component.unwrap_or_default(),
+            assigned: index,
+            ended: None,
+            is_overdue: false,
+        };
         self.attempts.entry((task, token)).or_insert(attempt);
     }
 }
@@ -199,7 +213,12 @@ impl Checker<'_> {
         };
         let mut broken: Vec<(Rule, String)> = Vec::new();
         let answers: Vec<u64> = ops.iter().filter_map(|op| op.ok()).map(|answer| answer.rev).collect();
-        let at_its_rev = |rev: &u64| effects.iter().any(|effect| self.rev(effect.index) == *rev);
+        let overdue =
+            self.logged.attempts.get(&(task.to_owned(), token)).filter(|attempt| attempt.is_overdue);
+        let timed_out_at = overdue.and_then(|attempt| attempt.ended).map(|index| self.rev(index));
+        let at_its_rev = |rev: &u64| {
+            timed_out_at == Some(*rev) || effects.iter().any(|effect| self.rev(effect.index) == *rev)
+        };
         if let Some(rev) = answers.iter().find(|rev| !at_its_rev(rev) && !self.cancelled(task, **rev)) {
             broken.push((LOST_RESULT, format!("{mark} of {task}, acknowledged at rev {rev}")));
         }

@@ -74,6 +74,16 @@ fn the_result_of_a_cancelled_attempt_is_acknowledged_and_ignored() {
 }
 
 #[test]
+fn a_late_result_only_ends_an_attempt_that_is_timing_out() {
+    let log = GOOD
+        .replace("5 task.attemptFailed", "4 task.timingOut {\"taskId\":\"task_9\"}\n5 task.attemptFailed");
+    let late = |rev| vec![op("c", (40, 50), report("task_9", 1, "slow"), accepted(rev))];
+    assert_eq!(findings_of(&log, late(5), "").broken(), []);
+    assert_violates(&log, late(4), LOST_RESULT);
+    assert_violates(GOOD, late(5), LOST_RESULT);
+}
+
+#[test]
 fn p3_a_rejected_result_appears() {
     assert_violates(GOOD, vec![op("d", (60, 70), report("task_9", 2, "good"), REJECTED)], REJECTED_RESULT);
 }
