@@ -39,7 +39,12 @@ pub fn matches(text: &str, stored: &[u8; 32]) -> bool {
 fn random_digits(count: usize) -> String {
     let bytes = std::iter::repeat_with(|| {
         let mut bytes = [0_u8; 64];
-        aws_lc_rs::rand::fill(&mut bytes).expect("the system provides random numbers");
+        if orc_runtime::SIMULATED {
+            // The ids of tokens must follow from the seed, which does not control AWS-LC.
+            bytes.fill_with(|| uuid::Uuid::new_v4().as_bytes()[0]);
+        } else {
+            aws_lc_rs::rand::fill(&mut bytes).expect("the system provides random numbers");
+        }
         bytes
     });
     // Skipping the values 62 and 63 keeps all digits equally likely.

@@ -18,6 +18,11 @@ use orc_check::{
     receipts::{self, Delivery},
 };
 
+use crate::{
+    artifacts::Artifacts,
+    http::{ApiRequest, Http, Reply},
+};
+
 /// The phases of a simulation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Phase {
@@ -94,6 +99,10 @@ pub struct Harness {
     pub violations: RefCell<Vec<String>>,
     /// The nodes that are kept down while the majority shows that it can work alone.
     pub down: RefCell<Vec<u64>>,
+    pub has_newest_rules: Cell<bool>,
+    /// Whether the cluster requires tokens, and TLS between its nodes.
+    pub is_secured: Cell<bool>,
+    pub artifacts: Artifacts,
 }
 
 impl Harness {
@@ -120,6 +129,9 @@ impl Harness {
             time_lost: Cell::default(),
             violations: RefCell::default(),
             down: RefCell::default(),
+            has_newest_rules: Cell::default(),
+            is_secured: Cell::default(),
+            artifacts: Artifacts::default(),
         }))
     }
 
@@ -154,6 +166,11 @@ impl Harness {
     pub fn random_member(&self, rng: &mut Rng) -> u64 {
         let members = self.members.borrow();
         members[rng.usize(..members.len())]
+    }
+
+    /// Sends a request to a random member, on a new connection. Returns `None` if there is no answer.
+    pub async fn ask(&self, request: ApiRequest<'_>, rng: &mut Rng) -> Option<Reply> {
+        Http::default().call(&Harness::http(self.random_member(rng)), request).await.ok()
     }
 
     /// Adds a node and returns its number.

@@ -1,8 +1,9 @@
 //! An HTTP client for the simulated network. The client keeps one connection per node and sends one request
 //! at a time on each connection.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, sync::OnceLock, time::Duration};
 
+use anyhow::{anyhow, ensure};
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full};
 use hyper::{Method, Request, Response, StatusCode, body::Incoming, client::conn::http1};
@@ -14,6 +15,9 @@ use tokio::time::timeout;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// In a secured cluster, the token of each request that names no other. A process simulates only one seed.
+pub static ADMIN_TOKEN: OnceLock<String> = OnceLock::new();
+
 /// A request to a path below `/api/v1`.
 pub struct ApiRequest<'a> {
     pub method: Method,
@@ -21,11 +25,22 @@ pub struct ApiRequest<'a> {
     /// Headers to send in addition to the standard ones.
     pub headers: Vec<(&'static str, String)>,
     pub body: Option<Value>,
+    token: Option<&'a str>,
 }
 
 impl<'a> ApiRequest<'a> {
     pub fn new(method: Method, path: &'a str) -> Self {
-        ApiRequest { method, path, headers: Vec::new(), body: None }
+        ApiRequest {
+            method,
+            path,
+            headers: Vec::new(),
+            body: None,
+            token: ADMIN_TOKEN.get().map(String::as_str),
+        }
+    }
+
+    pub fn token(self, token: Option<&'a str>) -> Self {
+        ApiRequest { token, ..self }
     }
 
     pub fn json(mut self, body: Value) -> Self {
@@ -77,6 +92,14 @@ impl Http {
         Ok(Reply { status: head.status, rev, body: body.map_err(|_| Failed::Unknown)? })
     }
 
+    /// Makes a call that must succeed, because no fault is active.
+    pub async fn require(&mut self, node: &str, request: ApiRequest<'_>) -> anyhow::Result<Value> {
+        let path = request.path;
+        let reply = self.call(node, request).await.map_err(|failed| anyhow!("{path}: {failed:?}"))?;
+        ensure!(reply.status.is_success(), "{path}: {:#}", reply.body);
+        Ok(reply.body)
+    }
+
     /// Sends a request whose answer may be an endless stream.
     pub async fn send(&mut self, node: &str, request: ApiRequest<'_>) -> Result<Response<Incoming>, Failed> {
         let mut outgoing = Request::builder()
@@ -84,6 +107,9 @@ impl Http {
             .uri(format!("/api/v1{}", request.path))
             .header("host", node)
             .header("content-type", "application/json");
+        if let Some(token) = request.token {
+            outgoing = outgoing.header("authorization", format!("Bearer {token}"));
+        }
         for (name, value) in request.headers {
             outgoing = outgoing.header(name, value);
         }

@@ -130,7 +130,9 @@ pub async fn starts(harness: Rc<Harness>, name: String, mut rng: Rng) -> Result<
     let (mut number, mut again) = (0u64, None);
     while harness.phase() <= Phase::Recovery {
         number += 1;
-        let fresh = || (format!("{name}-{number}"), workflows::any(&mut rng.fork()), 1);
+        let fresh = || {
+            (format!("{name}-{number}"), workflows::any(&mut rng.fork(), harness.has_newest_rules.get()), 1)
+        };
         let (key, definition, tries) = again.take().unwrap_or_else(fresh);
         let calls = callers.iter_mut().take(rng.usize(1..=3)).enumerate().map(|(caller, http)| {
             let (harness, node) = (&harness, harness.random_member(&mut rng));

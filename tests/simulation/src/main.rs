@@ -2,6 +2,8 @@
 //! Faults are drawn from a seed, and `orc-check` verifies the result. The same seed always gives
 //! byte-identical results. Each process simulates one seed.
 
+mod access;
+mod artifacts;
 mod faults;
 mod harness;
 mod http;
@@ -14,9 +16,11 @@ mod nodes;
 mod one;
 mod operator;
 mod panics;
+mod pipelines;
 mod power;
 mod rules;
 mod script;
+mod session;
 mod system;
 mod trace;
 mod worker;

@@ -14,7 +14,7 @@ use orc_node::{
     config::{Layer, Layers, Secrets, ServerConfig},
     server,
 };
-use orc_runtime::simulation;
+use orc_runtime::{simulation, tls::KEY_FILE};
 use serde_json::{Value, json};
 use tokio::runtime::{Handle, Id};
 use turmoil::Sim;
@@ -115,7 +115,7 @@ pub fn add(sim: &mut Sim<'_>, harness: &Rc<Harness>, nodes: &Rc<Nodes>, node: u6
         let (harness, nodes, joins) = (harness.clone(), nodes.clone(), joins.clone());
         async move {
             nodes.booted(node);
-            let config = config(node, &joins, nodes.rules(node))?;
+            let config = config(node, &joins, nodes.rules(node), harness.is_secured.get())?;
             let ended = server::run(config, Secrets::default(), std::future::pending()).await;
             // Only a removed node may exit. Its host stays idle until the simulation switches it off.
             let is_refused = ended.as_ref().is_err_and(|error| error.exit_code() == EXIT_REFUSED);
@@ -130,10 +130,10 @@ pub fn add(sim: &mut Sim<'_>, harness: &Rc<Harness>, nodes: &Rc<Nodes>, node: u6
     });
 }
 
-fn config(node: u64, joins: &[String], rules: Rules) -> Result<ServerConfig> {
+fn config(node: u64, joins: &[String], rules: Rules, is_secured: bool) -> Result<ServerConfig> {
     let disk = power::disk(&host(node))?;
     let beginning = if joins.is_empty() { ("bootstrap", json!(true)) } else { ("join", json!(joins)) };
-    let settings: [(&str, Value); 16] = [
+    let settings: [(&str, Value); 18] = [
         ("node-id", json!(node)),
         ("data-dir", json!(disk)),
         ("listen", json!("0.0.0.0:7420")),
@@ -145,6 +145,9 @@ fn config(node: u64, joins: &[String], rules: Rules) -> Result<ServerConfig> {
         ("snapshot.keep-entries", json!(50)),
         ("cluster.maxConcurrentWorkflows", json!(2000)),
         ("cluster.maxConcurrentTasks", json!(4000)),
+        ("cluster.workflow.retention", json!("20s")),
+        // The results of slow attempts arrive both during and after this time.
+        ("cluster.tasks.cancelGrace", json!("300ms")),
         ("rules", json!(rules.number())),
         ("log.format", json!("text")),
         ("events.count", json!(1_000_000)),
@@ -155,5 +158,10 @@ fn config(node: u64, joins: &[String], rules: Rules) -> Result<ServerConfig> {
     ];
     let mut layer = Layer::default();
     settings.into_iter().for_each(|(key, value)| layer.set(key, value, "the simulation"));
+    if is_secured {
+        for (key, value) in [("access", "on"), ("tls", "off"), ("cluster-key", KEY_FILE)] {
+            layer.set(key, json!(value), "the simulation");
+        }
+    }
     ServerConfig::of_layers(&Layers(vec![layer])).map_err(|errors| anyhow!("{errors}"))
 }

@@ -19,7 +19,10 @@ use orc_check::{
     replay::Folder,
     verdict::{Report, Verdict},
 };
-use orc_runtime::simulation;
+use orc_runtime::{
+    simulation,
+    tls::{ClusterKey, KEY_FILE},
+};
 
 use crate::{
     Args,
@@ -72,6 +75,7 @@ pub fn run(args: &Args, seed: u64) -> Result<Passed> {
     let disks = Disks::new()?;
     // Paths appear in logs and files, so they must be identical in all simulations of a seed.
     std::env::set_current_dir(&disks.0)?;
+    ClusterKey::generate().write(&disks.0.join(KEY_FILE))?;
     power::begin(&disks.0)?;
     let trace = Trace::begin(&folder.join("trace.log"))?;
     if let Some(name) = &args.bug {
@@ -159,6 +163,9 @@ fn simulate(folder: &Path, seed: u64, lasts: Duration, only: &[Kind]) -> Result<
     nodes.begin(rng.fork());
     if rng.bool() {
         nodes.begin_old(rng.fork());
+    } else {
+        harness.has_newest_rules.set(true);
+        harness.is_secured.set(rng.bool());
     }
     (1..=count as u64)
         .for_each(|node| nodes::add(&mut sim, &harness, &nodes, node, &[1][..usize::from(node > 1)]));

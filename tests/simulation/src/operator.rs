@@ -6,6 +6,7 @@ use std::{rc::Rc, time::Duration};
 use anyhow::{Result, ensure};
 use fastrand::Rng;
 use hyper::Method;
+use orc_domain::Rules;
 use tokio::time::{Instant, sleep};
 
 use crate::{
@@ -86,6 +87,9 @@ pub async fn upgrade(harness: Rc<Harness>, mut rng: Rng) -> Result<()> {
             http.call(&Harness::http(node), ApiRequest::new(Method::POST, "/cluster/upgrade")).await
         {
             tracing::debug!(node, status = %reply.status, rules = %reply.body["rules"], "newer rules were asked for");
+            if reply.status.is_success() && reply.body["rules"] == Rules::LATEST.number() {
+                harness.has_newest_rules.set(true);
+            }
         }
     }
     Ok(())

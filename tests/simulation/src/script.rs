@@ -23,9 +23,12 @@ use tokio::{
 };
 
 use crate::{
+    access, artifacts,
     harness::{Harness, Phase},
     http::{ApiRequest, Http},
-    interrupt, load, operator, worker,
+    interrupt, load, operator, pipelines,
+    session::SessionWorker,
+    worker,
 };
 
 const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(30);
@@ -40,7 +43,11 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 pub async fn run(harness: Rc<Harness>, mut rng: Rng) -> Result<()> {
     let mut http = Http::default();
+    let worker_token = access::log_in(&harness).await?;
     wait_for_bootstrap(&harness, &mut http).await?;
+    let workers =
+        ["w-2", "w-3"].map(|name| SessionWorker::start(&harness, name, worker_token.clone(), rng.fork()));
+    pipelines::begin(&harness, &mut http).await?;
     let (mut load, mut starts) = begin_load(&harness, &mut rng);
     load.spawn_local(track_leader(harness.clone()));
     sleep(BEFORE_FAULTS).await;
@@ -57,8 +64,13 @@ pub async fn run(harness: Rc<Harness>, mut rng: Rng) -> Result<()> {
     over(&mut load).await?;
     visit_all(&harness).await?;
     only_registered_components(&harness).await?;
+    for worker in &workers {
+        worker.check_idle().await?;
+    }
+    artifacts::check_all(&harness, &mut rng).await?;
     let hashes = converged_hashes(&harness).await;
-    let logs = export(&harness).await;
+    let rev = hashes.iter().flat_map(BTreeMap::values).map(|hash| hash.rev).min();
+    let logs = export(&harness, rev.unwrap_or(u64::MAX)).await;
     serde_json::to_writer(harness.file("hashes.json")?, &hashes?)?;
     logs?;
     harness.enter(Phase::Over);
@@ -86,6 +98,9 @@ fn begin_load(harness: &Rc<Harness>, rng: &mut Rng) -> (JoinSet<Result<()>>, Joi
     load.spawn_local(interrupt::interrupt(harness.clone(), rng.fork()));
     load.spawn_local(operator::operate(harness.clone(), rng.fork()));
     load.spawn_local(operator::upgrade(harness.clone(), rng.fork()));
+    load.spawn_local(pipelines::approve(harness.clone(), rng.fork()));
+    load.spawn_local(artifacts::check_some(harness.clone(), rng.fork()));
+    load.spawn_local(access::revoke_tokens(harness.clone(), rng.fork()));
     for number in 0..3 {
         load.spawn_local(load::watch(harness.clone(), number.to_string(), rng.fork()));
     }
@@ -251,8 +266,8 @@ async fn converged_hashes(harness: &Harness) -> Result<BTreeMap<String, StateHas
     }
 }
 
-/// Exports the whole log of each node.
-async fn export(harness: &Harness) -> Result<()> {
+/// Exports the log of each node up to `rev`. Retention still adds events meanwhile.
+async fn export(harness: &Harness, rev: u64) -> Result<()> {
     let mut http = Http::default();
     for node in harness.members() {
         let mut file = harness.file(&format!("events-{}.jsonl", Harness::node(node)))?;
@@ -262,16 +277,18 @@ async fn export(harness: &Harness) -> Result<()> {
             let asked = http.call(&Harness::http(node), ApiRequest::new(Method::GET, &path)).await;
             let Ok(reply) = asked else { bail!("{} does not return its events", Harness::node(node)) };
             ensure!(reply.status.is_success(), "{}: {:#}", Harness::node(node), reply.body);
-            let mut text = Vec::new();
+            let (mut text, before) = (Vec::new(), since);
             for event in reply.body["items"].as_array().into_iter().flatten() {
                 since = event["seq"].as_u64().unwrap_or(since);
-                writeln!(text, "{event}")?;
+                if event["rev"].as_u64() <= Some(rev) {
+                    writeln!(text, "{event}")?;
+                }
             }
             file.write_all(&text)?;
             if since >= reply.body["lastSeq"].as_u64().unwrap_or(0) {
                 break;
             }
-            ensure!(!text.is_empty(), "the log of {} ends at {since}", Harness::node(node));
+            ensure!(since > before, "the log of {} ends at {since}", Harness::node(node));
         }
     }
     Ok(())

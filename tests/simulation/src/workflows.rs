@@ -1,13 +1,30 @@
 //! The workflows that simulated clients start. They contain every kind of step that a fault could affect.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::LazyLock};
 
 use fastrand::Rng;
 use orc_check::automaton::{Plans, StepPlan};
 use serde_json::{Value, json};
 
+const DEFAULTS: &str =
+    "defaults: { timeout: 20s, retry: { limit: 200, delay: 200ms, backoff: 1, maxLost: 50 } }";
+
+/// The files that need the newest rules. The workers in [`crate::session`] execute their tasks.
+pub static FORMS: LazyLock<Vec<Value>> = LazyLock::new(|| {
+    let texts = include_str!("forms.yaml").split("---\n").map(|text| format!("{text}{DEFAULTS}"));
+    texts.map(|text| serde_saphyr::from_str::<Value>(&text).expect("the file is YAML")).collect()
+});
+
+/// The stored workflow that one of the [`FORMS`] calls.
+pub fn called() -> Value {
+    json!({"name": "called", "steps": [{"id": "pause", "wait": "100ms"}]})
+}
+
 /// A random workflow.
-pub fn any(rng: &mut Rng) -> Value {
+pub fn any(rng: &mut Rng, has_newest_rules: bool) -> Value {
+    if has_newest_rules && rng.u32(..4) == 0 {
+        return FORMS[rng.usize(..FORMS.len())].clone();
+    }
     match rng.u32(..6) {
         0 => json!({"name": "chain", "steps": [task("one"), task("two"), task("three")]}),
         1 => json!({"name": "graph", "steps": [

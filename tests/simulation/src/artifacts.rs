@@ -1,0 +1,97 @@
+//! Uploads artifacts, and checks that a finished artifact stays readable until its run is deleted.
+
+use std::{
+    cell::{Cell, RefCell},
+    collections::BTreeMap,
+    rc::Rc,
+    time::Duration,
+};
+
+use anyhow::{Result, ensure};
+use fastrand::Rng;
+use hyper::{Method, StatusCode};
+use serde_json::{Value, json};
+use tokio::time::{Instant, sleep};
+
+use crate::{
+    harness::{Harness, Phase},
+    http::ApiRequest,
+};
+
+const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+const READABLE_WITHIN: Duration = Duration::from_secs(30);
+
+#[derive(Default)]
+pub struct Artifacts {
+    /// The content of each acknowledged upload, by id. It is JSON, like every other body.
+    contents: RefCell<BTreeMap<String, Value>>,
+    /// The run of each artifact that a later step was given. Other uploads may be replaced by a retry.
+    finished: RefCell<BTreeMap<String, String>>,
+    /// Whether the seed must finish at least one artifact.
+    pub are_expected: Cell<bool>,
+}
+
+impl Artifacts {
+    /// Notes the artifact in the `files` of an assignment, if there is one.
+    pub fn note_finished(&self, order: &Value) {
+        let from = &order["setup"]["files"][0]["from"][0];
+        if let (Some(id), Some(run)) = (from["id"].as_str(), order["runId"].as_str()) {
+            self.finished.borrow_mut().insert(id.to_owned(), run.to_owned());
+        }
+    }
+}
+
+/// Stores the artifact `file` of an assignment, and returns its reference.
+pub async fn upload(harness: &Harness, order: &Value, token: Option<&str>, rng: &mut Rng) -> Option<Value> {
+    let path = format!("/tasks/{}/artifacts?name=file&token={}", order["taskId"].as_str()?, order["token"]);
+    // A few files have more than one block.
+    let content = json!(path.repeat(if order["token"].as_u64()?.is_multiple_of(16) { 4000 } else { 10 }));
+    let request = ApiRequest::new(Method::POST, &path).token(token).json(content.clone());
+    let file = harness.ask(request, rng).await.filter(|reply| reply.status.is_success())?.body;
+    harness.artifacts.contents.borrow_mut().insert(file["id"].as_str()?.to_owned(), content);
+    Some(json!({"id": file["id"], "sha256": file["sha256"], "bytes": file["bytes"]}))
+}
+
+/// Reads random artifacts during the faults.
+pub async fn check_some(harness: Rc<Harness>, mut rng: Rng) -> Result<()> {
+    while harness.phase() <= Phase::Recovery {
+        sleep(CHECK_INTERVAL).await;
+        let finished = harness.artifacts.finished.borrow().clone();
+        if let Some((id, run)) = rng.choice(finished) {
+            check(&harness, &id, &run, &mut rng).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Reads every artifact, once all nodes are running again.
+pub async fn check_all(harness: &Harness, rng: &mut Rng) -> Result<()> {
+    let finished = harness.artifacts.finished.take();
+    ensure!(!finished.is_empty() || !harness.artifacts.are_expected.get(), "no step received an artifact");
+    for (id, run) in finished {
+        let deadline = Instant::now() + READABLE_WITHIN;
+        while !check(harness, &id, &run, rng).await? {
+            ensure!(Instant::now() < deadline, "P1: the artifact {id} of {run} cannot be read");
+            sleep(CHECK_INTERVAL).await;
+        }
+    }
+    Ok(())
+}
+
+/// Returns whether the artifact is intact or was deleted with its run. A fault may prevent an answer.
+async fn check(harness: &Harness, id: &str, run: &str, rng: &mut Rng) -> Result<bool> {
+    let path = format!("/artifacts/{id}/content");
+    let Some(file) = harness.ask(ApiRequest::new(Method::GET, &path), rng).await else { return Ok(false) };
+    if file.status.is_success() {
+        let is_intact = harness.artifacts.contents.borrow().get(id) == Some(&file.body);
+        ensure!(is_intact, "P1: the artifact {id} differs from its upload");
+        return Ok(true);
+    }
+    if file.status != StatusCode::NOT_FOUND && file.body["code"] != "ARTIFACT_LOST" {
+        return Ok(false);
+    }
+    let path = format!("/runs/{run}");
+    let Some(owner) = harness.ask(ApiRequest::new(Method::GET, &path), rng).await else { return Ok(false) };
+    ensure!(!owner.status.is_success(), "P1: {run} has lost its artifact {id}: {}", file.body);
+    Ok(owner.status == StatusCode::NOT_FOUND)
+}

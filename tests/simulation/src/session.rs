@@ -1,0 +1,208 @@
+//! Simulated workers with a WebSocket session. They ignore deadlines, and keep an attempt until a node cancels it
+//! or answers its result. An attempt that remains at the end is therefore a script that would still be running.
+
+use std::{
+    cell::RefCell,
+    collections::{BTreeMap, BTreeSet},
+    rc::Rc,
+    time::Duration,
+};
+
+use anyhow::{Context, Result, bail, ensure};
+use fastrand::Rng;
+use futures::{SinkExt, StreamExt};
+use orc_runtime::net::TcpStream;
+use serde_json::{Value, json};
+use tokio::{
+    task::spawn_local,
+    time::{Instant, sleep, timeout},
+};
+use tokio_tungstenite::{
+    WebSocketStream, client_async,
+    tungstenite::{Message, client::IntoClientRequest},
+};
+
+use crate::{artifacts, harness::Harness};
+
+const TICK: Duration = Duration::from_millis(50);
+/// The interval of heartbeats, and of repeating a result.
+const REPEAT_INTERVAL: Duration = Duration::from_secs(1);
+const SILENCE_MAX: Duration = Duration::from_secs(5);
+const IDLE_WITHIN: Duration = Duration::from_secs(30);
+
+type Socket = WebSocketStream<TcpStream>;
+
+pub struct SessionWorker {
+    harness: Rc<Harness>,
+    name: &'static str,
+    access_token: Option<String>,
+    /// The attempts by their fencing tokens.
+    held: RefCell<BTreeMap<u64, Attempt>>,
+    workspaces: RefCell<BTreeSet<String>>,
+}
+
+struct Attempt {
+    task: String,
+    result: Option<Value>,
+    send_at: Instant,
+}
+
+impl SessionWorker {
+    /// The worker runs until the simulation ends. It never leaves a working session, because a new `hello` would
+    /// make up for a missed cancel.
+    pub fn start(
+        harness: &Rc<Harness>,
+        name: &'static str,
+        access_token: Option<String>,
+        mut rng: Rng,
+    ) -> Rc<Self> {
+        let (held, workspaces) = (RefCell::default(), RefCell::default());
+        let worker = Rc::new(Self { harness: harness.clone(), name, access_token, held, workspaces });
+        let running = worker.clone();
+        spawn_local(async move {
+            loop {
+                if let Err(error) = running.serve(&mut rng).await {
+                    tracing::info!(name, %error, "a worker has no session");
+                }
+                sleep(TICK * 4).await;
+            }
+        });
+        worker
+    }
+
+    /// Checks that the worker keeps no attempt, after all runs have ended.
+    pub async fn check_idle(&self) -> Result<()> {
+        let deadline = Instant::now() + IDLE_WITHIN;
+        while !self.held().is_empty() {
+            ensure!(
+                Instant::now() < deadline,
+                "P15: {} keeps ended attempts: {}",
+                self.name,
+                json!(self.held())
+            );
+            sleep(TICK).await;
+        }
+        Ok(())
+    }
+
+    fn held(&self) -> Vec<Value> {
+        self.held
+            .borrow()
+            .iter()
+            .map(|(token, attempt)| json!({"taskId": attempt.task, "token": token}))
+            .collect()
+    }
+
+    async fn serve(self: &Rc<Self>, rng: &mut Rng) -> Result<()> {
+        let node = Harness::http(self.harness.random_member(rng));
+        let mut socket = timeout(REPEAT_INTERVAL, self.connect(&node)).await??;
+        let (mut received_at, mut heartbeat_at, mut is_welcome) = (Instant::now(), Instant::now(), false);
+        while received_at.elapsed() < SILENCE_MAX {
+            if let Ok(frame) = timeout(TICK, socket.next()).await {
+                received_at = Instant::now();
+                let Message::Text(text) = frame.context("the connection is closed")?? else { continue };
+                for line in text.lines() {
+                    let message: Value = serde_json::from_str(line)?;
+                    is_welcome |= message["type"] == "welcome";
+                    self.receive(message, rng)?;
+                }
+            }
+            if !is_welcome {
+                continue;
+            }
+            let mut frames = self.due_results();
+            if heartbeat_at <= Instant::now() {
+                heartbeat_at = Instant::now() + REPEAT_INTERVAL;
+                frames.extend([Message::text(r#"{"type":"heartbeat"}"#), Message::Ping(Default::default())]);
+            }
+            for frame in frames {
+                timeout(SILENCE_MAX, socket.send(frame)).await??;
+            }
+        }
+        bail!("{node} is silent")
+    }
+
+    async fn connect(&self, node: &str) -> Result<Socket> {
+        let mut request =
+            format!("ws://{node}/api/v1/components/{}/connect", self.name).into_client_request()?;
+        if let Some(token) = &self.access_token {
+            request.headers_mut().insert("authorization", format!("Bearer {token}").parse()?);
+        }
+        let (mut socket, _) = client_async(request, TcpStream::connect(node).await?).await?;
+        let hello = json!({
+            "type": "hello", "kind": "worker", "slots": 64, "held": self.held(),
+            "capabilities": ["run", "echo", "hold", "break"], "labels": {"orc.setup": "1", "orc.disk": self.name},
+        });
+        socket.send(Message::text(hello.to_string())).await?;
+        Ok(socket)
+    }
+
+    fn receive(self: &Rc<Self>, message: Value, rng: &mut Rng) -> Result<()> {
+        let token = message["token"].as_u64().unwrap_or_default();
+        let is_held = self.held.borrow().contains_key(&token);
+        match message["type"].as_str().unwrap_or_default() {
+            "task" if !is_held => {
+                let task = message["taskId"].as_str().unwrap_or_default().to_owned();
+                self.harness.record_attempt(self.name, task.clone(), token)?;
+                self.held.borrow_mut().insert(token, Attempt { task, result: None, send_at: Instant::now() });
+                if message["action"] != "hold" {
+                    let (worker, rng) = (self.clone(), rng.fork());
+                    spawn_local(async move { worker.finish(token, worker.execute(&message, rng).await) });
+                }
+            }
+            // Some cancels get no answer, so that their grace runs out.
+            "cancel" if rng.u32(..5) > 0 => self.finish(token, failure("CANCELLED", false)),
+            "cancel" | "accepted" | "refused" => drop(self.held.borrow_mut().remove(&token)),
+            "bye" => bail!("{message}"),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// The output of a task is its payload, whose field `vars` also sets variables.
+    async fn execute(&self, order: &Value, mut rng: Rng) -> Value {
+        let (setup, mut output) = (&order["setup"], order["payload"].clone());
+        if let Some(id) = setup["workspace"]["id"].as_str() {
+            if setup["workspace"]["create"] != true && !self.workspaces.borrow().contains(id) {
+                return failure("WORKSPACE_LOST", false);
+            }
+            self.workspaces.borrow_mut().insert(id.to_owned());
+        }
+        self.harness.artifacts.note_finished(order);
+        sleep(Duration::from_millis(rng.u64(1..300))).await;
+        if setup["artifacts"].is_object() {
+            match artifacts::upload(&self.harness, order, self.access_token.as_deref(), &mut rng).await {
+                Some(file) => output["artifacts"] = json!({"file": file}),
+                None => return failure("UPLOAD_FAILED", true),
+            }
+        }
+        if order["action"] == "break" || rng.u32(..20) == 0 {
+            return failure("NO_LUCK", order["action"] != "break");
+        }
+        json!({"type": "complete", "output": output, "vars": output["vars"]})
+    }
+
+    /// Keeps the first result of an attempt.
+    fn finish(&self, token: u64, mut result: Value) {
+        if let Some(attempt) = self.held.borrow_mut().get_mut(&token) {
+            result["taskId"] = json!(attempt.task);
+            result["token"] = json!(token);
+            attempt.result.get_or_insert(result);
+        }
+    }
+
+    fn due_results(&self) -> Vec<Message> {
+        let (mut frames, now) = (Vec::new(), Instant::now());
+        for attempt in self.held.borrow_mut().values_mut().filter(|attempt| attempt.send_at <= now) {
+            if let Some(result) = &attempt.result {
+                frames.push(Message::text(result.to_string()));
+                attempt.send_at = now + REPEAT_INTERVAL;
+            }
+        }
+        frames
+    }
+}
+
+fn failure(code: &str, retryable: bool) -> Value {
+    json!({"type": "fail", "error": {"code": code, "message": "simulated", "retryable": retryable}})
+}
