@@ -99,7 +99,8 @@ pub(super) fn evaluated(state: &State, run: &Run, evaluation: &Evaluation) -> Op
         (Evaluation::Outputs(outputs), None) => Some(returned(state, run, Ok(outputs))),
         (Evaluation::Round { outputs, until }, Some((parent, step))) => {
             let around = StartedBlock::around(state, run)?;
-            let outputs = outputs.clone().unwrap_or_else(|| run.block_output(definition, around.block));
+            let outputs =
+                outputs.clone().unwrap_or_else(|| run.block_output(definition, around.block, state.rules()));
             let last = until.then(|| FlowEvent::LoopEnded { step }.of(parent));
             Some(last.into_iter().chain(returned(state, run, Ok(&outputs))).collect())
         }
@@ -138,8 +139,8 @@ fn conclude(state: &State, run: &Run, definition: &Definition, conclusion: Concl
     }
     let outputs = known.unwrap_or_else(|| match conclusion {
         Conclusion::Success | Conclusion::Gated => match StartedBlock::around(state, run) {
-            Some(around) => run.block_output(definition, around.block),
-            None => last_output(run, definition.block(run.block)),
+            Some(around) => run.block_output(definition, around.block, state.rules()),
+            None => last_output(run, definition.block(run.block), state.rules()),
         },
         Conclusion::Failure | Conclusion::Cancelled | Conclusion::TimedOut => Json::null(),
     });
@@ -273,10 +274,10 @@ pub(super) fn end_event(run: &Run, conclusion: Conclusion, outputs: Json, failur
 
 impl Run {
     /// The output of a block that declares no `outputs`. This run must be a child run of `block`.
-    pub fn block_output(&self, definition: &Definition, block: &Block) -> Json {
+    pub fn block_output(&self, definition: &Definition, block: &Block, rules: Rules) -> Json {
         let steps = definition.block(self.block);
         if block.is_wrapper {
-            return last_output(self, steps);
+            return last_output(self, steps, rules);
         }
         let has_output = |def: &StepDef| {
             def.options.join.is_some() || !matches!(def.kind, StepKind::Parallel { .. } | StepKind::Stop(_))
@@ -296,10 +297,13 @@ pub(super) fn outputs_by_id(run: &Run, steps: &[StepDef], places: &[StepIx]) -> 
 
 /// Returns the output of the last completed step that has an output. The output of a `parallel` group is an
 /// object that maps the id of each member to its output.
-fn last_output(run: &Run, steps: &[StepDef]) -> Json {
+fn last_output(run: &Run, steps: &[StepDef], rules: Rules) -> Json {
     let completed =
         run.steps.iter().zip(steps).rev().filter(|(step, _)| step.status == StepStatus::Completed);
     let output = |(step, def): (&Step, &StepDef)| match &def.kind {
+        StepKind::Parallel { .. } if rules >= Rules::V5 && run.parent.is_some() => {
+            run.passed_output(steps, step, def)
+        }
         StepKind::Parallel { children } if def.options.join.is_none() => {
             Some(outputs_by_id(run, steps, children))
         }

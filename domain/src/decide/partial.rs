@@ -6,7 +6,13 @@ use alloc::{format, vec::Vec};
 use crate::{
     Conclusion, Definition, Event, FlowEvent, Json, Role, Rules, Run, RunStatus, State, Step, StepDef,
     StepIx, StepKind, StepOutcome, StepStatus,
-    decide::{block::StartedBlock, child, handler::outputs_by_id, step, truncate::shorten_printed},
+    decide::{
+        block::StartedBlock,
+        child,
+        handler::{as_object, outputs_by_id},
+        step,
+        truncate::{fit_all, shorten_printed},
+    },
 };
 
 /// Postpones the unsuccessful end of a step until its `outputs` are evaluated. Many decisions end steps, so
@@ -64,7 +70,7 @@ impl Run {
                 .steps
                 .iter()
                 .any(|step| step.output.is_some())
-                .then(|| self.block_output(definition, block)),
+                .then(|| self.block_output(definition, block, state.rules())),
             None => self.last_written(definition.block(self.block)),
         })?;
         let is_passed_on =
@@ -85,20 +91,50 @@ impl Run {
 
     /// The output of the last step or group that has one, whatever its status.
     fn last_written(&self, steps: &[StepDef]) -> Option<Json> {
-        let has_output = |place: &StepIx| self.steps[usize::from(*place)].output.is_some();
-        self.steps.iter().zip(steps).rev().find_map(|(step, def)| match (&def.kind, def.options.join) {
-            (StepKind::Parallel { children }, None) => {
-                children.iter().any(has_output).then(|| outputs_by_id(self, steps, children))
-            }
-            (StepKind::Parallel { children }, Some(_))
-                if step.output.is_none() && children.iter().any(has_output) =>
-            {
-                let outputs = outputs_by_id(self, steps, children);
-                Some(Json::from(format!(r#"{{"winner":null,"winners":[],"outputs":{}}}"#, outputs.as_str())))
-            }
-            (StepKind::Stop(_), _) => None,
-            _ => step.output.clone(),
-        })
+        let mut all = self.steps.iter().zip(steps).rev();
+        all.find_map(|(step, def)| self.passed_output(steps, step, def))
+    }
+
+    /// The output of a step for readers outside this run. They can reach the members of a group only through it.
+    pub(super) fn passed_output(&self, steps: &[StepDef], step: &Step, def: &StepDef) -> Option<Json> {
+        let members = match &def.kind {
+            StepKind::Parallel { children } => children,
+            StepKind::Stop(_) => return None,
+            _ => return step.output.clone(),
+        };
+        if def.options.join.is_none() {
+            let empty =
+                || (step.status == StepStatus::Completed).then(|| outputs_by_id(self, steps, members));
+            return self.passed_outputs(steps, members).or_else(empty);
+        }
+        let Some(joined) = &step.output else {
+            let outputs = self.passed_outputs(steps, members)?;
+            return Some(Json::from(format!(
+                r#"{{"winner":null,"winners":[],"outputs":{}}}"#,
+                outputs.as_str()
+            )));
+        };
+        // The first list in the output of a join has the ids of its winners.
+        let winners = joined.as_str().split(['[', ']']).nth(1).unwrap_or_default();
+        let has_lost = |place: &StepIx| winners.split('"').all(|id| *id != *steps[usize::from(*place)].id);
+        let losers: Vec<StepIx> = members.iter().copied().filter(has_lost).collect();
+        match self.passed_outputs(steps, &losers) {
+            Some(others) => merged(joined, &Json::from(format!(r#"{{"others":{}}}"#, others.as_str()))),
+            None => Some(joined.clone()),
+        }
+    }
+
+    /// Maps the ids of these steps to their outputs. Returns `None` if none of them has one.
+    fn passed_outputs(&self, steps: &[StepDef], places: &[StepIx]) -> Option<Json> {
+        let output = |place: usize| self.passed_output(steps, &self.steps[place], &steps[place]);
+        let found: Vec<Option<Json>> = places.iter().copied().map(usize::from).map(output).collect();
+        if found.iter().all(Option::is_none) {
+            return None;
+        }
+        let mut outputs: Vec<Json> =
+            found.into_iter().map(|output| output.unwrap_or_else(Json::null)).collect();
+        fit_all(&mut outputs, child::OUTPUT_BYTES_MAX);
+        Some(as_object(steps, places, &outputs))
     }
 
     /// The output of the step inside a failed wrapper.

@@ -53,6 +53,11 @@ impl<'v> Search<'_, 'v> {
             }
         } else if let Some(wanted) = field(value, "artifacts").and_then(|all| field(all, self.name)) {
             self.add(wanted);
+        } else if let [Some(_), Some(_), Some(won)] =
+            ["winners", "others", "outputs"].map(|name| field(value, name))
+        {
+            // The files of the losers of a join must not replace those of its winners.
+            self.in_output(won);
         } else if let Some(map) = value.downcast_ref::<CelMap>() {
             let mut entries: Vec<_> = map.inner().iter().collect();
             entries.sort_by_key(|(key, _)| *key);

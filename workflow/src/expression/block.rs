@@ -1,6 +1,6 @@
 //! Evaluates the expressions of control flow: the start of a block, the end of its rounds, and `stop` steps.
 
-use orc_domain::{Block, BlockStart, EvalPoint, Evaluation, Failure, StepDef, Stop, Text};
+use orc_domain::{Block, BlockStart, EvalPoint, Evaluation, Failure, Rules, StepDef, Stop, Text};
 
 use super::{
     error::ExpressionError,
@@ -57,7 +57,8 @@ pub(super) fn after_round(family: &RunAncestry, block: &Block) -> Result<Evaluat
     let Some(until) = until.filter(|_| run.stopped().is_none() && !run.gated) else {
         return Ok(Evaluation::Round { outputs, until: false });
     };
-    let output = outputs.clone().unwrap_or_else(|| run.block_output(&family.definition, block));
+    let output =
+        outputs.clone().unwrap_or_else(|| run.block_output(&family.definition, block, Rules::LATEST));
     let scope = Scope::after_round(family, block);
     scope.bind(vec![("output".to_owned(), parsed(&output))]);
     Ok(Evaluation::Round { outputs, until: decide(&scope, until)?.value })

@@ -184,6 +184,7 @@ fn cleanup_reads_what_was_written_however_a_step_is_wrapped_and_ends() {
         ("steps: [{ id: inner, steps: [{ id: mk, END }] }], retry: 2", ".inner.mk.vm"),
         ("parallel: [{ id: mk, END }], foreach: { items: [1] }", "[0].mk.vm"),
         ("parallel: [{ id: mk, END }], join: first, retry: 1", ".outputs.mk.vm"),
+        ("parallel: [{ id: q, parallel: [{ id: mk, END }] }], retry: 1", ".q.mk.vm"),
         ("uses: piece", ".machine"),
         ("workflow: called", ".machine"),
     ] {
@@ -207,6 +208,22 @@ fn an_error_in_one_output_of_a_call_leaves_the_others_readable() {
     let text =
         format!("steps: [{{ id: b, workflow: called }}]\nfinally: [{}]", note("steps.b.outputs.machine"));
     assert_eq!(execute(&text, called), ("failed", json!([17])));
+}
+
+#[test]
+fn a_wrapped_group_passes_on_its_inner_groups_and_the_losers_of_its_join() {
+    for (group, path) in [
+        ("parallel: [{ id: q, parallel: [{ id: mk, action: pass }] }]", "q.mk.vm"),
+        ("parallel: [{ action: pass }, { id: mk, action: hang }], join: first", "others.mk.vm"),
+    ] {
+        let text = format!(
+            "steps: [{{ id: b, timeout: 1m, {group} }}]\nfinally: [{}]",
+            note(&format!("steps.b.outputs.{path}"))
+        );
+        assert_eq!(execute(&text, ""), ("completed", json!([17])), "{text}");
+    }
+    let joined = "{'winners': ['a'], 'outputs': {'a': {'artifacts': {'d': 1} } }, 'others': {'b': {'artifacts': {'d': 2} } } }";
+    assert_eq!(value_of(&format!("findArtifacts({joined}, 'd')")), "[1]");
 }
 
 #[test]
