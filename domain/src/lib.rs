@@ -34,6 +34,7 @@ pub use crate::command::request::{
     ApplyWorkflow, CreateRun, DeadSelection, DeleteEnded, Dependency, Expect, NewTask, RegisterComponent,
 };
 pub use crate::command::{Command, Entry, Idempotency, Operation, Proposal};
+pub use crate::decide::groups::OUTDATED;
 pub use crate::decide::truncate::shorten_printed;
 pub use crate::effect::{Effect, outstanding};
 pub use crate::event::{Event, Recorded};

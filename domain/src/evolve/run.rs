@@ -4,6 +4,7 @@ use alloc::{boxed::Box, vec::Vec};
 
 use crate::{
     command::request::CreateRun,
+    decide::groups::OUTDATED,
     event::Event,
     evolve::{child, flow, groups},
     model::{
@@ -13,7 +14,7 @@ use crate::{
         flow::join_of,
         ids::{Json, RunId, StepIx, TaskId, Text},
         run::{Failure, Run, RunStatus},
-        step::{EvalPoint, Step, StepCache, StepOutcome, StepStatus},
+        step::{EvalPoint, Skip, Step, StepCache, StepOutcome, StepStatus},
         task::{Task, TaskStatus},
     },
     rules::Rules,
@@ -304,7 +305,8 @@ pub(super) fn step_ended(state: &mut State, id: RunId, place: StepIx, outcome: &
             }
             StepOutcome::Skipped { why, reason } => {
                 step.skip = Some(*why);
-                step.error = Some(Failure::new("SKIPPED", reason.clone()));
+                let code = if *why == Skip::Outdated { OUTDATED } else { "SKIPPED" };
+                step.error = Some(Failure::new(code, reason.clone()));
             }
             StepOutcome::Cancelled(reason) => step.error = Some(Failure::new("CANCELLED", reason.clone())),
         }

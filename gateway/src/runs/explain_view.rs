@@ -4,7 +4,7 @@ use orc_api::{
     AttemptView, ErrorBody, Explanation, ItemView, RunReport, RunView, StepDetails, StepStatus, StepView,
     TaskView, WaitingFor,
 };
-use orc_domain::{StepDef, StepKind};
+use orc_domain::{OUTDATED, StepDef, StepKind};
 
 /// The maximum number of steps in the explanation of a run.
 const STEPS_MAX: usize = 20;
@@ -64,7 +64,7 @@ pub fn run(report: &RunReport, steps: &[StepDef]) -> Explanation {
     }
     let none = Attempts { started: 0, lost: 0, of: &[] };
     let mut summary = match view.conclusion.as_deref() {
-        Some("gated") => format!("it completed: {}, what followed was skipped", gate(view, steps)),
+        Some("gated") => format!("it completed: {}, what followed was skipped", gate(report, steps)),
         _ => summary(view.status.as_str(), view.waiting_for.as_ref(), view.error.as_ref(), &none, None),
     };
     if let Some(pipeline) = &report.pipeline {
@@ -140,7 +140,12 @@ pub fn add_advice(unblock: &mut Vec<String>, inner: &Explanation) {
 }
 
 /// Describes the condition that ended a run early.
-fn gate(view: &RunView, steps: &[StepDef]) -> String {
+fn gate(report: &RunReport, steps: &[StepDef]) -> String {
+    let mut errors = report.steps().filter_map(|step| Some((&step.id, step.error.as_ref()?)));
+    if let Some((step, error)) = errors.find(|(_, error)| error.code == OUTDATED) {
+        return format!("`{step}` was outdated ({})", error.message);
+    }
+    let view = &report.run;
     let gate = view.steps.iter().find(|step| step.decision == Some(false) && step.status.is_terminal());
     let Some(gate) = gate else { return "a condition was false".to_owned() };
     match steps.iter().find(|step| *step.id == *gate.id).map(|step| &step.kind) {

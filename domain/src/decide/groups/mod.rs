@@ -21,7 +21,7 @@ use crate::{
 };
 
 /// The code of a run that `skipOutdated` dropped. The step that started this run is skipped.
-pub(crate) const OUTDATED: &str = "OUTDATED";
+pub const OUTDATED: &str = "OUTDATED";
 
 /// Puts a new run into its group and applies the conflict policy. `starter` is the step that starts the run.
 ///

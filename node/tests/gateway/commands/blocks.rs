@@ -141,6 +141,23 @@ async fn a_step_names_the_run_that_holds_its_concurrency_group() {
 }
 
 #[tokio::test]
+async fn an_outdated_step_names_the_newer_run_and_runs_again_by_force() {
+    let test = Pipelines::new().await;
+    let workflow = "
+steps:
+  - { id: build, wait: { signal: go } }
+  - { id: deploy, run: 'true', concurrency: { onConflict: skipOutdated } }";
+    let (older, newer) = (test.start(workflow).await, test.start(workflow).await);
+    for run in [&newer, &older] {
+        test.runs(&["signal", run, "go"]).await;
+        test.ends(run, "completed", "").await;
+    }
+    assert_contains(&test.runs(&["explain", &older]).await, &["`deploy` was outdated", &newer]);
+    let forced = test.runs(&["rerun", &older, "--from-step", "deploy", "--force", "-q"]).await;
+    assert_eq!(test.ends(&forced, "completed", "").await["conclusion"], "success");
+}
+
+#[tokio::test]
 async fn a_wait_for_a_provider_a_container_or_a_rate_is_explained() {
     let mut test = Pipelines::new().await;
     test.0.worker("bob", &["--agent", "local=cat"]).await;
