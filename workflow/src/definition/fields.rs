@@ -231,9 +231,8 @@ pub(super) fn check_fields(reader: &mut Reader<'_>, node: &Node, form: Form) {
     let has = |fields: &[&str]| fields.iter().any(|field| node.get(field).is_some());
     let newer = form.pipeline_fields();
     reader.uses_pipeline_forms |= has(&newer);
-    let has_output = form.has_output()
-        || has(&["foreach", "repeat", "concurrency"])
-        || (form == Form::Parallel && has(&["join", "timeout", "retry", "onFailure", "finally"]));
+    let has_output =
+        form.has_output() || has(&["foreach", "repeat", "concurrency"]) || form == Form::Parallel;
     let own = |key: &str| {
         is_extension(key)
             || COMMON.contains(&key)

@@ -4,6 +4,7 @@
 mod check;
 mod cluster;
 mod coverage;
+mod faults;
 mod generator;
 mod world;
 
