@@ -129,7 +129,8 @@ fn returned(state: &State, run: &Run, found: Result<&Json, &Failure>) -> Vec<Eve
 }
 
 fn conclude(state: &State, run: &Run, definition: &Definition, conclusion: Conclusion) -> Event {
-    let known = run.outputs.clone().or_else(|| given_outputs(run));
+    let given = given_outputs(run).filter(|_| !partial::is_left_by_stop(state, run));
+    let known = run.outputs.clone().or(given);
     let has_outputs = conclusion == Conclusion::Success && run.block == 0 && !definition.outputs.is_empty();
     if known.is_none() && (has_outputs || partial::has_run_outputs(state, run, definition, conclusion)) {
         return Event::EvaluationAwaited { run: run.id, point: EvalPoint::Outputs };
@@ -298,8 +299,11 @@ pub(super) fn outputs_by_id(run: &Run, steps: &[StepDef], places: &[StepIx]) -> 
 /// Returns the output of the last completed step that has an output. The output of a `parallel` group is an
 /// object that maps the id of each member to its output.
 fn last_output(run: &Run, steps: &[StepDef], rules: Rules) -> Json {
-    let completed =
-        run.steps.iter().zip(steps).rev().filter(|(step, _)| step.status == StepStatus::Completed);
+    // A false condition skips its group, but a wrapper or item must still pass on the other members' outputs.
+    let is_wrapped_group =
+        |def: &StepDef| rules >= Rules::V5 && run.block != 0 && matches!(def.kind, StepKind::Parallel { .. });
+    let all = run.steps.iter().zip(steps).rev();
+    let completed = all.filter(|(step, def)| step.status == StepStatus::Completed || is_wrapped_group(def));
     let output = |(step, def): (&Step, &StepDef)| match &def.kind {
         StepKind::Parallel { .. } if rules >= Rules::V5 && run.parent.is_some() => {
             run.passed_output(steps, step, def)

@@ -40,7 +40,8 @@ pub(super) fn has_run_outputs(
     definition: &Definition,
     conclusion: Conclusion,
 ) -> bool {
-    if state.rules() < Rules::V5 || matches!(conclusion, Conclusion::Success | Conclusion::Gated) {
+    let has_completed = matches!(conclusion, Conclusion::Success | Conclusion::Gated);
+    if state.rules() < Rules::V5 || (has_completed && !is_left_by_stop(state, run)) {
         return false;
     }
     match run.parent.as_ref().map(|parent| parent.role) {
@@ -50,6 +51,11 @@ pub(super) fn has_run_outputs(
             .is_some_and(|template| !template.outputs.is_empty()),
         Some(Role::Item { .. } | Role::Handler(_)) | None => false,
     }
+}
+
+/// Whether a `stop` without `outputs` ended the run on its way to an outer block or to the workflow.
+pub(super) fn is_left_by_stop(state: &State, run: &Run) -> bool {
+    state.rules() >= Rules::V5 && run.stopped().is_some_and(|stopped| stopped.outputs == Some(Json::null()))
 }
 
 /// Records the output of a step that is about to fail, if its run has room.

@@ -19,7 +19,8 @@ pub(super) fn outputs(family: &RunAncestry, point: EvalPoint) -> Option<Json> {
             (&definition.block(run.block)[usize::from(place)].outputs, step.output.as_ref())
         }
         EvalPoint::Outputs => {
-            if matches!(run.handling.as_ref()?.conclusion, Conclusion::Success | Conclusion::Gated) {
+            let conclusion = run.handling.as_ref()?.conclusion;
+            if matches!(conclusion, Conclusion::Success | Conclusion::Gated) && run.stopped().is_none() {
                 return None;
             }
             let template = family.block(0).and_then(|block| block.template.as_ref());

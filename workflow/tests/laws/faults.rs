@@ -36,3 +36,22 @@ fn a_parallel_step_accepts_the_fields_of_steps_with_an_output() {
         assert_lawful(Scenario::Repeated, &[step(Form::Parallel, &[field], &[plain(Form::Picky)])]);
     }
 }
+
+#[test]
+fn cleanup_reads_the_outputs_of_a_block_that_stops_the_run() {
+    for form in [Form::Block, Form::Template] {
+        assert_lawful(Scenario::Alone, &[step(form, &[], &[plain(Form::Passes), plain(Form::Stop)])]);
+    }
+}
+
+#[test]
+fn cleanup_reads_all_members_of_a_wrapped_group() {
+    let nested = step(Form::Parallel, &[], &[plain(Form::Passes)]);
+    for (form, member) in
+        [(Form::Parallel, plain(Form::Gate)), (Form::Parallel, nested), (Form::Race, plain(Form::Passes))]
+    {
+        for wrapper in [Field::Group, Field::OneItem] {
+            assert_lawful(Scenario::Alone, &[step(form, &[wrapper], &[plain(Form::Passes), member.clone()])]);
+        }
+    }
+}
