@@ -71,12 +71,12 @@ pub(super) fn control<'n>(reader: &mut Reader<'_>, draft: &mut Draft<'n>, form: 
     });
     if form.holds_steps() {
         body.block.retry = node.get("retry").map(|_| draft.options.retry.clone());
-        let prefix = format!("{}_on_failure", draft.id);
-        body.on_failure = handlers::read_handler(reader, node, "onFailure", &prefix, own);
-        let prefix = format!("{}_finally", draft.id);
-        body.finally.extend(reader.in_loop(node.get("repeat").is_some(), |reader| {
-            handlers::read_handler(reader, node, "finally", &prefix, own)
-        }));
+        reader.in_loop(node.get("repeat").is_some(), |reader| {
+            let prefix = format!("{}_on_failure", draft.id);
+            body.on_failure = handlers::read_handler(reader, node, "onFailure", &prefix, own);
+            let prefix = format!("{}_finally", draft.id);
+            body.finally.extend(handlers::read_handler(reader, node, "finally", &prefix, own));
+        });
     }
     // Each round is a new child run. An outer block holds the group over all rounds and pauses.
     if concurrency.is_some() && (body.block.repeat.is_some() || body.block.retry.is_some()) {

@@ -55,3 +55,10 @@ fn cleanup_reads_all_members_of_a_wrapped_group() {
         }
     }
 }
+
+#[test]
+fn on_failure_of_a_loop_can_read_the_round() {
+    let script = step(Form::Picky, &[Field::Outputs], &[]);
+    let rounds = step(Form::Block, &[Field::Repeat, Field::OnFailure], &[script]);
+    assert_lawful(Scenario::Alone, &[step(Form::Template, &[], &[rounds])]);
+}
