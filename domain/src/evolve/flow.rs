@@ -112,6 +112,11 @@ pub(super) fn child_ended(state: &mut State, id: RunId, parent: RunId, place: St
     }
 }
 
+/// A `foreach` with a `join` counts an item that ends at a false condition as failed.
+pub(super) fn has_join(state: &State, id: RunId, place: StepIx) -> bool {
+    state.runs.get(&id).is_some_and(|run| step_def(state, run, place).options.join.is_some())
+}
+
 /// Keeps the output of an item that did not complete.
 pub(super) fn item_failed(state: &mut State, id: RunId, parent: RunId, place: StepIx, index: u32) {
     let left = if state.rules() >= Rules::V5 { Run::left_output } else { Run::partial_output };

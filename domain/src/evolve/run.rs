@@ -159,7 +159,8 @@ pub(super) fn ended(state: &mut State, event: &Event) {
         flow::round_ended(state, *id, *parent, *step);
     }
     if let Some(Parent { run: parent, role: Role::Item { step, index }, .. }) = parent.as_deref()
-        && *status != RunStatus::Completed
+        && (*status != RunStatus::Completed
+            || (*conclusion == crate::Conclusion::Gated && flow::has_join(state, *parent, *step)))
     {
         flow::item_failed(state, *id, *parent, *step, *index);
     }

@@ -62,3 +62,9 @@ fn on_failure_of_a_loop_can_read_the_round() {
     let rounds = step(Form::Block, &[Field::Repeat, Field::OnFailure], &[script]);
     assert_lawful(Scenario::Alone, &[step(Form::Template, &[], &[rounds])]);
 }
+
+#[test]
+fn cleanup_reads_a_joined_item_that_ends_at_a_false_condition() {
+    let steps = [plain(Form::Passes), plain(Form::Gate)];
+    assert_lawful(Scenario::Alone, &[step(Form::Block, &[Field::Items, Field::FirstItem], &steps)]);
+}
