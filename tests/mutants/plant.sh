@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Copies the source to FOLDER/source and applies bugs.patch to the copy. With --check, only tests that the patch applies.
+# Copies the source to FOLDER/source and applies the patches to the copy. With --check, only tests that they apply.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 folder=${1:?usage: plant.sh FOLDER | --check}
@@ -7,11 +7,13 @@ folder=${1:?usage: plant.sh FOLDER | --check}
 copy=$(mktemp -d)
 trap 'rm -rf "$copy"' EXIT
 git ls-files -z --cached --others --exclude-standard | tar --create --null --ignore-failed-read --files-from=- | tar --extract -C "$copy"
-if ! git -C "$copy" apply -C1 tests/mutants/bugs.patch; then
-  echo "error: tests/mutants/bugs.patch does not apply, because the code around a planted bug has changed." >&2
-  echo "docs/internals/testing.md, \"Planted bugs\", says how to update the patch." >&2
-  exit 1
-fi
+for patch in tests/mutants/{bugs,laws}.patch; do
+  if ! git -C "$copy" apply -C1 "$patch"; then
+    echo "error: $patch does not apply, because the code around a planted bug has changed." >&2
+    echo "docs/internals/testing.md, \"Planted bugs\", says how to update the patch." >&2
+    exit 1
+  fi
+done
 [ "$folder" != --check ] || exit 0
 
 # Unchanged files keep their modification times, so that cargo does not compile them again.

@@ -1,0 +1,15 @@
+#!/usr/bin/env bash
+# Activates each bug of laws.patch in turn, and expects generated workflow files to break the law in its name.
+# The arguments are the command that runs the patched test `laws`.
+set -euo pipefail
+
+mapfile -t bugs < <(grep --only-matching 'law[1-7]_[a-z_]*' "$(dirname "$0")/laws.patch" | sort --unique)
+for bug in "${bugs[@]}"; do
+  for from in $(seq 0 200 2400); do
+    report=$(LAWS_BUG=$bug LAWS_FROM=$from LAWS_FILES=200 LAWS_SHRUNK=1 "$@" generated_files) && continue
+    echo "== $bug"
+    grep --after-context=4 "^BROKEN.*law ${bug:3:1}" <<<"$report" && continue 2
+  done
+  echo "error: no generated file reveals $bug" >&2
+  exit 1
+done
