@@ -71,7 +71,10 @@ impl LogWriter {
                 Err(RecvTimeoutError::Timeout) => None,
                 Err(RecvTimeoutError::Disconnected) => return,
             };
-            let burst = first.into_iter().chain(commands.try_iter().take(BURST_MAX));
+            // An idle writer wakes no task, because its real timer would make a simulation unrepeatable.
+            let may_write = first.is_some() || !self.index.lock().unwritten.is_empty();
+            let more = if may_write { BURST_MAX } else { 0 };
+            let burst = first.into_iter().chain(commands.try_iter().take(more));
             for command in burst {
                 match command {
                     WriteCommand::Append(batch, bytes) => {
@@ -90,10 +93,12 @@ impl LogWriter {
                     }
                 }
             }
-            if self.queued.load(Ordering::Acquire) == 0 {
-                self.report_unwritten();
+            if may_write {
+                if self.queued.load(Ordering::Acquire) == 0 {
+                    self.report_unwritten();
+                }
+                self.grown.send_replace(());
             }
-            self.grown.send_replace(());
             if swept.elapsed() >= SWEEP || self.index.lock().bytes() > self.limits.total_bytes {
                 self.sweep(now_ms());
                 swept = Instant::now();
