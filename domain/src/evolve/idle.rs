@@ -7,7 +7,7 @@ use crate::{
     evolve::run::{hold_tasks, set_run_status},
     model::{
         child::Role,
-        ids::RunId,
+        ids::{RunId, TaskId},
         run::{Run, RunStatus},
     },
     rules::Rules,
@@ -22,7 +22,7 @@ pub(super) fn waits(state: &mut State, id: RunId) {
         return state.change_run(id, |run| run.has_released_slot = true);
     }
     let now = state.meta.now;
-    let stops = has_default_timeout(state, id) && !has_queued_child(state, id);
+    let stops = has_default_timeout(state, id) && !has_queued_child(state, id) && !has_task(state, id);
     state.change_run(id, |run| {
         set_run_status(run, RunStatus::Waiting);
         if stops {
@@ -125,6 +125,20 @@ fn has_queued_child(state: &State, id: RunId) -> bool {
         }
         _ => child.status == RunStatus::Queued,
     })
+}
+
+/// Whether the run or a descendant has a task. Its wait counts toward the time limit, as it does with a slot.
+/// Otherwise a task that no worker fits would keep its run and its groups forever, but only on a busy cluster.
+fn has_task(state: &State, id: RunId) -> bool {
+    let Some(run) =
+        state.runs.get(&id).filter(|run| state.rules() >= Rules::V5 && run.status != RunStatus::Paused)
+    else {
+        return false;
+    };
+    (0..)
+        .zip(&run.steps)
+        .any(|(place, step)| step.is_executing() && state.tasks.contains(&TaskId::Step(id, place)))
+        || state.indexes.children(&id).any(|child| has_task(state, child))
 }
 
 fn has_default_timeout(state: &State, id: RunId) -> bool {

@@ -65,3 +65,15 @@ fn a_rollback_that_waits_for_its_group_leaves_the_slot_to_the_holder() {
     cluster.play("late1 undo2", "");
     assert!(cluster.state.runs.is_empty());
 }
+
+#[test]
+fn a_run_that_gave_up_its_slot_still_times_out() {
+    for step in ["{ action: unknown }", "{ steps: [{ action: unknown }] }"] {
+        let mut cluster = with_one_slot();
+        (1..=2).for_each(|number| cluster.run_file(number, &format!("steps: [{step}]")));
+        assert_eq!(cluster.run(1).status, RunStatus::Waiting);
+        cluster.now = cluster.now + Duration::from_secs(3_600);
+        cluster.settle(Command::AdvanceTime);
+        assert_eq!(cluster.run(1).status, RunStatus::TimedOut);
+    }
+}
