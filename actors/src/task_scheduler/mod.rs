@@ -7,7 +7,7 @@ mod planner;
 use std::{sync::Arc, time::Duration};
 
 use actix::prelude::*;
-use orc_domain::{Command, ComponentStatus, Rules, Timestamp};
+use orc_domain::{Command, ComponentStatus, Effect, Rules, Timestamp};
 use tokio::sync::watch;
 
 use self::planner::Planner;
@@ -87,14 +87,18 @@ impl Clock {
         }
     }
 
-    /// Time without a leader must not count toward the grace of a component. Returns false after a failure.
+    /// Time without a leader must not count toward a grace period. Returns false after a failure.
     async fn renew_grace(&self) -> bool {
+        if self.state.rules() < Rules::V5 {
+            return true;
+        }
+        let stops = |effect: &Effect| matches!(effect, Effect::CancelAttempt { .. });
         let has_lost = self.state.components().iter().any(|row| row.status() == ComponentStatus::Lost);
-        if !has_lost || self.state.rules() < Rules::V5 {
+        if !has_lost && !self.state.outstanding().await.iter().any(stops) {
             return true;
         }
         let Err(error) = self.proposer.propose(Command::RenewGrace).await else { return true };
-        tracing::debug!(%error, "the grace of disconnected components could not be renewed");
+        tracing::debug!(%error, "grace periods could not be renewed");
         tokio::time::sleep(Duration::from_millis(100)).await;
         false
     }

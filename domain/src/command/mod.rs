@@ -392,8 +392,8 @@ pub enum Command {
     Access(Box<AccessCommand>),
     /// Built by [`Command::by`].
     By(Box<access::CommandBy>),
-    /// Gives disconnected components their full grace again. A new leader proposes this command before it
-    /// advances the time, because no component could reconnect without a leader.
+    /// Gives disconnected components and stopping steps their full grace again. A new leader proposes this
+    /// command before it advances the time, because no component could reconnect or report without a leader.
     RenewGrace,
     /// Like [`Command::TriggerSchedule`], but gives the run its computed labels.
     TriggerLabelledSchedule {

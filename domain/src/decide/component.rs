@@ -103,7 +103,7 @@ pub(super) fn renew_grace(state: &State) -> Vec<Event> {
         let session = component.session.as_ref().filter(|session| session.lost_until.is_some())?;
         Some(lost(state, component, session))
     });
-    renewed.collect()
+    renewed.chain(state.components.iter().flat_map(|(id, _)| task::renew_grace(state, id))).collect()
 }
 
 /// Closes all sessions immediately, including lost sessions that are still in their grace period.

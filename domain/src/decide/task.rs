@@ -149,13 +149,36 @@ pub(super) fn wind_down(state: &State, id: TaskId, reason: &Text) -> Vec<Event> 
 
 /// When the cluster stops waiting for an attempt that must stop. A second reason to stop adds no time.
 fn grace_end(state: &State, task: &Task) -> Timestamp {
-    if let Some((_, deadline)) = task.stop_request() {
-        return deadline;
-    }
+    task.stop_request().map_or_else(|| full_grace_end(state, task), |(_, deadline)| deadline)
+}
+
+fn full_grace_end(state: &State, task: &Task) -> Timestamp {
     let of_step = task.id.step().and_then(|(run, place)| {
         step::steps_of(state, state.runs.get(&run)?)[usize::from(place)].options.cancel_grace
     });
     state.meta.now + of_step.unwrap_or_default() + state.config().cancel_grace
+}
+
+/// Starts the grace of the stopping steps on a component again. Without a leader, their worker could not report,
+/// and may not even have received the request.
+pub(super) fn renew_grace(state: &State, component: &ComponentId) -> Vec<Event> {
+    let attempts = state.indexes.running_on(component).into_iter().filter_map(|id| state.tasks.get(&id));
+    let mut events = Vec::new();
+    for task in attempts.filter(|task| task.id.step().is_some() && task.is_stopping()) {
+        let deadline = full_grace_end(state, task);
+        if let Some(cancel) = &task.cancel {
+            events.push(Event::TaskCancelRequested {
+                task: task.id,
+                reason: cancel.reason.clone(),
+                deadline,
+            });
+        }
+        if let Some(overdue) = &task.overdue {
+            let overdue = Box::new(Overdue { failure: overdue.failure.clone(), deadline });
+            events.push(Event::AttemptStopping { task: task.id, overdue });
+        }
+    }
+    events
 }
 
 fn current(state: &State, id: TaskId, token: Token) -> Result<&Task, Rejection> {

@@ -95,3 +95,20 @@ fn time_without_a_leader_does_not_count_toward_the_grace_of_a_worker() {
         assert_eq!(code(&cluster), expected);
     }
 }
+
+#[test]
+fn time_without_a_leader_does_not_count_toward_the_time_to_stop() {
+    for (cancels, worked) in [(true, 0), (false, 2), (true, 2)] {
+        let mut cluster = started(|_| {});
+        cluster.pass(worked * SECOND);
+        if cancels {
+            cluster.ok(Command::CancelRun { run: run_id(1), reason: "enough".into() });
+        }
+        cluster.clock = cluster.clock + 60 * SECOND;
+        cluster.ok(Command::RenewGrace);
+        cluster.pass(9 * SECOND);
+        assert_eq!(cluster.steps(1), ["running"]);
+        cluster.pass(SECOND);
+        assert_eq!(code(&cluster), Some(if cancels { "CANCELLED" } else { "TASK_TIMEOUT" }));
+    }
+}

@@ -122,6 +122,16 @@ fn a_slow_older_run_does_not_replace_a_newer_deployment() {
 }
 
 #[test]
+fn a_timed_out_step_holds_its_group_until_it_has_stopped() {
+    let mut cluster = started(&pipeline("queue", ", timeout: 2s"), 2);
+    cluster.play("build1 build2", "deploy1");
+    cluster.now = cluster.now + Duration::from_secs(3);
+    cluster.settle(Command::AdvanceTime);
+    cluster.play("", "~deploy1");
+    cluster.play("!deploy1", "deploy2");
+}
+
+#[test]
 fn a_wider_group_keeps_its_newest_runs() {
     let mut cluster = started(&pipeline("cancelRunning, limit: 2", ""), 4);
     cluster.play("build4 build2 build1 build3", "deploy4 ~deploy2");
