@@ -1,6 +1,6 @@
 //! Decisions about child runs: when they start, and how their results affect the parent.
 
-use alloc::{boxed::Box, collections::BTreeMap, format, string::String, vec, vec::Vec};
+use alloc::{boxed::Box, format, string::String, vec, vec::Vec};
 
 use crate::{
     command::request::CreateRun,
@@ -12,7 +12,7 @@ use crate::{
         join_items::JoinedItems,
         legacy, run,
         step::{self, steps_of, too_large},
-        truncate::shorten_printed,
+        truncate::{shorten_printed, within},
     },
     event::Event,
     model::{
@@ -165,17 +165,19 @@ fn collect(state: &State, run: &Run, place: StepIx, progress: &ForEachProgress) 
             .flat_map(|chunk| &chunk.items)
     };
     let joined = JoinedItems::at(StepContext::new(state, run, place));
-    let list_with = |left: Option<&BTreeMap<u32, Json>>| {
+    let list_with = |left_bytes_max: usize| {
+        let left = |index: u32| Some(within(run.partial_items(place)?.get(&index)?, left_bytes_max));
         let output_of = |(index, item): (u32, &ForEachItem)| match &item.outcome {
             Some(StepOutcome::Completed(output)) => output.clone(),
-            _ => left.and_then(|left| left.get(&index)).cloned().unwrap_or_else(Json::null),
+            _ => left(index).unwrap_or_else(Json::null),
         };
         let list = as_list(state, (0..).zip(items()).map(output_of).collect())?;
         Some(joined.map(|joined| joined.output(items(), &list)).unwrap_or(list))
     };
     // The outputs of unsuccessful items must not displace those of the completed ones.
     let keeps_all = state.rules() >= Rules::V5;
-    let list = || list_with(run.partial_items(place)).or_else(|| list_with(None).filter(|_| keeps_all));
+    let list =
+        || [usize::MAX, 16_384, 1_024, 0].into_iter().take(if keeps_all { 4 } else { 1 }).find_map(list_with);
     if let Some(outcome) = step.stopping.as_deref().filter(|outcome| !is_complete(state, progress, outcome)) {
         let definition = step::definition(state, run);
         let kept =

@@ -85,10 +85,7 @@ impl Run {
             output = merged(&artifacts, &output).unwrap_or(artifacts);
         }
         let room = match self.parent.as_ref()?.role {
-            Role::Item { step, .. } => {
-                let items = parent.steps[usize::from(step)].foreach_progress()?.total as usize;
-                child::OUTPUT_BYTES_MAX / items.max(1)
-            }
+            Role::Item { step, .. } => parent.item_share(step),
             Role::Step(_) | Role::Round { .. } | Role::Handler(_) => step::output_room(parent),
         };
         shorten_printed(&mut [&mut output], room);
@@ -162,6 +159,13 @@ impl Run {
         let mut outputs = outputs_by_id(self, definition.block(self.block), &places);
         shorten_printed(&mut [&mut outputs], 0);
         Some(Json::from(format!("{{\"partial\":{}}}", outputs.as_str())))
+    }
+
+    /// The bytes that each item of a `foreach` may use, if all items have equally large outputs.
+    pub(crate) fn item_share(&self, step: StepIx) -> usize {
+        let items =
+            self.steps[usize::from(step)].foreach_progress().map_or(1, |progress| progress.total.max(1));
+        child::OUTPUT_BYTES_MAX / items as usize
     }
 
     /// Whether the partial outputs of a `foreach` are within the limit of its output.

@@ -43,6 +43,12 @@ pub(crate) fn fit_all(outputs: &mut [Json], bytes_max: usize) {
     }
 }
 
+/// Returns the output, or the placeholder if it has more than `bytes_max` bytes.
+pub(crate) fn within(output: &Json, bytes_max: usize) -> Json {
+    let fits = output.as_str().len() <= bytes_max.max(OMITTED_OUTPUT.len());
+    if fits { output.clone() } else { Json::from(OMITTED_OUTPUT) }
+}
+
 /// A JSON object or array that encloses the current position.
 struct Container {
     is_object: bool,

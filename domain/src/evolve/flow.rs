@@ -3,7 +3,7 @@
 use alloc::{boxed::Box, vec::Vec};
 
 use crate::{
-    decide::stop,
+    decide::{stop, truncate},
     evolve::run::{set_run_status, step_def, step_held, work_ended},
     model::{
         control::{FlowEvent, Manual, Stopped},
@@ -121,8 +121,11 @@ pub(super) fn has_join(state: &State, id: RunId, place: StepIx) -> bool {
 pub(super) fn item_failed(state: &mut State, id: RunId, parent: RunId, place: StepIx, index: u32) {
     let left = if state.rules() >= Rules::V5 { Run::left_output } else { Run::partial_output };
     let Some(output) = state.runs.get(&id).and_then(|run| left(run, state)) else { return };
+    let marks_omitted = state.rules() >= Rules::V5;
     state.change_run(parent, |run| {
-        if run.has_room_for_partial_item(place) {
+        let has_room = run.has_room_for_partial_item(place);
+        if has_room || marks_omitted {
+            let output = if has_room { output } else { truncate::within(&output, run.item_share(place)) };
             run.flow_mut().partial_items.entry(place).or_default().insert(index, output);
         }
     });

@@ -96,3 +96,30 @@ fn printed_text_is_shortened_to_fit_the_outputs_of_a_run() {
     (0..70).for_each(|place| cluster.complete(step_task(1, place), &printed(1 << 20)));
     assert_eq!(cluster.run(1).conclusion, Some(Conclusion::Success));
 }
+
+#[test]
+fn large_outputs_of_failed_items_are_marked_and_displace_no_small_one() {
+    let mut cluster = Cluster::new();
+    cluster.connect(ANN, 1, vec![]);
+    let mut workflow = (*definition(1, vec![step("each", &[], each("list", 1, false))])).clone();
+    workflow.blocks = vec![vec![step("work", &[], does("a"))]];
+    cluster.start(1, workflow);
+    cluster.evaluated(1, 0, Evaluation::Items(["1", "2", "3", "4"].map(Item::new).into()));
+    for bytes in [200_000, 200_000, 200_000, 1] {
+        let task = TaskId::Step(cluster.children(1)[0], 0);
+        let (token, failure) = (cluster.token(task), Failure::new("BROKEN", "it broke"));
+        let output = format!("\"{}\"", "x".repeat(bytes)).into();
+        cluster.ok(Command::FailTaskWithOutput {
+            task,
+            token,
+            failure,
+            retryable: false,
+            retry_after: None,
+            output,
+        });
+    }
+    assert_eq!(
+        cluster.output(1, 0),
+        Some(r#"[{"truncated":true},{"truncated":true},{"truncated":true},"x"]"#)
+    );
+}
