@@ -258,6 +258,17 @@ impl<'n> List<'n> {
             );
             report.at_unless_stored(node, code::CONFLICT, message);
         }
+        let inside = format!("{}/", self.nodes[target].draft.node.pointer);
+        if self
+            .nodes
+            .iter()
+            .any(|step| step.draft.options.extra.manual && step.draft.node.pointer.starts_with(&inside))
+        {
+            let message =
+                format!("step `{id}` goes to `{name}`, which would skip the manual steps of that group");
+            report.at(node, code::CONFLICT, message);
+            report.hint(format!("go to a step before `{name}`"));
+        }
         if !self.before(target).iter().any(|before| before.id == *id) {
             let message = format!("step `{id}` goes to `{name}`, which does not come after it");
             report.at(node, code::CONFLICT, message);

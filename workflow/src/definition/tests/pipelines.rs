@@ -69,6 +69,10 @@ fn mistakes_have_a_position_and_advice() {
         ("- { id: a, concurrency: {} }\n- { steps: [{ id: a, concurrency: §{} }] }", "set `group`"),
         ("- { run: x, foreach: { items: [1] }, if: item > 0, join: §1 }", "filter"),
         ("- { run: x, foreach: { items: [1], failFast: §true }, join: 1 }", "remove `failFast`"),
+        (
+            "- { condition: x, onFalse: { goto: §g } }\n- { id: g, parallel: [id: a, { id: b, manual: true }] }",
+            "skip the manual steps",
+        ),
         ("- { run: x, workspace: §../a }", "cannot be the name of a workspace"),
         ("- { run: x, workspace: { keep: §90d } }", "`keep` must be from"),
         ("- { run: x, labels: { a: b } }\n- { run: x, labels: §{ a: c } }\nworkspace: true", "`a=b`"),
