@@ -50,6 +50,10 @@ impl Start {
             let detail = format!("step `{id}` has no items: it is not a `foreach`");
             return Err(PlanError::invalid("/fromStep", detail));
         }
+        if item.is_some() && step.options.join.is_some() {
+            let detail = format!("the `join` of step `{id}` may not need this item: begin with `{id}`");
+            return Err(PlanError::invalid("/fromStep", detail));
+        }
         let played = step.options.manual.then_some(step_index).into_iter().collect();
         Ok(Start { anew: with_followers(step_index, steps), step: Some(step_index), item, played })
     }
@@ -311,6 +315,13 @@ mod tests {
         check("s4[0]", Err("no items"));
         check("s3[x]", Err("`x` is not the place"));
         check("s9", Err("no step `s9`"));
+    }
+
+    #[test]
+    fn a_rerun_cannot_begin_with_one_item_of_a_join() {
+        let mut steps = workflow().steps;
+        steps[3].options.join = Some(orc_domain::Join { count: 1, cancel: true });
+        assert_eq!(["s3", "s3[0]"].map(|from| Start::at(from, &steps).is_ok()), [true, false]);
     }
 
     #[test]
