@@ -35,7 +35,8 @@ const IGNORED: [&str; 11] = [
     "templates",
 ];
 /// The fields of a workflow file that a template cannot honour.
-const REFUSED: [&str; 6] = ["timeout", "concurrency", "onFailure", "onCancel", "vars", "permissions"];
+const REFUSED: [&str; 7] =
+    ["timeout", "concurrency", "onFailure", "onCancel", "vars", "permissions", "cache"];
 
 /// Whether a value of `uses` names a file.
 pub(super) fn is_path(target: &str) -> bool {
