@@ -110,7 +110,8 @@ impl Place {
         let has_own_names = matches!(node.form, Form::Template | Form::Call);
         let inside = Place {
             parent: node.form,
-            is_top_level: node.number == 0,
+            is_top_level: node.number == 0
+                || (self.is_top_level && node.form == Form::Parallel && node.fields.is_empty()),
             loops: self.loops + usize::from(node.has(Field::Items)) + usize::from(node.has(Field::Repeat)),
             in_loop: (self.in_loop || node.is_loop()) && node.form != Form::Call,
             sees_round: (self.sees_round || node.has(Field::Repeat)) && !has_own_names,
