@@ -115,7 +115,7 @@ pub(super) fn check_owner(
 }
 
 /// Labels a new run with its user. A repeated run comes with the labels of the earlier run, whose users remain
-/// starters. A task acts for the starters of its own run.
+/// starters. A task acts for the starters of its own run, and within its cache scope.
 fn name_starters(state: &State, create: &mut CreateRun, by: &Author) {
     let labels = &mut create.labels;
     let earlier_user = labels.remove(USER_LABEL).filter(|_| create.earlier.is_some());
@@ -126,6 +126,7 @@ fn name_starters(state: &State, create: &mut CreateRun, by: &Author) {
         Caller::Attempt(task, _) => {
             if let Some((run, _)) = task.step() {
                 state.pass_on_starters(run, labels);
+                labels.extend(state.cache_scope(run).map(|scope| (crate::CACHE_SCOPE_LABEL.into(), scope)));
             }
         }
     }

@@ -79,3 +79,14 @@ fn a_file_neither_delays_nor_stands_in_for_a_stored_workflow() {
         assert_eq!(cluster.state.runs.get(&run_id(2)).map(|run| run.status), expected);
     }
 }
+
+#[test]
+fn a_run_that_a_task_starts_stays_in_the_scope_of_that_task() {
+    let mut cluster = cluster(Rules::V5);
+    start(&mut cluster, stored(1, Some("pr-1")));
+    let task = Caller::Attempt(step_task(1, 0), cluster.token(step_task(1, 0)));
+    for (id, claimed) in [(2, None), (3, Some("pr-2"))] {
+        cluster.ok(Command::CreateRun(Box::new(stored(id, claimed))).by(task, None));
+        assert_eq!(cluster.state.cache_scope(run_id(id)), Some("pr-1".into()));
+    }
+}
