@@ -91,7 +91,9 @@ impl Gateway {
         let mut view = definition.and_then(|definition| approval(&run, &definition, step));
         let top = std::iter::successors(Some(run), |run| self.cluster.run(&run.parent.as_ref()?.run)).last();
         if let Some(view) = &mut view
-            && top.is_some_and(|top| top.origin.edited_step.is_some())
+            && top.is_some_and(|top| {
+                top.origin.edited_step.is_some() || top.labels.contains_key(super::repeat::MIXED_INPUTS_LABEL)
+            })
         {
             view.workflow.push_str(" (edited)");
         }

@@ -27,6 +27,8 @@ use crate::{
 
 /// Shows users the step whose input a rerun has replaced.
 const EDITED_LABEL: &str = "orc.edited";
+/// Marks a rerun that reuses results which were made with other inputs.
+pub(super) const MIXED_INPUTS_LABEL: &str = "orc.mixedInputs";
 
 /// `POST /runs/{id}/retry`
 pub async fn retry(gateway: Arc<Gateway>, call: Call) -> Answered {
@@ -60,7 +62,7 @@ fn refuse_reused_approval(create: &CreateRun, definition: &Definition) -> Result
     let step = &definition.steps[usize::from(*place)].id;
     let detail = format!("this rerun changes inputs, but would reuse the approval in step `{step}`");
     Err(Refusal::new(codes::FORBIDDEN, detail)
-        .hint(format!("rerun from `{step}`, so that the change is approved, too")))
+        .hint(format!("rerun from the first step that the change affects, at the latest from `{step}`")))
 }
 
 /// Whether the reused results may include an approval that needs a second person. Runs from before version 5
@@ -172,6 +174,11 @@ impl Gateway {
         }
         if create.inputs != run.inputs || create.definition != run.definition {
             refuse_reused_approval(&create, &definition)?;
+        }
+        if create.kept.is_empty() && !create.carried.iter().any(|(_, step)| step.status.is_terminal()) {
+            create.labels.remove(MIXED_INPUTS_LABEL);
+        } else if create.inputs != run.inputs {
+            create.labels.insert(MIXED_INPUTS_LABEL.into(), "true".into());
         }
         Ok((create, executed))
     }

@@ -167,3 +167,22 @@ async fn an_approval_in_a_called_workflow_belongs_to_the_calling_run_too() {
     assert!(output.status.success(), "{output:?}");
     ended(&ann, &run, "completed").await;
 }
+
+#[tokio::test]
+async fn an_approver_sees_if_the_build_was_made_with_other_inputs() {
+    let (_cluster, ann, ben) = setup().await;
+    let steps = json!([{ "id": "build", "delay": "1ms" }, { "id": "ask", "approval": { "prompt": "Go?" } }]);
+    let mut run = start_run(&ann, json!({ "name": "W", "steps": steps })).await;
+    for (rerun, shown) in [
+        (r#"{"fromStep":"ask"}"#, "W"),
+        (r#"{"fromStep":"ask","inputs":{"v":2}}"#, "W (edited)"),
+        (r#"{"fromStep":"ask"}"#, "W (edited)"),
+        (r#"{"inputs":{"v":3}}"#, "W"),
+    ] {
+        ben.post(&format!("/approvals/{}/approve", pending(&ben).await), "").await.ok(200);
+        ended(&ann, &run, "completed").await;
+        run = id_of(&ann.post(&format!("/runs/{run}/rerun"), rerun).await.ok(201));
+        pending(&ben).await;
+        assert_eq!(ben.read("/approvals").await.ok(200)["items"][0]["workflow"], shown, "{rerun}");
+    }
+}
