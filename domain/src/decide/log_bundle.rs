@@ -56,10 +56,10 @@ fn store(state: &State, logs: &StoreLogs) -> Result<LogsChanged, ArtifactRejecti
 
 /// A node stores a log again after it has shortened it. The limit of a run therefore holds in the store too.
 fn drop_covered_pieces(state: &State, new: &LogBundle) -> LogsChanged {
-    let covers = |piece: &LogPiece, old: &LogPiece| piece.start <= old.start && old.end <= piece.end;
+    let extend = |end: u64, piece: &LogPiece| if piece.start <= end { end.max(piece.end) } else { end };
     let earliest = new.pieces.iter().map(|piece| piece.start).min().unwrap_or(u64::MAX);
     let is_covered =
-        |old: &LogPiece| old.start >= earliest && new.pieces_of(old.owner).any(|piece| covers(piece, old));
+        |old: &LogPiece| old.start >= earliest && new.pieces_of(old.owner).fold(old.start, extend) >= old.end;
     let mut changed = LogsChanged::default();
     for (file, bundle) in state.log_bundles().filter(|(_, bundle)| bundle.source.node == new.source.node) {
         if bundle.pieces.iter().any(is_covered) {

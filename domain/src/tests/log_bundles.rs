@@ -68,8 +68,8 @@ fn a_shortened_log_replaces_its_own_pieces_only() {
     cluster.ok(open(1, 7, 0));
     cluster.ok(store(1, &[(2, 0, 9), (1, 0, 9)], &[]));
     cluster.ok(store(2, &[(1, 9, 20)], &[]));
-    cluster.ok(store(3, &[(1, 0, 30)], &[]));
-    assert_eq!(rows(&mut cluster, |bundle| bundle.pieces.len()), [(1, 1), (3, 1), (4, 0)]);
+    cluster.ok(store(3, &[(1, 0, 15), (1, 15, 30), (2, 0, 3), (2, 5, 9)], &[]));
+    assert_eq!(rows(&mut cluster, |bundle| bundle.pieces.len()), [(1, 1), (3, 4), (4, 0)]);
     cluster.ok(store(4, &[(1, 0, 30), (2, 0, 9)], &[1, 3]));
     assert_eq!(rows(&mut cluster, |bundle| bundle.pieces.len()), [(4, 2), (5, 0)]);
 }

@@ -14,7 +14,7 @@ use crate::task_logs::{
     Answer, Owner, Record, Request,
     chunk::{Chunk, number_field},
     merge::{Source, merge},
-    spans::{Places, Spans},
+    spans::{LOST, Places, Spans},
 };
 
 /// The maximum number of bytes read from one log at a time. The limit is low because a log stream combines
@@ -183,6 +183,11 @@ impl Scan {
         let is_full = |scan: &Scan| scan.found.len() >= limit || scan.bytes > BYTES_MAX;
         for (to, line) in lines {
             let Some(record) = matcher.record(line) else { continue };
+            let neighbour = if tail { self.found.front() } else { self.found.back() };
+            if is_gap(line) && record.text == LOST && neighbour.is_some_and(|found| found.record.text == LOST)
+            {
+                continue;
+            }
             // A backward read stops at the first line that does not fit, which proves that a page precedes it.
             if tail && is_full(&self) {
                 return Scan { offset: to, is_full: true, ..self };

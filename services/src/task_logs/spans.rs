@@ -10,7 +10,7 @@ use super::{LogStore, Owner, TaskLogs, chunk::Chunk, index::LogFile, thin};
 
 /// How often the files of a log may be replaced during one read.
 const REPLANS_MAX: u32 = 8;
-const LOST: &str = "lines were lost here: no copy of them is left";
+pub(super) const LOST: &str = "lines were lost here: no copy of them is left";
 
 /// Where the lines of a node can be found.
 #[derive(Clone, Copy)]

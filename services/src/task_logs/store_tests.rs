@@ -365,3 +365,16 @@ async fn a_rotated_file_of_an_older_release_reports_the_lines_before_it() {
     let lines = texts(&store(&folder, LogLimits::default()), 0, wanted(9)).await;
     assert!(lines[0].starts_with("9 lines were dropped") && lines[1] == "kept", "{lines:?}");
 }
+
+#[tokio::test]
+async fn consecutive_losses_share_one_notice() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let paths = ["0", "100"].map(|start| folder.path().join(format!("logs/{RUN}.{start}.0.log")));
+    fs::create_dir(folder.path().join("logs")).expect("created");
+    paths.iter().for_each(|path| fs::write(path, "x").expect("written"));
+    let store = store(&folder, LogLimits::default());
+    paths.iter().for_each(|path| fs::remove_file(path).expect("removed"));
+    for tail in [false, true] {
+        assert_eq!(texts(&store, 0, LineFilter { tail, ..wanted(9) }).await.len(), 1);
+    }
+}
