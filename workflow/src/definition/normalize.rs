@@ -17,7 +17,7 @@ const LISTS: [(&str, &str); 4] =
 /// Built-in actions whose config contains text fields.
 const BUILT_IN: [&str; 2] = ["run", "http"];
 /// The fields whose values reach other programs as JSON.
-const PAYLOADS: [&str; 6] = ["with", "config", "body", "payload", "data", "set"];
+const PAYLOADS: [&str; 8] = ["inputs", "outputs", "with", "config", "body", "payload", "data", "set"];
 
 pub(super) fn normalize(root: &mut Node) {
     let templates = root.get("templates").cloned();
@@ -39,7 +39,7 @@ fn normalize_piece(root: &mut Node, templates: Option<&Node>) {
     let mut taken = BTreeSet::new();
     each_step(root, &mut |step, position| {
         normalize_step_texts(step);
-        normalize_items(step);
+        normalize_items(step, templates);
         normalize_passed_texts(step, templates);
         taken.insert(chosen_id(step, position));
     });
@@ -109,29 +109,61 @@ fn normalize_passed_texts(step: &mut Node, templates: Option<&Node>) {
     }
 }
 
-/// Preserves the spelling of literal items, unless a program receives them as JSON and may expect numbers.
-fn normalize_items(step: &mut Node) {
+/// Preserves the spelling of literal items, unless the step needs them as numbers.
+fn normalize_items(step: &mut Node, templates: Option<&Node>) {
     let Some(foreach) = step.get("foreach") else { return };
-    if !passes_as_json(step, foreach.get("as").and_then(Node::text).unwrap_or("item"), false)
-        && let Some(items) = step.get_mut("foreach").and_then(|foreach| foreach.get_mut("items"))
+    let name = foreach.get("as").and_then(Node::text).unwrap_or("item");
+    let needs_number = ItemUses { name, templates }.need_number(step, "");
+    if !needs_number && let Some(items) = step.get_mut("foreach").and_then(|foreach| foreach.get_mut("items"))
     {
         all_as_written(items);
     }
 }
 
-/// Whether a whole value in a payload below `node` is computed from `item`. Templates convert their inputs.
-fn passes_as_json(node: &Node, item: &str, is_payload: bool) -> bool {
-    match &node.value {
-        Value::Text(text) => template::unwrap_whole(text).is_some_and(|expression| {
-            is_payload
-                && expression.split(|c: char| !c.is_alphanumeric() && c != '_').any(|word| word == item)
-        }),
-        Value::List(items) => items.iter().any(|inner| passes_as_json(inner, item, is_payload)),
-        Value::Map(entries) => entries.iter().any(|entry| {
-            let begins_payload = PAYLOADS.contains(&entry.key.as_str()) && node.get("uses").is_none();
-            passes_as_json(&entry.value, item, is_payload || begins_payload)
-        }),
-        Value::Null | Value::Bool(_) | Value::Number(_) => false,
+struct ItemUses<'n> {
+    name: &'n str,
+    templates: Option<&'n Node>,
+}
+
+impl ItemUses<'_> {
+    /// Whether the item is added to something or passed on as JSON. `field` is the enclosing payload, or else the
+    /// key of `node`.
+    fn need_number(&self, node: &Node, field: &str) -> bool {
+        let is_payload = PAYLOADS.contains(&field);
+        match &node.value {
+            Value::Text(text) => {
+                let is_bare =
+                    matches!(field, "if" | "condition" | "until" | "outputs") && !template::has_any(text);
+                let is_passed = is_payload && (is_bare || template::unwrap_whole(text).is_some());
+                template::expressions(text).flatten().chain(node.text().filter(|_| is_bare)).any(
+                    |expression| {
+                        let adds = expression.contains('+') && !expression.contains(['\'', '"']);
+                        let mut words = expression.split(|c: char| !c.is_alphanumeric() && c != '_');
+                        (is_passed || adds) && words.any(|word| word == self.name)
+                    },
+                )
+            }
+            Value::List(items) => items.iter().any(|inner| self.need_number(inner, field)),
+            Value::Map(entries) => entries.iter().any(|entry| match entry.key.as_str() {
+                _ if is_payload => self.need_number(&entry.value, field),
+                "with" => entry.value.entries().unwrap_or_default().iter().any(|input| {
+                    self.need_number(
+                        &input.value,
+                        if self.is_converted(node, &input.key) { "" } else { "with" },
+                    )
+                }),
+                key => self.need_number(&entry.value, key),
+            }),
+            Value::Null | Value::Bool(_) | Value::Number(_) => false,
+        }
+    }
+
+    /// Whether the step uses a template that converts this input to its declared type.
+    fn is_converted(&self, step: &Node, input: &str) -> bool {
+        let declared =
+            step.get("uses").and_then(|name| self.templates?.get(name.text()?)?.get("inputs")?.get(input));
+        let kind = declared.and_then(|input| input.get("type").unwrap_or(input).text());
+        matches!(kind, Some("string" | "number" | "integer"))
     }
 }
 

@@ -94,11 +94,17 @@ fn a_version_in_items_keeps_its_spelling_or_causes_a_warning() {
     let (as_text, as_numbers) = (r#"[3.9,"3.10",{"v":["1.20"]}]"#, r#"[3.9,3.1,{"v":[1.2]}]"#);
     for (work, expected) in [
         ("run: x, env: { V: '${{ item }}' }", as_text),
-        ("uses: other, with: { v: '${{ item }}' }", as_text),
+        ("uses: t, with: { typed: '${{ item }}' }", as_text),
+        ("uses: t, with: { untyped: '${{ item }}' }", as_numbers),
+        ("uses: other, with: { v: '${{ item }}' }", as_numbers),
+        ("workflow: other, inputs: { v: '${{ item }}' }", as_numbers),
+        ("run: x, env: { V: '${{ item + item }}' }", as_numbers),
+        ("steps: [{ run: x, outputs: { v: item } }]", as_numbers),
         ("action: f, with: { image: 'python:${{ item }}' }", as_text),
         ("steps: [{ action: train, with: { rate: '${{ item }}' } }]", as_numbers),
     ] {
-        let text = format!("- {{ foreach: {{ items: [3.9, 3.10, {{ v: [1.20] }}] }}, {work} }}");
+        let templates = "templates: { t: { inputs: { typed: string, untyped: any }, steps: [{ run: x }] } }";
+        let text = format!("- {{ foreach: {{ items: [3.9, 3.10, {{ v: [1.20] }}] }}, {work} }}\n{templates}");
         let definition = compiled(&workflow(&text)).definition;
         let kind = &definition.steps[0].kind;
         assert!(matches!(kind, StepKind::ForEach { items, .. } if &**items == expected), "{kind:?}");
