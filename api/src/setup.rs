@@ -31,6 +31,10 @@ pub struct Setup {
     /// that contain absolute paths stay usable. Absent if the folder exists or has no such cache.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub path_name: Option<String>,
+    /// When the top-level run, or the first run that it repeats, was requested. Restored caches should get
+    /// earlier modification times. Absent if the step has no cache.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub requested_at: Option<crate::Timestamp>,
     /// The step's `artifacts`, `files`, `cache`, `container` and `services`.
     #[serde(flatten)]
     pub step: Map<String, Value>,

@@ -201,7 +201,8 @@ impl Prepared<'_> {
         let target = target.map_err(files_failed)?;
         let (download, progress) = (self.client()?.artifacts().download(file), AtomicU64::new(0));
         let began = Instant::now();
-        let work = files::receive(download, target, is_cache, &progress, self.ctx.cancelled());
+        let before = self.time_before_sources().filter(|_| is_cache);
+        let work = files::receive(download, target, is_cache, before, &progress, self.ctx.cancelled());
         match self.with_progress(&format!("Downloading {name}"), file.bytes, &progress, work).await {
             Ok(unpacked) => {
                 self.log(format!("Downloaded {name}: {}", summary(unpacked.entries, began)));

@@ -47,7 +47,7 @@ fn a_tree_arrives_unchanged_even_over_an_older_copy() {
         -type f -printf '%p %T@\n' -exec cksum {} + | LC_ALL=C sort";
     let (archive, target) = (pack(&source, ".").unwrap(), tree(""));
     for _ in 0..2 {
-        assert_eq!(unpack(&archive[..], File::open(&target).unwrap()).unwrap().entries, 12);
+        assert_eq!(unpack(&archive[..], File::open(&target).unwrap(), None).unwrap().entries, 12);
         assert_eq!(shell(&target, list), shell(&source, list));
     }
     let with_tar = tree("");
@@ -84,7 +84,7 @@ fn only_changed_files_are_replaced() {
     let folder = tree("printf new | tee same changed; touch -d 2001-02-03 *; ln -s same link");
     let archive = pack(&folder, ".").unwrap();
     let inodes = shell(&folder, "printf old > changed; touch -r same changed; stat -c %i same link");
-    unpack(&archive[..], File::open(&folder).unwrap()).unwrap();
+    unpack(&archive[..], File::open(&folder).unwrap(), None).unwrap();
     assert_eq!(shell(&folder, "stat -c %i same link; cat changed"), inodes + "new");
 }
 
@@ -105,7 +105,7 @@ fn nothing_is_written_outside_the_target() {
     let folder = tree("mkdir in out; printf old > out/f; ln -s ../out in/link; ln -s ../out/f in/f");
     let target = folder.path().join("in");
     let write =
-        |kind, path: &str| unpack(&archive_with(kind, path, b"new")[..], File::open(&target).unwrap());
+        |kind, path: &str| unpack(&archive_with(kind, path, b"new")[..], File::open(&target).unwrap(), None);
     for path in ["../out/f", "link/f", folder.path().join("out/f").to_str().unwrap()] {
         assert_eq!(write(EntryType::Regular, path).unwrap_err().kind(), ErrorKind::InvalidInput, "{path}");
     }
@@ -118,7 +118,7 @@ fn nothing_is_written_outside_the_target() {
 #[test]
 fn a_damaged_archive_leaves_no_partial_file() {
     let (folder, content) = (tree(""), vec![b'a'; 2 << 20]);
-    let error = |bytes: &[u8]| unpack(bytes, File::open(&folder).unwrap()).unwrap_err().to_string();
+    let error = |bytes: &[u8]| unpack(bytes, File::open(&folder).unwrap(), None).unwrap_err().to_string();
     assert!(error(&archive_with(EntryType::Regular, "f", &content)[..9000]).contains("ends inside"));
     assert!(error(&archive_with(EntryType::GNULongName, "f", &content)).contains("more than 1 MiB"));
     assert_eq!(shell(&folder, "ls -A"), "");
@@ -141,7 +141,7 @@ fn a_conflict_with_a_folder_is_permanent_and_can_be_found_before_writing() {
         let (archive, open) = (pack(&source, "n").unwrap(), |folder| File::open(folder).unwrap());
         unpack::check_conflicts(&archive[..], &open(&source)).unwrap();
         let early = unpack::check_conflicts(&archive[..], &open(&target)).unwrap_err();
-        let late = unpack(&archive[..], open(&target)).unwrap_err();
+        let late = unpack(&archive[..], open(&target), None).unwrap_err();
         assert_eq!((late.kind(), late.to_string()), (ErrorKind::InvalidInput, early.to_string()));
     }
 }
@@ -179,7 +179,7 @@ fn an_artifact_follows_named_links_inside_its_folder_and_reports_missing_targets
 fn only_files_with_other_content_count_as_replaced() {
     let archive = pack(&tree("printf new | tee same changed added"), ".").unwrap();
     let target = tree("printf new > same; printf old > changed; touch -d 2001-02-03 *");
-    let unpacked = unpack(&archive[..], File::open(&target).unwrap()).unwrap();
+    let unpacked = unpack(&archive[..], File::open(&target).unwrap(), None).unwrap();
     assert_eq!(unpacked.replaced.text().as_deref(), Some("changed"));
 }
 
@@ -195,4 +195,15 @@ fn the_hash_of_key_files_depends_only_on_their_names_and_contents() {
     assert_ne!(hash("echo 2 > a.lock; echo 1 > b.lock").unwrap(), first);
     assert_ne!(hash("echo 1 > a.lock; echo 2 > c.lock").unwrap(), first);
     assert_eq!([hash("touch other"), hash("ln -s ../outside a.lock")], [None, None]);
+}
+
+#[test]
+fn late_times_move_before_the_limit_and_keep_their_order() {
+    let source = tree("touch -d @500 d; touch -d @999 c; touch -d @90000 b; touch -d @90000.001 a");
+    let (target, limit) = (tree(""), std::time::UNIX_EPOCH + std::time::Duration::from_secs(1_000));
+    unpack(&pack(&source, ".").unwrap()[..], File::open(&target).unwrap(), Some(limit)).unwrap();
+    let times =
+        ["d", "c", "b", "a"].map(|name| target.path().join(name).metadata().unwrap().modified().unwrap());
+    assert!(times.is_sorted_by(|earlier, later| earlier < later) && times[3] < limit, "{times:?}");
+    assert_eq!(shell(&target, "stat --printf %Y d"), "500");
 }

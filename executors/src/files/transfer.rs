@@ -6,6 +6,7 @@ use std::io::{self, BufWriter, Cursor, Read, Seek, Write};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::SystemTime;
 
 use futures::Stream;
 use orc_client::ArtifactDownload;
@@ -40,7 +41,7 @@ pub enum UnpackError {
 /// Returns an [`UnpackError`]. The files that were complete before the error remain.
 pub async fn unpack_artifact(download: ArtifactDownload, into: &Path) -> Result<u64, UnpackError> {
     let target = std::fs::create_dir_all(into).and_then(|()| File::open(into)).map_err(about(into))?;
-    Ok(receive(download, target, false, &AtomicU64::new(0), std::future::pending()).await?.entries)
+    Ok(receive(download, target, false, None, &AtomicU64::new(0), std::future::pending()).await?.entries)
 }
 
 /// Unpacks a download and counts its bytes in `progress`. With `verify_first`, the target stays unchanged
@@ -50,6 +51,7 @@ pub(crate) async fn receive(
     mut download: ArtifactDownload,
     target: File,
     verify_first: bool,
+    before: Option<SystemTime>,
     progress: &AtomicU64,
     cancelled: impl Future<Output = ()>,
 ) -> Result<Unpacked, UnpackError> {
@@ -61,7 +63,7 @@ pub(crate) async fn receive(
             check_conflicts(&mut input, &target)?;
             input.spooled.as_mut().map_or(Ok(()), Seek::rewind)?;
         }
-        let unpacked = unpack(&mut input, target)?;
+        let unpacked = unpack(&mut input, target, before)?;
         // The hash is known only after the last byte, which may follow the archive's end marker.
         io::copy(&mut input, &mut io::sink()).map(|_| unpacked)
     });

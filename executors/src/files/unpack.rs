@@ -31,8 +31,9 @@ pub(crate) struct Unpacked {
     pub(crate) replaced: PathSample,
 }
 
-pub(super) fn unpack(input: impl Read, target: File) -> io::Result<Unpacked> {
-    let mut cursor = Cursor { target, open: Vec::new(), replaced: PathSample::default() };
+/// With `before`, all modification times end up earlier than that time.
+pub(super) fn unpack(input: impl Read, target: File, before: Option<SystemTime>) -> io::Result<Unpacked> {
+    let mut cursor = Cursor { target, before, open: Vec::new(), replaced: PathSample::default() };
     let entries = for_each_entry(input, |path, entry| cursor.write(path, entry))?;
     cursor.enter(&[])?;
     Ok(Unpacked { entries, replaced: cursor.replaced })
@@ -97,6 +98,7 @@ impl<R: Read> Read for Limited<'_, R> {
 /// The chain of open folders from the target to the current entry.
 struct Cursor {
     target: File,
+    before: Option<SystemTime>,
     open: Vec<OpenFolder>,
     replaced: PathSample,
 }
@@ -128,6 +130,7 @@ impl Cursor {
         let modified = Duration::new(entry.header().mtime()?, nanoseconds(entry).unwrap_or(0));
         let modified = SystemTime::UNIX_EPOCH.checked_add(modified);
         let modified = modified.unwrap_or(SystemTime::UNIX_EPOCH);
+        let modified = self.before.map_or(modified, |limit| moved_before(limit, modified));
         let attributes = Attributes { mode: entry.header().mode()?, modified };
         match entry.header().entry_type() {
             EntryType::Directory => {
@@ -176,6 +179,17 @@ impl Cursor {
     fn current(&self) -> &File {
         self.open.last().map_or(&self.target, |folder| &folder.file)
     }
+}
+
+/// Squeezes all later times into the minute before `limit`. Their order stays, also across archives, so a build
+/// tool still sees which cached files are up to date with each other.
+fn moved_before(limit: SystemTime, time: SystemTime) -> SystemTime {
+    const WINDOW: Duration = Duration::from_secs(60);
+    /// A time this far after the start of the window lands in its middle.
+    const HALFWAY: Duration = Duration::from_hours(1);
+    let start = limit - WINDOW;
+    let Ok(excess) = time.duration_since(start) else { return time };
+    start + WINDOW.mul_f64(excess.div_duration_f64(excess.saturating_add(HALFWAY)))
 }
 
 /// The fraction of a file's modification time, from its PAX header.

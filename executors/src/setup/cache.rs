@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use orc_client::{TaskError, Upload};
 use serde::{Deserialize, Deserializer, de::Error as _};
@@ -19,6 +19,8 @@ use crate::files::{self, Selection};
 
 /// Follows the key if the step failed. Such files may be incomplete, so they must never be an exact match.
 const FAILED: &str = " (failed)";
+/// How far the clock of a worker may be behind that of the cluster.
+const CLOCK_LAG_MAX: Duration = Duration::from_secs(300);
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
@@ -132,6 +134,13 @@ impl Prepared<'_> {
         let digits = format!("{:x}", hash.finalize());
         let dash = if key.is_empty() || key.ends_with('-') { "" } else { "-" };
         Ok(format!("{key}{dash}{digits:.32}"))
+    }
+
+    /// A time before the run wrote any file. If a cached build were newer than the run's sources, `make` would
+    /// skip them.
+    pub(super) fn time_before_sources(&self) -> Option<SystemTime> {
+        let requested = Duration::from_millis(self.ctx.setup()?.requested_at?.0);
+        SystemTime::UNIX_EPOCH.checked_add(requested.saturating_sub(CLOCK_LAG_MAX))
     }
 
     fn location(&self) -> Vec<String> {

@@ -80,6 +80,7 @@ impl Gateway {
                 return None;
             };
             (order.payload, setup.step) = split;
+            setup.requested_at = setup.step.get("cache").and_then(|_| self.requested_at(id));
         }
         let mut order = WithSetup::new(order, (setup != Setup::default()).then(|| Box::new(setup)));
         order.trace = place.as_ref().and_then(|(_, run, _)| self.trace_of_attempt(run, &order.message));
@@ -100,6 +101,12 @@ impl Gateway {
             }
             None => None,
         }
+    }
+
+    fn requested_at(&self, task: TaskId) -> Option<orc_api::Timestamp> {
+        let own = self.cluster.run(&task.step()?.0);
+        let top = std::iter::successors(own, |run| self.cluster.run(&run.parent.as_ref()?.run)).last()?;
+        Some(orc_api::Timestamp(top.age().at.0))
     }
 
     /// Describes the folder in which the task of a step works.

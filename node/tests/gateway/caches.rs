@@ -183,3 +183,23 @@ async fn a_scheduled_run_has_the_scope_of_its_workflow() {
     let id = id_of(&node.post("/schedules/c.yearly/trigger", "{}").await.json());
     assert_eq!(ended(node, &id).await["labels"]["orc.cacheScope"], "cron");
 }
+
+#[tokio::test]
+async fn the_cached_build_of_a_parallel_run_is_older_than_the_sources() {
+    let fixture = with_worker().await;
+    let node = &fixture.client;
+    let project = |source: &str, pause: Value| {
+        workflow(json!([
+            {"id": "get", "run": format!("echo {source} > src"), "artifacts": {"src": "src"}},
+            pause,
+            {"run": "test out -nt src || cp src out; cat out", "files": "get.src", "cache": {"key": "k", "paths": "out"}},
+        ]))
+    };
+    let gate = PollingWorker::new(node, "gate", &["gate"]).await;
+    let slow = start_run(node, &project("broken", json!({"action": "gate"}))).await;
+    let task = gate.take().await;
+    run(node, &project("good", json!({"run": "true"})), "completed").await;
+    gate.finish(&task, json!({})).await;
+    let slow = ended(node, &slow).await;
+    assert_eq!((is_hit(&slow, 2), stdout(&slow, 2)), (true, "broken"));
+}
