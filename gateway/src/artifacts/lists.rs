@@ -9,6 +9,7 @@ use orc_services::artifacts::view;
 use super::id_of;
 use crate::{
     Gateway,
+    components::path_name::would_misplace_cache,
     http::{
         call::Call,
         paging,
@@ -56,8 +57,10 @@ pub async fn find_cache(gateway: Arc<Gateway>, call: Call) -> Answered {
     gateway.check_attempt(&call.caller, task, None)?;
     let (key, prefixes) =
         (Text::from(wanted.key), Vec::from_iter(wanted.restore_keys.into_iter().map(Text::from)));
-    let found =
-        gateway.cluster.inspect(move |state| state.find_cache(task, &key, &prefixes).cloned()).await?;
+    let find = move |state: &State| {
+        state.find_cache(task, &key, &prefixes).filter(|_| !would_misplace_cache(state, task)).cloned()
+    };
+    let found = gateway.cluster.inspect(find).await?;
     Ok(Reply::json(&found.as_ref().map(view::artifact)))
 }
 

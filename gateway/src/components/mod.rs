@@ -8,7 +8,7 @@ mod load;
 pub mod message_view;
 pub mod messages;
 pub mod orders;
-mod path_name;
+pub(crate) mod path_name;
 pub mod poll;
 pub mod session;
 pub mod session_results;

@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use crate::{
     driver::{PollingWorker, ended, id_of, start_run, start_with},
     examples::Fixture,
+    node::until,
     workspace_files::{logs, retry, run, stdout},
 };
 
@@ -202,4 +203,26 @@ async fn the_cached_build_of_a_parallel_run_is_older_than_the_sources() {
     gate.finish(&task, json!({})).await;
     let slow = ended(node, &slow).await;
     assert_eq!((is_hit(&slow, 2), stdout(&slow, 2)), (true, "broken"));
+}
+
+#[tokio::test]
+async fn a_worker_of_the_first_release_gets_only_relocatable_caches_in_a_workspace() {
+    let fixture = Fixture::new().await;
+    let node = &fixture.client;
+    let worker = json!({"capabilities": ["run"], "labels": {"orc.setup": "1", "orc.disk": "d"}});
+    node.put("/components/old", &worker.to_string()).await.ok(200);
+    let store = Client::builder().nodes([&node.base]).build().unwrap().artifacts();
+    for relocatable in [false, true] {
+        let cache = json!({"key": "k", "paths": "f", "relocatable": relocatable});
+        start_run(node, &workflow(json!([{"run": "true", "workspace": true, "cache": cache}]))).await;
+        let task = until(|| async {
+            node.post("/components/old/poll", "{}").await.ok(200)["tasks"].get(0).cloned()
+        })
+        .await;
+        let (id, token) = (task["taskId"].as_str().unwrap(), task["token"].as_u64().unwrap());
+        let content = || futures::stream::iter([Ok(Bytes::from("files"))]);
+        store.upload(&Upload::cache(id, token, "k"), content).await.unwrap();
+        assert_eq!(store.find_cache(id, "k", &[]).await.unwrap().is_some(), relocatable);
+        node.post(&format!("/tasks/{id}/complete"), &json!({"token": token}).to_string()).await.ok(200);
+    }
 }
