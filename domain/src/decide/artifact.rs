@@ -17,6 +17,9 @@ use crate::{
     state::State,
 };
 
+/// How long less trusted runs cannot evict a shared cache. Without an end, unused caches would block them forever.
+const PROTECTED_FOR: core::time::Duration = core::time::Duration::from_hours(7 * 24);
+
 type Decided = Result<Vec<ArtifactEvent>, Rejection>;
 
 impl From<ArtifactRejection> for Rejection {
@@ -98,7 +101,7 @@ fn finish(state: &State, id: ArtifactId, content: &ArtifactContent, limits: Arti
     }
     let mut events = deleted(earlier, ArtifactDeletion::Replaced);
     if file.is_cache() {
-        events.extend(evict(state, earlier, limits.caches - content.bytes));
+        events.extend(evict(state, file, earlier, limits.caches - content.bytes)?);
     }
     let (at, seq) = (state.meta.now, state.meta.seq + 1);
     let stored = Artifact { at, seq, content: Some(content.clone()), ..file.clone() };
@@ -119,17 +122,28 @@ fn check_count(state: &State, file: &Artifact) -> Result<(), ArtifactRejection> 
 }
 
 /// Evicts the oldest caches until one more cache is allowed and the rest have at most `bytes_max` bytes.
-fn evict(state: &State, replaced: Option<&Artifact>, bytes_max: u64) -> Vec<ArtifactEvent> {
+/// Recent shared caches go last, and only for another shared cache.
+fn evict(state: &State, new: &Artifact, replaced: Option<&Artifact>, bytes_max: u64) -> Decided {
     let caches = &state.indexes.artifacts.caches;
     let mut bytes = caches.bytes - replaced.map_or(0, Artifact::bytes);
     let mut count = caches.by_age.len() - usize::from(replaced.is_some());
     let others = caches.by_age.iter().filter(|(_, id)| replaced.is_none_or(|file| file.id() != *id));
-    let oldest = others.filter_map(|(_, id)| state.artifacts.get(id)).take_while(|file| {
+    let is_shared = |file: &Artifact| file.scope == CacheScope::default();
+    let is_protected = |file: &Artifact| {
+        state.rules() >= Rules::V5 && is_shared(file) && state.meta.now.since(file.at) < PROTECTED_FOR
+    };
+    let others = others.filter_map(|(_, id)| state.artifacts.get(id));
+    let in_order =
+        others.clone().filter(|file| !is_protected(file)).chain(others.filter(|file| is_protected(file)));
+    let evicted = Vec::from_iter(in_order.take_while(|file| {
         let is_full = bytes > bytes_max || count >= Artifact::CACHES_MAX;
         (bytes, count) = (bytes - file.bytes(), count - 1);
         is_full
-    });
-    deleted(oldest, ArtifactDeletion::Evicted)
+    }));
+    if !is_shared(new) && evicted.last().copied().is_some_and(is_protected) {
+        return Err(ArtifactRejection::CachesProtected.into());
+    }
+    Ok(deleted(evicted, ArtifactDeletion::Evicted))
 }
 
 fn moved(state: &State, id: ArtifactId, add: Option<NodeId>, remove: &[NodeId]) -> Vec<ArtifactEvent> {

@@ -252,4 +252,6 @@ pub enum ArtifactRejection {
     TooManyInRun,
     #[error("the cluster has reached the limit of {} artifacts and caches", Artifact::COUNT_MAX)]
     TooMany,
+    #[error("shared caches fill the space, and a run with a scope or of a file may not evict them")]
+    CachesProtected,
 }

@@ -30,14 +30,18 @@ fn start(cluster: &mut Cluster, create: CreateRun) {
     cluster.evaluated(id, 0, Evaluation::Cacheable { key: CacheKey([1; 16]), config: None });
 }
 
-fn save(cluster: &mut Cluster, run: u128) {
+/// Returns whether a cache of one byte was stored. All caches together may have `caches` bytes.
+fn save(cluster: &mut Cluster, run: u128, key: &str, caches: u64) -> bool {
     let (id, task, kind) = (ArtifactId(Uuid::from_u128(run)), step_task(run, 0), ArtifactKind::Cache);
-    let (name, step, token) = ("deps-1".into(), "work".into(), cluster.token(task));
+    let (name, step, token) = (key.into(), "work".into(), cluster.token(task));
     let upload = ArtifactUpload { id, kind, name, task, token, step };
     cluster.ok(Command::Artifact(ArtifactCommand::Begin(upload.into())));
     let content = ArtifactContent { sha256: [0; 32], bytes: 1, place: ArtifactPlace::Nodes(vec![NodeId(1)]) };
-    let limits = ArtifactLimits { file: 9, run: 9, caches: 9 };
-    cluster.ok(Command::Artifact(ArtifactCommand::Finish { id, content: content.into(), limits }));
+    let limits = ArtifactLimits { file: 9, run: 9, caches };
+    cluster
+        .propose(Command::Artifact(ArtifactCommand::Finish { id, content: content.into(), limits }))
+        .result
+        .is_ok()
 }
 
 #[test]
@@ -47,7 +51,7 @@ fn a_scope_reads_shared_file_caches_and_a_file_has_only_its_own() {
         start(&mut cluster, create);
     }
     for (writer, expected) in [(2, [0, 2, 0, 0]), (1, [1, 2, 1, 0]), (4, [1, 2, 1, 4]), (3, [1, 2, 3, 4])] {
-        save(&mut cluster, writer);
+        assert!(save(&mut cluster, writer, "deps-1", 9));
         for key in ["deps-1", "deps-2"] {
             let find = |run| cluster.state.find_cache(step_task(run, 0), &key.into(), &["deps-".into()]);
             let found = [1, 2, 3, 4].map(|run| find(run).map_or(0, |cache| cache.id().0.as_u128()));
@@ -88,5 +92,28 @@ fn a_run_that_a_task_starts_stays_in_the_scope_of_that_task() {
     for (id, claimed) in [(2, None), (3, Some("pr-2"))] {
         cluster.ok(Command::CreateRun(Box::new(stored(id, claimed))).by(task, None));
         assert_eq!(cluster.state.cache_scope(run_id(id)), Some("pr-1".into()));
+    }
+}
+
+#[test]
+fn less_trusted_runs_cannot_push_out_recent_shared_caches() {
+    let mut cluster = cluster(Rules::V5);
+    for (create, days_later, expected) in [
+        (stored(1, None), 0, &[1][..]),
+        (stored(2, Some("pr")), 0, &[1, 2]),
+        (file(3), 0, &[1, 3]),
+        (stored(4, None), 0, &[1, 4]),
+        (stored(5, Some("pr")), 0, &[1, 4]),
+        (file(6), 7, &[4, 6]),
+    ] {
+        let run = create.id.0.as_u128();
+        cluster.pass(Duration::from_hours(24 * days_later));
+        start(&mut cluster, create);
+        assert_eq!(save(&mut cluster, run, &alloc::format!("k{run}"), 2), expected.contains(&run));
+        cluster.fail(step_task(run, 0), "BROKEN");
+        assert_eq!(
+            Vec::from_iter(cluster.state.caches().iter().map(|cache| cache.id().0.as_u128())),
+            expected
+        );
     }
 }

@@ -72,7 +72,9 @@ impl From<ArtifactRejection> for Refusal {
             ArtifactRejection::CacheUnknown(_) => (codes::NOT_FOUND, "`orc cache list` shows the caches"),
             ArtifactRejection::FileTooLarge(_) => (large, "store less, or raise artifacts.bytes-per-file"),
             ArtifactRejection::RunTooLarge(_) => (large, "store less, or raise artifacts.bytes-per-run"),
-            ArtifactRejection::CacheTooLarge(_) => (large, "store less, or raise artifacts.cache-bytes"),
+            ArtifactRejection::CacheTooLarge(_) | ArtifactRejection::CachesProtected => {
+                (large, "store less, or raise artifacts.cache-bytes")
+            }
             ArtifactRejection::TooManyInRun => (large, "put several files into one artifact"),
             ArtifactRejection::TooMany => {
                 (codes::INSUFFICIENT_STORAGE, "delete runs, or shorten their retention")
