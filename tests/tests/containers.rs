@@ -394,3 +394,17 @@ async fn a_step_can_ask_for_a_fresh_image_and_for_gpus() -> Result<()> {
     assert!(test.calls()?.contains(" --gpus=1 "), "{}", test.calls()?);
     Ok(())
 }
+
+#[tokio::test]
+async fn a_cached_home_folder_is_restored_at_the_same_path_for_any_user() -> Result<()> {
+    let Some(test) = Fixture::start().await? else { return Ok(()) };
+    let cache = json!({ "key": "k", "paths": "~/.npm" });
+    let other = json!({ "name": test.image, "user": "1001" });
+    let steps = json!([
+        { "run": "mkdir ~/.npm; echo ~ >~/.npm/f", "cache": cache },
+        { "image": other, "run": "echo ~ >>~/.npm/f; cat ~/.npm/f", "cache": cache },
+    ]);
+    let run = test.run(steps).await?;
+    assert_eq!(run["outputs"]["stdout"], "/home/orc\n/home/orc\n", "{run}");
+    Ok(())
+}
