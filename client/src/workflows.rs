@@ -160,6 +160,20 @@ impl Workflows {
         self.client.call_unit(Call::mutation(Method::POST, path)).await
     }
 
+    /// Returns the newest retired version of a workflow, if there is one.
+    ///
+    /// # Errors
+    /// Returns an [`Error`] if the call fails.
+    pub async fn retired_through(&self, name: &str) -> Result<Option<u64>, Error> {
+        #[derive(serde::Deserialize)]
+        #[serde(rename_all = "camelCase")]
+        struct Report {
+            retired_through: Option<u64>,
+        }
+        let report: Report = self.client.call(Call::get(paths::fill(paths::WORKFLOW, name))).await?;
+        Ok(report.retired_through)
+    }
+
     /// Deletes a workflow with its versions and schedules. Its active runs continue.
     ///
     /// # Errors

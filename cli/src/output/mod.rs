@@ -315,7 +315,7 @@ impl Out {
     }
 
     /// Prints a note on stderr. If the output is buffered, the note is appended to the buffer instead.
-    fn footnote(&self, text: &str) {
+    pub(crate) fn footnote(&self, text: &str) {
         match &self.sink {
             Sink::Buffer(lines) => lines.lock().push(text.to_owned()),
             Sink::Stdout | Sink::Changes(_) => note(text),

@@ -66,15 +66,29 @@ pub(crate) async fn run(global: &Global, out: &Out, command: WorkflowCommand) ->
             let query = WorkflowsQuery { limit: Some(limit), cursor };
             show_or_watch(global, out, watch, async |out| {
                 let page = workflows.versions(&name, &query).await?;
-                out.page(&page, &VERSIONS, |version| version.version.to_string())
+                out.page(&page, &VERSIONS, |version| version.version.to_string())?;
+                note_retired(out, &client, &name).await
             })
             .await
         }
         WorkflowCommand::Get { name, watch } => {
-            show_or_watch(global, out, watch, async |out| get(out, &client, &name).await).await
+            show_or_watch(global, out, watch, async |out| {
+                get(out, &client, &name).await?;
+                note_retired(out, &client, name_and_version(&name)?.0).await
+            })
+            .await
         }
         command => with_timeout(global, execute(out, &client, command)).await,
     }
+}
+
+async fn note_retired(out: &Out, client: &Client, name: &str) -> Result<(), Failure> {
+    if out.is_human_readable()
+        && let Some(version) = client.workflows().retired_through(name).await?
+    {
+        out.footnote(&format!("{name}@{version} and older versions are retired"));
+    }
+    Ok(())
 }
 
 /// Whether an argument refers to a file rather than a stored workflow.

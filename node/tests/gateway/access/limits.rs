@@ -199,6 +199,10 @@ async fn a_retired_or_deleted_version_does_not_bypass_a_later_approval() {
     let output = cluster.orc(&cluster.admin_token).args(["workflow", "retire", "web", "1"]).output().unwrap();
     assert!(output.status.success(), "{output:?}");
     assert_eq!(admin.read("/workflows/web").await.ok(200)["retiredThrough"], 1);
+    for command in ["get", "versions"] {
+        let output = cluster.orc(&cluster.admin_token).args(["workflow", command, "web"]).output().unwrap();
+        assert!(String::from_utf8_lossy(&output.stderr).contains("web@1 and older"), "{output:?}");
+    }
     let table = r#"
         200 POST /runs/RUN/terminate
         409 POST /runs {"workflow":"web","version":1}
