@@ -117,3 +117,16 @@ fn less_trusted_runs_cannot_push_out_recent_shared_caches() {
         );
     }
 }
+
+#[test]
+fn an_edited_rerun_has_the_caches_of_a_file() {
+    let mut cluster = cluster(Rules::V5);
+    let mut edited = stored(1, None);
+    edited.origin.edited_step = Some("work".into());
+    for create in [edited, stored(2, None), file(3)] {
+        start(&mut cluster, create);
+    }
+    assert!(save(&mut cluster, 1, "deps-1", 9));
+    let finds = |run| cluster.state.find_cache(step_task(run, 0), &"deps-1".into(), &[]).is_some();
+    assert_eq!([1, 2, 3].map(finds), [true, false, true]);
+}
