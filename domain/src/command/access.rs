@@ -126,6 +126,6 @@ pub enum AccessRejection {
     SecretUnknown(Text),
     #[error("secret {0} has changed in the meantime")]
     SecretChanged(Text),
-    #[error("the variables of run {0} can no longer be set, because an approval covers their values")]
+    #[error("an approval of run {0} covers one of these variables, so it can no longer be set")]
     BoundByApproval(RunId),
 }

@@ -111,7 +111,9 @@ impl Command {
     /// The variables, the edited step or the reserved keys that the audit names for this command.
     pub fn changed_names(&self) -> Vec<Text> {
         match self {
-            Command::SetVars { vars, .. } => vars.iter().map(|(name, _)| name.clone()).collect(),
+            Command::SetVars { vars, .. } | Command::SetVarsWithReaders { vars, .. } => {
+                vars.iter().map(|(name, _)| name.clone()).collect()
+            }
             Command::CreateRun(create) => Vec::from_iter(create.origin.edited_step.clone()),
             Command::SetState { key, .. } => reserved_keys([key]),
             Command::Transact(transaction) => {

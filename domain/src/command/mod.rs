@@ -406,6 +406,12 @@ pub enum Command {
         name: WorkflowName,
         version: u64,
     },
+    /// Like [`Command::SetVars`], with the top-level steps whose expressions may read the variables.
+    SetVarsWithReaders {
+        run: RunId,
+        vars: Vec<(Text, Json)>,
+        readers: Vec<StepIx>,
+    },
 }
 
 const SCHEDULING: Feature = Feature { rules_min: Rules::V3, name: "a rate limit or fairness key" };
@@ -429,6 +435,9 @@ impl Command {
                 Operation::PlayStep.on_run(*run).since(Rules::V3, "a manual step")
             }
             Command::SetVars { run, .. } => Operation::SetVars.on_run(*run).since(Rules::V3, "a variable"),
+            Command::SetVarsWithReaders { run, .. } => {
+                Operation::SetVars.on_run(*run).since(Rules::V5, "a variable")
+            }
             Command::DecideApproval { run, approved: true, .. } => Operation::Approve.on_run(*run),
             Command::DecideApproval { run, .. } => Operation::Reject.on_run(*run),
             // Children are deleted before their parent, so the requested run is the last one.

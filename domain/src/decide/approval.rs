@@ -4,37 +4,67 @@ use alloc::{boxed::Box, collections::BTreeSet, vec::Vec};
 
 use crate::{
     AccessRejection, ApprovalBinding, BlockIx, CreateRun, Definition, Rejection, Rules, Run, RunId, State,
-    StepDef, StepIx, StepKind, WorkflowName, decide::step,
+    StepDef, StepIx, StepKind, StepStatus, Work, WorkflowName, decide::step,
 };
 
-/// Rejects a caller's change to a run that has requested an approval, or is preparing the request.
-pub(super) fn check_unbound(state: &State, id: RunId) -> Result<(), Rejection> {
+/// Rejects a change of variables that an approval covers. `readers` are the top-level steps that may read them.
+/// Without that list, every approval covers all variables.
+pub(super) fn check_unbound(state: &State, id: RunId, readers: Option<&[StepIx]>) -> Result<(), Rejection> {
     let runs = || state.enclosing_workflow_runs(id);
-    if state.rules() >= Rules::V5
-        && (runs().any(|run| run.binding.is_some()) || runs().next().is_some_and(|run| is_asking(state, run)))
+    let Some(run) = runs().next().filter(|_| state.rules() >= Rules::V5) else { return Ok(()) };
+    // The list does not cover the steps of handlers.
+    let strict_only = readers.is_some() && run.handling.is_none();
+    if runs().filter_map(|run| run.binding.as_ref()).any(|binding| binding.is_strict || !strict_only)
+        || is_asking(state, run, strict_only)
+        || readers.is_some_and(|readers| feeds_question(state, run, readers))
     {
         return Err(AccessRejection::BoundByApproval(id).into());
     }
     Ok(())
 }
 
+/// Whether one of the readers has started, and an approval can show what it has read.
+fn feeds_question(state: &State, run: &Run, readers: &[StepIx]) -> bool {
+    let own = step::definition(state, run);
+    let has_started = |place: &StepIx| {
+        run.steps.get(usize::from(*place)).is_some_and(|step| step.status != StepStatus::Pending)
+    };
+    let mut open: Vec<StepIx> = readers.iter().copied().filter(has_started).collect();
+    let (mut reached, mut steps, mut lists) = (BTreeSet::new(), Vec::new(), Vec::new());
+    while let Some(place) = open.pop() {
+        if reached.insert(place) {
+            let def = &own.steps[usize::from(place)];
+            open.extend(&def.followers);
+            steps.push((own, def));
+            let handlers =
+                [def.compensate, own.handlers.on_failure, own.handlers.on_cancel, own.handlers.finally];
+            lists.extend(handlers.into_iter().flatten().map(|block| (own, block)));
+            if let Some(Work::Child(child)) = run.steps[usize::from(place)].work.as_deref() {
+                lists.extend(state.runs.get(child).map(|child| (step::definition(state, child), 0)));
+            }
+        }
+    }
+    run.binding.as_ref().is_some_and(|binding| !binding.approved.is_disjoint(&reached))
+        || finds_approval(state, steps, lists, false)
+}
+
 /// Whether a started step or handler leads to an approval. It may have copied variables for the prompt
 /// already: into an evaluation that is not recorded yet, into items, or into the inputs of a template or call.
-fn is_asking(state: &State, run: &Run) -> bool {
+fn is_asking(state: &State, run: &Run, strict_only: bool) -> bool {
     let own = step::definition(state, run);
     let started = (0..).zip(&run.steps).filter(|(_, progress)| progress.is_executing());
     let steps =
         started.flat_map(|(place, _)| with_jumped(&own.steps, place)).map(|step| (own, step)).collect();
     let children = state.indexes.children(&run.id).filter_map(|child| state.runs.get(&child));
     let lists = children.map(|child| (step::definition(state, child), child.block)).collect();
-    finds_approval(state, steps, lists)
+    finds_approval(state, steps, lists, strict_only)
 }
 
 /// Whether a step of a run is an approval, contains one, calls one, or can jump over one.
-pub(crate) fn leads_to_approval(state: &State, run: &Run, place: StepIx) -> bool {
+pub(crate) fn leads_to_approval(state: &State, run: &Run, place: StepIx, strict_only: bool) -> bool {
     let own = step::definition(state, run);
     let steps = with_jumped(own.block(run.block), place).iter().map(|step| (own, step));
-    finds_approval(state, steps.collect(), Vec::new())
+    finds_approval(state, steps.collect(), Vec::new(), strict_only)
 }
 
 /// A step, and the steps up to the target of its `goto`.
@@ -48,11 +78,14 @@ fn finds_approval<'a>(
     state: &'a State,
     mut steps: Vec<(&'a Definition, &'a StepDef)>,
     mut lists: Vec<(&'a Definition, BlockIx)>,
+    strict_only: bool,
 ) -> bool {
     let mut seen = BTreeSet::new();
     loop {
         if let Some((definition, step)) = steps.pop() {
-            if matches!(step.kind, StepKind::Approval { .. }) {
+            if matches!(step.kind, StepKind::Approval { .. })
+                && (!strict_only || step.options.self_approval == Some(false))
+            {
                 return true;
             }
             lists.extend(inner_list(state, definition, step));
@@ -89,5 +122,8 @@ pub(super) fn inherited(state: &State, starter: RunId, create: &CreateRun) -> Op
     let top = state.enclosing_workflow_runs(starter).last()?;
     let [own, started] =
         [&top.origin, &create.origin].map(|of| of.workflow.as_ref().map(|stored| &stored.name));
-    top.binding.as_ref().filter(|_| own != started).map(|binding| ApprovalBinding::since(binding.rev))
+    top.binding
+        .as_ref()
+        .filter(|_| own != started)
+        .map(|binding| ApprovalBinding::since(binding.rev, binding.is_strict))
 }

@@ -111,7 +111,10 @@ pub(crate) fn decide(state: &State, command: &Command) -> Decided {
             scheduling::record_evaluation(state, *run, *point, evaluation)
         }
         Command::PlayStep { run, step } => manual::play(state, *run, *step),
-        Command::SetVars { run, vars } => vars::set_by_caller(state, *run, vars),
+        Command::SetVars { run, vars } => vars::set_by_caller(state, *run, vars, None),
+        Command::SetVarsWithReaders { run, vars, readers } => {
+            vars::set_by_caller(state, *run, vars, Some(readers))
+        }
         Command::CompleteTaskWithVars { task, token, output, vars } => {
             vars::complete_task(state, *task, *token, output, vars)
         }

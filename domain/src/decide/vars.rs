@@ -7,7 +7,7 @@ use crate::{
     decide::{Decided, approval, run::live, step, task},
     model::{
         control::FlowEvent,
-        ids::{Json, RunId, TaskId, Text, Token},
+        ids::{Json, RunId, StepIx, TaskId, Text, Token},
         run::Failure,
     },
     state::State,
@@ -16,8 +16,13 @@ use crate::{
 /// The maximum total size of the values of a run's variables, in bytes of JSON.
 const BYTES_MAX: usize = 64 * 1024;
 
-pub(super) fn set_by_caller(state: &State, id: RunId, vars: &[(Text, Json)]) -> Decided {
-    approval::check_unbound(state, id)?;
+pub(super) fn set_by_caller(
+    state: &State,
+    id: RunId,
+    vars: &[(Text, Json)],
+    readers: Option<&[StepIx]>,
+) -> Decided {
+    approval::check_unbound(state, id, readers)?;
     set(state, id, vars)
 }
 

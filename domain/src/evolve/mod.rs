@@ -126,7 +126,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event) {
         }
         Event::ApprovalAwaited { run, step, request } => {
             state.set_work(*run, *step, Work::Approval(request.clone()));
-            approval::requested(state, *run);
+            approval::requested(state, *run, *step);
         }
         Event::MessageAwaited { run, step, request } => {
             state.set_work(*run, *step, Work::Message(request.clone()));

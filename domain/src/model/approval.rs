@@ -5,18 +5,20 @@ use serde::{Deserialize, Serialize};
 
 use crate::{CreateRun, Run, StepIx};
 
-/// Marks a top-level run in which an approval was requested. Callers can no longer set its variables.
+/// Marks a top-level run in which an approval was requested.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ApprovalBinding {
     /// The log index of the first request. Calls use only versions of workflows that existed then.
     pub rev: u64,
     /// The top-level steps in which an approval was granted or skipped by a condition, at any depth.
     pub approved: BTreeSet<StepIx>,
+    /// An approval with `selfApproval: false` fixes all values, and not only those that led to its question.
+    pub is_strict: bool,
 }
 
 impl ApprovalBinding {
-    pub(crate) fn since(rev: u64) -> Box<ApprovalBinding> {
-        Box::new(ApprovalBinding { rev, approved: BTreeSet::new() })
+    pub(crate) fn since(rev: u64, is_strict: bool) -> Box<ApprovalBinding> {
+        Box::new(ApprovalBinding { rev, approved: BTreeSet::new(), is_strict })
     }
 }
 
@@ -28,7 +30,7 @@ impl CreateRun {
         let reused = ended.map(|(place, _)| *place).chain(self.kept.iter().map(|kept| kept.step));
         let approved: BTreeSet<StepIx> = reused.filter(|place| binding.approved.contains(place)).collect();
         if !approved.is_empty() {
-            self.binding = Some(Box::new(ApprovalBinding { rev: binding.rev, approved }));
+            self.binding = Some(Box::new(ApprovalBinding { approved, ..**binding }));
         }
     }
 }

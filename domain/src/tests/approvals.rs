@@ -110,3 +110,25 @@ fn a_workflow_that_is_called_after_an_approval_is_bound_too() {
         assert_bound(&mut cluster, called);
     }
 }
+
+#[test]
+fn an_ordinary_approval_fixes_only_variables_that_were_read_before_it() {
+    for is_strict in [false, true] {
+        let mut cluster = Cluster::new();
+        cluster.connect(ANN, 1, vec![]);
+        let mut steps = vec![ask(&[1]), step("plan", &[], does("a")), step("deploy", &[0], does("a"))];
+        steps[0].options.self_approval = Some(!is_strict);
+        cluster.start(1, with_target(steps));
+        let may_set = |cluster: &mut Cluster| {
+            [0, 1, 2].map(|reader| {
+                let (vars, readers) = (vec![("target".into(), "1".into())], vec![reader]);
+                cluster.propose(Command::SetVarsWithReaders { run: run_id(1), vars, readers }).result.is_ok()
+            })
+        };
+        assert_eq!(may_set(&mut cluster), [true, false, true], "the prompt can show the plan");
+        cluster.complete(step_task(1, 1), "1");
+        assert_eq!(may_set(&mut cluster), [false, false, !is_strict]);
+        cluster.ok(approve(run_id(1), BOB));
+        assert_eq!(may_set(&mut cluster), [false, false, !is_strict]);
+    }
+}

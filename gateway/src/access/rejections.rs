@@ -17,7 +17,7 @@ impl From<AccessRejection> for Refusal {
             AccessRejection::OtherName { .. } => (codes::FORBIDDEN, "leave the name out"),
             AccessRejection::SelfApproval { .. } => (codes::FORBIDDEN, "another approver has to decide"),
             AccessRejection::BoundByApproval(_) => {
-                (codes::INVALID_TRANSITION, "start a new run, and set its variables before the approval")
+                (codes::INVALID_TRANSITION, "start a new run, and set the variable before a step reads it")
             }
             AccessRejection::TokenUnknown(_) => (codes::NOT_FOUND, "`orc token list` shows the ids"),
             AccessRejection::InviteEnded => {

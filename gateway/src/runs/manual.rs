@@ -10,7 +10,7 @@ use orc_api::{Raw, RunStarted, codes};
 use orc_domain::{
     Answer, Command, CreateRun, Definition, Manual, Rejection, Repeat, Run, RunId, StepIx, StepStatus, Text,
 };
-use orc_workflow::definition::suggest::did_you_mean;
+use orc_workflow::definition::{readers, suggest::did_you_mean};
 
 use crate::{
     Gateway,
@@ -210,6 +210,13 @@ impl Gateway {
                 .map_err(|error| Refusal::invalid(format!("/{name}"), error.to_string()))?;
             vars.push((Text::from(name.as_str()), within(value.get(), "a variable")?));
         }
-        Ok(Command::SetVars { run: self.workflow_run(&run).await?, vars })
+        let run = self.workflow_run(&run).await?;
+        let names: Vec<&str> = given.keys().map(String::as_str).collect();
+        Ok(match definition.as_ref().filter(|_| self.cluster.rules() >= orc_domain::Rules::V5) {
+            Some(definition) => {
+                Command::SetVarsWithReaders { run, vars, readers: readers::of(definition, "vars", &names) }
+            }
+            None => Command::SetVars { run, vars },
+        })
     }
 }

@@ -6,13 +6,15 @@ use std::sync::Arc;
 use orc_actors::plan::{
     progress,
     request::edit_inputs,
-    reuse::{Start, with_input},
+    reuse::{Start, reached, with_input},
 };
 use orc_api::{RepeatQuery, RerunRun, RetryRun, codes};
 use orc_domain::{
     CreateRun, Definition, Earlier, Origin, Repeat, Rules, Run, RunId, RunStatus, StartedBy, StepDef,
     WorkflowRef,
 };
+use orc_workflow::definition::readers;
+use serde_json::{Map, Value};
 use uuid::Uuid;
 
 use crate::{
@@ -55,8 +57,17 @@ pub async fn rerun(gateway: Arc<Gateway>, call: Call) -> Answered {
     gateway.repeat(&call, wanted).await
 }
 
-fn refuse_reused_approval(create: &CreateRun, definition: &Definition) -> Result<(), Refusal> {
-    let Some(place) = create.binding.as_ref().and_then(|binding| binding.approved.first()) else {
+/// An ordinary approval can be reused with inputs that no step up to its question reads.
+fn refuse_reused_approval(earlier: &Run, create: &CreateRun, definition: &Definition) -> Result<(), Refusal> {
+    let Some(binding) = &create.binding else { return Ok(()) };
+    let [old, new] = [&earlier.inputs, &create.inputs]
+        .map(|inputs| serde_json::from_str::<Map<String, Value>>(inputs.as_str()).unwrap_or_default());
+    let names = old.keys().chain(new.keys()).map(String::as_str);
+    let changed: Vec<&str> = names.filter(|name| old.get(*name) != new.get(*name)).collect();
+    let readers = readers::of(definition, "inputs", &changed);
+    let affected = reached(readers, &definition.steps, |step, open| open.extend(&step.followers));
+    let covers_all = binding.is_strict || create.definition != earlier.definition;
+    let Some(place) = binding.approved.iter().find(|place| covers_all || affected.contains(*place)) else {
         return Ok(());
     };
     let step = &definition.steps[usize::from(*place)].id;
@@ -173,7 +184,7 @@ impl Gateway {
             progress::continue_at(&self.cluster, &run, &definition, start, &mut create).await?;
         }
         if create.inputs != run.inputs || create.definition != run.definition {
-            refuse_reused_approval(&create, &definition)?;
+            refuse_reused_approval(&run, &create, &definition)?;
         }
         if create.kept.is_empty() && !create.carried.iter().any(|(_, step)| step.status.is_terminal()) {
             create.labels.remove(MIXED_INPUTS_LABEL);

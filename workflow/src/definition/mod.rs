@@ -30,6 +30,7 @@ mod normalize;
 pub mod outline;
 mod permissions;
 mod read;
+pub mod readers;
 mod script;
 mod script_warnings;
 mod setup;

@@ -186,3 +186,29 @@ async fn an_approver_sees_if_the_build_was_made_with_other_inputs() {
         assert_eq!(ben.read("/approvals").await.ok(200)["items"][0]["workflow"], shown, "{rerun}");
     }
 }
+
+#[tokio::test]
+async fn values_that_cannot_reach_an_ordinary_question_can_still_change() {
+    let (_cluster, ann, _) = setup().await;
+    let number = json!({ "type": "number", "default": 1 });
+    let web = json!({
+        "id": "web",
+        "name": "Web",
+        "inputs": { "shown": number, "note": number },
+        "vars": { "shown": 1, "note": 1 },
+        "steps": [
+            { "id": "ask", "approval": { "prompt": "${{ inputs.shown }} ${{ vars.shown }}?" } },
+            { "id": "ship", "action": "a", "with": { "notes": "${{ [inputs.note, vars.note] }}" } },
+        ],
+    });
+    let run = store_and_start(&ann, web).await;
+    ann.post(&format!("/approvals/{}/approve", pending(&ann).await), "").await.ok(200);
+    let table = r#"
+        409 POST /runs/RUN/vars {"shown":2}
+        200 POST /runs/RUN/vars {"note":2}
+        200 POST /runs/RUN/terminate
+        403 POST /runs/RUN/rerun {"fromStep":"ship","inputs":{"shown":2}}
+        403 POST /runs/RUN/rerun {"fromStep":"ship","stepInput":{}}
+        201 POST /runs/RUN/rerun {"fromStep":"ship","inputs":{"note":2}}"#;
+    check(&ann, &[("RUN", &run)], table).await;
+}

@@ -60,3 +60,19 @@ fn invalid_permissions_are_explained() {
         assert!(errors.contains(part), "{errors}");
     }
 }
+
+#[test]
+fn the_readers_of_a_variable_are_found_at_any_depth() {
+    let text = r#"
+name: w
+vars: { a: 1, ab: 2, done: false }
+steps:
+  - { run: cat x.tfvars, env: { V: "${{ vars.ab }}" } }
+  - { steps: [{ approval: { prompt: "${{ vars.a }}?" } }], repeat: { until: vars.done, max: 3 } }
+  - { action: echo, with: { all: "${{ vars }}" } }
+"#;
+    let definition = super::compiled(text).definition;
+    let readers =
+        ["a", "ab", "done"].map(|name| crate::definition::readers::of(&definition, "vars", &[name]));
+    assert_eq!(readers, [vec![1, 2], vec![0, 2], vec![2]]);
+}
