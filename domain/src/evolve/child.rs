@@ -3,7 +3,7 @@
 use alloc::{boxed::Box, collections::BTreeMap, format, sync::Arc, vec::Vec};
 
 use crate::{
-    evolve::flow::change_block,
+    evolve::flow::{change_block, finally_failed},
     model::{
         child::{
             CHUNK_ITEMS, ForEachItem, ForEachItems, ForEachProgress, Handling, Item, Job, Parent,
@@ -156,4 +156,7 @@ pub(super) fn handler_ended(state: &mut State, id: RunId, job: Job, outcome: &St
             Some(_) | None => {}
         }
     });
+    if let (Job::Finally, Some(failure)) = (job, outcome.failure()) {
+        finally_failed(state, id, failure);
+    }
 }

@@ -6,11 +6,12 @@ use crate::{
     decide::{stop, truncate},
     evolve::run::{set_run_status, step_def, step_held, work_ended},
     model::{
+        child::{Parent, Role},
         control::{FlowEvent, Manual, Stopped},
         flow::StopAs,
         ids::{Json, RunId, StepIx},
         round::{BlockProgress, Round},
-        run::{Group, Run, RunStatus},
+        run::{Failure, Group, Run, RunStatus},
         step::{StepStatus, Work},
     },
     rules::Rules,
@@ -149,6 +150,23 @@ fn stopped(state: &mut State, id: RunId, how: &Stopped) {
     if how.ends_as == StopAs::Completed {
         end_loop(state, id);
     }
+}
+
+/// Fails the runs around a block whose `finally` has failed, if a `stop` would complete them. A stopped run
+/// ignores the outcomes of its steps.
+pub(super) fn finally_failed(state: &mut State, id: RunId, failure: &Failure) {
+    let parent = state.runs.get(&id).and_then(|run| run.parent.as_deref());
+    let Some(&Parent { run: outer, role: Role::Item { step, .. } | Role::Round { step, .. }, .. }) = parent
+    else {
+        return;
+    };
+    let Some(run) = state.runs.get(&outer).filter(|run| !step_def(state, run, step).continue_on_error) else {
+        return;
+    };
+    if run.stopped().is_some_and(|stopped| stopped.ends_as == StopAs::Completed) {
+        state.change_run(outer, |run| _ = run.error.get_or_insert_with(|| failure.clone()));
+    }
+    finally_failed(state, outer, failure);
 }
 
 /// Makes this run the last round of its block. A template's loop may belong to a wrapper around the block.

@@ -296,6 +296,16 @@ fn the_finally_of_a_block_follows_each_attempt_round_and_item() {
 }
 
 #[test]
+fn a_stop_does_not_hide_the_failed_finally_of_a_block() {
+    for (field, status) in
+        [("id: b", "failed"), ("foreach: { items: [1] }", "failed"), ("continueOnError: true", "completed")]
+    {
+        let block = "steps: [{ stop: { scope: run } }], finally: [{ action: fail }]";
+        assert_eq!(execute(&format!("steps: [{{ {field}, {block} }}]"), "").0, status, "{field}");
+    }
+}
+
+#[test]
 fn a_block_that_fails_in_its_finally_is_undone() {
     let steps = format!("steps: [{{ action: pass, compensate: {} }}]", note("'undone'"));
     let text = format!("steps: [{{ id: b, {steps}, finally: [{{ action: fail }}, {}] }}]", note("'tidied'"));
