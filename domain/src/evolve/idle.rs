@@ -9,9 +9,10 @@ use crate::{
         child::Role,
         ids::{RunId, TaskId},
         run::{Run, RunStatus},
+        task::Task,
     },
     rules::Rules,
-    state::State,
+    state::{State, indexes::scheduling::ReadyQueue},
 };
 
 /// Suspends an idle run. If the run uses the default time limit, its timeout clock stops. However, the clock
@@ -22,7 +23,7 @@ pub(super) fn waits(state: &mut State, id: RunId) {
         return state.change_run(id, |run| run.has_released_slot = true);
     }
     let now = state.meta.now;
-    let stops = has_default_timeout(state, id) && !has_queued_child(state, id) && !has_task(state, id);
+    let stops = has_default_timeout(state, id) && !has_queued_child(state, id) && !lacks_worker(state, id);
     state.change_run(id, |run| {
         set_run_status(run, RunStatus::Waiting);
         if stops {
@@ -127,18 +128,24 @@ fn has_queued_child(state: &State, id: RunId) -> bool {
     })
 }
 
-/// Whether the run or a descendant has a task. Its wait counts toward the time limit, as it does with a slot.
-/// Otherwise a task that no worker fits would keep its run and its groups forever, but only on a busy cluster.
-fn has_task(state: &State, id: RunId) -> bool {
+/// Whether the run or a descendant has a task that no connected worker fits. Only the time limit ends that wait.
+/// A backlog behind a rate limit or a busy worker moves, and must not time out just because its runs have started.
+fn lacks_worker(state: &State, id: RunId) -> bool {
     let Some(run) =
         state.runs.get(&id).filter(|run| state.rules() >= Rules::V5 && run.status != RunStatus::Paused)
     else {
         return false;
     };
-    (0..)
-        .zip(&run.steps)
-        .any(|(place, step)| step.is_executing() && state.tasks.contains(&TaskId::Step(id, place)))
-        || state.indexes.children(&id).any(|child| has_task(state, child))
+    let has_worker = |task: &Task| {
+        state.components.iter().any(|(_, worker)| {
+            worker.session.is_some()
+                && worker.capabilities.contains(&task.action)
+                && worker.fits(&task.action, &task.labels)
+                && worker.serves(ReadyQueue::of(task).workflow)
+        })
+    };
+    let mut tasks = (0..).take(run.steps.len()).filter_map(|place| state.tasks.get(&TaskId::Step(id, place)));
+    !tasks.all(has_worker) || state.indexes.children(&id).any(|child| lacks_worker(state, child))
 }
 
 fn has_default_timeout(state: &State, id: RunId) -> bool {

@@ -77,3 +77,18 @@ fn a_run_that_gave_up_its_slot_still_times_out() {
         assert_eq!(cluster.run(1).status, RunStatus::TimedOut);
     }
 }
+
+#[test]
+fn a_backlog_behind_a_rate_limit_does_not_time_out() {
+    let mut cluster = with_one_slot();
+    for number in 1..=4 {
+        cluster
+            .run_file(number, "steps: [{ action: hang, with: { v: a }, rateLimit: { limit: 1, per: 40m } }]");
+    }
+    for _ in 1..=4 {
+        cluster.play("a", "");
+        cluster.now = cluster.now + Duration::from_secs(2_401);
+        cluster.settle(Command::AdvanceTime);
+    }
+    assert!((1..=4).all(|number| cluster.run(number).status == RunStatus::Completed));
+}
