@@ -22,6 +22,16 @@ def client(connect, node):
     return connect(node.url)
 
 
+@pytest.mark.parametrize("how", ["retry", "rerun"])
+def test_an_old_run_replaces_a_newer_one_only_by_force(client, name, how):
+    workflow = {"name": name, "concurrency": {"onConflict": "cancelRunning"}, "steps": WAITS}
+    older, newer = client.runs.start(workflow), client.runs.start(workflow)
+    with pytest.raises(OrcError, match="CONCURRENCY_CONFLICT"):
+        getattr(older, how)()
+    getattr(older, how)(force=True).terminate("enough")
+    assert newer.wait(PATIENCE).status == "cancelled"
+
+
 def test_a_run_is_paused_signalled_and_repeated(client, name):
     run = client.runs.start({"name": name, "steps": WAITS}, labels={"test": name}, priority=Priority.HIGH)
     with pytest.raises(OrcError, match="DEADLINE_EXCEEDED"):

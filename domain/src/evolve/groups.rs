@@ -81,3 +81,27 @@ pub(super) fn protect(state: &mut State, id: RunId, place: StepIx) {
         state.change_run(top, |run| run.is_uninterruptible = true);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use alloc::string::ToString;
+
+    use super::*;
+    use crate::Age;
+
+    #[test]
+    fn files_evict_their_least_recent_group_and_none_of_a_stored_workflow() {
+        let (mut state, mut age) = (State::default(), Age::default());
+        let mut start = |scope, group: &str| {
+            age.seq += 1;
+            let run = RunId(uuid::Uuid::nil());
+            remember(&mut state, NewestHolder { workflow: "w".into(), scope, group: group.into(), run, age });
+        };
+        start(GroupScope::Workflow, "prod");
+        for number in (0..NewestHolder::COUNT_MAX).chain([0, NewestHolder::COUNT_MAX]) {
+            start(GroupScope::File, &number.to_string());
+        }
+        let known = ["prod", "0", "1", "2"].map(|group| state.newest_holder("w", group).is_some());
+        assert_eq!(known, [true, true, false, true]);
+    }
+}

@@ -38,6 +38,17 @@ describe('on a real node', BOUNDED, () => {
       await assert.rejects(workflows.get('gate'), { code: 'NOT_FOUND', status: 404 });
     });
 
+    it('retries an old run in place of a newer one only by force', async () => {
+      const { runs } = cluster.client;
+      const steps = [{ id: 'go', wait: { signal: 'go' } }];
+      const workflow = { name: 'newest', concurrency: { onConflict: 'cancelRunning' }, steps };
+      const older = await runs.start(workflow);
+      const newer = await runs.start(workflow);
+      await assert.rejects(runs.retry(older), { code: 'CONCURRENCY_CONFLICT' });
+      await runs.cancel(await runs.retry(older, { force: true }));
+      assert.equal((await runs.get(newer)).status, 'cancelled');
+    });
+
     it('compares and sets keys, and a watch starts when it is opened', async () => {
       const { state } = cluster.client;
       const watch = await state.watch('a.*');
