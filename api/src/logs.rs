@@ -20,6 +20,13 @@ open_enum! {
     }
 }
 
+/// Returns the line that follows a line which [`cut_log_line`] shortens: an ellipsis and the last 2 KiB.
+#[must_use]
+pub fn log_line_end(text: &str) -> Option<String> {
+    let is_long = text.strip_suffix('…').unwrap_or(text).len() > LOG_LINE_BYTES_MAX;
+    is_long.then(|| format!("…{}", &text[text.ceil_char_boundary(text.len() - 2048)..]))
+}
+
 /// Truncates a line that is longer than [`LOG_LINE_BYTES_MAX`] and appends an ellipsis.
 pub fn cut_log_line(text: &mut String) {
     if text.len() > LOG_LINE_BYTES_MAX {
@@ -195,7 +202,9 @@ mod tests {
     #[test]
     fn a_long_line_is_cut_between_two_characters() {
         let mut text = "é".repeat(LOG_LINE_BYTES_MAX);
+        assert_eq!(log_line_end(&text), Some(format!("…{}", "é".repeat(1024))));
         cut_log_line(&mut text);
+        assert_eq!(log_line_end(&text), None);
         assert_eq!(text.len(), LOG_LINE_BYTES_MAX + '…'.len_utf8());
         let mut short = "x".repeat(LOG_LINE_BYTES_MAX);
         cut_log_line(&mut short);

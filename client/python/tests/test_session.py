@@ -200,15 +200,15 @@ def test_dropped_log_lines_are_reported(cluster):
     @task("flood")
     async def flood(_, ctx):
         for _ in range(100):
-            ctx.log("x" * 20_000)
+            ctx.log("x" * 20_000 + "!")
 
     session, lines = cluster.start(flood).welcome(), []
     session.send("task", **ATTEMPT, action="flood")
     while (received := session.receive())["type"] == "log":
         lines += received["lines"]
     *kept, notice = lines
-    assert {line["text"] for line in kept} == {"x" * 16_384 + "…"}
-    assert (notice["stream"], int(notice["text"].split()[0])) == ("system", 100 - len(kept))
+    assert {line["text"] for line in kept} == {"x" * 16_384 + "…", "…" + "x" * 2047 + "!"}
+    assert (notice["stream"], int(notice["text"].split()[0])) == ("system", 200 - len(kept))
 
 
 def test_a_drain_continues_in_the_next_session(cluster):

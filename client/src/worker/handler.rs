@@ -404,7 +404,7 @@ impl TaskCtx {
         self.log_to(&LogStream::Stdout, line);
     }
 
-    /// Logs a line to a stream. Lines longer than [`crate::wire::LOG_LINE_BYTES_MAX`] are truncated.
+    /// Logs a line to a stream. Lines longer than [`crate::wire::LOG_LINE_BYTES_MAX`] lose their middle.
     pub fn log_to(&self, stream: &LogStream, line: impl AsRef<str>) {
         self.logs.add(&self.order, stream, line.as_ref());
     }

@@ -12,7 +12,7 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until};
 
 use crate::wire::session::{ComponentMessage, Log, Logged, TaskOrder, encode_frame};
-use crate::wire::{LOG_LINE_BYTES_MAX, LogStream, cut_log_line, dropped_log_lines};
+use crate::wire::{LOG_LINE_BYTES_MAX, LogStream, cut_log_line, dropped_log_lines, log_line_end};
 
 /// How long lines are buffered before a batch is sent.
 const BATCH_TIME: Duration = Duration::from_millis(50);
@@ -92,8 +92,11 @@ impl Logs {
         let before = waiting.is_urgent();
         for line in lines(text) {
             let mut text = line.strip_suffix('\r').unwrap_or(line).to_owned();
+            let end = log_line_end(&text);
             cut_log_line(&mut text);
-            waiting.add(order, Logged { stream: stream.clone(), at, text });
+            for text in [text].into_iter().chain(end) {
+                waiting.add(order, Logged { stream: stream.clone(), at, text });
+            }
         }
         if waiting.since.is_none() || waiting.is_urgent() != before {
             waiting.since = waiting.since.or_else(|| Some(Instant::now()));
@@ -194,7 +197,8 @@ impl Buffer {
     fn room_deadline(&mut self, text: &str) -> Option<Instant> {
         let used = self.bytes + self.taken;
         let most = LOG_LINE_BYTES_MAX + '…'.len_utf8();
-        let cost: usize = lines(text).map(|line| line.len().min(most) + LINE_OVERHEAD).sum();
+        let of_end = |line: &str| log_line_end(line).map_or(0, |end| end.len() + LINE_OVERHEAD);
+        let cost: usize = lines(text).map(|line| line.len().min(most) + LINE_OVERHEAD + of_end(line)).sum();
         // Text that exceeds the buffer's capacity would never fit, so an empty buffer accepts text of any
         // size.
         if used == 0 || used + cost <= BYTES_MAX {
@@ -374,5 +378,12 @@ mod tests {
         let begun = Instant::now();
         logs.add_when_room(&order(1), &LogStream::Stdout, &"x".repeat(1024)).await;
         assert_eq!(begun.elapsed(), BACKPRESSURE_TIMEOUT, "the next batch waits again");
+    }
+
+    #[tokio::test]
+    async fn a_long_line_keeps_its_end() {
+        let (logs, head) = (Logs::default(), "x".repeat(LOG_LINE_BYTES_MAX));
+        add(&logs, 1, &format!("{head}ERROR"));
+        assert_eq!(texts(&logs), [format!("{head}…"), format!("…{}ERROR", &head[..2043])]);
     }
 }

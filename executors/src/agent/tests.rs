@@ -69,14 +69,15 @@ async fn stream_json_yields_a_readable_log_and_a_result_with_its_cost() {
     assert_eq!(of("stderr"), ["why"]);
     let stdout = of("stdout");
     assert!(
-        stdout[0].starts_with('{') && stdout[3].starts_with('{') && stdout[6].starts_with('{'),
+        stdout[0].starts_with('{') && stdout[3].starts_with('{') && stdout[7].starts_with('{'),
         "{stdout:?}"
     );
     assert_eq!(
-        (stdout[1], stdout[2], stdout[4], stdout[5]),
+        (stdout[1], stdout[2], stdout[5], stdout[6]),
         ("I look.", "tool Read", "yyyyyyyyyyyy", "tool Edit")
     );
-    assert_eq!(stdout[7..], ["bye"]);
+    assert!(stdout[4].starts_with("…x"), "a long line keeps its end");
+    assert_eq!(stdout[8..], ["bye"]);
 }
 
 #[tokio::test]

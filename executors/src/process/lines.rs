@@ -1,10 +1,11 @@
 //! Splits a running program's output into lines for the attempt's log, and hides secrets in them.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use orc_api::redaction::{CUT_MARK, End};
 use orc_client::TaskCtx;
-use orc_client::wire::{LOG_LINE_BYTES_MAX, LogStream};
+use orc_client::wire::{LOG_LINE_BYTES_MAX, LogStream, cut_log_line};
 
 use super::streams::Exit;
 use super::tail::Tail;
@@ -108,11 +109,15 @@ impl Lines {
             line.to_mut().push_str(CUT_MARK);
         }
         let tail = self.tail.take().filter(|_| end == End::Cut || line.len() > LOG_LINE_BYTES_MAX);
-        let text = match &self.formatter {
+        let text: Option<Cow<'_, str>> = match &self.formatter {
             Some(formatter) => formatter(&line).map(Into::into),
             None => Some(line),
         };
-        if let Some(text) = text {
+        if let Some(mut text) = text {
+            if tail.is_some() {
+                // The library would otherwise log the end of the margin as the end of the line.
+                cut_log_line(text.to_mut());
+            }
             self.ctx.log_in_turn(&self.stream, text).await;
         }
         if let Some(mut tail) = tail {

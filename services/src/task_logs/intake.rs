@@ -9,7 +9,7 @@ use std::{
 };
 
 use orc_api::{
-    LogStream, cut_log_line,
+    LogStream, cut_log_line, log_line_end,
     session::{Log, Logged},
 };
 use orc_domain::{ComponentId, Job, Role, Run, RunId, StepIx, TaskId, Token};
@@ -142,14 +142,22 @@ impl Batch {
         let record = |line: Logged| {
             let Logged { stream, at, text } = line;
             let mut text = redaction.text(text);
+            let end = log_line_end(&text);
             cut_log_line(&mut text);
             let stream = match stream {
                 LogStream::Stdout | LogStream::Unknown(_) => LogStream::Stdout,
                 known @ (LogStream::Stderr | LogStream::System) => known,
             };
-            Record { at: at.min(now), step, task: child, attempt, stream, text }
+            [text].into_iter().chain(end).map(move |text| Record {
+                at: at.min(now),
+                step,
+                task: child,
+                attempt,
+                stream: stream.clone(),
+                text,
+            })
         };
-        Batch { owner, records: lines.into_iter().map(record).collect() }
+        Batch { owner, records: lines.into_iter().flat_map(record).collect() }
     }
 }
 

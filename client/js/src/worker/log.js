@@ -6,6 +6,7 @@ import { wellFormed } from './protocol.js';
 
 const BATCH_DELAY = 50;
 const LINE_LENGTH_MAX = 16 * 1024;
+const END_LENGTH = 2048;
 /** Even if every character needs an escape, a batch of this length fits into a frame. */
 const BATCH_LENGTH = 64 * 1024;
 /** What the JSON of a line adds to its text. */
@@ -34,10 +35,11 @@ export class AttemptLog {
 
   /** @param {string} text */
   write(text) {
-    for (const line of text.replace(/\r?\n$/, '').split(/\r?\n/)) {
+    const lines = text.replace(/\r?\n$/, '').split(/\r?\n/);
+    for (const line of lines.flatMap(shorten)) {
       if (this.#length >= BATCH_LENGTH) this.#flushUnlessCongested();
       if (this.#length >= BATCH_LENGTH) this.#dropped++;
-      else this.#add('stdout', wellFormed(line, LINE_LENGTH_MAX));
+      else this.#add('stdout', wellFormed(line, line.length));
     }
     this.#cancelTimer ??= after(BATCH_DELAY, () => {
       this.#cancelTimer = undefined;
@@ -66,4 +68,14 @@ export class AttemptLog {
     this.#lines.push({ stream, at: Date.now() + this.#outlet.clockOffset, text });
     this.#length += text.length + LINE_OVERHEAD;
   }
+}
+
+/**
+ * Returns a line, or its beginning and its end. The node counts bytes, and shortens the remaining long lines.
+ * @param {string} line
+ */
+function shorten(line) {
+  if (line.length <= LINE_LENGTH_MAX) return [line];
+  const { read } = new TextEncoder().encodeInto(line, new Uint8Array(LINE_LENGTH_MAX));
+  return [`${line.slice(0, read)}…`, `…${line.slice(-END_LENGTH)}`];
 }

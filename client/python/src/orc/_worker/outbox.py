@@ -19,6 +19,7 @@ BATCH_DELAY = 0.05
 BATCH_BYTES_MAX = 256 << 10
 LOG_BYTES_MAX = 1 << 20
 LINE_BYTES_MAX = 16 << 10
+END_BYTES = 2 << 10
 LOG_WAIT_MAX = 1.0
 
 
@@ -53,7 +54,10 @@ class Outbox:
 
     def log(self, attempt: AttemptId, stream: str, text: str) -> None:
         """Buffers a line. If the buffer is full, a thread waits briefly. After that, the line is dropped."""
-        line = _log_line(stream, text)
+        for part in _shorten(text):
+            self._buffer(attempt, _log_line(stream, part))
+
+    def _buffer(self, attempt: AttemptId, line: bytes) -> None:
         with self._room:
             if threading.get_ident() != self._loop_thread and not self._dropped:
                 self._room.wait_for(lambda: self._log_bytes < LOG_BYTES_MAX, LOG_WAIT_MAX)
@@ -115,9 +119,15 @@ def encode(type: str, **fields: Any) -> bytes:
     return b"".join([json_bytes({"type": type, **plain})[:-1], *encoded, b"}"])
 
 
+def _shorten(line: str) -> list[str]:
+    """Returns a line, or its beginning and its end."""
+    data = line.encode(errors="replace")
+    if len(data) <= LINE_BYTES_MAX:
+        return [data.decode()]
+    return [data[:LINE_BYTES_MAX].decode(errors="ignore") + "…", "…" + data[-END_BYTES:].decode(errors="ignore")]
+
+
 def _log_line(stream: str, text: str) -> bytes:
-    data = text.encode(errors="replace")
-    text = data.decode() if len(data) <= LINE_BYTES_MAX else data[:LINE_BYTES_MAX].decode(errors="ignore") + "…"
     return json_bytes({"stream": stream, "at": time.time_ns() // 1_000_000, "text": text})
 
 
