@@ -408,3 +408,12 @@ async fn a_cached_home_folder_is_restored_at_the_same_path_for_any_user() -> Res
     assert_eq!(run["outputs"]["stdout"], "/home/orc\n/home/orc\n", "{run}");
     Ok(())
 }
+
+#[tokio::test]
+async fn a_timeout_shows_the_log_of_a_service_that_is_not_ready() -> Result<()> {
+    let Some(test) = Fixture::start().await? else { return Ok(()) };
+    let db = json!({ "image": test.image, "command": ["sh", "-c", "echo stuck; sleep 600"], "ready": "sleep 600" });
+    let step = json!({ "services": { "db": db }, "run": "true", "timeout": "12s" });
+    let run = test.fails(step, "TASK_TIMEOUT", "").await?;
+    test.logs(&run, "[db] stuck").await
+}
