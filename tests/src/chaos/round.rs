@@ -169,7 +169,9 @@ async fn run_rounds(
 
 fn settings() -> Value {
     let components = json!({"messageTimeout": MESSAGE_TIMEOUT_MS});
-    json!({"maxConcurrentWorkflows": 2000, "maxConcurrentTasks": 4000, "components": components})
+    // Late results arrive both within and after this grace, and a silent attempt soon frees its slot.
+    let tasks = json!({"cancelGrace": 700});
+    json!({"maxConcurrentWorkflows": 2000, "maxConcurrentTasks": 4000, "components": components, "tasks": tasks})
 }
 
 /// The requirements for a meaningful recording. They are saved before the test starts, so that the recording
