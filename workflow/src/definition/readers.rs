@@ -37,10 +37,20 @@ fn any_text(definition: &Definition, step: &StepDef, reads: &dyn Fn(&str) -> boo
         || steps.any(|step| any_text(definition, step, reads))
 }
 
-/// Whether JSON text has `ROOT.NAME`, or uses `ROOT` as a whole.
+/// Whether JSON text has `ROOT.NAME`, or uses `ROOT` as a whole. An input can also be read by its name alone.
 fn mentions(json: &str, root: &str, names: &[&str]) -> bool {
     let is_word = |letter: char| letter.is_alphanumeric() || letter == '_';
     let text = json.replace("\\n", " ").replace("\\t", " ").replace('\\', "");
+    let stands_alone = |(at, name): (usize, &str)| {
+        let (before, rest) = (&text[..at], &text[at + name.len()..]);
+        !(before.ends_with(is_word)
+            || before.ends_with('.')
+            || rest.starts_with(is_word)
+            || rest.starts_with("\":"))
+    };
+    if root == "inputs" && names.iter().any(|name| text.match_indices(*name).any(stands_alone)) {
+        return true;
+    }
     text.match_indices(root).any(|(at, _)| {
         let rest = &text[at + root.len()..];
         if text[..at].ends_with(is_word) || rest.starts_with(is_word) || rest.starts_with("\":") {

@@ -76,3 +76,17 @@ steps:
         ["a", "ab", "done"].map(|name| crate::definition::readers::of(&definition, "vars", &[name]));
     assert_eq!(readers, [vec![1, 2], vec![0, 2], vec![2]]);
 }
+
+#[test]
+fn an_input_that_is_read_by_its_name_alone_has_readers() {
+    let text = r#"
+name: w
+inputs: { target: string }
+steps:
+  - { action: echo, with: { target: "${{ trigger.body.target }}" } }
+  - { approval: { prompt: "Deploy to ${{ target }}?" } }
+  - { approval: { prompt: "Sure?" }, if: target == 'production' }
+"#;
+    let definition = super::compiled(text).definition;
+    assert_eq!(crate::definition::readers::of(&definition, "inputs", &["target"]), [1, 2]);
+}
