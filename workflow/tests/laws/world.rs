@@ -9,7 +9,10 @@ use orc_domain::{
     ArtifactCommand, ArtifactContent, ArtifactId, ArtifactKind, ArtifactLimits, ArtifactPlace,
     ArtifactUpload, Command, Effect, Failure, Json, NodeId, RunId, StepIx, TaskId, Token, Work,
 };
-use orc_workflow::{definition::Compiled, expression::text_of};
+use orc_workflow::{
+    definition::{Compiled, readers},
+    expression::text_of,
+};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
@@ -168,7 +171,11 @@ impl<'a> World<'a> {
         }
         if case.scenario == Scenario::Meddler {
             let vars = vec![("target".into(), "\"production\"".into())];
-            self.plan(case.draw("meddle", 1_500), Action::Propose(Command::SetVars { run, vars }));
+            let readers = readers::of(&self.workflow.definition, "vars", &["target"]);
+            self.plan(
+                case.draw("meddle", 1_500),
+                Action::Propose(Command::SetVarsWithReaders { run, vars, readers }),
+            );
         }
         let delay = case.draw("interrupt", 1_500);
         match (index, case.interruption) {
