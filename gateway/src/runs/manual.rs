@@ -6,7 +6,7 @@ use orc_actors::plan::{
     files,
     manual::{self, is_playable, lacks_workspace, was_undone},
 };
-use orc_api::{Raw, RunStarted, codes};
+use orc_api::{Raw, RepeatQuery, RunStarted, codes};
 use orc_domain::{
     Answer, Command, CreateRun, Definition, Manual, Rejection, Repeat, Run, RunId, StepIx, StepStatus, Text,
 };
@@ -32,6 +32,8 @@ use crate::{
 /// `POST /runs/{id}/steps/{step}/play`
 pub async fn play(gateway: Arc<Gateway>, call: Call) -> Answered {
     let (id, path) = (call.run_id()?, call.param("step")?);
+    // A live run does not need `force`, but an invalid value must not start the step.
+    call.added_query::<RepeatQuery>()?;
     gateway.await_consistency(&call).await?;
     let (mut run, definition, step) = gateway.find_step(gateway.run(id).await?, &path).await?;
     if !definition.block(run.block)[usize::from(step)].options.manual {

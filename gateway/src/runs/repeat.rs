@@ -195,6 +195,8 @@ impl Gateway {
     }
 
     async fn repeat(&self, call: &Call, wanted: Result<(CreateRun, Arc<Definition>), Refusal>) -> Answered {
+        // A replay would hide the refusal of an invalid query.
+        call.added_query::<RepeatQuery>()?;
         let wanted = wanted.and_then(|(create, definition)| Ok((apply_force(call, create)?, definition)));
         let (accepted, started) = self.start_or_replay(call, wanted).await?;
         let reply = Reply::json(&self.links.started(&started));

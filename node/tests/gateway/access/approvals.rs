@@ -135,6 +135,7 @@ async fn nothing_that_changes_after_the_request_runs_as_approved() {
     let run = start_release(&ann).await;
     let id = pending(&ben).await;
     check(&ann, &[("RUN", &run)], r#"409 POST /runs/RUN/vars {"target":"production"}"#).await;
+    check(&ann, &[("RUN", &run)], "400 POST /runs/RUN/steps/again/play?force=null").await;
     store_ship(&ann, 2).await;
     ben.post(&format!("/approvals/{id}/approve"), "").await.ok(200);
     assert_eq!(shipped(&run, 1).await["number"], 1);
