@@ -115,6 +115,9 @@ pub(crate) fn react(state: &State, event: &Event) -> Vec<FollowUp> {
             FlowEvent::Stopped(_) => vec![FollowUp::WindDown(*run), FollowUp::ContinueChildren(*run)],
             FlowEvent::Offered { .. } | FlowEvent::Played { .. } => vec![FollowUp::StartSteps(*run)],
             FlowEvent::Joined { step } => vec![FollowUp::CancelMembers(*run, step)],
+            FlowEvent::StepEnding { step, .. } => {
+                vec![FollowUp::AfterTask { task: TaskId::Step(*run, step), completed: false }]
+            }
             _ => Vec::new(),
         },
         Event::StepEnded { run, step, outcome } => {
