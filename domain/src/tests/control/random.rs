@@ -194,6 +194,12 @@ fn check_compensations(state: &State) {
             Event::RunEnded { failure: Some(failure), .. } if &*failure.code == "TERMINATED" => {
                 _ = excused.insert(run.definition)
             }
+            // A rollback must not undo the work of a newer run of its group.
+            Event::HandlerEnded { job: Job::Compensate(_), outcome: StepOutcome::Cancelled(why), .. }
+                if why.starts_with("a newer run") =>
+            {
+                _ = excused.insert(run.definition)
+            }
             Event::RunConcluding { conclusion, .. } | Event::RunEnded { conclusion, .. }
                 if run.block == 0 =>
             {
