@@ -7,13 +7,14 @@ use orc_client::{
     contexts::{Context, Contexts, NONE},
 };
 
-use crate::{Failure, Global};
+use crate::{Failure, Global, signals::advise_on_signal};
 
 /// The time limit of a call, including all retries. It is long enough to outlast a leader election.
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Creates a client for interactive commands. A request fails immediately if all nodes refuse the connection.
 pub(super) fn client(global: &Global) -> Result<Client, Failure> {
+    advise_on_signal(global);
     Ok(builder(global)?.track_writes(global.writes.clone()).give_up_when_refused().build()?)
 }
 

@@ -227,9 +227,13 @@ impl RunningCommand {
 
     /// Interrupts the command like Ctrl-C.
     async fn interrupt(&self) {
+        self.signal("-INT").await;
+    }
+
+    async fn signal(&self, signal: &str) {
         let id = self.child.id().expect("the command is running").to_string();
         assert!(
-            Command::new("kill").args(["-INT", &id]).status().await.expect("kill is installed").success()
+            Command::new("kill").args([signal, &id]).status().await.expect("kill is installed").success()
         );
     }
 

@@ -6,7 +6,9 @@ use tokio::{
     task::JoinSet,
 };
 
-use super::{UNREACHABLE, assert_contains, dedicated_node, ended, file, json, orc, refused, text};
+use super::{
+    RunningCommand, UNREACHABLE, assert_contains, dedicated_node, ended, file, json, orc, refused, text,
+};
 use crate::node::NodeClient;
 
 const WARNING: &str = "the command may have taken effect";
@@ -72,4 +74,16 @@ async fn a_command_whose_answer_is_lost_says_how_to_repeat_it() {
 
     let unsent = refused(&NodeClient::at(UNREACHABLE), 7, &run).await;
     assert!(!unsent.contains(WARNING), "{unsent}");
+}
+
+#[tokio::test]
+async fn an_interrupted_write_names_its_key() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let silent = NodeClient::at(&listener.local_addr().unwrap().to_string());
+    let mut command = RunningCommand::new(&silent, &["event", "post", "custom.once"]);
+    let _unanswered = listener.accept().await.unwrap();
+    // SIGINT is ignored if a shell has started the tests in the background.
+    command.signal("-TERM").await;
+    command.wait_for_stderr("to repeat it safely, use --idempotency-key ").await;
+    assert_eq!(command.end().await.0, None, "the signal ends the process, so that a shell ends its loop");
 }
