@@ -80,6 +80,11 @@ pub async fn listen(address: std::net::SocketAddr, _unsent_max: u32) -> std::io:
     TcpListener::bind(address).await
 }
 
+/// Replaces the port 0 of a `host:port` by the port that the system has chosen.
+pub fn with_bound_port(address: &str, bound: SocketAddr) -> String {
+    address.strip_suffix(":0").map_or_else(|| address.to_owned(), |host| format!("{host}:{}", bound.port()))
+}
+
 /// Enables keepalive, so that the system closes an idle connection whose peer has vanished.
 #[cfg(not(feature = "simulation"))]
 pub fn watch(stream: &TcpStream) -> std::io::Result<()> {

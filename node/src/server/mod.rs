@@ -98,7 +98,7 @@ async fn run_with(
     let address = config.listen;
     let socket = listen::bind(address).await.map_err(|source| ServerError::Listen { address, source })?;
     let bound = socket.local_addr().unwrap_or(address);
-    let http_addr = advertised_address(&config, bound);
+    let http_addr = orc_runtime::net::with_bound_port(&config.advertise_http, bound);
     backups::remove_unfinished(&config.data_dir, config.node_id).await;
     let jobs = Jobs::default();
     let room = watch_disk_space(&jobs, config.data_dir.clone(), config.disk).await;
@@ -224,15 +224,6 @@ async fn open_services(
     Ok(Services { cluster, catalog, metrics, logs, artifacts, secrets, repositories, access, waiters })
 }
 
-/// Returns the HTTP address to advertise. A configured port of 0 is replaced by the port that was actually
-/// bound.
-fn advertised_address(config: &ServerConfig, bound: SocketAddr) -> String {
-    match config.advertise_http.strip_suffix(":0") {
-        Some(host) => format!("{host}:{}", bound.port()),
-        None => config.advertise_http.clone(),
-    }
-}
-
 fn replica_options(
     config: &ServerConfig,
     http_addr: String,
@@ -245,7 +236,7 @@ fn replica_options(
     };
     let mut options = ReplicaOptions::new(config.node_id, config.data_dir.clone(), mode);
     options.peer_listen = config.peer_listen;
-    options.peer_advertise = Some(config.advertise_peer.clone()).filter(|_| config.peer_listen.port() != 0);
+    options.peer_advertise = Some(config.advertise_peer.clone());
     options.http_addr = http_addr;
     let space = room.clone();
     options.disk_is_low = Arc::new(move || space.borrow().stage() == Stage::Low);

@@ -10,7 +10,11 @@ use std::{
 };
 
 use openraft::error::Fatal as RaftFatal;
-use orc_runtime::{SIMULATED, net::TcpListener, tls::KeySource};
+use orc_runtime::{
+    SIMULATED,
+    net::{TcpListener, with_bound_port},
+    tls::KeySource,
+};
 use parking_lot::Mutex;
 use tokio::{
     sync::watch,
@@ -79,7 +83,7 @@ async fn assemble(options: &ReplicaOptions, security: Security) -> Result<Replic
     tls_policy::load(&security, &opened.reader, &options.data_dir)?;
     let Identity { cluster_id, node_id, incarnation, .. } = opened.identity;
     let local = Local { node: node_id, incarnation, cluster: Some(cluster_id) };
-    let peer_addr = options.peer_advertise.clone().unwrap_or_else(|| address.to_string());
+    let peer_addr = with_bound_port(options.peer_advertise.as_ref().unwrap_or(&address.to_string()), address);
     let me = Member { peer_addr, http_addr: options.http_addr.clone(), incarnation };
 
     let peers = Peers::with_jobs(local, security.clone(), options.jobs.clone());

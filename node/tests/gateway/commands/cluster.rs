@@ -34,12 +34,11 @@ async fn a_learner_that_is_down_does_not_count_as_a_voter() {
     let process = dedicated_node().await;
     let node = process.client();
     let peer = node.read("/cluster/nodes/node-1").await.ok(200)["peerAddr"].take();
-    // The second node listens on another address than it advertises. That needs a fixed port.
-    let listen = peer.as_str().unwrap().replace("127.0.0.1", "127.0.0.3");
+    // The second node listens on another address than it advertises.
     let mut command = Command::new(env!("CARGO_BIN_EXE_orc"));
     command.args(["server", "--node-id", "2", "--exit-with-stdin", "--listen", "127.0.0.1:0"]);
     command.args(["--set=disk.low-percent=0", "--set=disk.low-bytes=0", "--set=disk.full-percent=0"]);
-    command.arg("--peer-listen").arg(listen).stdin(Stdio::piped()).stderr(crate::leak_check::log());
+    command.arg("--peer-listen=127.0.0.3:0").stdin(Stdio::piped()).stderr(crate::leak_check::log());
     command.args(["--preset", "testing", "--advertise", "127.0.0.2", "--join", peer.as_str().unwrap()]);
     let child = command.stdout(Stdio::null()).spawn().unwrap();
     let _learner = Node { address: String::new(), child, _stdin: None };
