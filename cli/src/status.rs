@@ -130,8 +130,7 @@ fn text(status: &SystemStatus, integrations: &[IntegrationStatus]) -> String {
         values::rough(std::time::Duration::from_millis(status.uptime))
     )];
     let has_other_line = |check: &HealthCheck| {
-        (check.name == NODES && condition != Condition::Error)
-            || integrations.iter().any(|one| one.name == check.name && one.error.is_some())
+        (check.name == NODES && condition != Condition::Error) || is_failing(integrations, &check.name)
     };
     let unhealthy = status.health.checks.iter().filter(|check| check.status != HealthState::Ok);
     lines.extend(
@@ -175,6 +174,11 @@ fn text(status: &SystemStatus, integrations: &[IntegrationStatus]) -> String {
     }
     lines.extend(integration_lines(integrations));
     lines.join("\n")
+}
+
+/// A health check with the name of a failing integration reports the same failure.
+pub(crate) fn is_failing(integrations: &[IntegrationStatus], name: &str) -> bool {
+    integrations.iter().any(|one| one.name == name && one.error.is_some())
 }
 
 /// The working integrations share one line.

@@ -7,7 +7,10 @@ use orc_client::wire::{AccessMode, HealthState, NodeRole};
 use serde::Serialize;
 
 use super::{Facts, Member};
-use crate::args::values::{counted, rough};
+use crate::{
+    args::values::{counted, rough},
+    status::is_failing,
+};
 
 /// Nodes adopt wall clocks after an outage only if the clocks agree within this time.
 const CLOCK_DIFFERENCE_MAX_MS: i64 = 2_000;
@@ -273,10 +276,8 @@ fn artifacts(facts: &Facts, problems: &mut Problems) -> String {
 fn health(facts: &Facts, problems: &mut Problems) -> String {
     let seen_by = &facts.cluster.seen_by;
     let failed = facts.health.iter().filter(|check| check.status != HealthState::Ok);
-    let is_covered = |name: &str| {
-        COVERED_HEALTH_CHECKS.contains(&name)
-            || facts.integrations.iter().any(|one| one.name == name && one.error.is_some())
-    };
+    let is_covered =
+        |name: &str| COVERED_HEALTH_CHECKS.contains(&name) || is_failing(&facts.integrations, name);
     for check in failed.filter(|check| !is_covered(&check.name)) {
         let message = format!("{seen_by} fails its check {}: {}", check.name, check.message);
         problems.fail(message, fix_of_health_check(&check.name));

@@ -121,6 +121,7 @@ impl Api {
         let response = post.send().await.map_err(unavailable)?;
         let (status, headers) = (response.status(), response.headers().clone());
         let body = http::body(response, RESPONSE_BYTES_MAX).await.map_err(unavailable)?;
+        // GraphQL also reports errors with the status 200.
         let reply = read(status, &http::without_token(&body, Some(&key)));
         self.budget.observe(&headers, matches!(reply, Ok(Reply::RateLimited)));
         reply

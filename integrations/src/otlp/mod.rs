@@ -137,20 +137,7 @@ impl<S: Source, R: Fn(Progress)> Exporter<S, R> {
         let (batch, mut backoff) = (self.receiver.encode(spans), Backoff::up_to(times().pause_max));
         let mut failed_since = None;
         loop {
-            match self.receiver.send(batch.clone(), count).await {
-                Outcome::Failed => {
-                    self.health.failed("cannot send spans: HTTP status 500");
-                    if failed_since.get_or_insert_with(Instant::now).elapsed() >= FAILED_PATIENCE {
-                        warn!(count, "the OTLP receiver keeps failing, so a batch of spans is dropped");
-                        return (self.report)(Progress::Dropped(count));
-                    }
-                    self.log_trouble(
-                        "the OTLP receiver fails, so spans are sent later",
-                        "HTTP status 500".to_owned(),
-                    );
-                    (self.report)(Progress::Retry);
-                    sleep(backoff.next_pause()).await;
-                }
+            let (reason, retry_after) = match self.receiver.send(batch.clone(), count).await {
                 Outcome::Accepted => {
                     self.health.succeeded();
                     if self.trouble.take().is_some() {
@@ -167,14 +154,19 @@ impl<S: Source, R: Fn(Progress)> Exporter<S, R> {
                     (self.report)(Progress::Dropped(dropped));
                     return (self.report)(Progress::Sent(count - dropped));
                 }
-                Outcome::Unavailable { reason, retry_after } => {
-                    self.health.failed(format!("cannot send spans: {reason}"));
-                    self.log_trouble("the OTLP receiver is unavailable, so spans are sent later", reason);
-                    (self.report)(Progress::Retry);
-                    sleep(backoff.next_pause().max(retry_after.unwrap_or_default().min(RETRY_AFTER_MAX)))
-                        .await;
+                Outcome::Failed
+                    if failed_since.get_or_insert_with(Instant::now).elapsed() >= FAILED_PATIENCE =>
+                {
+                    warn!(count, "the OTLP receiver keeps failing, so a batch of spans is dropped");
+                    return (self.report)(Progress::Dropped(count));
                 }
-            }
+                Outcome::Failed => ("HTTP status 500".to_owned(), None),
+                Outcome::Unavailable { reason, retry_after } => (reason, retry_after),
+            };
+            self.health.failed(format!("cannot send spans: {reason}"));
+            self.log_trouble("the OTLP receiver is unavailable, so spans are sent later", reason);
+            (self.report)(Progress::Retry);
+            sleep(backoff.next_pause().max(retry_after.unwrap_or_default().min(RETRY_AFTER_MAX))).await;
         }
     }
 
