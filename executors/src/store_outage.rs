@@ -7,7 +7,7 @@ use orc_client::wire::{LogStream, codes};
 use orc_client::{TaskCtx, TaskError};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::setup::{FILES_FAILED, unless_cancelled};
+use crate::setup::{FILES_FAILED, transfer_failed, unless_cancelled};
 
 const OUTAGE_MAX: Duration = Duration::from_secs(30 * 60);
 const PAUSE_MIN: Duration = Duration::from_secs(1);
@@ -59,6 +59,16 @@ where
 /// Slow uploads must not make a step that has done its work exceed its time limit.
 pub(crate) fn time_for_uploads(ctx: &TaskCtx) -> Duration {
     ctx.time_left().map_or(Duration::MAX, |left| left / 5 * 4)
+}
+
+/// Limits the upload of a checkpoint or a transcript, so that a frozen store leaves time for the step's work.
+pub(crate) async fn in_spare_time<T>(
+    ctx: &TaskCtx,
+    upload: impl Future<Output = Result<T, orc_client::Error>>,
+) -> Result<(), TaskError> {
+    let limit = ctx.time_left().filter(|_| !ctx.is_cancelled()).map_or(Duration::MAX, |left| left / 3);
+    let ended = timeout(limit, upload).await.map_err(|_| TaskError { retryable: true, ..out_of_time() })?;
+    ended.map(drop).map_err(transfer_failed)
 }
 
 pub(crate) fn out_of_time() -> TaskError {

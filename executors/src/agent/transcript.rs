@@ -12,6 +12,7 @@ use tokio::time::Instant;
 
 use crate::cut;
 use crate::redaction::Redaction;
+use crate::store_outage::in_spare_time;
 
 const TEXT_BYTES_MAX: usize = 64 * 1024;
 /// A long transcript keeps its beginning and its end.
@@ -85,9 +86,12 @@ impl Transcript {
         let name = format!("{}{}.{}", transcript::NAME_PREFIX, ctx.attempt(), ctx.token());
         let (upload, store) = (Upload::artifact(ctx.task_id(), ctx.token(), &name), client.artifacts());
         let open = || futures::stream::iter([Ok(transcript::archive(&name, &text).into())]);
-        if let Err(error) = ctx.alive_while(Box::pin(store.upload(&upload, open))).await {
+        if let Err(error) = ctx.alive_while(in_spare_time(ctx, Box::pin(store.upload(&upload, open)))).await {
             self.lines().is_stored = false;
-            ctx.log_to(&LogStream::System, format!("Warning: the transcript was not stored: {error}"));
+            ctx.log_to(
+                &LogStream::System,
+                format!("Warning: the transcript was not stored: {}", error.message),
+            );
         }
     }
 

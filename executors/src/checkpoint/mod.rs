@@ -18,7 +18,7 @@ use self::archive::{BASE_LIST, Packed, remove};
 pub(crate) use self::archive::{check_size, read_optional, read_section, write_section, write_whole};
 use crate::files::until_dropped;
 use crate::setup::{files_failed, transfer_failed, turn_to_unpack};
-use crate::store_outage::{Work, out_of_time, time_for_uploads, wait_out};
+use crate::store_outage::{Work, in_spare_time, out_of_time, time_for_uploads, wait_out};
 use crate::{Workspace, Workspaces};
 
 /// The label of a worker that can rebuild a workspace.
@@ -191,7 +191,7 @@ pub(crate) async fn find(ctx: &TaskCtx, session: Option<&str>) -> Result<Checkpo
 
 pub(crate) async fn upload(ctx: &TaskCtx, name: &str, file: &Path) -> Result<(), TaskError> {
     let upload = Upload::checkpoint(ctx.task_id(), ctx.token(), name);
-    Box::pin(store(ctx)?.upload_file(&upload, file)).await.map(drop).map_err(transfer_failed)
+    in_spare_time(ctx, Box::pin(store(ctx)?.upload_file(&upload, file))).await
 }
 
 /// Returns the verified content, in a file without a name on the disk of `folder`.
