@@ -10,6 +10,7 @@ use tokio::time::timeout;
 
 use crate::{
     Gateway,
+    components::path_name::would_misplace_cache,
     http::{
         body::{Body, header_number},
         call::Call,
@@ -83,6 +84,12 @@ async fn store(
     }
     if kind == ArtifactKind::Checkpoint {
         super::checkpoints::check_rules(gateway)?;
+    }
+    if kind == ArtifactKind::Cache
+        && gateway.cluster.inspect(move |state| would_misplace_cache(state, task)).await?
+    {
+        return Err(Refusal::bad_request("this worker cannot tie a cache to the path of its workspace")
+            .hint("upgrade the worker, or set `relocatable: true` if the path does not matter"));
     }
     let confirm = async {
         if gateway.enforces() {

@@ -46,8 +46,8 @@ fn matrix_items(definition: &Definition, runs: &[Arc<Run>]) -> Vec<Json> {
     runs.windows(2).take_while(|pair| pair[0].block > 0).filter_map(item).collect()
 }
 
-/// Whether a task would restore a cache that points into another workspace. A worker without the label
-/// `orc.cache` gives each workspace a new path, and does not compare it with that of the cache.
+/// Whether a task would store or restore a cache that leads a run into another workspace. A worker without
+/// the label `orc.cache` gives each workspace a new path, and does not compare it with that of the cache.
 pub(crate) fn would_misplace_cache(state: &State, id: TaskId) -> bool {
     let misplaced = || {
         let task = state.tasks.get(&id).filter(|task| task.workspace().is_some())?;

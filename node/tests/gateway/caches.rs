@@ -230,13 +230,13 @@ async fn the_cached_build_of_a_parallel_run_is_older_than_the_sources() {
 }
 
 #[tokio::test]
-async fn a_worker_of_the_first_release_gets_only_relocatable_caches_in_a_workspace() {
+async fn a_worker_of_the_first_release_uses_only_relocatable_caches_in_a_workspace() {
     let fixture = Fixture::new().await;
     let node = &fixture.client;
     let worker = json!({"capabilities": ["run"], "labels": {"orc.setup": "1", "orc.disk": "d"}});
     node.put("/components/old", &worker.to_string()).await.ok(200);
     let store = Client::builder().nodes([&node.base]).build().unwrap().artifacts();
-    for relocatable in [false, true] {
+    for relocatable in [true, false] {
         let cache = json!({"key": "k", "paths": "f", "relocatable": relocatable});
         start_run(node, &workflow(json!([{"run": "true", "workspace": true, "cache": cache}]))).await;
         let task = until(|| async {
@@ -245,7 +245,7 @@ async fn a_worker_of_the_first_release_gets_only_relocatable_caches_in_a_workspa
         .await;
         let (id, token) = (task["taskId"].as_str().unwrap(), task["token"].as_u64().unwrap());
         let content = || futures::stream::iter([Ok(Bytes::from("files"))]);
-        store.upload(&Upload::cache(id, token, "k"), content).await.unwrap();
+        assert_eq!(store.upload(&Upload::cache(id, token, "k"), content).await.is_ok(), relocatable);
         assert_eq!(store.find_cache(id, "k", &[]).await.unwrap().is_some(), relocatable);
         node.post(&format!("/tasks/{id}/complete"), &json!({"token": token}).to_string()).await.ok(200);
     }
