@@ -5,7 +5,8 @@ set -euo pipefail
 folder=$(realpath -m "${1:?usage: $0 FOLDER}")
 cd "$(dirname "$0")/../.."
 commit=$(sed -n 's/^COMMIT = "\(.*\)"/\1/p' tests/interfaces/release.py)
-[ ! -e "$folder/$commit" ] || exit 0
+corrections=$PWD/tests/release/corrections.patch
+[ ! "$folder/$commit" -nt "$corrections" ] || exit 0
 
 rm -rf "$folder"/{source,bin,dist}
 mkdir -p "$folder"/{source,bin}
@@ -21,6 +22,7 @@ cd "$folder/source"
 
 # These tests then take their nodes from ORC_BIN, and their workers and commands from the release.
 sed -i 's/env!("CARGO_BIN_EXE_orc")/std::env::var("ORC_BIN").unwrap()/' node/tests/gateway/node.rs
+patch --quiet --strip=1 <"$corrections"
 cargo quick-test --locked --workspace --exclude orc-benches --test gateway --test javascript_api --no-run \
   --message-format json-render-diagnostics | grep -oP '"executable":"\K[^"]+' |
   while read -r program; do
