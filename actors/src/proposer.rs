@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use orc_domain::{Outcome, Proposal, Unavailable};
+use orc_domain::{Command, Outcome, Proposal, Unavailable};
 
 use crate::{Options, interfaces::ReplicatedState};
 
@@ -89,6 +89,18 @@ impl ProposerHandle {
             pause = (pause * 2).min(PAUSE_MAX);
         }
         None
+    }
+
+    /// Like [`ProposerHandle::decide`], but returns `None` as soon as this node stops leading. A former leader
+    /// may get no answer before the deadline, and that wait must not delay its work after a re-election.
+    pub(crate) async fn decide_as_leader(&self, command: Command) -> Option<Outcome> {
+        let mut leadership = self.shared.state.leadership();
+        let is_leader = leadership.borrow_and_update().is_leader;
+        tokio::select! {
+            biased;
+            _ = leadership.changed() => None,
+            outcome = self.decide(command, || is_leader) => outcome,
+        }
     }
 
     /// The number of callers that wait for an answer.

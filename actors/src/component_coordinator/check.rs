@@ -202,12 +202,10 @@ impl SessionRegistry {
             tracing::warn!(%node, "a node stopped responding or was removed: its sessions are lost");
             let registry = self.clone();
             self.options.runtime.spawn(async move {
-                let leadership = registry.state.leadership();
-                let command = Command::EndNodeSessions { node, except: Vec::new() };
-                registry
-                    .proposer
-                    .decide(command, || leadership.borrow().is_leader && !registry.is_closing())
-                    .await;
+                if !registry.is_closing() {
+                    let command = Command::EndNodeSessions { node, except: Vec::new() };
+                    registry.proposer.decide_as_leader(command).await;
+                }
                 registry.ending_nodes.lock().remove(&node);
             });
         }

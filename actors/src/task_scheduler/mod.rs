@@ -111,8 +111,9 @@ impl Clock {
         if !has_lost && !self.state.outstanding().await.iter().any(stops) {
             return true;
         }
-        let Err(error) = self.proposer.propose(Command::RenewGrace).await else { return true };
-        tracing::debug!(%error, "grace periods could not be renewed");
+        if self.proposer.decide_as_leader(Command::RenewGrace).await.is_some() {
+            return true;
+        }
         tokio::time::sleep(Duration::from_millis(100)).await;
         false
     }
@@ -133,12 +134,9 @@ impl Clock {
     /// loop.
     async fn advance(&self, due: &mut watch::Receiver<Option<Timestamp>>) {
         count(&self.gauges.alarms);
-        let pause = match self.proposer.propose(Command::AdvanceTime).await {
-            Ok(_) => Duration::from_millis(20),
-            Err(error) => {
-                tracing::debug!(%error, "time could not be advanced");
-                Duration::from_millis(100)
-            }
+        let pause = match self.proposer.decide_as_leader(Command::AdvanceTime).await {
+            Some(_) => Duration::from_millis(20),
+            None => Duration::from_millis(100),
         };
         // The wait needs a timeout, because the deadline may never change if `AdvanceTime` was not committed.
         let _ = tokio::time::timeout(pause, due.changed()).await;

@@ -69,7 +69,6 @@ impl Planner {
     }
 
     async fn plan(&self, id: &ScheduleId) -> bool {
-        let leadership = self.state.leadership();
         loop {
             let Some(schedule) = self.state.schedule(id).filter(|schedule| schedule.awaits_plan()) else {
                 return true;
@@ -79,7 +78,7 @@ impl Planner {
                 return true;
             };
             let plan = self.with_title(&schedule, plan).await;
-            let outcome = self.proposer.decide(plan, || leadership.borrow().is_leader).await;
+            let outcome = self.proposer.decide_as_leader(plan).await;
             match outcome.map(|outcome| outcome.result) {
                 // These rejections mean that the schedule was changed or deleted. No retry is needed, because
                 // a changed schedule is planned again anyway.

@@ -191,10 +191,10 @@ impl WorkflowManager {
         };
         self.backlog(lane).in_flight += 1;
         let evaluated = self.evaluate(family, read, point);
-        let (leadership, proposer) = (self.state.leadership(), self.proposer.clone());
+        let proposer = self.proposer.clone();
         let decided = async move {
             let command = Command::RecordEvaluation { run, point, evaluation: evaluated.await };
-            proposer.decide(command, || leadership.borrow().is_leader).await
+            proposer.decide_as_leader(command).await
         };
         ctx.spawn(decided.into_actor(self).map(move |outcome, manager, ctx| {
             manager.backlog(lane).in_flight -= 1;
@@ -216,9 +216,8 @@ impl WorkflowManager {
             (self.state.clone(), self.proposer.clone(), self.coordinator.clone());
         let is_abandoned = async move {
             let Some(reply) = await_reply(&*state, &coordinator, run, step).await else { return false };
-            let leadership = state.leadership();
             let command = Command::FinishMessage { run, step, reply };
-            proposer.decide(command, || leadership.borrow().is_leader).await.is_none()
+            proposer.decide_as_leader(command).await.is_none()
         };
         ctx.spawn(is_abandoned.into_actor(self).map(move |is_abandoned, manager, ctx| {
             manager.messages.finish(&recipient);

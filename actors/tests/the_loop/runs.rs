@@ -1,8 +1,8 @@
 //! Tests of complete runs: expressions, templates, retries, delays, and leadership changes.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
-use orc_actors::Order;
+use orc_actors::{Options, Order};
 use orc_domain::{
     Command, Conclusion, Definition, EvalPoint, Event, Failure, Json, NodeId, Rules, RunId, RunStatus,
     StepDef, StepKind, StepStatus, Timestamp,
@@ -142,7 +142,7 @@ async fn timers_fire_and_not_too_early() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_delay_ends() {
     let mut pause = task_step("pause", "{}");
-    pause.kind = StepKind::Delay { duration: std::time::Duration::from_millis(30) };
+    pause.kind = StepKind::Delay { duration: Duration::from_millis(30) };
     let (_, _, end) = run_through(vec![pause, task_step("after", r#"{"n":1}"#)], "{}").await;
     assert_eq!((end.status, end.outputs), (RunStatus::Completed, json!({ "n": 1 })));
 }
@@ -282,5 +282,24 @@ async fn a_counter_counts_every_item() {
     // Evaluations that conflict in the first round are repeated one at a time.
     let evaluations = cluster.world.count(|command| matches!(command, Command::RecordEvaluation { .. }));
     assert!(evaluations < 5 * ITEMS as usize, "{evaluations} evaluations");
+    cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_unanswered_proposal_of_an_earlier_term_delays_no_timer() {
+    let patient = Options { proposal_deadline: Duration::from_secs(3600), ..options() };
+    let cluster = Cluster::over(World::new(64), 1, patient);
+    let mut pause = task_step("pause", "{}");
+    pause.kind = StepKind::Delay { duration: Duration::from_millis(30) };
+    let definition = definition(vec![pause]);
+    cluster.world.held.send_replace(true);
+    for _ in 0..2 {
+        let (id, create) = run_of(&definition, "{}");
+        cluster.world.apply(create.into()).result.expect("the run is accepted");
+        assert_eq!(end_of(&cluster.world, id).await.status, RunStatus::Completed);
+        cluster.world.lead(None);
+        cluster.world.lead(Some(NodeId(1)));
+    }
+    cluster.world.held.send_replace(false);
     cluster.shutdown().await;
 }
