@@ -142,7 +142,7 @@ async fn read(url: &str, peer: IpAddr, keys: &str, bytes_per_second: Option<usiz
 /// Sends one header line per second, indefinitely.
 async fn slow_head(url: &str, peer: IpAddr) -> Held {
     let mut stream = connect(url, peer, SMALL).await?;
-    sockets::send(&mut stream, b"GET /healthz HTTP/1.1\r\nhost: x\r\n").await?;
+    sockets::send(&mut stream, b"GET /healthz HTTP/1.1\r\nhost: localhost\r\n").await?;
     trickle(&mut stream, b"x-a: b\r\n", Duration::from_secs(1)).await
 }
 
@@ -151,7 +151,7 @@ async fn slow_body(url: &str, peer: IpAddr) -> Held {
     let mut stream = connect(url, peer, SMALL).await?;
     let length = 1_000_000;
     let head = format!(
-        "PUT /api/v1/state/keys/slow HTTP/1.1\r\nhost: x\r\ncontent-type: application/json\r\ncontent-length: {length}\r\n\r\n"
+        "PUT /api/v1/state/keys/slow HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json\r\ncontent-length: {length}\r\n\r\n"
     );
     let sent = match sockets::send(&mut stream, head.as_bytes()).await {
         Ok(()) => sockets::send(&mut stream, &vec![b'1'; length - 50_000]).await,

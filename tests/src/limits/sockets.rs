@@ -26,7 +26,7 @@ pub async fn connect(url: &str, from: IpAddr, room: u32) -> Result<TcpStream> {
 
 /// The head of a `GET` request for a path below `/api/v1`.
 pub fn get(path: &str) -> String {
-    format!("GET /api/v1{path} HTTP/1.1\r\nhost: x\r\n\r\n")
+    format!("GET /api/v1{path} HTTP/1.1\r\nhost: localhost\r\n\r\n")
 }
 
 pub async fn send(stream: &mut TcpStream, bytes: &[u8]) -> Result<()> {
