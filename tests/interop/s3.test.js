@@ -5,16 +5,23 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, test } from "node:test";
 
+import { claudeEnvironment, startClaudeApi } from "./claude/api.js";
+import { agent, bash } from "./claude/harness.js";
 import { eventually, startCluster } from "./cluster.js";
 import { BUCKET, DUMMY_KEYS, startDouble } from "./s3/servers.js";
 
-/** Starts a run that passes an artifact from one step to the next. */
-async function startBuild(t, { timeout = "5m", env, ...faults } = {}) {
+async function startWithStore(t, { env, ...faults }) {
   const store = Object.assign(await startDouble(t), faults);
   const cluster = await startCluster(t, {
     settings: { "artifacts.store": `s3://${BUCKET}`, "artifacts.endpoint": store.url },
     env: { ...DUMMY_KEYS, ORC_INTEGRATION_TIMEOUT: "3s", ...env },
   });
+  return { store, cluster };
+}
+
+/** Starts a run that passes an artifact from one step to the next. */
+async function startBuild(t, { timeout = "5m", ...options } = {}) {
+  const { store, cluster } = await startWithStore(t, options);
   cluster.start(t, ["worker", "--allow=run"]);
   const count = join(cluster.folder, "count");
   const steps = [
@@ -52,6 +59,18 @@ describe("an object store", { concurrency: true }, () => {
   test("that is silent for longer than the step's timeout causes no retry", async (t) => {
     const { ended } = await startBuild(t, { refusals: { PUT: "silence" }, timeout: "25s", env: { AWS_TIMEOUT: "1m" } });
     assert.match((await ended("failed")).steps[0].error.message, /cannot finish within the step's `timeout`/);
+  });
+
+  test("that is silent during a checkpoint does not make the agent time out", async (t) => {
+    const { cluster } = await startWithStore(t, { refusals: { PUT: "silence" }, env: { AWS_TIMEOUT: "2m" } });
+    const api = await startClaudeApi(t, ({ turn }) => (turn < 2 ? bash("sleep 1") : { text: "Done." }));
+    cluster.start(t, ["worker", "--allow=agent"], claudeEnvironment(api, "recent"));
+    const steps = [{ ...agent("fix", { session: "fix" }), timeout: "40s" }];
+    const { runId } = await cluster.call("POST", "/runs", { definition: { name: "fix", steps } });
+
+    const run = await cluster.ended(runId);
+    assert.deepEqual([run.status, run.steps[0].attempts, api.requests.length], ["completed", 1, 3]);
+    assert.match((await cluster.request("GET", `/runs/${runId}/logs`)).text, /the checkpoint was not stored/);
   });
 
   test("that takes only small objects is unhealthy until it takes the artifact", async (t) => {
