@@ -127,7 +127,7 @@ async fn read(url: &str, peer: IpAddr, keys: &str, bytes_per_second: Option<usiz
                 sleep(Duration::from_secs(1)).await;
                 timeout(SILENT_MAX, sockets::take(&mut stream, bytes)).await
             }
-            None => timeout(SILENT_MAX, sockets::take(&mut stream, 1)).await,
+            None => timeout(SILENT_MAX, sockets::take_available(&mut stream)).await,
         };
         match taken {
             Ok(Ok(true)) => {}

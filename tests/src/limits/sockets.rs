@@ -59,6 +59,11 @@ pub async fn answer(stream: &mut TcpStream) -> Result<String> {
     }
 }
 
+/// Waits for data and reads it. Returns false if the connection closes first.
+pub async fn take_available(stream: &mut TcpStream) -> Result<bool> {
+    Ok(stream.read(&mut [0; 1024]).await? > 0)
+}
+
 /// Reads `bytes` bytes. Returns false if the connection closes first.
 pub async fn take(stream: &mut TcpStream, bytes: usize) -> Result<bool> {
     let mut piece = vec![0; bytes.min(64 << 10)];
