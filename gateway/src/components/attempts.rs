@@ -169,7 +169,15 @@ impl Gateway {
         if !vars.is_empty() && self.cluster.rules() < Rules::V3 {
             return Err("variables need newer rules: run `orc cluster upgrade`".to_owned());
         }
-        Ok(vars.into_iter().map(|(name, value)| (name.into(), value.get().into())).collect())
+        // The attempt's error quotes an undeclared name, and errors hide more secrets than results do.
+        let hidden = |name: String| if self.declares_var(task, &name) { name } else { redaction.text(name) };
+        Ok(vars.into_iter().map(|(name, value)| (hidden(name).into(), value.get().into())).collect())
+    }
+
+    fn declares_var(&self, task: TaskId, name: &str) -> bool {
+        let run = task.step().and_then(|(run, _)| self.cluster.run(&run));
+        let definition = run.and_then(|run| self.cluster.definition(&run.definition));
+        definition.is_some_and(|found| found.options.vars.iter().any(|(declared, _)| &**declared == name))
     }
 
     /// Builds the command that records a failed attempt. The attempt's output is included if it is within the

@@ -44,6 +44,7 @@ impl Fixture {
         command.args(["--bootstrap", "--preset", "testing"]);
         command.env("ORC_SECRET_GITHUB_HOOK", "hooked").env("ORC_SECRET_DEPLOY_TOKEN", "t0p-s3cret");
         command.env("ORC_SECRET_DB_PASSWORD", "pine\"apple7");
+        command.env("ORC_SECRET_UNUSED", "swordfish");
         let node = start(command).await;
         Fixture { folder, client: node.client(), _node: node, workers: Vec::new() }
     }

@@ -246,6 +246,20 @@ async fn every_kind_of_worker_sets_variables_without_secrets() {
 }
 
 #[tokio::test]
+async fn an_unused_secret_is_hidden_only_in_the_name_of_an_undeclared_variable() {
+    let mut fixture = Fixture::new().await;
+    fixture.worker("scripts", &["--allow", "run"]).await;
+    let node = &fixture.client;
+    let mut definition = json!({"name": "v", "steps": [{"run": "echo swordfish=1 > $ORC_VARS"}]});
+    let view = run(node, &definition, "failed").await;
+    let error = view["steps"][0]["error"].to_string();
+    assert!(error.contains("no variable `***`"), "{error}");
+
+    definition["vars"] = json!({"swordfish": 0});
+    run(node, &definition, "completed").await;
+}
+
+#[tokio::test]
 async fn a_poll_delivers_the_setup_beside_the_payload() {
     let fixture = Fixture::new().await;
     let node = &fixture.client;
