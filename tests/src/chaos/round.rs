@@ -157,6 +157,8 @@ async fn run_rounds(
         sleep(Duration::from_millis(calm)).await;
     }
     fault.conclude(&mut injector).await?;
+    // A run that starts after the components have stopped could never end.
+    cluster.machines()?.network.drop_abandoned_requests()?;
     harness.finish();
     let seen = load.finish().await?;
     let (client, urls) = (cluster.client()?, cluster.urls());

@@ -12,6 +12,8 @@ use anyhow::{Context, Result, ensure};
 use super::{finish, run};
 
 const BRIDGE: &str = "hub0";
+/// How often a closed connection resends its data. Each network namespace has its own value; 0 is the default.
+const ORPHAN_RETRIES: &str = "/proc/sys/net/ipv4/tcp_orphan_retries";
 
 /// The bridge and the namespaces.
 pub struct Network {
@@ -37,6 +39,7 @@ impl Network {
         run("ip", &["link", "add", BRIDGE, "type", "bridge"])?;
         run("ip", &["addr", "add", "10.77.0.254/24", "dev", BRIDGE])?;
         run("ip", &["link", "set", BRIDGE, "up"])?;
+        std::fs::write(ORPHAN_RETRIES, "0").context(ORPHAN_RETRIES)?;
         let mut network = Network { holders: Vec::new() };
         for id in 1..=count {
             network.connect(id)?;
@@ -116,6 +119,14 @@ impl Network {
     /// Connects a machine to the bridge, or disconnects it.
     pub fn plug(&self, id: u64, plugged: bool) -> Result<()> {
         run("ip", &["link", "set", &cable(id), if plugged { "up" } else { "down" }]).map(drop)
+    }
+
+    /// Stops closed connections from resending their data. TCP doubles the pause between its attempts, so a
+    /// request that timed out during a fault can otherwise arrive half a minute later.
+    pub fn drop_abandoned_requests(&self) -> Result<()> {
+        let script = format!("echo 1 > {ORPHAN_RETRIES}");
+        run("sh", &["-c", &script])?;
+        (1..=self.holders.len() as u64).try_for_each(|id| self.inside(id, &["sh", "-c", &script]).map(drop))
     }
 
     /// Removes all filters and rate limits, and reconnects all machines.
