@@ -119,20 +119,22 @@ async fn a_message_is_only_retried_if_it_was_not_delivered() {
     assert!(matches!(lost, Error::Unreachable { attempts: 1, executed: None, .. }), "{lost:?}");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_deadline_error_contains_the_last_failure() {
-    let node = FakeHttp::start([problem(503, "NO_LEADER", json!(false))]).await;
-    let client =
-        Client::builder().nodes([&node.url]).timeout(Duration::from_millis(300)).build().expect("a node");
-    let error = client.state().set("k", 1).await.expect_err("no leader");
-    assert!(matches!(error, Error::DeadlineExceeded { attempts: 2.., .. }), "{error:?}");
+    // A paused clock stands still while a blocking task runs, so no attempt is cut off by the deadline.
+    let (_running, ended) = std::sync::mpsc::sync_channel::<()>(0);
+    tokio::task::spawn_blocking(move || ended.recv_timeout(Duration::from_secs(30)));
+    // The first backoff would end after this deadline.
+    let build = |url: &str| Client::builder().nodes([url]).timeout(Duration::from_millis(20)).build();
+
+    let overloaded = json!({ "status": 429, "code": "OVERLOADED", "executed": false }).to_string();
+    let first = ScriptedAnswer::Answer(429, "retry-after: 0\r\n", overloaded);
+    let node = FakeHttp::start([first, problem(503, "NO_LEADER", json!(false))]).await;
+    let error = build(&node.url).expect("a node").state().set("k", 1).await.expect_err("no leader");
+    assert!(matches!(error, Error::DeadlineExceeded { attempts: 2, .. }), "{error:?}");
     assert_eq!((error.code(), error.executed(), error.is_retryable()), ("NO_LEADER", Some(false), true));
 
-    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
-    let unused = format!("http://{}", listener.local_addr().expect("bound"));
-    drop(listener);
-    let client =
-        Client::builder().nodes([unused]).timeout(Duration::from_millis(300)).build().expect("an address");
+    let client = build(&unused_address().await).expect("an address");
     let error = client.state().set("k", 1).await.expect_err("no node is reachable");
     assert_eq!((error.code(), error.executed()), ("UNREACHABLE", Some(false)));
 }
