@@ -169,15 +169,13 @@ impl Gateway {
         if !vars.is_empty() && self.cluster.rules() < Rules::V3 {
             return Err("variables need newer rules: run `orc cluster upgrade`".to_owned());
         }
-        // The attempt's error quotes an undeclared name, and errors hide more secrets than results do.
-        let hidden = |name: String| if self.declares_var(task, &name) { name } else { redaction.text(name) };
-        Ok(vars.into_iter().map(|(name, value)| (hidden(name).into(), value.get().into())).collect())
-    }
-
-    fn declares_var(&self, task: TaskId, name: &str) -> bool {
         let run = task.step().and_then(|(run, _)| self.cluster.run(&run));
         let definition = run.and_then(|run| self.cluster.definition(&run.definition));
-        definition.is_some_and(|found| found.options.vars.iter().any(|(declared, _)| &**declared == name))
+        let declared = || definition.iter().flat_map(|found| &found.options.vars).map(|(name, _)| &**name);
+        // The attempt's error quotes an undeclared name, and errors hide more secrets than results do.
+        let hidden =
+            |name: String| if declared().any(|known| known == name) { name } else { redaction.text(name) };
+        Ok(vars.into_iter().map(|(name, value)| (hidden(name).into(), value.get().into())).collect())
     }
 
     /// Builds the command that records a failed attempt. The attempt's output is included if it is within the
