@@ -11,7 +11,10 @@ Ask = Callable[[str], str]
 REQUIRES = " requires "
 # Spellings that no help text shows.
 HIDDEN_ALIASES = {
-    "orc": "actions approvals batches caches components contexts events schedules secrets tasks tokens workflows",
+    "orc": (
+        "actions approvals batches budgets caches components contexts events repos schedules secrets tasks tokens "
+        "workflows"
+    ),
     "orc context": "ls rm",
 }
 HIDDEN_FLAGS = ("orc server --exit-with-stdin", "orc worker --id=name")

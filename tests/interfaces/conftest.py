@@ -1,8 +1,8 @@
-"""Tests that programs written against the release keep working.
+"""Tests that programs written against any release keep working.
 
     ORC_BIN=target/debug/orc pytest tests/interfaces
 
-The tests read the working tree. They need git with the commit of the release, cargo, node and npm.
+The tests read the working tree. They need git with the commits of the releases, cargo, node and npm.
 """
 
 from collections.abc import Iterator
@@ -33,10 +33,15 @@ def background(request: pytest.FixtureRequest) -> Iterator[dict[str, Future[Any]
         yield {name: pool.submit(compute) for name, compute in SLOW.items() if name in needed}
 
 
+@pytest.fixture(scope="session", params=release.COMMITS)
+def commit(request: pytest.FixtureRequest) -> str:
+    return release.COMMITS[request.param]
+
+
 @pytest.fixture(scope="session")
-def released(tmp_path_factory: pytest.TempPathFactory) -> Path:
+def released(commit: str, tmp_path_factory: pytest.TempPathFactory) -> Path:
     folder = tmp_path_factory.mktemp("release")
-    release.extract(folder)
+    release.extract(commit, folder)
     return folder
 
 

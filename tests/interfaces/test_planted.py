@@ -98,6 +98,15 @@ def test_command_breaks_are_found(command_lines: set[str]) -> None:
     }
 
 
+def test_a_removed_flag_of_orc_repo_is_found() -> None:
+    def ask(command: str) -> str:
+        text = commands.ask(command)
+        return text.replace("--poll", "--renamed") if command == "orc repo add -h" else text
+
+    released = release.recorded(release.COMMITS["0.2.0"], "commands")
+    assert list(commands.breaks(released, commands.describe(ask))) == ["`orc repo add --poll VALUE` is gone"]
+
+
 def test_http_breaks_are_found(released: Path) -> None:
     document = json.loads((released / "api/openapi.json").read_text())
     old = openapi.Document(document).describe()
@@ -118,12 +127,11 @@ def test_http_breaks_are_found(released: Path) -> None:
     }
 
 
-def test_a_missing_release_is_an_error(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    monkeypatch.setattr(release, "COMMIT", "1" * 40)
+def test_a_missing_release_is_an_error(tmp_path: Path) -> None:
     with pytest.raises(RuntimeError, match="git fetch --unshallow"):
-        release.extract(tmp_path)
+        release.extract("1" * 40, tmp_path)
     with pytest.raises(RuntimeError, match="does not describe"):
-        release.recorded("rust")
+        release.recorded("1" * 40, "rust")
 
 
 def test_a_missing_tool_is_an_error(tmp_path: Path) -> None:

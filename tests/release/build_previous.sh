@@ -4,7 +4,8 @@
 set -euo pipefail
 folder=$(realpath -m "${1:?usage: $0 FOLDER}")
 cd "$(dirname "$0")/../.."
-commit=$(sed -n 's/^COMMIT = "\(.*\)"/\1/p' tests/interfaces/release.py)
+version=0.1.0 # the release before the version in Cargo.toml
+commit=$(sed -n 's/^ *"'$version'": "\(.*\)",/\1/p' tests/interfaces/release.py)
 corrections=$PWD/tests/release/corrections.patch
 [ ! "$folder/$commit" -nt "$corrections" ] || exit 0
 
