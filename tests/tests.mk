@@ -97,6 +97,9 @@ test-upgrade: previous-release ## three packaged nodes under load: from the prev
 test-old-clients: previous-release test-programs ## the previous release's tests of its libraries and workers, against new nodes; ONLY=python for one
 	$(WITH_ORC) $(IN_PYTHON_ENV) timeout 60m tests/release/previous_clients.sh $(PREVIOUS) $(ONLY)
 
+test-bare: ## `make demo` and `make test` as an ordinary user on a Debian with only the README's packages; root
+	timeout 90m tests/release/bare_debian.sh
+
 test-from-git: ## `cargo install --git` of the current commit into target/installed, and a run with that program
 	rm -rf $(TARGET_DIR)/installed
 	$(IN_PYTHON_ENV) CARGO_INSTALL_ROOT=$(abspath $(TARGET_DIR))/installed timeout 2h pytest --quiet --capture=no tests/release

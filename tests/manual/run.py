@@ -9,6 +9,9 @@ Each page gets its own temporary folder and loopback ports. The code blocks of a
 - If a page shows output, the real output must match it, apart from ids and times. `…` stands for omitted text.
 - Any other block must be tested in scenarios.py, or listed with a reason in not_run.py.
 
+A page can start only the programs that its scenario allows. If the machine lacks one that the README does not list,
+the page is skipped.
+
 The pages in docs/libraries use the libraries of this checkout. They need Node.js 18 or newer, and this program must
 run in a Python that has `httpx` and `websockets`.
 
@@ -21,23 +24,24 @@ import signal
 import sys
 import time
 import traceback
+from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Literal
 
+from needs import Skipped, record_skip
 from not_run import NOT_RUN, check_inline_commands, check_listed_examples
 from pages import ROOT, Failure, page_names, read_page
 from sandbox import Sandbox, interrupted
 from scenarios import SCENARIOS
 from session import Session
 
-CONCURRENT_PAGES = 4
-
 
 @dataclass
 class Result:
-    passed: bool
+    outcome: Literal["passed", "failed", "skipped"]
     report: str
 
 
@@ -45,6 +49,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("pages", nargs="*", metavar="PAGE", help="a path such as docs/start.md (default: all pages)")
     parser.add_argument("-v", "--verbose", action="store_true", help="print each command with its real output")
+    parser.add_argument("-j", "--jobs", type=int, default=4, help="the number of pages that run at once (default: 4)")
     arguments = parser.parse_args()
     orc = Path(os.environ.get("ORC_BIN", "")).resolve()
     if not orc.is_file():
@@ -56,18 +61,18 @@ def main() -> int:
     # After a signal, the running pages fail at their next wait and clean up.
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, lambda *_: interrupted.set())
-    passed_count = 0
-    with ThreadPoolExecutor(CONCURRENT_PAGES) as pool:
+    counts: Counter[str] = Counter()
+    with ThreadPoolExecutor(arguments.jobs) as pool:
         for result in pool.map(lambda name: test_page(name, orc, arguments.verbose), names):
             print(result.report, end="", flush=True)
-            passed_count += result.passed
-    print(f"manual: {passed_count} of {len(names)} pages passed")
-    return 0 if passed_count == len(names) else 1
+            counts[result.outcome] += 1
+    print(f"manual: {counts['passed']} passed, {counts['failed']} failed, {counts['skipped']} skipped")
+    return 1 if counts["failed"] else 0
 
 
 def test_page(name: str, orc: Path, verbose: bool) -> Result:
     if interrupted.is_set():
-        return Result(False, "")
+        return Result("failed", "")
     started = time.monotonic()
     page = read_page(name)
     with ExitStack() as cleanup:
@@ -79,12 +84,14 @@ def test_page(name: str, orc: Path, verbose: bool) -> Result:
                 scenario(session)
             session.follow()
             session.finish()
+        except Skipped as skipped:
+            return Result("skipped", record_skip(name, skipped))
         except (Failure, OSError, LookupError, ValueError) as error:
             reason = str(error) if isinstance(error, Failure) else traceback.format_exc()
-            return Result(False, f"{''.join(session.transcript)}FAILED {name}:{session.line}: {reason}\n")
+            return Result("failed", f"{''.join(session.transcript)}FAILED {name}:{session.line}: {reason}\n")
     counts = f"{len(page.examples) - listed_count} run, {listed_count} not run"
     summary = f"ok {name}: {counts}, {time.monotonic() - started:.1f} s\n" if page.examples else ""
-    return Result(True, ("".join(session.transcript) if verbose else "") + summary)
+    return Result("passed", ("".join(session.transcript) if verbose else "") + summary)
 
 
 if __name__ == "__main__":

@@ -17,6 +17,7 @@ from importlib.util import find_spec
 from pathlib import Path
 from typing import TypeVar
 
+from needs import find_program, need_bubblewrap
 from pages import ROOT, Failure, require
 
 T = TypeVar("T")
@@ -103,6 +104,7 @@ class Sandbox:
         self.root = Path(cleanup.enter_context(tempfile.TemporaryDirectory(prefix="orc-manual-")))
         self.folder = self.root / "project"
         self.bin = self.root / "bin"
+        self.program_folders = [self.root]
         self.process_count = 0
         self.port = reserve_ports(cleanup)
         # Maps the addresses on the pages to the reserved ones.
@@ -136,9 +138,14 @@ class Sandbox:
     def allow(self, *programs: str) -> None:
         """Puts programs of this machine on the PATH."""
         for name in programs:
-            path = shutil.which(name) or ""
-            require(path, f"the test of the manual needs `{name}` on the PATH")
-            (self.bin / name).symlink_to(path)
+            (self.bin / name).symlink_to(find_program(name))
+
+    def allow_confined_steps(self) -> None:
+        """Confined steps cannot see `bin`, so they need the system's folder on the PATH."""
+        need_bubblewrap()
+        self.allow("bwrap")
+        self.program_folders.append(Path("/usr/bin"))
+        self.environment["PATH"] += ":/usr/bin"
 
     def provide_javascript_library(self) -> None:
         """Lets Node import the library by its name, without installing it."""
@@ -186,6 +193,11 @@ class Sandbox:
 
     def spawn(self, command: str) -> Process:
         require(not interrupted.is_set(), "interrupted")
+        for folder in self.environment["PATH"].split(":"):
+            require(
+                any(Path(folder).resolve().is_relative_to(known.resolve()) for known in self.program_folders),
+                f"{folder} on the PATH hides which programs this page needs: name them with `allow` instead",
+            )
         self.process_count += 1
         process = Process(
             self.localize(command), self.folder, self.environment, self.root / f"{self.process_count}.log"

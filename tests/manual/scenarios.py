@@ -146,7 +146,7 @@ def hooks(session: Session) -> None:
 
 @page("docs/agents/sandbox.md")
 def confined_steps(session: Session) -> None:
-    session.sandbox.environment["PATH"] += ":/usr/bin"
+    session.sandbox.allow_confined_steps()
     session.start_dev()
     session.follow()
     session.run("orc runs logs @last", "hello from /workspace")
