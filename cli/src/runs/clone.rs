@@ -23,7 +23,9 @@ pub(super) fn describe(file: &Path, trigger: &mut Map<String, Value>) -> Result<
     let git = clone.head(event.as_str().unwrap_or_default()).map_err(refuse)?;
     let snapshot = clone.snapshot(&git.sha).map_err(refuse)?;
     trigger.insert("git".to_owned(), git.to_value());
-    trigger.insert("clone".to_owned(), json!({ "path": clone.root.to_string_lossy(), "sha": snapshot }));
+    let path = clone.root.to_string_lossy();
+    let source = json!({ "path": path, "sha": snapshot, "branch": git.branch, "tag": git.tag });
+    trigger.insert("clone".to_owned(), source);
     let changes = if snapshot == git.sha { "" } else { ", with its uncommitted changes" };
     Ok(format!("Using commit {:.7} of {}{changes}", git.sha, clone.root.display()))
 }

@@ -49,6 +49,8 @@ struct Commit {
 struct LocalClone {
     path: PathBuf,
     sha: String,
+    branch: Option<String>,
+    tag: Option<String>,
 }
 
 impl Checkout {
@@ -117,7 +119,7 @@ impl LocalClone {
         let origin = git::run(&self.path, &["config", "remote.origin.url"]).await.ok();
         let origin = origin.map(|url| crate::process::without_password(String::from_utf8_lossy(&url).trim()));
         let url = origin.unwrap_or_else(|| self.path.display().to_string());
-        Ok(Commit { sha: self.sha.clone(), url, ..Commit::default() })
+        Ok(Commit { sha: self.sha.clone(), branch: self.branch.clone(), tag: self.tag.clone(), url })
     }
 }
 
