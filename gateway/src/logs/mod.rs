@@ -6,7 +6,7 @@ pub mod stream;
 use std::{collections::BTreeSet, sync::Arc};
 
 use orc_api::{LogPagesQuery, LogsQuery};
-use orc_domain::{Run, RunId, StepIx, StepStatus, TaskId};
+use orc_domain::{Role, Run, RunId, RunStatus, StepIx, StepStatus, TaskId};
 use orc_services::events::waiters::Subject;
 
 use crate::{
@@ -67,6 +67,7 @@ impl Gateway {
             let failed = failed_steps(&run);
             let both = |steps: Vec<StepIx>| steps.into_iter().filter(|step| failed.contains(step)).collect();
             wanted.steps = Some(wanted.steps.map_or_else(|| failed.clone(), both));
+            wanted.excluded = self.passed_items(run.clone()).await?;
         }
         let root = self.workflow_run(&run).await?;
         wanted.child = (root != id).then_some(id);
@@ -142,6 +143,31 @@ impl Gateway {
             }
         }
         Ok(found)
+    }
+
+    /// Lists the completed items of failed steps, and the runs inside them. It reads a limited number of runs.
+    async fn passed_items(&self, run: Arc<Run>) -> Result<BTreeSet<RunId>, Refusal> {
+        let (mut passed, mut open, mut reads_left) = (BTreeSet::new(), vec![run], INNER_RUNS_MAX);
+        while let Some(run) = open.pop() {
+            let (is_inside_passed, failed) = (passed.contains(&run.id), failed_steps(&run));
+            let mut children = self.cluster.children_of(&run).await?;
+            children.retain(|_, role| {
+                is_inside_passed || step_of(*role).is_some_and(|step| failed.contains(&step))
+            });
+            for (id, role) in children.into_iter().take(reads_left) {
+                reads_left -= 1;
+                let Some(child) = self.cluster.find_run(id).await?.filter(|child| child.block > 0) else {
+                    continue;
+                };
+                if is_inside_passed
+                    || matches!((role, child.status), (Role::Item { .. }, RunStatus::Completed))
+                {
+                    passed.insert(id);
+                }
+                open.push(child);
+            }
+        }
+        Ok(passed)
     }
 
     /// Whether the run or task has ended. Lines that are in transit may still arrive afterwards.

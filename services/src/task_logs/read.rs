@@ -34,6 +34,9 @@ pub struct LineFilter {
     /// Also selects the lines of these runs, which are nested in the selected steps of `child`.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub inner: BTreeSet<RunId>,
+    /// Leaves out the lines of these child runs.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub excluded: BTreeSet<RunId>,
     /// Selects the lines that contain this text.
     pub text: Option<String>,
     /// The maximum number of lines.
@@ -51,8 +54,10 @@ pub struct LineFilter {
 impl LineFilter {
     fn accepts(&self, record: &Record, is_gap: bool) -> bool {
         let has_text = || is_gap || self.text.as_ref().is_none_or(|text| record.text.contains(&**text));
-        if record.task.and_then(TaskId::step).is_some_and(|(run, _)| self.inner.contains(&run)) {
-            return has_text();
+        match record.task.and_then(TaskId::step) {
+            Some((run, _)) if self.excluded.contains(&run) => return false,
+            Some((run, _)) if self.inner.contains(&run) => return has_text(),
+            _ => {}
         }
         let of_child = |child: RunId| {
             let (run, step) = record.task.and_then(TaskId::step)?;

@@ -15,6 +15,29 @@ async fn say(node: &NodeClient, task: &Value, lines: &str) {
     assert_eq!(post_lines(node, id, token, lines).await.status, 204);
 }
 
+async fn fail(node: &NodeClient, task: &Value) {
+    let error = json!({"code": "BROKEN", "message": "it broke", "retryable": false});
+    let path = format!("/tasks/{}/fail", task["taskId"].as_str().expect("an id"));
+    node.post(&path, &json!({"token": task["token"], "error": error}).to_string()).await.ok(200);
+}
+
+#[tokio::test]
+async fn the_log_of_a_failed_matrix_leaves_out_the_items_that_passed() {
+    let node = shared().await;
+    let worker = PollingWorker::new(&node, "cmd-log-red", &["cmd-log-red"]).await;
+    let cell = json!({"matrix": {"v": [1, 2], "maxParallel": 1}, "steps": [{"action": "cmd-log-red"}]});
+    let run = start_run(&node, &json!({"name": "cmd-red-matrix", "steps": [{"steps": [cell]}]})).await;
+    let green = worker.take().await;
+    say(&node, &green, "{\"text\":\"green\"}\n").await;
+    worker.finish(&green, json!({})).await;
+    let red = worker.take().await;
+    say(&node, &red, "{\"text\":\"red\"}\n").await;
+    fail(&node, &red).await;
+    ended(&node, &run).await;
+    assert_eq!(orc(&node, &["runs", "logs", &run, "-q"]).await, "green\nred");
+    assert_eq!(orc(&node, &["runs", "logs", &run, "-q", "--failed"]).await, "red");
+}
+
 #[tokio::test]
 async fn log_lines_are_filtered_and_shown_in_every_format() {
     let node = shared().await;
@@ -31,9 +54,7 @@ async fn log_lines_are_filtered_and_shown_in_every_format() {
     worker.finish(&load, json!({})).await;
     let train = worker.take().await;
     say(&node, &train, "{\"text\":\"three\",\"stream\":\"stderr\"}\n").await;
-    let error = json!({"code": "BROKEN", "message": "it broke", "retryable": false});
-    let path = format!("/tasks/{}/fail", train["taskId"].as_str().expect("an id"));
-    node.post(&path, &json!({"token": train["token"], "error": error}).to_string()).await.ok(200);
+    fail(&node, &train).await;
     ended(&node, &run).await;
 
     let of = ["runs", "logs", &run];
