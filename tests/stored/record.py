@@ -44,7 +44,7 @@ ENDED_RUNS: dict[str, Steps] = {
         {"steps": [{"stop": {"as": "completed"}}, FAIL]},
     ],
 }
-# `tests/tests/stored.rs` looks these runs up by their names.
+# `tests/tests/nodes/stored.rs` looks these runs up by their names.
 LIVE_RUNS: dict[str, Steps] = {
     "approval": [{"id": "ok", "approval": {"prompt": "go?"}}, ECHO, USE_SECRET],
     "second person": [{"id": "ok", "approval": {"prompt": "go?", "selfApproval": False}}],

@@ -300,7 +300,7 @@ fn every_test_that_the_docs_name_exists() {
 fn every_tested_promise_is_documented() {
     let page = std::fs::read_to_string(root().join(JAVASCRIPT_API)).expect("the API has its page");
     let promises =
-        rust_files().into_iter().filter(|file| file.path.starts_with("tests/tests/javascript_api/"));
+        rust_files().into_iter().filter(|file| file.path.starts_with("tests/tests/nodes/javascript_api/"));
     let mut named = 0;
     let undocumented = over(promises, |file| {
         let names = rules::promises(&file.text);

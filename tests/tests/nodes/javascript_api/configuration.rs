@@ -8,7 +8,7 @@ use orc_client::TaskStatus;
 use orc_client::wire::{AttemptView, RunStatus, StepStatus};
 use serde_json::{Value, json};
 
-use crate::fixture::{Fixture, Gate, TIMEOUT, broken, call, until};
+use super::fixture::{Fixture, Gate, TIMEOUT, broken, call, until};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_configuration_works_as_documented() -> Result<()> {

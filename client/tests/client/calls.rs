@@ -1,13 +1,11 @@
 //! Tests which failures the client retries, which node it tries next, and which error it returns.
 
-mod support;
-
 use std::time::Duration;
 
+use crate::support::http::{FakeHttp, ScriptedAnswer};
+use crate::support::with_timeout;
 use orc_client::{Client, Error, Workflow};
 use serde_json::{Value, json};
-use support::http::{FakeHttp, ScriptedAnswer};
-use support::with_timeout;
 use tokio::net::TcpListener;
 
 fn client(nodes: &[&FakeHttp]) -> Client {

@@ -6,7 +6,7 @@ use std::cell::Cell;
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
-use crate::fixture::{Fixture, call, http, until, wait_for_event};
+use super::fixture::{Fixture, call, http, until, wait_for_event};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn health_is_checked_as_documented() -> Result<()> {

@@ -1,11 +1,9 @@
 //! Tests that a backup download fails over to other nodes and that an incomplete backup is an error.
 
-mod support;
-
+use crate::support::http::{FakeHttp, ScriptedAnswer};
+use crate::support::with_timeout;
 use orc_client::{Client, Error};
 use serde_json::json;
-use support::http::{FakeHttp, ScriptedAnswer};
-use support::with_timeout;
 
 fn refusal(status: u16, code: &str) -> ScriptedAnswer {
     ScriptedAnswer::Answer(status, "", json!({ "status": status, "code": code }).to_string())

@@ -1,10 +1,8 @@
 //! Tests how the client sends its token, and how it reacts when a node refuses the token.
 
-mod support;
-
+use crate::support::http::{FakeHttp, ScriptedAnswer::Answer};
 use futures::StreamExt;
 use orc_client::{Client, Upload, wire::ExportQuery};
-use support::http::{FakeHttp, ScriptedAnswer::Answer};
 
 #[tokio::test]
 async fn a_refusal_or_redirect_ends_every_kind_of_call_at_the_first_node() {

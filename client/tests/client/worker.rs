@@ -1,17 +1,15 @@
 //! Tests of the worker runtime against a fake node: results, cancellation, broken sessions and draining.
 
-mod support;
-
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::support::http::{FakeHttp, ScriptedAnswer};
+use crate::support::session::{FakeNode, FakeSession, TIME};
+use crate::support::with_timeout;
 use futures::future::pending;
 use orc_client::wire::session::ComponentMessage;
 use orc_client::{Client, TaskCtx, TaskError, Worker, WorkerError};
 use serde_json::{Value, json};
-use support::http::{FakeHttp, ScriptedAnswer};
-use support::session::{FakeNode, FakeSession, TIME};
-use support::with_timeout;
 use tokio::sync::{Semaphore, oneshot};
 use tokio::task::JoinHandle;
 

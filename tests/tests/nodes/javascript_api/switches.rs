@@ -9,7 +9,7 @@ use orc_client::wire::{ComponentStatus, RunStatus};
 use orc_client::{TaskCtx, TaskError, Worker};
 use serde_json::{Value, json};
 
-use crate::fixture::{Fixture, TIMEOUT, broken, echoing, until};
+use super::fixture::{Fixture, TIMEOUT, broken, echoing, until};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn disabled_features_are_off() -> Result<()> {

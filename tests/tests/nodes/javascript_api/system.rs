@@ -7,8 +7,8 @@ use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use crate::fixture::{Fixture, Gate, TIMEOUT, call, echoing, http, until};
-use crate::workflows::data_processing;
+use super::fixture::{Fixture, Gate, TIMEOUT, call, echoing, http, until};
+use super::workflows::data_processing;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_system_works_as_documented() -> Result<()> {

@@ -9,7 +9,7 @@ use orc_client::wire::{RunStatus, StepStatus};
 use orc_client::{TaskCtx, TaskError};
 use serde_json::{Value, json};
 
-use crate::fixture::{Fixture, broken, echoing, wait_for_event};
+use super::fixture::{Fixture, broken, echoing, wait_for_event};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn workflows_work_as_documented() -> Result<()> {

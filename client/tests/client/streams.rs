@@ -1,12 +1,10 @@
 //! Tests that event streams report gaps and deliver each event exactly once, even after a broken connection.
 
-mod support;
-
+use crate::support::http::{FakeHttp, ScriptedAnswer};
+use crate::support::with_timeout;
 use futures::{StreamExt, TryStreamExt};
 use orc_client::{Client, Error};
 use serde_json::json;
-use support::http::{FakeHttp, ScriptedAnswer};
-use support::with_timeout;
 
 fn events(seqs: impl IntoIterator<Item = u64>) -> String {
     let event = |seq| {

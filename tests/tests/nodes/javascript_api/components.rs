@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
-use crate::fixture::{Fixture, TIMEOUT, call};
+use super::fixture::{Fixture, TIMEOUT, call};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn components_work_as_documented() -> Result<()> {

@@ -1,5 +1,4 @@
 //! Fake nodes for the client's tests. Each test specifies how the node answers.
-#![allow(dead_code, reason = "each test binary uses a part of it")]
 
 pub mod http;
 pub mod session;

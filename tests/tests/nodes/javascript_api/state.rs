@@ -7,7 +7,7 @@ use orc_client::Change;
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
-use crate::fixture::{Fixture, TIMEOUT};
+use super::fixture::{Fixture, TIMEOUT};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn state_works_as_documented() -> Result<()> {

@@ -1,20 +1,16 @@
 //! Tests calls and workers at `https://` addresses. A TLS proxy stands in front of the fake nodes.
 
-#![cfg(feature = "tls")]
-
-mod support;
-
 use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::support::http::{FakeHttp, ScriptedAnswer};
+use crate::support::session::FakeNode;
 use futures::StreamExt;
 use orc_client::wire::ExportQuery;
 use orc_client::{Client, ClientBuilder, Worker, tls};
 use rustls::ServerConfig;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject};
-use support::http::{FakeHttp, ScriptedAnswer};
-use support::session::FakeNode;
 use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsAcceptor;
 

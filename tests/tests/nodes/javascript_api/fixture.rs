@@ -23,7 +23,7 @@ macro_rules! run_tests {
         let mut broken: Vec<String> = Vec::new();
         $(
             let begun = tokio::time::Instant::now();
-            match tokio::time::timeout($crate::fixture::TIMEOUT * 2, $test($fixture)).await {
+            match tokio::time::timeout($crate::javascript_api::fixture::TIMEOUT * 2, $test($fixture)).await {
                 Ok(Ok(())) => println!("passed in {:>7.1?}: {}", begun.elapsed(), stringify!($test)),
                 Ok(Err(error)) => broken.push(format!("{}: {error:?}", stringify!($test))),
                 Err(_) => broken.push(format!("{}: timed out", stringify!($test))),

@@ -10,7 +10,7 @@ use orc_tests::{Load, every_run_completed, three_echo_steps};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-use crate::fixture::{Fixture, TIMEOUT, echoing};
+use super::fixture::{Fixture, TIMEOUT, echoing};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_performance_targets_are_met() -> Result<()> {

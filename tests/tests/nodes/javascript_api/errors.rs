@@ -5,7 +5,7 @@ use anyhow::{Result, ensure};
 use orc_client::{TaskCtx, TaskError};
 use serde_json::{Value, json};
 
-use crate::fixture::{Fixture, broken, wait_for_event};
+use super::fixture::{Fixture, broken, wait_for_event};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn errors_are_reported_as_documented() -> Result<()> {

@@ -1,12 +1,10 @@
 //! Tests that the client does not treat a node as unresponsive while a large answer is still arriving.
 
-mod support;
-
 use std::time::Duration;
 
+use crate::support::with_timeout;
 use futures::StreamExt;
 use orc_client::{Client, Error, TransportError};
-use support::with_timeout;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 

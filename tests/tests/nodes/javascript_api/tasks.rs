@@ -7,7 +7,7 @@ use orc_client::wire::TaskView;
 use orc_client::{TaskCtx, TaskError, TaskStatus};
 use serde_json::{Value, json};
 
-use crate::fixture::{Fixture, Gate, TIMEOUT, broken, echoing, until};
+use super::fixture::{Fixture, Gate, TIMEOUT, broken, echoing, until};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn tasks_work_as_documented() -> Result<()> {

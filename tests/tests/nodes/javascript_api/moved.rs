@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
-use crate::fixture::{Fixture, Gate, TIMEOUT, until};
+use super::fixture::{Fixture, Gate, TIMEOUT, until};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_component_that_changes_nodes_keeps_its_attempt() -> Result<()> {
