@@ -46,6 +46,7 @@ use clap::{
     Args, CommandFactory, Parser, Subcommand,
     builder::{FalseyValueParser, Resettable},
 };
+use futures::future::LocalBoxFuture;
 
 pub use args::parse;
 pub use cluster::backup::RestoreArgs;
@@ -260,7 +261,17 @@ pub enum Command {
     Version,
 }
 
-pub async fn dispatch(
+// rustc generates the code behind every `pub async fn`, even for unit tests that never call it.
+pub fn dispatch<'a>(
+    node: &'static dyn NodeProcess,
+    commit: Option<&'a str>,
+    global: Global,
+    command: Command,
+) -> LocalBoxFuture<'a, Result<(), Failure>> {
+    Box::pin(execute(node, commit, global, command))
+}
+
+async fn execute(
     node: &'static dyn NodeProcess,
     commit: Option<&str>,
     global: Global,

@@ -185,7 +185,7 @@ impl BenchError {
 
 /// Runs a benchmark until it ends or `stop` completes. In both cases, the benchmark's processes and files are
 /// cleaned up.
-pub async fn run(options: &Options, stop: impl Future<Output = ()>) -> Result<Report, BenchError> {
+pub(crate) async fn run(options: &Options, stop: impl Future<Output = ()>) -> Result<Report, BenchError> {
     let mut environment = Environment::new(options)?;
     let done = tokio::select! {
         done = measure(&mut environment, options) => done,

@@ -71,7 +71,7 @@ pub enum DevError {
 }
 
 /// Runs the cluster until `shutdown` completes or a node fails permanently.
-pub async fn run(
+pub(crate) async fn run(
     options: DevOptions,
     engine: Option<ContainerEngine>,
     shutdown: impl Future<Output = ()>,

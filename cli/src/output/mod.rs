@@ -244,21 +244,22 @@ impl Out {
 
     /// Prints a value as a document. The human-readable formats use indented JSON.
     pub(crate) fn document<T: Serialize>(&self, value: &T) -> Result<(), Failure> {
-        match self.format {
-            Format::Yaml => {
-                // Raw JSON values cannot be serialized to YAML directly, so convert them to
-                // `serde_json::Value` first.
-                let plain = serde_json::to_value(value).map_err(Failure::serialization)?;
-                let text = serde_saphyr::to_string(&plain)
-                    .map_err(|error| Failure::Unexpected(error.to_string()))?;
-                self.text(text.trim_end())
-            }
-            Format::Jsonl => self.json_line(value),
-            Format::Json | Format::Table | Format::Wide | Format::Name => {
-                let plain = serde_json::to_value(value).map_err(Failure::serialization)?;
-                self.text(&serde_json::to_string_pretty(&plain).map_err(Failure::serialization)?)
-            }
+        if matches!(self.format, Format::Jsonl) {
+            return self.json_line(value);
         }
+        // Raw JSON values cannot be serialized to YAML directly.
+        self.indented(serde_json::to_value(value))
+    }
+
+    /// Not generic, so that it is compiled once for all kinds of documents.
+    fn indented(&self, plain: serde_json::Result<serde_json::Value>) -> Result<(), Failure> {
+        let plain = plain.map_err(Failure::serialization)?;
+        if matches!(self.format, Format::Yaml) {
+            let text =
+                serde_saphyr::to_string(&plain).map_err(|error| Failure::Unexpected(error.to_string()))?;
+            return self.text(text.trim_end());
+        }
+        self.text(&serde_json::to_string_pretty(&plain).map_err(Failure::serialization)?)
     }
 
     /// Prints one item of a list on a single line: as JSON, as an id, or as human-readable text.

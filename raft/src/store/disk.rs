@@ -35,6 +35,8 @@ pub struct Head {
     pub events_first: u64,
 }
 
+type RowVisitor<'a> = dyn FnMut(&[u8], &[u8]) -> Result<(), ReadError> + 'a;
+
 impl StateDisk {
     pub fn open(path: &Path) -> Result<StateDisk, rocksdb::Error> {
         let options = state_options();
@@ -98,6 +100,11 @@ impl StateDisk {
         prefix: u8,
         mut with: impl FnMut(&[u8], &[u8]) -> Result<(), ReadError>,
     ) -> Result<(), ReadError> {
+        self.visit_rows(prefix, &mut with)
+    }
+
+    /// Not generic, so that it is compiled once for all tables.
+    fn visit_rows(&self, prefix: u8, with: &mut RowVisitor<'_>) -> Result<(), ReadError> {
         let mut options = ReadOptions::default();
         options.set_iterate_range(vec![prefix]..vec![prefix + 1]);
         options.fill_cache(false);

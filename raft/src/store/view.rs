@@ -85,7 +85,7 @@ impl<K: RowKey, V: Clone> Shards<K, V> {
         for shard in &self.shards {
             rows.extend(shard.read().range((from, Bound::Unbounded)).take(count).map(shared));
         }
-        rows.sort_unstable_by(|one, other| one.0.cmp(&other.0));
+        sort_by_key(&mut rows, true);
         whole(rows, count)
     }
 
@@ -98,7 +98,7 @@ impl<K: RowKey, V: Clone> Shards<K, V> {
         for shard in &self.shards {
             rows.extend(shard.read().range(span.bounds()).rev().take(count).map(shared));
         }
-        rows.sort_unstable_by(|one, other| other.0.cmp(&one.0));
+        sort_by_key(&mut rows, false);
         whole(rows, count)
     }
 
@@ -159,10 +159,7 @@ impl<K: RowKey, V: Clone> Shards<K, V> {
                 };
             }
         }
-        match forward {
-            true => rows.sort_unstable_by(|one, other| one.0.cmp(&other.0)),
-            false => rows.sort_unstable_by(|one, other| other.0.cmp(&one.0)),
-        }
+        sort_by_key(&mut rows, forward);
         rows.truncate(count);
         (rows, if forward { stops.into_iter().min() } else { stops.into_iter().max() })
     }
@@ -233,6 +230,14 @@ impl<K: RowKey, V: Clone> Shards<K, V> {
 
     fn shard(&self, key: &K) -> &RwLock<BTreeMap<K, Held<V>>> {
         &self.shards[key.spread() % SHARDS]
+    }
+}
+
+/// Both directions share one comparison, because each closure compiles the whole sort again for each table.
+fn sort_by_key<K: Ord, V>(rows: &mut [(K, V)], forward: bool) {
+    rows.sort_unstable_by(|one, other| one.0.cmp(&other.0));
+    if !forward {
+        rows.reverse();
     }
 }
 
