@@ -5,7 +5,7 @@ import { PHONE, useDashboard } from './support/dashboard';
 import { panelOf, rowOf, submit } from './support/steps';
 import { newWorker, untilStopped } from './support/workers';
 
-const dashboard = useDashboard();
+const dashboard = useDashboard(1);
 
 const get = (path: string) => dashboard.call('GET', path);
 const idsOfComponents = async () => (await get('/components')).items.map(({ id }) => id);

@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import { expectAccessible, expectMarkupAsText, MARKUP } from './support/checks';
 import { PHONE, useDashboard } from './support/dashboard';
 
-const dashboard = useDashboard();
+const dashboard = useDashboard(1);
 
 const post = (type: string, data?: unknown) => dashboard.call('POST', '/events', { type, data });
 const types = (page: Page) => page.locator('td.events-type').allTextContents();

@@ -5,7 +5,7 @@ import { eventually } from '../../client/js/tests/support/waiting.js';
 import { expectAccessible, expectMarkupAsText, MARKUP } from './support/checks';
 import { PHONE, useDashboard } from './support/dashboard';
 
-const dashboard = useDashboard();
+const dashboard = useDashboard(1);
 
 const WAITS = [
   { action: 'echo' },

@@ -6,7 +6,7 @@ import { PHONE, useDashboard } from './support/dashboard';
 import { panelOf, rowOf, submit } from './support/steps';
 import { newWorker, untilStopped } from './support/workers';
 
-const dashboard = useDashboard();
+const dashboard = useDashboard(1);
 
 const taskOf = (id: string) => dashboard.call('GET', `/tasks/${id}`);
 const selectedId = (page: Page) => new URL(page.url()).searchParams.get('task') as string;

@@ -4,7 +4,7 @@ import { expectAccessible, expectMarkupAsText, MARKUP } from './support/checks';
 import { PHONE, useDashboard } from './support/dashboard';
 import { rowOf, shownRunId } from './support/steps';
 
-const dashboard = useDashboard();
+const dashboard = useDashboard(1);
 
 const release = (jobs: number) => `
 id: release

@@ -20,11 +20,13 @@ export async function expectMarkupAsText(page: Page): Promise<void> {
 export async function expectAccessible(page: Page, name: string): Promise<void> {
   await expect.poll(() => page.locator('[aria-busy=true]').count()).toBe(0);
   // The content security policy forbids a script element, but not the browser's debugger.
-  await page.evaluate(axe.source);
+  if (!(await page.evaluate('"axe" in window'))) await page.evaluate(axe.source);
   for (const colorScheme of ['dark', 'light'] as const) {
     await page.emulateMedia({ colorScheme });
+    // The themes differ only in their colours, so the other rules run once.
+    const rules = colorScheme === 'dark' ? 'runOnly: ["color-contrast", "link-in-text-block"]' : '';
     const { violations } = await page.evaluate<axe.AxeResults>(
-      'axe.run({ preload: false, resultTypes: ["violations"] })',
+      `axe.run({ preload: false, resultTypes: ["violations"], ${rules} })`,
     );
     const found = violations.flatMap(({ id, nodes }) =>
       nodes.map((node) => `${id}: ${node.html}\n${node.failureSummary}`),
