@@ -89,6 +89,9 @@ lint-python: ## Ruff and mypy on the Python code of tests, tools and examples
 	  $$(ls tests/{conformance,conformance/drivers,contract,packages}/*.py | grep -v '/test_\|/conftest')
 	$(MYPY) $$(ls tests/interfaces/*.py | grep -v '/test_\|/conftest')
 
+licenses: ## the licences, bans and sources of deny.toml; needs cargo-deny
+	cargo deny --locked check licenses bans sources
+
 lint-dashboard: ## lints and types of the dashboard, and whether ui/dist is the build of ui/web
 	$(NPM_UI) ci --prefer-offline --no-audit --no-fund
 	$(NPM_UI) run lint
