@@ -57,11 +57,18 @@ dashboard: ## builds ui/dist from ui/web; commit both. Needs Node.js 20.19
 
 ## Check
 
+# These tests need a certain rate of calls, so no other test may run beside them.
+TIMED_TESTS := bench_command:: _follower_under_load _killed_under_load _restarted_under_load the_performance_targets_are_met
+
 test: setup ## the tests of the workspace, and the commands of the manual
-	@PYTHON=$(PYTHON) tools/test.sh
+	@PYTHON=$(PYTHON) tools/test.sh $(TIMED_TESTS:%=--skip %)
+
+test-timed: setup ## the tests that need an idle machine, one at a time
+	cargo quick-test --quiet --tests -- --test-threads 1 $(TIMED_TESTS)
 
 check: lint ## format, lints, docs, tests
 	@$(MAKE) --no-print-directory test
+	@$(MAKE) --no-print-directory test-timed
 
 # Lints another workspace with the profile of this one, so that both share the checks of their dependencies.
 CLIPPY_OTHER = cargo clippy --config Cargo.toml --target-dir $(TARGET_DIR) --manifest-path

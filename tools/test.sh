@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # Builds and runs the tests of `make test`. The last line counts the tests that this machine had to skip.
+# Arguments go to the Rust tests.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -7,25 +8,32 @@ cd "$(dirname "$0")/.."
 { tools/python_env.sh httpx websockets && tools/with_docker.sh true; } >/dev/null &
 cargo quick-test --no-run || { wait && exit 1; }
 wait $!
-# The timed tests run first, and their nodes must not wait while the disk writes gigabytes of build output.
+# Nodes must not wait while the disk writes gigabytes of build output.
 sync
 bin=$(tools/python_env.sh httpx websockets)
 ORC_TEST_SKIPS=$(mktemp -t orc-skips-XXXXXX)
 export ORC_TEST_SKIPS
-trap 'rm -f "$ORC_TEST_SKIPS"' EXIT
+logs=$(mktemp -d -t orc-logs-XXXXXX)
+trap 'jobs -p -r | xargs -r kill; rm -rf "$ORC_TEST_SKIPS" "$logs"' EXIT
 failed=()
 
+ORC_BIN=${CARGO_TARGET_DIR:-target}/debug/orc PATH=$bin:$PATH PYTHONPATH=$PWD/client/python/src \
+  python tests/manual/run.py --jobs 1 >"$logs/manual" 2>&1 &
+manual=$!
+
 # Most tests wait for nodes and timers, so more tests run at once than there are processors.
-threads=${THREADS:-$(($(nproc) + 2))}
+threads=${THREADS:-$(($(nproc) + 4))}
 if cargo nextest --version >/dev/null 2>&1; then
-  tools/with_docker.sh cargo quick-nextest --test-threads "$threads" || failed+=("the Rust tests")
-  cargo quick-test --doc || failed+=("the examples in comments")
+  cargo quick-test --doc --quiet >"$logs/examples" 2>&1 &
+  examples=$!
+  tools/with_docker.sh cargo quick-nextest --test-threads "$threads" -- "$@" || failed+=("the Rust tests")
+  wait $examples || failed+=("the examples in comments")
 else
-  tools/with_docker.sh cargo quick-test --no-fail-fast -- --test-threads "$threads" || failed+=("the Rust tests")
+  tools/with_docker.sh cargo quick-test --no-fail-fast -- --test-threads "$threads" "$@" || failed+=("the Rust tests")
 fi
 
-ORC_BIN=${CARGO_TARGET_DIR:-target}/debug/orc PATH=$bin:$PATH PYTHONPATH=$PWD/client/python/src \
-  python tests/manual/run.py || failed+=("the manual")
+wait $manual || failed+=("the manual")
+cat "$logs"/*
 
 sort --unique "$ORC_TEST_SKIPS"
 skipped=$(cut -d ' ' -f 2 "$ORC_TEST_SKIPS" | sort --unique | wc -l)
