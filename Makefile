@@ -10,6 +10,8 @@ SIMULATION := tests/simulation
 TARGET_DIR := $(or $(CARGO_TARGET_DIR),target)
 # Tests and benchmarks must not use the cluster that `orc login` has saved.
 export ORC_CONTEXT := none
+# Nor may they use the cluster or the task that runs them in CI.
+unexport $(if $(ORC_TASK_ID),$(filter-out ORC_BIN ORC_CACHE ORC_CONTEXT,$(filter ORC_%,$(.VARIABLES))),ORC_TASK_ID)
 PYTHON ?= python3
 NODES ?= 3
 # Runs a program of the Python environment of the tests, with the Python library of this checkout.
@@ -86,7 +88,7 @@ lint: setup lint-python ## format, lints and docs
 	$(CLIPPY_OTHER) benches/libraries/Cargo.toml -- -D warnings
 	RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --features tokio/test-util
 
-TYPED_SCRIPTS := tools/{build,machine,nodes,processes}.py benches/{bench_artifacts,bench_history,bench_libraries,history,soak,libraries/*}.py deploy/packaging/*.py
+TYPED_SCRIPTS := .ci/suites.py tools/{build,machine,nodes,processes}.py benches/{bench_artifacts,bench_history,bench_libraries,history,soak,libraries/*}.py deploy/packaging/*.py
 MYPY = $(IN_PYTHON_ENV) MYPYPATH=tools:tests/manual mypy --strict --cache-dir=/dev/null
 
 lint-python: ## Ruff and mypy on the Python code of tests, tools and examples

@@ -2,8 +2,10 @@
 
 # A copy of the source with the planted bugs of tests/mutants/bugs.patch.
 MUTANTS := $(TARGET_DIR)/mutants
-# The debug build with the allocator of the packages.
-BUILD_WITH_JEMALLOC := cargo quick-build --features orc-node/jemalloc
+# With REPORTS=folder, a suite writes its JUnit report there. The tests of a suite do not inherit the folder.
+REPORT = $(if $(REPORTS),$(shell mkdir -p $(REPORTS))$(abspath $(REPORTS))/$@.xml)
+unexport REPORTS
+PYTEST = pytest --quiet $(REPORT:%=--junitxml=%)
 
 ## Test the rules and parsers
 
@@ -12,6 +14,10 @@ histories: ## the tests of the rules with all their random histories, in an opti
 
 laws: ## the laws over FILES=20000 generated workflow files, from the seed FROM=1
 	LAWS_FILES=$(or $(FILES),20000) LAWS_FROM=$(FROM) cargo quick-test --quiet --test laws -- --nocapture
+
+# In a folder of its own, this build does not wait for the lints.
+laws-ci:
+	LAWS_FILES=2500 LAWS_FROM=200 cargo test --quiet -p orc-workflow --test laws --target-dir $(TARGET_DIR)/laws -- --nocapture
 
 laws-real: setup ## the laws over FILES=200 generated files, with real scripts on a real node
 	LAWS_REAL_FILES=$(or $(FILES),200) LAWS_FROM=$(FROM) cargo quick-test --quiet --test gateway laws:: -- --nocapture
@@ -33,10 +39,10 @@ test-programs: $(if $(ORC_BIN),,setup)
 	$(if $(ORC_BIN),,cargo quick-build)
 
 contract: test-programs ## the OpenAPI document against real nodes: every curl example, generated clients, and Schemathesis; EXAMPLES=10 SEED=1
-	$(WITH_ORC) $(IN_PYTHON_ENV) timeout 90m pytest --quiet --capture=no tests/contract
+	$(WITH_ORC) $(IN_PYTHON_ENV) timeout 90m $(PYTEST) --capture=no tests/contract
 
-interfaces: test-programs ## whether programs for the last release still work: libraries, commands, OpenAPI document
-	$(WITH_ORC) $(IN_PYTHON_ENV) timeout 20m pytest --quiet tests/interfaces
+interfaces: test-programs ## whether programs for each release still work: libraries, commands, OpenAPI document
+	$(WITH_ORC) $(IN_PYTHON_ENV) timeout 20m $(PYTEST) tests/interfaces
 
 libraries: test-js test-python conformance test-packages ## the four below
 
@@ -44,30 +50,34 @@ libraries: test-js test-python conformance test-packages ## the four below
 test-js: test-programs ## lints, types and tests of the JavaScript library
 	npm --prefix client/js ci --prefer-offline --no-audit --no-fund
 	npm --prefix client/js run lint
-	$(WITH_ORC) cd client/js; timeout 30m $(OLDEST:%=%/)node tests/run.js
+	$(WITH_ORC) cd client/js; JUNIT=$(REPORT) timeout 30m $(OLDEST:%=%/)node tests/run.js
 
 test-python: test-programs ## lints, types and tests of the Python library
 	cd client/python; $(IN_PYTHON_ENV) sh -c 'ruff check --no-cache && ruff format --no-cache --check && mypy --cache-dir=/dev/null'
-	$(WITH_ORC) cd client/python; $(IN_PYTHON_ENV) timeout 15m $(OLDEST:%=%/)python -m pytest --quiet
+	$(WITH_ORC) cd client/python; $(IN_PYTHON_ENV) timeout 15m $(OLDEST:%=%/)python -m $(PYTEST)
 
 conformance: test-programs ## the scenarios that the Rust, JavaScript and Python libraries must all pass
-	$(WITH_ORC) $(IN_PYTHON_ENV) timeout 20m pytest --quiet tests/conformance
+	$(WITH_ORC) $(IN_PYTHON_ENV) timeout 20m $(PYTEST) tests/conformance
 
 test-packages: test-programs ## installs each library in an empty folder and runs its quick start
-	$(WITH_ORC) $(IN_PYTHON_ENV) ORC_PACKAGES_TARGET=$(abspath $(TARGET_DIR))/packages timeout 30m pytest --quiet tests/packages
+	$(WITH_ORC) $(IN_PYTHON_ENV) ORC_PACKAGES_TARGET=$(abspath $(TARGET_DIR))/packages timeout 30m $(PYTEST) tests/packages
 
 test-dashboard: lint-dashboard test-programs ## the dashboard in Chromium against real nodes; PICTURES=folder saves every view
-	$(WITH_ORC) timeout 45m $(NPM_UI) test
+	$(WITH_ORC) timeout 45m $(NPM_UI) test $(REPORT:%=-- --reporter=default --reporter=junit --outputFile=%)
 
 interop: test-programs ## nodes with the systems around them: nginx, PostgreSQL, brokers, Claude Code and more; ONLY=postgres for one
 	npm --prefix tests/interop ci --no-audit --no-fund
 	npm --prefix tests/interop run lint
-	$(WITH_ORC) $(IN_PYTHON_ENV) tools/with_docker.sh timeout 30m npm --prefix tests/interop test -- $(ONLY:%=%.test.js)
+	$(WITH_ORC) $(IN_PYTHON_ENV) tools/with_docker.sh timeout 30m npm --prefix tests/interop test -- \
+	  $(REPORT:%=--test-reporter-destination=stdout --test-reporter=junit --test-reporter-destination=%) $(ONLY:%=%.test.js)
+
+test-ci: test-programs ## whether CI fails for a failed test, and for a suite that did not run
+	$(WITH_ORC) $(IN_PYTHON_ENV) timeout 10m $(PYTEST) tests/ci
 
 ## Test the installation
 
 test-build: setup ## how a first build gets RocksDB and its commit, and how it stops without a compiler; needs micromamba, mamba or conda
-	$(IN_PYTHON_ENV) timeout 10m pytest --quiet tests/build
+	$(IN_PYTHON_ENV) timeout 10m $(PYTEST) tests/build
 
 # ORC_BIN=path packs that program, and ONLY leaves packages out. BEFORE=path adds an upgrade from another version.
 # ENGINES=1 adds the worker under Docker and podman.
@@ -75,10 +85,14 @@ test-install: ## builds the packages, then installs and uses each on a clean Deb
 	rm -rf $(TARGET_DIR)/dist
 	deploy/packaging/build.sh $(TARGET_DIR)/dist $(ONLY)
 	export ORC_PACKAGES=$(abspath $(TARGET_DIR))/dist ORC_BIN_BEFORE=$(abspath $(BEFORE)) ENGINES=$(ENGINES); \
-	  $(IN_PYTHON_ENV) tools/with_docker.sh timeout 20m pytest --quiet --capture=no -rs tests/install
+	  $(IN_PYTHON_ENV) tools/with_docker.sh timeout 20m $(PYTEST) --capture=no -rs tests/install
+
+# The archive is left out, because it needs a release build.
+install-ci:
+	DPKG_DEB_COMPRESSOR_TYPE=none $(MAKE) --no-print-directory test-install ONLY="deb image" REPORTS=$(REPORTS)
 
 test-kubernetes: test-programs ## the manifests against the published schemas, and their pods in namespaces (root)
-	$(WITH_ORC) $(IN_PYTHON_ENV) timeout 10m pytest --quiet tests/kubernetes
+	$(WITH_ORC) $(IN_PYTHON_ENV) timeout 10m $(PYTEST) tests/kubernetes
 
 ## Test a release
 
@@ -92,7 +106,7 @@ test-upgrade: previous-release ## three packaged nodes under load: from the prev
 	deploy/packaging/build.sh $(TARGET_DIR)/upgrade deb
 	cp -r $(PREVIOUS)/dist $(TARGET_DIR)/upgrade/previous
 	$(IN_PYTHON_ENV) CI=true ORC_PACKAGES=$(abspath $(TARGET_DIR))/upgrade \
-	  tools/with_docker.sh timeout 20m pytest --quiet --capture=no tests/install -k previous_package
+	  tools/with_docker.sh timeout 20m $(PYTEST) --capture=no tests/install -k previous_package
 
 test-old-clients: previous-release test-programs ## the previous release's tests of its libraries and workers, against new nodes; ONLY=python for one
 	$(WITH_ORC) $(IN_PYTHON_ENV) timeout 60m tests/release/previous_clients.sh $(PREVIOUS) $(ONLY)
@@ -102,7 +116,7 @@ test-bare: ## `make demo` and `make test` as an ordinary user on a Debian with o
 
 test-from-git: ## `cargo install --git` of the current commit into target/installed, and a run with that program
 	rm -rf $(TARGET_DIR)/installed
-	$(IN_PYTHON_ENV) CARGO_INSTALL_ROOT=$(abspath $(TARGET_DIR))/installed timeout 2h pytest --quiet --capture=no tests/release
+	$(IN_PYTHON_ENV) CARGO_INSTALL_ROOT=$(abspath $(TARGET_DIR))/installed timeout 2h $(PYTEST) --capture=no tests/release
 
 ## Test real nodes under faults
 
@@ -142,17 +156,21 @@ chaos-mutants: setup ## whether faults of real nodes find planted bugs, in a pro
 	  PLANTED_BUG=$${planted%:*} timeout 10m $(MUTANTS)/debug/chaos $${planted#*:} --rounds 3 --out $(TARGET_DIR)/chaos-mutants || exit 1; \
 	done
 
+# The debug build with the allocator of the packages. With ORC_BIN=path, the programs beside that one are used.
+ci-programs: $(if $(ORC_BIN),,setup)
+	$(if $(ORC_BIN),,cargo quick-build --features orc-node/jemalloc)
+
+DEBUG_CHAOS = $(dir $(or $(ORC_BIN),$(TARGET_DIR)/debug/orc))chaos --out $(TARGET_DIR)/chaos
+
 # CI injects each of these faults once, into the debug build.
 SMOKE := kill-leader pause-leader power-all io-error-follower isolate-leader bridge rolling-restart membership-replace rotate-key
 
-chaos-smoke: setup ## nine of the faults once, with the programs that the tests use, about 3 minutes
+chaos-smoke: ci-programs ## nine of the faults once, with the programs that the tests use, about 3 minutes
 	@tools/chaos_needs.sh
-	$(BUILD_WITH_JEMALLOC)
-	timeout 10m $(TARGET_DIR)/debug/chaos $(SMOKE) --rounds 1
+	timeout 10m $(DEBUG_CHAOS) $(SMOKE) --rounds 1
 
-chaos-pipelines: setup ## a cancel, killed workers and a killed leader in the middle of every form of a pipeline, 1 to 2 minutes; root
-	$(BUILD_WITH_JEMALLOC)
-	tools/with_docker.sh timeout 15m $(TARGET_DIR)/debug/chaos pipelines-cancel pipelines-kill-workers pipelines-kill-leader --rounds 1
+chaos-pipelines: ci-programs ## a cancel, killed workers and a killed leader in the middle of every form of a pipeline, 1 to 2 minutes; root
+	tools/with_docker.sh timeout 15m $(DEBUG_CHAOS) pipelines-cancel pipelines-kill-workers pipelines-kill-leader --rounds 1
 
 MINUTES ?= 30
 
@@ -179,8 +197,9 @@ sim: simulator ## simulated clusters under faults, checked, about 7 s a seed: SE
 	timeout 7200 $(SIMULATOR) $(if $(SEED),--seed $(SEED) --keep,--seeds $(SEEDS) --from $(FROM)) \
 	  --out $(TARGET_DIR)/simulation $(ARGS)
 
+# The patched source keeps its path between checkouts, so its incremental cache stays valid.
 sim-ci:
-	@$(MAKE) --no-print-directory simulator PATCHED=1
+	@CARGO_INCREMENTAL=1 $(MAKE) --no-print-directory simulator PATCHED=1
 	timeout --foreground 80m .ci/simulate
 
 # As a prerequisite, `simulator` would be built only once for `make sim mutants`, and without the planted bugs.

@@ -18,12 +18,16 @@ if (files.length === 0) throw new Error(`there are no tests in ${paths.join(', '
 
 // The tests must not reach a cluster of the user. Inside another test, NODE_TEST_CONTEXT would skip all files.
 const inherited = Object.entries(process.env).filter(
-  ([name]) => !/^(ORC_(?!BIN$)|NODE_TEST_CONTEXT$)/.test(name),
+  ([name]) => !/^(ORC_(?!BIN$)|JUNIT$|NODE_TEST_CONTEXT$)/.test(name),
 );
 const env = { ...Object.fromEntries(inherited), ORC_CONTEXT: 'none' };
 // The tests change the working directory.
 if (env.ORC_BIN?.includes('/')) env.ORC_BIN = resolve(env.ORC_BIN);
 // The tests mostly wait, for elections and timers.
 const flags = ['--test', '--test-concurrency=4', '--test-reporter=spec'];
+if (process.env.JUNIT) {
+  const destination = '--test-reporter-destination';
+  flags.push(`${destination}=stdout`, '--test-reporter=junit', `${destination}=${process.env.JUNIT}`);
+}
 const options = { env, stdio: 'inherit', timeout: 1_800_000 };
 process.exitCode = spawnSync(process.execPath, [...flags, ...files], options).status ?? 1;

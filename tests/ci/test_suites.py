@@ -1,0 +1,69 @@
+"""Runs .ci/suites.py on the real .orc/ci.yaml, with a Makefile whose suites end at once."""
+
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+from nodes import Cluster
+
+ROOT = Path(__file__).resolve().parents[2]
+WORKFLOW = (ROOT / ".orc/ci.yaml").read_text()
+MAKEFILE = """
+report = mkdir -p $(REPORTS) && echo '<testsuite><testcase name="planted">$1</testcase></testsuite>' >$(REPORTS)/a.xml
+Makefile: ;
+test test-timed ci-programs: ; mkdir -p target/debug; touch target/debug/orc
+%: ; test -e "$$ORC_BIN" && test "$$(git branch --show-current)" = main && $(call report,)
+"""
+
+
+def test_passing_suites_pass(tmp_path: Path) -> None:
+    assert errors_of(clone(tmp_path)) == []
+
+
+def test_a_failed_test_is_named_and_later_suites_still_run(tmp_path: Path) -> None:
+    (error,) = errors_of(clone(tmp_path, "contract: ; $(call report,<failure/>); false"))
+    assert error.startswith("contract failed: test planted failed")
+
+
+def test_a_green_run_fails_unless_each_suite_has_tested(tmp_path: Path) -> None:
+    rules = "contract: ;\ninterop: ; $(call report,<skipped/>)\nlibraries: ; $(call report,<failure/>)"
+    workflow = WORKFLOW.replace("chaos-smoke", "unlisted").replace(
+        "- id: offline", "- id: offline\n        if: matrix.suite != 'lint'"
+    )
+    assert errors_of(clone(tmp_path, rules, workflow)) == [
+        "chaos-smoke did not run: check its step in .orc/ci.yaml",
+        "contract reported no executed test",
+        "interop reported no executed test",
+        "libraries exited with 0, but planted failed",
+        "lint did not run: check its step in .orc/ci.yaml",
+        "unlisted is missing from the list in .ci/suites.py",
+    ]
+
+
+def test_a_connected_repository_builds_its_own_programs(tmp_path: Path) -> None:
+    with Cluster(tmp_path / "cluster", access=True) as cluster:
+        cluster.start_worker("ci", "--allow=run", f"--workspaces={tmp_path}/workspaces")
+        try:
+            cluster.orc("repo", "add", clone(tmp_path / "clone"), "--name=orc", "--poll=5s")
+            cluster.orc("runs", "watch", "@last")
+            assert "reports/chaos-pipelines" in cluster.orc("runs", "logs", "@last")
+        finally:
+            cluster.processes.stop(["ci"])
+
+
+def clone(folder: Path, rules: str = "", workflow: str = WORKFLOW) -> Path:
+    (folder / ".orc").mkdir(parents=True)
+    (folder / ".orc/ci.yaml").write_text(workflow)
+    (folder / "Makefile").write_text(f"{MAKEFILE}{rules}\n")
+    for command in ("init -b main", "add .", "-c user.name=CI -c user.email=ci@example.test commit -m First"):
+        subprocess.run(["git", *command.split()], cwd=folder, check=True, capture_output=True)
+    return folder
+
+
+def errors_of(folder: Path) -> list[str]:
+    command, variables = [sys.executable, ROOT / ".ci/suites.py"], os.environ | {"PYTHONPATH": str(ROOT / "tools")}
+    done = subprocess.run(command, cwd=folder, env=variables, capture_output=True, text=True, timeout=300, check=False)
+    errors = [line.removeprefix("error: ") for line in done.stdout.splitlines() if line.startswith("error: ")]
+    assert done.returncode == bool(errors), done.stderr
+    return errors
