@@ -4,11 +4,12 @@
 use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
-use orc_tests::binary;
+use orc_tests::{binary, run_alone};
 use serde_json::Value;
 
-#[test]
-fn a_bench_starts_a_cluster_measures_it_and_clears_it_up() -> Result<()> {
+#[tokio::test]
+async fn a_bench_starts_a_cluster_measures_it_and_clears_it_up() -> Result<()> {
+    run_alone().await;
     let words = ["bench", "w3", "--nodes", "1", "--in-flight", "4", "--seconds", "1", "-o", "json"];
     let bench = Command::new(binary()?)
         .args(words)
@@ -35,8 +36,9 @@ fn a_bench_starts_a_cluster_measures_it_and_clears_it_up() -> Result<()> {
     Ok(())
 }
 
-#[test]
-fn the_waiting_bench_compares_a_filled_cluster_with_an_empty_one() -> Result<()> {
+#[tokio::test]
+async fn the_waiting_bench_compares_a_filled_cluster_with_an_empty_one() -> Result<()> {
+    run_alone().await;
     let words = "bench waiting --runs 30 --nodes 1 --rate 50 --retry --seconds 2 --warm-up 1ms -o json";
     let output = Command::new(binary()?).args(words.split(' ')).env_remove("ORC_ADDR").output()?;
     ensure!(output.status.success(), "{output:?}");
@@ -60,8 +62,9 @@ fn invalid_bench_options_are_a_usage_error() -> Result<()> {
     Ok(())
 }
 
-#[test]
-fn a_secured_bench_makes_its_own_tokens() -> Result<()> {
+#[tokio::test]
+async fn a_secured_bench_makes_its_own_tokens() -> Result<()> {
+    run_alone().await;
     let words = "bench w1 --access on --nodes 1 --workers 1 --in-flight 2 --seconds 2 -o json".split(' ');
     let output =
         Command::new(binary()?).args(words).env_remove("ORC_ADDR").env("ORC_TOKEN", "foreign").output()?;
@@ -71,8 +74,9 @@ fn a_secured_bench_makes_its_own_tokens() -> Result<()> {
     Ok(())
 }
 
-#[test]
-fn busy_workers_lose_no_attempt_when_the_leader_is_killed() -> Result<()> {
+#[tokio::test]
+async fn busy_workers_lose_no_attempt_when_the_leader_is_killed() -> Result<()> {
+    run_alone().await;
     // The long grace allows for a slow machine.
     let line = "bench workers --workers 50 --in-flight 2 --seconds 2 --warm-up 1ms -o json \
                 --set cluster.components.disconnectGrace=60s";
