@@ -10,8 +10,8 @@ SIMULATION := tests/simulation
 TARGET_DIR := $(or $(CARGO_TARGET_DIR),target)
 # Tests and benchmarks must not use the cluster that `orc login` has saved.
 export ORC_CONTEXT := none
-# Nor may they use the cluster or the task that runs them in CI.
-unexport $(if $(ORC_TASK_ID),$(filter-out ORC_BIN ORC_CACHE ORC_CONTEXT,$(filter ORC_%,$(.VARIABLES))),ORC_TASK_ID)
+# Nor may they use the cluster or the task that runs them in CI. The worker finds their processes by ORC_TASK_TOKEN.
+unexport $(if $(ORC_TASK_ID),$(filter-out ORC_BIN ORC_CACHE ORC_CONTEXT ORC_TASK_TOKEN,$(filter ORC_%,$(.VARIABLES))),ORC_TASK_ID)
 PYTHON ?= python3
 NODES ?= 3
 # Runs a program of the Python environment of the tests, with the Python library of this checkout.

@@ -11,21 +11,20 @@ import sys
 import tempfile
 import time
 from collections.abc import Iterator
-from pathlib import Path
 from typing import Any
 
 from nodes import Cluster
 from processes import Failed, temporary_processes
 
 WITH_REPORTS = (
-    "contract", "install-ci", "interfaces", "interop", "libraries", "test-build", "test-ci", "test-dashboard",
-    "test-kubernetes",
+    "conformance", "contract", "install-ci", "interfaces", "interop", "test-build", "test-ci", "test-dashboard",
+    "test-js", "test-kubernetes", "test-packages", "test-python",
 )  # fmt: skip
 SUITES = (*WITH_REPORTS, "chaos-pipelines", "chaos-smoke", "histories", "laws-ci", "licenses", "lint", "sim-ci")
 # The suites load the machine fully. A stall must not count as the loss of the worker, which would repeat a suite.
 SETTINGS = {"cluster.components.disconnectGrace": "10m", "task-logs.bytes-per-run": "256MiB"}
 NOT_PASSED = {"MAKEFLAGS", "PWD", "PYTHONPATH", "TMPDIR"}
-RUN_S_MAX = 2 * 60 * 60
+RUN_S_MAX = 130 * 60  # longer than the timeout of the workflow
 POLL_S = 2
 
 
@@ -33,8 +32,8 @@ def main() -> int:
     with temporary_processes() as processes, Cluster(processes, settings=SETTINGS) as cluster:
         flags = ["--allow=run", f"--slots={len(SUITES)}", f"--workspaces={cluster.folder}/workspaces"]
         cluster.start_worker("ci", *flags, *variable_flags())
-        tested = f"tested={cluster.binary.parent}"
-        run, items = follow(cluster, cluster.orc("run", Path(".orc/ci.yaml"), "-i", tested, "--quiet").strip())
+        target = f"target={cluster.binary.parents[1]}"
+        run, items = follow(cluster, cluster.orc("run", ".orc/ci.yaml", "-i", target, "--quiet").strip())
     errors = [f"{suite} {fault}" for suite in sorted({*SUITES, *items}) if (fault := fault_of(suite, items.get(suite)))]
     if run["status"] != "completed" and all(item["status"] != "failed" for item in items.values()):
         errors.append(f"the run ended as {run['status']}: {run.get('error')}")
@@ -46,6 +45,9 @@ def main() -> int:
 def variable_flags() -> list[str]:
     """The suites get the caller's variables, such as the settings of package managers."""
     names = [name for name in os.environ if re.fullmatch(r"(?!ORC_)[A-Za-z]\w*", name) and name not in NOT_PASSED]
+    if cache := os.environ.get("ORC_CACHE"):
+        # A worker passes on no variable that begins with ORC_, but make does.
+        names.append("MAKEFLAGS=ORC_CACHE=" + os.path.abspath(cache).replace(" ", "\\ "))
     # Some tests run servers under other accounts, which cannot enter the cluster's folder.
     return [f"--env={name}" for name in [*names, f"TMPDIR={tempfile.gettempdir()}"]]
 

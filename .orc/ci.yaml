@@ -4,7 +4,11 @@ triggers:
   push: { branches: [main], tags: ["v*"] }
   pullRequest: {}
 inputs:
-  tested: { type: string, default: "", description: A folder with programs that have passed `make test` }
+  target:
+    type: string
+    default: target
+    description: The folder of Cargo's output. Any other folder must hold a build that has passed `make test`.
+env: { CARGO_TARGET_DIR: "${{ inputs.target }}" }
 checkout: { depth: 0 } # The suite `interfaces` reads the commits of the releases.
 timeout: 2h
 
@@ -14,7 +18,7 @@ x-suite: &suite
   env:
     SUITE: ${{ matrix.suite }}
     REPORTS: reports/${{ matrix.suite }}
-    ORC_BIN: "${{ inputs.tested != '' ? inputs.tested : steps.build.outputs.folder }}/orc"
+    ORC_BIN: ${{ inputs.target }}/debug/orc
   run: make --keep-going "$SUITE"
 
 x-reports: &reports
@@ -22,11 +26,8 @@ x-reports: &reports
 
 steps:
   - id: build
-    if: inputs.tested == ''
-    run: |
-      make test test-timed
-      make ci-programs
-      echo "folder=$(realpath "${CARGO_TARGET_DIR:-target}/debug")" >> "$ORC_OUTPUT"
+    if: inputs.target == 'target'
+    run: make --keep-going test test-timed ci-programs
 
   - id: suites
     parallel:
@@ -34,13 +35,13 @@ steps:
       - id: offline
         <<: *suite
         matrix: { suite: [lint, licenses, sim-ci, histories, laws-ci] }
-        run: chrt --idle 0 make "$SUITE"
+        run: chrt --idle 0 make --keep-going "$SUITE"
 
       # More than two suites with real nodes would disturb each other on two cores.
       - id: clients
         <<: *suite
         matrix:
-          suite: [test-dashboard, libraries, contract, interfaces, test-build, test-ci]
+          suite: [test-dashboard, test-js, test-python, conformance, test-packages, contract, interfaces, test-build, test-ci]
           maxParallel: 2
         reports: *reports
 

@@ -160,17 +160,17 @@ chaos-mutants: setup ## whether faults of real nodes find planted bugs, in a pro
 ci-programs: $(if $(ORC_BIN),,setup)
 	$(if $(ORC_BIN),,cargo quick-build --features orc-node/jemalloc)
 
-DEBUG_CHAOS = $(dir $(or $(ORC_BIN),$(TARGET_DIR)/debug/orc))chaos --out $(TARGET_DIR)/chaos
+DEBUG_CHAOS = $${ORC_BIN%/*}/chaos --out $(TARGET_DIR)/chaos
 
 # CI injects each of these faults once, into the debug build.
 SMOKE := kill-leader pause-leader power-all io-error-follower isolate-leader bridge rolling-restart membership-replace rotate-key
 
 chaos-smoke: ci-programs ## nine of the faults once, with the programs that the tests use, about 3 minutes
 	@tools/chaos_needs.sh
-	timeout 10m $(DEBUG_CHAOS) $(SMOKE) --rounds 1
+	$(WITH_ORC) timeout 10m $(DEBUG_CHAOS) $(SMOKE) --rounds 1
 
 chaos-pipelines: ci-programs ## a cancel, killed workers and a killed leader in the middle of every form of a pipeline, 1 to 2 minutes; root
-	tools/with_docker.sh timeout 15m $(DEBUG_CHAOS) pipelines-cancel pipelines-kill-workers pipelines-kill-leader --rounds 1
+	$(WITH_ORC) tools/with_docker.sh timeout 15m $(DEBUG_CHAOS) pipelines-cancel pipelines-kill-workers pipelines-kill-leader --rounds 1
 
 MINUTES ?= 30
 

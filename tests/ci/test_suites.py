@@ -27,15 +27,15 @@ def test_a_failed_test_is_named_and_later_suites_still_run(tmp_path: Path) -> No
 
 
 def test_a_green_run_fails_unless_each_suite_has_tested(tmp_path: Path) -> None:
-    rules = "contract: ;\ninterop: ; $(call report,<skipped/>)\nlibraries: ; $(call report,<failure/>)"
+    rules = "contract: ;\ninterop: ; $(call report,<skipped/>)\nconformance: ; $(call report,<failure/>)"
     workflow = WORKFLOW.replace("chaos-smoke", "unlisted").replace(
         "- id: offline", "- id: offline\n        if: matrix.suite != 'lint'"
     )
     assert errors_of(clone(tmp_path, rules, workflow)) == [
         "chaos-smoke did not run: check its step in .orc/ci.yaml",
+        "conformance exited with 0, but planted failed",
         "contract reported no executed test",
         "interop reported no executed test",
-        "libraries exited with 0, but planted failed",
         "lint did not run: check its step in .orc/ci.yaml",
         "unlisted is missing from the list in .ci/suites.py",
     ]
