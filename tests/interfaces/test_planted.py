@@ -114,7 +114,8 @@ def test_http_breaks_are_found(released: Path) -> None:
     paths["/api/v1/renamed"] = paths.pop("/api/v1/status")
     schemas["Activity"]["properties"]["renamed"] = schemas["Activity"]["properties"].pop("since")
     schemas["Activity"]["properties"]["bucketMs"]["type"] = ["integer", "null"]
-    schemas["RunStatus"]["enum"] = [*schemas["RunStatus"]["enum"], "planted"]
+    (key,) = schemas["RunStatus"].keys() & {"enum", "x-extensible-enum"}
+    schemas["RunStatus"][key] = [*schemas["RunStatus"][key], "planted"]
     schemas["StartRun"]["properties"] |= {"optional": {}, "planted": {}}
     schemas["StartRun"]["properties"]["dedupe"]["maxLength"] = 8
     schemas["StartRun"]["required"] = ["planted"]
