@@ -16,8 +16,8 @@ ROOT = Path(__file__).resolve().parent.parent
 BUILD = ["cargo", "quick-build", "--locked", "--bin", "orc"]
 REPORT_EVERY_S = 15
 # The processor time of a package in a first build, on the machine of docs/benchmarks.md.
-OWN_PACKAGE_S = 20
-OTHER_PACKAGE_S = 1.4
+OWN_PACKAGE_S = 12
+OTHER_PACKAGE_S = 1.0
 # Small packages come first. The measured speed therefore counts fully only after well over this much work.
 SETTLING_S = 300
 
