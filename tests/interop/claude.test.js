@@ -103,6 +103,20 @@ testEachCli("no retry resets the budget of a step, but an operator can raise it"
   assert.equal((await retry(retried)).status, "completed");
 });
 
+testEachCli("a slow cluster lets no further turn begin beyond the budget", async (t, cli) => {
+  const { child } = cluster.nodes[0].program;
+  const { api } = await startAgents(t, cli, () => {
+    if (api.requests.length === 1) {
+      child.kill("SIGSTOP");
+      setTimeout(() => child.kill("SIGCONT"), 3000);
+    }
+    return { json: { bugs: "many" } };
+  });
+  const run = await runToEnd({ steps: [agent("review", { budget: 0.1, outputSchema: SCHEMA })] });
+
+  assert.deepEqual([run.error.code, api.requests.length], ["BUDGET_EXCEEDED", 2]);
+});
+
 testEachCli("items and called workflows count towards the budget of their run", async (t, cli) => {
   const { api } = await startAgents(t, cli, () => ({ text: "Done." }));
   const foreach = { items: [1, 2, 3], maxParallel: 1 };

@@ -150,6 +150,12 @@ impl Account {
         if self.left_usd().is_some() { self.report().await } else { Ok(()) }
     }
 
+    /// Waits until the budgets include all that the attempt has spent.
+    pub(super) async fn settle(&self) -> Result<(), TaskError> {
+        let is_recorded = self.tally().waiting.is_empty();
+        if is_recorded || self.left_usd().is_none() { Ok(()) } else { self.report().await }
+    }
+
     /// Why the proxy has refused a request of the agent.
     pub(super) fn refusal(&self) -> Option<TaskError> {
         self.tally().refusal.clone()

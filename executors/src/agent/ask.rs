@@ -132,6 +132,7 @@ impl Attempt<'_> {
 
     /// Fails if a budget is used up, unless it has `onExceeded: ask` and a person raises it.
     pub(super) async fn ensure_budget(&self) -> Result<(), TaskError> {
+        self.account.settle().await?;
         let mut last = None;
         while let Some(question) = self.account.question().filter(|question| last.as_ref() != Some(question))
         {
