@@ -66,7 +66,7 @@ test: setup ## the tests of the workspace, and the commands of the manual
 	@PYTHON=$(PYTHON) tools/test.sh $(TIMED_TESTS:%=--skip %)
 
 test-timed: setup ## the tests that need an idle machine, one at a time
-	cargo quick-test --quiet --tests -- --test-threads 1 $(TIMED_TESTS)
+	timeout 30m cargo quick-test --quiet --tests -- --test-threads 1 $(TIMED_TESTS)
 
 check: lint ## format, lints, docs, tests
 	@$(MAKE) --no-print-directory test
