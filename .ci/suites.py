@@ -1,8 +1,9 @@
 """Runs `.orc/ci.yaml` of the current folder on a temporary cluster, and prints the log of each suite.
 
-    ORC_BIN=target/debug/orc PYTHONPATH=tools python3 .ci/suites.py
+    ORC_BIN=target/debug/orc PYTHONPATH=tools python3 .ci/suites.py [RECORD]
 
 The cluster is the program under test, so a green run is not enough: each suite below must have passed in it.
+With the file RECORD, `tiers.py` may leave suites out, unless ALL_SUITES is set.
 """
 
 import os
@@ -11,10 +12,12 @@ import sys
 import tempfile
 import time
 from collections.abc import Iterator
+from pathlib import Path
 from typing import Any
 
 from nodes import Cluster
 from processes import Failed, temporary_processes
+from tiers import record_passed, suites_to_skip
 
 WITH_REPORTS = (
     "conformance", "contract", "install-ci", "interfaces", "interop", "test-build", "test-ci", "test-dashboard",
@@ -28,13 +31,19 @@ RUN_S_MAX = 130 * 60  # longer than the timeout of the workflow
 POLL_S = 2
 
 
-def main() -> int:
+def main(record: Path | None) -> int:
+    skipped = suites_to_skip(record) if record and not os.environ.get("ALL_SUITES") else set()
+    if skipped:
+        print(f"CI: `.ci/run --all` also runs {', '.join(sorted(skipped))}", flush=True)
     with temporary_processes() as processes, Cluster(processes, settings=SETTINGS) as cluster:
         flags = ["--allow=run", f"--slots={len(SUITES)}", f"--workspaces={cluster.folder}/workspaces"]
         cluster.start_worker("ci", *flags, *variable_flags())
-        target = f"target={cluster.binary.parents[1]}"
-        run, items = follow(cluster, cluster.orc("run", ".orc/ci.yaml", "-i", target, "--quiet").strip())
-    errors = [f"{suite} {fault}" for suite in sorted({*SUITES, *items}) if (fault := fault_of(suite, items.get(suite)))]
+        inputs = ["-i", f"target={cluster.binary.parents[1]}", "-i", f"skip={','.join(sorted(skipped))}"]
+        run, items = follow(cluster, cluster.orc("run", ".orc/ci.yaml", *inputs, "--quiet").strip())
+    faults = {suite: fault_of(suite, items.get(suite)) for suite in sorted({*SUITES, *items} - skipped)}
+    if record:
+        record_passed(record, {suite: not fault for suite, fault in faults.items()})
+    errors = [f"{suite} {fault}" for suite, fault in faults.items() if fault]
     if run["status"] != "completed" and all(item["status"] != "failed" for item in items.values()):
         errors.append(f"the run ended as {run['status']}: {run.get('error')}")
     for error in errors:
@@ -55,14 +64,17 @@ def variable_flags() -> list[str]:
 def follow(cluster: Cluster, run_id: str) -> tuple[Any, dict[str, Any]]:
     """Returns the ended run, and the item of each suite that was executed."""
     items: dict[str, Any] = {}
+    counts: dict[str, int] = {}
     deadline = time.monotonic() + RUN_S_MAX
     while time.monotonic() < deadline:
         time.sleep(POLL_S)
         cluster.processes.check_alive()
         run = cluster.call("GET", f"/runs/{run_id}")
-        for item in ended_items(cluster, run):
+        for item in ended_items(cluster, run, counts):
             if (suite := item["value"]["suite"]) not in items:
                 items[suite] = item
+                if item["status"] == "completed" and not item.get("output"):
+                    continue
                 seconds = cluster.call("GET", f"/runs/{item['runId']}")["durationMs"] // 1000
                 print(cluster.orc("runs", "logs", item["runId"], "--quiet"), end="")
                 print(f"CI: {suite} {item['status']} after {seconds} s", flush=True)
@@ -71,9 +83,11 @@ def follow(cluster: Cluster, run_id: str) -> tuple[Any, dict[str, Any]]:
     raise Failed(f"the run did not end within {RUN_S_MAX} s")
 
 
-def ended_items(cluster: Cluster, run: Any) -> Iterator[Any]:
+def ended_items(cluster: Cluster, run: Any, counts: dict[str, int]) -> Iterator[Any]:
+    """Reads the items of each step whose number of ended items differs from `counts`."""
     for step in run["steps"]:
-        if step.get("items"):
+        if step.get("items") and counts.get(step["id"], 0) != step["items"]["ended"]:
+            counts[step["id"]] = step["items"]["ended"]
             items = cluster.call("GET", f"/runs/{run['id']}/steps/{step['id']}/items")["items"]
             yield from (item for item in items if item.get("runId") and item["status"] not in ("pending", "running"))
 
@@ -95,6 +109,6 @@ def fault_of(suite: str, item: Any) -> str | None:
 
 if __name__ == "__main__":
     try:
-        sys.exit(main())
+        sys.exit(main(Path(sys.argv[1]) if sys.argv[1:] else None))
     except Failed as error:
         sys.exit(f"error: {error}")

@@ -8,12 +8,17 @@ inputs:
     type: string
     default: target
     description: The folder of Cargo's output. Any other folder must hold a build that has passed `make test`.
+  skip:
+    type: string
+    default: ""
+    description: The suites to leave out, separated by commas.
 env: { CARGO_TARGET_DIR: "${{ inputs.target }}" }
 checkout: { depth: 0 } # The suite `interfaces` reads the commits of the releases.
 timeout: 2h
 
 x-suite: &suite
   workspace: default # Otherwise each item of a matrix gets a folder of its own, without the build.
+  if: always() && steps.build.status != 'failed' && !(matrix.suite in inputs.skip.split(','))
   timeout: 80m
   env:
     SUITE: ${{ matrix.suite }}
@@ -48,12 +53,10 @@ steps:
       - id: systems
         <<: *suite
         needs: [clients]
-        if: always() && steps.build.status != 'failed'
         matrix: { suite: [interop, test-kubernetes, install-ci], maxParallel: 1 }
         reports: *reports
 
       - id: faults
         <<: *suite
         needs: [systems]
-        if: always() && steps.build.status != 'failed'
         matrix: { suite: [chaos-smoke, chaos-pipelines], maxParallel: 1 }

@@ -41,6 +41,14 @@ def test_a_green_run_fails_unless_each_suite_has_tested(tmp_path: Path) -> None:
     ]
 
 
+def test_the_second_tier_runs_in_its_turn_after_a_change_and_after_a_failure(tmp_path: Path) -> None:
+    folder, record = clone(tmp_path / "clone", "lint contract test-dashboard: ; false"), tmp_path / "record"
+    assert [error.split()[0] for error in errors_of(folder, record)] == ["contract", "lint"]
+    (folder / "ui").write_text("changed")
+    commit(folder)
+    assert [error.split()[0] for error in errors_of(folder, record)] == ["contract", "lint", "test-dashboard"]
+
+
 def test_a_connected_repository_builds_its_own_programs(tmp_path: Path) -> None:
     with Cluster(tmp_path / "cluster", access=True) as cluster:
         cluster.start_worker("ci", "--allow=run", f"--workspaces={tmp_path}/workspaces")
@@ -56,13 +64,18 @@ def clone(folder: Path, rules: str = "", workflow: str = WORKFLOW) -> Path:
     (folder / ".orc").mkdir(parents=True)
     (folder / ".orc/ci.yaml").write_text(workflow)
     (folder / "Makefile").write_text(f"{MAKEFILE}{rules}\n")
-    for command in ("init -b main", "add .", "-c user.name=CI -c user.email=ci@example.test commit -m First"):
-        subprocess.run(["git", *command.split()], cwd=folder, check=True, capture_output=True)
+    commit(folder)
     return folder
 
 
-def errors_of(folder: Path) -> list[str]:
-    command, variables = [sys.executable, ROOT / ".ci/suites.py"], os.environ | {"PYTHONPATH": str(ROOT / "tools")}
+def commit(folder: Path) -> None:
+    for command in ("init -b main", "add .", "-c user.name=CI -c user.email=ci@example.test commit -m First"):
+        subprocess.run(["git", *command.split()], cwd=folder, check=True, capture_output=True)
+
+
+def errors_of(folder: Path, *record: Path) -> list[str]:
+    command = [sys.executable, ROOT / ".ci/suites.py", *record]
+    variables = os.environ | {"PYTHONPATH": str(ROOT / "tools"), "ALL_SUITES": ""}
     done = subprocess.run(command, cwd=folder, env=variables, capture_output=True, text=True, timeout=300, check=False)
     errors = [line.removeprefix("error: ") for line in done.stdout.splitlines() if line.startswith("error: ")]
     assert done.returncode == bool(errors), done.stderr

@@ -1,0 +1,53 @@
+"""Chooses the suites of the second tier for one run of CI. All other suites always run.
+
+One group has its turn in each run. A suite also runs if it has failed, or if its folders have changed since it passed.
+"""
+
+import json
+import subprocess
+from pathlib import Path
+
+# The groups take about equally long.
+GROUPS = (
+    {"test-dashboard": "ui"},
+    {
+        "conformance": "client tests/conformance",
+        "contract": "api tests/contract",
+        "test-js": "client/js",
+        "test-packages": "client tests/packages",
+        "test-python": "client/python",
+    },
+    {
+        "chaos-pipelines": "executors tests/src",
+        "chaos-smoke": "raft tests/src",
+        "histories": "domain",
+        "install-ci": "deploy docker tests/install",
+        "test-build": "tools tests/build",
+        "test-kubernetes": "deploy/kubernetes tests/kubernetes",
+    },
+)
+FOLDERS = {suite: folders.split() for group in GROUPS for suite, folders in group.items()}
+
+
+def suites_to_skip(record: Path) -> set[str]:
+    """A machine without a record assumes that no folder has changed."""
+    turn = GROUPS[int(git("rev-list", "--count", "HEAD")) % len(GROUPS)]
+    return {suite for suite, passed in read(record).items() if suite not in turn and passed == content_of(suite)}
+
+
+def record_passed(record: Path, results: dict[str, bool]) -> None:
+    tested = {suite: content_of(suite) if results[suite] else None for suite in FOLDERS if suite in results}
+    record.write_text(json.dumps(read(record) | tested))
+
+
+def read(record: Path) -> dict[str, str | None]:
+    known = json.loads(record.read_text()) if record.exists() else {}
+    return {suite: known.get(suite, content_of(suite)) for suite in FOLDERS}
+
+
+def content_of(suite: str) -> str:
+    return git("ls-tree", "HEAD", *FOLDERS[suite])
+
+
+def git(*arguments: str) -> str:
+    return subprocess.check_output(["git", *arguments], text=True)
