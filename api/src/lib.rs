@@ -67,6 +67,8 @@ macro_rules! open_enum {
     };
 }
 
+#[doc(hidden)]
+pub mod abilities;
 mod access;
 mod activity;
 mod approvals;

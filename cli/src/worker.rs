@@ -10,7 +10,7 @@ use std::{
 };
 
 use clap::Args;
-use orc_client::{Client, Worker};
+use orc_client::{Client, Worker, wire::abilities};
 use orc_executors::{Agents, ContainerEngine, Isolation, Workdir, Workspaces};
 
 use crate::{Failure, Global, args::values, connect, output::note, stop_requested};
@@ -152,7 +152,7 @@ pub(super) async fn run(global: &Global, args: WorkerArgs) -> Result<(), Failure
 }
 
 fn labels(args: &WorkerArgs) -> Vec<(String, String)> {
-    let forks = args.isolation.allow_forks.then(|| (orc_domain::FORKS_LABEL.to_owned(), "true".to_owned()));
+    let forks = args.isolation.allow_forks.then(|| abilities::FORKS.pair());
     args.label.iter().cloned().chain(forks).collect()
 }
 

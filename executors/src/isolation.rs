@@ -1,5 +1,6 @@
 //! A worker's means of isolating steps. A step that asks for others is refused, and never runs without them.
 
+use orc_api::abilities;
 use orc_client::TaskError;
 
 use crate::sandbox::NO_SANDBOX;
@@ -22,14 +23,17 @@ pub struct Isolation {
 impl Isolation {
     pub(crate) fn labels(&self) -> impl Iterator<Item = (String, String)> + use<> {
         let labels = [
-            (self.engine.is_some(), "orc.container", "true"),
-            (self.engine.is_some(), "orc.container.sandbox", "true"),
-            (self.engine.as_ref().is_some_and(|engine| engine.allows_gpus), "orc.gpu", "true"),
-            (self.sandbox.is_some(), "orc.sandbox", "true"),
-            (self.is_required_of_scripts || self.is_required_of_all, "orc.host", "false"),
-            (self.is_required_of_all, "orc.host.agents", "false"),
+            (self.engine.is_some(), abilities::CONTAINER.pair()),
+            (self.engine.is_some(), abilities::CONTAINER_SANDBOX.pair()),
+            (self.engine.as_ref().is_some_and(|engine| engine.allows_gpus), abilities::GPU.pair()),
+            (self.sandbox.is_some(), abilities::SANDBOX.pair()),
+            (self.is_required_of_scripts || self.is_required_of_all, (abilities::HOST.label, "false")),
+            (self.is_required_of_all, (abilities::HOST_AGENTS.label, "false")),
         ];
-        labels.into_iter().filter(|label| label.0).map(|(_, name, value)| (name.to_owned(), value.to_owned()))
+        labels
+            .into_iter()
+            .filter(|label| label.0)
+            .map(|(_, (name, value))| (name.to_owned(), value.to_owned()))
     }
 
     /// Labels can be set by hand, so the worker checks again that it may run the step.

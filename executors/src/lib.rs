@@ -38,6 +38,7 @@ use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
 
+use orc_api::abilities;
 use orc_client::{TaskError, TaskHandler, Worker};
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
@@ -58,13 +59,6 @@ pub const BUILTIN: [&str; 6] = ["agent", "echo", "http", "repo", "run", "sleep"]
 
 /// The cluster's limit for the size of a result.
 const RESULT_BYTES_MAX: usize = 256 * 1024;
-
-/// The label of a worker that understands the `setup` field of a task.
-const SETUP_LABEL: (&str, &str) = ("orc.setup", "1");
-/// The label of a worker that understands lists of caches, `keyFiles`, `when`, `~/` and `../`.
-const CACHE_LABEL: (&str, &str) = ("orc.cache", "2");
-/// The label of a worker that understands `checkout` and `confined`.
-const CHECKOUT_LABEL: (&str, &str) = ("orc.checkout", "1");
 
 /// Returns 16 random hexadecimal digits.
 fn random_name() -> String {
@@ -118,7 +112,7 @@ pub fn builtin_in(worker: Worker, allow: &[&str], workdir: &Workdir) -> Result<W
     process::remove_abandoned();
     workdir.remove_unused();
     let worker = worker.labels(workdir.workspaces.iter().flat_map(Workspaces::labels));
-    let worker = worker.labels(workdir.workspaces.iter().map(|_| checkpoint::LABEL));
+    let worker = worker.labels(workdir.workspaces.iter().map(|_| abilities::CHECKPOINT.pair::<&str>()));
     let worker = worker.labels(workdir.isolation.labels());
     allow.iter().try_fold(worker, |worker, &name| {
         let handler: Arc<dyn TaskHandler> = match name {

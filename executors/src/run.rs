@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use orc_api::abilities::{self, Ability};
 use orc_client::wire::{self, Millis, Raw, codes};
 use orc_client::{TaskCtx, TaskError, TaskHandler};
 use serde::Deserialize;
@@ -20,7 +21,7 @@ use crate::place::Place;
 use crate::process::{Finished, Folder, OutputLog, Program, Stopped, TAIL_BYTES};
 use crate::setup::{ExpectedReports, Prepared};
 use crate::shell::Shell;
-use crate::{RESULT_BYTES_MAX, SETUP_LABEL, Workdir, output, too_large};
+use crate::{RESULT_BYTES_MAX, Workdir, output, too_large};
 
 /// The path at which a container or a sandbox sees its workspace.
 pub(crate) const MOUNT: &str = "/workspace";
@@ -53,8 +54,8 @@ impl TaskHandler for Scripts {
     }
 
     fn worker_labels(&self) -> Vec<(String, String)> {
-        [SETUP_LABEL, ("orc.script", "2"), ("orc.reports", "1"), crate::CACHE_LABEL, crate::CHECKOUT_LABEL]
-            .map(|(name, value)| (name.to_owned(), value.to_owned()))
+        [abilities::SETUP, abilities::SCRIPT, abilities::REPORTS, abilities::CACHE, abilities::CHECKOUT]
+            .map(Ability::pair)
             .into()
     }
 }

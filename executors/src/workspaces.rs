@@ -14,6 +14,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use orc_api::abilities;
 use orc_client::wire::LogStream;
 use orc_client::wire::setup::WorkspaceOrder;
 use orc_client::{Client, TaskCtx, TaskError};
@@ -112,7 +113,7 @@ impl Workspaces {
     /// The labels that a worker needs to receive tasks with a workspace. [`crate::builtin_in`] adds them.
     #[must_use]
     pub fn labels(&self) -> [(&str, &str); 2] {
-        [crate::SETUP_LABEL, ("orc.disk", &self.0.root.disk.id)]
+        [abilities::SETUP.pair(), (abilities::DISK.label, &self.0.root.disk.id)]
     }
 
     /// Returns the folder of a task's workspace. The order is part of [`orc_client::TaskCtx::setup`].

@@ -28,6 +28,7 @@ use std::sync::{Arc, Mutex};
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use orc_api::abilities::{self, Ability};
 use orc_client::wire::transcript::Event;
 use orc_client::wire::{self, Raw, codes};
 use orc_client::{TaskCtx, TaskError, TaskHandler};
@@ -51,11 +52,6 @@ use transcript::Transcript;
 
 pub use agentapi::InvalidAgentApiUrl;
 pub use providers::Agents;
-
-/// The label of a worker that knows `session`, `check`, `ask`, `change`, `idleTimeout` and `mcpServers`.
-const FIELDS_LABEL: (&str, &str) = ("orc.agent", "2");
-/// The label of a worker that never runs an agent without its budget.
-const BUDGET_LABEL: (&str, &str) = ("orc.budget", "1");
 
 /// Returns a handler that runs one of `agents` for every attempt. The payload is
 /// `{prompt, provider?, workdir?, allowedTools?, allowDenials?, projectSettings?, maxTurns?, model?,
@@ -109,8 +105,8 @@ impl TaskHandler for Handler {
 
     fn worker_labels(&self) -> Vec<(String, String)> {
         let fixed =
-            [crate::SETUP_LABEL, crate::CACHE_LABEL, crate::CHECKOUT_LABEL, BUDGET_LABEL, FIELDS_LABEL]
-                .map(|(name, value)| (name.to_owned(), value.to_owned()));
+            [abilities::SETUP, abilities::CACHE, abilities::CHECKOUT, abilities::BUDGET, abilities::AGENT]
+                .map(Ability::pair);
         self.agents.labels().chain(fixed).collect()
     }
 }

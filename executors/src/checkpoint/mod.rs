@@ -21,8 +21,6 @@ use crate::setup::{files_failed, transfer_failed, turn_to_unpack};
 use crate::store_outage::{Work, in_spare_time, out_of_time, time_for_uploads, wait_out};
 use crate::{Workspace, Workspaces};
 
-/// The label of a worker that can rebuild a workspace.
-pub(crate) const LABEL: (&str, &str) = ("orc.checkpoint", "1");
 /// The private file with a random name for the folder and its copies. Only a folder with checkpoints has it.
 const IDENTITY: &str = "identity";
 const WORKSPACE_LOST: &str = "WORKSPACE_LOST";

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use orc_api::abilities;
 use orc_domain::{Definition, Json, Role, Run, State, StepDef, StepKind, TaskId};
 use orc_workflow::definition::SETUP_FIELD;
 use serde_json::{Value, json};
@@ -52,7 +53,7 @@ pub(crate) fn would_misplace_cache(state: &State, id: TaskId) -> bool {
     let misplaced = || {
         let task = state.tasks.get(&id).filter(|task| task.workspace().is_some())?;
         let worker = state.components.get(&task.assignment.as_ref()?.component)?;
-        let (run, place) = id.step().filter(|_| !worker.labels.contains_key("orc.cache"))?;
+        let (run, place) = id.step().filter(|_| !worker.labels.contains_key(abilities::CACHE.label))?;
         let run = state.runs.get(&run)?;
         bound_paths(state.definitions.get(&run.definition)?.block(run.block).get(usize::from(place))?)
     };

@@ -2,7 +2,10 @@
 
 use std::sync::Arc;
 
-use orc_api::WaitingFor;
+use orc_api::{
+    WaitingFor,
+    abilities::{Ability, DISK, HOST, HOST_AGENTS, SETUP},
+};
 use orc_domain::{Component, Labels, Obstacle, Task};
 
 use crate::{render::time, runs::waiting_view::reason};
@@ -29,7 +32,7 @@ pub fn of_absent_worker(task: &Task, workers: &[Arc<Component>]) -> Option<Waiti
     let workspace = task.workspace()?;
     let (name, worker) = (&workspace.key.name, workspace.worker.as_ref()?);
     let mut on_disk =
-        workers.iter().filter(|worker| worker.labels.get("orc.disk") == task.labels.get("orc.disk"));
+        workers.iter().filter(|worker| worker.labels.get(DISK.label) == task.labels.get(DISK.label));
     on_disk.all(|worker| worker.live_session().is_none()).then(|| {
         let detail =
             format!("it awaits the worker {worker}, which has the workspace `{name}` and is not connected");
@@ -56,7 +59,7 @@ pub fn missing(task: &Task, workers: &[&Component]) -> String {
         task.workspace().and_then(|workspace| Some((&workspace.key.name, workspace.worker.as_ref()?)));
     let abilities: Vec<String> = lacking.filter_map(|(name, _)| ability(name)).collect();
     let action = &task.action;
-    let wanted = task.labels.iter().filter(|(name, _)| !matches!(&***name, "orc.disk" | "orc.setup"));
+    let wanted = task.labels.iter().filter(|(name, _)| ![DISK.label, SETUP.label].contains(&&***name));
     let wanted = wanted.map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join(", ");
     match (bound, abilities.first()) {
         (Some((name, worker)), _) => {
@@ -66,43 +69,22 @@ pub fn missing(task: &Task, workers: &[&Component]) -> String {
         (None, Some(ability)) => format!("no worker that offers `{action}` {ability}"),
         (None, None)
             if workers.iter().any(|worker| {
-                worker.satisfies(&task.labels) && worker.labels.contains_key("orc.host.agents")
+                worker.satisfies(&task.labels) && worker.labels.contains_key(HOST_AGENTS.label)
             }) =>
         {
             "the step has no `sandbox`, but its workers have `--require-sandbox`".to_owned()
         }
         (None, None) if workers.iter().any(|worker| worker.satisfies(&task.labels)) => {
-            "no worker runs scripts without an `image` (`orc worker --allow run`)".to_owned()
+            format!("no worker {}", HOST.advice)
         }
         (None, None) => format!("no component that offers `{action}` has the labels {wanted}"),
     }
 }
 
 fn ability(label: &str) -> Option<String> {
-    Some(match (label, label.strip_prefix("orc.provider.")) {
-        (_, Some("claude-code")) => "has the provider `claude-code` (`orc worker --allow agent`)".to_owned(),
-        (_, Some(name)) => format!("has the provider `{name}` (`orc worker --agent {name}=COMMAND`)"),
-        ("orc.agent", _) => "knows all fields of this agent (a current `orc worker` does)".to_owned(),
-        ("orc.budget", _) => "keeps to budgets (a current `orc worker --allow agent` does)".to_owned(),
-        ("orc.cache", _) => "supports this form of `cache` (a current `orc worker` does)".to_owned(),
-        ("orc.checkout", _) => "checks out commits (a current `orc worker` does)".to_owned(),
-        ("orc.checkpoint", _) => "restores checkpoints (a current `orc worker` does)".to_owned(),
-        ("orc.reports", _) => "reads test reports (a current `orc worker` does)".to_owned(),
-        ("orc.script", _) => "knows all fields of this script (a current `orc worker` does)".to_owned(),
-        ("orc.gpu", _) => {
-            "gives GPUs to containers (`orc worker --allow container --container-gpus`)".to_owned()
-        }
-        ("orc.sandbox", _) => {
-            "can start a sandbox (install bubblewrap; `orc worker --allow run --require-sandbox` tests it)"
-                .to_owned()
-        }
-        ("orc.container.sandbox", _) => {
-            "makes a sandbox of a container (a current `orc worker` does)".to_owned()
-        }
-        ("orc.container", _) => "can start containers (`orc worker --allow run,container`)".to_owned(),
-        ("orc.setup" | "orc.disk", _) => {
-            "supports workspaces, files and variables (a current `orc worker` does)".to_owned()
-        }
-        _ => return None,
+    Some(match label.strip_prefix("orc.provider.") {
+        Some("claude-code") => "has the provider `claude-code` (`orc worker --allow agent`)".to_owned(),
+        Some(name) => format!("has the provider `{name}` (`orc worker --agent {name}=COMMAND`)"),
+        None => Ability::of_label(label)?.advice.to_owned(),
     })
 }

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use orc_domain::{Json, StepKind, Text};
+use orc_api::abilities;
+use orc_domain::{Json, StepKind};
 use serde_json::{Value as JsonValue, json};
 
 use super::{
@@ -16,8 +17,6 @@ use super::{
 };
 
 pub(super) const FIELDS: [&str; 6] = ["session", "check", "ask", "change", "idleTimeout", "mcpServers"];
-/// The label of the workers that know [`FIELDS`]. Other workers would ignore them.
-const LABEL: (&str, &str) = ("orc.agent", "2");
 
 const CHECKS_MAX: u32 = 100;
 const SERVERS_MAX: usize = 32;
@@ -40,7 +39,7 @@ pub(super) fn apply(reader: &mut Reader<'_>, step: &Node, kind: &mut StepKind, o
     fields["idleTimeout"] = milliseconds(reader, agent, "idleTimeout");
     fields["mcpServers"] = json!(agent.get("mcpServers").map(|node| servers(reader, node, is_sandboxed)));
     *config = Json::from(without_nulls(fields).to_string());
-    options.labels.insert(Text::from(LABEL.0), Text::from(LABEL.1));
+    options.labels.extend([abilities::AGENT.pair()]);
 
     let has_no_tools = agent.get("allowedTools").is_some_and(|tools| tools.to_json() == json!([]));
     let users = ["ask", "mcpServers"].into_iter().filter_map(|field| Some((field, agent.get(field)?)));

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use orc_domain::{Definition, Json, StepKind, Text};
+use orc_api::abilities;
+use orc_domain::{Definition, Json, StepKind};
 use serde_json::{Value as JsonValue, json};
 
 use super::{
@@ -135,7 +136,7 @@ pub(super) fn apply(reader: &mut Reader<'_>, step: &Node, kind: &mut StepKind, o
         serde_json::from_str(config.as_str()).expect("the compiler wrote this object");
     fields[BUDGET_FIELD] = own.map_or_else(|| json!({}), |usd| json!({ "step": usd }));
     *config = Json::from(fields.to_string());
-    options.labels.insert(Text::from(BUDGET_FIELD), Text::from("1"));
+    options.labels.extend([abilities::BUDGET.pair()]);
 }
 
 fn amount(reader: &mut Reader<'_>, parent: &Node, key: &str) -> Option<JsonValue> {

@@ -1,5 +1,6 @@
 //! Reads the caches of a step that keep files.
 
+use orc_api::abilities;
 use orc_domain::{Labels, Text};
 use serde_json::{Value as JsonValue, json};
 
@@ -37,7 +38,7 @@ pub(super) fn read(
         cache["matrix"] = json!(matrices);
     }
     if caches.len() != 1 || !matrices.is_empty() || needs_current_worker(&caches[0]) {
-        labels.insert("orc.cache".into(), "2".into());
+        labels.extend([abilities::CACHE.pair()]);
     }
     if caches.len() == 1 { caches.remove(0) } else { caches.into() }
 }

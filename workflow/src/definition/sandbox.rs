@@ -1,8 +1,7 @@
 //! Reads `sandbox`, and decides which scripts and agents get one.
 
 use orc_api::hosts::HostPattern;
-use orc_domain::{Labels, Text};
-use serde_json::{Map, Value as JsonValue, json};
+use serde_json::{Value as JsonValue, json};
 
 use super::{
     error::code,
@@ -83,12 +82,4 @@ pub(super) fn of_task(
     let sandbox = json!({ "hosts": hosts, "access": own.has_permissions });
     reader.growth.add("sandbox", stored_bytes(&sandbox));
     Some(sandbox)
-}
-
-/// Keeps a task away from the workers that would ignore its sandbox.
-pub(super) fn demand(setup: &Map<String, JsonValue>, labels: &mut Labels) {
-    if setup.contains_key("sandbox") {
-        let label = if setup.contains_key("container") { "orc.container.sandbox" } else { "orc.sandbox" };
-        labels.insert(Text::from(label), Text::from("true"));
-    }
 }

@@ -1,6 +1,7 @@
 //! Gives a task its workspace, its scheduling, and the `orc.setup` field of its config. That field tells the
 //! worker which files and containers to prepare.
 
+use orc_api::abilities::{self, Ability};
 use orc_domain::{Json, Scheduling, StepKind, Text};
 use serde_json::{Map, Value as JsonValue};
 
@@ -59,17 +60,9 @@ pub(super) fn read(
     ];
     fields.extend(parts.into_iter().filter_map(|(name, part)| Some((name.to_owned(), part?))));
     options.extra.has_setup = !fields.is_empty();
-    sandbox::demand(fields, &mut options.labels);
-    if fields.contains_key("mergeStreams") || container::has_newer_fields(fields) {
-        options.labels.insert(Text::from("orc.script"), Text::from("2"));
-    }
-    for field in ["checkout", "reports"].into_iter().filter(|field| fields.contains_key(*field)) {
-        options.labels.insert(Text::from(format!("orc.{field}")), Text::from("1"));
-    }
+    options.labels.extend(needed_abilities(fields).map(Ability::pair));
     if let Some(container) = fields.get("container") {
         reader.growth.add("image", stored_bytes(container));
-        options.labels.insert(Text::from("orc.container"), Text::from("true"));
-        options.labels.extend(container.get("gpus").map(|_| (Text::from("orc.gpu"), Text::from("true"))));
     } else if let Some(services) = node.get("services").filter(|_| is_script && !reader.expansion.is_trial) {
         reader.report.at(services, code::MISSING_FIELD, "`services` need an `image` for the script");
         reader.report.hint("only a script in a container can reach its services");
@@ -77,9 +70,24 @@ pub(super) fn read(
     if options.extra.has_setup || options.extra.workspace.is_some() || (is_script && !reader.vars.is_empty())
     {
         reader.uses_pipeline_forms = true;
-        options.labels.insert(Text::from(SETUP), Text::from("1"));
+        options.labels.extend([abilities::SETUP.pair()]);
     }
     check_output_cache(reader, node, options);
+}
+
+/// Keeps a task away from the workers that would ignore a part of its setup.
+fn needed_abilities(setup: &Map<String, JsonValue>) -> impl Iterator<Item = Ability> {
+    let container = setup.get("container");
+    let of_field = move |field: &String| match field.as_str() {
+        "sandbox" if container.is_some() => abilities::CONTAINER_SANDBOX,
+        field => Ability::of_field(field).expect("each field has a row in the table"),
+    };
+    let gpu = container.and_then(|container| container.get("gpus")).map(|_| abilities::GPU);
+    setup
+        .keys()
+        .map(of_field)
+        .chain(gpu)
+        .chain(container::has_newer_fields(setup).then_some(abilities::SCRIPT))
 }
 
 pub(super) fn check_workdir(reader: &mut Reader<'_>, node: &Node, action: &str, config: &Json) {

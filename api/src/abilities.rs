@@ -1,0 +1,71 @@
+//! The abilities of `orc worker`. A worker offers each as a label, and the steps that need it demand that label.
+//!
+//! Labels are compared for equality, and stored workflows keep their demands. A new ability is therefore a new
+//! row, and never a higher value.
+
+/// One row of the table.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Ability {
+    /// The name of the label.
+    pub label: &'static str,
+    /// The value of the label.
+    pub value: &'static str,
+    /// The fields of a task's setup that other workers would ignore.
+    pub fields: &'static [&'static str],
+    /// Completes the sentence "no worker that offers this action".
+    pub advice: &'static str,
+}
+
+macro_rules! abilities {
+    ($($name:ident $label:literal = $value:literal $fields:tt $advice:literal;)*) => {
+        $(#[doc = concat!("The worker ", $advice, ".")]
+        pub const $name: Ability = Ability { label: $label, value: $value, fields: &$fields, advice: $advice };)*
+        /// The whole table.
+        pub const ALL: &[Ability] = &[$($name),*];
+    };
+}
+
+abilities! {
+    SETUP "orc.setup" = "1" ["artifacts", "files", "cache", "services"]
+        "supports workspaces, files and variables (a current `orc worker` does)";
+    // A worker replaces the value with the id of its disk.
+    DISK "orc.disk" = "*" [] "supports workspaces, files and variables (a current `orc worker` does)";
+    SCRIPT "orc.script" = "2" ["mergeStreams"] "knows all fields of this script (a current `orc worker` does)";
+    CACHE "orc.cache" = "2" [] "supports this form of `cache` (a current `orc worker` does)";
+    CHECKOUT "orc.checkout" = "1" ["checkout", "confined"] "checks out commits (a current `orc worker` does)";
+    REPORTS "orc.reports" = "1" ["reports"] "reads test reports (a current `orc worker` does)";
+    AGENT "orc.agent" = "2" [] "knows all fields of this agent (a current `orc worker` does)";
+    BUDGET "orc.budget" = "1" [] "keeps to budgets (a current `orc worker --allow agent` does)";
+    CHECKPOINT "orc.checkpoint" = "1" [] "restores checkpoints (a current `orc worker` does)";
+    CONTAINER "orc.container" = "true" ["container"] "can start containers (`orc worker --allow run,container`)";
+    GPU "orc.gpu" = "true" [] "gives GPUs to containers (`orc worker --allow container --container-gpus`)";
+    SANDBOX "orc.sandbox" = "true" ["sandbox"]
+        "can start a sandbox (install bubblewrap; `orc worker --allow run --require-sandbox` tests it)";
+    CONTAINER_SANDBOX "orc.container.sandbox" = "true" []
+        "makes a sandbox of a container (a current `orc worker` does)";
+    FORKS "orc.forks" = "true" [] "accepts forks (`orc worker --allow-forks` sets orc.forks=true)";
+    // A worker has these two unless it sets them to `false`.
+    HOST "orc.host" = "true" [] "runs scripts without an `image` (`orc worker --allow run`)";
+    HOST_AGENTS "orc.host.agents" = "true" [] "runs agents without a `sandbox` (remove `--require-sandbox`)";
+}
+
+impl Ability {
+    /// Finds the ability that has this label.
+    #[must_use]
+    pub fn of_label(label: &str) -> Option<Ability> {
+        ALL.iter().copied().find(|ability| ability.label == label)
+    }
+
+    /// Finds the ability that a field of a task's setup needs.
+    #[must_use]
+    pub fn of_field(field: &str) -> Option<Ability> {
+        ALL.iter().copied().find(|ability| ability.fields.contains(&field))
+    }
+
+    /// The name and the value of the label.
+    #[must_use]
+    pub fn pair<T: From<&'static str>>(self) -> (T, T) {
+        (self.label.into(), self.value.into())
+    }
+}
