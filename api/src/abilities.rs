@@ -3,6 +3,13 @@
 //! Labels are compared for equality, and stored workflows keep their demands. A new ability is therefore a new
 //! row, and never a higher value.
 
+/// Says why a worker offers no slots.
+pub const UNFIT_LABEL: &str = "orc.unfit";
+/// Says when a worker exits by itself: after one `job`, or when it is `idle`.
+pub const EXIT_LABEL: &str = "orc.exit";
+/// The field of a setup that holds the stored artifacts of a repeated step.
+pub const RESTORED_FIELD: &str = "restored";
+
 /// One row of the table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -33,11 +40,12 @@ abilities! {
     DISK "orc.disk" = "*" [] "supports workspaces, files and variables (a current `orc worker` does)";
     SCRIPT "orc.script" = "2" ["mergeStreams"] "knows all fields of this script (a current `orc worker` does)";
     CACHE "orc.cache" = "2" [] "supports this form of `cache` (a current `orc worker` does)";
-    CHECKOUT "orc.checkout" = "1" ["checkout", "confined"] "checks out commits (a current `orc worker` does)";
+    CHECKOUT "orc.checkout" = "1" ["checkout", "confined"] "checks out commits (a current `orc worker` with git does)";
     REPORTS "orc.reports" = "1" ["reports"] "reads test reports (a current `orc worker` does)";
     AGENT "orc.agent" = "2" [] "knows all fields of this agent (a current `orc worker` does)";
     BUDGET "orc.budget" = "1" [] "keeps to budgets (a current `orc worker --allow agent` does)";
     CHECKPOINT "orc.checkpoint" = "1" [] "restores checkpoints (a current `orc worker` does)";
+    JOB "orc.job" = "1" ["restored"] "continues jobs (a current `orc worker` does)";
     CONTAINER "orc.container" = "true" ["container"] "can start containers (`orc worker --allow run,container`)";
     GPU "orc.gpu" = "true" [] "gives GPUs to containers (`orc worker --allow container --container-gpus`)";
     SANDBOX "orc.sandbox" = "true" ["sandbox"]
@@ -61,6 +69,12 @@ impl Ability {
     #[must_use]
     pub fn of_field(field: &str) -> Option<Ability> {
         ALL.iter().copied().find(|ability| ability.fields.contains(&field))
+    }
+
+    /// Whether a pool of current workers needs a setting or a program for this label.
+    #[must_use]
+    pub fn selects_pool(label: &str) -> bool {
+        Ability::of_label(label).is_none_or(|ability| [CONTAINER, GPU, SANDBOX, FORKS].contains(&ability))
     }
 
     /// The name and the value of the label.

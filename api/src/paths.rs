@@ -187,6 +187,8 @@ routes! {
     TASK_EXPLAIN = "/api/v1/tasks/{id}/explain": GET [Read];
     /// `GET` counts the waiting and running tasks of each action.
     TASKS_BACKLOG = "/api/v1/tasks/backlog": GET [Read] "orc task backlog";
+    /// `GET` counts the queued jobs by their labels.
+    TASKS_BACKLOG_LABELS = "/api/v1/tasks/backlog/labels": GET [Read] "orc task backlog";
     /// `GET` lists the dead-lettered tasks.
     TASKS_DEAD = "/api/v1/tasks/dead": GET [Read] "orc task dead list";
     /// `POST` replaces several dead-lettered tasks with new ones.

@@ -1,5 +1,7 @@
 //! Backlogs, the dead-letter list, and explanations of why a task or a run is waiting.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use super::{AttemptView, ErrorBody, Priority, TaskStatus, Timestamp, WaitingFor};
@@ -11,6 +13,32 @@ use super::{AttemptView, ErrorBody, Priority, TaskStatus, Timestamp, WaitingFor}
 pub struct ChangeTask {
     /// The new priority of the task.
     pub priority: Priority,
+}
+
+/// The queued work that a further worker with this action and these labels could take.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct LabelBacklog {
+    /// The name of the action.
+    pub action: String,
+    /// The demanded labels, except those that every current `orc worker` has.
+    pub labels: BTreeMap<String, String>,
+    /// The number of jobs that have no worker. A task without a workspace counts as a job.
+    pub queued: u32,
+    /// How long the oldest of them has waited.
+    pub oldest_age_ms: u64,
+    /// The number of free slots on the workers that could take them.
+    pub free_slots: u32,
+}
+
+impl LabelBacklog {
+    /// The labels as one text, such as `gpu=true,os=linux`.
+    #[must_use]
+    pub fn selector(&self) -> String {
+        Vec::from_iter(self.labels.iter().map(|(name, value)| format!("{name}={value}"))).join(",")
+    }
 }
 
 /// The backlog of one action: how many of its tasks are waiting and how many are running.

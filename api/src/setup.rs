@@ -56,12 +56,29 @@ pub struct WorkspaceOrder {
     /// Whether the worker should rebuild a missing folder from the task's checkpoint.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub checkpoint: bool,
+    /// Whether the cluster repeats scripts after a loss, so that they need not update the checkpoint.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub recorded: bool,
+    /// Whether the job can start again if this attempt's result is in doubt.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub repeatable: bool,
+    /// A line for the log, if the job has started again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub notice: Option<String>,
 }
 
 impl WorkspaceOrder {
     /// Creates the order from its parts.
     pub fn new(id: impl Into<String>, create: bool) -> Self {
-        Self { id: id.into(), create, cluster_id: String::new(), checkpoint: false }
+        Self {
+            id: id.into(),
+            create,
+            cluster_id: String::new(),
+            checkpoint: false,
+            recorded: false,
+            repeatable: false,
+            notice: None,
+        }
     }
 }
 

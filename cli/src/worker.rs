@@ -18,7 +18,7 @@ use crate::{Failure, Global, args::values, connect, output::note, stop_requested
 /// The value of `--allow` that lets scripts run in containers.
 const CONTAINER: &str = "container";
 
-/// Runs a worker. On SIGTERM or Ctrl-C, the worker stops accepting tasks and exits when its running tasks
+/// Runs a worker. On SIGTERM or Ctrl-C, the worker stops accepting tasks and exits when its started jobs
 /// have ended.
 #[derive(Debug, Args)]
 #[command(
@@ -83,9 +83,19 @@ pub struct WorkerArgs {
     /// Label that tasks can require
     #[arg(short, long, value_name = "NAME=VALUE", value_parser = values::label)]
     label: Vec<(String, String)>,
-    /// Time allowed for active tasks to finish after SIGTERM
+    /// Time allowed for started tasks and jobs to finish after SIGTERM
     #[arg(long, value_name = "DURATION", value_parser = values::duration, default_value = "30s")]
     drain_timeout: std::time::Duration,
+    /// Takes one job, or one task without a workspace, and then exits
+    #[arg(long, env = "ORC_WORKER_ONE_JOB", value_parser = clap::builder::FalseyValueParser::new())]
+    one_job: bool,
+    /// Exits after this time without a task
+    #[arg(long, env = "ORC_WORKER_IDLE_TIMEOUT", value_name = "DURATION", value_parser = values::duration)]
+    idle_timeout: Option<std::time::Duration>,
+    /// Free space for workspaces below which the worker takes no new task, in MiB [default: a tenth of the disk,
+    /// at most 1024]
+    #[arg(long, env = "ORC_WORKER_MIN_FREE_MIB", value_name = "MIB")]
+    min_free_mib: Option<u32>,
     /// Stays with the first node of --addr that answers, instead of moving to the leader
     #[arg(long, env = "ORC_WORKER_NO_FOLLOW_LEADER", value_parser = clap::builder::FalseyValueParser::new())]
     no_follow_leader: bool,
@@ -95,18 +105,7 @@ pub(super) async fn run(global: &Global, args: WorkerArgs) -> Result<(), Failure
     supervise_if_first_process().await?;
     // The client keeps retrying, because the worker may start before the cluster does.
     let client = connect::builder(global)?.follow_leader(!args.no_follow_leader).build()?;
-    let mut worker = Worker::new(client.clone()).labels(labels(&args)).drain_timeout(args.drain_timeout);
-    if let Some(slots) = args.slots {
-        worker = worker.slots(slots);
-    }
-    if let Some(name) = &args.name {
-        if name.parse::<orc_domain::ComponentId>().is_err() {
-            return Err(Failure::Usage(format!(
-                "--name {name}: write [a-z0-9][a-z0-9._-]*, at most 63 characters"
-            )));
-        }
-        worker = worker.id(name);
-    }
+    let mut worker = new_worker(&client, &args)?;
     let id = worker.get_id().to_owned();
     let mut actions: Vec<&str> =
         args.allow.iter().map(|action| action.trim()).filter(|action| !action.is_empty()).collect();
@@ -122,6 +121,9 @@ pub(super) async fn run(global: &Global, args: WorkerArgs) -> Result<(), Failure
         !args.exec.is_empty() || ["run", "agent", CONTAINER].iter().any(|action| actions.contains(action));
     if runs_programs || args.workspaces.is_some() {
         workdir = add_workspaces(workdir, args.workspaces.as_deref(), args.name.as_deref(), client).await?;
+    }
+    if let Some(mib) = args.min_free_mib {
+        workdir = workdir.with_min_free(u64::from(mib) << 20);
     }
     let isolation = args.isolation.probe(&actions, &workdir).await?;
     workdir = workdir.with_env(env).with_isolation(Isolation { network, ..isolation });
@@ -149,6 +151,25 @@ pub(super) async fn run(global: &Global, args: WorkerArgs) -> Result<(), Failure
         Ok(ended) => Ok(ended?),
         Err(panic) => std::panic::resume_unwind(panic.into_panic()),
     }
+}
+
+fn new_worker(client: &Client, args: &WorkerArgs) -> Result<Worker, Failure> {
+    let mut worker = Worker::new(client.clone()).labels(labels(args)).drain_timeout(args.drain_timeout);
+    if let Some(slots) = args.slots {
+        worker = worker.slots(slots);
+    }
+    if let Some(name) = &args.name {
+        if name.parse::<orc_domain::ComponentId>().is_err() {
+            return Err(Failure::Usage(format!(
+                "--name {name}: write [a-z0-9][a-z0-9._-]*, at most 63 characters"
+            )));
+        }
+        worker = worker.id(name);
+    }
+    if let Some(limit) = args.idle_timeout {
+        worker = worker.idle_timeout(limit);
+    }
+    Ok(if args.one_job { worker.one_job() } else { worker })
 }
 
 fn labels(args: &WorkerArgs) -> Vec<(String, String)> {

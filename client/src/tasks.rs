@@ -198,6 +198,14 @@ impl Tasks {
         self.client.call(Call::get(paths::TASKS_BACKLOG)).await
     }
 
+    /// Counts the jobs that wait for a worker, by the labels that they need.
+    ///
+    /// # Errors
+    /// Returns an [`Error`] if the call fails.
+    pub async fn backlog_by_labels(&self) -> Result<Page<crate::wire::LabelBacklog>, Error> {
+        self.client.call(Call::get(paths::TASKS_BACKLOG_LABELS)).await
+    }
+
     /// Pauses an action, so that its tasks are no longer assigned to workers. Attempts that are already
     /// running continue.
     ///

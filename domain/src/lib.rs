@@ -93,6 +93,7 @@ pub use crate::model::ids::{
     ActionName, BadId, BlockIx, ComponentId, DefinitionId, IdempotencyKey, Json, Labels, NodeId, Priority,
     RunId, SessionId, StateKey, StepIx, TaskId, Text, Timestamp, Token,
 };
+pub use crate::model::job::{JobEvent, JobRecord, JobStep, JobTurn, TaskJob};
 pub use crate::model::key::{ChangeOrigin, KeyChange, KeyRecord, KeyWrite, Transaction, VersionRecord};
 pub use crate::model::log_bundle::{
     LogBundle, LogCommand, LogExpiry, LogPiece, LogSource, LogsChanged, StoreLogs,
@@ -131,8 +132,8 @@ pub use crate::model::workflow::{
 };
 pub use crate::model::workspace::{TaskWorkspace, WORKSPACE_LOST, Workspace, WorkspaceKey, WorkspaceStatus};
 pub use crate::replica::{EventPage, Leadership, RetentionCursor, RetentionLimits, Unreadable};
-pub use crate::rules::Rules;
-pub use crate::state::backlog::ActionBacklog;
+pub use crate::rules::{RuleChange, Rules};
+pub use crate::state::backlog::{ActionBacklog, Demand};
 pub use crate::state::checkpoint::Continuation;
 pub use crate::state::held::{Held, Packed, PackedSummary, Packer};
 pub use crate::state::indexes::{Counts, StuckSearch};

@@ -5,6 +5,7 @@ use alloc::{boxed::Box, vec, vec::Vec};
 
 use crate::{
     decide::groups::{OUTDATED, order::waiting_foreach},
+    decide::job::slots::has_its_job,
     effect::Effect,
     event::Event,
     model::{
@@ -62,6 +63,8 @@ pub(crate) enum FollowUp {
     CancelMembers(RunId, StepIx),
     /// A run has entered the queue of a concurrency group.
     ResolveDeadlock(RunId),
+    /// A worker for one job has received that job.
+    Drain(ComponentId),
 }
 
 /// Returns the follow-ups of an event that has already been applied to `state`.
@@ -72,6 +75,9 @@ pub(crate) fn react(state: &State, event: &Event) -> Vec<FollowUp> {
             vec![FollowUp::ResolveDeadlock(create.id)]
         }
         Event::StepStarted { run, step, .. } => next_item(state, run, *step).into_iter().collect(),
+        Event::TaskAssigned { component, .. } if has_its_job(state, component) => {
+            vec![FollowUp::Drain(component.clone())]
+        }
         Event::RunStarted { run } => vec![FollowUp::StartSteps(*run)],
         Event::RunResumed { run } => vec![
             FollowUp::PauseChildren(*run, false),

@@ -23,13 +23,44 @@ pub enum Rules {
     V4,
     /// Stores the facts that older versions infer from a text, an id or a duration.
     V5,
+    /// Has the changes that [`RuleChange`] lists.
+    V6,
+}
+
+/// The changes from version 6 on. Code asks for a change by its name, with [`State::has`]. Each comment is the note
+/// for `docs/operations/upgrade.md`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RuleChange {
+    /// A job keeps its slot between its steps, and a draining worker finishes it.
+    WorkersFinishJobs,
+    /// A job with a checkout starts again from its commit after a loss or a retry.
+    JobsStartAgain,
+    /// An interrupted deployment, or step with `effects`, ends with `OUTCOME_UNKNOWN` unless it sets `retry`.
+    EffectsAreNotRepeated,
+    /// An attempt that fails with `WORKER_UNFIT` or `DISK_FULL` does not count towards `retry.limit`.
+    WorkerFaultsAreNoVerdict,
+}
+
+impl RuleChange {
+    fn since(self) -> Rules {
+        match self {
+            RuleChange::WorkersFinishJobs
+            | RuleChange::JobsStartAgain
+            | RuleChange::EffectsAreNotRepeated
+            | RuleChange::WorkerFaultsAreNoVerdict => Rules::V6,
+        }
+    }
 }
 
 impl Rules {
     /// The newest version that this program knows.
-    pub const LATEST: Rules = Rules::V5;
+    pub const LATEST: Rules = Rules::V6;
 
-    const ALL: [Rules; 6] = [Rules::V0, Rules::V1, Rules::V2, Rules::V3, Rules::V4, Rules::V5];
+    const ALL: [Rules; 7] = [Rules::V0, Rules::V1, Rules::V2, Rules::V3, Rules::V4, Rules::V5, Rules::V6];
+
+    pub fn has(self, change: RuleChange) -> bool {
+        self >= change.since()
+    }
 
     /// The version number, as shown to users and stored in the state.
     pub fn number(self) -> u32 {
@@ -43,6 +74,10 @@ impl Rules {
 }
 
 impl State {
+    pub fn has(&self, change: RuleChange) -> bool {
+        self.rules().has(change)
+    }
+
     /// The rules that apply now.
     pub fn rules(&self) -> Rules {
         self.meta.rules()

@@ -45,7 +45,10 @@ pub fn exec_handler(command: Vec<String>) -> Arc<dyn TaskHandler> {
 /// starts in the worker's current directory, because its command may contain relative paths.
 #[must_use]
 pub fn exec_handler_in(command: Vec<String>, workdir: Workdir) -> Arc<dyn TaskHandler> {
-    Arc::new(Exec { argv: command.into_iter().map(OsString::from).collect(), workdir })
+    crate::faults::guarded(
+        &workdir.clone(),
+        Exec { argv: command.into_iter().map(OsString::from).collect(), workdir },
+    )
 }
 
 struct Exec {

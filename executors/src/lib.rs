@@ -11,6 +11,7 @@ mod credentials;
 mod cut;
 mod exec;
 mod exports;
+mod faults;
 mod files;
 #[cfg(any(test, feature = "fuzzing"))]
 pub mod fuzzing;
@@ -112,14 +113,17 @@ pub fn builtin_in(worker: Worker, allow: &[&str], workdir: &Workdir) -> Result<W
     process::remove_abandoned();
     workdir.remove_unused();
     let worker = worker.labels(workdir.workspaces.iter().flat_map(Workspaces::labels));
-    let worker = worker.labels(workdir.workspaces.iter().map(|_| abilities::CHECKPOINT.pair::<&str>()));
+    let worker = workdir.workspaces.iter().fold(worker, |worker, workspaces| {
+        let labels = [abilities::CHECKPOINT.pair::<&str>(), abilities::JOB.pair()];
+        worker.labels(labels).unfit_while(workspaces.space().fault.subscribe())
+    });
     let worker = worker.labels(workdir.isolation.labels());
     allow.iter().try_fold(worker, |worker, &name| {
         let handler: Arc<dyn TaskHandler> = match name {
             "agent" => agent_handler(Agents::default().working_in(workdir.clone())),
             "echo" => Arc::new(simple::Echo),
             "sleep" => return Ok(worker.task_fn("sleep", simple::sleep)),
-            "run" => Arc::new(run::Scripts { workdir: workdir.clone() }),
+            "run" => faults::guarded(workdir, run::Scripts { workdir: workdir.clone() }),
             "http" => return Ok(worker.task_fn("http", http::http)),
             "repo" => return Ok(repo::register(worker)),
             other => return Err(UnknownExecutor { name: other.to_owned() }),

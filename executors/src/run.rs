@@ -17,6 +17,7 @@ use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
 use crate::exports::Exports;
+use crate::faults::before_start;
 use crate::place::Place;
 use crate::process::{Finished, Folder, OutputLog, Program, Stopped, TAIL_BYTES};
 use crate::setup::{ExpectedReports, Prepared};
@@ -130,8 +131,8 @@ async fn run(ctx: TaskCtx, mut run: Run, scripts: Scripts) -> Result<Value, Task
     let setup = scripts.workdir.setup_of(&ctx)?;
     run.input.remove("action");
     let shell = Shell::new(run.shell.as_deref().unwrap_or("sh"), run.errexit)?;
-    let folder = Folder::new()?;
-    let files = Files::write(folder.path(), &run, &shell)?;
+    let folder = Folder::new().map_err(before_start)?;
+    let files = Files::write(folder.path(), &run, &shell).map_err(before_start)?;
     let dir = scripts.workdir.enter(&ctx, run.workdir, &files.work).await?;
     let (exports, mut path_front) = (Exports::of(&ctx, &dir, &setup), String::new());
     if let Some(exports) = &exports {

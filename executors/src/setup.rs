@@ -3,6 +3,7 @@
 
 mod cache;
 mod cache_paths;
+mod restore;
 mod test_reports;
 
 use std::collections::BTreeMap;
@@ -38,6 +39,8 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct StepSetup {
     artifacts: BTreeMap<String, ArtifactSetup>,
+    /// The stored artifacts of a step that a job repeats.
+    restored: Option<BTreeMap<String, Option<ArtifactRef>>>,
     files: Vec<FilesSetup>,
     #[serde(deserialize_with = "cache::list")]
     cache: Vec<CacheSetup>,
@@ -277,6 +280,10 @@ impl Prepared<'_> {
         mut failure: Option<TaskError>,
         leave: &(dyn Fn(&Map<String, Value>) + Sync),
     ) -> Option<TaskError> {
+        if let Some(stored) = &self.setup.restored {
+            let restored = self.unless_cancelled(self.restore_artifacts(stored)).await.flatten();
+            return failure.or(restored.err());
+        }
         if !self.setup.artifacts.is_empty() {
             let missing = self.setup.artifacts.keys().map(|name| (name.clone(), Value::Null));
             output.insert("artifacts".to_owned(), Value::Object(missing.collect()));

@@ -113,6 +113,13 @@ impl Workdir {
         Self { workspaces: Some(workspaces), ..self }
     }
 
+    /// Sets the free space below which the worker takes no new task. Call [`Workdir::with_workspaces`] first.
+    #[must_use]
+    pub fn with_min_free(self, bytes: u64) -> Self {
+        self.workspaces.iter().for_each(|workspaces| workspaces.space().set_reserve(bytes));
+        self
+    }
+
     /// Sets the shortest time between two checkpoints of an agent, and the size of the largest folder that they store.
     #[must_use]
     pub fn with_checkpoints(self, interval: Duration, bytes_max: u64) -> Self {
@@ -194,7 +201,11 @@ impl Workdir {
                 false => workspaces.enter_when_free(ctx, order, path_name(ctx)).await,
             }
         };
-        let mut workspace = crate::setup::unless_cancelled(ctx, entered).await??;
+        let mut workspace =
+            crate::setup::unless_cancelled(ctx, entered).await?.map_err(crate::faults::before_start)?;
+        if ctx.setup().is_some_and(|setup| setup.step.contains_key("confined")) {
+            File::create(workspace.private.join(crate::workspaces::space::FORK_FILE)).ok();
+        }
         workspace.checkpoint_bytes_max = self.checkpoints.bytes_max;
         Ok(Some(workspace))
     }

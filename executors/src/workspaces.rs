@@ -4,6 +4,7 @@
 //! root as a disk. A workspace is the folder `BASE/ROOT/ID/work`, and its attempts lock `BASE/ROOT/ID`.
 //! If it has caches, `stable_paths` keeps its folder `work` in another place.
 
+pub(crate) mod space;
 mod stable_paths;
 
 use std::collections::BTreeSet;
@@ -45,6 +46,7 @@ pub struct Workspaces(Arc<Claim>);
 struct Claim {
     base: PathBuf,
     root: Root,
+    space: space::Space,
     _lock: File,
 }
 
@@ -97,6 +99,10 @@ impl Workspaces {
         &self.0.base
     }
 
+    pub(crate) fn space(&self) -> &space::Space {
+        &self.0.space
+    }
+
     /// Locks a root inside `base`, and starts a Tokio task that removes expired workspaces. `worker` is the
     /// worker's fixed name, if it has one. A restarted worker gets its earlier root.
     ///
@@ -106,6 +112,8 @@ impl Workspaces {
         let (folder, worker, nodes) = (base.to_owned(), worker.map(str::to_owned), client.nodes().to_vec());
         let claim = spawn_blocking(move || Claim::new(&folder, worker, nodes)).await?;
         let claim = Arc::new(claim.map_err(about(base))?);
+        claim.space.measure();
+        tokio::spawn(space::watch(Arc::downgrade(&claim), client.clone()));
         tokio::spawn(clean_up(Arc::downgrade(&claim), client));
         Ok(Self(claim))
     }
@@ -188,7 +196,8 @@ impl Claim {
         let best =
             free.into_iter().filter_map(|root| Some((rank(&root)?, root))).max_by_key(|(rank, _)| *rank);
         let (path, id) = match best {
-            Some(((true, ..), root)) => (root.path, root.disk.id),
+            // An empty root may be a copy from a machine image, so it gets a new id.
+            Some(((true, _, true), root)) => (root.path, root.disk.id),
             Some((_, root)) => (root.path, crate::random_name()),
             None => {
                 let path =
@@ -198,10 +207,12 @@ impl Claim {
             }
         };
         let root = Root { path, disk: Disk { id, worker, nodes } };
-        root.write()?;
+        // The worker must start on a full disk, because it frees that disk.
+        root.write()
+            .or_else(|error| if error.kind() == io::ErrorKind::StorageFull { Ok(()) } else { Err(error) })?;
         let lock = File::open(&root.path)?;
         lock.try_lock()?;
-        Ok(Self { base, root, _lock: lock })
+        Ok(Self { base, space: space::Space::new(&root.path), root, _lock: lock })
     }
 
     /// Lists the workspaces of this worker, and those of the cluster's stopped workers in the same base.

@@ -156,16 +156,19 @@ impl SessionRegistry {
         delivery.is_some_and(|delivery| delivery.session == session)
     }
 
-    /// Closes the session of a drained component, unless a task still has to be delivered to the component.
+    /// Closes the session of a drained component, unless it still has a task or a job to finish.
     fn close_if_drained(self: &Arc<Self>, session: &Arc<Session>) {
         if session.busy.swap(true, Ordering::AcqRel) {
             return;
         }
         let (registry, session) = (self.clone(), session.clone());
         self.options.runtime.spawn(async move {
-            let is_free =
-                registry.assigned_to(&session.component).await.is_ok_and(|attempts| attempts.is_empty());
-            if !is_free {
+            let id = session.component.clone();
+            let is_busy = registry.state.archive().inspect(move |state| {
+                state.running().contains_key(&id)
+                    || state.components.get(&id).is_some_and(|row| state.has_unfinished_job(row))
+            });
+            if is_busy.await.unwrap_or(true) {
                 session.busy.store(false, Ordering::Release);
                 return;
             }

@@ -8,30 +8,12 @@ use orc_client::{
 };
 
 use super::checks::{Finding, Severity};
-use crate::{
-    Failure, Global,
-    args::values::{counted, now_ms, rough},
-    connect,
-};
+use crate::args::values::{counted, now_ms, rough};
 
 /// The number of secrets, repositories or tokens that a message names.
 const NAMED_MAX: usize = 5;
 
-/// Needs a leader.
-pub(super) async fn check(global: &Global) -> Result<Vec<Finding>, Failure> {
-    let client = connect::builder(global)?.follow_leader(false).give_up_when_refused().build()?;
-    let checked = [("secrets", secrets(&client).await), ("tokens", tokens(&client).await)];
-    let findings = checked.into_iter().flat_map(|(name, found)| {
-        found.unwrap_or_else(|error| {
-            let (message, fix) =
-                (format!("the check did not finish: {error}"), "check your token, and run orc doctor again");
-            vec![Finding { name, status: Severity::Warning, message, fix: Some(fix.to_owned()) }]
-        })
-    });
-    Ok(findings.collect())
-}
-
-async fn secrets(client: &Client) -> Result<Vec<Finding>, Error> {
+pub(super) async fn secrets(client: &Client) -> Result<Vec<Finding>, Error> {
     let stored = unless_old(client.secrets().list().await)?;
     let unusable = stored.into_iter().filter(|secret| !secret.readable && !secret.overridden);
     let secrets: Vec<String> = unusable.map(|secret| secret.name).collect();
@@ -66,7 +48,7 @@ async fn unreadable_repositories(client: &Client) -> Result<Vec<String>, Error> 
     }
 }
 
-async fn tokens(client: &Client) -> Result<Vec<Finding>, Error> {
+pub(super) async fn tokens(client: &Client) -> Result<Vec<Finding>, Error> {
     if !client.has_token() {
         return Ok(Vec::new());
     }

@@ -3,6 +3,7 @@
 mod authority;
 mod checks;
 mod credentials;
+mod workers;
 
 use std::time::{Duration, SystemTime};
 
@@ -80,7 +81,7 @@ pub(super) async fn run(
     let facts = with_timeout(global, collect(global)).await?;
     let mut checks = checks::all(&facts);
     if facts.cluster.leader.is_some() {
-        checks.extend(with_timeout(global, credentials::check(global)).await?);
+        checks.extend(with_timeout(global, check_with_leader(global)).await?);
     }
     checks.extend(with_timeout(global, authority::check(global)).await?);
     let status = checks.iter().map(|finding| finding.status).max().unwrap_or(Severity::Ok);
@@ -93,6 +94,23 @@ pub(super) async fn run(
         Severity::Warning if !args.strict => Ok(()),
         Severity::Warning | Severity::Error => Err(Failure::ChecksFailed),
     }
+}
+
+async fn check_with_leader(global: &Global) -> Result<Vec<Finding>, Failure> {
+    let client = connect::builder(global)?.follow_leader(false).give_up_when_refused().build()?;
+    let checked = [
+        ("secrets", credentials::secrets(&client).await),
+        ("tokens", credentials::tokens(&client).await),
+        ("workers", workers::check(&client).await),
+    ];
+    let findings = checked.into_iter().flat_map(|(name, found)| {
+        found.unwrap_or_else(|error| {
+            let (message, fix) =
+                (format!("the check did not finish: {error}"), "check your token, and run orc doctor again");
+            vec![Finding { name, status: Severity::Warning, message, fix: Some(fix.to_owned()) }]
+        })
+    });
+    Ok(findings.collect())
 }
 
 async fn collect(global: &Global) -> Result<Facts, Failure> {

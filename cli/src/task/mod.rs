@@ -86,6 +86,9 @@ pub enum TaskCommand {
     Backlog {
         #[command(flatten)]
         watch: WatchArg,
+        /// Counts the jobs that wait for a worker, by the labels that they need
+        #[arg(long)]
+        by_label: bool,
         /// Pauses or resumes an action
         #[command(subcommand)]
         command: Option<BacklogCommand>,
@@ -232,8 +235,8 @@ pub(crate) async fn run(global: &Global, out: &Out, command: TaskCommand) -> Res
             let status = with_timeout(global, changed).await?;
             print_status(out, TaskChanged { id, status })
         }
-        TaskCommand::Backlog { watch, command: None } => {
-            show_or_watch(global, out, watch, async |out| queue::backlog(out, &client).await).await
+        TaskCommand::Backlog { watch, by_label, command: None } => {
+            show_or_watch(global, out, watch, async |out| queue::backlog(out, &client, by_label).await).await
         }
         TaskCommand::Backlog { command: Some(command), .. } => {
             with_timeout(global, queue::change_backlog(out, &client, command)).await

@@ -3,7 +3,7 @@
 use clap::{Args, Subcommand};
 use orc_client::{
     Client,
-    wire::{ActionBacklog, DeadQuery, SelectDead, TaskRequeued, TaskView, TasksRequeued},
+    wire::{ActionBacklog, DeadQuery, LabelBacklog, SelectDead, TaskRequeued, TaskView, TasksRequeued},
 };
 
 use crate::{
@@ -75,6 +75,14 @@ impl SelectArgs {
     }
 }
 
+const BY_LABEL: [Column<LabelBacklog>; 5] = [
+    column("ACTION", |one, _| one.action.clone()),
+    column("LABELS", |one, _| one.selector()),
+    column("QUEUED", |one, _| one.queued.to_string()),
+    column("OLDEST", |one, _| values::rough(std::time::Duration::from_millis(one.oldest_age_ms))),
+    column("FREE SLOTS", |one, _| one.free_slots.to_string()),
+];
+
 const BACKLOG: [Column<ActionBacklog>; 8] = [
     column("ACTION", |one, _| one.action.clone()),
     column("STATE", |one, _| style::status(if one.paused { "paused" } else { "ok" })),
@@ -95,7 +103,10 @@ const DEAD: [Column<TaskView>; 6] = [
     column("ERROR", |task, _| task.error.as_ref().map(|error| error.code.clone()).unwrap_or_default()),
 ];
 
-pub(super) async fn backlog(out: &Out, client: &Client) -> Result<(), Failure> {
+pub(super) async fn backlog(out: &Out, client: &Client, by_label: bool) -> Result<(), Failure> {
+    if by_label {
+        return out.page(&client.tasks().backlog_by_labels().await?, &BY_LABEL, LabelBacklog::selector);
+    }
     out.page(&client.tasks().backlog().await?, &BACKLOG, |one| one.action.clone())
 }
 

@@ -5,6 +5,7 @@
 mod attempt;
 mod deadline;
 mod durable;
+mod fitness;
 mod follow;
 mod handler;
 mod held;
@@ -28,6 +29,7 @@ use std::time::Duration;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::watch;
 use uuid::Uuid;
 
 pub use handler::{StopHandle, TaskCtx, TaskError, TaskHandler};
@@ -35,6 +37,7 @@ pub use running::RunningWorker;
 pub use session::Session;
 
 use crate::Client;
+use crate::wire::abilities::{EXIT_LABEL, UNFIT_LABEL};
 use crate::wire::session::{AttemptRef, Hello};
 use crate::wire::{Problem, RegisterComponent};
 use handler::FnHandler;
@@ -103,6 +106,9 @@ pub struct Worker {
     cancel_grace: Duration,
     drain_timeout: Duration,
     ttl: Option<Duration>,
+    idle_timeout: Option<Duration>,
+    takes_one_job: bool,
+    fault: watch::Receiver<Option<String>>,
     on_connected: Box<dyn Fn(&str) + Send + Sync>,
 }
 
@@ -124,6 +130,9 @@ impl Worker {
             cancel_grace: CANCEL_GRACE,
             drain_timeout: DRAIN_TIMEOUT,
             ttl: Some(TTL),
+            idle_timeout: None,
+            takes_one_job: false,
+            fault: watch::channel(None).1,
             on_connected: Box::new(|_| {}),
         }
     }
@@ -196,6 +205,25 @@ impl Worker {
     /// Sets how long active attempts may continue after the worker is asked to stop (default 30 s).
     pub fn drain_timeout(mut self, timeout: Duration) -> Self {
         self.drain_timeout = timeout;
+        self
+    }
+
+    /// Makes the worker drain and stop once it has had no task for this long.
+    pub fn idle_timeout(mut self, timeout: Duration) -> Self {
+        self.idle_timeout = Some(timeout);
+        self
+    }
+
+    /// Makes the worker stop after its first task, or after the job that this task begins.
+    pub fn one_job(mut self) -> Self {
+        self.takes_one_job = true;
+        self
+    }
+
+    /// The worker offers no slots while `fault` holds a reason.
+    #[doc(hidden)]
+    pub fn unfit_while(mut self, fault: watch::Receiver<Option<String>>) -> Self {
+        self.fault = fault;
         self
     }
 
@@ -285,6 +313,8 @@ impl Worker {
     }
 
     fn hello(&self, held: Vec<AttemptRef>) -> Hello {
+        let fault = self.fault.borrow().clone();
+        let exit = self.takes_one_job.then_some("job").or(self.idle_timeout.map(|_| "idle"));
         Hello {
             name: self.name.clone().unwrap_or_else(|| self.id.clone()),
             kind: self.kind.clone(),
@@ -295,8 +325,10 @@ impl Worker {
                 .values()
                 .flat_map(|handler| handler.worker_labels())
                 .chain(self.labels.clone())
+                .chain(exit.map(|exit| (EXIT_LABEL.to_owned(), exit.to_owned())))
+                .chain(fault.clone().map(|fault| (UNFIT_LABEL.to_owned(), fault)))
                 .collect(),
-            slots: self.slots,
+            slots: if fault.is_some() { 0 } else { self.slots },
             held,
             ttl: self.ttl.map(Into::into),
         }

@@ -18,7 +18,7 @@ use super::logs::Logs;
 use super::outage::Outage;
 use super::time::ClusterTime;
 use super::turns::Turns;
-use super::{Worker, WorkerError, attempt};
+use super::{Worker, WorkerError, attempt, fitness};
 use crate::ping::{CHECK_EVERY, every};
 use crate::wire::paths;
 use crate::wire::session::{
@@ -30,6 +30,8 @@ use crate::{backoff, leader};
 
 /// How long a drained worker waits for the node's `bye` message.
 const BYE_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a draining worker waits for the next step of a job, unless the node says `bye`.
+const NEXT_STEP_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long a worker that moves waits for its old node to take the last messages.
 const LEAVE_TIMEOUT: Duration = Duration::from_millis(500);
 /// A session that ends sooner than this counts as a failed connection attempt. If a node keeps closing
@@ -75,6 +77,11 @@ pub(super) struct Runtime {
     connected: watch::Sender<bool>,
     /// The time by which active attempts must finish. This deadline is set when the worker is asked to stop.
     drain_until: Option<Instant>,
+    /// Whether the worker drains without a deadline, because it has its one job or was idle.
+    is_retiring: bool,
+    /// Since when the worker has had nothing to do.
+    idle_since: Option<Instant>,
+    has_had_workspace: bool,
     /// The id of the latest session, whose attempts the next session takes over.
     resumes: Option<String>,
     /// The earliest time of a move away from a node that is ready.
@@ -103,6 +110,9 @@ impl Runtime {
             time,
             connected,
             drain_until: None,
+            is_retiring: false,
+            idle_since: None,
+            has_had_workspace: false,
             resumes: None,
             turns: Turns::default(),
             moves_after: Instant::now(),
@@ -207,6 +217,7 @@ impl Runtime {
             path.push_str("?follow=leader");
             path.extend(self.resumes.iter().flat_map(|session| ["&resume=", session]));
         }
+        self.worker.fault.mark_unchanged();
         let hello = encode_frame([&ComponentMessage::Hello(self.worker.hello(self.held.refs()))]);
         let (link, welcome, first) =
             Link::open(&self.worker.client.endpoint(*position), &path, hello).await?;
@@ -231,11 +242,11 @@ impl Runtime {
         }
         let (mut heartbeat, mut silence_check) = (every(heartbeat_interval), every(CHECK_EVERY));
         let follows_leader = self.worker.client.leader().is_active();
-        let mut bye_due = None;
+        let (mut bye_due, mut fitness) = (None, fitness::report(&self.worker));
         loop {
             self.fill_outbox();
-            let drained = self.drain_until.is_some() && self.is_idle();
-            bye_due = if drained { bye_due.or_else(|| Some(Instant::now() + BYE_TIMEOUT)) } else { None };
+            let idle_due = self.idle_due();
+            bye_due = self.bye_due(bye_due);
             tokio::select! {
                 messages = incoming.read() => {
                     let Some(messages) = messages else { return SessionEnd::Broken };
@@ -273,12 +284,33 @@ impl Runtime {
                     self.drain_until = Some(Instant::now() + self.worker.drain_timeout);
                     self.enqueue(&Drain {}.into());
                 }
+                () = &mut fitness => {}
+                () = until(idle_due) => self.retire(),
                 () = until(bye_due) => {
                     outgoing.close().await;
                     return SessionEnd::Drained;
                 }
-                () = until(self.drain_until) => return SessionEnd::DrainTimeout,
+                () = until(self.drain_until), if bye_due.is_none() => return SessionEnd::DrainTimeout,
             }
+        }
+    }
+
+    /// Notes whether the worker is idle, and returns when it should retire for that reason.
+    fn idle_due(&mut self) -> Option<Instant> {
+        self.idle_since = self.is_idle().then(|| self.idle_since.unwrap_or_else(Instant::now));
+        self.idle_since?.checked_add(self.worker.idle_timeout.filter(|_| !self.is_retiring)?)
+    }
+
+    /// When a stopping worker exits without the node's `bye`. `earlier` is the last result.
+    fn bye_due(&self, earlier: Option<Instant>) -> Option<Instant> {
+        let (deadline, idle_since) = (self.drain_until?, self.idle_since?);
+        let next_step = idle_since + if self.has_had_workspace { NEXT_STEP_TIMEOUT } else { Duration::ZERO };
+        earlier.or_else(|| Some((Instant::now() + BYE_TIMEOUT).max(next_step).min(deadline)))
+    }
+
+    fn retire(&mut self) {
+        if !std::mem::replace(&mut self.is_retiring, true) {
+            self.enqueue(&Drain {}.into());
         }
     }
 
@@ -288,7 +320,7 @@ impl Runtime {
         self.logs.lost();
         self.held.make_results_due();
         self.durable.begin_session();
-        if self.drain_until.is_some() {
+        if self.drain_until.is_some() || self.is_retiring {
             self.enqueue(&Drain {}.into());
         }
         first.into_iter().find_map(|message| self.handle_message(message))
@@ -316,7 +348,7 @@ impl Runtime {
     /// A move would fail the requests that are on their way to a message handler, and gains a draining worker
     /// nothing. Such workers leave only a node that is not ready.
     fn earliest_move(&self) -> Option<Instant> {
-        let stays = self.drain_until.is_some() || self.worker.messages.has_own();
+        let stays = self.drain_until.is_some() || self.is_retiring || self.worker.messages.has_own();
         (!stays).then_some(self.moves_after)
     }
 
@@ -365,6 +397,10 @@ impl Runtime {
         let WithSetup { message, setup, credential, trace, secrets, grace, .. } = received;
         match message {
             NodeMessage::Task(order) => {
+                self.has_had_workspace |= setup.as_ref().is_some_and(|setup| setup.workspace.is_some());
+                if self.worker.takes_one_job {
+                    self.retire();
+                }
                 let client = self.worker.client.clone();
                 self.start(order, |ctx| {
                     ctx.in_cluster(client, setup, credential, secrets).with_trace(trace).with_grace(grace)

@@ -4,7 +4,7 @@
 use core::cell::LazyCell;
 
 use crate::{
-    decide::{groups, stalled, task, workspace},
+    decide::{groups, job::slots, stalled, task, workspace},
     event::Event,
     model::{
         component::Component,
@@ -41,8 +41,17 @@ pub(crate) fn assign(state: &State) -> Option<Event> {
     if let Some(id) = state.indexes.scheduler.refused.first() {
         return Some(task::ended(*id, StepOutcome::Failed(state.tasks.get(id)?.refusal()?.clone())));
     }
+    if let Some(restart) = slots::relocate(state) {
+        return Some(restart);
+    }
     if state.indexes.tasks_running() >= state.config().tasks_running_max {
         return None;
+    }
+    if let Some((task, worker)) = slots::next_task(state) {
+        return Some(start(state, task, worker));
+    }
+    if let Some(released) = slots::release(state) {
+        return Some(released);
     }
     #[cfg(test)]
     assert_eq!(
@@ -52,16 +61,22 @@ pub(crate) fn assign(state: &State) -> Option<Event> {
     );
     let (id, worker) = next_task(state)?;
     let task = state.tasks.get(&id).expect("a queued task is live");
-    if let Some(first) = stalled::wake(state, id).or_else(|| workspace::bind(task, worker)) {
-        return Some(first);
+    Some(start(state, slots::started_instead(state, task, worker).unwrap_or(task), worker))
+}
+
+/// Returns the assignment, or an event that must precede it.
+fn start(state: &State, task: &Task, worker: &Component) -> Event {
+    if let Some(first) = stalled::wake(state, task.id).or_else(|| workspace::bind(task, worker)) {
+        return first;
     }
-    let deadline = state.meta.now + task.time_left.unwrap_or(task.timeout);
-    Some(Event::TaskAssigned {
-        task: id,
+    let time_left = task.time_left.filter(|_| task.repeated_step().is_none());
+    let deadline = state.meta.now + time_left.unwrap_or(task.timeout);
+    Event::TaskAssigned {
+        task: task.id,
         component: worker.id.clone(),
         token: Token(state.meta.token.0 + 1),
         deadline: task.total_deadline().map_or(deadline, |total| total.min(deadline)),
-    })
+    }
 }
 
 /// The task at the front selects an action and a priority. Among their tasks, fairness keys take turns.

@@ -24,6 +24,7 @@ pub mod handler;
 pub mod health;
 pub mod hold;
 pub mod idle;
+pub(crate) mod job;
 pub mod join;
 mod join_items;
 pub mod key;
@@ -194,6 +195,7 @@ pub(crate) fn follow(state: &State, follow_up: &FollowUp) -> Vec<Event> {
         FollowUp::AfterStep(run, step) => step::after(state, *run, *step),
         FollowUp::CancelMembers(run, step) => join::cancel_members(state, *run, *step),
         FollowUp::ResolveDeadlock(run) => groups::deadlock::resolve(state, *run),
+        FollowUp::Drain(worker) => vec![Event::ComponentDraining(worker.clone(), None)],
         FollowUp::WindDown(run) => step::wind_down(state, *run),
         FollowUp::FeedItems(run, step) => child::feed(state, *run, *step),
         FollowUp::FeedAll(run) => child::feed_all(state, *run),
@@ -220,7 +222,7 @@ pub(crate) fn due(state: &State) -> Option<Vec<Event>> {
         Due::Task(task) => task::due(state, task),
         Due::Component(component) => component::due(state, &component),
         Due::Scheduler(row) => scheduling::due(state, &row),
-        Due::Workspace(key) => workspace::remove(*key),
+        Due::Workspace(key) => workspace::expire(state, *key),
         Due::Key(key) => key::expire(state, &key),
         Due::Account(key) => vec![crate::BudgetEvent::Expired { key }.into()],
         Due::Message(place) => message::due(state, &place),

@@ -8,7 +8,7 @@ use crate::{
         rejection::{Limited, Rejection},
         request::{Dependency, NewTask},
     },
-    decide::{Decided, health, scheduling, step, workspace},
+    decide::{Decided, health, job, scheduling, step, workspace},
     event::Event,
     model::{
         cache::CacheEvent,
@@ -191,6 +191,9 @@ pub(super) fn complete(state: &State, id: TaskId, token: Token, output: &Json) -
     if let Some(overdue) = &task.overdue {
         return Ok(with_output(state, id, Some(output), timed_out(state, task, &overdue.failure)));
     }
+    if let Some(repeated) = job::repeated(state, task, Ok(output)) {
+        return Ok(repeated);
+    }
     // Accept a step's result even after a cancellation. The finished work may need to be undone, and
     // compensations are executed only for completed steps.
     let counts = id.step().is_some() && state.rules() >= Rules::V1;
@@ -227,6 +230,9 @@ pub(super) struct Failed<'a> {
 
 pub(super) fn fail(state: &State, id: TaskId, token: Token, failed: &Failed<'_>) -> Decided {
     let task = current(state, id, token)?;
+    if let Some(excused) = job::excuse(state, task, failed.failure) {
+        return Ok(excused);
+    }
     if let Some(parked) = super::question::park(state, task, failed.failure) {
         return Ok(with_output(state, id, failed.output, vec![parked]));
     }
@@ -248,6 +254,7 @@ fn with_output(state: &State, id: TaskId, output: Option<&Json>, mut events: Vec
     let end = end.or((state.rules() >= Rules::V5).then_some(events.len()));
     if let (Some(end), Some(output), Some((run, step))) = (end, output, id.step())
         && state.rules() >= Rules::V1
+        && state.tasks.get(&id).is_none_or(|task| task.repeated_step().is_none())
         && state.runs.get(&run).is_some_and(|run| output.as_str().len() <= step::output_room(run))
     {
         events.insert(end, Event::FailedAttemptOutput { run, step, output: output.clone() });
@@ -259,7 +266,8 @@ fn with_output(state: &State, id: TaskId, output: Option<&Json>, mut events: Vec
 fn may_retry(state: &State, task: &Task, code: &str) -> bool {
     let switches = &state.config().switches;
     let on = switches.recovery && (switches.step_retries || task.id.step().is_none());
-    on && task.retry.follows(code, task.failures + 1)
+    on && (!state.declares_effects(task) || job::allows_repeat(state, task))
+        && task.retry.follows(code, task.failures + 1)
 }
 
 /// Records a failed attempt. `pause` is the delay before the next attempt. If it is `None`, the task ends.
@@ -320,14 +328,16 @@ fn timed_out(state: &State, task: &Task, failure: &Failure) -> Vec<Event> {
         task.overdue.is_some() && task.total_deadline().is_some_and(|at| at <= state.meta.now);
     match &*failure.code {
         code if code == TOTAL_TIMEOUT || is_out_of_time => attempt_failed(state, task, failure, None),
-        DRAIN_TIMEOUT => attempt_lost(state, task, failure),
-        code => attempt_failed(state, task, failure, may_retry(state, task, code).then(|| pause(task))),
+        DRAIN_TIMEOUT => job::attempt_lost(state, task, failure),
+        code => job::repeated(state, task, Err(failure)).unwrap_or_else(|| {
+            attempt_failed(state, task, failure, may_retry(state, task, code).then(|| pause(task)))
+        }),
     }
 }
 
-fn attempt_lost(state: &State, task: &Task, why: &Failure) -> Vec<Event> {
-    let again = (task.lost < task.retry.lost_max).then_some(Duration::ZERO);
-    let mut events = attempt_failed(state, task, why, again);
+/// Like [`attempt_failed`], but the attempt does not count towards the task's limit.
+pub(super) fn record_loss(state: &State, task: &Task, why: &Failure, pause: Option<Duration>) -> Vec<Event> {
+    let mut events = attempt_failed(state, task, why, pause);
     if let Some(Event::AttemptFailed { lost, .. }) = events.first_mut() {
         *lost = true;
     }
@@ -342,7 +352,7 @@ pub(super) fn lose(state: &State, component: &ComponentId, held: &[HeldAttempt])
     let gone = Failure::new("COMPONENT_LOST", "the component that ran it went away");
     let end = |task: &Task| match &task.overdue {
         Some(overdue) => timed_out(state, task, &overdue.failure),
-        None => attempt_lost(state, task, &gone),
+        None => job::attempt_lost(state, task, &gone),
     };
     lost.flat_map(end).collect()
 }

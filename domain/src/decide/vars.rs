@@ -60,8 +60,8 @@ pub(super) fn complete_task(
     vars: &[(Text, Json)],
 ) -> Decided {
     let completed = task::complete(state, id, token, output)?;
-    if state.tasks.get(&id).is_some_and(|task| task.overdue.is_some()) {
-        return Ok(completed); // the attempt has failed
+    if state.tasks.get(&id).is_some_and(|task| task.overdue.is_some() || task.repeated_step().is_some()) {
+        return Ok(completed); // the attempt has failed, or its step has set the variables before
     }
     let no_run = || Err(Rejection::Invalid("only the steps of a run can set variables".into()));
     match id.step().map_or_else(no_run, |(run, _)| set(state, run, vars)) {

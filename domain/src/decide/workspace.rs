@@ -3,7 +3,7 @@
 use alloc::{boxed::Box, format, vec, vec::Vec};
 
 use crate::{
-    decide::task,
+    decide::{job, task},
     event::Event,
     model::{
         component::{Component, DISK_LABEL},
@@ -35,6 +35,9 @@ pub(super) fn give_up_disk(state: &State, disk: &Text) -> Vec<Event> {
     let workspace = task.workspace().expect("only a task with a workspace waits for a disk");
     let worker = workspace.worker.as_ref().expect("a workspace with a disk has a worker");
     let mut cause = format!("its worker {worker} went away and did not return");
+    if let Some(interrupted) = job::interrupt(state, task, &cause) {
+        return vec![interrupted];
+    }
     if let Some(row) = state.workspace_of(task).filter(|row| row.checkpoint.is_some()) {
         if state.can_move(row) {
             return vec![Event::Scheduling(SchedulingEvent::WorkspaceMoved(row.key.clone()))];
@@ -52,7 +55,15 @@ pub(super) fn lose(state: &State, task: &Task) -> Option<Event> {
     Some(Event::Scheduling(SchedulingEvent::WorkspaceLost(workspace.key.clone())))
 }
 
-pub(super) fn remove(key: WorkspaceKey) -> Vec<Event> {
+pub(super) fn expire(state: &State, key: WorkspaceKey) -> Vec<Event> {
+    let row = state.workspaces.get(&key).filter(|row| row.checkpoint.is_none() && state.can_rebuild(row));
+    match row.and_then(|row| row.job.as_ref()).is_some_and(|job| job.outlives_folder) {
+        true => vec![crate::JobEvent::FolderExpired(key).into()],
+        false => remove(key),
+    }
+}
+
+fn remove(key: WorkspaceKey) -> Vec<Event> {
     vec![Event::Scheduling(SchedulingEvent::WorkspaceRemoved(key))]
 }
 

@@ -21,12 +21,14 @@ pub(super) fn stored(state: &mut State, file: &Artifact, part: CheckpointPart) {
         checkpoint.finished.push((file.upload.task, file.upload.token));
     }
     state.change_workspace(&key, |workspace| workspace.checkpoint = Some(checkpoint));
+    super::job::checkpoint_stored(state, &key);
 }
 
 /// Runs while the task is still assigned.
 pub(super) fn step_completed(state: &mut State, id: TaskId) {
     let Some(task) = state.tasks.share(&id) else { return };
-    if let Some(used) = task.workspace() {
+    let is_recorded = !task.is_agent() && state.job_of(&task).is_some_and(crate::JobRecord::records_steps);
+    if let Some(used) = task.workspace().filter(|_| !is_recorded) {
         let seq = state.meta.seq;
         state.change_workspace(&used.key, |workspace| {
             if let Some(checkpoint) = &mut workspace.checkpoint

@@ -19,6 +19,7 @@ mod groups;
 mod highlights;
 mod hold;
 mod idle;
+mod job;
 mod key;
 mod legacy;
 mod message;
@@ -279,6 +280,7 @@ fn component_changed(state: &mut State, event: &Event) {
                 registered_at: known.map_or(now, |known| known.registered_at),
                 draining: known.is_some_and(|known| known.draining),
                 drain_until: known.and_then(|known| known.drain_until),
+                has_drain_expired: known.is_some_and(|known| known.has_drain_expired),
                 session: known.and_then(|known| known.session.clone()),
                 ttl: info.ttl,
                 idle_since: known.map_or(Some(now), |known| known.idle_since),
@@ -293,6 +295,7 @@ fn component_changed(state: &mut State, event: &Event) {
                 let is_back = |before: &Session| before.id == session.id || !held.is_empty();
                 if !component.session.as_ref().is_some_and(is_back) {
                     (component.draining, component.drain_until) = (false, None);
+                    component.has_drain_expired = false;
                 }
                 component.session = Some(session.clone());
                 component.idle_since = None;
@@ -315,7 +318,10 @@ fn component_changed(state: &mut State, event: &Event) {
             component.drain_until = *until;
         }),
         Event::DrainTimedOut(component) => {
-            state.change_component(component, |component| component.drain_until = None);
+            let has_expired = state.has(crate::RuleChange::WorkersFinishJobs);
+            state.change_component(component, |row| {
+                (row.drain_until, row.has_drain_expired) = (None, has_expired)
+            });
         }
         Event::ComponentDeregistered(component) => state.drop_component(component),
         _ => {} // `ComponentDisconnected` follows and ends the session

@@ -4,7 +4,7 @@ use alloc::{format, vec::Vec};
 
 use crate::{
     event::Event,
-    evolve::{checkpoint, workspace},
+    evolve::{checkpoint, job, workspace},
     model::{
         component::{DISK_LABEL, WORKFLOWS_LABEL},
         ids::{ComponentId, TaskId, Text, Timestamp},
@@ -20,11 +20,16 @@ use crate::{
 
 /// Handles the events that remove a task from its queue or from the state, while the task is still there.
 pub(super) fn before(state: &mut State, event: &Event) {
+    if !state.workspaces.is_empty() {
+        job::before(state, event);
+    }
     match event {
         Event::TaskAssigned { task, .. } => {
             let is_plain = |task: &Task| task.placement.is_none() && state.scheduler.is_empty();
             if let Some(task) = state.tasks.share(task).filter(|task| !is_plain(task)) {
-                count_start(state, &task);
+                if task.repeated_step().is_none() {
+                    count_start(state, &task);
+                }
                 take_turn(state, &task);
                 workspace::assigned(state, &task);
             }
@@ -68,12 +73,16 @@ pub(super) fn after(state: &mut State, event: &Event) {
         Event::RunCreated(create) => {
             workspace::take_over(state, create);
             checkpoint::take_over(state, create);
+            if !state.workspaces.is_empty() {
+                job::retry::run_created(state, create);
+            }
         }
         Event::RunEnded { run, status, .. } if !state.workspaces.is_empty() => {
             workspace::release(state, *run, *status);
         }
         _ => {}
     }
+    job::settle(state);
     while let Some(key) = state.indexes.scheduler.lanes.unsettled.first().cloned() {
         settle_turn(state, key);
     }
@@ -135,6 +144,7 @@ pub(super) fn changed(state: &mut State, event: &SchedulingEvent) {
         SchedulingEvent::WorkspaceLost(key) => state.change_workspace(key, |row| row.is_lost = true),
         SchedulingEvent::WorkspaceRemoved(key) => workspace::removed(state, key),
         SchedulingEvent::WorkspaceMoved(key) => workspace::moved(state, key),
+        SchedulingEvent::Job(event) => job::changed(state, event),
     }
 }
 

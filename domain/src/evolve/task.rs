@@ -44,7 +44,7 @@ pub(super) fn assigned(
     state.change_task(id, |task| {
         task.status = TaskStatus::Running;
         // A parked task continues its attempt.
-        task.attempts += u32::from(task.time_left.take().is_none());
+        task.attempts += u32::from(task.repeated_step().is_none() && task.time_left.take().is_none());
         task.started_at = task.started_at.or(Some(now));
         task.assignment =
             Some(Assignment { component: component.clone(), token, assigned_at: now, deadline });

@@ -3,10 +3,13 @@
 use alloc::format;
 
 use super::scheduling::refuse;
-use crate::{FORKS_LABEL, Failure, GitOrigin, Labels, NOT_GRANTED, Placement, Rights, State, TaskId};
+use crate::{
+    FORKS_LABEL, Failure, GitOrigin, Labels, NOT_GRANTED, Placement, Rights, State, TaskId,
+    model::job::CHECKOUT_LABEL,
+};
 
 /// An older worker could be given the first label by hand, but would not confine the container.
-const LABELS_OF_FORKS: [(&str, &str); 2] = [(FORKS_LABEL, "true"), ("orc.checkout", "1")];
+const LABELS_OF_FORKS: [(&str, &str); 2] = [(FORKS_LABEL, "true"), CHECKOUT_LABEL];
 
 /// Call this whenever a task has received scheduling settings from its step.
 pub(super) fn confine(state: &mut State, id: &TaskId) {

@@ -15,11 +15,13 @@ use crate::{
         },
         definition::{Definition, StepDef, StepKind},
         ids::{BlockIx, ComponentId, Labels, RunId, StepIx, TaskId, Text},
+        job::{JOB_LABEL, JobRecord},
         run::{Failure, Run, RunStatus},
         step::{Step, StepCache, StepStatus},
         task::Task,
         workspace::{TaskWorkspace, Workspace, WorkspaceKey, WorkspaceStatus},
     },
+    rules::RuleChange,
     state::State,
 };
 
@@ -136,13 +138,16 @@ pub(super) fn removed(state: &mut State, key: &WorkspaceKey) {
 
 /// Frees a workspace and its tasks from their disk. With a new id, no worker can mistake an outdated folder for it.
 pub(super) fn moved(state: &mut State, key: &WorkspaceKey) {
-    let id = Workspace::new(key.clone(), state.meta.seq).id;
+    let mut id = Workspace::new(key.clone(), state.meta.seq).id;
+    if state.workspaces.get(key).is_some_and(|row| row.job.is_some()) {
+        // One event can restart several jobs of a run.
+        id = format!("{id}-{}", state.workspace_rows(key.run).take_while(|row| row.key != *key).count())
+            .into();
+    }
     state.change_workspace(key, |row| (row.id, row.disk, row.worker) = (id, None, None));
     let workspace = state.workspaces.share(key).expect("a workspace outlives its tasks");
-    let run = state.runs.share(&key.run).expect("a workspace with a task has a live run");
-    let is_waiting =
-        |task: &Task| !task.status.is_terminal() && task.workspace().is_some_and(|used| used.key == *key);
-    for id in Vec::from_iter(state.tasks.iter().filter(|(_, task)| is_waiting(task)).map(|(id, _)| *id)) {
+    let Some(run) = state.runs.share(&key.run) else { return };
+    for id in Vec::from_iter(state.tasks_in(key).map(|task| task.id)) {
         state.change_task(&id, |task| {
             task.labels.remove(DISK_LABEL);
             attach(task, &workspace);
@@ -165,25 +170,49 @@ fn attach(task: &mut Task, workspace: &Workspace) {
     } else if workspace.checkpoint.is_some() {
         task.labels.insert(CHECKPOINT_LABEL.0.into(), CHECKPOINT_LABEL.1.into());
     }
+    if let Some(job) = &workspace.job {
+        task.labels.extend(workspace.disk.is_none().then(|| (JOB_LABEL.0.into(), JOB_LABEL.1.into())));
+        let own = task.job.get_or_insert_default();
+        (own.records_steps, own.cause) = (job.records_steps(), job.cause.clone());
+    }
+    let has_checkpoint =
+        workspace.checkpoint.is_some() && workspace.job.as_ref().is_none_or(|job| job.is_at_checkpoint());
     task.placement_mut().workspace = Some(TaskWorkspace {
         key: workspace.key.clone(),
         id: workspace.id.clone(),
         worker: workspace.worker.clone(),
-        must_exist: workspace.has_files || workspace.is_lost || workspace.checkpoint.is_some(),
-        has_checkpoint: workspace.checkpoint.is_some(),
+        must_exist: workspace.has_files || workspace.is_lost || has_checkpoint,
+        has_checkpoint,
     });
 }
 
 /// Moves the workspace's tasks to the queues of its disk.
 pub(super) fn bound(state: &mut State, key: &WorkspaceKey, disk: &Text, worker: &ComponentId) {
-    state.change_workspace(key, |row| (row.disk, row.worker) = (Some(disk.clone()), Some(worker.clone())));
+    let is_job = state.has(RuleChange::WorkersFinishJobs)
+        && state.components.get(worker).is_some_and(|worker| worker.labels.contains_key(JOB_LABEL.0));
+    let has_checkout = state.has(RuleChange::JobsStartAgain)
+        && state.tasks_in(key).filter_map(|task| state.definition_of(task, None)).any(StepDef::has_checkout);
+    state.change_workspace(key, |row| {
+        (row.disk, row.worker) = (Some(disk.clone()), Some(worker.clone()));
+        if is_job && row.job.is_none() {
+            row.job = Some(JobRecord { has_checkout, ..JobRecord::default() }.into());
+        }
+    });
     let workspace = state.workspaces.share(key).expect("a workspace outlives its tasks");
-    for task in state.indexes.scheduler.unbound.get(key).cloned().unwrap_or_default() {
+    for task in Vec::from_iter(state.tasks_in(key).filter(|task| task.disk().is_none()).map(|task| task.id)) {
         state.change_task(&task, |task| attach(task, &workspace));
     }
 }
 
 pub(super) fn assigned(state: &mut State, task: &Task) {
+    if let Some(used) = task.workspace().filter(|_| task.job.is_some()) {
+        state.change_job(&used.key, |job| job.reserved_on = None);
+        let is_repeatable = state.workspace_of(task).is_some_and(|row| state.can_rebuild(row))
+            && (task.repeated_step().is_some() || state.is_repeatable(task));
+        state.change_task(&task.id, |task| {
+            task.job.iter_mut().for_each(|job| job.is_repeatable = is_repeatable)
+        });
+    }
     let has_checkpoint = state.workspace_of(task).is_some_and(|workspace| workspace.checkpoint.is_some());
     let outdated = task.workspace().filter(|used| !used.must_exist || has_checkpoint);
     if let Some(workspace) = outdated.and_then(|used| state.workspaces.share(&used.key)) {
@@ -197,13 +226,27 @@ pub(super) fn completed(state: &mut State, task: &TaskId) {
     }
 }
 
+/// Runs before the run leaves the state. A retry or a manual step may continue a run long after its folders expired.
+pub(super) fn keep_records(state: &mut State, id: RunId, status: RunStatus) {
+    let run = state.runs.get(&id).filter(|run| run.block == 0);
+    let Some(definition) = run.and_then(|run| state.definitions.share(&run.definition)) else { return };
+    for key in Vec::from_iter(state.workspace_rows(id).map(|row| row.key.clone())) {
+        let may_continue =
+            status != RunStatus::Completed || definition.all_steps().any(|step| step.options.manual);
+        state.change_job(&key, |job| {
+            job.outlives_folder = may_continue && definition.all_steps().any(StepDef::has_effects)
+        });
+    }
+}
+
 /// Sets the expiry of the workspaces of a run that has ended.
 pub(super) fn release(state: &mut State, run: RunId, status: RunStatus) {
     let default = match status == RunStatus::Completed {
         true => Workspace::KEEP_AFTER_SUCCESS,
         false => Workspace::KEEP_AFTER_FAILURE,
     };
-    for (workspace, _) in state.workspaces_of(run) {
+    for (mut workspace, _) in state.workspaces_of(run) {
+        workspace.job.iter_mut().for_each(|job| job.reserved_on = None);
         let expires_at = Some(state.meta.now + workspace.keep.unwrap_or(default));
         state.put_workspace(Workspace { expires_at, ..workspace });
     }
@@ -227,7 +270,11 @@ pub(super) fn take_over(state: &mut State, create: &CreateRun) {
     let continues = earlier.how == Repeat::Retry && !create.starts_over();
     for (workspace, status) in state.workspaces_of(earlier.run) {
         let key = WorkspaceKey { run: create.id, ..workspace.key.clone() };
-        let status = if state.can_move(&workspace) { WorkspaceStatus::Ready } else { status };
+        let status = match workspace.checkout_job() {
+            _ if state.can_take_over(&workspace, status) => WorkspaceStatus::Ready,
+            Some(_) => WorkspaceStatus::Lost,
+            None => status,
+        };
         let is_wanted = match status {
             WorkspaceStatus::Ready => continues || touched.contains(&key),
             WorkspaceStatus::Away => workspace.has_files && touched.contains(&key),
@@ -236,7 +283,8 @@ pub(super) fn take_over(state: &mut State, create: &CreateRun) {
         if is_wanted && workspace.expires_at.is_some() {
             needed.remove(&key);
             state.drop_workspace(&workspace.key);
-            state.put_workspace(Workspace { key, expires_at: None, ..workspace });
+            state.put_workspace(Workspace { key: key.clone(), expires_at: None, ..workspace });
+            super::job::retry::taken_over(state, &key, create);
         }
     }
     for key in needed {
@@ -274,10 +322,10 @@ impl State {
     fn put_workspace(&mut self, workspace: Workspace) {
         match self.workspaces.get(&workspace.key) {
             Some(known) if *known == workspace => return,
-            Some(known) => self.indexes.set_workspace(known, false),
+            Some(known) => self.indexes.set_workspace(known, Some(&self.components), false),
             None => {}
         }
-        self.indexes.set_workspace(&workspace, true);
+        self.indexes.set_workspace(&workspace, Some(&self.components), true);
         self.workspaces.insert(workspace.key.clone(), workspace);
     }
 
@@ -290,7 +338,7 @@ impl State {
 
     pub(super) fn drop_workspace(&mut self, key: &WorkspaceKey) {
         if let Some(workspace) = self.workspaces.get(key) {
-            self.indexes.set_workspace(workspace, false);
+            self.indexes.set_workspace(workspace, Some(&self.components), false);
             self.workspaces.remove(key);
         }
     }

@@ -9,7 +9,7 @@ use crate::model::{
     ids::{ActionName, ComponentId, Labels, NodeId, SessionId, TaskId, Text, Timestamp, Token},
     task::Task,
 };
-use crate::{WorkflowName, pattern::Pattern};
+use crate::{WorkflowName, pattern::Pattern, stored::layout};
 
 /// Identifies the folder in which a worker keeps workspaces. The value survives a restart of the worker.
 pub(crate) const DISK_LABEL: &str = "orc.disk";
@@ -53,7 +53,7 @@ pub(crate) fn may_be_implied(label: &str) -> bool {
 }
 
 /// A program connected to the cluster. A component with `slots > 0` is a worker and executes tasks.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Component {
     pub id: ComponentId,
     /// Name as the user wrote it.
@@ -69,7 +69,7 @@ pub struct Component {
     /// How many tasks the component can run concurrently.
     pub slots: u32,
     pub registered_at: Timestamp,
-    /// A draining component gets no new tasks.
+    /// A draining component gets only the tasks of its started jobs.
     pub draining: bool,
     /// The drain deadline. Attempts that are still running at this time count as lost.
     pub drain_until: Option<Timestamp>,
@@ -81,6 +81,15 @@ pub struct Component {
     pub idle_since: Option<Timestamp>,
     /// How many times durable messages were returned to the component's queue.
     pub rounds: u64,
+    /// The drain deadline has passed, so the component's jobs get no further steps there.
+    pub has_drain_expired: bool,
+}
+
+layout! {
+    Component;
+    fixed: id name kind version capabilities labels slots registered_at draining drain_until session ttl
+        [idle_since] rounds;
+    4 since V6: has_drain_expired;
 }
 
 /// One connection of a component.

@@ -239,6 +239,8 @@ layout! {
     5 since V5: cancel_grace;
     6 since V5: is_uninterruptible;
     7 since V5: has_subject;
+    8 since V6: has_effects;
+    9 since V6: allows_repeat;
 }
 
 /// The settings of a step that have a default. New fields go here.
@@ -266,6 +268,10 @@ pub struct StepOptions {
     pub is_uninterruptible: bool,
     /// The request of an approval has a `subject`, so it can be granted only with its digest.
     pub has_subject: bool,
+    /// `effects: true`
+    pub has_effects: bool,
+    /// The file sets a `retry` that allows a further attempt of this task.
+    pub allows_repeat: bool,
 }
 
 /// The `cache` setting, which determines when the output of an earlier run is reused.
@@ -279,6 +285,16 @@ pub struct Cache {
 }
 
 impl StepDef {
+    /// Whether this task, or another one of its workspace, checks out the commit.
+    pub fn has_checkout(&self) -> bool {
+        self.labels.contains_key(super::job::CHECKOUT_LABEL.0)
+    }
+
+    /// Whether the step is a deployment, or has `effects: true`.
+    pub fn has_effects(&self) -> bool {
+        self.options.has_effects || self.as_block().is_some_and(|block| block.is_deployment)
+    }
+
     /// A step with default settings and without dependencies.
     pub fn new(id: impl Into<Text>, kind: StepKind, retry: Retry) -> StepDef {
         let id = id.into();

@@ -24,6 +24,7 @@ pub mod group;
 pub mod health;
 pub mod highlights;
 pub mod ids;
+pub mod job;
 pub mod key;
 pub mod log_bundle;
 mod memory;

@@ -343,6 +343,7 @@ pub enum SchedulingEvent {
     WorkspaceRemoved(WorkspaceKey),
     /// The workspace left a disk that is gone. The worker of its next task rebuilds it from its checkpoint.
     WorkspaceMoved(WorkspaceKey),
+    Job(Box<crate::JobEvent>),
 }
 
 impl SchedulingEvent {
@@ -353,6 +354,7 @@ impl SchedulingEvent {
             SchedulingEvent::WorkspaceLost(workspace) | SchedulingEvent::WorkspaceMoved(workspace) => {
                 Some(workspace.run)
             }
+            SchedulingEvent::Job(event) => event.run(),
             // A workspace usually expires after the last event of its run.
             SchedulingEvent::WorkspaceRemoved(_)
             | SchedulingEvent::ActionLimited { .. }

@@ -74,6 +74,9 @@ pub struct Task {
     pub workflow: Option<crate::WorkflowName>,
     /// The rest of the attempt's timeout, from a question until the attempt continues.
     pub time_left: Option<Duration>,
+    pub job: Option<Box<crate::TaskJob>>,
+    /// The number of attempts that ended before the task's own work began. `attempts` excludes them.
+    pub withdrawn_count: u32,
 }
 
 layout! {
@@ -85,6 +88,8 @@ layout! {
     4 since V5: overdue;
     5 since V5: workflow;
     6 since V5: time_left;
+    7 since V6: job;
+    8 since V6: withdrawn_count;
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -182,7 +187,7 @@ pub enum WakeUp {
     Dependencies,
     /// A free slot.
     Queue,
-    /// The task's run must be resumed.
+    /// The task's run must be resumed, or its job must be rebuilt.
     Resume,
     /// A result from the component, or the deadline of the attempt.
     Attempt,
@@ -230,6 +235,8 @@ impl Task {
             placement: None,
             overdue: None,
             time_left: None,
+            job: None,
+            withdrawn_count: 0,
             workflow: None,
         }
     }
@@ -272,7 +279,7 @@ impl Task {
             TaskStatus::Blocked if self.is_parked() => Some(WakeUp::Answer),
             TaskStatus::Blocked if self.waits_for.is_empty() => self.run_at.map(WakeUp::Timer),
             TaskStatus::Blocked => Some(WakeUp::Dependencies),
-            TaskStatus::Queued if self.held => Some(WakeUp::Resume),
+            TaskStatus::Queued if self.is_held() => Some(WakeUp::Resume),
             TaskStatus::Queued => Some(WakeUp::Queue),
             TaskStatus::Running => Some(WakeUp::Attempt),
             TaskStatus::Retrying => self.retry_at.map(WakeUp::Timer),
@@ -298,7 +305,7 @@ impl Task {
     fn next_at(&self) -> Option<Timestamp> {
         match self.status {
             TaskStatus::Blocked if self.waits_for.is_empty() => self.run_at,
-            TaskStatus::Queued if self.held => None,
+            TaskStatus::Queued if self.is_held() => None,
             TaskStatus::Queued => self.queue_timeout.map(|timeout| self.queued_at + timeout),
             TaskStatus::Running => {
                 let deadline = self.assignment.as_ref().map(|assignment| assignment.deadline);
@@ -319,14 +326,15 @@ impl Task {
 
     /// Returns the attempt history. If an attempt is running, it is appended as if it had ended.
     pub(crate) fn history_at(&self, at: Timestamp, failure: Option<Failure>, lost: bool) -> Vec<Attempt> {
-        let ended = self.assignment.as_ref().map(|assignment| Attempt {
-            component: assignment.component.clone(),
-            token: assignment.token,
-            started_at: assignment.assigned_at,
-            ended_at: at,
-            failure: failure.map(|failure| failure.cut(Failure::HISTORY_BYTES_MAX)),
-            lost,
-        });
+        let ended =
+            self.assignment.as_ref().filter(|_| self.repeated_step().is_none()).map(|assignment| Attempt {
+                component: assignment.component.clone(),
+                token: assignment.token,
+                started_at: assignment.assigned_at,
+                ended_at: at,
+                failure: failure.map(|failure| failure.cut(Failure::HISTORY_BYTES_MAX)),
+                lost,
+            });
         let first = (self.history.len() + usize::from(ended.is_some())).saturating_sub(Self::HISTORY_MAX);
         self.history.iter().skip(first).cloned().chain(ended).collect()
     }

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::model::{
     checkpoint::{CheckpointOwner, WorkspaceCheckpoint},
     ids::{BlockIx, ComponentId, RunId, StepIx, Text, Timestamp},
+    job::JobRecord,
     run::Failure,
 };
 use crate::stored::layout;
@@ -41,12 +42,15 @@ pub struct Workspace {
     /// The block steps that enclose all uses so far. A retry of such a block can rebuild the files.
     pub used_within: Vec<(BlockIx, StepIx)>,
     pub checkpoint: Option<Box<WorkspaceCheckpoint>>,
+    /// Set by the first assignment, if that worker knows jobs.
+    pub job: Option<Box<JobRecord>>,
 }
 
 layout! {
     Workspace;
     fixed: key id disk worker has_files is_lost keep [expires_at] used_within;
     4 since V5: checkpoint;
+    5 since V6: job;
 }
 
 impl Workspace {
@@ -70,7 +74,12 @@ impl Workspace {
             expires_at: None,
             used_within: Vec::new(),
             checkpoint: None,
+            job: None,
         }
+    }
+
+    pub(crate) fn checkout_job(&self) -> Option<&JobRecord> {
+        self.job.as_deref().filter(|job| job.has_checkout)
     }
 
     pub(crate) fn checkpoint_owner(&self) -> CheckpointOwner {

@@ -129,7 +129,7 @@ impl State {
         tasks.any(|task| match file.is_cache() {
             true => self.readable_caches(*task).is_some_and(|owners| owners.contains(&file.owner())),
             false if task.step().is_some_and(|(run, _)| self.withholds_artifact(run, file)) => false,
-            false => self.tasks.get(task).is_some_and(|task| task.payload.as_str().contains(&id)),
+            false => self.tasks.get(task).is_some_and(|task| task.names(&id)),
         })
     }
 

@@ -9,10 +9,10 @@ use core::cmp::Reverse;
 
 use crate::{
     model::{
-        ids::{ActionName, TaskId, Timestamp},
-        task::{DeadTask, Task, TaskStatus},
+        ids::{ActionName, Labels, TaskId, Timestamp},
+        task::{DeadTask, Task, TaskStatus, WakeUp},
     },
-    state::indexes::Indexes,
+    state::{State, indexes::Indexes},
 };
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -56,7 +56,7 @@ impl Backlog {
             TaskStatus::Running => count(&mut counts.running),
             TaskStatus::Queued => {
                 count(&mut counts.queued);
-                if task.held {
+                if task.is_held() {
                     count(&mut counts.held);
                 }
             }
@@ -109,5 +109,42 @@ impl Indexes {
             surplus.push(*task);
         }
         surplus
+    }
+}
+
+/// The queued work that a further worker with one action and one set of labels could take.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Demand {
+    /// The tasks of one workspace count as one.
+    pub jobs: u32,
+    pub oldest: Timestamp,
+    pub slots_free: u32,
+}
+
+impl State {
+    /// Scans the queued tasks. Those of a started job wait for its own worker, and are left out.
+    pub fn demand(&self) -> BTreeMap<(ActionName, Labels), Demand> {
+        let (mut demand, mut workspaces) = (BTreeMap::new(), BTreeSet::new());
+        for (_, task) in self.tasks.iter() {
+            let is_open = task.wake_up() == Some(WakeUp::Queue)
+                && task.disk().is_none()
+                && !self.meta.paused_actions.contains(&task.action);
+            if is_open && task.workspace().is_none_or(|used| workspaces.insert(&used.key)) {
+                let entry = demand.entry((&task.action, &task.labels)).or_insert_with(|| {
+                    let workers =
+                        self.workers_for(&task.action, &task.labels).filter(|worker| worker.accepts(task));
+                    Demand {
+                        jobs: 0,
+                        oldest: task.ready_at,
+                        slots_free: workers.map(|worker| self.indexes.free_slots(worker)).sum(),
+                    }
+                });
+                (entry.jobs, entry.oldest) = (entry.jobs + 1, entry.oldest.min(task.ready_at));
+            }
+        }
+        demand
+            .into_iter()
+            .map(|((action, labels), entry)| ((action.clone(), labels.clone()), entry))
+            .collect()
     }
 }

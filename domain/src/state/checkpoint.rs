@@ -140,7 +140,7 @@ impl State {
         found.ok_or(ArtifactRejection::NoStep)
     }
 
-    fn path_of_run(&self, run: &Run) -> String {
+    pub(crate) fn path_of_run(&self, run: &Run) -> String {
         let parents = self.with_ancestors(run).filter_map(|run| run.parent.as_deref());
         let parents = parents.filter_map(|parent| Some((self.runs.get(&parent.run)?, parent.role)));
         parents.fold(String::new(), |path, (outer, role)| match role {
@@ -150,7 +150,7 @@ impl State {
         })
     }
 
-    fn id_of_step(&self, run: &Run, place: StepIx) -> &str {
+    pub(crate) fn id_of_step(&self, run: &Run, place: StepIx) -> &str {
         let definition = self.definitions.get(&run.definition).expect("a live run's definition is in memory");
         &definition.block(run.block)[usize::from(place)].id
     }

@@ -10,6 +10,7 @@ mod environments;
 mod groups;
 pub mod held;
 pub mod indexes;
+mod job;
 pub mod listed;
 pub mod scheduling;
 pub mod table;

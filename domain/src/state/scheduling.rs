@@ -18,8 +18,12 @@ use crate::{
 impl State {
     /// The workspaces that the run of a workflow or `foreach` item holds.
     pub fn workspaces_of(&self, run: RunId) -> Vec<(Workspace, WorkspaceStatus)> {
+        self.workspace_rows(run).map(|workspace| self.with_status(workspace)).collect()
+    }
+
+    pub(crate) fn workspace_rows(&self, run: RunId) -> impl Iterator<Item = &Workspace> {
         let from = self.workspaces.range(WorkspaceKey { run, owner: 0, name: Text::default() }..);
-        from.take_while(|(key, _)| key.run == run).map(|(_, workspace)| self.with_status(workspace)).collect()
+        from.take_while(move |(key, _)| key.run == run).map(|(_, workspace)| -> &Workspace { workspace })
     }
 
     /// Lists the workspaces whose folders are still needed, sorted by disk and id. `after` is a disk and an id.

@@ -18,7 +18,7 @@ macro_rules! layout {
         $(v3: $($v3:ident)+;)?
         $(v4: $v4:ident;)?
         $($number:literal since $rules:ident: $field:ident;)*
-    ) => { const _: () = {
+    ) => { #[allow(unused_imports, unused_variables, reason = "a new struct has no added fields")] const _: () = {
         use $crate::{Rules, stored::{shape, tags::{self, Reader, Writer, is_set}}};
         assert!(tags::are_in_order(&[$($number),*]), "fields are numbered 4, 5, 6 and so on");
 

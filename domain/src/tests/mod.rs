@@ -29,6 +29,7 @@ mod groups;
 mod handlers;
 mod histories;
 mod idle;
+mod jobs;
 mod keys;
 mod log_bundles;
 mod messages;

@@ -91,7 +91,7 @@ pub use providers::Agents;
 /// ```
 #[must_use]
 pub fn agent_handler(agents: Agents) -> Arc<dyn TaskHandler> {
-    Arc::new(Handler { agents: Arc::new(agents) })
+    crate::faults::guarded(&agents.workdir.clone(), Handler { agents: Arc::new(agents) })
 }
 
 struct Handler {
@@ -173,8 +173,11 @@ async fn run_program(
 
     let (session, prompt) = (request.session.clone().map(crate::text), request.full_prompt());
     let is_confined = setup.sandbox.is_some();
-    let is_stored =
-        request.needs_checkpoints() || is_confined || provider.protocol == Protocol::Acp || account.asks();
+    let is_stored = request.needs_checkpoints()
+        || is_confined
+        || provider.protocol == Protocol::Acp
+        || account.asks()
+        || crate::checkpoint::is_recorded(ctx);
     let wanted =
         Wanted { session: session.as_deref(), provider: request.provider(), prompt: &prompt, is_stored };
     let mut checkpoints = Box::pin(Checkpoints::open(ctx, workdir, &dir, &mut setup, wanted)).await?;

@@ -166,8 +166,16 @@ pub(crate) async fn enter(
     }
 }
 
+/// Whether the attempt belongs to a job that repeats its scripts after a loss. Its agents need checkpoints.
+pub(crate) fn is_recorded(ctx: &TaskCtx) -> bool {
+    ctx.setup().and_then(|setup| setup.workspace.as_ref()).is_some_and(|order| order.recorded)
+}
+
 /// Updates the checkpoint of a workspace at the end of a step. A failure only keeps the workspace from moving.
 pub(crate) async fn after_step(ctx: &TaskCtx, workspace: Option<&Workspace>) {
+    if is_recorded(ctx) && ctx.action() != "agent" {
+        return;
+    }
     let stored = workspace.filter(|workspace| workspace.private.join(IDENTITY).exists());
     let Some(folder) = stored.map(StoredFolder::of) else { return };
     let saving = tokio::time::timeout(time_for_uploads(ctx), Box::pin(folder.save(ctx, true)));

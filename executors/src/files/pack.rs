@@ -138,6 +138,15 @@ impl Selection {
         Ok(hash.finalize().into())
     }
 
+    /// Leaves the selected folders empty.
+    pub(crate) fn remove_files(&self, is_cancelled: &dyn Fn() -> bool) -> io::Result<()> {
+        let mut remove = |found: &Found<'_>| match found.kind.is_dir() {
+            true => Ok(()),
+            false => Ok(rustix::fs::unlinkat(found.parent, found.name, AtFlags::empty())?),
+        };
+        self.walk(is_cancelled, &mut remove).map(drop)
+    }
+
     /// Opens each selected file in turn.
     pub(crate) fn for_each_file(
         &self,

@@ -245,7 +245,7 @@ fn spawn(program: &Program, ctx: &TaskCtx, marker: &str) -> Result<Child, TaskEr
     }
     command.env(tree::MARKER, marker);
     let child = if program.merges_streams { streams::spawn_merged(command) } else { command.spawn() };
-    child.map_err(|error| TaskError::permanent("SPAWN_FAILED", why_not_started(program, &error)))
+    child.map_err(|error| crate::faults::of_spawn(ctx, &error, why_not_started(program, &error)))
 }
 
 /// The environment variables that tell a program which attempt it executes.

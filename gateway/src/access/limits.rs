@@ -220,7 +220,7 @@ impl Gateway {
         // The handler refuses a body that is no text.
         let mut ids = artifact_ids(orc_workflow::text::decode(&call.body).unwrap_or_default().as_bytes());
         if let Some(task) = call.caller.task().and_then(|grant| self.cluster.task(&grant.task)) {
-            ids.retain(|id| !task.payload.as_str().contains(&id.to_string()));
+            ids.retain(|id| !task.names(&id.to_string()));
         }
         if ids.is_empty() {
             return Ok(());

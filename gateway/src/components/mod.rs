@@ -11,6 +11,7 @@ pub mod messages;
 pub mod orders;
 pub(crate) mod path_name;
 pub mod poll;
+mod rebuild;
 pub mod session;
 pub mod session_results;
 pub mod view;

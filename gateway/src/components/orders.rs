@@ -17,6 +17,7 @@ use orc_services::budgets;
 use orc_workflow::expression::fill_secrets;
 use serde_json::{Map, Value};
 
+use super::rebuild;
 use crate::{Gateway, http::problem::Refusal, render};
 
 impl Gateway {
@@ -50,29 +51,23 @@ impl Gateway {
             self.fail_undeliverable(id, delivery.token, failure);
             return None;
         }
-        let step = place
-            .as_ref()
-            .and_then(|(definition, run, step)| definition.block(run.block).get(usize::from(*step)));
+        let (task, repeated) = (&delivery.task, delivery.task.repeated_step());
+        let step = place.as_ref().and_then(|(definition, run, own)| {
+            let (block, place) = repeated.map_or((run.block, *own), |step| (step.block, step.place));
+            definition.block(block).get(usize::from(place))
+        });
         let name = step.map(|step| step.id.to_string());
-        let mut order = crate::tasks::view::order(&delivery.task, delivery.token, name)?;
+        let mut order = crate::tasks::view::order(task, delivery.token, name)?;
         let mut secrets = None;
-        if let Some(StepDef { kind: StepKind::Task { config, .. }, .. }) = step
-            && let Some((_, run, _)) = &place
-        {
-            match self.with_secrets(run, config, &delivery.task.payload) {
-                Ok(Some((filled, used))) => (order.payload, secrets) = (render::raw(&filled), Some(used)),
-                Ok(None) => {}
-                Err(failure) => {
-                    self.fail_undeliverable(id, delivery.token, failure);
-                    return None;
-                }
-            }
+        if let Some((step, (_, run, _))) = step.zip(place.as_ref()) {
+            let filled = self.fill_order(&mut order, task, run, step).await;
+            secrets = filled.map_err(|failure| self.fail_undeliverable(id, delivery.token, failure)).ok()?;
         }
         let mut setup = match place.as_ref().zip(step) {
             Some(((definition, run, _), step)) => self.folder_setup(&delivery.task, run, definition, step),
             None => Setup::default(),
         };
-        if delivery.task.has_setup() {
+        if step.filter(|_| repeated.is_some()).map_or(task.has_setup(), |step| step.options.has_setup) {
             let Some(split) = split_setup(&order.payload) else {
                 let failure =
                     Failure::new(codes::INVALID_PAYLOAD, "the task's payload has lost its `orc.setup` field");
@@ -93,6 +88,43 @@ impl Gateway {
         order.secrets = secrets;
         order.grace = self.grace(step, &delivery.task.action);
         Some(order)
+    }
+
+    /// Gives the order the work of `step`, which may be an earlier step of the task's job. Returns its secrets.
+    async fn fill_order(
+        &self,
+        order: &mut TaskOrder,
+        task: &Task,
+        run: &Run,
+        step: &StepDef,
+    ) -> Result<Option<TaskSecrets>, Failure> {
+        let StepKind::Task { action, config, .. } = &step.kind else { return Ok(None) };
+        let (mut payload, mut holder) = (task.payload.clone(), None);
+        if let Some(repeated) = task.repeated_step() {
+            (order.action, order.name) = (action.to_string(), step.name.to_string());
+            (order.attempt, order.run_id) = (repeated.attempt, Some(repeated.run.to_string()));
+            payload = rebuild::payload_of(repeated);
+            // A repeated step must not get the secrets of the deployment that waits for it.
+            let found = task.workspace().and_then(|used| self.cluster.run(&used.key.run));
+            holder = Some(found.ok_or_else(|| Failure::new(codes::NOT_READY, "the job's run has ended"))?);
+        }
+        if task.job.as_ref().is_some_and(|job| job.cause.is_some()) {
+            let task = task.clone();
+            let changes =
+                self.cluster.reader().inspect(move |state| rebuild::changed_outputs(state, &task)).await;
+            let changes = changes.map_err(|error| Failure::new(codes::NOT_READY, error.to_string()))?;
+            payload = rebuild::with_outputs(config, payload, &changes);
+            order.payload = render::one_line(&payload);
+        }
+        if task.repeated_step().is_some_and(|repeated| repeated.has_effects) {
+            return Ok(None);
+        }
+        let Some((filled, used)) = self.with_secrets(holder.as_deref().unwrap_or(run), config, &payload)?
+        else {
+            return Ok(None);
+        };
+        order.payload = render::raw(&filled);
+        Ok(Some(used))
     }
 
     /// Divides the time that the cluster waits for a stopped attempt. Handlers in a library keep the grace of
@@ -123,6 +155,9 @@ impl Gateway {
             let mut order = WorkspaceOrder::new(&*workspace.id, !workspace.must_exist);
             order.cluster_id = cluster();
             order.checkpoint = workspace.has_checkpoint;
+            (order.recorded, order.repeatable) =
+                task.job.as_ref().map_or((false, false), |job| (job.records_steps, job.is_repeatable));
+            order.notice = rebuild::notice(task);
             order
         });
         if task.workspace().map_or(task.has_setup(), |workspace| !workspace.must_exist) {

@@ -74,6 +74,7 @@ static HANDLERS: &[((&str, &str), Handler)] = handlers! {
     TASK_RETRY => POST tasks_dead::retry;
     TASK_EXPLAIN => GET explain::task;
     TASKS_BACKLOG => GET tasks_backlog::list;
+    TASKS_BACKLOG_LABELS => GET tasks_backlog::by_labels;
     TASKS_DEAD => GET tasks_dead::list;
     TASKS_DEAD_REQUEUE => POST tasks_dead::requeue;
     TASKS_DEAD_DROP => POST tasks_dead::drop_dead;

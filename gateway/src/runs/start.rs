@@ -111,6 +111,9 @@ impl From<PlanError> for Refusal {
             PlanError::InputsTooLarge => Refusal::new(codes::PAYLOAD_TOO_LARGE, detail),
             PlanError::ResultsTooLarge => Refusal::new(codes::PAYLOAD_TOO_LARGE, detail)
                 .hint("repeat more steps: `failedOnly: false`, or an earlier `fromStep`"),
+            PlanError::RepeatsEffects(_) => Refusal::new(codes::INVALID_TRANSITION, detail).hint(
+                "retry the latest retry of this run, if it has one. `orc runs rerun` repeats all steps",
+            ),
             PlanError::NoGroups => Refusal::invalid("/concurrencyKey", detail)
                 .hint("say how many runs may be active together: `concurrency: { limit: 1 }`"),
             PlanError::NoTask(_) => {

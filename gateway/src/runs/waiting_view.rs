@@ -64,6 +64,9 @@ impl WaitContext {
                 let on = task.id.step().map(|(run, _)| run.to_string()).into_iter().collect();
                 Some(WaitingFor { on, ..reason("pause", "its run is paused") })
             }
+            TaskStatus::Queued if task.awaits_rebuild() => {
+                Some(reason("workspace", "its job starts again, and first repeats its earlier steps"))
+            }
             TaskStatus::Queued => Some(self.of_queued(task)),
             TaskStatus::Retrying => {
                 let until = task.retry_at.map(time);

@@ -40,6 +40,13 @@ pub async fn list(gateway: Arc<Gateway>, call: Call) -> Answered {
     Ok(Reply::json(&page))
 }
 
+/// `GET /tasks/backlog/labels`
+pub async fn by_labels(gateway: Arc<Gateway>, call: Call) -> Answered {
+    gateway.await_consistency(&call).await?;
+    let rows = gateway.cluster.backlog_by_labels().await?;
+    Ok(Reply::json(&paging::page(&rows, None::<String>, Clone::clone)))
+}
+
 /// `PATCH /tasks/{id}`
 pub async fn change(gateway: Arc<Gateway>, call: Call) -> Answered {
     let task = call.task_id()?;

@@ -1,7 +1,7 @@
 //! The public names and data of the events about workspaces and rate limits.
 
 use orc_api::Millis;
-use orc_domain::{SchedulingEvent, WorkspaceKey};
+use orc_domain::{JobEvent, SchedulingEvent, TaskId, WorkspaceKey};
 use serde_json::{Value, json};
 
 use crate::render::{data::Data, labels};
@@ -15,6 +15,14 @@ pub fn kind(event: &SchedulingEvent) -> &'static str {
         SchedulingEvent::WorkspaceLost(_) => "workflow.workspaceLost",
         SchedulingEvent::WorkspaceRemoved(_) => "workflow.workspaceRemoved",
         SchedulingEvent::WorkspaceMoved(_) => "workflow.workspaceMoved",
+        SchedulingEvent::Job(event) => match **event {
+            JobEvent::Interrupted { .. } => "workflow.jobRestarted",
+            JobEvent::Lost { .. } => "workflow.workspaceLost",
+            JobEvent::StepRepeated { .. } => "task.stepRepeated",
+            JobEvent::AttemptWithdrawn { .. } => "task.attemptWithdrawn",
+            JobEvent::SlotReleased(_) => "workflow.jobIdle",
+            JobEvent::FolderExpired(_) => "workflow.workspaceExpired",
+        },
     }
 }
 
@@ -28,9 +36,8 @@ pub fn describe(event: &SchedulingEvent) -> (String, Data) {
                 .map(|rate| json!({"key": &*rate.key, "limit": rate.limit, "per": Millis::from(rate.per)}));
             let fairness =
                 scheduling.fairness.as_ref().map(|fair| json!({"key": &*fair.key, "weight": fair.weight}));
-            let data = data.text("taskId", task).maybe("runId", task.step().map(|(run, _)| run.to_string()));
             let data = data.with("labels", json!(labels(&scheduling.labels))).maybe("fairness", fairness);
-            (task.to_string(), data.with("rateLimits", limits.collect::<Value>()))
+            of_task(*task, data.with("rateLimits", limits.collect::<Value>()))
         }
         SchedulingEvent::ActionLimited { action, limit } => {
             let (limit, per) = limit.as_ref().map(|rate| (rate.limit, Millis::from(rate.per).0)).unzip();
@@ -45,7 +52,21 @@ pub fn describe(event: &SchedulingEvent) -> (String, Data) {
         SchedulingEvent::WorkspaceLost(key)
         | SchedulingEvent::WorkspaceRemoved(key)
         | SchedulingEvent::WorkspaceMoved(key) => of_workspace(key, data),
+        SchedulingEvent::Job(event) => match &**event {
+            JobEvent::Interrupted { workspace, cause } | JobEvent::Lost { workspace, cause } => {
+                of_workspace(workspace, data.text("reason", cause))
+            }
+            JobEvent::StepRepeated { task, output, .. } => {
+                of_task(*task, data.with("passed", output.is_some()))
+            }
+            JobEvent::AttemptWithdrawn { task, reason, .. } => of_task(*task, data.text("reason", reason)),
+            JobEvent::SlotReleased(key) | JobEvent::FolderExpired(key) => of_workspace(key, data),
+        },
     }
+}
+
+fn of_task(task: TaskId, data: Data) -> (String, Data) {
+    (task.to_string(), data.text("taskId", task).maybe("runId", task.step().map(|(run, _)| run.to_string())))
 }
 
 fn of_workspace(key: &WorkspaceKey, data: Data) -> (String, Data) {

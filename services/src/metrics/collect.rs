@@ -16,6 +16,9 @@ use crate::{
     replica::{Census, Cluster},
 };
 
+/// Labels can be computed, so the number of their series needs a limit.
+const POOLS_MAX: usize = 100;
+
 /// The values of this node that are not in the replicated state. Most are missing until the actors have started.
 pub struct Readings {
     pub work: Option<NodeStatus>,
@@ -33,6 +36,7 @@ pub(super) struct Gauges {
     runs_queued: IntGauge,
     runs_waiting: IntGauge,
     tasks_queued: IntGaugeVec,
+    jobs_queued: IntGaugeVec,
     tasks_running: IntGauge,
     tasks_dead: IntGauge,
     tasks_dead_overflowed: IntGauge,
@@ -78,6 +82,7 @@ impl Gauges {
                 "Tasks that wait for a component.",
                 &["action", "priority"],
             ),
+            jobs_queued: make.gauges("orc_jobs_queued", "Jobs without a worker.", &["action", "labels"]),
             tasks_running: make.gauge("orc_tasks_running", "Attempts that run."),
             tasks_dead: make.gauge("orc_tasks_dead", "Tasks on the dead-letter list."),
             durable: make.gauge("orc_durable_messages", "Durable messages that are not acknowledged."),
@@ -190,6 +195,7 @@ impl Metrics {
     async fn gather(&self, cluster: &Cluster, node: Readings) -> Vec<MetricFamily> {
         let gauges = &self.gauges;
         let (census, queued) = (cluster.census().await, cluster.queued().await);
+        let pools = cluster.backlog_by_labels().await;
         let (stored_bytes, progress) = (self.storage.bytes().await, cluster.replica().progress().await);
         self.artifacts.measure(cluster, node.artifact_disk_bytes).await;
         self.databases.measure(cluster).await;
@@ -206,6 +212,13 @@ impl Metrics {
                 ([self.actions.label(action), priority.name()], number(*count))
             });
             show(&gauges.tasks_queued, waiting);
+        }
+        if let Ok(pools) = pools {
+            let longest = pools.iter().take(POOLS_MAX);
+            show(
+                &gauges.jobs_queued,
+                longest.map(|pool| ([pool.action.clone(), pool.selector()], number(pool.queued))),
+            );
         }
         if let Some(work) = node.work {
             gauges.sessions.set(number(work.sessions));

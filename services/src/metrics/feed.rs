@@ -95,9 +95,14 @@ pub(super) fn count_event(
                 task.attempt_failed(at, event_counters);
             }
         }
+        Event::Scheduling(orc_domain::SchedulingEvent::Job(event)) => {
+            if let Some(task) = event.task().and_then(|task| tracker.task(task, rows)) {
+                task.waits_again(true, at, event_counters);
+            }
+        }
         Event::Question(event) => {
             if let Some(task) = tracker.task(orc_domain::TaskId::Step(event.run, event.step), rows) {
-                task.question_changed(recorded.event.parked_task().is_some(), at, event_counters);
+                task.waits_again(recorded.event.parked_task().is_some(), at, event_counters);
             }
         }
         Event::TaskEnded { task, outcome } => {

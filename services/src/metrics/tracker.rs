@@ -139,9 +139,9 @@ impl TrackedTask {
         self.queued = at;
     }
 
-    /// The wait for an answer does not count as time in the queue.
-    pub(super) fn question_changed(&mut self, parks: bool, at: Timestamp, event_counters: &EventCounters) {
-        if parks {
+    /// A wait for an answer or a rebuild does not count as time in the queue.
+    pub(super) fn waits_again(&mut self, leaves_worker: bool, at: Timestamp, event_counters: &EventCounters) {
+        if leaves_worker {
             self.attempt_ended(End::Abandoned, at, event_counters);
         }
         self.queued = at;

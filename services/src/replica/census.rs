@@ -11,6 +11,7 @@ use futures::{
     FutureExt,
     future::{BoxFuture, Shared},
 };
+use orc_api::{LabelBacklog, abilities::Ability};
 use orc_domain::{
     ActionName, ComponentId, Counts, Obstacles, Priority, RunId, State, Task, TaskId, TaskStatus, Text,
 };
@@ -122,7 +123,7 @@ fn count(length: usize) -> u32 {
 
 fn queued(state: &State) -> Queued {
     let mut queued = Queued::new();
-    let waits = |task: &Task| task.status == TaskStatus::Queued && !task.held;
+    let waits = |task: &Task| task.status == TaskStatus::Queued && !task.is_held();
     for (_, task) in state.tasks.iter().filter(|(_, task)| waits(task)) {
         *queued.entry((task.action.clone(), task.priority)).or_default() += 1;
     }
@@ -134,6 +135,24 @@ impl Cluster {
     pub async fn census(&self) -> Result<Arc<Census>, ReadError> {
         let reader = self.reader().clone();
         self.census_cache.get(async move { reader.inspect(Census::of).await }).await
+    }
+
+    /// Counts the jobs that have no worker. The longest queues come first.
+    pub async fn backlog_by_labels(&self) -> Result<Vec<LabelBacklog>, ReadError> {
+        const ROWS_MAX: usize = 1_000;
+        let mut pools = BTreeMap::new();
+        for ((action, mut labels), demand) in self.reader().inspect(State::demand).await? {
+            labels.retain(|name, _| Ability::selects_pool(name));
+            let row: &mut LabelBacklog = pools.entry((action.clone(), labels.clone())).or_default();
+            (row.action, row.labels) = (action.to_string(), crate::render::labels(&labels));
+            row.queued += demand.jobs;
+            row.oldest_age_ms = row.oldest_age_ms.max(self.now().0.saturating_sub(demand.oldest.0));
+            row.free_slots = row.free_slots.max(demand.slots_free);
+        }
+        let mut rows = Vec::from_iter(pools.into_values());
+        rows.sort_by_key(|row| std::cmp::Reverse(row.queued));
+        rows.truncate(ROWS_MAX);
+        Ok(rows)
     }
 
     /// Counts the queued tasks that are waiting for a component.

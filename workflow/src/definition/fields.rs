@@ -69,7 +69,7 @@ impl Form {
             fields.extend(["repeat", "concurrency"]);
         }
         if self.runs_on_worker() || matches!(self, Form::Block | Form::Uses | Form::Workflow) {
-            fields.extend(["interruptible", "environment"]);
+            fields.extend(["interruptible", "environment", "effects"]);
         }
         if self.runs_on_worker() || self.holds_steps() {
             fields.extend(["rateLimit", "fairness"]);
@@ -245,7 +245,8 @@ pub(super) fn read_plain(reader: &mut Reader<'_>, node: &Node) -> StepOptions {
         && node.get("action").and_then(Node::text) == Some(orc_api::repo_actions::MERGE);
     let cancel_grace = cancel_grace.or(merges.then_some(Duration::from_secs(90)));
     let is_uninterruptible = !reader.boolean(node, "interruptible").unwrap_or(!merges);
-    StepOptions { manual, is_uninterruptible, cancel_grace, ..StepOptions::default() }
+    let has_effects = reader.boolean(node, "effects").unwrap_or(false);
+    StepOptions { manual, has_effects, is_uninterruptible, cancel_grace, ..StepOptions::default() }
 }
 
 /// Reports unknown fields and fields that belong to other forms.

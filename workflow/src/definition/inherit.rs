@@ -30,6 +30,7 @@ pub(super) struct Defaults<'n> {
     pub(super) retry: Retry,
     /// Whether `retry` comes from the file.
     pub(super) has_retry: bool,
+    pub(super) allows_repeat: bool,
     pub(super) labels: Labels,
     /// Each enclosing `env`, the outermost first. Steps that run no script only share these lists.
     pub(super) env: Vec<Rc<[(String, String)]>>,
@@ -72,6 +73,7 @@ impl<'n> Defaults<'n> {
             has_timeout: false,
             retry: reader.config.step_retry.clone(),
             has_retry: false,
+            allows_repeat: false,
             labels: Labels::new(),
             env: Vec::new(),
             script: Labels::new(),
@@ -124,6 +126,7 @@ impl<'n> Defaults<'n> {
         self.timeout = reader.time_limit(node, "timeout").unwrap_or(self.timeout);
         self.has_retry |= node.get("retry").is_some();
         self.retry = reader.retry(node, &self.retry);
+        self.allows_repeat = self.allows_repeat_with(node, &self.retry);
         self.read_placement(reader, node);
         script_warnings::check_shell(reader, node, &[]);
         for field in ["shell", "workdir"] {
@@ -173,6 +176,12 @@ impl<'n> Defaults<'n> {
                 reader.report.hint("rename an item with `as` or `index`, or move this step into a template");
             }
         }
+    }
+
+    /// Whether the file asks for further attempts. `retry` is the policy of `parent`.
+    pub(super) fn allows_repeat_with(&self, parent: &Node, retry: &Retry) -> bool {
+        let asks = |node: &Node| retry.limit > 1 || (node.get("maxLost").is_some() && retry.lost_max > 0);
+        parent.get("retry").map_or(self.allows_repeat, asks)
     }
 
     pub(super) fn of_cleanup(&self) -> Self {

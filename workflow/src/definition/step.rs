@@ -381,19 +381,23 @@ fn read_options(reader: &mut Reader<'_>, node: &Node, form: Form, defaults: &Def
         default_timeout = AGENT_TIMEOUT;
     }
     let timeout = reader.time_limit(node, "timeout");
+    let retry = reader.retry(node, &defaults.retry);
+    let allows_repeat = form.runs_on_worker()
+        && reader.rules.has(orc_domain::RuleChange::EffectsAreNotRepeated)
+        && defaults.allows_repeat_with(node, &retry);
     Options {
         timeout: timeout.unwrap_or(default_timeout),
         queue_timeout: reader.time_limit(node, "queueTimeout"),
         heartbeat_timeout: reader.time_limit(node, "heartbeatTimeout"),
         total_timeout: reader.time_limit(node, "totalTimeout"),
-        retry: reader.retry(node, &defaults.retry),
+        retry,
         continue_on_error: reader.boolean(node, "continueOnError").unwrap_or(false),
         labels: Labels::new(),
         priority: reader.priority(node),
         limit: timeout.filter(|_| !form.runs_on_worker()),
         compensate: None,
         cache: None,
-        extra: read_plain(reader, node),
+        extra: StepOptions { allows_repeat, ..read_plain(reader, node) },
         setup: Setup::default(),
     }
 }

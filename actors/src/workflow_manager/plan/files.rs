@@ -4,10 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use orc_domain::{
     BlockIx, Definition, Json, Manual, Run, Step, StepDef, StepIx, StepKind, StepStatus, Text, Unreadable,
-    WorkspaceStatus,
 };
 
-use super::reuse::last_round;
+use super::reuse::{Start, last_round, reached};
 use crate::Archive;
 
 /// Workspaces, each identified by its owner and its name.
@@ -38,7 +37,7 @@ impl Gone {
         let id = run.id;
         let ready = archive.inspect(move |state| {
             let rows = state.workspaces_of(id).into_iter();
-            let ready = rows.filter(|(row, status)| *status == WorkspaceStatus::Ready || state.can_move(row));
+            let ready = rows.filter(|(row, status)| state.can_take_over(row, *status));
             ready.map(|(row, _)| (row.key.owner, row.key.name)).collect::<Workspaces>()
         });
         let ready = ready.await?;
@@ -62,6 +61,44 @@ impl Gone {
         let needed: Workspaces = open.chain(finally).flat_map(|def| used(definition, def)).collect();
         self.0.iter().filter(|(_, gone)| !gone.is_disjoint(&needed)).map(|(place, _)| *place).collect()
     }
+}
+
+/// Whether the step is, or contains, a deployment or a step with `effects`.
+pub fn has_effects(definition: &Definition, step: &StepDef) -> bool {
+    contains(definition, step, StepDef::has_effects)
+}
+
+/// A retry executes a step with `continueOnError` again, but a job's later steps have seen its files. They are
+/// therefore repeated too. If that would repeat effects, the failure stays instead.
+pub fn order_tolerated_failures(run: &Run, definition: &Definition, start: &mut Start) {
+    let steps = definition.block(run.block);
+    let is_in_job = |step: &StepDef| step.options.workspace.is_some() && step.has_checkout();
+    for ((place, def), step) in (0..).zip(steps).zip(&run.steps) {
+        if step.status != StepStatus::Failed
+            || !def.continue_on_error
+            || !contains(definition, def, is_in_job)
+        {
+            continue;
+        }
+        let later = reached(def.followers.clone(), steps, |step, open| open.extend(&step.followers));
+        let has_begun = |at: StepIx| {
+            run.steps[usize::from(at)].started_at.is_some() || run.kept.iter().any(|kept| kept.step == at)
+        };
+        if later.iter().any(|at| has_begun(*at) && has_effects(definition, &steps[usize::from(*at)])) {
+            start.kept_failures.push(place);
+        } else {
+            start.repeat(def.followers.clone(), steps);
+        }
+    }
+}
+
+fn contains(definition: &Definition, step: &StepDef, matches: fn(&StepDef) -> bool) -> bool {
+    let inner = match &step.kind {
+        StepKind::Block(block) => definition.block(block.body),
+        StepKind::ForEach { block, .. } => definition.block(*block),
+        _ => &[],
+    };
+    matches(step) || inner.iter().any(|inner| contains(definition, inner, matches))
 }
 
 /// The workspaces of the completed tasks in a step.

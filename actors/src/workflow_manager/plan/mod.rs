@@ -24,6 +24,10 @@ pub enum PlanError {
     InputsTooLarge,
     #[error("the results to take over have more than {} bytes", progress::REUSED_BYTES_MAX)]
     ResultsTooLarge,
+    #[error(
+        "the run's files are gone, and making them again would repeat step `{0}`, which has effects outside"
+    )]
+    RepeatsEffects(orc_domain::Text),
     #[error("the workflow has no `concurrency`, so no groups")]
     NoGroups,
     #[error("step `{0}` is not a task: it has no config to replace")]

@@ -24,6 +24,8 @@ pub struct Start {
     pub item: Option<u32>,
     /// The manual steps that start without a person.
     pub played: Vec<StepIx>,
+    /// The failed steps with `continueOnError` that do not run again.
+    pub kept_failures: Vec<StepIx>,
 }
 
 impl Start {
@@ -55,7 +57,13 @@ impl Start {
             return Err(PlanError::invalid("/fromStep", detail));
         }
         let played = step.options.manual.then_some(step_index).into_iter().collect();
-        Ok(Start { anew: with_followers(step_index, steps), step: Some(step_index), item, played })
+        Ok(Start {
+            anew: with_followers(step_index, steps),
+            step: Some(step_index),
+            item,
+            played,
+            ..Start::default()
+        })
     }
 
     /// Selects the steps that a retry must repeat even if they completed. These are the steps that a
@@ -155,7 +163,7 @@ pub fn carried(run: &Run, steps: &[StepDef], start: &Start) -> Vec<(StepIx, Step
     // The `stop` that ended the run is decided again. Reusing it would let the later steps pass.
     let stop = run.stopped().map(|stopped| stopped.step);
     let kept = (0..).zip(&run.steps).filter(|(step_index, step)| {
-        (good(step) || is_settled(*step_index, step))
+        (good(step) || start.kept_failures.contains(step_index) || is_settled(*step_index, step))
             && !start.anew.contains(step_index)
             && stop != Some(*step_index)
     });

@@ -99,6 +99,9 @@ fn actions() -> Vec<Operation> {
         get(TASKS_BACKLOG, "getBacklog", "Get the backlog")
             .reads()
             .ok::<Page<ActionBacklog>>("The waiting and running tasks of each action."),
+        get(TASKS_BACKLOG_LABELS, "getBacklogByLabels", "Get the backlog by labels")
+            .reads()
+            .ok::<Page<crate::LabelBacklog>>("The jobs that wait for a worker. The 1,000 longest queues are listed."),
         changed(post(ACTION_PAUSE, "pauseAction", "Pause an action")).about("No task of a paused action starts."),
         changed(post(ACTION_RESUME, "resumeAction", "Resume an action")),
         put(ACTION_LIMIT, "setActionLimit", "Set a rate limit")

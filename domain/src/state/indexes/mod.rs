@@ -145,7 +145,7 @@ impl Indexes {
         let mut indexes = Indexes::default();
         let settings = IndexSettings::of(&state.meta);
         state.scheduler.iter().for_each(|(key, row)| indexes.replace_scheduler_row(key, None, Some(row)));
-        state.workspaces.iter().for_each(|(_, workspace)| indexes.set_workspace(workspace, true));
+        state.workspaces.iter().for_each(|(_, workspace)| indexes.set_workspace(workspace, None, true));
         for (_, run) in state.runs.all_held() {
             indexes.add_run(&run.clone().into_whole(), settings);
         }
@@ -155,6 +155,7 @@ impl Indexes {
         for (_, component) in state.components.iter() {
             indexes.add_component(component);
         }
+        indexes.scheduler.jobs.unsettled.clear();
         state.dead.iter().for_each(|(_, dead)| indexes.add_dead(dead));
         indexes.artifacts.add_all(state);
         state.outputs.iter().for_each(|(key, cached)| indexes.outputs.add(*key, cached));
@@ -248,7 +249,7 @@ impl Indexes {
         }
         self.backlog.add(task);
         self.scheduler.set_task(task, true);
-        if task.status == TaskStatus::Queued && !task.held {
+        if task.status == TaskStatus::Queued && !task.is_held() {
             self.set_queued(task, true);
         }
         for dependency in &task.waits_for {
@@ -268,7 +269,7 @@ impl Indexes {
         }
         self.backlog.remove(task);
         self.scheduler.set_task(task, false);
-        if task.status == TaskStatus::Queued && !task.held {
+        if task.status == TaskStatus::Queued && !task.is_held() {
             self.set_queued(task, false);
         }
         for dependency in &task.waits_for {
@@ -306,8 +307,14 @@ impl Indexes {
         if component.live_session().is_none() || component.draining {
             return 0;
         }
-        let running = self.running_on.get(&component.id).map_or(0, BTreeSet::len);
-        component.slots.saturating_sub(u32::try_from(running).unwrap_or(u32::MAX))
+        component.slots.saturating_sub(self.used_slots(&component.id))
+    }
+
+    /// Counts the running attempts, and the slots that jobs keep for their next step.
+    pub(crate) fn used_slots(&self, id: &ComponentId) -> u32 {
+        let running = self.running_on.get(id).map_or(0, BTreeSet::len);
+        let reserved = self.scheduler.jobs.reservations.get(id).map_or(0, BTreeSet::len);
+        u32::try_from(running + reserved).unwrap_or(u32::MAX)
     }
 
     pub(crate) fn add_schedule(&mut self, schedule: &Schedule) {

@@ -5,6 +5,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use core::time::Duration;
 
 use crate::{
+    Table,
     model::{
         component::{Component, DISK_LABEL},
         group::Age,
@@ -28,8 +29,8 @@ pub(crate) struct Scheduler {
     pub action_limits: BTreeMap<ActionName, RateLimit>,
     /// The tasks that cannot be placed.
     pub refused: BTreeSet<TaskId>,
-    /// The tasks of each workspace that has no disk yet.
-    pub unbound: BTreeMap<WorkspaceKey, BTreeSet<TaskId>>,
+    pub jobs: Jobs,
+    pub workspace_tasks: BTreeMap<WorkspaceKey, BTreeSet<TaskId>>,
     /// The bound workspaces that are not lost, by disk and id.
     pub folders: BTreeMap<(Text, Text), WorkspaceKey>,
     pub expiries: BTreeSet<(Timestamp, WorkspaceKey)>,
@@ -48,6 +49,17 @@ pub(crate) struct Disks {
     pub absences: BTreeMap<Text, Timestamp>,
     /// The disks whose absence has just begun or ended. The set is empty between events.
     pub unsettled: BTreeSet<Text>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Jobs {
+    pub reservations: BTreeMap<ComponentId, BTreeSet<WorkspaceKey>>,
+    /// The queued tasks of bound jobs, by disk.
+    pub queued: BTreeMap<Text, BTreeSet<TaskId>>,
+    /// The connected workers that only finish their jobs, because they are draining or offer no slots.
+    pub closed_workers: BTreeSet<ComponentId>,
+    /// The interrupted jobs whose tasks have just changed. The set is empty between events.
+    pub unsettled: BTreeSet<WorkspaceKey>,
 }
 
 /// A queue. Its head has only tasks that their own rate limits allow to start.
@@ -124,8 +136,19 @@ impl Indexes {
         }
     }
 
-    pub(crate) fn set_workspace(&mut self, workspace: &Workspace, is_in: bool) {
+    /// `workers` is `None` while the components are not indexed yet.
+    pub(crate) fn set_workspace(
+        &mut self,
+        workspace: &Workspace,
+        workers: Option<&Table<ComponentId, Component>>,
+        is_in: bool,
+    ) {
         let Workspace { key, id, expires_at, .. } = workspace;
+        if let Some(worker) = workspace.job.as_ref().and_then(|job| job.reserved_on.as_ref()) {
+            self.relist(workers.and_then(|workers| workers.get(worker)), |indexes| {
+                set_entry(&mut indexes.scheduler.jobs.reservations, worker, key, is_in);
+            });
+        }
         let due = expires_at.map(|at| (at, Due::Workspace(key.clone().into())));
         set_member(&mut self.due, due, is_in);
         set_member(&mut self.scheduler.expiries, expires_at.map(|at| (at, key.clone())), is_in);
@@ -139,8 +162,11 @@ impl Scheduler {
     pub(super) fn set_task(&mut self, task: &Task, is_in: bool) {
         let Some(placement) = &task.placement else { return };
         set_member(&mut self.refused, task.refusal().map(|_| task.id), is_in);
-        if let Some(workspace) = placement.workspace.as_ref().filter(|used| used.worker.is_none()) {
-            set_entry(&mut self.unbound, &workspace.key, &task.id, is_in);
+        if let Some(workspace) = &placement.workspace {
+            set_entry(&mut self.workspace_tasks, &workspace.key, &task.id, is_in);
+            if task.job.as_ref().is_some_and(|job| job.cause.is_some()) {
+                self.jobs.unsettled.insert(workspace.key.clone());
+            }
         }
         if task.wake_up() != Some(WakeUp::Queue) {
             return;
@@ -150,6 +176,9 @@ impl Scheduler {
         }
         if let Some(disk) = task.disk() {
             set_entry(&mut self.disks.queued, disk, &task.id, is_in);
+            if task.job.is_some() {
+                set_entry(&mut self.jobs.queued, disk, &task.id, is_in);
+            }
             self.disks.check(disk);
         }
     }
@@ -160,6 +189,8 @@ impl Scheduler {
         }
         if let Some(disk) = component.session.as_ref().and(component.labels.get(DISK_LABEL)) {
             set_entry(&mut self.disks.workers, disk, &component.id, is_in);
+            let is_closed = component.draining || component.slots == 0;
+            set_member(&mut self.jobs.closed_workers, is_closed.then(|| component.id.clone()), is_in);
             self.disks.check(disk);
         }
     }

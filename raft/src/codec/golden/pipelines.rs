@@ -84,6 +84,7 @@ fn workspace() -> Workspace {
         expires_at: Some(Timestamp(7)),
         used_within: vec![(0, 2)],
         checkpoint: None,
+        job: None,
     }
 }
 

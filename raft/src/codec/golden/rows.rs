@@ -242,6 +242,8 @@ pub(super) fn task() -> Task {
         placement: None,
         overdue: None,
         time_left: None,
+        job: None,
+        withdrawn_count: 0,
         workflow: None,
     }
 }
@@ -339,6 +341,7 @@ pub(super) fn component() -> Component {
         registered_at: Timestamp(1),
         draining: false,
         drain_until: Some(Timestamp(9)),
+        has_drain_expired: false,
         session: Some(Session {
             id: SessionId(Uuid::from_u128(8)),
             node: NodeId(3),

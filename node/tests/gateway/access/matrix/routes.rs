@@ -31,7 +31,7 @@ read         w   GET        approvals?workflow=:workflow approvals/:approval sch
 read         kp  GET        state/keys?prefix=:key state/watch?pattern=:key state/keys/:key state/keys/:key/diff
 read         kp  GET        state/keys/:key/versions state/keys/:key/versions/:number
 read         -   GET        runs workflows approvals schedules state/keys state/watch?pattern=**
-read         -   GET        tasks tasks/backlog tasks/dead tasks/:task tasks/:task/wait?timeout=1
+read         -   GET        tasks tasks/backlog tasks/backlog/labels tasks/dead tasks/:task tasks/:task/wait?timeout=1
 read         -   GET        tasks/:task/explain tasks/:task/logs tasks/:task/logs/stream batches batches/:none
 read         -   GET        components components/:component components/:component/messages
 read         -   GET        messages/:none messages/dead events events/:number events/stream

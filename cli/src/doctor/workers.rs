@@ -1,0 +1,35 @@
+//! Names the connected workers that cannot take jobs.
+
+use orc_client::{
+    Client, Error,
+    wire::{ComponentView, ComponentsQuery, abilities},
+};
+
+use super::checks::{Finding, Severity};
+
+pub(super) async fn check(client: &Client) -> Result<Vec<Finding>, Error> {
+    let query =
+        ComponentsQuery { status: Some("connected,draining".to_owned()), ..ComponentsQuery::default() };
+    Ok(client.components().list(&query).await?.items.iter().filter_map(finding).collect())
+}
+
+fn finding(worker: &ComponentView) -> Option<Finding> {
+    let has = |ability: abilities::Ability| worker.labels.contains_key(ability.label);
+    let (fault, fix) = match worker.labels.get(abilities::UNFIT_LABEL) {
+        Some(fault) => (
+            format!("takes no new tasks, because {fault}"),
+            "read the worker's log, and free or enlarge its disk",
+        ),
+        None if has(abilities::JOB) && has(abilities::SCRIPT) && !has(abilities::CHECKOUT) => (
+            "takes no jobs of a repository, because it has no git".to_owned(),
+            "install git there, and restart the worker",
+        ),
+        None => return None,
+    };
+    Some(Finding {
+        name: "workers",
+        status: Severity::Warning,
+        message: format!("{} {fault}", worker.id),
+        fix: Some(fix.to_owned()),
+    })
+}

@@ -1,0 +1,308 @@
+//! Keeps the record of a job, and tells each of its tasks whether it works, waits or repeats an earlier step.
+
+pub(super) mod retry;
+
+use alloc::vec::Vec;
+
+use crate::{
+    Event, FlowEvent, JobEvent, JobRecord, JobStep, JobTurn, Json, Role, RunId, RunStatus, State,
+    StepOutcome, Task, TaskId, TaskStatus, Text, Timestamp, WorkspaceKey,
+    decide::job::shortened,
+    evolve::{scheduling::refuse, workspace},
+};
+
+/// How an attempt has ended.
+#[derive(Clone, Copy, PartialEq)]
+enum Ending<'a> {
+    Completed(&'a Json),
+    /// The program has run to its end.
+    Failed {
+        is_last: bool,
+    },
+    Lost,
+    /// The attempt was stopped, or did not start its program.
+    Other,
+}
+
+/// Runs while the task of an ending attempt is still assigned.
+pub(super) fn before(state: &mut State, event: &Event) {
+    let (id, ending) = match event {
+        Event::StepEnded { run, step, outcome: StepOutcome::Completed(output) }
+        | Event::StepReturned { run, step, output } => (TaskId::Step(*run, *step), Ending::Completed(output)),
+        Event::StepEnded { run, step, .. } => (TaskId::Step(*run, *step), Ending::Other),
+        Event::Flow { run, event } => match **event {
+            FlowEvent::StepEnding { step, .. } => (TaskId::Step(*run, step), Ending::Other),
+            _ => return,
+        },
+        Event::AttemptFailed { task, lost: true, .. } => (*task, Ending::Lost),
+        Event::AttemptFailed { task, failure, retry_at, .. } if failure.is_of_program() => {
+            (*task, Ending::Failed { is_last: retry_at.is_none() })
+        }
+        Event::AttemptFailed { task, .. } => (*task, Ending::Other),
+        Event::RunEnded { run, status, .. } => {
+            if *status == RunStatus::Completed {
+                close_effects(state, *run);
+            }
+            return workspace::keep_records(state, *run, *status);
+        }
+        _ => return,
+    };
+    if let Some(task) = state.tasks.share(&id).filter(|task| task.job.is_some() && task.assignment.is_some())
+    {
+        attempt_ended(state, &task, ending);
+    }
+}
+
+fn attempt_ended(state: &mut State, task: &Task, ending: Ending<'_>) {
+    if ending == Ending::Lost {
+        credit_time(state, task);
+    } else {
+        keep_slot(state, task);
+    }
+    if task.repeated_step().is_some() {
+        return change(state, task, |job| job.is_interrupted = true);
+    }
+    let output = if let Ending::Completed(output) = ending { Some(output) } else { None };
+    if task.is_agent() {
+        return change(state, task, |job| job.has_agent_work |= output.is_some());
+    }
+    if matches!(ending, Ending::Failed { .. }) && state.job_of(task).is_some_and(|job| job.has_checkout) {
+        workspace::completed(state, &task.id);
+    }
+    let begun = output.and(state.run_with_effects(task)).map(|run| Text::from(state.path_of_run(run)));
+    change(state, task, |job| {
+        job.has_leftovers |= output.is_none() && job.open_effects.is_empty();
+        job.open_effects.extend(begun);
+    });
+    if (output.is_some() || ending == Ending::Failed { is_last: true })
+        && let Some(step) = finished_step(state, task, output)
+    {
+        change(state, task, |job| append(job, step));
+    }
+}
+
+/// Returns `None` if a rebuild needs nothing of the step.
+fn finished_step(state: &State, task: &Task, output: Option<&Json>) -> Option<JobStep> {
+    let has_effects = !state.is_repeatable(task);
+    let has_artifacts = || task.has_setup() && output.is_some_and(|output| state.refers_to_artifact(output));
+    if !state.job_of(task)?.records_steps() || (has_effects && !has_artifacts()) {
+        return None;
+    }
+    let (run, place) = task.id.step()?;
+    Some(JobStep {
+        path: state.path_of_task(task).ok()?.into(),
+        run,
+        block: state.runs.get(&run)?.block,
+        place,
+        attempt: task.attempts,
+        payload: task.payload.clone(),
+        output: output.map(shortened),
+        repeated_output: None,
+        has_effects,
+        follows_checkpoint: state.workspace_of(task)?.checkpoint.is_some(),
+    })
+}
+
+/// A parallel step may end while earlier steps are still being repeated. The record must keep those.
+fn append(job: &mut JobRecord, step: JobStep) {
+    job.steps.insert(job.done_count as usize, step);
+    job.done_count += 1;
+    let is_complete = job.next().is_none() && job.inherited.is_empty();
+    if is_complete && job.steps.iter().map(JobStep::bytes).sum::<usize>() > JobRecord::BYTES_MAX {
+        (job.steps, job.done_count, job.is_too_long) = (Vec::new(), 0, true);
+    }
+}
+
+fn close_effects(state: &mut State, id: RunId) {
+    let Some(run) = state.runs.get(&id).filter(|run| state.has_run_effects(run)) else { return };
+    let path = state.path_of_run(run);
+    for key in jobs_around(state, id, |job| job.open_effects.contains(path.as_str())) {
+        state.change_job(&key, |job| _ = job.open_effects.remove(path.as_str()));
+    }
+}
+
+/// The matching jobs that the run or one of its ancestors holds.
+fn jobs_around(state: &State, id: RunId, matches: impl Fn(&JobRecord) -> bool) -> Vec<WorkspaceKey> {
+    let runs = state.runs.get(&id).into_iter().flat_map(|run| state.runs_within_workflow(run));
+    let rows = runs.flat_map(|run| state.workspace_rows(run.id));
+    rows.filter(|row| row.job.as_deref().is_some_and(&matches)).map(|row| row.key.clone()).collect()
+}
+
+/// The last running attempt of a job leaves its slot to the next step.
+fn keep_slot(state: &mut State, task: &Task) {
+    let (Some(used), Some(running)) = (task.workspace(), &task.assignment) else { return };
+    if state.tasks_in(&used.key).all(|other| other.id == task.id || other.assignment.is_none()) {
+        change(state, task, |job| job.reserved_on = Some(running.component.clone()));
+    }
+}
+
+/// A lost or repeated attempt does not count towards the time limits around it.
+fn credit_time(state: &mut State, task: &Task) {
+    let has_checkout = state.job_of(task).is_some_and(|job| job.has_checkout);
+    let Some(running) = task.assignment.as_ref().filter(|_| has_checkout) else { return };
+    let spent = state.meta.now.since(running.assigned_at);
+    let postpone = |deadline: &mut Option<Timestamp>| *deadline = deadline.map(|at| at + spent);
+    state.change_task(&task.id, |task| task.total_timeout = task.total_timeout.map(|limit| limit + spent));
+    for (id, parent) in Vec::from_iter(state.runs_around(task).map(|run| (run.id, run.parent.clone()))) {
+        state.change_run(id, |run| postpone(&mut run.deadline));
+        if let Some(parent) = parent
+            && let Role::Step(place) | Role::Item { step: place, .. } | Role::Round { step: place, .. } =
+                parent.role
+        {
+            state.change_step(parent.run, place, |step| {
+                postpone(&mut step.wakes_at);
+                step.block_progress_mut().into_iter().for_each(|block| postpone(&mut block.deadline));
+            });
+        }
+    }
+}
+
+/// A checkpoint contains the files of the steps since the previous one. The steps before the first checkpoint
+/// stay, because they usually install tools outside the folder.
+pub(super) fn checkpoint_stored(state: &mut State, key: &WorkspaceKey) {
+    state.change_job(key, |job| {
+        let open = job.steps.split_off(job.done_count as usize);
+        job.steps.retain(|step| !step.follows_checkpoint);
+        job.done_count = job.steps.len() as u32;
+        job.steps.extend(open);
+    });
+}
+
+pub(super) fn changed(state: &mut State, event: &JobEvent) {
+    match event {
+        JobEvent::Interrupted { workspace, cause } => interrupt(state, workspace, cause),
+        JobEvent::Lost { workspace, cause } => {
+            state.change_workspace(workspace, |row| row.is_lost = true);
+            interrupt(state, workspace, cause);
+        }
+        JobEvent::StepRepeated { task, output, retry_at } => {
+            let Some(task) = state.tasks.share(task) else { return };
+            change(state, &task, |job| {
+                match job.steps.get_mut(job.done_count as usize).filter(|_| retry_at.is_none()) {
+                    Some(step) => {
+                        step.repeated_output.clone_from(output);
+                        (job.done_count, job.failure_count) = (job.done_count + 1, 0);
+                    }
+                    None => job.failure_count += 1,
+                }
+            });
+            workspace::completed(state, &task.id);
+            keep_slot(state, &task);
+            requeue(state, &task, *retry_at);
+        }
+        JobEvent::AttemptWithdrawn { task: id, retry_at, .. } => {
+            let Some(task) = state.tasks.share(id) else { return };
+            state.change_task(id, |task| {
+                task.attempts -= u32::from(task.repeated_step().is_none());
+                task.withdrawn_count += 1;
+            });
+            requeue(state, &task, Some(*retry_at));
+        }
+        JobEvent::SlotReleased(key) => state.change_job(key, |job| job.reserved_on = None),
+        JobEvent::FolderExpired(key) => {
+            let until = state.meta.now + JobRecord::KEEP_WITHOUT_FOLDER;
+            state.change_workspace(key, |row| row.expires_at = Some(until));
+            state.change_job(key, |job| job.outlives_folder = false);
+            interrupt(state, key, "its folder had expired");
+        }
+    }
+}
+
+fn interrupt(state: &mut State, key: &WorkspaceKey, cause: &str) {
+    state.change_job(key, |job| (job.is_interrupted, job.cause) = (true, Some(cause.into())));
+    state.indexes.scheduler.jobs.unsettled.insert(key.clone());
+}
+
+fn requeue(state: &mut State, task: &Task, retry_at: Option<Timestamp>) {
+    credit_time(state, task);
+    let now = state.meta.now;
+    state.change_task(&task.id, |task| {
+        (task.assignment, task.overdue, task.queued_at) = (None, None, now);
+        task.retry_at = retry_at.filter(|at| *at > now);
+        task.status = if task.retry_at.is_some() { TaskStatus::Retrying } else { TaskStatus::Queued };
+    });
+}
+
+/// Follows every event that has changed an interrupted job or one of its tasks.
+pub(super) fn settle(state: &mut State) {
+    while let Some(key) = state.indexes.scheduler.jobs.unsettled.first().cloned() {
+        restart_if_idle(state, &key);
+        deal_turns(state, &key);
+        state.indexes.scheduler.jobs.unsettled.remove(&key);
+    }
+}
+
+fn restart_if_idle(state: &mut State, key: &WorkspaceKey) {
+    let Some(row) = state.workspaces.get(key) else { return };
+    if !row.checkout_job().is_some_and(|job| job.is_interrupted)
+        || state.tasks_in(key).any(|task| task.assignment.is_some())
+    {
+        return;
+    }
+    if !state.can_rebuild(row) {
+        return state.change_workspace(key, |row| row.is_lost = true);
+    }
+    state.change_job(key, |job| {
+        (job.done_count, job.failure_count, job.reserved_on) = (0, 0, None);
+        (job.is_interrupted, job.has_leftovers) = (false, false);
+    });
+    state.change_workspace(key, |row| row.has_files = false);
+    workspace::moved(state, key);
+    let started_at = state.runs.get(&key.run).and_then(|run| run.started_at).unwrap_or(state.meta.now);
+    for id in Vec::from_iter(state.tasks_in(key).filter(|task| !task.is_agent()).map(|task| task.id)) {
+        // The files of failed attempts are gone, so the task gets all its attempts again.
+        state.change_task(&id, |task| (task.failures, task.ready_at) = (0, started_at));
+    }
+}
+
+/// One task repeats the earlier steps, and the others wait for it.
+fn deal_turns(state: &mut State, key: &WorkspaceKey) {
+    let Some(row) = state.workspaces.share(key) else { return };
+    let Some((job, cause)) = row.job.as_ref().and_then(|job| Some((job, job.cause.as_ref()?))) else {
+        return;
+    };
+    let tasks = state.tasks_in(key);
+    let busy = tasks.clone().find(|task| task.repeated_step().is_some() && task.status != TaskStatus::Queued);
+    let ready = || tasks.clone().find(|task| task.status == TaskStatus::Queued && !task.held);
+    let repeater = busy.or_else(ready).map(|task| task.id);
+    for task in Vec::from_iter(tasks.filter_map(|task| state.tasks.share(&task.id))) {
+        let turn = match (&task.job, job.next()) {
+            (Some(own), _) if task.assignment.is_some() => own.turn.clone(),
+            _ if job.is_interrupted => JobTurn::Waits,
+            (_, Some(step)) if repeater == Some(task.id) => JobTurn::Repeats(step.clone()),
+            (_, Some(_)) => JobTurn::Waits,
+            (_, None) => JobTurn::Own,
+        };
+        if task.job.as_ref().is_none_or(|own| own.turn != turn || own.cause.as_ref() != Some(cause)) {
+            set_turn(state, &task, turn, cause);
+        }
+        if row.is_lost && task.assignment.is_none() {
+            refuse(state, &task.id, key.loss(cause));
+        }
+    }
+}
+
+/// An attempt has the time limits of the step that it executes.
+fn set_turn(state: &mut State, task: &Task, turn: JobTurn, cause: &Text) {
+    let earlier = if let JobTurn::Repeats(step) = &turn { Some(step) } else { None };
+    let Some(step) = state.definition_of(task, earlier) else { return };
+    let (limits, now) = ((step.timeout, step.heartbeat_timeout), state.meta.now);
+    state.change_task(&task.id, |task| {
+        (task.timeout, task.heartbeat_timeout) = limits;
+        task.queued_at = now;
+        let own = task.job.get_or_insert_default();
+        (own.turn, own.cause) = (turn, Some(cause.clone()));
+    });
+}
+
+fn change(state: &mut State, task: &Task, change: impl FnOnce(&mut JobRecord)) {
+    if let Some(used) = task.workspace() {
+        state.change_job(&used.key, change);
+    }
+}
+
+impl State {
+    pub(super) fn change_job(&mut self, key: &WorkspaceKey, change: impl FnOnce(&mut JobRecord)) {
+        self.change_workspace(key, |row| _ = row.job.as_deref_mut().map(change));
+    }
+}

@@ -1,0 +1,219 @@
+//! A job: the steps of one workspace. A job with a checkout records its finished steps, so that any worker can
+//! rebuild its folder by repeating them. See decision 090.
+
+use alloc::{boxed::Box, collections::BTreeSet, vec::Vec};
+use core::time::Duration;
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    BlockIx, ComponentId, Json, RunId, StepIx, Task, TaskId, Text, Timestamp, WorkspaceKey, stored::layout,
+};
+
+/// The label of a worker that finishes and repeats jobs.
+pub(crate) const JOB_LABEL: (&str, &str) = ("orc.job", "1");
+/// All steps of a workspace with a checkout demand this label.
+pub(crate) const CHECKOUT_LABEL: (&str, &str) = ("orc.checkout", "1");
+/// The label of a worker that exits by itself. With [`ONE_JOB`], its first assignment drains it.
+pub(crate) const EXIT_LABEL: &str = "orc.exit";
+pub(crate) const ONE_JOB: &str = "job";
+
+/// The worker could not start the attempt.
+pub(crate) const WORKER_UNFIT: &str = "WORKER_UNFIT";
+/// The worker's disk was full during the attempt.
+pub(crate) const DISK_FULL: &str = "DISK_FULL";
+/// An attempt with effects outside its workspace was interrupted.
+pub(crate) const OUTCOME_UNKNOWN: &str = "OUTCOME_UNKNOWN";
+
+impl crate::Failure {
+    /// Whether the step's program has run to its end, and may have written files.
+    pub(crate) fn is_of_program(&self) -> bool {
+        self.code.starts_with("EXIT_") || ["INVALID_OUTPUT", "ARTIFACT_EMPTY"].contains(&&*self.code)
+    }
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct JobRecord {
+    pub has_checkout: bool,
+    /// The finished steps, in the order in which they ended.
+    pub steps: Vec<JobStep>,
+    /// How many of `steps` have run in the current folder.
+    pub done_count: u32,
+    /// The failed attempts to repeat the next of `steps`.
+    pub failure_count: u32,
+    /// The steps of an earlier run, inside blocks that this retry has not reached yet.
+    pub inherited: Vec<JobStep>,
+    /// The paths of the unfinished blocks with effects in which a step has completed. Their later steps may need
+    /// its files.
+    pub open_effects: BTreeSet<Text>,
+    /// Whether an agent has completed. Only a checkpoint can restore its work.
+    pub has_agent_work: bool,
+    /// Whether `steps` has exceeded [`JobRecord::BYTES_MAX`], and was dropped.
+    pub is_too_long: bool,
+    /// Whether an unsuccessful attempt may have changed the folder.
+    pub has_leftovers: bool,
+    /// Whether the job starts again as soon as its running attempts have ended.
+    pub is_interrupted: bool,
+    /// Why the job last gave up a folder.
+    pub cause: Option<Text>,
+    /// The worker that keeps a slot for the next step.
+    pub reserved_on: Option<ComponentId>,
+    /// Whether the record stays when the folder expires, because a retry must not repeat the run's effects.
+    pub outlives_folder: bool,
+}
+
+layout! {
+    JobRecord;
+    fixed: has_checkout steps done_count failure_count inherited open_effects has_agent_work is_too_long
+        has_leftovers is_interrupted cause [reserved_on] outlives_folder;
+}
+
+impl JobRecord {
+    /// The row of a workspace is written again for each step.
+    pub(crate) const BYTES_MAX: usize = 512 * 1024;
+    pub(crate) const KEEP_WITHOUT_FOLDER: Duration = Duration::from_hours(30 * 24);
+
+    pub(crate) fn records_steps(&self) -> bool {
+        self.has_checkout && !self.is_too_long
+    }
+
+    /// The next step to repeat.
+    pub(crate) fn next(&self) -> Option<&JobStep> {
+        self.steps.get(self.done_count as usize)
+    }
+
+    /// Whether the workspace's checkpoint is the right content for the folder at this point.
+    pub(crate) fn is_at_checkpoint(&self) -> bool {
+        self.next().is_none_or(|next| next.follows_checkpoint)
+            && !self.steps.iter().take(self.done_count as usize).any(|step| step.follows_checkpoint)
+    }
+}
+
+/// A finished step, with all that is needed to repeat it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct JobStep {
+    /// Such as `checks/lint`. It is the same in a retry of the run.
+    pub path: Text,
+    pub run: RunId,
+    pub block: BlockIx,
+    pub place: StepIx,
+    pub attempt: u32,
+    pub payload: Json,
+    /// `None` if the step failed.
+    pub output: Option<Json>,
+    /// The output of the latest repetition.
+    pub repeated_output: Option<Json>,
+    /// Such a step is not executed again. Only its artifacts are restored.
+    pub has_effects: bool,
+    pub follows_checkpoint: bool,
+}
+
+layout! {
+    JobStep;
+    fixed: path run block place attempt payload output [repeated_output] has_effects follows_checkpoint;
+}
+
+impl JobStep {
+    pub(crate) fn bytes(&self) -> usize {
+        self.path.len()
+            + self.payload.as_str().len()
+            + self.output.as_ref().map_or(0, |output| output.as_str().len())
+    }
+}
+
+/// A task's copy of the facts about its job.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct TaskJob {
+    pub records_steps: bool,
+    /// Whether the running attempt could be given up without a loss.
+    pub is_repeatable: bool,
+    pub turn: JobTurn,
+    /// Why the job has started again.
+    pub cause: Option<Text>,
+}
+
+layout! {
+    TaskJob;
+    fixed: records_steps is_repeatable turn [cause];
+}
+
+/// What the running or next attempt of a task does.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum JobTurn {
+    #[default]
+    Own,
+    /// The task is not assigned until its folder is rebuilt.
+    Waits,
+    /// The attempt repeats an earlier step, and does not count as one of the task.
+    Repeats(JobStep),
+}
+
+impl Task {
+    pub fn repeated_step(&self) -> Option<&JobStep> {
+        let JobTurn::Repeats(step) = &self.job.as_ref()?.turn else { return None };
+        Some(step)
+    }
+
+    pub fn awaits_rebuild(&self) -> bool {
+        self.job.as_ref().is_some_and(|job| job.turn == JobTurn::Waits)
+    }
+
+    /// Whether the task stays out of its queue.
+    pub fn is_held(&self) -> bool {
+        self.held || self.awaits_rebuild()
+    }
+
+    /// Whether the work of the current attempt mentions this id, such as that of an artifact.
+    pub fn names(&self, id: &str) -> bool {
+        match self.repeated_step() {
+            Some(step) => step.output.iter().chain([&step.payload]).any(|json| json.as_str().contains(id)),
+            None => self.payload.as_str().contains(id),
+        }
+    }
+
+    /// An agent continues from its own files, whereas other work must begin again.
+    pub(crate) fn is_agent(&self) -> bool {
+        &*self.action == "agent" && self.repeated_step().is_none()
+    }
+}
+
+/// Requires [`Rules::V6`](crate::Rules::V6). Add new variants only at the end.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum JobEvent {
+    /// The job starts again in a new folder.
+    Interrupted { workspace: WorkspaceKey, cause: Text },
+    /// The folder is unusable, and cannot be rebuilt.
+    Lost { workspace: WorkspaceKey, cause: Text },
+    /// An attempt has repeated an earlier step. It has no output if it failed.
+    StepRepeated { task: TaskId, output: Option<Json>, retry_at: Option<Timestamp> },
+    /// An attempt ended before the task's own work began.
+    AttemptWithdrawn { task: TaskId, reason: Text, retry_at: Timestamp },
+    /// The job waits for something other than a worker.
+    SlotReleased(WorkspaceKey),
+    /// The folder has expired, but the record stays.
+    FolderExpired(WorkspaceKey),
+}
+
+impl JobEvent {
+    /// The task whose attempt this event ends.
+    pub fn task(&self) -> Option<TaskId> {
+        match self {
+            JobEvent::StepRepeated { task, .. } | JobEvent::AttemptWithdrawn { task, .. } => Some(*task),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn run(&self) -> Option<RunId> {
+        match self {
+            JobEvent::Interrupted { workspace, .. }
+            | JobEvent::Lost { workspace, .. }
+            | JobEvent::SlotReleased(workspace) => Some(workspace.run),
+            _ => Some(self.task()?.step()?.0),
+        }
+    }
+}
+
+impl From<JobEvent> for crate::Event {
+    fn from(event: JobEvent) -> Self {
+        crate::Event::Scheduling(crate::SchedulingEvent::Job(Box::new(event)))
+    }
+}

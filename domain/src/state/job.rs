@@ -1,0 +1,126 @@
+//! Queries about jobs: which work may be repeated, and which folders can be rebuilt or are still needed.
+
+use crate::{
+    Component, JobRecord, JobStep, Role, Run, State, StepDef, Task, Text, Workspace, WorkspaceKey,
+    WorkspaceStatus,
+    model::{component::DISK_LABEL, job::EXIT_LABEL},
+};
+
+impl State {
+    /// Whether any worker can make the workspace's files again.
+    pub fn can_rebuild(&self, workspace: &Workspace) -> bool {
+        workspace.checkout_job().is_some()
+            && !workspace.is_lost
+            && self.obstacle_to_rebuild(workspace).is_none()
+    }
+
+    pub(crate) fn obstacle_to_rebuild(&self, workspace: &Workspace) -> Option<&'static str> {
+        let job = workspace.checkout_job()?;
+        let needs_checkpoint = job.has_agent_work || workspace.checkpoint.is_some();
+        if !job.open_effects.is_empty() {
+            Some("a deployment or another block with effects has begun in it")
+        } else if self.can_move(workspace) {
+            None
+        } else if needs_checkpoint {
+            Some("its agent has no current checkpoint (see the worker's --checkpoint-mib)")
+        } else {
+            job.is_too_long.then_some("its steps have more than 512 KiB of settings and outputs")
+        }
+    }
+
+    /// Whether a new run that reuses results can have the files of this workspace.
+    pub fn can_take_over(&self, workspace: &Workspace, status: WorkspaceStatus) -> bool {
+        let is_ready = status == WorkspaceStatus::Ready;
+        match workspace.checkout_job() {
+            Some(job) => self.can_rebuild(workspace) || (is_ready && !job.has_leftovers),
+            None => is_ready || self.can_move(workspace),
+        }
+    }
+
+    /// Whether a draining worker must stay for a job. A worker that exits by itself also stays for the live
+    /// workspaces that no other worker could rebuild.
+    pub fn has_unfinished_job(&self, worker: &Component) -> bool {
+        let Some(disk) = worker.labels.get(DISK_LABEL).filter(|_| !worker.has_drain_expired) else {
+            return false;
+        };
+        let folders = self.indexes.scheduler.folders.range((disk.clone(), Text::default())..);
+        let rows =
+            folders.take_while(|((on, _), _)| on == disk).filter_map(|(_, key)| self.workspaces.get(key));
+        rows.filter(|row| row.expires_at.is_none()).any(|row| {
+            let Some(job) = &row.job else { return false };
+            job.reserved_on.is_some()
+                || self.tasks_in(&row.key).any(|task| !task.held && !task.is_parked())
+                || (worker.labels.contains_key(EXIT_LABEL) && !self.can_rebuild(row))
+        })
+    }
+
+    /// Whether a person may have seen the values of the task's run, and has approved them.
+    pub fn follows_approval(&self, task: &Task) -> bool {
+        let is_protected = |run: &Run| {
+            let environment = run
+                .origin
+                .git
+                .as_deref()
+                .zip(run.environment())
+                .and_then(|(git, name)| self.environment_for(git, name));
+            environment.is_some_and(|row| !row.protection.approvers.is_empty())
+        };
+        self.runs_around(task).any(|run| run.binding.is_some() || is_protected(run))
+    }
+
+    pub fn job_of(&self, task: &Task) -> Option<&JobRecord> {
+        self.workspace_of(task)?.job.as_deref()
+    }
+
+    pub(crate) fn tasks_in(&self, key: &WorkspaceKey) -> impl Iterator<Item = &Task> + Clone + use<'_> {
+        let ids = self.indexes.scheduler.workspace_tasks.get(key).into_iter().flatten();
+        ids.filter_map(|id| self.tasks.get(id))
+    }
+
+    /// Whether the task is a deployment, or declares effects outside its workspace.
+    pub(crate) fn has_effects(&self, task: &Task) -> bool {
+        self.declares_effects(task) || self.run_with_effects(task).is_some()
+    }
+
+    /// Whether a rebuild executes the task's step again.
+    pub(crate) fn is_repeatable(&self, task: &Task) -> bool {
+        !self.has_effects(task) && task.retry.lost_max > 0 && !task.is_agent()
+    }
+
+    /// Whether the task's step, or a step around it, has `effects: true`.
+    pub(crate) fn declares_effects(&self, task: &Task) -> bool {
+        self.definition_of(task, None).is_some_and(|step| step.options.has_effects)
+            || self.runs_around(task).any(|run| self.is_declared_with_effects(run))
+    }
+
+    /// The outermost run around the task that is a deployment or has `effects: true`.
+    pub(crate) fn run_with_effects(&self, task: &Task) -> Option<&Run> {
+        self.runs_around(task).filter(|run| self.has_run_effects(run)).last()
+    }
+
+    pub(crate) fn has_run_effects(&self, run: &Run) -> bool {
+        run.environment().is_some() || self.is_declared_with_effects(run)
+    }
+
+    /// The definition of the task's own step, or of an earlier step of its job.
+    pub(crate) fn definition_of(&self, task: &Task, earlier: Option<&JobStep>) -> Option<&StepDef> {
+        let (run, place) = task.id.step()?;
+        let run = self.runs.get(&run)?;
+        let (block, place) = earlier.map_or((run.block, place), |step| (step.block, step.place));
+        self.definitions.get(&run.definition)?.block(block).get(usize::from(place))
+    }
+
+    pub(crate) fn runs_around(&self, task: &Task) -> impl Iterator<Item = &Run> + use<'_> {
+        let run = task.id.step().and_then(|(run, _)| self.runs.get(&run));
+        run.into_iter().flat_map(|run| self.with_ancestors(run))
+    }
+
+    fn is_declared_with_effects(&self, run: &Run) -> bool {
+        let step = run.parent.as_ref().and_then(|parent| {
+            let (Role::Step(step) | Role::Round { step, .. }) = parent.role else { return None };
+            let outer = self.runs.get(&parent.run)?;
+            self.definitions.get(&outer.definition)?.block(outer.block).get(usize::from(step))
+        });
+        step.is_some_and(|step| step.options.has_effects)
+    }
+}

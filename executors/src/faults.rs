@@ -1,0 +1,124 @@
+//! Tells a fault of the worker from a failure of its step. The cluster gives the step another attempt after a fault.
+
+use std::io;
+use std::process::{Command, Stdio};
+use std::sync::{Arc, LazyLock};
+use std::time::Instant;
+
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use orc_api::abilities;
+use orc_client::wire::{LogStream, Raw};
+use orc_client::{TaskCtx, TaskError, TaskHandler};
+
+use crate::workspaces::space::{Level, Space};
+use crate::{Workdir, Workspaces};
+
+/// The step's own work has not begun.
+const WORKER_UNFIT: &str = "WORKER_UNFIT";
+const DISK_FULL: &str = "DISK_FULL";
+const NO_SPACE: [&str; 4] = ["no space left on device", "disk quota exceeded", "out of diskspace", "enospc"];
+
+static HAS_GIT: LazyLock<bool> = LazyLock::new(|| {
+    let version = Command::new("git").arg("--version").stdin(Stdio::null()).output();
+    let has_git = version.is_ok_and(|output| output.status.success());
+    if !has_git {
+        tracing::warn!("this worker gets no steps with a checkout: install git, and start it again");
+    }
+    has_git
+});
+
+/// A folder that cannot be made before the step's program starts is the worker's fault.
+pub(crate) fn before_start(error: TaskError) -> TaskError {
+    if error.code == "NO_FOLDER" && error.retryable {
+        TaskError::new(WORKER_UNFIT, error.message)
+    } else {
+        error
+    }
+}
+
+/// A machine may be out of processes or memory. Only a script is known to have done nothing by then.
+pub(crate) fn of_spawn(ctx: &TaskCtx, error: &io::Error, message: String) -> TaskError {
+    match error.kind() {
+        io::ErrorKind::WouldBlock | io::ErrorKind::OutOfMemory if ctx.action() == "run" => {
+            TaskError::new(WORKER_UNFIT, message)
+        }
+        _ => TaskError::permanent("SPAWN_FAILED", message),
+    }
+}
+
+/// Wraps a handler whose work needs the worker's disk.
+pub(crate) fn guarded(workdir: &Workdir, inner: impl TaskHandler + 'static) -> Arc<dyn TaskHandler> {
+    Arc::new(Guarded { workspaces: workdir.workspaces.clone(), inner: Arc::new(inner) })
+}
+
+#[derive(Clone)]
+struct Guarded {
+    workspaces: Option<Workspaces>,
+    inner: Arc<dyn TaskHandler>,
+}
+
+impl TaskHandler for Guarded {
+    fn run(&self, ctx: TaskCtx, payload: Raw) -> BoxFuture<'static, Result<Raw, TaskError>> {
+        let Self { workspaces: Some(workspaces), inner } = self.clone() else {
+            return self.inner.run(ctx, payload);
+        };
+        async move {
+            let (space, began) = (workspaces.space(), Instant::now());
+            if let Some(notice) = ctx.setup().and_then(|setup| setup.workspace.as_ref()?.notice.as_ref()) {
+                ctx.log_to(&LogStream::System, notice.clone());
+            }
+            let result = match space.measure() {
+                Level::Full => Err(TaskError::new(WORKER_UNFIT, "the worker's disk is full")),
+                _ => inner.run(ctx.clone(), payload).await,
+            };
+            let Some(fault) = fault_in(&ctx, space, began, result.as_ref().err()) else { return result };
+            ctx.log_to(
+                &LogStream::System,
+                format!("A fault of the worker has ended this attempt: {}", fault.message),
+            );
+            Err(fault)
+        }
+        .boxed()
+    }
+
+    fn worker_labels(&self) -> Vec<(String, String)> {
+        let mut labels = self.inner.worker_labels();
+        labels.retain(|(name, _)| name != abilities::CHECKOUT.label || *HAS_GIT);
+        labels
+    }
+}
+
+fn fault_in(ctx: &TaskCtx, space: &Space, began: Instant, error: Option<&TaskError>) -> Option<TaskError> {
+    let lowest = space.lowest_since(began);
+    let Some(error) = error else {
+        // A script that ignores a failed write may pass wrongly, or leave broken files to the next step.
+        let is_repeatable =
+            ctx.setup().and_then(|setup| setup.workspace.as_ref()).is_some_and(|order| order.repeatable);
+        return (lowest == Level::Full && is_repeatable)
+            .then(|| disk_full(space, DISK_FULL, "its files may be incomplete"));
+    };
+    let lacks_space = |text: &str| NO_SPACE.iter().any(|words| text.to_lowercase().contains(words));
+    let was_full = match error.code.as_str() {
+        _ if error.is_parked() || ctx.is_cancelled() => false,
+        WORKER_UNFIT => {
+            space.rest("it could not start its last task");
+            return Some(error.clone());
+        }
+        "WORKSPACE_LOST" => false,
+        _ if lowest == Level::Full => true,
+        "CHECKOUT_FAILED" | "FILES_FAILED" | "NO_FOLDER" => lacks_space(&error.message),
+        // A step can print anything, so its words alone prove nothing.
+        _ => lowest == Level::Low && ctx.left().is_some_and(|output| lacks_space(output.get())),
+    };
+    let code = if error.code == "CHECKOUT_FAILED" { WORKER_UNFIT } else { DISK_FULL };
+    was_full.then(|| disk_full(space, code, &error.message))
+}
+
+fn disk_full(space: &Space, code: &str, detail: &str) -> TaskError {
+    space.note_full();
+    TaskError::new(
+        code,
+        format!("the worker's disk was full ({detail}): enlarge it, or let the step write less"),
+    )
+}
