@@ -17,15 +17,15 @@ laws: ## the laws over FILES=20000 generated workflow files, from the seed FROM=
 
 # In a folder of its own, this build does not wait for the lints.
 laws-ci:
-	LAWS_FILES=2500 LAWS_FROM=200 cargo test --quiet -p orc-workflow --test laws --target-dir $(TARGET_DIR)/laws -- --nocapture
+	LAWS_FILES=2500 LAWS_FROM=200 cargo test --quiet -p orc-workflow -p orc-actors --test laws --target-dir $(TARGET_DIR)/laws -- --nocapture
 
 laws-real: setup ## the laws over FILES=200 generated files, with real scripts on a real node
 	LAWS_REAL_FILES=$(or $(FILES),200) LAWS_FROM=$(FROM) cargo quick-test --quiet --test gateway laws:: -- --nocapture
 
-laws-mutants: ## whether generated files reveal eight planted bugs, at least one for each law
+laws-mutants: ## whether generated files reveal eleven planted bugs, at least one for each law
 	tests/mutants/plant.sh $(MUTANTS)
 	tests/mutants/laws.sh cargo test --quiet --locked --manifest-path $(MUTANTS)/source/Cargo.toml --target-dir $(MUTANTS)/laws \
-	  -p orc-workflow --test laws
+	  -p orc-workflow -p orc-actors --test laws
 
 fuzz: setup-release ## every parser of external input, SECONDS=60 each, starting from the corpus; TARGET=workflow for one
 	SECONDS_EACH=$(or $(SECONDS),60) timeout 2h tools/fuzz.sh $(TARGET)

@@ -3,7 +3,7 @@
 # The arguments are the command that runs the patched test `laws`.
 set -euo pipefail
 
-mapfile -t bugs < <(grep --only-matching 'law[1-7]_[a-z_]*' "$(dirname "$0")/laws.patch" | sort --unique)
+mapfile -t bugs < <(grep --only-matching 'law[1-8]_[a-z_]*' "$(dirname "$0")/laws.patch" | sort --unique)
 for bug in "${bugs[@]}"; do
   for from in $(seq 0 200 2400); do
     report=$(LAWS_BUG=$bug LAWS_FROM=$from LAWS_FILES=200 LAWS_SHRUNK=1 "$@" generated_files) && continue

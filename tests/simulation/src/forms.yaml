@@ -48,6 +48,13 @@ steps:
   - run: write
   - { foreach: { items: [a, b] }, run: read }
 ---
+# The label stands for a checkout, so the job starts again instead of losing its workspace.
+name: form-job
+workspace: { name: job, keep: 1s }
+steps:
+  - { run: write, labels: { orc.checkout: "1" } }
+  - { foreach: { items: [a, b] }, run: read }
+---
 name: form-artifacts
 steps:
   - { id: make, run: write, artifacts: { file: file } }

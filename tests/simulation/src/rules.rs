@@ -22,7 +22,7 @@ pub fn check(folder: &Path, node: u64, interrupted: &[Interrupted]) -> Result<()
             "workflow.completed" | "workflow.failed" | "workflow.cancelled" | "workflow.timedOut" => {
                 grouped.retain(|other| *other != run);
             }
-            "workflow.workspaceLost" => without_workspace.push(run.clone()),
+            "workflow.workspaceLost" if data["workspace"] != "job" => without_workspace.push(run.clone()),
             _ => {}
         }
         if kind == "workflow.created"

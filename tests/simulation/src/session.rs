@@ -131,7 +131,8 @@ impl SessionWorker {
         let (mut socket, _) = client_async(request, TcpStream::connect(node).await?).await?;
         let hello = json!({
             "type": "hello", "kind": "worker", "slots": 64, "held": self.held(),
-            "capabilities": ["run", "echo", "hold", "break"], "labels": {"orc.setup": "1", "orc.disk": self.name},
+            "capabilities": ["run", "echo", "hold", "break"],
+            "labels": {"orc.setup": "1", "orc.checkout": "1", "orc.job": "1", "orc.disk": self.name},
         });
         socket.send(Message::text(hello.to_string())).await?;
         Ok(socket)
@@ -166,7 +167,13 @@ impl SessionWorker {
             if setup["workspace"]["create"] != true && !self.workspaces.borrow().contains(id) {
                 return failure("WORKSPACE_LOST", false);
             }
-            self.workspaces.borrow_mut().insert(id.to_owned());
+            let is_empty = self.workspaces.borrow_mut().insert(id.to_owned());
+            if is_empty && output["script"].as_str().is_some_and(|script| script.ends_with("read")) {
+                return failure("NOTHING_TO_READ", false);
+            }
+            if setup["workspace"]["repeatable"] == true && rng.u32(..8) == 0 {
+                return failure("WORKER_UNFIT", true);
+            }
         }
         self.harness.artifacts.note_finished(order);
         sleep(Duration::from_millis(rng.u64(1..300))).await;

@@ -115,6 +115,12 @@ impl Cluster {
 
     /// Evaluates as the leader does. The rules reject the result if the step has ended in the meantime.
     pub fn evaluate(&mut self, run: RunId, point: EvalPoint) {
+        if let Some(evaluation) = self.evaluation(run, point) {
+            self.propose(Command::RecordEvaluation { run, point, evaluation }).ok();
+        }
+    }
+
+    pub fn evaluation(&self, run: RunId, point: EvalPoint) -> Option<Evaluation> {
         let (runs, definitions) = (&self.state.runs, &self.state.definitions);
         let family = RunAncestry::of(
             &run,
@@ -123,12 +129,10 @@ impl Cluster {
             Arc::new(|_| None),
             Arc::new(|_| String::new()),
         );
-        let evaluation = match family.map(|family| evaluate(&family, point)) {
-            Some(Evaluated::Known(evaluation)) => evaluation,
-            Some(Evaluated::Workflow(call)) => Evaluation::Child(Box::new(self.child(&call))),
-            None => return,
-        };
-        self.propose(Command::RecordEvaluation { run, point, evaluation }).ok();
+        Some(match evaluate(&family?, point) {
+            Evaluated::Known(evaluation) => evaluation,
+            Evaluated::Workflow(call) => Evaluation::Child(Box::new(self.child(&call))),
+        })
     }
 
     fn child(&self, call: &WorkflowCall) -> ChildStart {

@@ -1,0 +1,31 @@
+//! Checks law 8 of `docs/reference/laws.md` over generated files of repositories. The other laws are checked in
+//! `workflow`, but this one needs the planner of retries. `LAWS_FILES` and `LAWS_FROM` select the seeds.
+
+mod archive;
+#[expect(dead_code, reason = "the tests of `workflow` use the rest")]
+#[path = "../../../workflow/tests/laws/cluster.rs"]
+mod cluster;
+mod file;
+mod world;
+
+use std::collections::BTreeMap;
+
+use world::World;
+
+#[test]
+fn generated_files_keep_their_verdict_whatever_happens_to_workers() {
+    let setting =
+        |name, default| std::env::var(name).ok().and_then(|text| text.parse().ok()).unwrap_or(default);
+    let (from, count) = (setting("LAWS_FROM", 0), setting("LAWS_FILES", 200));
+    let mut counts = BTreeMap::from(world::EXERCISED.map(|name| (name, 0)));
+    for seed in from..from + count {
+        let file = file::generate(seed).to_string();
+        let Ok(exercised) = std::panic::catch_unwind(|| World::check(&cluster::compile(&file), seed)) else {
+            println!("BROKEN: law 8\n# make laws FROM={seed} FILES=1\n{file}");
+            panic!("seed {seed} breaks law 8");
+        };
+        exercised.into_iter().for_each(|name| *counts.entry(name).or_default() += 1);
+    }
+    println!("Of {count} files from seed {from}, this many exercised: {counts:#?}");
+    assert!(count < 200 || counts.values().all(|count| *count > 0), "a case is missing");
+}
