@@ -1,0 +1,165 @@
+// Law 8 with real git, scripts and disks: a verdict does not depend on what happens to a worker.
+
+import assert from "node:assert/strict";
+import { cpSync } from "node:fs";
+import { describe, test } from "node:test";
+
+import { eventually, temporaryFolder } from "./cluster.js";
+import { GATE, fill, formatter, startTeam } from "./jobs/team.js";
+
+const AS_ROOT = { skip: process.getuid() !== 0 && "mounting a disk needs root" };
+const BUILD = { id: "build", run: "mkdir build; echo $WORKER >>$OUTSIDE/built" };
+const DEPLOY = { id: "deploy", environment: "production", run: "test -d build; echo $WORKER >>$OUTSIDE/deployed" };
+
+function matrix(count, steps) {
+  return [{ id: "all", matrix: { n: [...Array(count).keys()], maxParallel: count }, steps }];
+}
+
+async function withProduction(t, ...flags) {
+  const team = await startTeam(t);
+  await team.orc("repo", "env", "set", "app", "production", ...flags);
+  return team;
+}
+
+describe("a job", { concurrency: 3 }, () => {
+  test("of a broken commit stays red after a restart and a retry, and deploys nothing twice", async (t) => {
+    const team = await withProduction(t);
+    const worker = team.worker("one", { flags: ["--drain-timeout=100ms"] });
+    const runId = await team.push([BUILD, DEPLOY, { id: "format", run: formatter(GATE) }], { code: "a \n" });
+    await team.awaitLines("waiting", 1);
+    await worker.kill("SIGTERM");
+    team.openGate();
+    team.worker("one", { disk: worker.disk });
+
+    await team.assertEnds(runId, "failed");
+    assert.match(await team.orc("runs", "logs", runId), /Repeating step `build`.*its worker one went away/);
+    await team.assertEnds(await team.retry(runId), "failed");
+    assert.deepEqual(["built", "waiting", "deployed"].map((name) => team.lines(name).length), [3, 3, 1]);
+  });
+
+  test("moves with its variables, its temporary files and the outputs that name its files", async (t) => {
+    const team = await startTeam(t);
+    const worker = team.worker("one");
+    const make = 'echo A=1 >>$ORC_ENV; touch app-$$; printf "id=$$\\ndir=$(mktemp -d -p $PWD)\\n" >>$ORC_OUTPUT';
+    const env = { FILE: "app-${{ steps.make.outputs.id }}", DIR: "${{ steps.make.outputs.dir }}" };
+    const runId = await team.push([
+      { id: "make", run: make },
+      { id: "use", env, run: `${GATE}; test $A = 1 -a -f $FILE -a $(dirname $DIR) = $PWD -a -d $DIR` },
+    ]);
+    await team.awaitLines("waiting", 1);
+    await worker.kill();
+    team.openGate();
+    team.worker("two");
+
+    await team.assertEnds(runId, "completed");
+  });
+
+  for (const how of ["a signal", "a command"]) {
+    test(`finishes on a worker that ${how} drains`, async (t) => {
+      const team = await startTeam(t);
+      const worker = team.worker("one");
+      const runId = await team.push([{ id: "wait", run: GATE }, { id: "block", steps: [BUILD] }]);
+      await team.awaitLines("waiting", 1);
+      if (how === "a signal") worker.child.kill("SIGTERM");
+      else await team.orc("component", "drain", "one");
+      await eventually("it drains", async () => (await team.cluster.call("GET", "/components/one")).status === "draining");
+      team.openGate();
+
+      await team.assertEnds(runId, "completed");
+      assert.deepEqual([await worker.exited, team.lines("waiting")], [0, ["one"]]);
+    });
+  }
+
+  test("deploys the approved artifact from another worker, and its build gets no secret of production", async (t) => {
+    const team = await withProduction(t, "--approvers=admin");
+    for (const [value, ...scope] of [["of-repository"], ["of-production", "--environment=production"]]) {
+      const set = team.cluster.start(t, ["secret", "set", "KEY", "--repo=app", ...scope]);
+      set.child.stdin.end(value);
+      assert.equal(await set.exited, 0, set.output);
+    }
+    const worker = team.worker("one", { flags: ["--one-job"] });
+    const [env, note] = [{ KEY: "${{ secrets.KEY }}" }, "echo $KEY >>$OUTSIDE/keys"];
+    const runId = await team.push([
+      { id: "build", env, run: `${note}; mkdir dist; touch dist/$WORKER`, artifacts: { dist: "dist" } },
+      { ...DEPLOY, env, run: `${note}; ls dist >>$OUTSIDE/deployed` },
+    ]);
+    await eventually("the worker exits", () => worker.child.exitCode === 0);
+    team.worker("two");
+    const approval = await eventually("it asks", async () => (await team.cluster.call("GET", "/approvals")).items[0]);
+    await team.orc("approval", "approve", approval.id);
+
+    await team.assertEnds(runId, "completed");
+    assert.deepEqual(team.lines("deployed"), ["one"]);
+    assert.deepEqual(team.lines("keys"), ["of-repository", "of-repository", "of-production"]);
+  });
+
+  test("ends an interrupted deployment with an unknown outcome, until a person retries it", async (t) => {
+    const team = await withProduction(t);
+    const worker = team.worker("one");
+    const runId = await team.push([BUILD, { ...DEPLOY, run: `test -d build; ${GATE}` }]);
+    await team.awaitLines("waiting", 1);
+    await worker.kill();
+    team.worker("two");
+
+    assert.equal((await team.assertEnds(runId, "failed")).error.code, "OUTCOME_UNKNOWN");
+    team.openGate();
+    await team.assertEnds(await team.retry(runId), "completed");
+    assert.deepEqual(team.lines("waiting"), ["one", "two"]);
+  });
+
+  test("frees the disk of ended jobs when it needs room", AS_ROOT, async (t) => {
+    const team = await startTeam(t);
+    team.worker("small", { disk: team.smallDisk(64) });
+    await team.assertEnds(await team.push(matrix(12, [{ id: "write", run: "head -c 10M /dev/zero >big" }])), "completed");
+  });
+
+  test("leaves a full worker and avoids one without git, and the doctor names both", AS_ROOT, async (t) => {
+    const team = await startTeam(t);
+    const { disk } = team.worker("full", { disk: team.smallDisk(16), slots: 9 });
+    team.worker("bare", { slots: 20, env: { PATH: temporaryFolder() } });
+    const runId = await team.push([{ id: "write", run: `${GATE}; head -c 1M /dev/zero >big` }, BUILD]);
+    await team.awaitLines("waiting", 1);
+    const free = fill(disk);
+    team.worker("fit");
+    team.openGate();
+    const doctor = async () => (await team.cluster.orc(["doctor"])).stdout;
+
+    await team.assertEnds(runId, "completed");
+    assert.deepEqual(team.lines("built"), ["fit"]);
+    assert.match(await doctor(), /bare .* has no git[^]*full takes no new tasks/);
+    free();
+    await eventually("the worker recovers", async () => !(await doctor()).includes("full takes"));
+  });
+});
+
+test("six waiting jobs are counted by label, and spread to a new worker", async (t) => {
+  const team = await startTeam(t);
+  const [flags, labels] = [["--label=gpu=true"], { gpu: "true" }];
+  team.worker("one", { flags });
+  const runId = await team.push(matrix(7, [{ id: "first", labels, run: "true" }, { id: "wait", run: GATE }]));
+  await team.awaitLines("waiting", 1);
+  assert.match(await team.orc("task", "backlog", "--by-label"), /run\s+gpu=true\s+6\s/);
+  const began = performance.now();
+  team.worker("two", { flags, slots: 6 });
+  await team.awaitLines("waiting", 7);
+  t.diagnostic(`all were in their second step ${Math.round(performance.now() - began)} ms after the worker's start`);
+  team.openGate();
+
+  await team.assertEnds(runId, "completed");
+});
+
+test("twenty copies of a machine each take one job of a matrix, and exit", async (t) => {
+  const team = await startTeam(t);
+  const image = team.worker("image", { flags: ["--idle-timeout=200ms"] });
+  await eventually("the idle worker exits", () => image.child.exitCode === 0);
+  const runId = await team.push(matrix(20, [BUILD, { id: "test", run: "test -d build" }]));
+  const workers = Array.from({ length: 20 }, (_, index) => {
+    const disk = temporaryFolder();
+    cpSync(image.disk, disk, { recursive: true });
+    return team.worker(`w${index}`, { disk, slots: 4, flags: ["--one-job"] });
+  });
+
+  await team.assertEnds(runId, "completed");
+  await eventually("all workers exit", () => workers.every(({ child }) => child.exitCode === 0));
+  assert.deepEqual(team.lines("built").sort(), workers.map(({ name }) => name).sort());
+});
