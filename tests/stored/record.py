@@ -65,6 +65,12 @@ CHANGE: Steps = [
     {"id": "ok", "approval": {"prompt": "merge?", "subject": "${{ steps.code.outputs.change }}"}},
     {"id": "read", "run": "grep Edit notes"},
 ]
+# The label stands for a checkout. The test runs the last step on another disk, so the job must repeat the first.
+JOB: Steps = [
+    {"id": "build", "run": "mkdir built", "labels": {"orc.checkout": "1"}},
+    {"id": "ok", "approval": {"prompt": "publish?"}},
+    {"id": "publish", "run": "rmdir built", "effects": True, "retry": {"maxLost": 1}},
+]
 BUDGET = {"run": "${{ 1 }}", "workflow": 10, "per": "30d", "onExceeded": "ask"}
 HOOK = "/hooks/ticket/closed"
 # A node stores the lines that it has received within this time.
@@ -105,6 +111,8 @@ def main(folder: Path) -> None:
         cluster.start_worker("worker", *actions, "--workspaces", processes.data("work"))
         ended = [*finish_work(), cancel_by_hook()]
         started = {"change": start("change", CHANGE, workspace=True), "question": park_at_budget()}
+        started["job"] = start("job", JOB, workspace=True)
+        await_approval("job")
         approval = await_approval("change")
         processes.stop(["worker"], within=60)
         call("POST", f"/approvals/{approval['id']}/approve", {"digest": approval["digest"]})

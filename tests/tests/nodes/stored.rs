@@ -125,7 +125,7 @@ impl Node {
         let _worker = Process::run(&self.folder, "worker", &mut worker)?;
         let (_, approvals) = self.call(Method::GET, "/approvals").await?;
         // Data before format 6 has only the first of these runs.
-        let asking = ["approval", "deployment", "question", "subject"];
+        let asking = ["approval", "deployment", "question", "subject", "job"];
         for run in asking.into_iter().filter_map(|name| stored.alive.get(name)) {
             let mut waiting = approvals["items"].as_array().into_iter().flatten();
             let approval =
@@ -146,8 +146,9 @@ impl Node {
         self.call(Method::POST, &format!("/runs/{}/signals/go", stored.alive["signal"])).await?;
         let runs = ["approval", "signal", "no worker"].map(|name| &stored.alive[name]);
         // The last step of `change` needs the files of a checkpoint.
-        let newer =
-            ["commit", "repair", "question", "subject"].into_iter().chain(has_files.then_some("change"));
+        let newer = ["commit", "repair", "question", "subject", "job"]
+            .into_iter()
+            .chain(has_files.then_some("change"));
         let runs = runs
             .into_iter()
             .chain(newer.filter_map(|name| stored.alive.get(name)))
