@@ -39,10 +39,12 @@ RUN cargo build --release --locked -p orc-node --bin orc \
  && strip --strip-debug target/release/orc -o /orc
 
 FROM ${RUNTIME_IMAGE}
-# https needs the CA certificates, and schedules use the time zones.
-RUN dpkg -s ca-certificates tzdata >/dev/null 2>&1 \
+# https needs the CA certificates, and schedules use the time zones. Checkouts and plain repositories need git and ssh.
+# Sandboxes need bubblewrap, and the perl that comes with git.
+ARG PACKAGES="bubblewrap ca-certificates git openssh-client tzdata"
+RUN dpkg -s $PACKAGES >/dev/null 2>&1 \
  || { apt-get update \
-   && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends ca-certificates tzdata \
+   && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends $PACKAGES \
    && rm -rf /var/lib/apt/lists/*; }
 # The uid is fixed so that the owner of a volume is the same in every version of the image.
 RUN groupadd --gid 10001 orc \

@@ -17,7 +17,8 @@ if ! docker image inspect "$base" >/dev/null 2>&1; then
   # The engine of tools/with_docker.sh has no network.
   elif [ -n "${ORC_TEST_IMAGE:-}" ] || ! docker pull --quiet "$base" >/dev/null 2>&1; then
     base=orc-base:$suite
-    root=$("$here/../tools/debian_root.sh" ca-certificates tzdata)
+    read -ra packages < <(sed -n 's/^ARG PACKAGES="\(.*\)"/\1/p' "$here/Dockerfile.host")
+    root=$("$here/../tools/debian_root.sh" "${packages[@]}")
     docker import - "$base" <"$root" >/dev/null
   fi
 fi
