@@ -53,6 +53,7 @@ install_files() {
   "${orc[@]}" completions fish >"$share/fish/vendor_completions.d/orc.fish"
   "${orc[@]}" server --print-config --node-id 1 --data-dir /var/lib/orc --access on >"$share/orc/orc.toml"
   install -m 644 -t "$share/orc" deploy/packaging/systemd/*.conf
+  install -D -m 644 -t "$share/orc/apparmor" deploy/packaging/apparmor/orc-worker
   install -m 644 LICENSE "$share/doc/orc/copyright"
   install -m 644 docs/operations/install.md "$share/doc/orc"
   install -D -m 644 -t "$share/doc/orc/examples" examples/*.yaml
