@@ -87,7 +87,10 @@ services:
   worker:
     image: ${ORC_IMAGE:-orc}
     restart: always
-    stop_grace_period: 40s
+    # This must exceed --drain-timeout.
+    stop_grace_period: 16m
+    # 2 GiB for each slot. The limit keeps a build from taking the memory of the nodes.
+    mem_limit: ${ORC_WORKER_MEMORY:-8g}
     depends_on: { worker-token: { condition: service_completed_successfully } }
     volumes: ["worker-token:/run/orc:ro"]
     entrypoint:
@@ -99,7 +102,7 @@ services:
         export ORC_ADDR=$$scheme://node1:7420,$$scheme://node2:7420,$$scheme://node3:7420
         exec orc "$$@"
       - orc
-    command: worker --name worker-1 --slots 4 --allow echo,sleep,run,http
+    command: worker --name worker-1 --slots 4 --allow echo,sleep,run,http --drain-timeout 15m
 
 volumes:
   node1:

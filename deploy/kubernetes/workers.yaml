@@ -16,8 +16,8 @@ spec:
       enableServiceLinks: false
       # Scripts of workflows run in this pod.
       automountServiceAccountToken: false
-      # A worker waits up to 30 s for its tasks.
-      terminationGracePeriodSeconds: 40
+      # This must exceed --drain-timeout.
+      terminationGracePeriodSeconds: 960
       securityContext:
         runAsNonRoot: true
         runAsUser: 10001
@@ -35,16 +35,17 @@ spec:
               export ORC_ADDR=$NODES
               exec orc "$@"
             - orc
-          args: [worker, --slots, "4", --allow, "echo,sleep,run,http"]
+          args: [worker, --slots, "4", --allow, "echo,sleep,run,http", --drain-timeout, 15m]
           workingDir: /var/lib/orc
           env:
             # With the address of each node, a worker can follow the leader.
             - name: NODES
               value: https://orc-0.orc-nodes:7420,https://orc-1.orc-nodes:7420,https://orc-2.orc-nodes:7420
             - { name: HOME, value: /var/lib/orc }
+          # The disk has no limit, because Kubernetes would evict the pod while the worker still sees free space.
           resources:
-            requests: { cpu: "1", memory: 1Gi }
-            limits: { memory: 1Gi }
+            requests: { cpu: "1", memory: 4Gi, ephemeral-storage: 20Gi }
+            limits: { memory: 8Gi }
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

@@ -10,7 +10,7 @@ FOLDER = Path(__file__).resolve().parents[2] / "deploy/kubernetes"
 Manifest = dict[str, Any]
 
 KUSTOMIZATION: Manifest = yaml.safe_load((FOLDER / "kustomization.yaml").read_text())
-FILES = [*KUSTOMIZATION["resources"], "bridge.yaml", "restore.yaml"]
+FILES = [*KUSTOMIZATION["resources"], "agents.yaml", "bridge.yaml", "restore.yaml"]
 MANIFESTS: list[Manifest] = [one for name in FILES for one in yaml.safe_load_all((FOLDER / name).read_text())]
 
 

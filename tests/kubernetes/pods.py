@@ -41,7 +41,7 @@ class Pod:
         """Sends SIGTERM, and returns the exit code."""
         assert self.process
         self.process.terminate()
-        return self.process.wait(self.spec["terminationGracePeriodSeconds"])
+        return self.process.wait(min(self.spec["terminationGracePeriodSeconds"], TIMEOUT_SECONDS))
 
     def kill(self) -> None:
         if self.process:

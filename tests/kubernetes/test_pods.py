@@ -50,6 +50,19 @@ def test_a_worker_executes_a_script_with_the_token_of_its_secret(cluster: Cluste
     assert cluster.worker.stop() == 0
 
 
+def test_the_worker_for_agents_starts_a_sandbox_that_hides_its_secret(cluster: Cluster) -> None:
+    node = cluster.nodes[0]
+    [command] = re.findall(r"--local data (.*) > agents.env", PAGE.read_text())
+    cluster.secrets["orc-agents"] = {"worker.env": orc(node, command)}
+    worker = Pod(cluster, "orc-agents-0", find("Deployment", "orc-agents"), cluster.worker.network_pid)
+    (node.folder / "data/look.yaml").write_text("{name: Look, sandbox: true, steps: [run: test ! -e /run/secrets]}")
+    worker.start()
+    try:
+        orc(node, "run look.yaml --watch")
+    finally:
+        worker.kill()
+
+
 def test_a_bridge_connects_with_the_files_of_its_secret(cluster: Cluster) -> None:
     [command] = re.findall(r"--local data (.*) > bridge.env", PAGE.read_text())
     cluster.secrets["orc-bridge"] = {"bridge.env": orc(cluster.nodes[0], command), "credential": "dummy"}
