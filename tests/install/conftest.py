@@ -28,7 +28,7 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 
 @pytest.fixture(scope="session")
 def debian() -> None:
-    build_image(IMAGE)
+    build_image(IMAGE, "bubblewrap", "git")
     execute("docker", "network", "create", "--subnet", "10.0.0.0/24", "--gateway", "10.0.0.254", NETWORK)
 
 

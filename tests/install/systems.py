@@ -2,6 +2,7 @@
 
 import os
 import re
+import shlex
 import subprocess
 from collections.abc import Mapping, Sequence
 from functools import partial
@@ -70,6 +71,19 @@ class Machine:
 
     def remove(self) -> None:
         execute("docker", "rm", "--force", self.id)
+
+
+class Folder:
+    """Stands in for a machine. All folders share one engine, so their addresses become those of loopback."""
+
+    def __init__(self, path: Path) -> None:
+        self.path = path
+
+    def run(self, command: str) -> str:
+        if capture("docker", "compose", "version").returncode != 0:
+            command = command.replace("docker compose", "docker-compose")
+        script = f"cd {shlex.quote(str(self.path))} && {command.replace('10.0.0.', '127.0.0.')}"
+        return execute("bash", "-c", script)
 
 
 def build_image(name: str, *packages: str) -> None:

@@ -1,30 +1,15 @@
 """The container image, alone and with the two compose files."""
 
 import os
-import shlex
 import shutil
 import time
-from pathlib import Path
 
 import pytest
 
 from pages import ROOT
-from systems import PACKAGES, capture, execute, follow, until
+from systems import PACKAGES, Folder, capture, execute, follow, until
 
 pytestmark = pytest.mark.package("*-image-*.tar.gz")
-
-
-class Folder:
-    """Stands in for a machine. All folders share one engine, so their addresses become those of loopback."""
-
-    def __init__(self, path: Path) -> None:
-        self.path = path
-
-    def run(self, command: str) -> str:
-        if capture("docker", "compose", "version").returncode != 0:
-            command = command.replace("docker compose", "docker-compose")
-        script = f"cd {shlex.quote(str(self.path))} && {command.replace('10.0.0.', '127.0.0.')}"
-        return execute("bash", "-c", script)
 
 
 def test_the_image_runs_a_workflow():
