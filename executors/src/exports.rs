@@ -18,6 +18,8 @@ use crate::workdir::AttemptDir;
 /// The limit for all exports of a workspace, which keeps each below the limit of a variable.
 const BYTES_MAX: usize = 120 * 1024;
 const FOLDERS_MAX: usize = 200;
+/// The `PATH` of an image that sets none.
+pub(crate) const DEFAULT_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 /// The file in the private folder of a workspace.
 pub(crate) const FILE: &str = "exports.json";
 /// Each variable names a file of the same name in the attempt's folder.
@@ -185,7 +187,7 @@ pub(crate) fn moved(content: &[u8], from: &Path, to: &Path) -> io::Result<Vec<u8
 /// Puts `front` before the step's own `PATH`, or else before the inherited one.
 pub(crate) fn extend_path(env: &mut BTreeMap<String, String>, front: &str, inherited: Option<&str>) {
     if !front.is_empty() {
-        let inherited = inherited.unwrap_or("/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin");
+        let inherited = inherited.unwrap_or(DEFAULT_PATH);
         env.entry("PATH".to_owned()).or_insert_with(|| inherited.to_owned()).insert_str(0, front);
     }
 }

@@ -17,6 +17,7 @@ mod files;
 pub mod fuzzing;
 mod http;
 mod isolation;
+mod job;
 mod json;
 mod output;
 mod place;

@@ -12,6 +12,7 @@ use orc_client::{TaskCtx, TaskError};
 use tokio::process::ChildStdin;
 
 use crate::exports::extend_path;
+use crate::job::ConfinedFolders;
 use crate::process::{self, Finished, Folder, Program, Stopped};
 use crate::proxy::{self, Exits, Models};
 use crate::run::MOUNT;
@@ -64,6 +65,8 @@ impl Place<'_> {
                 container,
                 services: &setup.services,
                 root: &dir.root,
+                home: self.home(),
+                shared: ConfinedFolders::of(dir),
                 is_root_fixed: workdir.is_fixed(ctx, dir),
                 is_confined: setup.confined || setup.sandbox.is_some(),
                 sandbox: setup
@@ -84,6 +87,9 @@ impl Place<'_> {
             exit.close().await;
         }
         if setup.is_isolated() {
+            if let Some(shared) = ConfinedFolders::of(dir) {
+                shared.unlink(&folder.name());
+            }
             remove_special_files(folder.path()).map_err(no_folder)?;
         }
         ended
@@ -112,6 +118,11 @@ impl Place<'_> {
 
     /// The folder that isolated programs see as their home.
     pub(crate) fn home(self) -> PathBuf {
+        self.setup.home_parent(self.dir, self.folder.path()).join("home")
+    }
+
+    /// An agent keeps its settings and conversations here, where the other steps of its job cannot reach them.
+    fn home_of_attempt(self) -> PathBuf {
         self.folder.path().join("home")
     }
 
@@ -119,7 +130,7 @@ impl Place<'_> {
     /// point cannot be replaced with a link.
     pub(crate) fn pinned(self) -> Vec<PathBuf> {
         let is_inside = |path: &PathBuf| path.parent() == Some(self.folder.path());
-        [self.home(), self.dir.root.clone()].into_iter().filter(is_inside).collect()
+        [self.home_of_attempt(), self.dir.root.clone()].into_iter().filter(is_inside).collect()
     }
 
     /// Prepares the folders and variables of a sandbox, and opens its exit if it needs one.
@@ -131,12 +142,15 @@ impl Place<'_> {
     ) -> Result<Option<Exit>, TaskError> {
         fs::set_permissions(self.folder.path(), fs::Permissions::from_mode(0o700))
             .and_then(|()| remove_special_files(self.folder.path()))
-            .and_then(|()| fs::create_dir_all(self.home()))
+            .and_then(|()| fs::create_dir_all(self.home_of_attempt()))
             .map_err(no_folder)?;
         proxy::withhold_keys(&self.workdir.isolation.network, &mut program.env);
         program.env.retain(|variable| !self.workdir.is_credential(variable));
         let defaults = [("HOME", container::HOME), ("TMPDIR", "/tmp")];
         program.env.splice(..0, defaults.map(|(name, value)| (name.into(), value.into())));
+        if let Some(path) = std::env::var("PATH").ok().filter(|_| self.setup.container.is_none()) {
+            program.env.insert(0, ("PATH".into(), ConfinedFolders::search_path(&path).into()));
+        }
         if sandbox.access && self.ctx.credential().is_none() {
             let warning = "Warning: this sandbox cannot call the cluster, because `permissions` limit nothing while \
                            access is open. Turn on access with `orc token create`";

@@ -140,7 +140,8 @@ async fn run(ctx: TaskCtx, mut run: Run, scripts: Scripts) -> Result<Value, Task
         Exports::offer(folder.path(), &mut run.env);
     }
     let credentials = if setup.confined { Vec::new() } else { scripts.workdir.pass_env(&mut run.env) };
-    let prepared = setup.prepare(&ctx, &dir, setup.home(folder.path(), &mut run.env)).await?;
+    let _temp = crate::job::add_variables(&scripts.workdir, &setup, &dir, &mut run.env)?;
+    let prepared = setup.prepare(&ctx, &dir, setup.home(&dir, folder.path(), &mut run.env)).await?;
     let reports = prepared.expect_reports(&credentials).await;
     let program = Program {
         argv: shell.argv(&files.script, run.args.into_iter().map(crate::text)),

@@ -27,6 +27,7 @@ use self::cache_paths::Base;
 pub(crate) use self::test_reports::ExpectedReports;
 use crate::checkout::Checkout;
 use crate::files::{self, Restoring, Selection, Sources, UnpackError, Unpacked};
+use crate::job::ConfinedFolders;
 use crate::sandbox::SandboxSetup;
 use crate::store_outage::{Work, wait_out};
 use crate::workdir::AttemptDir;
@@ -53,6 +54,9 @@ pub(crate) struct StepSetup {
     /// Whether the worker runs such steps only in containers or sandboxes.
     #[serde(skip)]
     pub(crate) must_be_isolated: bool,
+    /// Whether checkpoints store the step's home, which it therefore does not share with its job.
+    #[serde(skip)]
+    pub(crate) has_own_home: bool,
     checkout: Option<Checkout>,
     reports: test_reports::ReportsSetup,
 }
@@ -127,6 +131,12 @@ impl StepSetup {
         self.container.is_some() || self.sandbox.is_some()
     }
 
+    /// The folder whose `home` is the home of an isolated step.
+    pub(crate) fn home_parent(&self, dir: &AttemptDir, attempt: &Path) -> PathBuf {
+        let shared = ConfinedFolders::of(dir).filter(|_| self.is_isolated() && !self.has_own_home);
+        shared.map_or_else(|| attempt.to_owned(), |shared| shared.parent)
+    }
+
     /// An attempt that continues earlier work must keep its edits to the step's `files`.
     pub(crate) fn skip_files(&mut self) {
         self.files.clear();
@@ -139,6 +149,9 @@ impl StepSetup {
         dir: &'a AttemptDir,
         home: Option<Home>,
     ) -> Result<Prepared<'a>, TaskError> {
+        if let Some(shared) = ConfinedFolders::of(dir).filter(|_| self.is_isolated()) {
+            shared.create().map_err(crate::place::no_folder)?;
+        }
         let mounted = self.is_isolated().then(|| files::open_inside(&dir.root, Path::new(""), false));
         let mounted = mounted.transpose().map_err(files_failed)?;
         let mut prepared = Prepared {

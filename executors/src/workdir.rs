@@ -35,6 +35,7 @@ pub struct Workdir {
     pub(crate) workspaces: Option<Workspaces>,
     env: Vec<(String, String)>,
     pub(crate) isolation: Arc<Isolation>,
+    pub(crate) has_job_homes: bool,
 }
 
 #[derive(Debug)]
@@ -130,6 +131,12 @@ impl Workdir {
     #[must_use]
     pub fn with_env(self, env: Vec<(String, String)>) -> Self {
         Self { env, ..self }
+    }
+
+    /// Sets whether the unconfined steps of each workspace get a home of their own. By default, they have the worker's.
+    #[must_use]
+    pub fn with_job_homes(self, has_job_homes: bool) -> Self {
+        Self { has_job_homes, ..self }
     }
 
     /// Lets steps run in containers or sandboxes.

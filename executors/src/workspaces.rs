@@ -369,7 +369,7 @@ fn remove_unless_used(folder: &Path) -> io::Result<()> {
     let lock = File::open(folder);
     match lock.as_ref().map(File::try_lock) {
         Ok(Err(TryLockError::WouldBlock)) => Ok(()),
-        _ => remove_tree(folder),
+        _ => crate::job::remove_temp_folder(folder).and(remove_tree(folder)),
     }
 }
 

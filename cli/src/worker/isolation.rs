@@ -23,6 +23,9 @@ pub(super) struct IsolationArgs {
     /// Runs only scripts and agents that have a `sandbox` or an `image`
     #[arg(long, env = "ORC_WORKER_REQUIRE_SANDBOX", value_parser = clap::builder::FalseyValueParser::new())]
     require_sandbox: bool,
+    /// Gives each workspace an empty home folder, also for steps without a `sandbox` or an `image`
+    #[arg(long, env = "ORC_WORKER_JOB_HOMES", value_parser = clap::builder::FalseyValueParser::new())]
+    pub(super) job_homes: bool,
     /// Folder that steps in a sandbox may read, such as a tool chain
     #[arg(long, env = "ORC_WORKER_SANDBOX_READ", value_delimiter = ',', value_name = "DIR")]
     sandbox_read: Vec<PathBuf>,

@@ -170,6 +170,8 @@ async fn run_program(
     let dir = Box::pin(workdir.enter(ctx, request.workdir.clone(), &work)).await?;
     let path_front = apply_exports(ctx, &dir, &setup, &mut request)?;
     let credentials = workdir.pass_env(&mut request.env);
+    let _temp = crate::job::add_variables(workdir, &setup, &dir, &mut request.env)?;
+    setup.has_own_home = provider.protocol == Protocol::Acp;
 
     let (session, prompt) = (request.session.clone().map(crate::text), request.full_prompt());
     let is_confined = setup.sandbox.is_some();
@@ -181,7 +183,7 @@ async fn run_program(
     let wanted =
         Wanted { session: session.as_deref(), provider: request.provider(), prompt: &prompt, is_stored };
     let mut checkpoints = Box::pin(Checkpoints::open(ctx, workdir, &dir, &mut setup, wanted)).await?;
-    let prepared = setup.prepare(ctx, &dir, setup.home(folder.path(), &mut request.env)).await?;
+    let prepared = setup.prepare(ctx, &dir, setup.home(&dir, folder.path(), &mut request.env)).await?;
     let place = Place { ctx, workdir, setup: &setup, dir: &dir, folder: &folder, path_front: &path_front };
     let environment = environment(place, &request, provider.protocol, credentials, account)?;
     let memory = match provider.protocol {

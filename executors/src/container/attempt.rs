@@ -28,8 +28,8 @@ pub(super) struct Attempt<'a> {
     engine: &'a ContainerEngine,
     cleanup: Cleanup,
     is_confined: bool,
-    /// The modes in the working folder, if another user got access to it.
-    pub(super) modes: Option<SavedModes>,
+    /// The modes in each folder that another user got access to, with the container that gives the folder back.
+    pub(super) modes: Vec<(SavedModes, String)>,
 }
 
 /// A container to create.
@@ -51,7 +51,7 @@ impl<'a> Attempt<'a> {
                 format!("the worker needs /bin/sh to remove containers: {error}"),
             )
         })?;
-        Ok(Self { ctx, folder, engine: job.engine, cleanup, is_confined: job.is_confined, modes: None })
+        Ok(Self { ctx, folder, engine: job.engine, cleanup, is_confined: job.is_confined, modes: Vec::new() })
     }
 
     /// The engine's name for a container or network of this attempt.
@@ -154,7 +154,7 @@ impl<'a> Attempt<'a> {
     /// Removes everything. A failure fails the attempt, because a remaining container can still change files.
     pub(super) async fn remove(self) -> Result<(), TaskError> {
         if self.cleanup.run().await {
-            if let Some(modes) = self.modes {
+            for (modes, _) in self.modes {
                 modes.restore().await;
             }
             return Ok(());

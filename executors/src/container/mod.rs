@@ -1,6 +1,6 @@
 //! Runs a script in a container, with its services beside it, through the command line of docker or podman.
-//! The container sees two folders of the worker: the working folder at `/workspace`, and the attempt's
-//! temporary folder at its own path.
+//! The container sees the working folder at `/workspace`, the attempt's temporary folder at its own path, and the
+//! home and `/tmp` of its job.
 
 mod attempt;
 mod cleanup;
@@ -23,10 +23,11 @@ use tokio::time::{Instant, sleep};
 use attempt::Attempt;
 pub use engine::{ContainerEngine, NoContainerEngine};
 
+use crate::job::ConfinedFolders;
 use crate::process::{self, Finished, Folder, Program, Stopped};
 use crate::sandbox::Exit;
 
-/// The path at which a container sees `home` in the attempt's folder.
+/// The path at which a container sees its home.
 pub(crate) const HOME: &str = "/home/orc";
 const CONTAINER_FAILED: &str = "CONTAINER_FAILED";
 const OUT_OF_MEMORY: &str = "OUT_OF_MEMORY";
@@ -38,6 +39,8 @@ pub(crate) struct Job<'a> {
     pub(crate) services: &'a BTreeMap<String, Service>,
     /// The folder that is mounted at `/workspace`. The worker chooses it, never the step.
     pub(crate) root: &'a Path,
+    pub(crate) home: PathBuf,
+    pub(crate) shared: Option<ConfinedFolders>,
     /// Whether `root` is the operator's own folder, whose owners and permissions must not change.
     pub(crate) is_root_fixed: bool,
     /// Whether the containers run the code of a fork, or are a sandbox.
@@ -87,7 +90,7 @@ pub(crate) async fn run<D: Future<Output = Result<(), TaskError>>>(
                 async { outcome.is_err() && script::signal(&attempt, &attempt.name("script"), "KILL").await };
             Box::pin(futures::future::join(kill, services::show_logs(&attempt, job.services))).await;
         }
-        Box::pin(user::prepare_return(&mut attempt, job.root)).await;
+        Box::pin(user::prepare_return(&mut attempt)).await;
         attempt.remove().await?;
         outcome
     })

@@ -18,7 +18,7 @@ const LIST: &str = "modes";
 const LOCK_TRIES_MAX: usize = 100;
 
 pub(super) struct SavedModes {
-    root: PathBuf,
+    pub(super) root: PathBuf,
     folder: PathBuf,
     lock: File,
 }

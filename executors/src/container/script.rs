@@ -11,6 +11,7 @@ use super::attempt::{Attempt, NewContainer, QUOTE_BYTES};
 use super::options::{limits, mount};
 use super::user::{lend, register};
 use super::{Enclosure, HOME, Job, OUT_OF_MEMORY};
+use crate::job::{ConfinedFolders, mount_point};
 use crate::process::{self, Finished, Program};
 use crate::sandbox;
 
@@ -29,15 +30,10 @@ pub(super) async fn create(
     let config = attempt.image(image, *pull).await?;
     let folder = attempt.folder.path();
     let root = std::path::absolute(job.root).map_err(no_folder)?;
-    let home = folder.join("home");
-    std::fs::create_dir_all(&home).map_err(no_folder)?;
+    std::fs::create_dir_all(&job.home).map_err(no_folder)?;
     let mut options = limits(*memory, *cpus);
     options.extend(gpus.iter().map(|gpus| format!("--gpus={gpus}")));
-    options.extend([
-        mount(&root, Path::new(WORKSPACE)),
-        mount(folder, folder),
-        mount(&home, Path::new(HOME)),
-    ]);
+    options.extend(mounts(job, &root, folder).map_err(no_folder)?);
     options.push(format!("--workdir={}", workdir(job.root, program.dir.as_deref())?.display()));
     // The worker logs the output. A copy in the engine's log would keep secrets unmasked.
     options.extend(["--log-driver=none".to_owned(), "--no-healthcheck".to_owned()]);
@@ -51,6 +47,11 @@ pub(super) async fn create(
     }
     let mut of_image = config["Env"].as_array().into_iter().flatten();
     let path = of_image.find_map(|variable| variable.as_str()?.strip_prefix("PATH="));
+    if job.shared.is_some() {
+        env.entry("HOME".to_owned()).or_insert_with(|| HOME.to_owned());
+        env.entry("PATH".to_owned())
+            .or_insert_with(|| ConfinedFolders::search_path(path.unwrap_or(crate::exports::DEFAULT_PATH)));
+    }
     crate::exports::extend_path(&mut env, job.path_front, path);
     let (uid, gid) = job.engine.owner;
     let user = user.clone().map_or_else(|| format!("{uid}:{gid}"), crate::text);
@@ -59,6 +60,7 @@ pub(super) async fn create(
         options.push(format!("--group-add={gid}"));
         let mut folders = vec![folder];
         folders.extend((!root.starts_with(folder)).then_some(root.as_path()));
+        folders.extend(job.shared.as_ref().map(|shared| shared.parent.as_path()));
         lend(attempt, job, &user, &folders).await?;
     } else if uid != 0 {
         // The image has no home folder for the worker's user.
@@ -78,6 +80,16 @@ pub(super) async fn create(
     Ok(name)
 }
 
+fn mounts(job: &Job<'_>, root: &Path, attempt: &Path) -> std::io::Result<Vec<String>> {
+    let mut options = vec![mount(root, Path::new(WORKSPACE)), mount(&job.home, Path::new(HOME))];
+    options.extend(job.shared.iter().map(|shared| mount(&shared.tmp(), Path::new("/tmp"))));
+    let pinned = job.sandbox.iter().flat_map(|sandbox| &sandbox.pinned).map(PathBuf::as_path);
+    for folder in std::iter::once(attempt).chain(pinned) {
+        options.push(mount(folder, &mount_point(job.shared.as_ref(), folder)?));
+    }
+    Ok(options)
+}
+
 /// Adds the options and variables of a sandbox, and returns the words that go before its program.
 fn enclose(
     sandbox: &Enclosure<'_>,
@@ -85,7 +97,6 @@ fn enclose(
     env: &mut BTreeMap<String, String>,
 ) -> Vec<OsString> {
     options.extend(["--network=none", "--interactive"].map(String::from));
-    options.extend(sandbox.pinned.iter().map(|folder| mount(folder, folder)));
     let Some(exit) = sandbox.exit else { return Vec::new() };
     options.extend(exit.files().map(|(source, target)| mount(&source, target) + ",readonly"));
     env.extend(

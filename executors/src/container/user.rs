@@ -81,10 +81,12 @@ pub(super) async fn lend(
         );
         return Err(TaskError::permanent("INVALID_CONTAINER", message));
     }
-    if !is_root {
-        attempt.modes = Some(SavedModes::save(job.root).await.map_err(no_folder)?);
-    }
     for (index, folder) in folders.iter().enumerate() {
+        let name = attempt.name(&format!("chown{index}"));
+        let kept = if job.root.starts_with(folder) { job.root } else { folder };
+        if !is_root && kept != attempt.folder.path() {
+            attempt.modes.push((SavedModes::save(kept).await.map_err(no_folder)?, name.clone()));
+        }
         let mut give_back = format!("chown -hR {uid}:{gid} {WORKSPACE}");
         if !is_root && *folder != attempt.folder.path() {
             // Parallel steps of the same user keep their access through the group.
@@ -102,7 +104,7 @@ pub(super) async fn lend(
                 .map_err(no_folder)?;
         }
         let chown = NewContainer {
-            name: &attempt.name(&format!("chown{index}")),
+            name: &name,
             image: &job.container.image,
             options: vec![mount(folder, Path::new(WORKSPACE)), "--user=0:0".into(), "--network=none".into()],
             env: BTreeMap::new(),
@@ -114,12 +116,15 @@ pub(super) async fn lend(
 }
 
 /// Decides whether the files of an ended script stay accessible to parallel steps.
-pub(super) async fn prepare_return(attempt: &mut Attempt<'_>, root: &Path) {
-    let Some(modes) = &attempt.modes else { return };
-    if !modes.is_last() {
-        attempt.modes = SavedModes::save(root).await.ok();
-    } else if !root.starts_with(attempt.folder.path()) {
-        attempt.write_etc(&attempt.name("chown1"), &[(KEEP_MODES, String::new())]).await;
+pub(super) async fn prepare_return(attempt: &mut Attempt<'_>) {
+    for (mut modes, container) in std::mem::take(&mut attempt.modes) {
+        if !modes.is_last() {
+            let Ok(saved) = SavedModes::save(&modes.root).await else { continue };
+            modes = saved;
+        } else if !modes.root.starts_with(attempt.folder.path()) {
+            attempt.write_etc(&container, &[(KEEP_MODES, String::new())]).await;
+        }
+        attempt.modes.push((modes, container));
     }
 }
 

@@ -18,7 +18,7 @@ use tokio::process::Command;
 pub(crate) use exit::Exit;
 use mounts::Mounts;
 
-use crate::place::Place;
+use crate::place::{Place, no_folder};
 use crate::process::Program;
 
 pub(crate) const NO_SANDBOX: &str = "NO_SANDBOX";
@@ -82,7 +82,8 @@ impl Sandbox {
         let mounts = Mounts::of_system(&sandbox.readable);
         mounts.shown.iter().try_for_each(|shown| sandbox.check_shown(shown))?;
         let mut command = Command::new(&sandbox.program);
-        command.args(options(mounts)).args(["perl", "-Mstrict", "-e1"]);
+        let options = options(mounts).map_err(|error| NoSandbox::Failed(error.to_string()))?;
+        command.args(options).args(["perl", "-Mstrict", "-e1"]);
         let trial = command.env_clear().stdin(Stdio::null()).kill_on_drop(true).output();
         let reason = match tokio::time::timeout(PROBE_WITHIN, trial).await {
             Ok(Ok(output)) if output.status.success() => return Ok(sandbox),
@@ -108,7 +109,7 @@ impl Sandbox {
         }
         mounts.add_attempt(place, exit);
         let mut argv = vec![self.program.clone().into()];
-        argv.extend(options(mounts));
+        argv.extend(options(mounts).map_err(no_folder)?);
         argv.extend(init(&place.seen(program.dir.as_ref().unwrap_or(&place.dir.root)), exit));
         argv.extend(program.argv);
         Ok(Program { argv, dir: None, scrubbed: true, is_sandbox: true, ..program })
@@ -138,9 +139,9 @@ pub(crate) fn pass_variables(command: &mut Command) {
     command.env_clear().envs(variables).envs([INIT]);
 }
 
-fn options(mounts: Mounts) -> impl Iterator<Item = OsString> {
+fn options(mounts: Mounts) -> std::io::Result<impl Iterator<Item = OsString>> {
     let last = ["--remount-ro", "/", "--"].map(OsString::from);
-    OPTIONS.split(' ').map(OsString::from).chain(mounts.options).chain(last)
+    Ok(OPTIONS.split(' ').map(OsString::from).chain(mounts.into_options()?).chain(last))
 }
 
 /// Searches the worker's own `PATH`, which no step can change.

@@ -1,11 +1,12 @@
 //! Lists the files that a sandbox sees, as options of bubblewrap.
 
 use std::ffi::OsString;
-use std::fs;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use super::Exit;
 use crate::container::HOME;
+use crate::job::{ConfinedFolders, mount_point};
 use crate::place::Place;
 use crate::run::MOUNT;
 
@@ -15,17 +16,19 @@ const SYSTEM: &str = "/usr /bin /sbin /lib /lib32 /lib64 /etc/alternatives /etc/
                       /etc/fonts /etc/ssl/certs /etc/ssl/cert.pem /etc/ssl/openssl.cnf /etc/ca-certificates \
                       /etc/pki/ca-trust /etc/pki/tls/certs";
 /// If the worker is root, a writable `/proc` would let a step change the kernel's settings.
-const VIRTUAL: &str = "--proc /proc --remount-ro /proc --dev /dev --tmpfs /tmp --tmpfs /var/tmp";
+const VIRTUAL: &str = "--proc /proc --remount-ro /proc --dev /dev --tmpfs /var/tmp";
 
 pub(super) struct Mounts {
-    pub(super) options: Vec<OsString>,
+    /// The words of each option, and its path in the sandbox.
+    entries: Vec<(Vec<OsString>, PathBuf)>,
+    shared: Option<ConfinedFolders>,
     /// The paths of the machine that every step can read.
     pub(super) shown: Vec<PathBuf>,
 }
 
 impl Mounts {
     pub(super) fn of_system(readable: &[PathBuf]) -> Self {
-        let mut mounts = Self { options: VIRTUAL.split(' ').map(Into::into).collect(), shown: Vec::new() };
+        let mut mounts = Self { entries: Vec::new(), shared: None, shown: Vec::new() };
         for path in SYSTEM.split(' ').map(Path::new).chain(readable.iter().map(PathBuf::as_path)) {
             mounts.show(path);
         }
@@ -40,6 +43,7 @@ impl Mounts {
     }
 
     pub(super) fn add_attempt(&mut self, place: Place<'_>, exit: Option<&Exit>) {
+        self.shared = ConfinedFolders::of(place.dir);
         let folder = place.folder.path();
         self.add("--bind", folder, folder);
         for pinned in place.pinned() {
@@ -52,6 +56,19 @@ impl Mounts {
         }
     }
 
+    pub(super) fn into_options(self) -> io::Result<Vec<OsString>> {
+        let mut options: Vec<OsString> = VIRTUAL.split(' ').map(Into::into).collect();
+        match &self.shared {
+            Some(shared) => options.extend(["--bind".into(), shared.tmp().into(), "/tmp".into()]),
+            None => options.extend(["--tmpfs".into(), "/tmp".into()]),
+        }
+        for (words, target) in self.entries {
+            options.extend(words);
+            options.push(mount_point(self.shared.as_ref(), &target)?.into());
+        }
+        Ok(options)
+    }
+
     fn show(&mut self, path: &Path) {
         let is_shown = |path: &Path| self.shown.iter().any(|shown| path.starts_with(shown));
         let Some(real) = fs::canonicalize(path).ok().filter(|_| !is_shown(path)) else { return };
@@ -62,6 +79,6 @@ impl Mounts {
     }
 
     fn add(&mut self, option: &str, source: &Path, target: &Path) {
-        self.options.extend([option.into(), source.into(), target.into()]);
+        self.entries.push((vec![option.into(), source.into()], target.into()));
     }
 }

@@ -16,6 +16,7 @@ use super::{
     Destination, FILES_FAILED, Prepared, StepSetup, When, files_failed, leaves, text_list, transfer_failed,
 };
 use crate::files::{self, Selection, Sources};
+use crate::workdir::AttemptDir;
 
 /// Follows the key if the step failed. Such files may be incomplete, so they must never be an exact match.
 const FAILED: &str = " (failed)";
@@ -50,20 +51,25 @@ pub(super) fn list<'de, D: Deserializer<'de>>(caches: D) -> Result<Vec<CacheSetu
 /// The folder that `~/` means.
 pub(crate) enum Home {
     Host(PathBuf),
-    /// The folder `home` in this folder of the attempt.
+    /// The folder `home` in this folder of the attempt or its job.
     Container(PathBuf),
 }
 
 impl StepSetup {
     /// Returns the home folder if a cache needs it, and sets `HOME` in `env` unless the step has done so.
-    pub(crate) fn home(&self, attempt: &Path, env: &mut BTreeMap<String, String>) -> Option<Home> {
+    pub(crate) fn home(
+        &self,
+        dir: &AttemptDir,
+        attempt: &Path,
+        env: &mut BTreeMap<String, String>,
+    ) -> Option<Home> {
         let mut paths = self.cache.iter().flat_map(|cache| cache.paths.iter().chain(&cache.key_files));
         if !paths.any(|path| path.starts_with("~/")) {
             return None;
         }
         if self.is_isolated() {
             env.entry("HOME".to_owned()).or_insert_with(|| crate::container::HOME.to_owned());
-            return Some(Home::Container(attempt.to_owned()));
+            return Some(Home::Container(self.home_parent(dir, attempt)));
         }
         let home = env.get("HOME").map(PathBuf::from).or_else(std::env::home_dir)?;
         env.insert("HOME".to_owned(), home.display().to_string());
@@ -243,8 +249,8 @@ impl Prepared<'_> {
                 Ok(inside) => self.open_in_root(inside, create),
                 Err(_) => Err(io::Error::other(format!("`{}` leaves the step's folder", base.prefix()))),
             },
-            (Base::Home, Some(Home::Container(attempt))) => {
-                files::open_inside(attempt, Path::new("home"), create)
+            (Base::Home, Some(Home::Container(parent))) => {
+                files::open_inside(parent, Path::new("home"), create)
             }
             (Base::Home, Some(Home::Host(home))) => {
                 std::fs::create_dir_all(home).and_then(|()| File::open(home)).map_err(files::about(home))

@@ -1,0 +1,36 @@
+//! The folders that the steps of one workspace share besides the workspace itself. See decision 091.
+
+mod confined;
+mod temp;
+
+use std::collections::BTreeMap;
+use std::fs;
+
+use orc_client::TaskError;
+
+pub(crate) use confined::{ConfinedFolders, mount_point};
+pub(crate) use temp::{TempFolder, remove_temp_folder};
+
+use crate::Workdir;
+use crate::place::no_folder;
+use crate::setup::StepSetup;
+use crate::workdir::AttemptDir;
+
+/// Gives an unconfined step the folders of its job, unless `env` names others. Keep the result while the step runs.
+pub(crate) fn add_variables(
+    workdir: &Workdir,
+    setup: &StepSetup,
+    dir: &AttemptDir,
+    env: &mut BTreeMap<String, String>,
+) -> Result<Option<TempFolder>, TaskError> {
+    let Some(workspace) = dir.workspace.as_ref().filter(|_| !setup.is_isolated()) else { return Ok(None) };
+    if workdir.has_job_homes {
+        // Beside the workspace, the home also has a path that repeats for caches.
+        let home = workspace.path().with_file_name("home");
+        fs::create_dir_all(&home).map_err(no_folder)?;
+        env.entry("HOME".to_owned()).or_insert_with(|| home.display().to_string());
+    }
+    let temp = TempFolder::open(&workspace.private).map_err(no_folder)?;
+    env.entry("TMPDIR".to_owned()).or_insert_with(|| temp.path().display().to_string());
+    Ok(Some(temp))
+}
