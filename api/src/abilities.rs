@@ -52,6 +52,9 @@ abilities! {
         "can start a sandbox (install bubblewrap; `orc worker --allow run --require-sandbox` tests it)";
     CONTAINER_SANDBOX "orc.container.sandbox" = "true" []
         "makes a sandbox of a container (a current `orc worker` does)";
+    SERVICES "orc.services" = "1" ["serviceGroups"] "supports this form of `services` (a current `orc worker` does)";
+    SERVICE_CONTAINERS "orc.services.containers" = "true" []
+        "can start services with an `image` (a current `orc worker --allow run,container`)";
     FORKS "orc.forks" = "true" [] "accepts forks (`orc worker --allow-forks` sets orc.forks=true)";
     // A worker has these two unless it sets them to `false`.
     HOST "orc.host" = "true" [] "runs scripts without an `image` (`orc worker --allow run`)";

@@ -47,6 +47,9 @@ pub struct Service {
     /// Replaces the image's entry point, and discards the image's command.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub entrypoint: Option<Vec<Value>>,
+    /// The TCP port that is published for steps without a container.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub port: Option<u16>,
     /// The services that must be ready before this one starts.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub needs: Vec<String>,

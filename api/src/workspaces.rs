@@ -39,6 +39,9 @@ pub struct WorkspacePage {
     /// The cursor of the next page. Absent on the last page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_cursor: Option<String>,
+    /// Whether the run that the query's `checkRun` names has not ended yet.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub is_run_live: Option<bool>,
 }
 
 /// The query of `GET /workspaces`.
@@ -57,4 +60,7 @@ pub struct WorkspacesQuery {
     /// The `nextCursor` of the previous page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cursor: Option<String>,
+    /// Adds `isRunLive` for this run. A worker keeps the services of a block while the block's run is live.
+    #[serde(default, rename = "checkRun", skip_serializing_if = "Option::is_none")]
+    pub check_run: Option<String>,
 }

@@ -26,6 +26,7 @@ impl Isolation {
             (self.engine.is_some(), abilities::CONTAINER.pair()),
             (self.engine.is_some(), abilities::CONTAINER_SANDBOX.pair()),
             (self.engine.as_ref().is_some_and(|engine| engine.allows_gpus), abilities::GPU.pair()),
+            (self.engine.is_some(), abilities::SERVICE_CONTAINERS.pair()),
             (self.sandbox.is_some(), abilities::SANDBOX.pair()),
             (self.is_required_of_scripts || self.is_required_of_all, (abilities::HOST.label, "false")),
             (self.is_required_of_all, (abilities::HOST_AGENTS.label, "false")),

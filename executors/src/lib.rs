@@ -28,6 +28,7 @@ mod repo;
 mod reports;
 mod run;
 mod sandbox;
+mod services;
 mod setup;
 mod shell;
 mod simple;

@@ -7,6 +7,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+use futures::FutureExt;
 use orc_client::wire::LogStream;
 use orc_client::{TaskCtx, TaskError};
 use tokio::process::ChildStdin;
@@ -17,6 +18,7 @@ use crate::process::{self, Finished, Folder, Program, Stopped};
 use crate::proxy::{self, Exits, Models};
 use crate::run::MOUNT;
 use crate::sandbox::{Exit, SandboxSetup};
+use crate::services::{Links, Services};
 use crate::setup::StepSetup;
 use crate::workdir::AttemptDir;
 use crate::{Workdir, container};
@@ -48,8 +50,27 @@ impl Place<'_> {
     /// Like [`Place::run`], with the `on_stop` of a [`container::Job`].
     pub(crate) async fn run_reporting_stop<D: Future<Output = Result<(), TaskError>>>(
         self,
+        program: Program,
+        models: Option<Models>,
+        dialogue: impl FnOnce(ChildStdin) -> D,
+        on_stop: &(dyn Fn(Option<&Finished>) + Sync),
+    ) -> Result<Finished, Stopped> {
+        let services = Services::join(self).boxed().await?;
+        let ended = Box::pin(self.execute(program, models, &services.links, dialogue, on_stop)).await;
+        if let Some(stopped) = ended.as_ref().err().filter(|_| self.ctx.is_cancelled()) {
+            on_stop(stopped.partial.as_ref());
+        }
+        let has_failed = !ended.as_ref().is_ok_and(|finished| finished.exit_code() == 0);
+        self.ctx.alive_while(services.leave(self, has_failed).boxed()).await;
+        ended
+    }
+
+    /// Runs a program beside services that have already started.
+    pub(crate) async fn execute<D: Future<Output = Result<(), TaskError>>>(
+        self,
         mut program: Program,
         models: Option<Models>,
+        links: &Links,
         dialogue: impl FnOnce(ChildStdin) -> D,
         on_stop: &(dyn Fn(Option<&Finished>) + Sync),
     ) -> Result<Finished, Stopped> {
@@ -59,11 +80,13 @@ impl Place<'_> {
             None => None,
         };
         self.add_variables(&mut program)?;
+        program.env.extend(links.variables());
         let ended = if let Some(container) = &setup.container {
             let job = container::Job {
                 engine: workdir.isolation.engine()?,
                 container,
                 services: &setup.services,
+                network: links.network.as_deref(),
                 root: &dir.root,
                 home: self.home(),
                 shared: ConfinedFolders::of(dir),
@@ -79,7 +102,7 @@ impl Place<'_> {
             Box::pin(container::run(job, program, ctx, folder, dialogue)).await
         } else {
             if setup.sandbox.is_some() {
-                program = workdir.isolation.sandbox()?.wrap(program, self, exit.as_ref())?;
+                program = workdir.isolation.sandbox()?.wrap(program, self, exit.as_ref(), links)?;
             }
             Box::pin(process::run_in_dialogue(program, ctx, folder, dialogue)).await
         };
@@ -160,7 +183,10 @@ impl Place<'_> {
         if exits.hosts.is_empty() && exits.models.is_none() && !exits.cluster {
             return Ok(None);
         }
-        Exit::open(self.ctx, &self.workdir.isolation.network, exits, program).map(Some)
+        // The operator's private hosts are closed to the services of a fork too.
+        let network = &self.workdir.isolation.network;
+        let network = if self.setup.confined { &network.without_private_hosts() } else { network };
+        Exit::open(self.ctx, network, exits, program).map(Some)
     }
 
     fn add_variables(self, program: &mut Program) -> Result<(), TaskError> {

@@ -55,9 +55,16 @@ impl TaskHandler for Scripts {
     }
 
     fn worker_labels(&self) -> Vec<(String, String)> {
-        [abilities::SETUP, abilities::SCRIPT, abilities::REPORTS, abilities::CACHE, abilities::CHECKOUT]
-            .map(Ability::pair)
-            .into()
+        [
+            abilities::SETUP,
+            abilities::SCRIPT,
+            abilities::REPORTS,
+            abilities::CACHE,
+            abilities::CHECKOUT,
+            abilities::SERVICES,
+        ]
+        .map(Ability::pair)
+        .into()
     }
 }
 

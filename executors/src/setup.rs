@@ -48,6 +48,7 @@ pub(crate) struct StepSetup {
     pub(crate) container: Option<Container>,
     pub(crate) sandbox: Option<SandboxSetup>,
     pub(crate) services: BTreeMap<String, Service>,
+    pub(crate) service_groups: Vec<crate::services::GroupSetup>,
     pub(crate) merge_streams: bool,
     /// Whether the step is of a fork. It is then isolated, and gets nothing of the worker or the cluster.
     pub(crate) confined: bool,
@@ -129,6 +130,12 @@ impl StepSetup {
     /// Whether the step runs in a container or a sandbox, where it sees only its own folders.
     pub(crate) fn is_isolated(&self) -> bool {
         self.container.is_some() || self.sandbox.is_some()
+    }
+
+    /// The setup of a service that runs as a process beside this step. It has a sandbox if the step is isolated.
+    pub(crate) fn of_service(&self, hosts: &[String]) -> Self {
+        let sandbox = self.is_isolated().then(|| SandboxSetup { hosts: hosts.to_vec(), access: false });
+        Self { sandbox, confined: self.confined, ..Self::default() }
     }
 
     /// The folder whose `home` is the home of an isolated step.

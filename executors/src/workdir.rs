@@ -36,6 +36,7 @@ pub struct Workdir {
     env: Vec<(String, String)>,
     pub(crate) isolation: Arc<Isolation>,
     pub(crate) has_job_homes: bool,
+    pub(crate) services: Arc<crate::services::Registry>,
 }
 
 #[derive(Debug)]
@@ -59,7 +60,7 @@ pub(crate) struct AttemptDir {
 }
 
 impl AttemptDir {
-    fn inside(root: PathBuf, step_dir: Option<PathBuf>) -> Self {
+    pub(crate) fn inside(root: PathBuf, step_dir: Option<PathBuf>) -> Self {
         let path = step_dir.map_or_else(|| root.clone(), |step_dir| root.join(step_dir));
         Self { path, root, workspace: None, is_temporary: false, _run: None, _stable: None }
     }

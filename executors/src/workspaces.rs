@@ -103,6 +103,10 @@ impl Workspaces {
         &self.0.space
     }
 
+    pub(crate) fn disk_id(&self) -> &str {
+        &self.0.root.disk.id
+    }
+
     /// Locks a root inside `base`, and starts a Tokio task that removes expired workspaces. `worker` is the
     /// worker's fixed name, if it has one. A restarted worker gets its earlier root.
     ///

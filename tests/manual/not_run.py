@@ -134,6 +134,7 @@ NOT_RUN = {
     "docs/agents/changes.md": [NotRun("name: Solve", "needs a host; see tests/interop", check_workflow)],
     "docs/guides/artifacts.md": [NotRun("name: test", "needs a repository and its crates", check_workflow)],
     "docs/guides/containers.md": [NotRun("name: Test in", "needs images from a registry", check_workflow)],
+    "docs/guides/services.md": [NotRun("name: Served", "opens a port of its own; see tests/interop", check_workflow)],
     "docs/guides/environments.md": [
         NotRun("orc .*acme/shop", "needs a host; tests/interop runs such commands against Gitea"),
         NotRun("name: Deploy", "needs a project that deploys", check_workflow),

@@ -104,9 +104,15 @@ impl TaskHandler for Handler {
     }
 
     fn worker_labels(&self) -> Vec<(String, String)> {
-        let fixed =
-            [abilities::SETUP, abilities::CACHE, abilities::CHECKOUT, abilities::BUDGET, abilities::AGENT]
-                .map(Ability::pair);
+        let fixed = [
+            abilities::SETUP,
+            abilities::CACHE,
+            abilities::CHECKOUT,
+            abilities::BUDGET,
+            abilities::AGENT,
+            abilities::SERVICES,
+        ]
+        .map(Ability::pair);
         self.agents.labels().chain(fixed).collect()
     }
 }

@@ -14,7 +14,7 @@ use tokio::time::timeout;
 use super::cleanup::Cleanup;
 use super::modes::SavedModes;
 use super::options::{Environment, confine, podman_source};
-use super::{CONTAINER_FAILED, ContainerEngine, Job};
+use super::{CONTAINER_FAILED, ContainerEngine};
 use crate::process::{self, Finished, Folder};
 
 const CALL_WITHIN: Duration = Duration::from_secs(300);
@@ -26,7 +26,7 @@ pub(super) struct Attempt<'a> {
     pub(super) ctx: &'a TaskCtx,
     pub(super) folder: &'a Folder,
     engine: &'a ContainerEngine,
-    cleanup: Cleanup,
+    pub(super) cleanup: Cleanup,
     is_confined: bool,
     /// The modes in each folder that another user got access to, with the container that gives the folder back.
     pub(super) modes: Vec<(SavedModes, String)>,
@@ -44,14 +44,24 @@ pub(super) struct NewContainer<'a> {
 }
 
 impl<'a> Attempt<'a> {
-    pub(super) fn new(job: &Job<'a>, ctx: &'a TaskCtx, folder: &'a Folder) -> Result<Self, TaskError> {
-        let cleanup = Cleanup::start(job.engine, &folder.name(), Some(folder.path())).map_err(|error| {
+    pub(super) fn new(
+        engine: &'a ContainerEngine,
+        ctx: &'a TaskCtx,
+        folder: &'a Folder,
+        is_confined: bool,
+    ) -> Result<Self, TaskError> {
+        let cleanup = Cleanup::start(engine, &folder.name(), Some(folder.path())).map_err(|error| {
             TaskError::new(
                 CONTAINER_FAILED,
                 format!("the worker needs /bin/sh to remove containers: {error}"),
             )
         })?;
-        Ok(Self { ctx, folder, engine: job.engine, cleanup, is_confined: job.is_confined, modes: Vec::new() })
+        Ok(Self { cleanup, is_confined, ..Self::observer(engine, ctx, folder) })
+    }
+
+    /// Inspects the containers that were created with `folder`, and never removes them.
+    pub(super) fn observer(engine: &'a ContainerEngine, ctx: &'a TaskCtx, folder: &'a Folder) -> Self {
+        Self { ctx, folder, engine, cleanup: Cleanup::default(), is_confined: true, modes: Vec::new() }
     }
 
     /// The engine's name for a container or network of this attempt.

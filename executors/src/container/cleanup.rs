@@ -15,7 +15,9 @@ use super::ContainerEngine;
 const DONE_WITHIN: Duration = Duration::from_secs(300);
 
 /// Dropping this value starts the cleanup in the background, which then also removes the attempt's folder.
-pub(super) struct Cleanup(Child);
+/// The default value removes nothing.
+#[derive(Default)]
+pub(super) struct Cleanup(Option<Child>);
 
 impl Cleanup {
     pub(super) fn start(
@@ -30,7 +32,7 @@ impl Cleanup {
         command.arg(if engine.is_podman { "--time=0" } else { "" }).args(folder);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
         // In its own process group, the shell survives a signal to the worker's group.
-        command.process_group(0).spawn().map(Self)
+        command.process_group(0).spawn().map(Some).map(Self)
     }
 
     /// Names the client process that is creating or starting something. The cleanup waits for it.
@@ -43,15 +45,15 @@ impl Cleanup {
     pub(super) async fn run(mut self) -> bool {
         let done = async {
             self.send("remove").await;
-            self.0.stdout.take().expect("stdout is piped").read_u8().await?;
+            self.0.as_mut()?.stdout.take().expect("stdout is piped").read_u8().await.ok()?;
             self.send("keep").await;
-            self.0.wait().await
+            self.0.as_mut()?.wait().await.ok()
         };
-        matches!(timeout(DONE_WITHIN, done).await, Ok(Ok(status)) if status.success())
+        matches!(timeout(DONE_WITHIN, done).await, Ok(Some(status)) if status.success())
     }
 
     async fn send(&mut self, line: &str) {
-        if let Some(pipe) = &mut self.0.stdin {
+        if let Some(pipe) = self.0.as_mut().and_then(|shell| shell.stdin.as_mut()) {
             pipe.write_all(format!("{line}\n").as_bytes()).await.ok();
         }
     }

@@ -9,6 +9,7 @@ mod modes;
 mod options;
 mod script;
 mod services;
+mod shared;
 mod user;
 
 use std::collections::BTreeMap;
@@ -22,6 +23,7 @@ use tokio::time::{Instant, sleep};
 
 use attempt::Attempt;
 pub use engine::{ContainerEngine, NoContainerEngine};
+pub(crate) use shared::SharedServices;
 
 use crate::job::ConfinedFolders;
 use crate::process::{self, Finished, Folder, Program, Stopped};
@@ -37,6 +39,8 @@ pub(crate) struct Job<'a> {
     pub(crate) engine: &'a ContainerEngine,
     pub(crate) container: &'a Container,
     pub(crate) services: &'a BTreeMap<String, Service>,
+    /// The network of the services of the script's block.
+    pub(crate) network: Option<&'a str>,
     /// The folder that is mounted at `/workspace`. The worker chooses it, never the step.
     pub(crate) root: &'a Path,
     pub(crate) home: PathBuf,
@@ -62,7 +66,7 @@ pub(crate) struct Enclosure<'a> {
 impl Job<'_> {
     /// On the engine's default network, a fork would reach the containers of other runs.
     fn has_own_network(&self) -> bool {
-        (self.is_confined && self.sandbox.is_none()) || !self.services.is_empty()
+        (self.is_confined && self.sandbox.is_none() && self.network.is_none()) || !self.services.is_empty()
     }
 }
 
@@ -76,7 +80,7 @@ pub(crate) async fn run<D: Future<Output = Result<(), TaskError>>>(
     dialogue: impl FnOnce(ChildStdin) -> D,
 ) -> Result<Finished, Stopped> {
     options::check(&job)?;
-    let mut attempt = Attempt::new(&job, ctx, folder)?;
+    let mut attempt = Attempt::new(job.engine, ctx, folder, job.is_confined)?;
     ctx.alive_while(async {
         let outcome = Box::pin(execute(&mut attempt, &job, program, dialogue)).await;
         let succeeded = outcome.as_ref().is_ok_and(|finished| finished.exit_code() == 0);
@@ -108,7 +112,7 @@ async fn execute<D: Future<Output = Result<(), TaskError>>>(
         if job.has_own_network() {
             attempt.create_network().await?;
         }
-        services::start(attempt, job.services).await?;
+        services::start(attempt, job.services, false).await?;
         let name = script::create(attempt, job, &program).await?;
         services::wait_until_ready(attempt, job.services).await.map(|()| name)
     };

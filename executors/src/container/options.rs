@@ -7,6 +7,7 @@ use std::path::Path;
 use orc_client::TaskError;
 
 use super::Job;
+use super::services::Services;
 
 const SERVICES_MAX: usize = 16;
 /// The size of `/dev/shm` without a memory limit. The engines' 64 MiB are too few for browsers.
@@ -32,20 +33,24 @@ pub(super) fn invalid(message: String) -> TaskError {
 
 /// Checks the names in a job. They may come from expressions, so the workflow's validation cannot do this.
 pub(super) fn check(job: &Job<'_>) -> Result<(), TaskError> {
-    let mut images = job.services.values().map(|service| &service.image).chain([&job.container.image]);
-    if let Some(image) = images.find(|image| !is_image(image)) {
-        return Err(invalid(format!("`{image}` is not the name of an image, such as `rust:1.95`")));
-    }
-    if let Some(name) = job.services.keys().find(|name| !is_word(name, "-_.")) {
-        return Err(invalid(format!("the name of a service is a host name, such as `db`, not `{name}`")));
-    }
     if job.container.gpus.as_ref().is_some_and(|gpus| !job.engine.allows_gpus || !is_word(gpus, "")) {
         return Err(invalid(
             "`gpus` is `all` or a number, and needs a worker with --container-gpus".to_owned(),
         ));
     }
-    if job.services.len() > SERVICES_MAX {
-        return Err(invalid(format!("a step may have {SERVICES_MAX} services, not {}", job.services.len())));
+    check_names(job.services, Some(&job.container.image))
+}
+
+pub(super) fn check_names(services: &Services, of_script: Option<&String>) -> Result<(), TaskError> {
+    let mut images = services.values().map(|service| &service.image).chain(of_script);
+    if let Some(image) = images.find(|image| !is_image(image)) {
+        return Err(invalid(format!("`{image}` is not the name of an image, such as `rust:1.95`")));
+    }
+    if let Some(name) = services.keys().find(|name| !is_word(name, "-_.")) {
+        return Err(invalid(format!("the name of a service is a host name, such as `db`, not `{name}`")));
+    }
+    if services.len() > SERVICES_MAX {
+        return Err(invalid(format!("a step may have {SERVICES_MAX} services, not {}", services.len())));
     }
     Ok(())
 }

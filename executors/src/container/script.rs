@@ -42,6 +42,8 @@ pub(super) async fn create(
     let (mut env, mut init) = (variables(attempt, job.root, program), Vec::new());
     if let Some(sandbox) = &job.sandbox {
         init = enclose(sandbox, &mut options, &mut env);
+    } else if let Some(network) = job.network {
+        options.push(format!("--network={network}"));
     } else if job.has_own_network() {
         options.push(format!("--network={}", attempt.name("network")));
     }
@@ -102,7 +104,7 @@ fn enclose(
     env.extend(
         [sandbox::INIT, ("PERL_BADLANG", "0")].map(|(name, value)| (name.to_owned(), value.to_owned())),
     );
-    sandbox::init(Path::new(""), Some(exit))
+    sandbox::init(Path::new(""), Some(exit), &crate::services::Links::default())
 }
 
 /// The working directory in the container. A path outside `root` names a folder of the image.

@@ -13,15 +13,18 @@ use super::OUT_OF_MEMORY;
 use super::attempt::{Attempt, NewContainer, QUOTE_BYTES};
 use super::options::{invalid, limits};
 use super::script::memory_advice;
+use crate::services::{LOG_BYTES, READY_TIMEOUT, exited, not_ready};
 
-type Services = BTreeMap<String, Service>;
+pub(super) type Services = BTreeMap<String, Service>;
 
-const READY_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// How much of each output stream of a service is copied to the log of a failed attempt.
-const LOG_BYTES: usize = 8 * 1024;
 
-pub(super) async fn start(attempt: &mut Attempt<'_>, services: &Services) -> Result<(), TaskError> {
+/// With `publishes`, the `port` of each service gets a free port on the machine's loopback interface.
+pub(super) async fn start(
+    attempt: &mut Attempt<'_>,
+    services: &Services,
+    publishes: bool,
+) -> Result<(), TaskError> {
     let mut started = Vec::new();
     while started.len() < services.len() {
         let unstarted = services.iter().filter(|(name, _)| !started.contains(name));
@@ -42,6 +45,7 @@ pub(super) async fn start(attempt: &mut Attempt<'_>, services: &Services) -> Res
         let mut options = limits(service.memory, service.cpus);
         options.extend([format!("--network={}", attempt.name("network")), format!("--network-alias={name}")]);
         options.extend(["--log-driver=json-file".to_owned(), "--log-opt=max-size=10m".to_owned()]);
+        options.extend(service.port.filter(|_| publishes).map(|port| format!("--publish=127.0.0.1::{port}")));
         let container = container_name(attempt, name);
         attempt.create(NewContainer { name: &container, image: &service.image, options, env, argv }).await?;
         attempt.start(&container, &format!("the service {name}")).await?;
@@ -72,13 +76,7 @@ async fn wait_for(attempt: &Attempt<'_>, name: &str, service: &Service) -> Resul
         }
         Ok(())
     };
-    timeout(limit, poll).await.unwrap_or_else(|_| {
-        let message = format!(
-            "the service {name} was not ready within {limit:?}: {last}. Read its output in the step's log, or \
-             raise `readyTimeout`"
-        );
-        Err(TaskError::new("SERVICE_FAILED", message))
-    })
+    timeout(limit, poll).await.unwrap_or_else(|_| Err(not_ready(name, limit, &last)))
 }
 
 /// Checks a service once. It is an error if the service has ended.
@@ -107,7 +105,7 @@ async fn why_not_ready(
 }
 
 /// Explains why a service no longer runs.
-fn ended(name: &str, service: &Service, state: &Value) -> Option<TaskError> {
+pub(super) fn ended(name: &str, service: &Service, state: &Value) -> Option<TaskError> {
     if state["Running"] == true {
         None
     } else if state["OOMKilled"] == true {
@@ -117,10 +115,7 @@ fn ended(name: &str, service: &Service, state: &Value) -> Option<TaskError> {
             format!("the service {name} ran out of memory and was killed. {advice}"),
         ))
     } else {
-        let code = &state["ExitCode"];
-        let message =
-            format!("the service {name} ended with exit code {code}. Its output is in the step's log");
-        Some(TaskError::new("SERVICE_FAILED", message))
+        Some(exited(name, &state["ExitCode"]))
     }
 }
 
@@ -139,6 +134,6 @@ pub(super) async fn show_logs(attempt: &Attempt<'_>, services: &Services) {
     }
 }
 
-fn container_name(attempt: &Attempt<'_>, service: &str) -> String {
+pub(super) fn container_name(attempt: &Attempt<'_>, service: &str) -> String {
     attempt.name(&format!("service_{service}"))
 }

@@ -51,6 +51,10 @@ impl Network {
         self
     }
 
+    pub(crate) fn without_private_hosts(&self) -> Self {
+        Self { private_hosts: Vec::new(), ..self.clone() }
+    }
+
     /// The value that the operator has chosen for a variable.
     pub(super) fn variable(&self, name: &str) -> Option<String> {
         let given = self.env.iter().rfind(|(own, _)| own == name).map(|(_, value)| value.clone());

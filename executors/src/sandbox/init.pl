@@ -1,10 +1,11 @@
 # The first process of a sandbox. Arguments: FOLDER PORTS PROGRAM [ARGUMENT...]
 # FOLDER is empty in a container, whose engine sets the working directory and signals each process.
 # PORTS lists the local ports that lead to the worker's proxy. PORT=HOST:PORT leads through it to that server.
+# PORT=service leads to a service in another sandbox, which has PORT=own.
 use strict;
 
 # These are the numbers of Linux. Loading the module Socket would take longer than all the rest.
-my ($AF_UNIX, $AF_INET, $SOCK_STREAM, $IPPROTO_TCP, $TCP_NODELAY) = (1, 2, 1, 6, 1);
+my ($AF_UNIX, $AF_INET, $AF_INET6, $SOCK_STREAM, $IPPROTO_TCP, $TCP_NODELAY) = (1, 2, 10, 1, 6, 1);
 my ($folder, $ports, @program) = @ARGV;
 my ($program, $is_stopping);
 
@@ -23,25 +24,44 @@ sub copy {
     exit;
 }
 
+sub unix_address { my ($path) = @_; return pack 'S Z108', $AF_UNIX, $path }
+sub local_address { my ($port) = @_; return pack 'S n C4 x8', $AF_INET, $port, 127, 0, 0, 1 }
+
+# Connects to the first address that answers.
+sub dial {
+    my @addresses = @_;
+    for my $address (@addresses) {
+        socket my $socket, unpack('S', $address), $SOCK_STREAM, 0 or next;
+        return $socket if connect $socket, $address;
+    }
+    return;
+}
+
 sub relay {
-    my ($client, $server) = @_;
-    setsockopt $client, $IPPROTO_TCP, $TCP_NODELAY, 1;
-    socket my $proxy, $AF_UNIX, $SOCK_STREAM, 0 or exit;
-    connect $proxy, pack('S Z108', $AF_UNIX, '/run/orc/exit') or exit;
-    if ($server) {
-        syswrite $proxy, "CONNECT $server HTTP/1.1\r\nHost: $server\r\n\r\n";
+    my ($client, $server, @targets) = @_;
+    my $target = dial(@targets) or exit;
+    setsockopt $_, $IPPROTO_TCP, $TCP_NODELAY, 1 for $client, $target;
+    if ($server =~ /:/) {
+        syswrite $target, "CONNECT $server HTTP/1.1\r\nHost: $server\r\n\r\n";
         my $head = '';
-        sysread $proxy, $head, 1, length $head or exit until $head =~ /\r\n\r\n/;
+        sysread $target, $head, 1, length $head or exit until $head =~ /\r\n\r\n/;
         $head =~ m{^HTTP/\S+ 200} or exit;
     }
-    return (fork // exit) ? copy($client, $proxy) : copy($proxy, $client);
+    return (fork // exit) ? copy($client, $target) : copy($target, $client);
+}
+
+sub pause {
+    return select undef, undef, undef, 0.05;    ## no critic (ProhibitSleepViaSelect): perl-base lacks Time::HiRes.
 }
 
 # Returns the id of a new process group. The port is open by then, so the program cannot be too early.
 sub forward {
     my ($port, $server) = @_;
-    my ($listener, $address) = (undef, pack('S n C4 x8', $AF_INET, $port, 127, 0, 0, 1));
-    socket $listener, $AF_INET, $SOCK_STREAM, 0 and bind $listener, $address and listen $listener, 1024
+    my ($listener, $shared) = (undef, "/run/orc/ports/$port");
+    my ($address, @targets) = $server eq 'own'
+        ? (unix_address("$shared/socket"), local_address($port), pack('S n x19 C x4', $AF_INET6, $port, 1))
+        : (local_address($port), unix_address($server eq 'service' ? "$shared/socket" : '/run/orc/exit'));
+    socket $listener, unpack('S', $address), $SOCK_STREAM, 0 and bind $listener, $address and listen $listener, 1024
         or fail(125, "the sandbox cannot open its port $port: $!");
     my $pid = fork // fail(125, "the sandbox cannot start a process: $!");
     setpgrp $pid, $pid;
@@ -49,8 +69,13 @@ sub forward {
     # A program may need the network while it stops.
     local @SIG{qw(TERM INT CHLD)} = ('IGNORE') x 3;
     close $_ for *STDIN, *STDOUT, *STDERR;
+    # Early connections wait in the socket's backlog until the service listens.
+    if ($server eq 'own') {
+        pause() until dial(@targets);
+        mkdir "$shared/open";
+    }
     while (accept(my $client, $listener)) {
-        relay($client, $server) unless fork // 1;
+        relay($client, $server, @targets) unless fork // 1;
     }
     exit;
 }
@@ -91,7 +116,6 @@ my $ended;
 $ended = wait until $ended == $program || $ended < 0;
 my $status = $? & 127 ? 128 + ($? & 127) : $? >> 8;
 # The kernel kills all processes when the first one exits, but after SIGTERM they have the step's grace.
-select undef, undef, undef, 0.05    ## no critic (ProhibitSleepViaSelect): perl-base lacks Time::HiRes.
-    while $is_stopping && $$ == 1 && has_process_outside(@forwarders);
+pause() while $is_stopping && $$ == 1 && has_process_outside(@forwarders);
 kill '-KILL', @forwarders;
 exit $status;

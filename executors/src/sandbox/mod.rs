@@ -20,6 +20,7 @@ use mounts::Mounts;
 
 use crate::place::{Place, no_folder};
 use crate::process::Program;
+use crate::services::Links;
 
 pub(crate) const NO_SANDBOX: &str = "NO_SANDBOX";
 /// The script of the first process. Passing it in a variable keeps the output of `ps` readable.
@@ -100,6 +101,7 @@ impl Sandbox {
         program: Program,
         place: Place<'_>,
         exit: Option<&Exit>,
+        links: &Links,
     ) -> Result<Program, TaskError> {
         let refused = |error: NoSandbox| TaskError::permanent(NO_SANDBOX, error.to_string());
         self.check_shown(&place.dir.root).map_err(refused)?;
@@ -107,10 +109,10 @@ impl Sandbox {
         if let Some(claude) = on_path("claude") {
             mounts.add_program(&claude);
         }
-        mounts.add_attempt(place, exit);
+        mounts.add_attempt(place, exit, links);
         let mut argv = vec![self.program.clone().into()];
         argv.extend(options(mounts).map_err(no_folder)?);
-        argv.extend(init(&place.seen(program.dir.as_ref().unwrap_or(&place.dir.root)), exit));
+        argv.extend(init(&place.seen(program.dir.as_ref().unwrap_or(&place.dir.root)), exit, links));
         argv.extend(program.argv);
         Ok(Program { argv, dir: None, scrubbed: true, is_sandbox: true, ..program })
     }
@@ -125,9 +127,11 @@ impl Sandbox {
 }
 
 /// The words that go before a program, so that `init.pl` starts it.
-pub(crate) fn init(dir: &Path, exit: Option<&Exit>) -> Vec<OsString> {
+pub(crate) fn init(dir: &Path, exit: Option<&Exit>, links: &Links) -> Vec<OsString> {
     let perl = ["perl", "-e", "eval delete $ENV{ORC_INIT}; die $@", "--"].map(OsString::from);
-    perl.into_iter().chain([dir.into(), exit.map_or("", Exit::ports).into()]).collect()
+    perl.into_iter()
+        .chain([dir.into(), (exit.map_or("", Exit::ports).to_owned() + &links.relays()).into()])
+        .collect()
 }
 
 /// Gives the variables of `command` a prefix, which `init.pl` removes. Until then, they have no effect.

@@ -9,6 +9,7 @@ use crate::container::HOME;
 use crate::job::{ConfinedFolders, mount_point};
 use crate::place::Place;
 use crate::run::MOUNT;
+use crate::services::Links;
 
 /// `/etc` also holds keys and tokens, so only these parts of it are shown.
 const SYSTEM: &str = "/usr /bin /sbin /lib /lib32 /lib64 /etc/alternatives /etc/ld.so.cache /etc/passwd /etc/group \
@@ -42,7 +43,7 @@ impl Mounts {
         }
     }
 
-    pub(super) fn add_attempt(&mut self, place: Place<'_>, exit: Option<&Exit>) {
+    pub(super) fn add_attempt(&mut self, place: Place<'_>, exit: Option<&Exit>, links: &Links) {
         self.shared = ConfinedFolders::of(place.dir);
         let folder = place.folder.path();
         self.add("--bind", folder, folder);
@@ -51,6 +52,9 @@ impl Mounts {
         }
         self.add("--bind", &place.dir.root, Path::new(MOUNT));
         self.add("--bind", &place.home(), Path::new(HOME));
+        for (source, target) in links.mounts() {
+            self.add("--bind", source, &target);
+        }
         for (source, target) in exit.into_iter().flat_map(Exit::files) {
             self.add("--ro-bind", &source, target);
         }

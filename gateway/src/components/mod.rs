@@ -12,6 +12,7 @@ pub mod orders;
 pub(crate) mod path_name;
 pub mod poll;
 mod rebuild;
+mod service_groups;
 pub mod session;
 pub mod session_results;
 pub mod view;

@@ -83,6 +83,7 @@ impl Gateway {
                 setup.requested_at = self.requested_at(id);
             }
         }
+        self.add_service_owners(&mut setup.step, id);
         let mut order = WithSetup::new(order, (setup != Setup::default()).then(|| Box::new(setup)));
         order.trace = place.as_ref().and_then(|(_, run, _)| self.trace_of_attempt(run, &order.message));
         order.secrets = secrets;

@@ -115,8 +115,13 @@ fn add_setup(details: &mut StepDetails, config: &Json, step: &Step) {
     let setup = &config[SETUP_FIELD];
     let entries = |field: &str| setup[field].as_object().into_iter().flatten();
     details.image = text(&setup["container"]["image"]);
+    let groups = setup["serviceGroups"].as_array().into_iter().flatten();
+    let lists = groups.flat_map(|group| [&group["containers"], &group["processes"]]);
     details.services = entries("services")
-        .filter_map(|(name, service)| Some((name.clone(), text(&service["image"])?)))
+        .chain(lists.filter_map(|list| list.as_object()).flatten())
+        .map(|(name, service)| {
+            (name.clone(), text(&service["image"]).unwrap_or_else(|| "process".to_owned()))
+        })
         .collect();
     details.artifacts = entries("artifacts")
         .map(|(name, _)| (name.clone(), output["artifacts"][name]["bytes"].as_u64()))

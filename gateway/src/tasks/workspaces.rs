@@ -34,6 +34,8 @@ pub async fn list(gateway: Arc<Gateway>, call: Call) -> Answered {
     page.cluster_id = gateway.cluster.replica().cluster().to_string();
     page.items = rows.iter().map(|(workspace, status)| view(workspace, *status)).collect();
     page.next_cursor = last.and_then(|(last, _)| Some(format!("{}.{}", last.id, last.disk.as_ref()?)));
+    let run = query.check_run.map(|id| gateway.cluster.run(&id.parse().ok()?));
+    page.is_run_live = run.map(|run| run.is_some_and(|run| run.ended_at.is_none()));
     Ok(Reply::json(&page))
 }
 

@@ -50,7 +50,7 @@ impl<'n> BlockDraft<'n> {
 
 /// Reads the body of a step that has `steps`.
 pub(super) fn read<'n>(reader: &mut Reader<'_>, node: &'n Node, own: &Defaults<'n>) -> Body<'n> {
-    let mark = reader.next_mark();
+    let mark = super::services::mark_of(node, own).unwrap_or_else(|| reader.next_mark());
     let inner = Defaults { block: Some(mark), ..own.clone() };
     let steps = reader.required(node, "steps", "a block");
     let steps = steps.map(|steps| read_steps(reader, steps, "`steps`", &inner)).unwrap_or_default();

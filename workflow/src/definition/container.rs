@@ -82,10 +82,30 @@ fn check_needs(reader: &mut Reader<'_>, node: &Node, services: &Map<String, Json
 }
 
 fn service(reader: &mut Reader<'_>, node: &Node) -> JsonValue {
-    let known =
-        ["image", "env", "command", "ready", "readyTimeout", "memory", "cpus", "pull", "entrypoint", "needs"];
-    let name = reader.short_form(node, "a service", &known);
-    let mut service = with_limits(reader, node, name);
+    let mut service = if node.get("run").is_some() {
+        let known = ["run", "env", "port", "ready", "readyTimeout", "needs"];
+        reader.fields(node, "a service with `run`", &known, &[]);
+        json!({})
+    } else {
+        let known = [
+            "image",
+            "env",
+            "command",
+            "port",
+            "ready",
+            "readyTimeout",
+            "memory",
+            "cpus",
+            "pull",
+            "entrypoint",
+            "needs",
+        ];
+        let name = reader.short_form(node, "a service", &known);
+        with_limits(reader, node, name)
+    };
+    if let Some(port) = reader.integer(node, "port", 1..=65_535) {
+        service["port"] = port.into();
+    }
     if let Some(env) = node.get("env") {
         reader.task_templates(env);
         service["env"] = reader.text_map(node, "env").into_iter().collect();
@@ -103,12 +123,14 @@ fn service(reader: &mut Reader<'_>, node: &Node) -> JsonValue {
         reader.templates(command);
         service[field] = command.to_json();
     }
-    if let Some(ready) = node.get("ready") {
-        if reader.text(ready, "`ready`").is_some_and(template::has_any) {
-            let message = "`${{ }}` is not allowed inside ready:, pass it through the service's env:";
-            reader.report.at(ready, code::RUN_INTERPOLATION, message);
+    for field in ["run", "ready"] {
+        let Some(script) = node.get(field) else { continue };
+        if reader.text(script, &format!("`{field}`")).is_some_and(template::has_any) {
+            let message =
+                format!("`${{{{ }}}}` is not allowed inside {field}:, pass it through the service's env:");
+            reader.report.at(script, code::RUN_INTERPOLATION, message);
         }
-        service["ready"] = ready.to_json();
+        service[field] = script.to_json();
     }
     if let Some(limit) = reader.time_limit(node, "readyTimeout") {
         service["readyTimeout"] = json!(u64::try_from(limit.as_millis()).unwrap_or(u64::MAX));

@@ -59,7 +59,7 @@ impl Form {
             ],
             Form::Agent => &["workspace", "artifacts", "files", "image", "sandbox"],
             Form::Parallel => &["join"],
-            Form::Block => &["steps", "env", "labels"],
+            Form::Block => &["steps", "env", "labels", "services"],
             Form::Uses => &["uses", "with", "env", "labels"],
             Form::Stop => &["stop"],
             _ => &[],
@@ -295,7 +295,7 @@ fn misplaced_hint(form: Form, key: &str) -> Option<&'static str> {
         }
         "inputs" | "config" if form == Form::Uses => "pass inputs in `with`",
         "artifacts" | "files" | "image" | "sandbox" => "set it on a `run` or `agent` step",
-        "services" => "only `run` steps have services",
+        "services" => "only `run` steps and blocks have services",
         "reports" => "set it on the `run` step that writes the report",
         "join" => "set it on a `parallel` step, or beside `foreach`",
         "onFailure" | "finally" => "put the step into a block, `steps: [ … ]`, and set it there",

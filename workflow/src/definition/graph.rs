@@ -100,6 +100,7 @@ impl<'r, 'c> Linker<'r, 'c> {
         let block = |mark: Mark| self.marks.get(&mark).copied().unwrap_or(0);
         for step in steps.iter_mut().chain(self.blocks.iter_mut().flatten()) {
             self.workspaces.apply(step);
+            super::services::link(step, block);
             if let Some(workspace) = &mut step.options.workspace {
                 workspace.owner = block(workspace.owner);
             }

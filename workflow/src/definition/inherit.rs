@@ -41,6 +41,8 @@ pub(super) struct Defaults<'n> {
     /// The `container` field of a script's setup.
     pub(super) container: Option<JsonValue>,
     pub(super) sandbox: Sandbox,
+    /// The services of each enclosing block.
+    pub(super) services: Vec<super::services::Group>,
     /// Whether the workflow has `permissions`.
     pub(super) has_permissions: bool,
     /// The `checkout` field of the setup of scripts and agents.
@@ -80,6 +82,7 @@ impl<'n> Defaults<'n> {
             workspace: None,
             container: None,
             sandbox: Sandbox::Unset,
+            services: Vec::new(),
             has_permissions: root.get("permissions").is_some(),
             checkout: None,
             merges_streams: false,
@@ -208,6 +211,7 @@ impl<'n> Defaults<'n> {
                 *text = template::in_caller(text);
             }
         }
+        inner.services.iter_mut().for_each(super::services::Group::enter_template);
         inner
     }
 
@@ -254,8 +258,9 @@ impl<'n> Defaults<'n> {
 /// Returns the names in the expressions that a step passes on to the steps inside it.
 pub(super) fn passed_names(reader: &Reader<'_>, step: &Node) -> Vec<String> {
     let mut names = Vec::new();
-    for node in
-        ["with", "env", "labels", "image", "rateLimit", "fairness"].iter().filter_map(|field| step.get(field))
+    for node in ["with", "env", "labels", "image", "services", "rateLimit", "fairness"]
+        .iter()
+        .filter_map(|field| step.get(field))
     {
         node.texts(&mut |_, text| {
             let paths = template::expressions(text).flatten().flat_map(reader.check).flatten();

@@ -38,6 +38,7 @@ pub mod repository;
 mod sandbox;
 mod script;
 mod script_warnings;
+mod services;
 mod setup;
 mod size;
 mod step;

@@ -184,6 +184,7 @@ fn all_as_written(node: &mut Node) {
 fn normalize_step_texts(step: &mut Node) {
     for service in step.get_mut("services").map(Node::entries_mut).unwrap_or_default() {
         texts(&mut service.value, &["env"]);
+        normalize_line_endings(&mut service.value, "run");
         for field in ["entrypoint", "command"] {
             if let Some(Value::List(words)) = service.value.get_mut(field).map(|command| &mut command.value) {
                 words.iter_mut().for_each(as_written);

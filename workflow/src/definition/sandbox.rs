@@ -75,10 +75,6 @@ pub(super) fn of_task(
             "an agent with an `image` always has a sandbox: list the servers that it needs in `hosts`";
         reader.report.at(off, code::CONFLICT, message);
     }
-    if let Some(services) = step.get("services") {
-        reader.report.at(services, code::CONFLICT, "a script in a sandbox has no network for `services`");
-        reader.report.hint("set `sandbox: false` on this step: it still runs in its container");
-    }
     let sandbox = json!({ "hosts": hosts, "access": own.has_permissions });
     reader.growth.add("sandbox", stored_bytes(&sandbox));
     Some(sandbox)

@@ -13,7 +13,7 @@ use super::{
     inherit::Defaults,
     names::{Ids, NameScope},
     read::Reader,
-    sandbox,
+    sandbox, services,
     size::stored_bytes,
     step::Options,
     template,
@@ -55,17 +55,16 @@ pub(super) fn read(
         ("reports", node.get("reports").and_then(|given| artifacts::reports(reader, given))),
         ("container", own.container.clone().filter(|_| is_script || node.get("image").is_some())),
         ("sandbox", sandbox::of_task(reader, node, action, own)),
-        ("services", node.get("services").map(|given| container::services(reader, given))),
         ("mergeStreams", (is_script && own.merges_streams).then_some(JsonValue::Bool(true))),
     ];
     fields.extend(parts.into_iter().filter_map(|(name, part)| Some((name.to_owned(), part?))));
+    if has_folder {
+        services::add(reader, node, own, fields);
+    }
     options.extra.has_setup = !fields.is_empty();
     options.labels.extend(needed_abilities(fields).map(Ability::pair));
     if let Some(container) = fields.get("container") {
         reader.growth.add("image", stored_bytes(container));
-    } else if let Some(services) = node.get("services").filter(|_| is_script && !reader.expansion.is_trial) {
-        reader.report.at(services, code::MISSING_FIELD, "`services` need an `image` for the script");
-        reader.report.hint("only a script in a container can reach its services");
     }
     if options.extra.has_setup || options.extra.workspace.is_some() || (is_script && !reader.vars.is_empty())
     {
@@ -87,6 +86,7 @@ fn needed_abilities(setup: &Map<String, JsonValue>) -> impl Iterator<Item = Abil
         .keys()
         .map(of_field)
         .chain(gpu)
+        .chain(services::needed_engine(setup))
         .chain(container::has_newer_fields(setup).then_some(abilities::SCRIPT))
 }
 

@@ -262,6 +262,7 @@ fn read_work<'n>(reader: &mut Reader<'_>, draft: &mut Draft<'n>, form: Form, def
         let mut own = defaults.of_step(reader, draft.node, &draft.id, mark);
         if form.holds_steps() {
             own.read_env(reader, draft.node);
+            super::services::read_block(reader, draft.node, &mut own);
             own.captured.extend(passed_names(reader, draft.node));
         }
         draft.options.labels.clone_from(&own.labels);

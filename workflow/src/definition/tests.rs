@@ -24,6 +24,7 @@ mod repositories;
 mod sandboxes;
 mod schema;
 mod scripts;
+mod services;
 mod sizes;
 mod spelling;
 mod templates;

@@ -88,7 +88,7 @@ fn mistakes_have_a_position_and_advice() {
         ("- { id: a, repeat: { until: §steps.a.outputs.x } }", "`output` in `until`"),
         ("- { id: b, steps: [{ id: test }] }\n- { run: x, if: §steps.b.outputs.tst.x }", "`test`?"),
         ("- { run: x, files: [§dist] }", "STEP.NAME"),
-        ("- { run: x, services: §{ db: redis } }", "need an `image`"),
+        ("- { run: x, services: { db: §redis } }", "need an `image`"),
         ("- { run: x, image: { name: a, memory: §512 } }", "512MiB"),
         ("- { run: x, image: §--privileged }", "not the name of an image"),
         ("- { run: x, rateLimit: §{ limit: 1 } }", "needs `per`"),
