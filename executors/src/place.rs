@@ -100,10 +100,15 @@ impl Place<'_> {
                 on_stop,
             };
             Box::pin(container::run(job, program, ctx, folder, dialogue)).await
-        } else {
-            if setup.sandbox.is_some() {
-                program = workdir.isolation.sandbox()?.wrap(program, self, exit.as_ref(), links)?;
+        } else if setup.sandbox.is_some() {
+            let sandbox = workdir.isolation.sandbox()?;
+            let program = sandbox.wrap(program, self, exit.as_ref(), links)?;
+            let ended = Box::pin(process::run_in_dialogue(program, ctx, folder, dialogue)).await;
+            if let Some(notice) = sandbox.notice(ended.as_ref().is_ok_and(|done| done.exit_code() != 0)) {
+                ctx.log_to(&LogStream::System, notice);
             }
+            ended
+        } else {
             Box::pin(process::run_in_dialogue(program, ctx, folder, dialogue)).await
         };
         if let Some(exit) = exit {

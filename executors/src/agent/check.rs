@@ -54,8 +54,12 @@ impl Check {
         if exit_code == 0 || count < max {
             return Ok(exit_code == 0);
         }
+        let advice = match exit_code {
+            127 => "a program was not found, so install it or show it with `orc worker --sandbox-read`",
+            _ => "raise `check.max`, or retry the run",
+        };
         let message = format!(
-            "the check {ending} in run {count} of {max}: raise `check.max`, or retry the run. It printed: {}",
+            "the check {ending} in run {count} of {max}: {advice}. It printed: {}",
             printed(&finished, 2048).trim()
         );
         Err(TaskError::permanent("CHECK_FAILED", message))

@@ -94,6 +94,10 @@ pub(super) fn configure(program: &mut Program, attempt: &Attempt<'_>, prompt: &s
     if prompt.strip_prefix(&attempt.request.full_prompt()).unwrap_or(prompt).contains('@') {
         program.env.extend(NO_ATTACHMENTS.map(|(name, value)| (name.into(), value.into())));
     }
+    // A project may turn on Claude Code's own sandbox, which cannot start inside the worker's.
+    if attempt.place.setup.sandbox.is_some() {
+        program.argv.extend(["--settings".into(), r#"{"sandbox":{"enabled":false}}"#.into()]);
+    }
     let is_metered = !attempt.is_proxied();
     let left_usd = attempt.account.left_usd().filter(|_| is_metered);
     if let Some(usd) = left_usd {

@@ -96,6 +96,18 @@ pub(crate) fn variables() -> Vec<(OsString, OsString)> {
         .collect()
 }
 
+/// Node and Java ignore [`variables`] by default. The step's own settings take precedence.
+pub(crate) fn configure_runtimes(env: &mut Vec<(OsString, OsString)>) {
+    const JAVA: &str = "JAVA_TOOL_OPTIONS";
+    let [http, https] =
+        ["http", "https"].map(|scheme| format!("-D{scheme}.proxyHost=127.0.0.1 -D{scheme}.proxyPort={PORT}"));
+    let mut options =
+        OsString::from(format!("{http} {https} -Daether.connector.http.useSystemProperties=true "));
+    options.extend(env.iter().rfind(|(name, _)| name == JAVA).map(|(_, own)| own.clone()));
+    env.push((JAVA.into(), options));
+    env.insert(0, ("NODE_USE_ENV_PROXY".into(), "1".into()));
+}
+
 fn address() -> String {
     format!("127.0.0.1:{PORT}")
 }

@@ -35,6 +35,9 @@ impl Exit {
             program.env.push(("ORC_ADDR".into(), routes.addresses.join(",").into()));
         }
         program.env.extend(proxy::variables());
+        if !exits.hosts.is_empty() {
+            proxy::configure_runtimes(&mut program.env);
+        }
         let folder = Folder::new()?;
         let listener = listen(folder.path(), &routes.names).map_err(no_folder)?;
         Ok(Self { proxy: Proxy::start(ctx, network, exits, listener)?, ports: routes.ports, folder })

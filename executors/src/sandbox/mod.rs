@@ -3,6 +3,8 @@
 
 mod exit;
 mod mounts;
+mod seccomp;
+mod tools;
 
 use std::ffi::{OsStr, OsString};
 use std::os::unix::fs::PermissionsExt;
@@ -17,6 +19,7 @@ use tokio::process::Command;
 
 pub(crate) use exit::Exit;
 use mounts::Mounts;
+use tools::{Hidden, Tools};
 
 use crate::place::{Place, no_folder};
 use crate::process::Program;
@@ -25,9 +28,10 @@ use crate::services::Links;
 pub(crate) const NO_SANDBOX: &str = "NO_SANDBOX";
 /// The script of the first process. Passing it in a variable keeps the output of `ps` readable.
 pub(crate) const INIT: (&str, &str) = ("ORC_INIT", include_str!("init.pl"));
+const LAUNCH: (&str, &str) = ("ORC_LAUNCH", include_str!("launch.pl"));
 
 /// With `--as-pid-1`, bubblewrap exits only after the kernel has ended every process of the sandbox.
-const OPTIONS: &str = "--unshare-all --unshare-user --disable-userns --cap-drop ALL --new-session \
+const OPTIONS: &str = "--unshare-all --unshare-user --cap-drop ALL --new-session \
                        --die-with-parent --as-pid-1 --hostname localhost --chdir /";
 const PROBE_WITHIN: Duration = Duration::from_secs(30);
 
@@ -46,6 +50,10 @@ pub struct Sandbox {
     program: PathBuf,
     readable: Vec<PathBuf>,
     private: Vec<PathBuf>,
+    tools: Tools,
+    hidden: Hidden,
+    /// Replaces `--disable-userns`, which came with bubblewrap 0.8.
+    filter: Option<String>,
 }
 
 /// The reason why a worker cannot start sandboxes.
@@ -54,7 +62,7 @@ pub enum NoSandbox {
     #[error("bwrap is not on the PATH: install the package bubblewrap")]
     Missing,
     #[error(
-        "bwrap failed ({0}). A sandbox needs bubblewrap 0.8, perl, and the right to create user namespaces: see \
+        "bwrap failed ({0}). A sandbox needs bubblewrap 0.6, perl, and the right to create user namespaces: see \
          \"Sandbox\" in the manual"
     )]
     Failed(String),
@@ -75,46 +83,70 @@ impl Sandbox {
             found.map_err(|error| NoSandbox::Unreadable(path.clone(), error))
         };
         let private = private.iter().cloned().chain([env::temp_dir()]);
-        let sandbox = Self {
-            program: on_path("bwrap").ok_or(NoSandbox::Missing)?,
+        let program = on_path("bwrap").ok_or(NoSandbox::Missing)?;
+        let help = output_of(&[program.clone().into(), "--help".into()]).await?;
+        let mut sandbox = Self {
+            program,
             readable: readable.iter().map(absolute).collect::<Result<_, _>>()?,
             private: private.filter_map(|path| path.canonicalize().ok()).collect(),
+            tools: Tools::default(),
+            hidden: Hidden::default(),
+            filter: seccomp::filter().filter(|_| !help.contains("--disable-userns")),
         };
-        let mounts = Mounts::of_system(&sandbox.readable);
+        let mut tools = Tools::of_worker();
+        tools.shown.retain(|shown| sandbox.check_shown(shown).is_ok());
+        tools.variables.retain(|(_, folder)| !Path::new(folder).starts_with(crate::container::HOME));
+        sandbox.tools = tools;
+        let mounts = sandbox.mounts();
         mounts.shown.iter().try_for_each(|shown| sandbox.check_shown(shown))?;
-        let mut command = Command::new(&sandbox.program);
-        let options = options(mounts).map_err(|error| NoSandbox::Failed(error.to_string()))?;
-        command.args(options).args(["perl", "-Mstrict", "-e1"]);
-        let trial = command.env_clear().stdin(Stdio::null()).kill_on_drop(true).output();
-        let reason = match tokio::time::timeout(PROBE_WITHIN, trial).await {
-            Ok(Ok(output)) if output.status.success() => return Ok(sandbox),
-            Ok(Ok(output)) => String::from_utf8_lossy(&output.stderr).trim().to_owned(),
-            Ok(Err(error)) => error.to_string(),
-            Err(_) => format!("no result within {PROBE_WITHIN:?}"),
-        };
-        Err(NoSandbox::Failed(reason))
+        sandbox.hidden = Hidden::among(&tools::search_path(), |path| mounts.shows(path));
+        let mut trial = sandbox.call(mounts).map_err(|error| NoSandbox::Failed(error.to_string()))?;
+        trial.extend(["perl", "-Mstrict", "-e1"].map(OsString::from));
+        output_of(&trial).await.map(|_| sandbox)
     }
 
     /// Returns the call of bubblewrap that runs `program`.
     pub(crate) fn wrap(
         &self,
-        program: Program,
+        mut program: Program,
         place: Place<'_>,
         exit: Option<&Exit>,
         links: &Links,
     ) -> Result<Program, TaskError> {
         let refused = |error: NoSandbox| TaskError::permanent(NO_SANDBOX, error.to_string());
         self.check_shown(&place.dir.root).map_err(refused)?;
-        let mut mounts = Mounts::of_system(&self.readable);
-        if let Some(claude) = on_path("claude") {
-            mounts.add_program(&claude);
-        }
+        let mut mounts = self.mounts();
         mounts.add_attempt(place, exit, links);
-        let mut argv = vec![self.program.clone().into()];
-        argv.extend(options(mounts).map_err(no_folder)?);
+        program.env.splice(..0, self.tools.variables.iter().cloned());
+        let mut argv = self.call(mounts).map_err(no_folder)?;
         argv.extend(init(&place.seen(program.dir.as_ref().unwrap_or(&place.dir.root)), exit, links));
         argv.extend(program.argv);
         Ok(Program { argv, dir: None, scrubbed: true, is_sandbox: true, ..program })
+    }
+
+    /// The line for a step's log that names the worker's programs that the step did not get.
+    pub(crate) fn notice(&self, has_failed: bool) -> Option<String> {
+        self.hidden.notice(has_failed)
+    }
+
+    fn mounts(&self) -> Mounts {
+        let mut mounts = Mounts::of_system(&self.readable);
+        mounts.add_tools(&self.tools);
+        if let Some(claude) = on_path("claude") {
+            mounts.add_program(&claude);
+        }
+        mounts
+    }
+
+    /// The words that go before the first process of a sandbox.
+    fn call(&self, mounts: Mounts) -> std::io::Result<Vec<OsString>> {
+        let mut words = perl(LAUNCH.0);
+        words.extend([self.filter.clone().unwrap_or_default().into(), self.program.clone().into()]);
+        words.extend(OPTIONS.split(' ').map(OsString::from));
+        words.extend(self.filter.is_none().then(|| "--disable-userns".into()));
+        words.extend(mounts.into_options()?);
+        words.extend(["--remount-ro", "/", "--"].map(OsString::from));
+        Ok(words)
     }
 
     fn check_shown(&self, shown: &Path) -> Result<(), NoSandbox> {
@@ -128,8 +160,8 @@ impl Sandbox {
 
 /// The words that go before a program, so that `init.pl` starts it.
 pub(crate) fn init(dir: &Path, exit: Option<&Exit>, links: &Links) -> Vec<OsString> {
-    let perl = ["perl", "-e", "eval delete $ENV{ORC_INIT}; die $@", "--"].map(OsString::from);
-    perl.into_iter()
+    perl(INIT.0)
+        .into_iter()
         .chain([dir.into(), (exit.map_or("", Exit::ports).to_owned() + &links.relays()).into()])
         .collect()
 }
@@ -140,18 +172,30 @@ pub(crate) fn pass_variables(command: &mut Command) {
     let variables =
         command.as_std().get_envs().filter_map(|(name, value)| Some((prefixed(name), value?.to_owned())));
     let variables: Vec<_> = variables.collect();
-    command.env_clear().envs(variables).envs([INIT]);
+    command.env_clear().envs(variables).envs([INIT, LAUNCH]);
 }
 
-fn options(mounts: Mounts) -> std::io::Result<impl Iterator<Item = OsString>> {
-    let last = ["--remount-ro", "/", "--"].map(OsString::from);
-    Ok(OPTIONS.split(' ').map(OsString::from).chain(mounts.into_options()?).chain(last))
+/// The words that run the script in a variable.
+fn perl(variable: &str) -> Vec<OsString> {
+    ["perl", "-e", &format!("eval delete $ENV{{{variable}}}; die $@"), "--"].map(OsString::from).into()
 }
 
-/// Searches the worker's own `PATH`, which no step can change.
+async fn output_of(argv: &[OsString]) -> Result<String, NoSandbox> {
+    let mut command = Command::new(&argv[0]);
+    command.args(&argv[1..]).env_clear().envs([LAUNCH]).stdin(Stdio::null()).kill_on_drop(true);
+    let reason = match tokio::time::timeout(PROBE_WITHIN, command.output()).await {
+        Ok(Ok(output)) if output.status.success() => {
+            return Ok(String::from_utf8_lossy(&output.stdout).into());
+        }
+        Ok(Ok(output)) => String::from_utf8_lossy(&output.stderr).trim().to_owned(),
+        Ok(Err(error)) => format!("{}: {error}", argv[0].display()),
+        Err(_) => format!("no result within {PROBE_WITHIN:?}"),
+    };
+    Err(NoSandbox::Failed(reason))
+}
+
 fn on_path(name: &str) -> Option<PathBuf> {
     let is_program = |file: fs::Metadata| file.is_file() && file.permissions().mode() & 0o111 != 0;
-    let folders = env::var_os("PATH")?;
-    let mut paths = env::split_paths(&folders).map(|folder| folder.join(name));
-    paths.find(|path| path.is_absolute() && path.metadata().is_ok_and(is_program))
+    let mut paths = tools::search_path().into_iter().map(|folder| folder.join(name));
+    paths.find(|path| path.metadata().is_ok_and(is_program))
 }
