@@ -101,13 +101,7 @@ impl Place<'_> {
             };
             Box::pin(container::run(job, program, ctx, folder, dialogue)).await
         } else if setup.sandbox.is_some() {
-            let sandbox = workdir.isolation.sandbox()?;
-            let program = sandbox.wrap(program, self, exit.as_ref(), links)?;
-            let ended = Box::pin(process::run_in_dialogue(program, ctx, folder, dialogue)).await;
-            if let Some(notice) = sandbox.notice(ended.as_ref().is_ok_and(|done| done.exit_code() != 0)) {
-                ctx.log_to(&LogStream::System, notice);
-            }
-            ended
+            Box::pin(self.run_in_sandbox(program, exit.as_ref(), links, dialogue)).await
         } else {
             Box::pin(process::run_in_dialogue(program, ctx, folder, dialogue)).await
         };
@@ -121,6 +115,26 @@ impl Place<'_> {
             remove_special_files(folder.path()).map_err(no_folder)?;
         }
         ended
+    }
+
+    async fn run_in_sandbox<D: Future<Output = Result<(), TaskError>>>(
+        self,
+        program: Program,
+        exit: Option<&Exit>,
+        links: &Links,
+        dialogue: impl FnOnce(ChildStdin) -> D,
+    ) -> Result<Finished, Stopped> {
+        let sandbox = self.workdir.isolation.sandbox()?;
+        let (program, cgroup) = sandbox.wrap(program, self, exit, links)?;
+        let finished = Box::pin(process::run_in_dialogue(program, self.ctx, self.folder, dialogue)).await?;
+        let has_failed = finished.exit_code() != 0;
+        if let Some(notice) = sandbox.notice(has_failed) {
+            self.ctx.log_to(&LogStream::System, notice);
+        }
+        match cgroup.filter(|_| has_failed).and_then(|cgroup| cgroup.out_of_memory()) {
+            Some(error) => Err(Stopped { error, partial: Some(finished) }),
+            None => Ok(finished),
+        }
     }
 
     /// Whether the program is known to be no script. The files of an isolated program are unknown.

@@ -29,6 +29,12 @@ pub(super) struct IsolationArgs {
     /// Folder that steps in a sandbox may read, such as a tool chain
     #[arg(long, env = "ORC_WORKER_SANDBOX_READ", value_delimiter = ',', value_name = "DIR")]
     sandbox_read: Vec<PathBuf>,
+    /// Maximum number of processes and threads in one sandbox [default: 4096, or half of the worker's limit]
+    #[arg(long, env = "ORC_WORKER_SANDBOX_PROCESSES", value_name = "COUNT", value_parser = clap::value_parser!(u64).range(16..=4_000_000))]
+    sandbox_processes: Option<u64>,
+    /// Memory limit of one sandbox, in MiB [default: three quarters of the worker's memory]
+    #[arg(long, env = "ORC_WORKER_SANDBOX_MEMORY_MIB", value_name = "MIB", value_parser = clap::value_parser!(u32).range(16..))]
+    sandbox_memory_mib: Option<u32>,
 }
 
 impl IsolationArgs {
@@ -46,11 +52,14 @@ impl IsolationArgs {
         if actions.contains(&"run") || actions.contains(&"agent") {
             let is_needed = !self.sandbox_read.is_empty()
                 || (isolation.engine.is_none() && (self.require_sandbox || self.allow_forks));
+            let memory_bytes = self.sandbox_memory_mib.map(|mib| u64::from(mib) << 20);
             isolation.sandbox = match probe_sandbox(&self.sandbox_read, workdir).await {
                 Err(error) if is_needed => {
                     return Err(Failure::Usage(format!("this worker cannot start a sandbox: {error}")));
                 }
-                probed => or_logged(probed),
+                probed => {
+                    or_logged(probed).map(|sandbox| sandbox.with_limits(self.sandbox_processes, memory_bytes))
+                }
             };
         }
         Ok(isolation)

@@ -32,7 +32,7 @@ use crate::sandbox::Exit;
 /// The path at which a container sees its home.
 pub(crate) const HOME: &str = "/home/orc";
 const CONTAINER_FAILED: &str = "CONTAINER_FAILED";
-const OUT_OF_MEMORY: &str = "OUT_OF_MEMORY";
+pub(crate) const OUT_OF_MEMORY: &str = "OUT_OF_MEMORY";
 
 /// The containers that a script needs.
 pub(crate) struct Job<'a> {

@@ -1,8 +1,8 @@
-# Becomes bubblewrap, with the files that it reads from descriptors. Arguments: FILTER BWRAP [ARGUMENT...]
-# FILTER is empty, or a seccomp filter in hexadecimal digits.
+# Becomes bubblewrap, with the files that it reads from descriptors. Arguments: CGROUP FILTER BWRAP [ARGUMENT...]
+# CGROUP is empty, or the control group to enter. FILTER is empty, or a seccomp filter in hexadecimal digits.
 use strict;
 
-my ($filter, $bwrap, @arguments) = @ARGV;
+my ($cgroup, $filter, $bwrap, @arguments) = @ARGV;
 my @pipes;
 # Descriptors up to this number stay open in the next program.
 local $^F = 1 << 20;
@@ -15,6 +15,11 @@ sub descriptor {
     return fileno $reader;
 }
 
+if ($cgroup) {
+    open my $members, '>', "$cgroup/cgroup.procs" or die "$cgroup cannot be opened: $!\n";
+    syswrite $members, $$ or die "the sandbox cannot enter $cgroup: $!\n";
+    close $members;
+}
 # Java and ssh take the home from the account, not from HOME.
 my ($name, $group) = (scalar getpwuid($>) // 'orc', $) + 0);
 my $accounts = "${name}:x:$>:${group}::/home/orc:/bin/sh\n";

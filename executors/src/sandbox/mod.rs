@@ -1,7 +1,9 @@
 //! Runs a program in a sandbox of bubblewrap. It sees the system's programs and its own folders, and its only
 //! way to a network is the worker's proxy. See decision 074.
 
+mod cgroup;
 mod exit;
+mod limits;
 mod mounts;
 mod seccomp;
 mod tools;
@@ -17,7 +19,9 @@ use orc_client::TaskError;
 use serde::Deserialize;
 use tokio::process::Command;
 
+use cgroup::{Cgroup, Cgroups};
 pub(crate) use exit::Exit;
+use limits::Limits;
 use mounts::Mounts;
 use tools::{Hidden, Tools};
 
@@ -52,6 +56,9 @@ pub struct Sandbox {
     private: Vec<PathBuf>,
     tools: Tools,
     hidden: Hidden,
+    limits: Limits,
+    /// Whether bubblewrap knows `--size`.
+    has_sizes: bool,
     /// Replaces `--disable-userns`, which came with bubblewrap 0.8.
     filter: Option<String>,
 }
@@ -91,6 +98,8 @@ impl Sandbox {
             private: private.filter_map(|path| path.canonicalize().ok()).collect(),
             tools: Tools::default(),
             hidden: Hidden::default(),
+            limits: Limits::new(None, None),
+            has_sizes: help.contains("--size"),
             filter: seccomp::filter().filter(|_| !help.contains("--disable-userns")),
         };
         let mut tools = Tools::of_worker();
@@ -100,28 +109,50 @@ impl Sandbox {
         let mounts = sandbox.mounts();
         mounts.shown.iter().try_for_each(|shown| sandbox.check_shown(shown))?;
         sandbox.hidden = Hidden::among(&tools::search_path(), |path| mounts.shows(path));
-        let mut trial = sandbox.call(mounts).map_err(|error| NoSandbox::Failed(error.to_string()))?;
+        let mut trial = sandbox.call(mounts, None).map_err(|error| NoSandbox::Failed(error.to_string()))?;
         trial.extend(["perl", "-Mstrict", "-e1"].map(OsString::from));
         output_of(&trial).await.map(|_| sandbox)
     }
 
-    /// Returns the call of bubblewrap that runs `program`.
+    /// Sets the limits of each sandbox, and logs those that the machine cannot enforce. `None` selects a default.
+    /// If this process is alone in a delegated control group, it moves into a subgroup.
+    #[must_use]
+    pub fn with_limits(self, processes: Option<u64>, memory_bytes: Option<u64>) -> Self {
+        let mut limits = Limits::new(processes, memory_bytes);
+        match Cgroups::claim() {
+            Ok(cgroups) => limits.cgroups = Some(cgroups),
+            Err(reason) => {
+                let missing = limits.of_cgroup();
+                tracing::warn!(%reason, "sandboxes have no limit of {missing}: use a systemd unit with Delegate=yes");
+            }
+        }
+        if !self.has_sizes {
+            tracing::warn!("the memory folders of sandboxes have no size: install bubblewrap 0.8 or newer");
+        }
+        Self { limits, ..self }
+    }
+
+    /// Returns the call of bubblewrap that runs `program`, and the control group to keep until it has ended.
     pub(crate) fn wrap(
         &self,
         mut program: Program,
         place: Place<'_>,
         exit: Option<&Exit>,
         links: &Links,
-    ) -> Result<Program, TaskError> {
+    ) -> Result<(Program, Option<Cgroup>), TaskError> {
         let refused = |error: NoSandbox| TaskError::permanent(NO_SANDBOX, error.to_string());
         self.check_shown(&place.dir.root).map_err(refused)?;
         let mut mounts = self.mounts();
         mounts.add_attempt(place, exit, links);
         program.env.splice(..0, self.tools.variables.iter().cloned());
-        let mut argv = self.call(mounts).map_err(no_folder)?;
+        let cgroup = self.limits.cgroups.as_ref().map(|cgroups| cgroups.create(&self.limits)).transpose();
+        let cgroup = cgroup.map_err(|error| {
+            TaskError::new(NO_SANDBOX, format!("the sandbox's control group cannot be made: {error}"))
+        })?;
+        let mut argv = self.call(mounts, cgroup.as_ref()).map_err(no_folder)?;
         argv.extend(init(&place.seen(program.dir.as_ref().unwrap_or(&place.dir.root)), exit, links));
         argv.extend(program.argv);
-        Ok(Program { argv, dir: None, scrubbed: true, is_sandbox: true, ..program })
+        Ok((Program { argv, dir: None, scrubbed: true, is_sandbox: true, ..program }, cgroup))
     }
 
     /// The line for a step's log that names the worker's programs that the step did not get.
@@ -139,13 +170,15 @@ impl Sandbox {
     }
 
     /// The words that go before the first process of a sandbox.
-    fn call(&self, mounts: Mounts) -> std::io::Result<Vec<OsString>> {
+    fn call(&self, mounts: Mounts, cgroup: Option<&Cgroup>) -> std::io::Result<Vec<OsString>> {
         let mut words = perl(LAUNCH.0);
+        words.push(cgroup.map(|cgroup| cgroup.path.clone().into()).unwrap_or_default());
         words.extend([self.filter.clone().unwrap_or_default().into(), self.program.clone().into()]);
         words.extend(OPTIONS.split(' ').map(OsString::from));
         words.extend(self.filter.is_none().then(|| "--disable-userns".into()));
-        words.extend(mounts.into_options()?);
+        words.extend(mounts.into_options(self.has_sizes.then(|| self.limits.folder_bytes()))?);
         words.extend(["--remount-ro", "/", "--"].map(OsString::from));
+        words.extend(self.limits.prefix());
         Ok(words)
     }
 

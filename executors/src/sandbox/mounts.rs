@@ -19,7 +19,7 @@ const SYSTEM: &str = "/usr /bin /sbin /lib /lib32 /lib64 /etc/alternatives /etc/
                       /etc/pki/ca-trust /etc/pki/tls/certs /etc/maven/m2.conf /etc/maven/logging /etc/timezone \
                       /etc/mime.types /etc/debian_version";
 /// If the worker is root, a writable `/proc` would let a step change the kernel's settings.
-const VIRTUAL: &str = "--proc /proc --remount-ro /proc --dev /dev --tmpfs /var/tmp";
+const VIRTUAL: &str = "--proc /proc --remount-ro /proc --dev /dev --remount-ro /dev";
 
 pub(super) struct Mounts {
     /// The words of each option, and its path in the sandbox.
@@ -87,11 +87,15 @@ impl Mounts {
         }
     }
 
-    pub(super) fn into_options(self) -> io::Result<Vec<OsString>> {
+    /// `folder_bytes` is the size of each folder in memory.
+    pub(super) fn into_options(self, folder_bytes: Option<u64>) -> io::Result<Vec<OsString>> {
         let mut options: Vec<OsString> = VIRTUAL.split(' ').map(Into::into).collect();
-        match &self.shared {
-            Some(shared) => options.extend(["--bind".into(), shared.tmp().into(), "/tmp".into()]),
-            None => options.extend(["--tmpfs".into(), "/tmp".into()]),
+        for folder in ["/dev/shm", "/var/tmp"].into_iter().chain(self.shared.is_none().then_some("/tmp")) {
+            options.extend(folder_bytes.iter().flat_map(|bytes| ["--size".into(), bytes.to_string().into()]));
+            options.extend(["--tmpfs".into(), folder.into()]);
+        }
+        if let Some(shared) = &self.shared {
+            options.extend(["--bind".into(), shared.tmp().into(), "/tmp".into()]);
         }
         for (words, target) in self.entries {
             options.extend(words);
