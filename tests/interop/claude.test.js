@@ -107,8 +107,8 @@ testEachCli("a slow cluster lets no further turn begin beyond the budget", async
   const { child } = cluster.nodes[0].program;
   const { api } = await startAgents(t, cli, () => {
     if (api.requests.length === 1) {
-      child.kill("SIGSTOP");
-      setTimeout(() => child.kill("SIGCONT"), 3000);
+      process.kill(child.pid, "SIGSTOP");
+      setTimeout(() => process.kill(child.pid, "SIGCONT"), 3000);
     }
     return { json: { bugs: "many" } };
   });
