@@ -55,11 +55,15 @@ impl Port {
             fs::set_permissions(folder.path(), Permissions::from_mode(0o700)).map_err(no_folder)?;
             return Ok(Self { number, claim: Claim::Sandbox(Box::new(folder)) });
         }
-        let begun = Instant::now();
+        let mut begun = Instant::now();
         let mut notice = Some(format!("Waiting for the port of the service {name}, which is in use"));
         while !numbers.is_empty() && begun.elapsed() < service.ready_limit() {
             if let Some(port) = numbers.iter().copied().find_map(Self::on_machine) {
                 return Ok(port);
+            }
+            // Another job frees the port in the end, so only the step's timeout limits that wait.
+            if service.port.is_some_and(|number| lock(number).is_none()) {
+                begun = Instant::now();
             }
             if let Some(notice) = notice.take() {
                 place.ctx.log_to(&LogStream::System, notice);
@@ -70,7 +74,7 @@ impl Port {
     }
 
     fn on_machine(number: u16) -> Option<Self> {
-        let lock = UnixListener::bind(format!("\0orc-service-port-{number}")).ok()?;
+        let lock = lock(number)?;
         let binds = [
             TcpListener::bind((Ipv4Addr::LOCALHOST, number)),
             TcpListener::bind((Ipv6Addr::LOCALHOST, number)),
@@ -96,4 +100,8 @@ impl Port {
         TcpStream::connect((Ipv4Addr::LOCALHOST, self.number)).await.is_ok()
             || TcpStream::connect((Ipv6Addr::LOCALHOST, self.number)).await.is_ok()
     }
+}
+
+fn lock(number: u16) -> Option<UnixListener> {
+    UnixListener::bind(format!("\0orc-service-port-{number}")).ok()
 }
