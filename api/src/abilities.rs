@@ -3,7 +3,7 @@
 //! Labels are compared for equality, and stored workflows keep their demands. A new ability is therefore a new
 //! row, and never a higher value.
 
-/// Says why a worker offers no slots.
+/// Says why a worker takes no new tasks.
 pub const UNFIT_LABEL: &str = "orc.unfit";
 /// Says when a worker exits by itself: after one `job`, or when it is `idle`.
 pub const EXIT_LABEL: &str = "orc.exit";

@@ -65,6 +65,9 @@ pub struct WorkspaceOrder {
     /// A line for the log, if the job has started again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub notice: Option<String>,
+    /// For a script with effects: whether to `store` its files as the checkpoint `orc.effects`, or `restore` them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub effects: Option<String>,
 }
 
 impl WorkspaceOrder {
@@ -78,6 +81,7 @@ impl WorkspaceOrder {
             recorded: false,
             repeatable: false,
             notice: None,
+            effects: None,
         }
     }
 }

@@ -185,7 +185,7 @@ pub enum Command {
     #[command(subcommand, alias = "components")]
     Component(component::ComponentCommand),
     /// Runs a worker with the built-in actions and your programs
-    Worker(worker::WorkerArgs),
+    Worker(Box<worker::WorkerArgs>),
     /// Connects the cluster to GitHub, GitLab, Gitea, Linear, Redis or RabbitMQ
     #[cfg(feature = "integrations")]
     #[command(subcommand)]
@@ -295,7 +295,7 @@ async fn execute(
         Command::Action(command) => task::action::run(&global, &out, command).await,
         Command::Task(command) => task::run(&global, &out, command).await,
         Command::Component(command) => component::run(&global, &out, command).await,
-        Command::Worker(args) => worker::run(&global, args).await,
+        Command::Worker(args) => worker::run(&global, *args).await,
         #[cfg(feature = "integrations")]
         Command::Bridge(command) => bridge::run(&global, command).await,
         #[cfg(feature = "integrations")]

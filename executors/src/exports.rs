@@ -23,7 +23,7 @@ pub(crate) const DEFAULT_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:
 /// The file in the private folder of a workspace.
 pub(crate) const FILE: &str = "exports.json";
 /// Each variable names a file of the same name in the attempt's folder.
-const FILES: [&str; 2] = ["ORC_ENV", "ORC_PATH"];
+pub(crate) const FILES: [&str; 2] = ["ORC_ENV", "ORC_PATH"];
 
 /// The exports of a workspace, as one step sees them.
 pub(crate) struct Exports {

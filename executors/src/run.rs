@@ -16,11 +16,12 @@ use orc_client::{TaskCtx, TaskError, TaskHandler};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
+use crate::checkpoint::effects::before_script;
 use crate::exports::Exports;
 use crate::faults::before_start;
 use crate::place::Place;
 use crate::process::{Finished, Folder, OutputLog, Program, Stopped, TAIL_BYTES};
-use crate::setup::{ExpectedReports, Prepared};
+use crate::setup::{ExpectedReports, Prepared, unless_cancelled};
 use crate::shell::Shell;
 use crate::{RESULT_BYTES_MAX, Workdir, output, too_large};
 
@@ -149,6 +150,8 @@ async fn run(ctx: TaskCtx, mut run: Run, scripts: Scripts) -> Result<Value, Task
     let credentials = if setup.confined { Vec::new() } else { scripts.workdir.pass_env(&mut run.env) };
     let _temp = crate::job::add_variables(&scripts.workdir, &setup, &dir, &mut run.env)?;
     let prepared = setup.prepare(&ctx, &dir, setup.home(&dir, folder.path(), &mut run.env)).await?;
+    let baseline =
+        unless_cancelled(&ctx, before_script(&ctx, dir.workspace.as_ref(), folder.path())).await??;
     let reports = prepared.expect_reports(&credentials).await;
     let program = Program {
         argv: shell.argv(&files.script, run.args.into_iter().map(crate::text)),
@@ -176,6 +179,9 @@ async fn run(ctx: TaskCtx, mut run: Run, scripts: Scripts) -> Result<Value, Task
     let ended =
         Box::pin(place.run_reporting_stop(program, None, |_closed| std::future::ready(Ok(())), &on_stop))
             .await;
+    if let Some(baseline) = baseline.filter(|_| ended.is_ok()) {
+        Box::pin(baseline.store_changes(&ctx, folder.path())).await;
+    }
     let export_error = exports.and_then(|exports| exports.collect(folder.path()).err());
     conclude(&ctx, ended, &files, &prepared, reports, export_error).await
 }

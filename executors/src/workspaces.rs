@@ -23,6 +23,7 @@ use serde::{Deserialize, Serialize};
 use tokio::task::spawn_blocking;
 
 use self::stable_paths::StablePaths;
+use crate::checkpoint::effects::Overlap;
 use crate::files::{about, remove_tree};
 
 /// The file that identifies a root.
@@ -73,6 +74,7 @@ pub struct Workspace {
     /// A folder for the worker's own files about this workspace. Containers cannot reach it.
     pub(crate) private: PathBuf,
     pub(crate) checkpoint_bytes_max: u64,
+    pub(crate) overlap: Overlap,
     _lock: Lock,
 }
 
@@ -289,7 +291,13 @@ impl Root {
         }
         if path.is_dir() {
             let checkpoint_bytes_max = crate::checkpoint::Settings::default().bytes_max;
-            Ok(Workspace { path, private: folder, checkpoint_bytes_max, _lock: lock })
+            Ok(Workspace {
+                path,
+                overlap: Overlap::enter(&folder),
+                private: folder,
+                checkpoint_bytes_max,
+                _lock: lock,
+            })
         } else {
             Err(io::ErrorKind::NotFound.into())
         }

@@ -37,7 +37,7 @@ describe("a job", { concurrency: 3 }, () => {
     assert.deepEqual(["built", "waiting", "deployed"].map((name) => team.lines(name).length), [3, 3, 1]);
   });
 
-  test("moves with its variables, its temporary files and the outputs that name its files", async (t) => {
+  test("moves with its variables, and with the outputs that name its files", async (t) => {
     const team = await startTeam(t);
     const worker = team.worker("one");
     const make = 'echo A=1 >>$ORC_ENV; touch app-$$; printf "id=$$\\ndir=$(mktemp -d -p $PWD)\\n" >>$ORC_OUTPUT';
@@ -105,6 +105,50 @@ describe("a job", { concurrency: 3 }, () => {
     team.openGate();
     await team.assertEnds(await team.retry(runId), "completed");
     assert.deepEqual(team.lines("waiting"), ["one", "two"]);
+  });
+
+  test("keeps the files of a deployment's finished steps, but not those of its failed one", async (t) => {
+    const team = await withProduction(t);
+    team.worker("one");
+    const migrate = "echo once >>$OUTSIDE/migrated; echo URL=u >>$ORC_ENV; mkdir a; echo v1 >a/previous; rmdir build";
+    const check = formatter("echo $URL $(cat a/previous) $(ls) >>$OUTSIDE/seen");
+    const steps = [{ id: "migrate", run: migrate }, { id: "check", run: check }];
+    const runId = await team.push([BUILD, { id: "deploy", environment: "production", steps }], { code: "a \n" });
+    await team.assertEnds(runId, "failed");
+    await team.assertEnds(await team.retry(runId), "failed");
+
+    assert.deepEqual([team.lines("migrated"), team.lines("seen")], [["once"], ["u v1 a code", "u v1 a code"]]);
+    await assert.rejects(team.retry(runId), /would repeat step `deploy`/);
+  });
+
+  test("starts the services of its blocks again on another worker", async (t) => {
+    const team = await startTeam(t);
+    const worker = team.worker("one");
+    const server = `require("http").createServer((_, reply) => reply.end("$WORKER\\n")).listen($PORT, "127.0.0.1")`;
+    const services = { web: { run: `echo $PORT >port; exec node <<END\n${server}\nEND` } };
+    const call = { id: "call", run: "curl --silent --fail 127.0.0.1:$(cat port) >>$OUTSIDE/served" };
+    const runId = await team.push([
+      { id: "ended", services, steps: [call] },
+      { id: "open", services, steps: [call, { id: "wait", run: `${GATE}; ${call.run}` }] },
+    ]);
+    await team.awaitLines("waiting", 1);
+    await worker.kill();
+    team.worker("two");
+    await team.awaitLines("waiting", 2);
+    team.openGate();
+
+    await team.assertEnds(runId, "completed");
+    assert.deepEqual(team.lines("served"), ["one", "one", "two", "two", "two"]);
+  });
+
+  test("does not repeat an interrupted rollback", async (t) => {
+    const team = await startTeam(t);
+    const worker = team.worker("one");
+    const runId = await team.push([{ ...BUILD, effects: true, compensate: { run: GATE } }, { id: "test", run: "false" }]);
+    await team.awaitLines("waiting", 1);
+    await worker.kill();
+
+    assert.match((await team.assertEnds(runId, "failed")).error.message, /outcome unknown/);
   });
 
   test("frees the disk of ended jobs when it needs room", AS_ROOT, async (t) => {

@@ -192,14 +192,16 @@ impl<'a> World<'a> {
                 .map(|_| "step while draining"),
         );
         let key = (self.workers[worker].clone(), used.id.clone());
-        let deploys = script.ends_with("deploy").then(|| at.to_owned());
+        let has_effects = script.ends_with("deploy");
+        let deploys = (has_effects && !task.repeated_step().is_some_and(|step| step.has_effects))
+            .then(|| at.to_owned());
         let error = if used.must_exist && !self.folders.contains_key(&key) {
             Some("WORKSPACE_LOST")
         } else {
             let folder = self.folders.entry(key).or_default();
             let found = || folder.iter().filter(|earlier| file::precedes(earlier, at)).cloned().collect();
             let has_files = self.needs.entry(at.to_owned()).or_insert_with(found).is_subset(folder);
-            let is_first = deploys.is_some() || folder.insert(at.to_owned());
+            let is_first = folder.insert(at.to_owned());
             (!has_files || is_first == script.ends_with("repair")).then_some("EXIT_1")
         };
         let ends_at = self.cluster.now + self.random.u64(10..2_000);

@@ -11,12 +11,11 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// Registers the worker again after each change of its fault. The future never ends.
 pub(super) fn report(worker: &Worker) -> BoxFuture<'static, ()> {
-    let (client, id, slots) = (worker.client.clone(), worker.id.clone(), worker.slots);
+    let (client, id) = (worker.client.clone(), worker.id.clone());
     let (mut registration, mut fault) = (worker.registration(), worker.fault.clone());
     Box::pin(async move {
         while fault.changed().await.is_ok() {
             let current = fault.borrow_and_update().clone();
-            registration.slots = Some(if current.is_some() { 0 } else { slots });
             registration.labels.remove(UNFIT_LABEL);
             registration.labels.extend(current.map(|fault| (UNFIT_LABEL.to_owned(), fault)));
             if let Err(error) = client.components().register(&id, &registration).await {

@@ -220,7 +220,7 @@ impl Worker {
         self
     }
 
-    /// The worker offers no slots while `fault` holds a reason.
+    /// The worker gets no new tasks while `fault` holds a reason.
     #[doc(hidden)]
     pub fn unfit_while(mut self, fault: watch::Receiver<Option<String>>) -> Self {
         self.fault = fault;
@@ -326,9 +326,9 @@ impl Worker {
                 .flat_map(|handler| handler.worker_labels())
                 .chain(self.labels.clone())
                 .chain(exit.map(|exit| (EXIT_LABEL.to_owned(), exit.to_owned())))
-                .chain(fault.clone().map(|fault| (UNFIT_LABEL.to_owned(), fault)))
+                .chain(fault.map(|fault| (UNFIT_LABEL.to_owned(), fault)))
                 .collect(),
-            slots: if fault.is_some() { 0 } else { self.slots },
+            slots: self.slots,
             held,
             ttl: self.ttl.map(Into::into),
         }

@@ -75,7 +75,10 @@ fn start(state: &State, task: &Task, worker: &Component) -> Event {
         task: task.id,
         component: worker.id.clone(),
         token: Token(state.meta.token.0 + 1),
-        deadline: task.total_deadline().map_or(deadline, |total| total.min(deadline)),
+        deadline: task
+            .total_deadline()
+            .filter(|_| task.repeated_step().is_none())
+            .map_or(deadline, |total| total.min(deadline)),
     }
 }
 

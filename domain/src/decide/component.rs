@@ -11,25 +11,29 @@ use crate::{
         access::USER_LABEL,
         component::{Component, HeldAttempt, Session, SessionEnd},
         ids::{ComponentId, NodeId, SessionId},
+        job::UNFIT_LABEL,
     },
+    rules::RuleChange,
     state::State,
 };
 
 pub(super) fn register(state: &State, info: &RegisterComponent) -> Decided {
     caller::check_owner(state, &info.id, info.labels.get(USER_LABEL))?;
+    let knows_jobs = state.has(RuleChange::WorkersFinishJobs);
+    let slots = if knows_jobs && info.labels.contains_key(UNFIT_LABEL) { 0 } else { info.slots };
     let same = |known: &Component| {
         known.name == info.name
             && known.kind == info.kind
             && known.version == info.version
             && known.capabilities == info.capabilities
             && known.labels == info.labels
-            && known.slots == info.slots
+            && known.slots == slots
             && known.ttl == info.ttl
     };
     if state.components.get(&info.id).is_some_and(same) {
         return Ok(Vec::new());
     }
-    Ok(vec![Event::ComponentRegistered(Box::new(info.clone()))])
+    Ok(vec![Event::ComponentRegistered(Box::new(RegisterComponent { slots, ..info.clone() }))])
 }
 
 fn known<'a>(state: &'a State, id: &ComponentId) -> Result<&'a Component, Rejection> {

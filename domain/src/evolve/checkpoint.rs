@@ -12,6 +12,10 @@ pub(super) fn stored(state: &mut State, file: &Artifact, part: CheckpointPart) {
     let Some(CheckpointOwner::Workspace(name)) = file.checkpoint_owner() else { return };
     let task = state.tasks.get(&file.upload.task);
     let Some(workspace) = task.and_then(|task| state.workspace_of(task)) else { return };
+    if part == CheckpointPart::Conversation {
+        return state
+            .change_job(&workspace.key.clone(), |job| _ = job.effect_files.insert(file.upload.token));
+    }
     let first = || Box::new(WorkspaceCheckpoint { name: name.clone(), ..WorkspaceCheckpoint::default() });
     let (key, mut checkpoint) = (workspace.key.clone(), workspace.checkpoint.clone().unwrap_or_else(first));
     checkpoint.finished.retain(|(id, token)| {
@@ -77,8 +81,14 @@ pub(super) fn release_run(state: &mut State, run: RunId) {
 }
 
 pub(super) fn release_workspace(state: &mut State, key: &WorkspaceKey) {
-    let Some(owner) = state.workspaces.get(key).map(crate::Workspace::checkpoint_owner) else { return };
-    for slot in [CheckpointSlot::Base, CheckpointSlot::Changes] {
+    let Some(row) = state.workspaces.share(key) else { return };
+    let of_folder =
+        [CheckpointSlot::Base, CheckpointSlot::Changes].map(|slot| (row.checkpoint_owner(), slot));
+    let attempts = row.job.iter().flat_map(|job| &job.effect_files);
+    for (owner, slot) in of_folder
+        .into_iter()
+        .chain(attempts.map(|attempt| (CheckpointOwner::of_effects(*attempt), CheckpointSlot::Conversation)))
+    {
         if let Some(file) = state.checkpoint(&owner, slot).map(Artifact::id) {
             change(state, file, |checkpoint| checkpoint.owner = None);
         }

@@ -205,14 +205,7 @@ pub(super) fn bound(state: &mut State, key: &WorkspaceKey, disk: &Text, worker: 
 }
 
 pub(super) fn assigned(state: &mut State, task: &Task) {
-    if let Some(used) = task.workspace().filter(|_| task.job.is_some()) {
-        state.change_job(&used.key, |job| job.reserved_on = None);
-        let is_repeatable = state.workspace_of(task).is_some_and(|row| state.can_rebuild(row))
-            && (task.repeated_step().is_some() || state.is_repeatable(task));
-        state.change_task(&task.id, |task| {
-            task.job.iter_mut().for_each(|job| job.is_repeatable = is_repeatable)
-        });
-    }
+    super::job::assigned(state, task);
     let has_checkpoint = state.workspace_of(task).is_some_and(|workspace| workspace.checkpoint.is_some());
     let outdated = task.workspace().filter(|used| !used.must_exist || has_checkpoint);
     if let Some(workspace) = outdated.and_then(|used| state.workspaces.share(&used.key)) {

@@ -1,12 +1,13 @@
 //! A job: the steps of one workspace. A job with a checkout records its finished steps, so that any worker can
 //! rebuild its folder by repeating them. See decision 090.
 
-use alloc::{boxed::Box, collections::BTreeSet, vec::Vec};
+use alloc::{boxed::Box, collections::BTreeSet, format, vec::Vec};
 use core::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    BlockIx, ComponentId, Json, RunId, StepIx, Task, TaskId, Text, Timestamp, WorkspaceKey, stored::layout,
+    BlockIx, CheckpointOwner, ComponentId, Json, RunId, StepIx, Task, TaskId, Text, Timestamp, Token,
+    WorkspaceKey, stored::layout,
 };
 
 /// The label of a worker that finishes and repeats jobs.
@@ -16,6 +17,11 @@ pub(crate) const CHECKOUT_LABEL: (&str, &str) = ("orc.checkout", "1");
 /// The label of a worker that exits by itself. With [`ONE_JOB`], its first assignment drains it.
 pub(crate) const EXIT_LABEL: &str = "orc.exit";
 pub(crate) const ONE_JOB: &str = "job";
+/// A worker with this label has no slots for new work.
+pub(crate) const UNFIT_LABEL: &str = "orc.unfit";
+
+/// The name of the checkpoint with the files of a script with effects.
+pub(crate) const EFFECTS_SESSION: &str = "orc.effects";
 
 /// The worker could not start the attempt.
 pub(crate) const WORKER_UNFIT: &str = "WORKER_UNFIT";
@@ -42,9 +48,8 @@ pub struct JobRecord {
     pub failure_count: u32,
     /// The steps of an earlier run, inside blocks that this retry has not reached yet.
     pub inherited: Vec<JobStep>,
-    /// The paths of the unfinished blocks with effects in which a step has completed. Their later steps may need
-    /// its files.
-    pub open_effects: BTreeSet<Text>,
+    /// The attempts with effects whose files are stored.
+    pub effect_files: BTreeSet<Token>,
     /// Whether an agent has completed. Only a checkpoint can restore its work.
     pub has_agent_work: bool,
     /// Whether `steps` has exceeded [`JobRecord::BYTES_MAX`], and was dropped.
@@ -63,7 +68,7 @@ pub struct JobRecord {
 
 layout! {
     JobRecord;
-    fixed: has_checkout steps done_count failure_count inherited open_effects has_agent_work is_too_long
+    fixed: has_checkout steps done_count failure_count inherited effect_files has_agent_work is_too_long
         has_leftovers is_interrupted cause [reserved_on] outlives_folder;
 }
 
@@ -102,14 +107,17 @@ pub struct JobStep {
     pub output: Option<Json>,
     /// The output of the latest repetition.
     pub repeated_output: Option<Json>,
-    /// Such a step is not executed again. Only its artifacts are restored.
+    /// Such a step is not executed again. Only its files are restored.
     pub has_effects: bool,
+    /// One of [`JobRecord::effect_files`].
+    pub effect_files: Option<Token>,
     pub follows_checkpoint: bool,
 }
 
 layout! {
     JobStep;
-    fixed: path run block place attempt payload output [repeated_output] has_effects follows_checkpoint;
+    fixed: path run block place attempt payload output [repeated_output] has_effects effect_files
+        follows_checkpoint;
 }
 
 impl JobStep {
@@ -126,6 +134,8 @@ pub struct TaskJob {
     pub records_steps: bool,
     /// Whether the running attempt could be given up without a loss.
     pub is_repeatable: bool,
+    /// Whether a rebuild would need the files of the running attempt.
+    pub stores_files: bool,
     pub turn: JobTurn,
     /// Why the job has started again.
     pub cause: Option<Text>,
@@ -133,7 +143,7 @@ pub struct TaskJob {
 
 layout! {
     TaskJob;
-    fixed: records_steps is_repeatable turn [cause];
+    fixed: records_steps is_repeatable stores_files turn [cause];
 }
 
 /// What the running or next attempt of a task does.
@@ -145,6 +155,12 @@ pub enum JobTurn {
     Waits,
     /// The attempt repeats an earlier step, and does not count as one of the task.
     Repeats(JobStep),
+}
+
+impl CheckpointOwner {
+    pub(crate) fn of_effects(attempt: Token) -> Self {
+        CheckpointOwner::Workspace(format!("{EFFECTS_SESSION}.{}", attempt.0).into())
+    }
 }
 
 impl Task {
@@ -168,6 +184,14 @@ impl Task {
             Some(step) => step.output.iter().chain([&step.payload]).any(|json| json.as_str().contains(id)),
             None => self.payload.as_str().contains(id),
         }
+    }
+
+    /// The owner of the checkpoint that the current attempt stores or restores as [`EFFECTS_SESSION`].
+    pub(crate) fn effects_owner(&self) -> Option<CheckpointOwner> {
+        let own = self.assignment.as_ref().filter(|_| self.job.as_ref().is_some_and(|job| job.stores_files));
+        own.map(|running| running.token)
+            .or_else(|| self.repeated_step()?.effect_files)
+            .map(CheckpointOwner::of_effects)
     }
 
     /// An agent continues from its own files, whereas other work must begin again.

@@ -5,6 +5,7 @@ use alloc::{format, string::String};
 use crate::{
     Artifact, ArtifactRejection, Role, Run, State, StepIx, Task, TaskId, Workspace,
     model::checkpoint::{CheckpointOwner, CheckpointPart, CheckpointSlot},
+    model::job::EFFECTS_SESSION,
 };
 
 /// The files from which a task continues.
@@ -56,7 +57,9 @@ impl State {
         };
         let running = self.running().iter().filter(|(id, _)| is_owned(*id)).flat_map(|(_, tasks)| tasks);
         running.filter_map(|id| self.tasks.get(id)).any(|task| match owner {
-            CheckpointOwner::Workspace(_) => self.folder_owner(task).is_ok_and(|own| own == *owner),
+            CheckpointOwner::Workspace(_) => {
+                self.folder_owner(task).into_iter().chain(task.effects_owner()).any(|own| own == *owner)
+            }
             CheckpointOwner::Session(top, _) | CheckpointOwner::Step(top, _) => {
                 self.run_and_step(task).is_ok_and(|(run, _)| self.top_level(run).id == *top)
             }
@@ -73,6 +76,9 @@ impl State {
         session: Option<&str>,
     ) -> Result<CheckpointOwner, ArtifactRejection> {
         let Some(name) = session else { return self.step_owner(task) };
+        if let Some(owner) = task.effects_owner().filter(|_| name == EFFECTS_SESSION) {
+            return Ok(owner);
+        }
         let (run, _) = self.run_and_step(task)?;
         let path = self.path_of_run(self.workspace_holder(run)) + name;
         let owner = CheckpointOwner::Session(self.top_level(run).id, path.into());

@@ -17,9 +17,7 @@ impl State {
     pub(crate) fn obstacle_to_rebuild(&self, workspace: &Workspace) -> Option<&'static str> {
         let job = workspace.checkout_job()?;
         let needs_checkpoint = job.has_agent_work || workspace.checkpoint.is_some();
-        if !job.open_effects.is_empty() {
-            Some("a deployment or another block with effects has begun in it")
-        } else if self.can_move(workspace) {
+        if self.can_move(workspace) {
             None
         } else if needs_checkpoint {
             Some("its agent has no current checkpoint (see the worker's --checkpoint-mib)")
@@ -54,8 +52,8 @@ impl State {
         })
     }
 
-    /// Whether a person may have seen the values of the task's run, and has approved them.
-    pub fn follows_approval(&self, task: &Task) -> bool {
+    /// Whether the values of the task's run may have been approved or published.
+    pub fn has_fixed_values(&self, task: &Task) -> bool {
         let is_protected = |run: &Run| {
             let environment = run
                 .origin
@@ -66,6 +64,7 @@ impl State {
             environment.is_some_and(|row| !row.protection.approvers.is_empty())
         };
         self.runs_around(task).any(|run| run.binding.is_some() || is_protected(run))
+            || self.job_of(task).is_some_and(|job| job.steps.iter().any(|step| step.has_effects))
     }
 
     pub fn job_of(&self, task: &Task) -> Option<&JobRecord> {
@@ -79,7 +78,7 @@ impl State {
 
     /// Whether the task is a deployment, or declares effects outside its workspace.
     pub(crate) fn has_effects(&self, task: &Task) -> bool {
-        self.declares_effects(task) || self.run_with_effects(task).is_some()
+        self.declares_effects(task) || self.runs_around(task).any(|run| run.environment().is_some())
     }
 
     /// Whether a rebuild executes the task's step again.
@@ -91,15 +90,6 @@ impl State {
     pub(crate) fn declares_effects(&self, task: &Task) -> bool {
         self.definition_of(task, None).is_some_and(|step| step.options.has_effects)
             || self.runs_around(task).any(|run| self.is_declared_with_effects(run))
-    }
-
-    /// The outermost run around the task that is a deployment or has `effects: true`.
-    pub(crate) fn run_with_effects(&self, task: &Task) -> Option<&Run> {
-        self.runs_around(task).filter(|run| self.has_run_effects(run)).last()
-    }
-
-    pub(crate) fn has_run_effects(&self, run: &Run) -> bool {
-        run.environment().is_some() || self.is_declared_with_effects(run)
     }
 
     /// The definition of the task's own step, or of an earlier step of its job.
@@ -117,7 +107,11 @@ impl State {
 
     fn is_declared_with_effects(&self, run: &Run) -> bool {
         let step = run.parent.as_ref().and_then(|parent| {
-            let (Role::Step(step) | Role::Round { step, .. }) = parent.role else { return None };
+            let (Role::Step(step) | Role::Round { step, .. } | Role::Handler(crate::Job::Compensate(step))) =
+                parent.role
+            else {
+                return None;
+            };
             let outer = self.runs.get(&parent.run)?;
             self.definitions.get(&outer.definition)?.block(outer.block).get(usize::from(step))
         });

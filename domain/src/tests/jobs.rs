@@ -124,12 +124,15 @@ fn a_step_that_fills_every_disk_fails_in_the_end() {
 }
 
 #[test]
-fn a_lost_attempt_does_not_count_towards_the_timeout_of_its_run() {
+fn lost_and_repeated_attempts_do_not_count_towards_the_timeout_of_their_run() {
     let mut cluster = halfway(|_, _| ());
     let (before, lost) = (cluster.run(1).deadline.unwrap(), Duration::from_secs(3));
     cluster.pass(lost);
     leave(&mut cluster, ANN);
-    assert_eq!(cluster.run(1).deadline, Some(before + lost));
+    assert!(cluster.run(1).deadline > Some(before + lost * 2));
+    cluster.pass(lost);
+    cluster.complete(step_task(1, 1), "1");
+    assert_eq!(cluster.run(1).deadline, Some(before + lost * 2));
 }
 
 #[test]

@@ -117,7 +117,7 @@ impl Head {
 }
 
 /// A step may have replaced its temporary folder with a link.
-fn open_root(folder: &StoredFolder) -> io::Result<File> {
+pub(super) fn open_root(folder: &StoredFolder) -> io::Result<File> {
     let (parent, name) = folder.root.parent().zip(folder.root.file_name()).ok_or(ErrorKind::InvalidInput)?;
     crate::files::open_inside(parent, Path::new(name), false)
 }

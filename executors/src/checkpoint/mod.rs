@@ -1,6 +1,7 @@
 //! Stores a folder in the cluster, and rebuilds it on any worker. See decision 077.
 
 mod archive;
+pub(crate) mod effects;
 #[cfg(test)]
 pub(crate) mod tests;
 

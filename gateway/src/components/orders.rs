@@ -158,7 +158,7 @@ impl Gateway {
             order.checkpoint = workspace.has_checkpoint;
             (order.recorded, order.repeatable) =
                 task.job.as_ref().map_or((false, false), |job| (job.records_steps, job.is_repeatable));
-            order.notice = rebuild::notice(task);
+            (order.notice, order.effects) = (rebuild::notice(task), rebuild::effects(task));
             order
         });
         if task.workspace().map_or(task.has_setup(), |workspace| !workspace.must_exist) {

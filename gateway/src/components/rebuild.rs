@@ -12,11 +12,17 @@ const DISTINCT_BYTES_MIN: usize = 8;
 pub(super) fn notice(task: &Task) -> Option<String> {
     let cause = task.job.as_ref()?.cause.as_ref()?;
     let work = match task.repeated_step() {
-        Some(step) if step.has_effects => format!("Restoring the artifacts of step `{}`", step.path),
+        Some(step) if step.has_effects => format!("Restoring the files of step `{}`", step.path),
         Some(step) => format!("Repeating step `{}`", step.path),
         None => "Running this step".to_owned(),
     };
     Some(format!("{work}. The job has started again from its commit, because {cause}"))
+}
+
+/// What the worker does with the files of a script with effects.
+pub(super) fn effects(task: &Task) -> Option<String> {
+    let restores = task.repeated_step().and_then(|step| step.effect_files).map(|_| "restore");
+    restores.or(task.job.as_ref()?.stores_files.then_some("store")).map(str::to_owned)
 }
 
 /// The payload of a repeated step. Its first result stays, so it restores its artifacts instead of storing them.
@@ -33,7 +39,8 @@ pub(super) fn payload_of(step: &JobStep) -> Json {
     );
     if step.has_effects {
         setup.retain(|field, _| {
-            ["artifacts", "checkout", "container", "sandbox", RESTORED_FIELD].contains(&field.as_str())
+            ["artifacts", "checkout", "container", "files", "sandbox", RESTORED_FIELD]
+                .contains(&field.as_str())
         });
         payload = json!({ "script": ":", "workdir": payload["workdir"] });
     }
@@ -49,9 +56,9 @@ pub(super) struct ChangedOutput {
     new: String,
 }
 
-/// Values that an approver may have seen, or that describe an artifact, stay as they were. Paths always change.
+/// Approved or published values, and those that describe an artifact, stay as they were. Paths always change.
 pub(super) fn changed_outputs(state: &State, task: &Task) -> Vec<ChangedOutput> {
-    let is_approved = state.follows_approval(task);
+    let is_approved = state.has_fixed_values(task);
     let steps = state.job_of(task).into_iter().flat_map(|job| &job.steps).filter(|step| !step.has_effects);
     let outputs = steps.filter_map(|step| step.output.as_ref().zip(step.repeated_output.as_ref()));
     outputs.flat_map(|(old, new)| differences(&parsed(old), &parsed(new), is_approved)).collect()
@@ -90,10 +97,17 @@ fn replace(template: &Value, value: &mut Value, changes: &[ChangedOutput]) {
             let Some(template) = template.as_str().filter(|text| reads_results(text)) else { return };
             for ChangedOutput { name, old, new } in changes {
                 let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+                let (head, tail) = (
+                    template.split("${{").next().unwrap_or_default(),
+                    template.rsplit("}}").next().unwrap_or_default(),
+                );
+                let Some(text) = text.strip_prefix(head).and_then(|rest| rest.strip_suffix(tail)) else {
+                    return;
+                };
                 let count = text.matches(old).count();
                 let is_named = template.contains(&format!(".{name}")) && count == 1;
                 if is_named || (count > 0 && old.len() >= DISTINCT_BYTES_MIN) {
-                    let text = text.replace(old, new);
+                    let text = format!("{head}{}{tail}", text.replace(old, new));
                     *value = text.parse().ok().filter(|_| value.is_number()).unwrap_or(Value::String(text));
                 }
             }
@@ -129,9 +143,9 @@ mod tests {
     fn later_steps_get_changed_outputs_but_an_approval_fixes_all_except_paths() {
         let (old, new) = (json!({ "dir": "/old/work", "id": 17 }), json!({ "dir": "/new/work", "id": 23 }));
         let config =
-            json!(["${{ vars.to }}/a", "app-${{ steps.a.outputs.id }}", "${{ matrix.java }}", "/old/work"]);
-        for (is_approved, file) in [(false, "app-23"), (true, "app-17")] {
-            let mut payload = json!(["/old/work/a", "app-17", 17, "/old/work"]);
+            json!(["${{ vars.to }}/a", "v17-${{ steps.a.outputs.id }}", "${{ matrix.java }}", "/old/work"]);
+        for (is_approved, file) in [(false, "v17-23"), (true, "v17-17")] {
+            let mut payload = json!(["/old/work/a", "v17-17", 17, "/old/work"]);
             replace(&config, &mut payload, &differences(&old, &new, is_approved));
             assert_eq!(payload, json!(["/new/work/a", file, 17, "/old/work"]));
         }

@@ -63,8 +63,40 @@ impl Gone {
     }
 }
 
+/// Whether work with effects has completed in a step. `is_inside` says that a step around it has effects.
+pub async fn has_completed_effects(
+    archive: &dyn Archive,
+    run: &Run,
+    definition: &Definition,
+    place: StepIx,
+    is_inside: bool,
+) -> Result<bool, Unreadable> {
+    let def = &definition.block(run.block)[usize::from(place)];
+    if has_results(run, place) {
+        return Ok(is_inside || has_effects(definition, def));
+    }
+    let Some(child) = last_round(run, place) else { return Ok(false) };
+    let Some(child) = archive.find_run(child).await? else { return Ok(false) };
+    for (place, _) in (0..).zip(&child.steps) {
+        if Box::pin(has_completed_effects(archive, &child, definition, place, is_inside || def.has_effects()))
+            .await?
+        {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// Whether the step or one of its items has completed, in this run or in an earlier one.
+fn has_results(run: &Run, place: StepIx) -> bool {
+    let step = &run.steps[usize::from(place)];
+    let has_items = step.foreach_progress().is_some_and(|items| items.ended > items.failed);
+    let has_inherited = step.work.is_none() && run.kept.iter().any(|kept| kept.step == place);
+    step.status == StepStatus::Completed || has_items || has_inherited
+}
+
 /// Whether the step is, or contains, a deployment or a step with `effects`.
-pub fn has_effects(definition: &Definition, step: &StepDef) -> bool {
+fn has_effects(definition: &Definition, step: &StepDef) -> bool {
     contains(definition, step, StepDef::has_effects)
 }
 
@@ -108,11 +140,8 @@ async fn filled(
     definition: &Definition,
     place: StepIx,
 ) -> Result<Workspaces, Unreadable> {
-    let step = &run.steps[usize::from(place)];
     let used = used(definition, &definition.block(run.block)[usize::from(place)]);
-    let has_items = step.foreach_progress().is_some_and(|items| items.ended > items.failed);
-    let has_inherited = step.work.is_none() && run.kept.iter().any(|kept| kept.step == place);
-    if used.is_empty() || step.status == StepStatus::Completed || has_items || has_inherited {
+    if used.is_empty() || has_results(run, place) {
         return Ok(used);
     }
     let mut found = Workspaces::new();

@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use orc_domain::{
     CHUNK_ITEMS, ChildStart, Conclusion, ContinuedBlock, ContinuedChild, CreateRun, Definition, ForEachItem,
-    Item, Job, Json, ReusedItems, Rules, Run, RunExtension, RunId, Step, StepIx, StepKind, StepStatus, Work,
+    Item, Job, Json, ReusedItems, RuleChange, Rules, Run, RunExtension, RunId, Step, StepIx, StepKind, Work,
     shorten_printed,
 };
 
 use super::{
     PlanError,
-    files::{Gone, LostArtifacts, has_effects, has_workspaces, order_tolerated_failures},
+    files::{Gone, LostArtifacts, has_completed_effects, has_workspaces, order_tolerated_failures},
     reuse::{Start, carried, keeps_items, last_round, reusable_items, size_of, uncached_steps},
 };
 use crate::Archive;
@@ -93,22 +93,23 @@ impl Progress {
         let steps = definition.block(run.block);
         let (gone, lost) =
             (Gone::of(archive, run, definition).await?, LostArtifacts::of(archive, run).await?);
-        order_tolerated_failures(run, definition, &mut start);
-        let reusable = carried(run, steps, &start);
+        let has_jobs = archive.inspect(|state| state.has(RuleChange::JobsStartAgain)).await?;
+        if has_jobs {
+            order_tolerated_failures(run, definition, &mut start);
+        }
+        let wanted = start.anew.clone();
         let spoiled =
             (0..).zip(&run.steps).filter(|(_, step)| step.output.iter().any(|output| lost.are_in(output)));
         start.repeat(spoiled.map(|(step_index, _)| step_index).collect(), steps);
         // A repeated step may need another workspace that is gone.
         while start.repeat(gone.steps_to_repeat(definition, &carried(run, steps, &start)), steps) {}
         let start = &start;
-        let repeated = reusable
-            .iter()
-            .filter(|(place, step)| step.status == StepStatus::Completed && start.anew.contains(place));
-        if let Some(step) =
-            repeated.map(|(place, _)| &steps[usize::from(*place)]).find(|step| has_effects(definition, step))
-            && run.parent.is_none()
-        {
-            return Err(PlanError::RepeatsEffects(step.id.clone()));
+        if has_jobs && run.parent.is_none() {
+            for place in start.anew.difference(&wanted) {
+                if has_completed_effects(archive, run, definition, *place, false).await? {
+                    return Err(PlanError::RepeatsEffects(steps[usize::from(*place)].id.clone()));
+                }
+            }
         }
         let mut progress = Progress { carried: carried(run, steps, start), kept: Vec::new() };
         for (step_index, step) in (0..).zip(steps) {

@@ -35,15 +35,16 @@ pub(super) fn attempt_lost(state: &State, task: &Task, why: &Failure) -> Vec<Eve
     let (pause, fault) =
         if is_full(why) { (FAULT_PAUSE, "ran out of disk space") } else { (Duration::ZERO, "went away") };
     let cause = worker_fault(task, fault);
-    // The rollback of a begun deployment needs the folder as it is.
-    let keeps_folder = task.is_agent() || state.job_of(task).is_some_and(|job| !job.open_effects.is_empty());
+    let is_unknown = state.has(RuleChange::EffectsAreNotRepeated)
+        && task.repeated_step().is_none()
+        && state.has_effects(task)
+        && !allows_repeat(state, task);
+    // A rollback may need what the interrupted deployment has written.
+    let keeps_folder = task.is_agent() || is_unknown;
     let mut events = Vec::from_iter(interrupt(state, task, &cause).filter(|_| !keeps_folder || is_full(why)));
     events.extend(if task.repeated_step().is_some() {
         withdraw(state, task, why, pause)
-    } else if state.has(RuleChange::EffectsAreNotRepeated)
-        && state.has_effects(task)
-        && !allows_repeat(state, task)
-    {
+    } else if is_unknown {
         let message = format!(
             "outcome unknown: {cause} during the step, which has effects outside. Check its target, and then \
              use `orc runs retry`. `retry: {{ maxLost: 1 }}` allows an automatic repeat"

@@ -3,10 +3,11 @@
 pub(super) mod retry;
 
 use alloc::vec::Vec;
+use core::time::Duration;
 
 use crate::{
-    Event, FlowEvent, JobEvent, JobRecord, JobStep, JobTurn, Json, Role, RunId, RunStatus, State,
-    StepOutcome, Task, TaskId, TaskStatus, Text, Timestamp, WorkspaceKey,
+    Event, FlowEvent, JobEvent, JobRecord, JobStep, JobTurn, Json, Role, State, StepOutcome, Task, TaskId,
+    TaskStatus, Text, Timestamp, WorkspaceKey,
     decide::job::shortened,
     evolve::{scheduling::refuse, workspace},
 };
@@ -39,12 +40,7 @@ pub(super) fn before(state: &mut State, event: &Event) {
             (*task, Ending::Failed { is_last: retry_at.is_none() })
         }
         Event::AttemptFailed { task, .. } => (*task, Ending::Other),
-        Event::RunEnded { run, status, .. } => {
-            if *status == RunStatus::Completed {
-                close_effects(state, *run);
-            }
-            return workspace::keep_records(state, *run, *status);
-        }
+        Event::RunEnded { run, status, .. } => return workspace::keep_records(state, *run, *status),
         _ => return,
     };
     if let Some(task) = state.tasks.share(&id).filter(|task| task.job.is_some() && task.assignment.is_some())
@@ -53,10 +49,26 @@ pub(super) fn before(state: &mut State, event: &Event) {
     }
 }
 
+/// A repetition gets its whole timeout in advance. [`credit_time`] takes back the rest.
+pub(super) fn assigned(state: &mut State, task: &Task) {
+    let Some(row) = state.workspace_of(task).filter(|row| row.job.is_some()) else { return };
+    let is_pure = task.repeated_step().is_some() || state.is_repeatable(task);
+    let is_repeatable = is_pure && state.can_rebuild(row);
+    state.change_task(&task.id, |task| {
+        let job = task.job.get_or_insert_default();
+        (job.is_repeatable, job.stores_files) = (is_repeatable, job.records_steps && !is_pure);
+    });
+    change(state, task, |job| job.reserved_on = None);
+    if task.repeated_step().is_some() {
+        move_deadlines(state, task, task.timeout, Duration::ZERO);
+    }
+}
+
 fn attempt_ended(state: &mut State, task: &Task, ending: Ending<'_>) {
-    if ending == Ending::Lost {
+    if ending == Ending::Lost || task.repeated_step().is_some() {
         credit_time(state, task);
-    } else {
+    }
+    if ending != Ending::Lost {
         keep_slot(state, task);
     }
     if task.repeated_step().is_some() {
@@ -69,11 +81,7 @@ fn attempt_ended(state: &mut State, task: &Task, ending: Ending<'_>) {
     if matches!(ending, Ending::Failed { .. }) && state.job_of(task).is_some_and(|job| job.has_checkout) {
         workspace::completed(state, &task.id);
     }
-    let begun = output.and(state.run_with_effects(task)).map(|run| Text::from(state.path_of_run(run)));
-    change(state, task, |job| {
-        job.has_leftovers |= output.is_none() && job.open_effects.is_empty();
-        job.open_effects.extend(begun);
-    });
+    change(state, task, |job| job.has_leftovers |= output.is_none());
     if (output.is_some() || ending == Ending::Failed { is_last: true })
         && let Some(step) = finished_step(state, task, output)
     {
@@ -84,8 +92,7 @@ fn attempt_ended(state: &mut State, task: &Task, ending: Ending<'_>) {
 /// Returns `None` if a rebuild needs nothing of the step.
 fn finished_step(state: &State, task: &Task, output: Option<&Json>) -> Option<JobStep> {
     let has_effects = !state.is_repeatable(task);
-    let has_artifacts = || task.has_setup() && output.is_some_and(|output| state.refers_to_artifact(output));
-    if !state.job_of(task)?.records_steps() || (has_effects && !has_artifacts()) {
+    if !state.job_of(task)?.records_steps() || (has_effects && &*task.action != "run") {
         return None;
     }
     let (run, place) = task.id.step()?;
@@ -99,6 +106,7 @@ fn finished_step(state: &State, task: &Task, output: Option<&Json>) -> Option<Jo
         output: output.map(shortened),
         repeated_output: None,
         has_effects,
+        effect_files: state.job_of(task)?.effect_files.get(&task.assignment.as_ref()?.token).copied(),
         follows_checkpoint: state.workspace_of(task)?.checkpoint.is_some(),
     })
 }
@@ -113,21 +121,6 @@ fn append(job: &mut JobRecord, step: JobStep) {
     }
 }
 
-fn close_effects(state: &mut State, id: RunId) {
-    let Some(run) = state.runs.get(&id).filter(|run| state.has_run_effects(run)) else { return };
-    let path = state.path_of_run(run);
-    for key in jobs_around(state, id, |job| job.open_effects.contains(path.as_str())) {
-        state.change_job(&key, |job| _ = job.open_effects.remove(path.as_str()));
-    }
-}
-
-/// The matching jobs that the run or one of its ancestors holds.
-fn jobs_around(state: &State, id: RunId, matches: impl Fn(&JobRecord) -> bool) -> Vec<WorkspaceKey> {
-    let runs = state.runs.get(&id).into_iter().flat_map(|run| state.runs_within_workflow(run));
-    let rows = runs.flat_map(|run| state.workspace_rows(run.id));
-    rows.filter(|row| row.job.as_deref().is_some_and(&matches)).map(|row| row.key.clone()).collect()
-}
-
 /// The last running attempt of a job leaves its slot to the next step.
 fn keep_slot(state: &mut State, task: &Task) {
     let (Some(used), Some(running)) = (task.workspace(), &task.assignment) else { return };
@@ -140,9 +133,17 @@ fn keep_slot(state: &mut State, task: &Task) {
 fn credit_time(state: &mut State, task: &Task) {
     let has_checkout = state.job_of(task).is_some_and(|job| job.has_checkout);
     let Some(running) = task.assignment.as_ref().filter(|_| has_checkout) else { return };
-    let spent = state.meta.now.since(running.assigned_at);
-    let postpone = |deadline: &mut Option<Timestamp>| *deadline = deadline.map(|at| at + spent);
-    state.change_task(&task.id, |task| task.total_timeout = task.total_timeout.map(|limit| limit + spent));
+    let advance = task.repeated_step().map_or(Duration::ZERO, |_| task.timeout);
+    move_deadlines(state, task, state.meta.now.since(running.assigned_at), advance);
+}
+
+fn move_deadlines(state: &mut State, task: &Task, later: Duration, earlier: Duration) {
+    let postpone = |deadline: &mut Option<Timestamp>| {
+        *deadline = deadline.map(|at| Timestamp(0) + (at + later).since(Timestamp(0) + earlier))
+    };
+    state.change_task(&task.id, |task| {
+        task.total_timeout = task.total_timeout.map(|limit| (limit + later).saturating_sub(earlier))
+    });
     for (id, parent) in Vec::from_iter(state.runs_around(task).map(|run| (run.id, run.parent.clone()))) {
         state.change_run(id, |run| postpone(&mut run.deadline));
         if let Some(parent) = parent

@@ -3,7 +3,7 @@
 use alloc::{collections::BTreeSet, format, string::String, vec::Vec};
 use core::mem::take;
 
-use super::{interrupt, jobs_around};
+use super::interrupt;
 use crate::{CreateRun, JobStep, State, WorkspaceKey};
 
 /// The folder stays only if it holds nothing but the files of reused steps.
@@ -21,7 +21,10 @@ pub(crate) fn taken_over(state: &mut State, key: &WorkspaceKey, create: &CreateR
 
 /// Decides about the inherited steps inside a new run, block or item.
 pub(crate) fn run_created(state: &mut State, create: &CreateRun) {
-    for key in jobs_around(state, create.id, |job| !job.inherited.is_empty()) {
+    let runs = state.runs.get(&create.id).into_iter().flat_map(|run| state.runs_within_workflow(run));
+    let rows = runs.flat_map(|run| state.workspace_rows(run.id));
+    let undecided = rows.filter(|row| row.job.as_ref().is_some_and(|job| !job.inherited.is_empty()));
+    for key in Vec::from_iter(undecided.map(|row| row.key.clone())) {
         let Some(reuse) = Reuse::of(state, create) else { return };
         state.change_job(&key, |job| {
             for mut step in take(&mut job.inherited) {

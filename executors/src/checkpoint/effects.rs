@@ -1,0 +1,165 @@
+//! Stores the files and exports of a script with effects. A rebuilt job needs them, but must not run it again.
+//!
+//! The stored file has four sections: the folder's path, the removed paths, `$ORC_ENV` and `$ORC_PATH`. A tar
+//! archive of the changed entries follows. A file with only one section says why the rest could not be stored.
+
+use std::collections::BTreeMap;
+use std::ffi::OsStr;
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, BufWriter};
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
+
+use orc_client::wire::{LogStream, codes};
+use orc_client::{TaskCtx, TaskError};
+use rustix::fs::{AtFlags, unlinkat};
+use tempfile::NamedTempFile;
+
+use super::archive::open_root;
+use super::{StoredFolder, check_size, read_section, write_section};
+use crate::Workspace;
+use crate::exports::FILES;
+use crate::files::{Listed, Listing, invalid, open_inside, unpack_without, until_dropped};
+use crate::output::read_plain;
+use crate::setup::files_failed;
+use crate::store_outage::{out_of_time, time_for_uploads};
+
+/// The cluster keeps a checkpoint of this name as long as the workspace.
+const SESSION: &str = "orc.effects";
+
+/// Notices whether other attempts use a folder at the same time.
+#[derive(Debug)]
+pub(crate) struct Overlap(Arc<AtomicBool>);
+
+impl Overlap {
+    pub(crate) fn enter(folder: &Path) -> Self {
+        static USERS: Mutex<BTreeMap<PathBuf, Weak<AtomicBool>>> = Mutex::new(BTreeMap::new());
+        let mut users = USERS.lock().unwrap_or_else(PoisonError::into_inner);
+        users.retain(|_, shared| shared.strong_count() > 0);
+        let shared =
+            users.get(folder).and_then(Weak::upgrade).inspect(|shared| shared.store(true, Ordering::Relaxed));
+        let shared = shared.unwrap_or_default();
+        users.insert(folder.to_owned(), Arc::downgrade(&shared));
+        Self(shared)
+    }
+}
+
+/// The content of a workspace before a script with effects.
+pub(crate) struct Baseline<'a> {
+    workspace: &'a Workspace,
+    listing: io::Result<Listing>,
+}
+
+/// Restores what the step once left, or prepares to store it. `attempt` is the folder with the files of exports.
+pub(crate) async fn before_script<'a>(
+    ctx: &TaskCtx,
+    workspace: Option<&'a Workspace>,
+    attempt: &Path,
+) -> Result<Option<Baseline<'a>>, TaskError> {
+    let wanted = ctx.setup().and_then(|setup| setup.workspace.as_ref()?.effects.as_deref());
+    let Some((wanted, workspace)) = wanted.zip(workspace) else { return Ok(None) };
+    let (folder, attempt) = (StoredFolder::of(workspace), attempt.to_owned());
+    if wanted == "store" {
+        let listing = until_dropped(move |is_cancelled| list(&folder, is_cancelled)).await;
+        return Ok(Some(Baseline { workspace, listing }));
+    }
+    let lost = || TaskError::permanent(codes::ARTIFACT_LOST, "the step's stored files are lost");
+    let stored = super::find(ctx, Some(SESSION)).await?.conversation.ok_or_else(lost)?;
+    let file = super::download(ctx, &stored, &folder.private).await?;
+    until_dropped(move |_| unpack(&folder, &attempt, file)).await.map(|()| None).map_err(files_failed)
+}
+
+impl Baseline<'_> {
+    /// The effects have happened, so an error here does not fail the step.
+    pub(crate) async fn store_changes(self, ctx: &TaskCtx, attempt: &Path) {
+        let warn = |why: &str| {
+            ctx.log_to(
+                &LogStream::System,
+                format!("Warning: the step's files cannot move with its job, because {why}"),
+            )
+        };
+        // The files of a parallel step must not survive a rebuild, and cannot be told from this step's.
+        let is_alone = !self.workspace.overlap.0.load(Ordering::Relaxed);
+        if !is_alone {
+            warn("another step ran beside it: declare them as artifacts");
+        }
+        let (folder, before) = (StoredFolder::of(self.workspace), self.listing);
+        let exports = FILES.map(|name| read_plain(&attempt.join(name)).unwrap_or_default());
+        let storing = async {
+            let packed = until_dropped(move |is_cancelled| {
+                pack(&folder, is_alone.then_some(before?), &exports, is_cancelled)
+            });
+            let packed = packed.await.or_else(|error| {
+                warn(&error.to_string());
+                let mut note = NamedTempFile::new()?;
+                write_section(&mut note, error.to_string().as_bytes()).map(|()| Some(note))
+            });
+            let Some(file) = packed.map_err(files_failed)? else { return Ok(()) };
+            super::upload(ctx, SESSION, file.path()).await
+        };
+        let stored = ctx.alive_while(tokio::time::timeout(time_for_uploads(ctx), storing)).await;
+        if let Err(error) = stored.unwrap_or_else(|_| Err(out_of_time())) {
+            warn(&error.message);
+        }
+    }
+}
+
+fn list(folder: &StoredFolder, is_cancelled: &dyn Fn() -> bool) -> io::Result<Listing> {
+    Listing::of(open_root(folder)?, &["*"], is_cancelled)
+}
+
+/// Returns `None` if the step has left nothing. Without `before`, only the exports are stored.
+fn pack(
+    folder: &StoredFolder,
+    before: Option<Listing>,
+    exports: &[String],
+    is_cancelled: &dyn Fn() -> bool,
+) -> io::Result<Option<NamedTempFile>> {
+    let (mut changed, mut gone) = (list(folder, is_cancelled)?, before.map(|listing| listing.entries));
+    let state = |entry: &Listed| (entry.changed_at, entry.bytes);
+    changed.entries.retain(|path, entry| {
+        gone.as_mut().is_some_and(|gone| gone.remove(path).is_none_or(|old| state(&old) != state(entry)))
+    });
+    let gone = gone.unwrap_or_default();
+    if changed.entries.is_empty() && gone.is_empty() && exports.iter().all(String::is_empty) {
+        return Ok(None);
+    }
+    check_size("change", changed.bytes(), folder.bytes_max)?;
+    let gone = Vec::from_iter(gone.keys().rev().map(|path| path.as_os_str().as_bytes())).join(&0_u8);
+    let file = NamedTempFile::new_in(&folder.private)?;
+    let mut output = BufWriter::new(file.as_file().try_clone()?);
+    for section in
+        [folder.root.as_os_str().as_bytes(), &gone].into_iter().chain(exports.iter().map(String::as_bytes))
+    {
+        write_section(&mut output, section)?;
+    }
+    changed.pack(output, is_cancelled).map(|()| Some(file))
+}
+
+fn unpack(folder: &StoredFolder, attempt: &Path, file: File) -> io::Result<()> {
+    let mut input = BufReader::new(file);
+    let first = String::from_utf8_lossy(&read_section(&mut input)?).into_owned();
+    if input.fill_buf()?.is_empty() {
+        return Err(invalid(format!("its files were not stored, because {first}")));
+    }
+    for path in crate::checkout::git::entries(&read_section(&mut input)?)
+        .map(|path| Path::new(OsStr::from_bytes(path)))
+    {
+        // The repeated steps may have made other files.
+        if let Some((parent, name)) = path.parent().zip(path.file_name())
+            && let Ok(parent) = open_inside(&folder.root, parent, false)
+        {
+            unlinkat(&parent, name, AtFlags::empty())
+                .or_else(|_| unlinkat(&parent, name, AtFlags::REMOVEDIR))
+                .ok();
+        }
+    }
+    for name in FILES {
+        let text = String::from_utf8_lossy(&read_section(&mut input)?)
+            .replace(&first, &folder.root.to_string_lossy());
+        std::fs::write(attempt.join(name), text)?;
+    }
+    unpack_without(input, open_root(folder)?, &|_| false).map(drop)
+}
