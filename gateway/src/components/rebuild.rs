@@ -141,13 +141,13 @@ mod tests {
 
     #[test]
     fn later_steps_get_changed_outputs_but_an_approval_fixes_all_except_paths() {
-        let (old, new) = (json!({ "dir": "/old/work", "id": 17 }), json!({ "dir": "/new/work", "id": 23 }));
+        let (old, new) = (json!({ "dir": "/old/tree", "id": 17 }), json!({ "dir": "/new/tree", "id": 23 }));
         let config =
-            json!(["${{ vars.to }}/a", "v17-${{ steps.a.outputs.id }}", "${{ matrix.java }}", "/old/work"]);
+            json!(["${{ vars.to }}/a", "v17-${{ steps.a.outputs.id }}", "${{ matrix.java }}", "/old/tree"]);
         for (is_approved, file) in [(false, "v17-23"), (true, "v17-17")] {
-            let mut payload = json!(["/old/work/a", "v17-17", 17, "/old/work"]);
+            let mut payload = json!(["/old/tree/a", "v17-17", 17, "/old/tree"]);
             replace(&config, &mut payload, &differences(&old, &new, is_approved));
-            assert_eq!(payload, json!(["/new/work/a", file, 17, "/old/work"]));
+            assert_eq!(payload, json!(["/new/tree/a", file, 17, "/old/tree"]));
         }
     }
 }

@@ -16,7 +16,7 @@ pub fn kind(event: &SchedulingEvent) -> &'static str {
         SchedulingEvent::WorkspaceRemoved(_) => "workflow.workspaceRemoved",
         SchedulingEvent::WorkspaceMoved(_) => "workflow.workspaceMoved",
         SchedulingEvent::Job(event) => match **event {
-            JobEvent::Interrupted { .. } => "workflow.jobRestarted",
+            JobEvent::Interrupted { .. } => "workflow.workspaceMoved",
             JobEvent::Lost { .. } => "workflow.workspaceLost",
             JobEvent::StepRepeated { .. } => "task.stepRepeated",
             JobEvent::AttemptWithdrawn { .. } => "task.attemptWithdrawn",
