@@ -26,7 +26,7 @@ TIMEOUT_SECONDS = float(os.environ.get("MANUAL_TIMEOUT", "120"))
 POLL_SECONDS = 0.05
 FIXTURES = Path(__file__).resolve().parent / "fixtures"
 # By default, the PATH has only these, `orc` and `python3`, so a page cannot start a build, Docker or a real agent.
-TOOLS = ["bash", "cat", "curl", "cut", "env", "mkdir", "openssl", "sh", "sleep"]
+TOOLS = ["bash", "cat", "curl", "git", "cut", "env", "mkdir", "openssl", "sh", "sleep"]
 MACHINE_COUNT = 4
 PEER_PORT_OFFSET = 100
 ADDRESS = re.compile(r"(?<=://)[^/\s\"',;]+|\b\d+\.\d+\.\d+\.\d+(?::\d+)?|\b[a-z][\w.-]*:\d{4,5}\b")

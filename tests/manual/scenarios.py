@@ -54,7 +54,7 @@ def readme(session: Session) -> None:
 
 @page("examples/README.md")
 def examples(session: Session) -> None:
-    session.sandbox.allow("cp", "dirname", "git", "grep", "ls", "make", "sed")
+    session.sandbox.allow("cp", "dirname", "grep", "ls", "make", "sed")
     session.sandbox.copy_examples()
     session.start_dev()
     session.run_inline("orc run examples/")
@@ -154,7 +154,7 @@ def confined_steps(session: Session) -> None:
 
 @page("docs/guides/repositories.md")
 def repositories(session: Session) -> None:
-    session.sandbox.allow("git", "ls", "mv")
+    session.sandbox.allow("ls", "mv")
     session.start_dev()
     session.follow()
     session.run("orc runs logs @last", "testing main")
@@ -200,6 +200,7 @@ def scripts(session: Session) -> None:
     session.run("orc run output.yaml --watch", r'"notes":"several\nlines","rows":10')
 
 
+@page("docs/guides/jobs.md")
 @page("docs/guides/workspaces.md")
 def workspaces(session: Session) -> None:
     session.start_dev()
@@ -362,7 +363,7 @@ def secure_a_cluster(session: Session) -> None:
 @page("docs/operations/upgrade.md")
 def upgrade(session: Session) -> None:
     # A node that is limited to the old rules stands in for the old program.
-    old_node = session.start_node(1, "--bootstrap --set rules=4")
+    old_node = session.start_node(1, "--bootstrap --set rules=5")
     session.run_inline("orc cluster backup")
     old_node.stop()
     session.start_node(1, "")
