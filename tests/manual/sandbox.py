@@ -26,7 +26,7 @@ TIMEOUT_SECONDS = float(os.environ.get("MANUAL_TIMEOUT", "120"))
 POLL_SECONDS = 0.05
 FIXTURES = Path(__file__).resolve().parent / "fixtures"
 # By default, the PATH has only these, `orc` and `python3`, so a page cannot start a build, Docker or a real agent.
-TOOLS = ["bash", "cat", "curl", "git", "cut", "env", "mkdir", "openssl", "sh", "sleep"]
+TOOLS = ["bash", "cat", "curl", "cut", "env", "git", "mkdir", "openssl", "sh", "sleep"]
 MACHINE_COUNT = 4
 PEER_PORT_OFFSET = 100
 ADDRESS = re.compile(r"(?<=://)[^/\s\"',;]+|\b\d+\.\d+\.\d+\.\d+(?::\d+)?|\b[a-z][\w.-]*:\d{4,5}\b")
@@ -189,7 +189,9 @@ class Sandbox:
     def stub(self, *names: str) -> None:
         """Installs `fixtures/stub.sh` under each name: `./NAME` in the working folder, other names on the PATH."""
         for name in names:
-            ((self.folder if name.startswith("./") else self.bin) / name).symlink_to(FIXTURES / "stub.sh")
+            path = (self.folder if name.startswith("./") else self.bin) / name
+            path.unlink(missing_ok=True)
+            path.symlink_to(FIXTURES / "stub.sh")
 
     def spawn(self, command: str) -> Process:
         require(not interrupted.is_set(), "interrupted")

@@ -429,7 +429,7 @@ def http_api(session: Session) -> None:
 
 @page("docs/reference/repository-file.md")
 def repository_file(session: Session) -> None:
-    session.sandbox.allow("cp", "git", "make", "echo")
+    session.sandbox.allow("cp", "make", "echo")
     session.start_dev()
     file = session.save_workflow("CI")
     session.run(f"git init -q clone && mkdir clone/.orc && cp {file} clone/.orc/ci.yaml")
