@@ -141,6 +141,19 @@ describe("a job", { concurrency: 3 }, () => {
     assert.deepEqual(team.lines("served"), ["one", "one", "two", "two", "two"]);
   });
 
+  test("cleans up although an earlier step cannot be repeated", async (t) => {
+    const team = await startTeam(t);
+    const worker = team.worker("one");
+    const steps = [{ id: "create", run: "mkdir $OUTSIDE/database" }, { id: "wait", run: GATE }];
+    const runId = await team.push([{ id: "test", steps, finally: [{ run: "ls .orc >$OUTSIDE/cleaned" }] }]);
+    await team.awaitLines("waiting", 1);
+    await worker.kill();
+    team.worker("two");
+
+    assert.match((await team.assertEnds(runId, "failed")).error.message, /`test.create` failed when it was repeated/);
+    assert.deepEqual(team.lines("cleaned"), ["ci.yaml"]);
+  });
+
   test("does not repeat an interrupted rollback", async (t) => {
     const team = await startTeam(t);
     const worker = team.worker("one");

@@ -8,7 +8,7 @@ use crate::{
     evolve::scheduling::refuse,
     model::{
         checkpoint::CHECKPOINT_LABEL,
-        child::{Repeat, Role},
+        child::{Job, Repeat, Role},
         component::{
             ACTION_PREFIX, ANY_DISK, DISK_LABEL, HOST_AGENTS_LABEL, HOST_LABEL, SANDBOX_LABEL, is_isolated,
             needs_host,
@@ -33,6 +33,7 @@ pub(super) fn step_started(state: &mut State, id: RunId, place: StepIx) {
     let owner = state.runs_within_workflow(run).find(|run| run.block == used.owner).unwrap_or(run);
     let key =
         WorkspaceKey { run: state.workspace_holder(owner).id, owner: used.owner, name: used.name.clone() };
+    let key = key_for_cleanup(state, run, &key).unwrap_or(key);
     let blocks = enclosing_blocks(state, run, key.run);
     let mut workspace = state.workspaces.get(&key).cloned().unwrap_or_else(|| Workspace {
         used_within: blocks.clone(),
@@ -62,6 +63,15 @@ pub(super) fn step_started(state: &mut State, id: RunId, place: StepIx) {
         attach(task, &workspace);
     });
     state.put_workspace(workspace);
+}
+
+/// The `finally` of a lost job gets a checkout of its own. A rollback does not, because it may need the job's files.
+fn key_for_cleanup(state: &State, run: &Run, key: &WorkspaceKey) -> Option<WorkspaceKey> {
+    state.workspaces.get(key).filter(|row| row.is_lost)?.checkout_job()?;
+    let inner = state.runs_within_workflow(run).take_while(|run| run.id != key.run && run.block != key.owner);
+    let is_cleanup =
+        inner.filter_map(|run| run.parent.as_ref()).any(|parent| parent.role == Role::Handler(Job::Finally));
+    is_cleanup.then(|| WorkspaceKey { name: format!("{} (finally)", key.name).into(), ..key.clone() })
 }
 
 /// The block steps between a run and the holder of its workspace. Blocks inside an item are left out, because
