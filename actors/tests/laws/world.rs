@@ -231,6 +231,8 @@ impl<'a> World<'a> {
                 self.cluster.accept(Command::DrainComponent { component, within });
             }
             5 => self.interrupt(|_, attempt| attempt.worker == component, "DISK_FULL"),
+            // A worker never removes a folder that an attempt uses.
+            6 if self.attempts.values().any(|attempt| attempt.worker == component) => {}
             6 => self.folders.retain(|(on, _), _| *on != disk),
             _ => {
                 self.may_fail = true;

@@ -90,7 +90,8 @@ impl Attempts {
             "task.created" => self.created(&id, fields, cursor),
             "task.assigned" => self.assigned(&id, fields, runs, cursor),
             "task.attemptFailed" => self.attempt_failed(&id, fields, cursor),
-            "task.parked" => self.parked(&id, cursor),
+            // After each of these, the next assignment continues the same attempt.
+            "task.parked" | "task.stepRepeated" | "task.attemptWithdrawn" => self.parked(&id, cursor),
             "task.dependencyCompleted" => self.dependency_completed(fields, cursor),
             "task.cancelling" => {
                 if let Some(task) = self.tasks.get_mut(&id) {
