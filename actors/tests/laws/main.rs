@@ -13,6 +13,11 @@ use std::collections::BTreeMap;
 use world::World;
 
 #[test]
+fn a_failed_repetition_does_not_prevent_the_retry_of_a_run_that_has_deployed() {
+    assert!(World::check(&cluster::compile(&file::generate(4067).to_string()), 4067).contains("red"));
+}
+
+#[test]
 fn generated_files_keep_their_verdict_whatever_happens_to_workers() {
     let setting =
         |name, default| std::env::var(name).ok().and_then(|text| text.parse().ok()).unwrap_or(default);

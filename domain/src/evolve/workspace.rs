@@ -250,6 +250,13 @@ pub(super) fn release(state: &mut State, run: RunId, status: RunStatus) {
     };
     for (mut workspace, _) in state.workspaces_of(run) {
         workspace.job.iter_mut().for_each(|job| job.reserved_on = None);
+        // After a failed repetition, a retry tries the record again, because a new start would repeat the effects.
+        let has_effects =
+            workspace.checkout_job().is_some_and(|job| job.steps.iter().any(|step| step.has_effects));
+        if workspace.is_lost && has_effects && state.obstacle_to_rebuild(&workspace).is_none() {
+            workspace.is_lost = false;
+            state.indexes.scheduler.jobs.unsettled.insert(workspace.key.clone());
+        }
         let expires_at = Some(state.meta.now + workspace.keep.unwrap_or(default));
         state.put_workspace(Workspace { expires_at, ..workspace });
     }
