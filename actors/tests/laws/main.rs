@@ -18,6 +18,13 @@ fn a_failed_repetition_does_not_prevent_the_retry_of_a_run_that_has_deployed() {
 }
 
 #[test]
+fn a_block_whose_deployment_has_not_run_does_not_prevent_a_second_retry() {
+    assert!(
+        World::check(&cluster::compile(&file::generate(15099).to_string()), 15099).contains("green retry")
+    );
+}
+
+#[test]
 fn generated_files_keep_their_verdict_whatever_happens_to_workers() {
     let setting =
         |name, default| std::env::var(name).ok().and_then(|text| text.parse().ok()).unwrap_or(default);

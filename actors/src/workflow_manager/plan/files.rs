@@ -6,6 +6,7 @@ use orc_domain::{
     BlockIx, Definition, Json, Manual, Run, Step, StepDef, StepIx, StepKind, StepStatus, Text, Unreadable,
 };
 
+use super::progress::earlier_call;
 use super::reuse::{Start, last_round, reached};
 use crate::Archive;
 
@@ -72,10 +73,12 @@ pub async fn has_completed_effects(
     is_inside: bool,
 ) -> Result<bool, Unreadable> {
     let def = &definition.block(run.block)[usize::from(place)];
-    if has_results(run, place) {
+    let is_unreached = def.as_block().is_some() && run.steps[usize::from(place)].work.is_none();
+    if has_results(run, place) && !is_unreached {
         return Ok(is_inside || has_effects(definition, def));
     }
-    let Some(child) = last_round(run, place) else { return Ok(false) };
+    let child = if is_unreached { earlier_call(archive, run, place).await? } else { last_round(run, place) };
+    let Some(child) = child else { return Ok(false) };
     let Some(child) = archive.find_run(child).await? else { return Ok(false) };
     for (place, _) in (0..).zip(&child.steps) {
         if Box::pin(has_completed_effects(archive, &child, definition, place, is_inside || def.has_effects()))

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use orc_domain::{
     CHUNK_ITEMS, ChildStart, Conclusion, ContinuedBlock, ContinuedChild, CreateRun, Definition, ForEachItem,
-    Item, Job, Json, ReusedItems, RuleChange, Rules, Run, RunExtension, RunId, Step, StepIx, StepKind, Work,
-    shorten_printed,
+    Item, Job, Json, ReusedItems, RuleChange, Rules, Run, RunExtension, RunId, Step, StepIx, StepKind,
+    Unreadable, Work, shorten_printed,
 };
 
 use super::{
@@ -271,11 +271,11 @@ async fn earlier_child(
 }
 
 /// Searches the earlier runs, newest first, for a child run that this step started.
-async fn earlier_call(
+pub(super) async fn earlier_call(
     archive: &dyn Archive,
     run: &Run,
     step_index: StepIx,
-) -> Result<Option<RunId>, PlanError> {
+) -> Result<Option<RunId>, Unreadable> {
     let (mut kept, mut earlier) = (run.kept.iter().any(|kept| kept.step == step_index), run.earlier);
     for _ in 0..EARLIER_MAX {
         let Some(id) = earlier.filter(|_| kept) else { return Ok(None) };
