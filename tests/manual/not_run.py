@@ -134,6 +134,10 @@ NOT_RUN = {
     "docs/agents/changes.md": [NotRun("name: Solve", "needs a host; see tests/interop", check_workflow)],
     "docs/guides/artifacts.md": [NotRun("name: test", "needs a repository and its crates", check_workflow)],
     "docs/guides/containers.md": [NotRun("name: Test in", "needs images from a registry", check_workflow)],
+    "docs/guides/jobs.md": [
+        NotRun("Repeating step", "is a log line that tests/interop checks", None),
+        NotRun("name: Release", "needs a project that publishes", check_workflow),
+    ],
     "docs/guides/services.md": [NotRun("name: Served", "opens a port of its own; see tests/interop", check_workflow)],
     "docs/guides/environments.md": [
         NotRun("orc .*acme/shop", "needs a host; tests/interop runs such commands against Gitea"),
