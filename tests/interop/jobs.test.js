@@ -32,7 +32,7 @@ describe("a job", { concurrency: 3 }, () => {
     team.worker("one", { disk: worker.disk });
 
     await team.assertEnds(runId, "failed");
-    assert.match(await team.orc("runs", "logs", runId), /Repeating step `build`.*its worker one went away/);
+    assert.match(await team.orc("runs", "logs", runId), /format attempt 2.*Repeating step `build`.*its worker one went away/);
     await team.assertEnds(await team.retry(runId), "failed");
     assert.deepEqual(["built", "waiting", "deployed"].map((name) => team.lines(name).length), [3, 3, 1]);
   });
@@ -152,6 +152,18 @@ describe("a job", { concurrency: 3 }, () => {
 
     assert.match((await team.assertEnds(runId, "failed")).error.message, /`test.create` failed when it was repeated/);
     assert.deepEqual(team.lines("cleaned"), ["ci.yaml"]);
+  });
+
+  test("restores the work of its agent, but not the leftovers of a later script", async (t) => {
+    const team = await startTeam(t);
+    await team.orc("repo", "set", "app", "--grant-actions=run,agent");
+    team.worker("one", { flags: ["--agent=editor=echo 'a ' >code; echo done | tee -a $OUTSIDE/edited"] });
+    const agent = { id: "edit", sandbox: false, agent: { provider: "editor", prompt: "Edit" } };
+    const runId = await team.push([agent, BUILD, { id: "format", run: formatter("true") }], { code: "a\n" });
+    await team.assertEnds(runId, "failed");
+
+    assert.equal((await team.assertEnds(await team.retry(runId), "failed")).error.code, "EXIT_1");
+    assert.deepEqual([team.lines("edited").length, team.lines("built").length], [1, 2]);
   });
 
   test("does not repeat an interrupted rollback", async (t) => {

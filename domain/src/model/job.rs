@@ -52,7 +52,7 @@ pub struct JobRecord {
     pub effect_files: BTreeSet<Token>,
     /// Whether an agent has completed. Only a checkpoint can restore its work.
     pub has_agent_work: bool,
-    /// Whether `steps` has exceeded [`JobRecord::BYTES_MAX`], and was dropped.
+    /// Whether `steps` has exceeded its size limit, and was dropped.
     pub is_too_long: bool,
     /// Whether an unsuccessful attempt may have changed the folder.
     pub has_leftovers: bool,
@@ -167,6 +167,11 @@ impl Task {
     pub fn repeated_step(&self) -> Option<&JobStep> {
         let JobTurn::Repeats(step) = &self.job.as_ref()?.turn else { return None };
         Some(step)
+    }
+
+    /// The attempt to which log lines belong. A repeated step counts as the beginning of the next one.
+    pub fn logged_attempt(&self) -> u32 {
+        self.attempts + u32::from(self.repeated_step().is_some() && self.time_left.is_none())
     }
 
     pub fn awaits_rebuild(&self) -> bool {

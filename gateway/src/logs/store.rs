@@ -84,6 +84,6 @@ impl Gateway {
         let row = self.cluster.task(&task).filter(|row| row.is_current(token));
         let row = row.ok_or(Rejection::StaleAttempt { task, token })?;
         self.check_assignee(caller, &row)?;
-        Ok(row.attempts)
+        Ok(row.logged_attempt())
     }
 }

@@ -70,7 +70,8 @@ impl WaitContext {
             TaskStatus::Queued => Some(self.of_queued(task)),
             TaskStatus::Retrying => {
                 let until = task.retry_at.map(time);
-                let detail = format!("attempt {} failed; the next one starts after a pause", task.attempts);
+                let detail =
+                    format!("attempt {} failed; the next one starts after a pause", task.attempts.max(1));
                 Some(WaitingFor { until, ..reason("timer", detail) })
             }
             TaskStatus::Running

@@ -84,7 +84,7 @@ impl LogIntake {
         let (ended, history) = match row {
             Some(row) => {
                 let is_running = row.assignment.is_some() && !row.status.is_terminal();
-                (row.attempts.saturating_sub(u32::from(is_running)), row.history.clone())
+                (row.logged_attempt().saturating_sub(u32::from(is_running)), row.history.clone())
             }
             None => {
                 let (run, step) = task.step()?;

@@ -26,7 +26,7 @@ impl TaskLogs {
             let text = format!("lines may be lost here: the worker lost its connection to {node}");
             let lines = vec![Logged { stream: LogStream::System, at: now, text }];
             (task.assignment.as_ref()?.component == *component)
-                .then(|| Batch::of_attempt(cluster, secrets, held.task, task.attempts, lines))
+                .then(|| Batch::of_attempt(cluster, secrets, held.task, task.logged_attempt(), lines))
         };
         let notices: Vec<Batch> = held.iter().filter_map(notice).collect();
         if notices.is_empty() || cluster.rules() < Rules::V5 {
