@@ -214,8 +214,9 @@ impl Claim {
         };
         let root = Root { path, disk: Disk { id, worker, nodes } };
         // The worker must start on a full disk, because it frees that disk.
-        root.write()
-            .or_else(|error| if error.kind() == io::ErrorKind::StorageFull { Ok(()) } else { Err(error) })?;
+        root.write().or_else(|error| {
+            if error.kind() == io::ErrorKind::StorageFull && root.path.is_dir() { Ok(()) } else { Err(error) }
+        })?;
         let lock = File::open(&root.path)?;
         lock.try_lock()?;
         Ok(Self { base, space: space::Space::new(&root.path), root, _lock: lock })
