@@ -74,19 +74,24 @@ impl ScriptWorker {
         self.process.as_mut().context("the worker was not started")
     }
 
-    /// Fails if the worker's temporary folder is not empty.
+    /// Fails if the worker's temporary folder holds more than the folders of jobs, which outlive attempts.
     pub fn no_attempt_folders(&self) -> Result<()> {
-        let left: Vec<_> = fs::read_dir(&self.temp)?.flatten().collect();
+        let left: Vec<_> = fs::read_dir(&self.temp)?.flatten().filter(|entry| !is_of_job(entry)).collect();
         ensure!(left.is_empty(), "temporary files remain: {left:?}");
         Ok(())
     }
 
-    /// Fails if the worker has a workspace.
+    /// Fails if the worker has a workspace, or the temporary folder of one.
     pub fn no_workspaces(&self) -> Result<()> {
         let roots = fs::read_dir(&self.workspaces)?.flatten();
         let entries = roots.filter_map(|root| fs::read_dir(root.path()).ok()).flatten().flatten();
-        let left: Vec<_> = entries.filter(|entry| entry.path().is_dir()).collect();
+        let of_jobs = fs::read_dir(&self.temp)?.flatten().filter(is_of_job);
+        let left: Vec<_> = entries.filter(|entry| entry.path().is_dir()).chain(of_jobs).collect();
         ensure!(left.is_empty(), "workspaces remain: {left:?}");
         Ok(())
     }
+}
+
+fn is_of_job(entry: &fs::DirEntry) -> bool {
+    entry.file_name().to_string_lossy().starts_with("orc-job-")
 }
