@@ -9,7 +9,7 @@ use std::{
     sync::{
         Arc,
         atomic::{AtomicUsize, Ordering},
-        mpsc::{SyncSender, TrySendError, sync_channel},
+        mpsc::TrySendError,
     },
     time::Duration,
 };
@@ -24,11 +24,10 @@ use tokio::{
 use crate::task_logs::{
     Batch, LogLimits, Request,
     index::Index,
-    writer::{JOB, LogWriter, WriteCommand},
+    writer::{LogWriter, WriteCommand, WriteQueue},
 };
 
-/// The write queue limits both the number of batches and their total size in bytes.
-const QUEUE_MAX: usize = 4096;
+/// The total size of the batches that wait for the writer.
 const QUEUE_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// Memory that a line needs in addition to its text, in bytes.
 const LINE_COST: usize = 64;
@@ -46,7 +45,7 @@ pub struct LogStore {
     /// See [`orc_domain::LogSource`].
     pub(super) disk: u32,
     pub(super) index: Arc<Mutex<Index>>,
-    commands: SyncSender<WriteCommand>,
+    commands: WriteQueue,
     queued: Arc<AtomicUsize>,
     pub(super) grown: watch::Receiver<()>,
 }
@@ -59,9 +58,8 @@ impl LogStore {
     pub fn open(folder: PathBuf, limits: LogLimits, jobs: &Jobs) -> io::Result<Arc<LogStore>> {
         let index = Arc::new(Mutex::new(Index::open(&folder)?));
         let queued = Arc::new(AtomicUsize::new(0));
-        let (commands, given) = sync_channel(QUEUE_MAX);
         let (grown, growth) = watch::channel(());
-        let mut writer = LogWriter {
+        let writer = LogWriter {
             folder: folder.clone(),
             limits,
             index: index.clone(),
@@ -71,7 +69,7 @@ impl LogStore {
             charged: 0,
             writing: None,
         };
-        jobs.spawn_thread(JOB, move || writer.run(&given))?;
+        let commands = WriteQueue::start(writer, jobs)?;
         Ok(Arc::new(LogStore {
             disk: disk_id(&folder)?,
             folder,

@@ -8,13 +8,16 @@ use std::{
     sync::{
         Arc,
         atomic::{AtomicUsize, Ordering},
-        mpsc::{Receiver, RecvTimeoutError},
+        mpsc::{Receiver, RecvTimeoutError, SyncSender, TrySendError, sync_channel},
     },
     time::{Duration, Instant},
 };
 
 use orc_api::dropped_log_lines;
-use orc_runtime::jobs::panic_if_requested;
+use orc_runtime::{
+    SIMULATED,
+    jobs::{Jobs, panic_if_requested},
+};
 use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
 
@@ -24,7 +27,9 @@ use crate::task_logs::{
     thin::thin,
 };
 
-pub(super) const JOB: &str = "taskLogs";
+const JOB: &str = "taskLogs";
+/// The maximum number of commands that wait for the writer.
+const QUEUE_MAX: usize = 4096;
 /// Interval between searches for expired logs.
 const SWEEP: Duration = Duration::from_secs(60);
 /// The maximum number of commands to process before readers are notified.
@@ -38,6 +43,34 @@ pub(super) enum WriteCommand {
     Append(Batch, usize),
     /// Reply when all earlier commands are done.
     Flush(oneshot::Sender<()>),
+}
+
+/// Passes commands to the writer.
+pub(super) enum WriteQueue {
+    Thread(SyncSender<WriteCommand>),
+    /// A simulation writes at once, because a real thread would wake its tasks at unrepeatable times.
+    Inline(Mutex<LogWriter>),
+}
+
+impl WriteQueue {
+    pub(super) fn start(mut writer: LogWriter, jobs: &Jobs) -> io::Result<WriteQueue> {
+        if SIMULATED {
+            return Ok(WriteQueue::Inline(Mutex::new(writer)));
+        }
+        let (commands, given) = sync_channel(QUEUE_MAX);
+        jobs.spawn_thread(JOB, move || writer.run(&given))?;
+        Ok(WriteQueue::Thread(commands))
+    }
+
+    pub(super) fn try_send(&self, command: WriteCommand) -> Result<(), TrySendError<WriteCommand>> {
+        match self {
+            WriteQueue::Thread(commands) => commands.try_send(command),
+            WriteQueue::Inline(writer) => {
+                writer.lock().execute([command]);
+                Ok(())
+            }
+        }
+    }
 }
 
 /// The state of the writer thread.
@@ -58,7 +91,7 @@ pub(super) struct LogWriter {
 
 impl LogWriter {
     /// Processes commands until all senders are dropped. A panic loses only the batch being written.
-    pub(super) fn run(&mut self, commands: &Receiver<WriteCommand>) {
+    fn run(&mut self, commands: &Receiver<WriteCommand>) {
         if self.charged > 0 {
             self.release();
             self.grown.send_replace(());
@@ -71,39 +104,37 @@ impl LogWriter {
                 Err(RecvTimeoutError::Timeout) => None,
                 Err(RecvTimeoutError::Disconnected) => return,
             };
-            // An idle writer wakes no task, because its real timer would make a simulation unrepeatable.
-            let may_write = first.is_some() || !self.index.lock().unwritten.is_empty();
-            let more = if may_write { BURST_MAX } else { 0 };
-            let burst = first.into_iter().chain(commands.try_iter().take(more));
-            for command in burst {
-                match command {
-                    WriteCommand::Append(batch, bytes) => {
-                        self.charged = bytes;
-                        self.writing = Some((batch.owner, batch.records.len() as u64));
-                        panic_if_requested(JOB);
-                        let appended = self.append(&batch);
-                        self.writing.take_if(|_| appended.is_ok());
-                        self.release();
-                        self.log_failure(batch.owner, appended);
-                    }
-                    WriteCommand::Flush(notify) => {
-                        self.report_unwritten();
-                        // Sending fails only if the receiver has stopped waiting.
-                        let _ = notify.send(());
-                    }
-                }
-            }
-            if may_write {
-                if self.queued.load(Ordering::Acquire) == 0 {
-                    self.report_unwritten();
-                }
-                self.grown.send_replace(());
-            }
+            self.execute(first.into_iter().chain(commands.try_iter().take(BURST_MAX)));
             if swept.elapsed() >= SWEEP || self.index.lock().bytes() > self.limits.total_bytes {
                 self.sweep(now_ms());
                 swept = Instant::now();
             }
         }
+    }
+
+    fn execute(&mut self, burst: impl IntoIterator<Item = WriteCommand>) {
+        for command in burst {
+            match command {
+                WriteCommand::Append(batch, bytes) => {
+                    self.charged = bytes;
+                    self.writing = Some((batch.owner, batch.records.len() as u64));
+                    panic_if_requested(JOB);
+                    let appended = self.append(&batch);
+                    self.writing.take_if(|_| appended.is_ok());
+                    self.release();
+                    self.log_failure(batch.owner, appended);
+                }
+                WriteCommand::Flush(notify) => {
+                    self.report_unwritten();
+                    // Sending fails only if the receiver has stopped waiting.
+                    let _ = notify.send(());
+                }
+            }
+        }
+        if self.queued.load(Ordering::Acquire) == 0 {
+            self.report_unwritten();
+        }
+        self.grown.send_replace(());
     }
 
     fn release(&mut self) {
