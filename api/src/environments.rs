@@ -10,10 +10,10 @@ use super::Timestamp;
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct SetEnvironment {
-    /// The branches that may deploy. `*` stands for any text.
+    /// The branches that may deploy. The patterns are those of triggers, but `*` also matches `/`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub branches: Option<Vec<String>>,
-    /// The tags that may deploy. `*` stands for any text.
+    /// The tags that may deploy. The patterns are those of triggers, but `*` also matches `/`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tags: Option<Vec<String>>,
     /// One of these users must approve each deployment. An empty list asks for no approval.

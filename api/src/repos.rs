@@ -63,7 +63,7 @@ pub struct RepoSettings {
     /// waits. An empty text turns the messages off.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub notify: Option<String>,
-    /// The tags that are trusted like the default branch. `*` stands for any text.
+    /// The tags that are trusted like the default branch. The patterns are those of triggers, but `*` also matches `/`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tags: Option<Vec<String>>,
     /// The labels that a worker needs to execute the repository's tasks.

@@ -24,6 +24,7 @@ mod stored;
 mod tests;
 
 pub mod pattern;
+pub mod ref_pattern;
 
 pub use crate::apply::{Applied, apply};
 pub use crate::command::access::{AccessCommand, AccessRejection, Caller, CommandBy, NewToken};

@@ -88,7 +88,7 @@ pub fn covers(limit: &str, asked: &str) -> bool {
 }
 
 /// Matches a text without segments, such as a tag. `*` stands for any text.
-pub fn glob_matches(glob: &str, text: &str) -> bool {
+pub(crate) fn glob_matches(glob: &str, text: &str) -> bool {
     pieces_match(&glob.split('*').map(str::to_owned).collect::<Vec<_>>(), text)
 }
 

@@ -39,6 +39,8 @@ pub enum RuleChange {
     EffectsAreNotRepeated,
     /// An attempt that fails with `WORKER_UNFIT` or `DISK_FULL` does not count towards `retry.limit`.
     WorkerFaultsAreNoVerdict,
+    /// `!`, `?`, `[]` and `{}` mean in the patterns of environments and trusted tags what they mean in triggers.
+    RefPatternsHaveOneSyntax,
 }
 
 impl RuleChange {
@@ -47,7 +49,8 @@ impl RuleChange {
             RuleChange::WorkersFinishJobs
             | RuleChange::JobsStartAgain
             | RuleChange::EffectsAreNotRepeated
-            | RuleChange::WorkerFaultsAreNoVerdict => Rules::V6,
+            | RuleChange::WorkerFaultsAreNoVerdict
+            | RuleChange::RefPatternsHaveOneSyntax => Rules::V6,
         }
     }
 }

@@ -3,6 +3,7 @@
 mod authority;
 mod checks;
 mod credentials;
+mod patterns;
 mod workers;
 
 use std::time::{Duration, SystemTime};
@@ -81,7 +82,7 @@ pub(super) async fn run(
     let facts = with_timeout(global, collect(global)).await?;
     let mut checks = checks::all(&facts);
     if facts.cluster.leader.is_some() {
-        checks.extend(with_timeout(global, check_with_leader(global)).await?);
+        checks.extend(with_timeout(global, check_with_leader(global, facts.cluster.rules)).await?);
     }
     checks.extend(with_timeout(global, authority::check(global)).await?);
     let status = checks.iter().map(|finding| finding.status).max().unwrap_or(Severity::Ok);
@@ -96,12 +97,13 @@ pub(super) async fn run(
     }
 }
 
-async fn check_with_leader(global: &Global) -> Result<Vec<Finding>, Failure> {
+async fn check_with_leader(global: &Global, rules: u32) -> Result<Vec<Finding>, Failure> {
     let client = connect::builder(global)?.follow_leader(false).give_up_when_refused().build()?;
     let checked = [
         ("secrets", credentials::secrets(&client).await),
         ("tokens", credentials::tokens(&client).await),
         ("workers", workers::check(&client).await),
+        ("patterns", patterns::check(&client, rules).await),
     ];
     let findings = checked.into_iter().flat_map(|(name, found)| {
         found.unwrap_or_else(|error| {

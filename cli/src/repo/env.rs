@@ -7,7 +7,10 @@ use orc_client::{
 };
 use serde_json::json;
 
-use super::{settings::without_empty, text::short_sha};
+use super::{
+    settings::{ref_patterns, without_empty},
+    text::short_sha,
+};
 use crate::{
     Failure, Global, Out,
     args::values,
@@ -75,8 +78,8 @@ pub(super) async fn run(
     match command {
         EnvCommand::Set { names: Names { repo, name }, branches, tags, approvers } => {
             let mut body = SetEnvironment::default();
-            [body.branches, body.tags, body.approvers] =
-                [branches, tags, approvers].map(|list| list.map(without_empty));
+            [body.branches, body.tags] = [branches, tags].map(|list| list.map(ref_patterns));
+            body.approvers = approvers.map(without_empty);
             let row =
                 with_timeout(global, async { Ok(repos.set_environment(&repo, &name, &body).await?) }).await?;
             let approval = match row.approvers.is_empty() {

@@ -43,7 +43,7 @@ impl SettingsArgs {
         let mut settings = RepoSettings::default();
         settings.poll = self.poll.map(Into::into);
         settings.notify = self.notify;
-        settings.tags = self.tags.map(without_empty);
+        settings.tags = self.tags.map(ref_patterns);
         settings.grant_state = self.grant_state.map(without_empty);
         settings.grant_events = self.grant_events.map(without_empty);
         settings.grant_workflows = self.grant_workflows.map(without_empty);
@@ -61,4 +61,16 @@ impl SettingsArgs {
 pub(super) fn without_empty(mut words: Vec<String>) -> Vec<String> {
     words.retain(|word| !word.is_empty());
     words
+}
+
+/// Joins the words that the flag has split at a comma inside `{a,b}`.
+pub(super) fn ref_patterns(words: Vec<String>) -> Vec<String> {
+    let mut patterns: Vec<String> = Vec::new();
+    for word in words {
+        match patterns.last_mut().filter(|last| last.matches('{').count() > last.matches('}').count()) {
+            Some(open) => *open = format!("{open},{word}"),
+            None => patterns.push(word),
+        }
+    }
+    without_empty(patterns)
 }

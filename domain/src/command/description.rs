@@ -31,6 +31,8 @@ pub struct Feature {
 impl Feature {
     pub const STORING_SECRETS: Feature = Feature { rules_min: Rules::V4, name: "storing a secret" };
     pub const REPOSITORIES: Feature = Feature { rules_min: Rules::V5, name: "a repository" };
+    pub const REF_PATTERNS: Feature =
+        Feature { rules_min: Rules::V6, name: "a pattern with `!`, `?`, `[]` or `{}`" };
 
     pub fn of_workflow(definition: &Definition) -> Feature {
         Feature { rules_min: definition.rules_min(), name: "this workflow" }

@@ -31,7 +31,7 @@ pub(super) fn set(state: &State, repo: &Text, name: &Text, change: &ProtectionCh
     };
     let mut events = Vec::new();
     for (run, git) in waiting(state, repo, name) {
-        if !protection.allows(git) {
+        if !protection.allows(state.rules(), git) {
             events.push(hold::failed(run, not_allowed(git, name)));
         } else if asks_again && (run.held_step().is_some() || !protection.approvers.is_empty()) {
             events.extend(ask(state, run, git, name, &protection));
@@ -107,7 +107,7 @@ pub(super) fn enter(context: StepContext<'_>, create: &mut CreateRun) -> Result<
         }
     }
     let protection = &state.environment_for(git, &name).ok_or_else(|| unknown(git, &name))?.protection;
-    if !protection.allows(git) {
+    if !protection.allows(state.rules(), git) {
         return Err(not_allowed(git, &name));
     }
     let workflow = format!("environment:{}", git.repo).into();

@@ -4,8 +4,8 @@ use alloc::{format, vec::Vec};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    Age, GitEvent, GitOrigin, GroupScope, Run, RunId, RunStatus, StepIx, StepStatus, Text, Timestamp, Trust,
-    pattern::glob_matches,
+    Age, GitEvent, GitOrigin, GroupScope, Rules, Run, RunId, RunStatus, StepIx, StepStatus, Text, Timestamp,
+    Trust, ref_pattern::selects,
 };
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,7 +34,7 @@ impl Environment {
     }
 }
 
-/// In `branches` and `tags`, `*` stands for any text. If both are empty, the trusted commits may deploy.
+/// `branches` and `tags` hold [patterns](crate::ref_pattern). If both are empty, the trusted commits may deploy.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Protection {
     pub branches: Vec<Text>,
@@ -44,13 +44,12 @@ pub struct Protection {
 }
 
 impl Protection {
-    pub(crate) fn allows(&self, git: &GitOrigin) -> bool {
-        let lists = |globs: &[Text], name: &Text| globs.iter().any(|glob| glob_matches(glob, name));
+    pub fn allows(&self, rules: Rules, git: &GitOrigin) -> bool {
         match (&git.tag, &git.branch) {
             _ if git.pr.is_some() || git.is_fork() => false,
             _ if self.branches.is_empty() && self.tags.is_empty() => git.trust == Trust::Trusted,
-            (Some(tag), _) => lists(&self.tags, tag),
-            (None, Some(branch)) => lists(&self.branches, branch),
+            (Some(tag), _) => selects(rules, &self.tags, tag),
+            (None, Some(branch)) => selects(rules, &self.branches, branch),
             (None, None) => false,
         }
     }

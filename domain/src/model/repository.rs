@@ -1,11 +1,11 @@
-//! Connected git repositories, with their commands and events. They require [`Rules::V5`](crate::Rules::V5).
+//! Connected git repositories, with their commands and events. They require [`Rules::V5`].
 //! Add new variants only at the end.
 
 use alloc::{boxed::Box, vec::Vec};
 use core::time::Duration;
 use serde::{Deserialize, Serialize};
 
-use crate::{Command, Expect, GitOrigin, Labels, Sealed, Text, Timestamp, Trust, pattern};
+use crate::{Command, Expect, GitOrigin, Labels, Rules, Sealed, Text, Timestamp, Trust, ref_pattern};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Repository {
@@ -52,17 +52,17 @@ pub struct RepositorySettings {
     pub poll: Option<Duration>,
     /// Whether the credentials include a URL for notifications.
     pub notifies: bool,
-    /// The tags that are trusted like the default branch. `*` stands for any text.
+    /// The [patterns](ref_pattern) of the tags that are trusted like the default branch.
     pub trusted_tags: Vec<Text>,
     pub grants: Grants,
 }
 
 impl RepositorySettings {
     /// The level of a commit. A pull request is never trusted, whatever the name of its branch.
-    pub fn trust_of(&self, git: &GitOrigin, is_fork: bool) -> Trust {
+    pub fn trust_of(&self, rules: Rules, git: &GitOrigin, is_fork: bool) -> Trust {
         let is_trusted = match (git.pr, &git.tag) {
             (Some(_), _) => false,
-            (None, Some(tag)) => self.trusted_tags.iter().any(|glob| pattern::glob_matches(glob, tag)),
+            (None, Some(tag)) => ref_pattern::selects(rules, &self.trusted_tags, tag),
             (None, None) => git.branch.as_ref() == Some(&self.default_branch),
         };
         match (is_fork, is_trusted) {
@@ -102,7 +102,7 @@ impl HostKind {
     }
 }
 
-/// What the files of a repository may use besides scripts. The lists hold [patterns](pattern::Pattern).
+/// What the files of a repository may use besides scripts. The lists hold [patterns](crate::pattern::Pattern).
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Grants {
     /// The labels that a worker must have.

@@ -95,7 +95,10 @@ fn only_the_default_branch_and_listed_tags_are_trusted() {
     ] {
         let git =
             GitOrigin { branch: branch.map(Text::from), tag: tag.map(Text::from), pr, ..Default::default() };
-        assert_eq!([false, true].map(|is_fork| settings.trust_of(&git, is_fork)), [expected, Trust::Fork]);
+        assert_eq!(
+            [false, true].map(|is_fork| settings.trust_of(Rules::LATEST, &git, is_fork)),
+            [expected, Trust::Fork]
+        );
     }
 }
 

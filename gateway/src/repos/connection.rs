@@ -39,6 +39,7 @@ pub async fn add(gateway: Arc<Gateway>, call: Call) -> Answered {
         hook_base: gateway.hook_base(hook_base.as_deref()),
     };
     gateway.require_rules(Feature::REPOSITORIES).await?;
+    gateway.check_ref_patterns("/settings/tags", changes.tags.as_deref()).await?;
     let cipher = gateway.shared_cipher().await?;
     let earlier = gateway.earlier_answer(&call, gateway.keyed_idempotency(&call)?).await?;
     let (row, accepted) = match (gateway.repositories.connect(request).await, earlier) {

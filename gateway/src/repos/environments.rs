@@ -29,6 +29,8 @@ pub async fn list(gateway: Arc<Gateway>, call: Call) -> Answered {
 pub async fn set(gateway: Arc<Gateway>, call: Call) -> Answered {
     let (name, environment) = names(&call)?;
     let body: SetEnvironment = call.json_or_default()?;
+    gateway.check_ref_patterns("/branches", body.branches.as_deref()).await?;
+    gateway.check_ref_patterns("/tags", body.tags.as_deref()).await?;
     let [branches, tags, approvers] = [body.branches, body.tags, body.approvers]
         .map(|list| list.map(|list| list.into_iter().map(Text::from).collect::<Vec<_>>()));
     let change = ProtectionChange { branches, tags, approvers };

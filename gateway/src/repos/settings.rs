@@ -3,7 +3,9 @@
 use std::{sync::Arc, time::Duration};
 
 use orc_api::RepoSettings;
-use orc_domain::{Expect, HostKind, Repository, RepositoryCommand, RepositorySettings, Sealed, Text};
+use orc_domain::{
+    Expect, Feature, HostKind, Repository, RepositoryCommand, RepositorySettings, Sealed, Text, ref_pattern,
+};
 
 use crate::{
     Gateway,
@@ -22,6 +24,7 @@ const POLL_MS: std::ops::RangeInclusive<u64> = 1_000..=86_400_000;
 pub async fn change(gateway: Arc<Gateway>, call: Call) -> Answered {
     let changes: RepoSettings = call.json()?;
     let row = gateway.repository(&call).await?;
+    gateway.check_ref_patterns("/tags", changes.tags.as_deref()).await?;
     let (settings, mut sealed) = (changed(row.settings.clone(), &changes)?, None);
     if settings.poll.is_none() && settings.host == HostKind::Git {
         return Err(Refusal::invalid("/poll", "a repository without a host needs `poll`"));
@@ -75,6 +78,22 @@ pub(super) fn changed(
 }
 
 impl Gateway {
+    /// The rules accept any pattern, because a stored one must not prevent other changes.
+    pub(super) async fn check_ref_patterns(
+        &self,
+        field: &str,
+        given: Option<&[String]>,
+    ) -> Result<(), Refusal> {
+        let patterns = given.unwrap_or_default();
+        if let Some(mistake) = ref_pattern::mistake(patterns) {
+            return Err(Refusal::invalid(field, mistake));
+        }
+        if patterns.iter().any(|pattern| ref_pattern::needs_new_rules(pattern)) {
+            self.require_rules(Feature::REF_PATTERNS).await?;
+        }
+        Ok(())
+    }
+
     pub(super) async fn put_repository(
         &self,
         call: &Call,

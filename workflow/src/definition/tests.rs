@@ -19,6 +19,7 @@ mod mistakes;
 mod names;
 mod pipelines;
 mod random;
+mod ref_patterns;
 mod reference;
 mod repositories;
 mod sandboxes;

@@ -148,7 +148,8 @@ impl Turn<'_> {
         git.base = Some(base.into());
         // The sender of an agent's commit is the account of the token, which has not read it.
         let is_of_agent = branch.starts_with(GitOrigin::AGENT_BRANCHES);
-        git.trust = self.repository.settings.trust_of(&git, is_fork || is_of_agent);
+        git.trust =
+            self.repository.settings.trust_of(self.service.cluster.rules(), &git, is_fork || is_of_agent);
         git.needs_approval = is_of_agent || is_fork && !self.may_sender_write(&pending.change).await?;
         Ok(Resolved::Commit(Box::new(Commit { git, before: None })))
     }
@@ -192,7 +193,7 @@ impl Turn<'_> {
             message,
             ..GitOrigin::default()
         };
-        git.trust = self.repository.settings.trust_of(&git, false);
+        git.trust = self.repository.settings.trust_of(self.service.cluster.rules(), &git, false);
         Ok(git)
     }
 }

@@ -19,7 +19,7 @@ fn of_commit(commit: &[(&str, &str)]) -> (Result<Compiled, String>, Vec<String>)
     (compiled.map_err(|errors| errors.render(MAIN)), files.into_keys().collect())
 }
 
-fn file(top: &str, step: &str) -> Result<Compiled, String> {
+pub(super) fn file(top: &str, step: &str) -> Result<Compiled, String> {
     of_commit(&[(MAIN, &format!("name: CI\n{top}\nsteps: [{{ id: a, {step} }}]"))]).0
 }
 

@@ -1,0 +1,52 @@
+// The secrets and verdicts of a repository stay with its own commits, against a real Gitea.
+
+import assert from "node:assert/strict";
+import { after, before, test } from "node:test";
+
+import { scope, startCluster } from "./cluster.js";
+import { connect, runOf } from "./gitea/connect.js";
+import { startGitea } from "./gitea/server.js";
+
+const USE_KEY = { id: "use", env: { KEY: "${{ secrets.KEY }}" }, run: 'test "$KEY" = dummy-value' };
+
+const suite = scope();
+let gitea, cluster;
+
+before(async () => {
+  [gitea, cluster] = await Promise.all([startGitea(suite), startCluster(suite)]);
+  cluster.start(suite, ["worker", "--allow=run", "--slots=4"]);
+});
+after(() => suite.close());
+
+const file = (fields) => ({ ".orc/ci.yaml": JSON.stringify({ name: "CI", ...fields }) });
+const ended = async (repo, sha, wanted) => cluster.ended((await runOf(cluster, repo, sha, wanted)).id);
+
+async function orc(...args) {
+  const { code, stdout, output } = await cluster.orc(args);
+  assert.equal(code, 0, output);
+  return stdout;
+}
+
+async function connected(name, files) {
+  const repo = await gitea.repository(name, files);
+  await connect(cluster, repo);
+  return repo;
+}
+
+async function setKey(repo, ...flags) {
+  const program = cluster.start(suite, ["secret", "set", "KEY", `--repo=${repo.name}`, ...flags]);
+  program.child.stdin.end("dummy-value");
+  assert.equal(await program.exited, 0, program.output);
+}
+
+test("a branch that a pattern excludes does not deploy", async () => {
+  const steps = [{ ...USE_KEY, environment: "production" }];
+  const repo = await connected("patterns", file({ triggers: { push: { branches: ["release/**"] } }, steps }));
+  const set = ["repo", "env", "set", repo.name, "production"];
+  assert.match((await cluster.orc([...set, "--branches=v[0-9"])).output, /`v\[0-9` is not a pattern/);
+  await orc(...set, "--branches={hotfix,release}/*,!release/draft-*");
+  await setKey(repo, "--environment=production");
+
+  assert.equal((await ended(repo, await repo.push({}, { branch: "release/1" }))).status, "completed");
+  assert.equal((await ended(repo, await repo.push({}, { branch: "release/draft-x" }))).error.code, "ENVIRONMENT_REFUSED");
+});
