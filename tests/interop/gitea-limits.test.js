@@ -50,3 +50,15 @@ test("a branch that a pattern excludes does not deploy", async () => {
   assert.equal((await ended(repo, await repo.push({}, { branch: "release/1" }))).status, "completed");
   assert.equal((await ended(repo, await repo.push({}, { branch: "release/draft-x" }))).error.code, "ENVIRONMENT_REFUSED");
 });
+
+test("a tag without its secret is advised to become trusted, which is enough", async () => {
+  const repo = await connected("release", file({ triggers: { push: { tags: ["v*"] } }, steps: [USE_KEY] }));
+  await setKey(repo);
+  await repo.tag("v1");
+  const { message } = (await ended(repo, repo.head)).error;
+  assert.match(message, /orc repo set dev\/release --tags/);
+  assert.doesNotMatch(message, /--branches/);
+
+  await orc("repo", "set", repo.name, "--tags=v[0-9]*");
+  await orc("repo", "run", repo.name, "--ref=v1", "--watch");
+});

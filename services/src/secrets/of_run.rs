@@ -39,14 +39,24 @@ impl KnownSecrets {
         let of_repository =
             row(None).filter(|row| is_trusted || row.scope.as_ref().is_some_and(|scope| scope.for_branches));
         let Some(row) = environment.and_then(|_| row(environment)).or(of_repository) else {
-            let flag = match environment {
-                Some(environment) => format!(" --environment {environment}"),
-                None if is_trusted => String::new(),
-                None => " --branches".to_owned(),
-            };
-            return Err(format!("to give it to this run, use `orc secret set {name} --repo {repo}{flag}`"));
+            return Err(advice(git, environment, name));
         };
         self.values.get(&row.name).map(|value| &**value).ok_or_else(|| Absence::Unreadable.hint(&row.name))
+    }
+}
+
+/// Names the narrowest setting that provides a secret. With `--branches`, every user who can push could read it.
+fn advice(git: &GitOrigin, environment: Option<&str>, name: &str) -> String {
+    let set = format!("orc secret set {name} --repo {}", git.repo);
+    match environment {
+        Some(environment) => format!("to give it to this run, use `{set} --environment {environment}`"),
+        None if git.trust == Trust::Trusted => format!("to give it to this run, use `{set}`"),
+        None if git.tag.is_some() => format!(
+            "this tag is not trusted, so it gets no secret of `{set}`. Protect the tag on the host, trust it with \
+             `orc repo set {0} --tags PATTERN`, and start it again with `orc repo run {0} --ref TAG`",
+            git.repo
+        ),
+        None => format!("to give it to this run and to every user who can push, use `{set} --branches`"),
     }
 }
 
