@@ -62,3 +62,17 @@ test("a tag without its secret is advised to become trusted, which is enough", a
   await orc("repo", "set", repo.name, "--tags=v[0-9]*");
   await orc("repo", "run", repo.name, "--ref=v1", "--watch");
 });
+
+test("a caller's inputs and variables do not turn a commit green", async () => {
+  const env = { VALUES: "${{ inputs.suite }} ${{ vars.mode }}" };
+  const steps = [{ id: "go", wait: { signal: "go" } }, { id: "test", env, run: 'test "$VALUES" != "all strict"' }];
+  const inputs = { suite: { type: "string", default: "all" } };
+  const repo = await connected("values", file({ inputs, vars: { mode: "strict" }, steps }));
+  const { id } = await runOf(cluster, repo, repo.head);
+  assert.match((await cluster.orc(["runs", "set", id, "mode=lax"])).output, /variables of a commit's run cannot be changed/);
+  await orc("runs", "signal", id, "go");
+  assert.equal((await cluster.ended(id)).error.code, "EXIT_1");
+
+  assert.match((await cluster.orc(["runs", "rerun", id, "-i", "suite=smoke"])).output, /inputs of a commit's run cannot be changed/);
+  await orc("runs", "rerun", id, "-i", "suite=all");
+});

@@ -23,7 +23,7 @@ use crate::{
     render,
     runs::{
         relatives,
-        repeat::{again, apply_force},
+        repeat::{again, apply_force, stands_for_commit},
         start::created,
         within,
     },
@@ -194,6 +194,11 @@ impl Gateway {
     /// Accepts only declared variables.
     async fn plan_vars(&self, id: RunId, given: &BTreeMap<String, Raw>) -> Result<Command, Refusal> {
         let run = self.run(id).await?;
+        let mut callers =
+            std::iter::successors(Some(run.clone()), |run| self.cluster.run(&run.parent.as_ref()?.run));
+        if callers.any(|run| run.origin.repository_file().is_some()) {
+            return Err(stands_for_commit("variables"));
+        }
         let definition = self.cluster.find_definition(run.definition).await?;
         let declared =
             || definition.iter().flat_map(|definition| &definition.options.vars).map(|(name, _)| &**name);

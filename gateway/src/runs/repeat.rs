@@ -57,6 +57,14 @@ pub async fn rerun(gateway: Arc<Gateway>, call: Call) -> Answered {
     gateway.repeat(&call, wanted).await
 }
 
+/// Refuses a caller's values in the run of a commit. Its status and its approvals would not show them.
+pub(super) fn stands_for_commit(what: &str) -> Refusal {
+    let detail =
+        format!("the {what} of a commit's run cannot be changed, because its result stands for that commit");
+    Refusal::new(codes::FORBIDDEN, detail)
+        .hint("commit the new value, or try it in a clone with `orc run FILE`")
+}
+
 /// An ordinary approval can be reused with inputs that no step up to its question reads.
 fn refuse_reused_approval(earlier: &Run, create: &CreateRun, definition: &Definition) -> Result<(), Refusal> {
     let Some(binding) = &create.binding else { return Ok(()) };
@@ -183,6 +191,9 @@ impl Gateway {
             let compiled =
                 self.catalog.definitions.stored(definition.source.as_str(), &self.cluster.config());
             edit_inputs(&mut create, &*compiled.map_err(Refusal::definition)?, &definition, edits.get())?;
+        }
+        if create.inputs != run.inputs && run.origin.repository_file().is_some() {
+            return Err(stands_for_commit("inputs"));
         }
         if let Some(start) = start {
             progress::continue_at(&self.cluster, &run, &definition, start, &mut create).await?;
