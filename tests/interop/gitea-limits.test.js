@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 
-import { scope, startCluster } from "./cluster.js";
+import { eventually, scope, startCluster } from "./cluster.js";
 import { connect, runOf } from "./gitea/connect.js";
 import { startGitea } from "./gitea/server.js";
 
@@ -75,4 +75,21 @@ test("a caller's inputs and variables do not turn a commit green", async () => {
 
   assert.match((await cluster.orc(["runs", "rerun", id, "-i", "suite=smoke"])).output, /inputs of a commit's run cannot be changed/);
   await orc("runs", "rerun", id, "-i", "suite=all");
+});
+
+test("a member of a team that may write code needs no approval, and a member of another team does", async () => {
+  const repo = await gitea.repository("teams", file({ steps: [{ id: "pause", delay: "1ms" }] }));
+  await gitea.call("POST", "/orgs", { username: "guild" });
+  await repo.transfer("guild");
+  await connect(cluster, repo);
+  for (const [access, status] of [["write", "completed"], ["read", "waiting"]]) {
+    const user = await gitea.user(`may-${access}`);
+    const units_map = { "repo.code": access, "repo.pulls": "write", "repo.wiki": "none" };
+    const { id } = await gitea.call("POST", "/orgs/guild/teams", { name: access, units_map, includes_all_repositories: true });
+    await gitea.call("PUT", `/teams/${id}/members/${user.name}`);
+    const fork = await repo.fork(user);
+    const sha = await fork.push({ note: access });
+    await repo.pullRequest("main", { from: fork });
+    await eventually(`its run is ${status}`, async () => (await runOf(cluster, repo, sha)).status === status);
+  }
 });

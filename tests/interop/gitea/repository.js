@@ -70,6 +70,16 @@ export class Repository {
     return this.#gitea.call(method, `/repos/${this.name}${path}`, body, user);
   }
 
+  /** Moves the repository to an organization. */
+  async transfer(organization) {
+    await this.#follow(await this.call("POST", "/transfer", { new_owner: organization }));
+  }
+
+  async #follow({ full_name: name }) {
+    Object.assign(this, { name, url: `${this.#gitea.url}/${name}` });
+    await this.git("remote", "set-url", "origin", this.url);
+  }
+
   /** Gives an account the permission `read`, `write` or `admin`. */
   allow(user, permission) {
     return this.call("PUT", `/collaborators/${user.name}`, { permission });

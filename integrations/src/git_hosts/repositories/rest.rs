@@ -8,7 +8,7 @@ use super::{deliveries, unavailable};
 use crate::git_hosts::{
     account::Account,
     commit::Service,
-    host::{BODY_BYTES_MAX, Failure, optional},
+    host::{BODY_BYTES_MAX, Failure, items, optional},
 };
 
 pub(super) const LIST_MAX: usize = 1000;
@@ -163,14 +163,36 @@ impl Repository<'_> {
                 .await
                 .map(|found| found.contains(&true))
         } else {
-            let answer = self.get(&["collaborators", login, "permission"], &[]).await;
-            answer.map(|answer| matches!(answer["permission"].as_str(), Some("write" | "admin" | "owner")))
+            match self.get(&["collaborators", login, "permission"], &[]).await {
+                Ok(answer) if allows_writing(&answer["permission"]) => Ok(true),
+                Ok(_) if self.service == Service::Gitea => self.is_in_writing_team(login).await,
+                answer => answer.map(|_| false),
+            }
         };
         match answer {
             // An account that the token cannot look up needs an approval.
             Err(Failure::Denied { status: StatusCode::FORBIDDEN | StatusCode::NOT_FOUND, .. }) => Ok(false),
             answer => answer.map_err(|failure| self.explain(Need::Code, failure)),
         }
+    }
+
+    /// Gitea's answer about a collaborator leaves out the teams that have a permission for each unit.
+    async fn is_in_writing_team(&self, login: &str) -> Result<bool, Failure> {
+        let teams = match self.get(&["teams"], &[]).await {
+            // The repository belongs to no organization.
+            Err(Failure::Denied { status: StatusCode::METHOD_NOT_ALLOWED, .. }) => return Ok(false),
+            teams => teams?,
+        };
+        for team in items(&teams).iter().filter(|team| allows_writing(&team["units_map"]["repo.code"])) {
+            let url = self.account.api.url_of(["teams", &team["id"].to_string(), "members", login]);
+            let member = optional(self.account.get(url).await).inspect_err(|failure| {
+                tracing::warn!(repo = self.remote.path, %failure, "cannot read a team: the token needs `read:organization`");
+            });
+            if member?.is_some() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     pub(super) fn explain(&self, need: Need, failure: Failure) -> HostError {
@@ -222,6 +244,10 @@ impl Repository<'_> {
             )),
         }
     }
+}
+
+fn allows_writing(permission: &Value) -> bool {
+    matches!(permission.as_str(), Some("write" | "admin" | "owner"))
 }
 
 pub(super) fn token_advice(service: Service) -> &'static str {
