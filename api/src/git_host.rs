@@ -258,6 +258,8 @@ pub struct Issue {
     pub url: String,
     pub labels: Vec<String>,
     pub open: bool,
+    /// Only the members of a GitLab project can read such an issue.
+    pub confidential: bool,
     /// Comments and labels count as changes, too.
     #[serde(skip)]
     pub changed_at: Timestamp,

@@ -1,14 +1,14 @@
 // One workflow file turns issues into merged changes on a real Gitea, and on the doubles of GitHub and GitLab.
 
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { after, before, describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { sign } from "@octokit/webhooks-methods";
 
 import { HOSTS } from "./changes/hosts.js";
-import { eventually, scope, startCluster } from "./cluster.js";
+import { eventually, scope, startCluster, temporaryFolder } from "./cluster.js";
 import { pathOf, runOf, runsOf } from "./gitea/connect.js";
 
 const AGENT = readFileSync(new URL("changes/agent.yaml", import.meta.url), "utf8");
@@ -74,6 +74,7 @@ for (const [kind, connectHost] of Object.entries(HOSTS)) {
     });
     after(() => suite.close());
     testEveryHost();
+    if (kind === "gitlab") testConfidentialIssues();
     ({ gitea: testGitea, github: testCancelledMerge, gitlab: testLostAnswers })[kind]();
     if (kind !== "gitea") testDouble();
   });
@@ -128,6 +129,33 @@ function testEveryHost() {
     const run = await runOfIssue(issue);
     await host.close(issue);
     assert.equal((await cluster.ended(run)).status, "cancelled");
+  });
+}
+
+function testConfidentialIssues() {
+  test("a confidential issue starts only the files that ask for it", async (t) => {
+    const hidden = await host.open("echo new > hidden", "dev", { confidential: true });
+    await handled(`issues/${hidden}`, /the issue is confidential/);
+    assert.deepEqual(await runsOfIssue(hidden), []);
+    await host.close(hidden);
+
+    const triage = (triggers) => host.push({ ".orc/triage.yaml": workflow(triggers, { delay: "1ms" }) });
+    triage({ issue: { label: "agent", confidential: true } });
+    t.after(() => triage({}));
+    const wanted = await host.open("echo new > hidden", "dev", { confidential: true });
+    await cluster.ended(await runOfIssue(wanted));
+    assert.deepEqual((await runsOfIssue(wanted)).map(({ git }) => git.file), [".orc/triage.yaml"]);
+    await host.close(wanted);
+  });
+
+  test("an issue that becomes confidential during its run gets no merge request", async () => {
+    const [gate, count] = [`${temporaryFolder()}/open`, host.repository.pulls.length];
+    const issue = await host.open(`timeout 60 sh -c 'until [ -e ${gate} ]; do sleep 0.1; done'; echo new > late`);
+    const run = await runOfIssue(issue);
+    host.repository.issues[issue - 1].confidential = true;
+    writeFileSync(gate, "");
+    assert.match((await cluster.ended(run)).error.message, /has become confidential/);
+    assert.equal(host.repository.pulls.length, count);
   });
 }
 

@@ -83,10 +83,10 @@ export const REPOSITORY_ROUTES = {
 const linkView = ({ number }) => ({ iid: number, web_url: `https://gitlab.example.test/${number}` });
 const noteView = ({ id, body, author, at }) => ({ id, body, author: { username: author }, created_at: at });
 
-function issueView({ number, body, author, at, changedAt = at, isClosed }) {
+function issueView({ number, body, author, at, changedAt = at, isClosed, confidential = false }) {
   const state = isClosed ? "closed" : "opened";
   const texts = { title: "Issue", description: body, labels: ["agent"] };
-  return { iid: number, ...texts, author: { username: author }, state, updated_at: changedAt };
+  return { iid: number, ...texts, author: { username: author }, state, confidential, updated_at: changedAt };
 }
 
 function requestView({ number, sha, branch, author, isFork, mergedAs }) {
@@ -124,9 +124,10 @@ export function deliverPull(gitlab, pull) {
   });
 }
 
-export function deliverIssue(gitlab, { number, isClosed }) {
+export function deliverIssue(gitlab, { number, isClosed, confidential }) {
   const object_attributes = { iid: number, action: isClosed ? "close" : "open" };
-  return send(gitlab, "issues_events", "Issue Hook", { object_kind: "issue", object_attributes });
+  const hook = confidential ? ["confidential_issues_events", "Confidential Issue Hook"] : ["issues_events", "Issue Hook"];
+  return send(gitlab, ...hook, { object_kind: "issue", object_attributes });
 }
 
 async function send({ repository }, subscription, event, body) {

@@ -38,6 +38,8 @@ pub struct Triggers {
     pub pull_request: Option<ChangeTrigger>,
     /// The label that starts the file for an issue.
     pub issue_label: Option<String>,
+    /// Whether the label also counts on a confidential issue.
+    pub takes_confidential_issues: bool,
     /// The workflow file whose failure on the default branch starts this one.
     pub failed_file: Option<String>,
 }

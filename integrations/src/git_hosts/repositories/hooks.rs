@@ -39,7 +39,7 @@ impl Repository<'_> {
             Service::GitLab => json!({
                 "url": url, "token": secret,
                 "push_events": true, "tag_push_events": true, "merge_requests_events": true,
-                "issues_events": true,
+                "issues_events": true, "confidential_issues_events": true,
             }),
         };
         let service = self.service;

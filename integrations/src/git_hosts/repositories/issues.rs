@@ -156,6 +156,7 @@ fn read_issue(issue: &Value) -> Option<Issue> {
         url: text_at(issue, &["/html_url", "/web_url"]),
         labels: items(&issue["labels"]).iter().map(|label| text_at(label, &["/name", ""])).collect(),
         open: issue["state"] != "closed",
+        confidential: issue["confidential"] == true,
         changed_at: text_at(issue, &["/updated_at"]).parse().unwrap_or_default(),
     })
 }

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use orc_api::git_host::{HostError, Issue, Thread};
+use orc_api::git_host::{HostError, HostKind, Issue, Thread};
+use orc_domain::NOT_GRANTED;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -73,6 +74,20 @@ impl Action<'_> {
         self.check_wanted()?;
         let id = self.hosts.add_comment(&self.remote, thread, &marked(&body, &marker)).await?;
         Ok(json!({"id": id}))
+    }
+
+    /// An issue may become confidential after its run has started.
+    pub(super) async fn check_publishable(&self) -> Result<(), Failed> {
+        let may_be_hidden = self.remote.kind == HostKind::GitLab && !self.began_confidential;
+        let Some(number) = self.own_issue().filter(|_| may_be_hidden) else { return Ok(()) };
+        if self.hosts.issue(&self.remote, number).await?.is_some_and(|issue| issue.confidential) {
+            let message = format!(
+                "issue #{number} has become confidential, and a merge request would publish its fix: make the issue \
+                 public, and retry the run"
+            );
+            return Err(Failed::new(NOT_GRANTED, message));
+        }
+        Ok(())
     }
 
     async fn issue(&self, given: Option<u64>) -> Result<Issue, Failed> {

@@ -37,6 +37,8 @@ struct Action<'a> {
     original: RunId,
     /// The items, rounds and handlers around the step.
     roles: Vec<Role>,
+    /// Whether the file has accepted a confidential issue.
+    began_confidential: bool,
 }
 
 /// The error of a step, and the output that it leaves.
@@ -61,7 +63,9 @@ impl Repositories {
                 let original = self.original_of(top.clone()).await?;
                 let roles = runs.iter().filter_map(|run| Some(run.parent.as_ref()?.role)).collect();
                 let (hosts, remote) = (&**self.hosts()?, self.remote(&repository)?);
-                let action = Action { cluster: &self.cluster, hosts, remote, task, git, original, roles };
+                let (cluster, began_confidential) = (&self.cluster, is_of_confidential_issue(top));
+                let action =
+                    Action { cluster, hosts, remote, task, git, original, roles, began_confidential };
                 let ended = tokio::time::timeout(TIMEOUT, Box::pin(action.perform(commit))).await;
                 ended.unwrap_or_else(|_| Err(Failed::new(HOST_UNAVAILABLE, "the host is too slow")))
             }
@@ -141,6 +145,12 @@ impl Action<'_> {
     fn fingerprint(&self, subject: &str) -> String {
         hex::encode(&Sha256::digest(format!("{} {subject}", self.original))[..6])
     }
+}
+
+fn is_of_confidential_issue(run: &Run) -> bool {
+    let trigger =
+        run.origin.trigger.as_ref().and_then(|text| serde_json::from_str::<Value>(text.as_str()).ok());
+    trigger.is_some_and(|trigger| trigger["issue"]["confidential"] == true)
 }
 
 /// Appends a marker that the host's pages do not show.

@@ -43,6 +43,7 @@ impl Action<'_> {
         if title.is_empty() {
             return Err(Failed::invalid("the `title` of a pull request must not be empty"));
         }
+        self.check_publishable().await?;
         let head = self.hosts.heads(&self.remote).await?.refs.remove(&*reference::of_branch(&branch));
         let open = if head.is_some() { self.hosts.pull_requests(&self.remote).await? } else { Vec::new() };
         let number = open

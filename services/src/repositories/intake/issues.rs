@@ -19,6 +19,8 @@ const LABEL_AGE_MS_MAX: u64 = 48 * 3_600_000;
 /// How far the host's clock may be behind.
 const SKEW_MS: u64 = 60_000;
 const CHANGED: &str = "the issue has changed since it got its label, and its author has no write access: read it, and add the label again";
+const CONFIDENTIAL: &str =
+    "the issue is confidential, and a run could publish it: `confidential: true` in the trigger allows that";
 const UNWANTED: &str = "no valid file of the default branch has the trigger `issue`";
 
 impl Turn<'_> {
@@ -46,13 +48,18 @@ impl Turn<'_> {
             return Ok(Resolved::Ignored(CHANGED));
         }
         let mut starts = Vec::new();
-        for (path, triggers) in triggers_of(&files) {
+        for (path, triggers) in
+            triggers_of(&files).filter(|(_, of)| of.takes_confidential_issues || !issue.confidential)
+        {
             if let Some(labeling) = added.iter().find(|new| triggers.issue_label.as_ref() == Some(&new.label))
             {
                 let mut cause = json!(issue);
                 cause["sender"] = labeling.sender.as_str().into();
                 starts.push((path.clone(), cause));
             }
+        }
+        if starts.is_empty() {
+            return Ok(Resolved::Ignored(CONFIDENTIAL));
         }
         let mark = Some(last.id.to_string().into());
         Ok(Resolved::Reaction(Box::new(Reaction { event: GitEvent::Issue(number), sha, starts, mark })))

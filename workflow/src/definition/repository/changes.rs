@@ -76,8 +76,10 @@ pub(in crate::definition) fn read(reader: &mut Reader<'_>, root: &Node, triggers
     };
     triggers.push = read_one(reader, node, "push", &["branches", "tags", "paths"]);
     triggers.pull_request = read_one(reader, node, "pullRequest", &["branches", "paths"]);
-    triggers.issue_label = read_name(reader, node, "issue", "label");
-    triggers.failed_file = read_name(reader, node, "failure", "file");
+    triggers.issue_label = read_name(reader, node, "issue", &["label", "confidential"]);
+    triggers.takes_confidential_issues =
+        node.get("issue").and_then(|issue| reader.boolean(issue, "confidential")).unwrap_or(false);
+    triggers.failed_file = read_name(reader, node, "failure", &["file"]);
     if triggers.failed_file.as_deref().is_some_and(|path| !super::is_workflow_path(path)) {
         reader.report.at(
             node.get("failure").unwrap_or(node),
@@ -99,10 +101,10 @@ pub(in crate::definition) fn read(reader: &mut Reader<'_>, root: &Node, triggers
     }
 }
 
-/// Reads a trigger whose only field is a name.
-fn read_name(reader: &mut Reader<'_>, triggers: &Node, kind: &str, field: &str) -> Option<String> {
-    let (node, what) = (triggers.get(kind)?, format!("`{kind}`"));
-    if !reader.fields(node, &what, &[field], &[]) {
+/// Reads the first of the `known` fields of a trigger, which is a name.
+fn read_name(reader: &mut Reader<'_>, triggers: &Node, kind: &str, known: &[&str]) -> Option<String> {
+    let (node, what, field) = (triggers.get(kind)?, format!("`{kind}`"), known[0]);
+    if !reader.fields(node, &what, known, &[]) {
         return None;
     }
     let given = reader.required(node, field, &what)?;
