@@ -216,8 +216,12 @@ async fn open_services(
     let secrets = Arc::new(SecretStore::new(secrets, cluster.clone(), catalog.clone()));
     let (access, waiters) = (Arc::new(AccessMonitor::new(cluster.clone())), Default::default());
     #[cfg(feature = "integrations")]
-    let hosts: Option<Arc<dyn orc_api::git_host::GitHosts>> =
-        Some(Arc::new(orc_integrations::git_hosts::Hosts::new(config.data_dir.join("mirrors"))));
+    let hosts: Option<Arc<dyn orc_api::git_host::GitHosts>> = {
+        let (folder, limits) = (config.data_dir.clone(), config.disk);
+        let has_room =
+            move || !DiskSpace::measure(&folder, limits).is_ok_and(|room| room.stage() > Stage::Plenty);
+        Some(Arc::new(orc_integrations::git_hosts::Hosts::new(config.data_dir.join("mirrors"), has_room)))
+    };
     #[cfg(not(feature = "integrations"))]
     let hosts = None;
     let repositories = Repositories::new(cluster.clone(), hosts);

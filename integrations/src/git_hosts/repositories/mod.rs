@@ -6,6 +6,7 @@ mod checkout;
 mod contents;
 mod deliveries;
 mod edits;
+mod fetch;
 mod history;
 mod hooks;
 mod issues;
@@ -18,7 +19,10 @@ mod reporter;
 mod rest;
 mod statuses;
 
-use std::{path::PathBuf, sync::OnceLock};
+use std::{
+    path::PathBuf,
+    sync::{Arc, OnceLock},
+};
 
 use orc_client::wire::git_host::{
     Answer, Comment, CommitInfo, Delivery, Diff, Draft, GitHosts, Heads, HostError, HostKind, Issue,
@@ -40,6 +44,9 @@ use rest::{Need, Repository};
 
 const TEXT_LENGTH_MAX: usize = 200;
 
+/// Measures whether the node's disk has more free space than its low threshold. The call blocks.
+type HasRoom = Arc<dyn Fn() -> bool + Send + Sync>;
+
 pub struct Hosts {
     /// Created at its first use, because it loads the system's certificates.
     http: OnceLock<reqwest::Client>,
@@ -49,13 +56,13 @@ pub struct Hosts {
 }
 
 impl Hosts {
-    /// `folder` gets the copies of the repositories that have no host.
+    /// `folder` gets the copies of the repositories that have no host. They grow only while `has_room` is true.
     #[must_use]
-    pub fn new(folder: PathBuf) -> Hosts {
+    pub fn new(folder: PathBuf, has_room: impl Fn() -> bool + Send + Sync + 'static) -> Hosts {
         Hosts {
             http: OnceLock::new(),
             holds: Holds::default(),
-            mirrors: Mirrors::new(folder),
+            mirrors: Mirrors::new(folder, Arc::new(has_room)),
             status_locks: Locks::default(),
         }
     }

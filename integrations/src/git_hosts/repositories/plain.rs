@@ -12,23 +12,23 @@ use base64::{Engine, engine::general_purpose::STANDARD};
 use orc_client::wire::git_host::{CommitInfo, FILE_BYTES_MAX, Heads, HostError, Remote};
 use tokio::{
     io::{AsyncRead, AsyncReadExt},
-    process::Command,
+    process::{Child, Command},
     time::timeout,
 };
 
-use super::{checked, first_line, locks::Locks, refs::is_branch_or_tag, unavailable};
+use super::{HasRoom, checked, fetch::Fetch, first_line, locks::Locks, refs::is_branch_or_tag, unavailable};
 use crate::git_hosts::{
     host::{BODY_BYTES_MAX, digest},
     status::one_line,
 };
 use crate::outside::times;
 
-const FETCH_TIMEOUT: Duration = Duration::from_secs(600);
 const ERROR_LENGTH_MAX: usize = 400;
 
 pub(super) struct Mirrors {
     folder: PathBuf,
     locks: Locks,
+    has_room: HasRoom,
 }
 
 pub(super) async fn heads(remote: &Remote) -> Result<Heads, HostError> {
@@ -52,8 +52,8 @@ pub(super) async fn heads(remote: &Remote) -> Result<Heads, HostError> {
 }
 
 impl Mirrors {
-    pub(super) fn new(folder: PathBuf) -> Mirrors {
-        Mirrors { folder: std::path::absolute(&folder).unwrap_or(folder), locks: Locks::default() }
+    pub(super) fn new(folder: PathBuf, has_room: HasRoom) -> Mirrors {
+        Mirrors { folder: std::path::absolute(&folder).unwrap_or(folder), locks: Locks::default(), has_room }
     }
 
     pub(super) async fn commit(&self, remote: &Remote, sha: &str) -> Result<CommitInfo, HostError> {
@@ -87,7 +87,7 @@ impl Mirrors {
         }
         let mut command = git();
         command.env("GIT_DIR", self.path(remote)).args(["cat-file", "blob", &format!("{sha}:{path}")]);
-        output(&mut command, FILE_BYTES_MAX, times().answer).await.map(Some)
+        output(spawn(&mut command)?, FILE_BYTES_MAX, times().answer).await.map(Some)
     }
 
     pub(super) async fn changed_paths(
@@ -106,17 +106,18 @@ impl Mirrors {
 
     /// Returns a bare repository that has the commit and its history.
     pub(super) async fn with_commit(&self, remote: &Remote, sha: &str) -> Result<PathBuf, HostError> {
-        let (path, commit) = (self.path(remote), format!("{}^{{commit}}", checked(sha)?));
-        let exists = ["cat-file", "-e", commit.as_str()];
-        if read(&path, &exists).await.is_ok() {
+        let path = self.path(remote);
+        if has_commit(&path, checked(sha)?).await {
             return Ok(path);
         }
         let lock = self.locks.lock(&remote.clone_url).await;
         let (source, mirror, wanted) = (remote.clone(), path.clone(), sha.to_owned());
+        let has_room = self.has_room.clone();
         // The fetch outlives a caller that gives up, because a large repository would otherwise never arrive.
         let fetching = tokio::spawn(async move {
             let _lock = lock;
-            match fetch(&source, &mirror, &wanted).await {
+            let fetch = Fetch { remote: &source, mirror: &mirror, has_room };
+            match fetch.commit(&wanted).await {
                 // A killed git leaves its locks behind, so the next call starts anew.
                 Err(error) if error.to_string().contains("File exists") => {
                     delete(&mirror).await.and(Err(error))
@@ -126,9 +127,8 @@ impl Mirrors {
         });
         fetching.await.map_err(|error| unavailable(format!("git did not finish: {error}")))??;
         let missing =
-            |_| HostError::NotFound(format!("no branch or tag of {} has the commit {sha}", remote.path));
-        read(&path, &exists).await.map_err(missing)?;
-        Ok(path)
+            || HostError::NotFound(format!("no branch or tag of {} has the commit {sha}", remote.path));
+        has_commit(&path, sha).await.then_some(path).ok_or_else(missing)
     }
 
     pub(super) async fn keep(&self, clone_urls: &[String]) {
@@ -148,15 +148,8 @@ impl Mirrors {
     }
 }
 
-async fn fetch(remote: &Remote, path: &Path, sha: &str) -> Result<(), HostError> {
-    let format = if sha.len() == 64 { "--object-format=sha256" } else { "--object-format=sha1" };
-    whole_output(git().args(["init", "--quiet", "--bare", "--template=", format]).arg(path)).await?;
-    let mut command = git_for(remote);
-    // A pack appears at once, so a reader never finds a commit without its files.
-    command.env("GIT_DIR", path).args(["-c", "fetch.unpackLimit=1", "-c", "gc.autoDetach=false"]);
-    command.args(["fetch", "--quiet", "--prune", "--update-shallow", "--", &remote.clone_url]);
-    command.args(["+refs/heads/*:refs/heads/*", "+refs/tags/*:refs/tags/*"]);
-    output(&mut command, BODY_BYTES_MAX, FETCH_TIMEOUT).await.map(drop)
+async fn has_commit(mirror: &Path, sha: &str) -> bool {
+    read(mirror, &["cat-file", "-e", &format!("{sha}^{{commit}}")]).await.is_ok()
 }
 
 async fn delete(path: &Path) -> Result<(), HostError> {
@@ -177,7 +170,7 @@ pub(super) fn git() -> Command {
 }
 
 /// The token is passed in a variable, which keeps it off the disk and out of the process list.
-fn git_for(remote: &Remote) -> Command {
+pub(super) fn git_for(remote: &Remote) -> Command {
     let mut command = git();
     command.envs([("GIT_ALLOW_PROTOCOL", "file:git:http:https:ssh"), ("GIT_TERMINAL_PROMPT", "0")]);
     command.envs([("SSH_ASKPASS", "false"), ("SSH_ASKPASS_REQUIRE", "force")]);
@@ -193,8 +186,8 @@ async fn read(mirror: &Path, arguments: &[&str]) -> Result<Vec<u8>, HostError> {
     whole_output(git().env("GIT_DIR", mirror).args(arguments)).await
 }
 
-async fn whole_output(command: &mut Command) -> Result<Vec<u8>, HostError> {
-    let bytes = output(command, BODY_BYTES_MAX, times().answer).await?;
+pub(super) async fn whole_output(command: &mut Command) -> Result<Vec<u8>, HostError> {
+    let bytes = output(spawn(command)?, BODY_BYTES_MAX, times().answer).await?;
     if bytes.len() > BODY_BYTES_MAX {
         return Err(HostError::Invalid(
             "the output of git is larger than 16 MiB: reduce the number of refs or files".to_owned(),
@@ -203,11 +196,18 @@ async fn whole_output(command: &mut Command) -> Result<Vec<u8>, HostError> {
     Ok(bytes)
 }
 
-/// Cuts the output one byte after `bytes_max`.
-async fn output(command: &mut Command, bytes_max: usize, limit: Duration) -> Result<Vec<u8>, HostError> {
-    let mut child = command
+pub(super) fn spawn(command: &mut Command) -> Result<Child, HostError> {
+    command
         .spawn()
-        .map_err(|error| unavailable(format!("git cannot be started ({error}): install it on every node")))?;
+        .map_err(|error| unavailable(format!("git cannot be started ({error}): install it on every node")))
+}
+
+/// Cuts the output one byte after `bytes_max`.
+pub(super) async fn output(
+    mut child: Child,
+    bytes_max: usize,
+    limit: Duration,
+) -> Result<Vec<u8>, HostError> {
     let (stdout, stderr) = child.stdout.take().zip(child.stderr.take()).expect("both streams are piped");
     let ended =
         async { tokio::try_join!(head(stdout, bytes_max + 1), head(stderr, FILE_BYTES_MAX), child.wait()) };
@@ -259,7 +259,10 @@ mod tests {
             .env_clear()
             .env("PATH", std::env::var("PATH").unwrap());
         assert!(shell.output().await.unwrap().status.success());
-        let (clone_url, mirrors) = (folder.display().to_string(), Mirrors::new(folder.join("mirrors")));
+        let (clone_url, mirrors) = (
+            folder.display().to_string(),
+            Mirrors::new(folder.join("mirrors"), std::sync::Arc::new(|| true)),
+        );
         let (path, api_url, token) = Default::default();
         let remote = Remote { kind: HostKind::Git, path, clone_url, api_url, token };
 

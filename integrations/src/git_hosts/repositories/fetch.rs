@@ -1,0 +1,110 @@
+//! Updates the node's copy of a plain repository, without filling the node's disk.
+
+use std::{path::Path, time::Duration};
+
+use orc_client::wire::git_host::{HostError, Remote};
+use rustix::process::{Pid, Signal, kill_process_group};
+use tokio::{fs, time::sleep};
+
+use super::{
+    HasRoom,
+    plain::{git, git_for, heads, output, spawn, whole_output},
+    unavailable,
+};
+use crate::git_hosts::host::BODY_BYTES_MAX;
+
+const TIMEOUT: Duration = Duration::from_secs(600);
+const MEASURE_INTERVAL: Duration = Duration::from_millis(10);
+/// This file marks a copy whose refs did not all fit, so that each further commit does not fill the disk again.
+const TOO_LARGE: &str = "orc-too-large";
+const TOO_LARGE_FOR: Duration = Duration::from_hours(1);
+
+pub(super) struct Fetch<'a> {
+    pub(super) remote: &'a Remote,
+    pub(super) mirror: &'a Path,
+    pub(super) has_room: HasRoom,
+}
+
+impl Fetch<'_> {
+    /// Fetches all branches and tags, which a checkout may ask for. If they do not fit, it fetches only this commit.
+    pub(super) async fn commit(&self, sha: &str) -> Result<(), HostError> {
+        let format = if sha.len() == 64 { "--object-format=sha256" } else { "--object-format=sha1" };
+        whole_output(git().args(["init", "--quiet", "--bare", "--template=", format]).arg(self.mirror))
+            .await?;
+        let marker = self.mirror.join(TOO_LARGE);
+        let marked_at = fs::metadata(&marker).await.and_then(|found| found.modified());
+        if !marked_at.is_ok_and(|at| at.elapsed().is_ok_and(|age| age < TOO_LARGE_FOR)) {
+            if self.fetch(["refs/heads/*", "refs/tags/*"].map(forced).into()).await? {
+                return Ok(());
+            }
+            let unwritten =
+                |error| unavailable(format!("the node cannot write its copy of the repository: {error}"));
+            fs::write(&marker, sha).await.map_err(unwritten)?;
+        }
+        let refs = heads(self.remote).await?.refs;
+        let own: Vec<String> =
+            refs.iter().filter(|(_, tip)| *tip == sha).map(|(name, _)| forced(name)).collect();
+        let fits = match self.fetch(if own.is_empty() { vec![sha.to_owned()] } else { own }).await {
+            // The caller reports a commit that the host no longer has.
+            Err(error) if error.to_string().contains("not our ref") => return Ok(()),
+            fits => fits?,
+        };
+        fits.then_some(()).ok_or_else(|| {
+            HostError::Invalid(format!(
+                "the commit {sha} and its history do not fit on the node's disk: remove its large files, or \
+                 enlarge the disk and use `orc repo run`"
+            ))
+        })
+    }
+
+    /// Returns false if git was stopped because the disk became low.
+    async fn fetch(&self, refspecs: Vec<String>) -> Result<bool, HostError> {
+        self.remove_unfinished_packs().await;
+        if !self.has_room().await {
+            return Err(unavailable("the node's disk is too low for a fetch: free some space".to_owned()));
+        }
+        let mut command = git_for(self.remote);
+        // A pack appears at once, so a reader never finds a commit without its files.
+        command.env("GIT_DIR", self.mirror).args(["-c", "fetch.unpackLimit=1", "-c", "gc.autoDetach=false"]);
+        command.args(["fetch", "--quiet", "--prune", "--update-shallow", "--", &self.remote.clone_url]);
+        let child = spawn(command.args(refspecs).process_group(0))?;
+        let group = child.id().and_then(|id| Pid::from_raw(i32::try_from(id).ok()?));
+        let mut fetching = std::pin::pin!(output(child, BODY_BYTES_MAX, TIMEOUT));
+        let fetched = tokio::select! {
+            fetched = &mut fetching => fetched.map(|_| true),
+            () = self.disk_is_low() => {
+                // Other programs of git write the pack. The call fails only if all of them have exited.
+                group.map(|group| kill_process_group(group, Signal::TERM));
+                fetching.await.map_or(Ok(false), |_| Ok(true))
+            }
+        };
+        self.remove_unfinished_packs().await;
+        fetched
+    }
+
+    async fn disk_is_low(&self) {
+        while self.has_room().await {
+            sleep(MEASURE_INTERVAL).await;
+        }
+    }
+
+    async fn has_room(&self) -> bool {
+        let has_room = self.has_room.clone();
+        tokio::task::spawn_blocking(move || has_room()).await.unwrap_or(false)
+    }
+
+    async fn remove_unfinished_packs(&self) {
+        let Ok(mut entries) = fs::read_dir(self.mirror.join("objects/pack")).await else { return };
+        while let Ok(Some(entry)) = entries.next_entry().await {
+            if entry.file_name().to_string_lossy().trim_start_matches('.').starts_with("tmp")
+                && let Err(error) = fs::remove_file(entry.path()).await
+            {
+                tracing::warn!(path = %entry.path().display(), %error, "an unfinished pack remains");
+            }
+        }
+    }
+}
+
+fn forced(name: &str) -> String {
+    format!("+{name}:{name}")
+}

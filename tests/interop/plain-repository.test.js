@@ -1,0 +1,42 @@
+// The node's copy of a plain repository, on a small disk.
+
+import assert from "node:assert/strict";
+import { randomBytes } from "node:crypto";
+import { cpSync, renameSync, statfsSync, symlinkSync } from "node:fs";
+import { test } from "node:test";
+
+import { eventually } from "./cluster.js";
+import { startTeam } from "./jobs/team.js";
+
+const MIB = 1 << 20;
+const AS_ROOT = { skip: process.getuid() !== 0 && "mounting a disk needs root" };
+
+test("a push that does not fit on the node's disk fails only its own delivery", AS_ROOT, async (t) => {
+  const team = await startTeam(t, { "disk.low-bytes": "100MiB", "disk.low-percent": 10, "disk.full-percent": 3 });
+  const [[node], disk] = [team.cluster.nodes, team.smallDisk(200)];
+  await node.kill("SIGTERM");
+  cpSync(node.dataDir, `${disk}/data`, { recursive: true });
+  renameSync(node.dataDir, `${node.dataDir}.old`);
+  symlinkSync(`${disk}/data`, node.dataDir);
+  const freeBytes = () => statfsSync(disk).bavail * statfsSync(disk).bsize;
+  const steps = [{ id: "pause", delay: "1ms" }];
+  team.git("config", "core.compression", "0");
+  team.git("checkout", "-b", "large");
+  const large = team.commit(steps, { video: randomBytes(210 * MIB) });
+  team.git("checkout", "main");
+  const small = team.commit(steps);
+  await node.start();
+  const before = freeBytes();
+
+  const failed = await eventually("the delivery fails", async () => {
+    const { items } = await team.cluster.call("GET", "/repos/app/deliveries");
+    return items.find(({ sha, result }) => sha === large && result === "failed");
+  });
+  assert.match(failed.reason, /do not fit on the node's disk/);
+  await team.assertEnds(await team.runOf(small), "completed");
+  await team.assertEnds(await team.push(steps), "completed");
+  assert.ok(before - freeBytes() < 10 * MIB, "the unfinished pack is removed");
+
+  team.git("checkout", "-B", "large", "main");
+  await team.assertEnds(await team.push(steps), "completed");
+});
