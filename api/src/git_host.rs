@@ -18,6 +18,9 @@ pub trait GitHosts: Any + Send + Sync {
     /// Checks that the token can read the code and write statuses.
     fn check<'a>(&'a self, remote: &'a Remote) -> Answer<'a, ()>;
 
+    /// Finds the repository with this id, wherever it is now. Without an id, it reads the one at the address.
+    fn identify<'a>(&'a self, remote: &'a Remote, id: Option<u64>) -> Answer<'a, Identity>;
+
     /// Creates the hook, replaces any other with the same `url`, and returns its id.
     fn install_hook<'a>(&'a self, remote: &'a Remote, url: &'a str, secret: &'a str) -> Answer<'a, u64>;
 
@@ -137,6 +140,13 @@ pub struct Remote {
     pub api_url: String,
     /// May be empty for [`HostKind::Git`].
     pub token: String,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Identity {
+    /// Stays the same when the repository is renamed or transferred.
+    pub id: u64,
+    pub path: String,
 }
 
 /// Each text says what happened and what to do, and never has the token.

@@ -41,6 +41,8 @@ pub enum RuleChange {
     WorkerFaultsAreNoVerdict,
     /// `!`, `?`, `[]` and `{}` mean in the patterns of environments and trusted tags what they mean in triggers.
     RefPatternsHaveOneSyntax,
+    /// A repository learns its id on the host. Another repository at its address then gets no runs and no secrets.
+    RepositoriesHaveIds,
 }
 
 impl RuleChange {
@@ -50,7 +52,8 @@ impl RuleChange {
             | RuleChange::JobsStartAgain
             | RuleChange::EffectsAreNotRepeated
             | RuleChange::WorkerFaultsAreNoVerdict
-            | RuleChange::RefPatternsHaveOneSyntax => Rules::V6,
+            | RuleChange::RefPatternsHaveOneSyntax
+            | RuleChange::RepositoriesHaveIds => Rules::V6,
         }
     }
 }

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 
 import { eventually, scope, startCluster } from "./cluster.js";
-import { connect, runOf } from "./gitea/connect.js";
+import { connect, pathOf, runOf, runsOf } from "./gitea/connect.js";
 import { startGitea } from "./gitea/server.js";
 
 const USE_KEY = { id: "use", env: { KEY: "${{ secrets.KEY }}" }, run: 'test "$KEY" = dummy-value' };
@@ -27,9 +27,9 @@ async function orc(...args) {
   return stdout;
 }
 
-async function connected(name, files) {
+async function connected(name, files, flags) {
   const repo = await gitea.repository(name, files);
-  await connect(cluster, repo);
+  await connect(cluster, repo, flags);
   return repo;
 }
 
@@ -93,3 +93,43 @@ test("a member of a team that may write code needs no approval, and a member of 
     await eventually(`its run is ${status}`, async () => (await runOf(cluster, repo, sha)).status === status);
   }
 });
+
+test("a renamed repository keeps its secrets, also for a run that has started before", async () => {
+  const repo = await connected("old", file({ steps: [{ id: "go", wait: { signal: "go" } }, USE_KEY] }));
+  const [known, { id }] = [{ name: repo.name }, await runOf(cluster, repo, repo.head)];
+  await setKey(repo);
+  await repo.rename("new");
+  await orc("runs", "signal", id, "go");
+  assert.equal((await cluster.ended(id)).error?.message, undefined);
+
+  await repo.status(await repo.push(file({ steps: [USE_KEY] })), "orc/ci.yaml (push)", "success");
+  assert.equal((await cluster.call("GET", pathOf(known))).url, repo.url);
+  await orc("repo", "repair", known.name);
+});
+
+for (const fate of ["renamed", "deleted"]) {
+  test(`the next owner of a ${fate} repository's name gets no run`, async () => {
+    const repo = await connected(fate, undefined, ["--poll=1s"]);
+    const known = { name: repo.name };
+    await setKey(repo);
+    // The node must not see the name while it is free.
+    await cluster.nodes[0].kill("SIGTERM");
+    await (fate === "renamed" ? repo.rename("elsewhere") : repo.call("DELETE", ""));
+    const stranger = await gitea.repository(fate, file({ steps: [USE_KEY] }));
+    await cluster.nodes[0].start();
+
+    if (fate === "renamed") {
+      const sha = await repo.push(file({ name: "Own", steps: [USE_KEY] }));
+      assert.equal((await ended(known, sha)).status, "completed");
+    } else {
+      await eventually("the status names the repository", async () => {
+        const { integrations } = await cluster.call("GET", "/status");
+        return /is deleted/.test(integrations.find(({ name }) => name === `repo/${known.name}`).error);
+      });
+      for (const command of ["run", "repair"]) {
+        assert.match((await cluster.orc(["repo", command, known.name])).output, /is deleted/);
+      }
+    }
+    assert.deepEqual(await runsOf(cluster, known, stranger.head), []);
+  });
+}

@@ -135,9 +135,10 @@ for (const { kind, start, name, pulls } of HOSTS) {
       ];
       const sha = await push({ ".orc/ci.yaml": JSON.stringify({ name: "CI", steps }) });
       const { id } = await runOf(cluster, repository, sha);
+      const [count, ownPath] = [host.requests.length, kind === "github" ? name : encodeURIComponent(name)];
       host.token += "-new";
       await cluster.call("POST", `/runs/${id}/signals/go`, {});
-      const isRefusedRead = ({ path, status }) => path.endsWith("/issues/1") && status === 401;
+      const isRefusedRead = ({ path, status }, index) => index >= count && path.endsWith(ownPath) && status === 401;
       await eventually("both are refused", () => host.refusedGitCalls > 2 && host.requests.some(isRefusedRead));
       await cluster.call("POST", `${pathOf(repository)}/repair`, { token: host.token });
       assert.equal((await cluster.ended(id)).status, "completed");

@@ -587,7 +587,9 @@ impl ApplyWorkflow {
 impl RepositoryCommand {
     fn describe(&self) -> Description<'_> {
         match self {
-            RepositoryCommand::Put { name, .. } => Operation::SetRepository.on(name),
+            RepositoryCommand::Put { name, settings, .. } => {
+                Operation::SetRepository.on(name).since(settings.fields_rules_min(), "the id of a repository")
+            }
             RepositoryCommand::Remove { name } => Operation::RemoveRepository.on(name),
             RepositoryCommand::SetEnvironment { name, .. } => Operation::SetEnvironment.on(name),
             RepositoryCommand::RemoveEnvironment { name, .. } => Operation::RemoveEnvironment.on(name),

@@ -5,7 +5,9 @@ use alloc::{boxed::Box, vec::Vec};
 use core::time::Duration;
 use serde::{Deserialize, Serialize};
 
-use crate::{Command, Expect, GitOrigin, Labels, Rules, Sealed, Text, Timestamp, Trust, ref_pattern};
+use crate::{
+    Command, Expect, GitOrigin, Labels, Rules, Sealed, Text, Timestamp, Trust, ref_pattern, stored::layout,
+};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Repository {
@@ -33,7 +35,7 @@ impl Repository {
     }
 }
 
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RepositorySettings {
     pub host: HostKind,
     /// The address that a browser opens.
@@ -55,6 +57,15 @@ pub struct RepositorySettings {
     /// The [patterns](ref_pattern) of the tags that are trusted like the default branch.
     pub trusted_tags: Vec<Text>,
     pub grants: Grants,
+    /// The host's id of the repository. Unlike the path, it never passes to another repository.
+    pub id_on_host: Option<u64>,
+}
+
+layout! {
+    RepositorySettings;
+    fixed: host url clone_url api_url path default_branch [hook_id] hook_url hook_base poll notifies trusted_tags
+        grants;
+    4 since V6: id_on_host;
 }
 
 impl RepositorySettings {

@@ -12,7 +12,7 @@ fn connect(cluster: &mut Cluster) {
     let credentials = Some(Sealed { key_id: "key".into(), bytes: vec![1] });
     let put = RepositoryCommand::Put {
         name: REPO.into(),
-        settings: Box::default(),
+        settings: Box::new(RepositorySettings { id_on_host: Some(7), ..RepositorySettings::default() }),
         credentials,
         expect: Expect::Absent,
     };

@@ -30,15 +30,15 @@ pub async fn read(gateway: Arc<Gateway>, call: Call) -> Answered {
             Refusal::not_found("the task belongs to no connected repository")
                 .hint("connect it, and start a new run")
         })?;
-    let (hosts, remote) = (gateway.repositories.hosts()?, gateway.repositories.remote(&repository)?);
-    let transfer = hosts.read(&remote, &git.sha, &request).await.map_err(|error| match error {
-        // A rejected token may be in the middle of a rotation.
-        HostError::Unavailable { message, .. } | HostError::Token(message) => {
-            Refusal::new(codes::NOT_READY, message)
-        }
-        HostError::NotFound(message) => Refusal::not_found(message),
-        other => RepositoryError::Host(other).into(),
-    })?;
+    let transfer =
+        gateway.repositories.read(&repository, &git.sha, &request).await.map_err(|error| match error {
+            // A rejected token may be in the middle of a rotation.
+            RepositoryError::Host(HostError::Unavailable { message, .. } | HostError::Token(message)) => {
+                Refusal::new(codes::NOT_READY, message)
+            }
+            RepositoryError::Host(HostError::NotFound(message)) => Refusal::not_found(message),
+            other => other.into(),
+        })?;
     let pieces = stream::try_unfold(transfer, |mut transfer| async move {
         let piece = transfer.next_piece().await.map_err(io::Error::other);
         piece.map(|piece| piece.map(|piece| (piece, transfer)))

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use orc_api::{git_host::Remote, paths};
+use orc_api::paths;
 use orc_domain::{
     DeliverySource, DeliveryVia, HostKind, Rejection, Repository, RepositoryRejection, RepositorySettings,
     Text,
@@ -83,7 +83,7 @@ impl Repositories {
             ..RepositorySettings::default()
         };
         let credentials = RepositoryCredentials { token: remote.token.clone(), ..Default::default() };
-        self.set_up(Connection { name, settings, credentials }, &remote, &request.hook_base).await
+        self.set_up(Connection { name, settings, credentials }, &request.hook_base).await
     }
 
     /// Checks the stored or a new token, and creates the hook again with the same secret.
@@ -99,14 +99,14 @@ impl Repositories {
             }
             None => self.credentials(repository)?,
         };
-        let remote = remote_with(repository, credentials.token.clone());
         let settings =
             RepositorySettings { notifies: credentials.notify_url.is_some(), ..repository.settings.clone() };
         let connection = Connection { name: repository.name.clone(), settings, credentials };
-        let repaired = self.set_up(connection, &remote, hook_base).await?;
+        let repaired = self.set_up(connection, hook_base).await?;
         if let Some(old) =
             hook_id(&repository.settings).filter(|old| Some(*old) != hook_id(&repaired.settings))
         {
+            let remote = remote_with(&repaired.settings, &repaired.credentials.token);
             self.hosts()?.remove_hook(&remote, old).await?;
         }
         Ok(repaired)
@@ -115,10 +115,11 @@ impl Repositories {
     async fn set_up(
         &self,
         mut connection: Connection,
-        remote: &Remote,
         hook_base: &str,
     ) -> Result<Connection, RepositoryError> {
         let (hosts, Connection { name, settings, credentials }) = (self.hosts()?, &mut connection);
+        *settings = self.located(settings, &credentials.token).await?;
+        let remote = &remote_with(settings, &credentials.token);
         hosts.check(remote).await?;
         if let Some(branch) = hosts.heads(remote).await?.default_branch {
             settings.default_branch = branch.into();
@@ -149,9 +150,8 @@ impl Repositories {
 
     /// Deletes the hook.
     pub async fn disconnect(&self, repository: &Repository) -> Result<(), RepositoryError> {
-        let (hosts, remote) = (self.hosts()?, self.remote(repository)?);
         if let Some(id) = hook_id(&repository.settings) {
-            hosts.remove_hook(&remote, id).await?;
+            self.hosts()?.remove_hook(&self.confirmed_remote(repository).await?, id).await?;
         }
         Ok(())
     }

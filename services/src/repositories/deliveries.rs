@@ -85,7 +85,7 @@ impl Repositories {
         let reference = match wanted.and_then(reference::pull_request_number) {
             Some(number) => reference::of_pull_request(number),
             None => {
-                let heads = self.hosts()?.heads(&self.remote(repository)?).await?;
+                let heads = self.hosts()?.heads(&self.confirmed_remote(repository).await?).await?;
                 let name =
                     wanted.or(heads.default_branch.as_deref()).unwrap_or(&repository.settings.default_branch);
                 let candidates =

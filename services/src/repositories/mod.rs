@@ -2,6 +2,7 @@
 //! decision 069.
 
 mod actions;
+mod address;
 mod connect;
 mod deliveries;
 pub mod intake;
@@ -11,7 +12,8 @@ use std::sync::Arc;
 
 use orc_api::git_host::{self, GitHosts, HostError, Remote};
 use orc_domain::{
-    Command, DeliveryCommand, HostKind, IntakeCommand, Rejection, Repository, Text, Unavailable,
+    Command, DeliveryCommand, HostKind, IntakeCommand, Rejection, Repository, RepositorySettings, Text,
+    Unavailable,
 };
 use orc_raft::error::ReadError;
 
@@ -48,6 +50,9 @@ pub enum RepositoryError {
     Credentials(Text),
     #[error("the repository has no branch, tag or open pull request `{0}`")]
     UnknownRef(String),
+    /// The new address is stored. Answers from the old one are void.
+    #[error("the repository has moved")]
+    Moved,
     #[error("this build of orc has no clients for git hosts")]
     NoHosts,
 }
@@ -67,18 +72,17 @@ impl Repositories {
     }
 
     pub fn remote(&self, repository: &Repository) -> Result<Remote, RepositoryError> {
-        Ok(remote_with(repository, self.credentials(repository)?.token))
+        Ok(remote_with(&repository.settings, &self.credentials(repository)?.token))
     }
 }
 
-fn remote_with(repository: &Repository, token: String) -> Remote {
-    let settings = &repository.settings;
+fn remote_with(settings: &RepositorySettings, token: &str) -> Remote {
     Remote {
         kind: client_kind(settings.host),
         path: settings.path.to_string(),
         clone_url: settings.clone_url.to_string(),
         api_url: settings.api_url.to_string(),
-        token,
+        token: token.to_owned(),
     }
 }
 

@@ -70,6 +70,10 @@ export class Repository {
     return this.#gitea.call(method, `/repos/${this.name}${path}`, body, user);
   }
 
+  async rename(name) {
+    await this.#follow(await this.call("PATCH", "", { name }));
+  }
+
   /** Moves the repository to an organization. */
   async transfer(organization) {
     await this.#follow(await this.call("POST", "/transfer", { new_owner: organization }));

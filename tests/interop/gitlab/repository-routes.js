@@ -9,7 +9,7 @@ export const PROJECT_ID = 1;
 const diffs = (paths) => paths.map((path) => ({ old_path: path, new_path: path }));
 
 export const REPOSITORY_ROUTES = {
-  "GET ": () => ({ id: PROJECT_ID, merge_requests_enabled: true }),
+  "GET ": ({ repository }) => ({ id: PROJECT_ID, path_with_namespace: repository.name, merge_requests_enabled: true }),
   "GET /hooks": ({ repository }) => repository.hooks.map(({ id, url }) => ({ id, url })),
   "POST /hooks": ({ repository }, { body }) => ({ id: repository.addHook(body).id, url: body.url }),
   "DELETE /hooks/{hook_id}": ({ repository }, { hook_id }) => repository.removeHook(hook_id) && {},

@@ -9,6 +9,7 @@ mod edits;
 mod fetch;
 mod history;
 mod hooks;
+mod identity;
 mod issues;
 mod locate;
 mod locks;
@@ -25,8 +26,8 @@ use std::{
 };
 
 use orc_client::wire::git_host::{
-    Answer, Comment, CommitInfo, Delivery, Diff, Draft, GitHosts, Heads, HostError, HostKind, Issue,
-    Labeling, Merge, Proposal, PullRequest, Push, Remote, StatusPlace, Thread, Transfer,
+    Answer, Comment, CommitInfo, Delivery, Diff, Draft, GitHosts, Heads, HostError, HostKind, Identity,
+    Issue, Labeling, Merge, Proposal, PullRequest, Push, Remote, StatusPlace, Thread, Transfer,
 };
 use orc_client::wire::{ReadRepository, Timestamp};
 
@@ -121,6 +122,10 @@ impl GitHosts for Hosts {
             }
             self.heads(remote).await.map(drop)
         })
+    }
+
+    fn identify<'a>(&'a self, remote: &'a Remote, id: Option<u64>) -> Answer<'a, Identity> {
+        Box::pin(async move { self.hosted(remote)?.identify(id).await })
     }
 
     fn install_hook<'a>(&'a self, remote: &'a Remote, url: &'a str, secret: &'a str) -> Answer<'a, u64> {

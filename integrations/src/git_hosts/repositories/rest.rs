@@ -99,7 +99,7 @@ impl Repository<'_> {
         self.pull_requests().await.map(drop)
     }
 
-    async fn describe(&self) -> Result<Value, HostError> {
+    pub(super) async fn describe(&self) -> Result<Value, HostError> {
         self.get(&[], &[]).await.map_err(|failure| self.explain(Need::Code, failure))
     }
 

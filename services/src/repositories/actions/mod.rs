@@ -62,11 +62,18 @@ impl Repositories {
             (Some(git), Some(repository), Some(top)) => {
                 let original = self.original_of(top.clone()).await?;
                 let roles = runs.iter().filter_map(|run| Some(run.parent.as_ref()?.role)).collect();
-                let (hosts, remote) = (&**self.hosts()?, self.remote(&repository)?);
-                let (cluster, began_confidential) = (&self.cluster, is_of_confidential_issue(top));
-                let action =
-                    Action { cluster, hosts, remote, task, git, original, roles, began_confidential };
-                let ended = tokio::time::timeout(TIMEOUT, Box::pin(action.perform(commit))).await;
+                let (hosts, cluster) = (&**self.hosts()?, &self.cluster);
+                let began_confidential = is_of_confidential_issue(top);
+                let performed = async {
+                    let remote = self.confirmed_remote(&repository).await.map_err(|error| match error {
+                        RepositoryError::Host(error) => error.into(),
+                        other => Failed::new(HOST_REFUSED, other.to_string()),
+                    })?;
+                    Action { cluster, hosts, remote, task, git, original, roles, began_confidential }
+                        .perform(commit)
+                        .await
+                };
+                let ended = tokio::time::timeout(TIMEOUT, Box::pin(performed)).await;
                 ended.unwrap_or_else(|_| Err(Failed::new(HOST_UNAVAILABLE, "the host is too slow")))
             }
             _ => Err(Failed::new(

@@ -7,7 +7,8 @@ use std::{
 
 use orc_api::git_host::HostError;
 use orc_domain::{
-    Delivery, DeliveryVia, GitEvent, Head, Intake, IntakeCommand, PendingDelivery, RefChange, Text,
+    Delivery, DeliveryVia, GitEvent, Head, Intake, IntakeCommand, PendingDelivery, RefChange, RuleChange,
+    Text, Timestamp,
 };
 
 use super::turn::Turn;
@@ -45,9 +46,16 @@ impl Turn<'_> {
     }
 
     pub(super) async fn compare(&mut self) -> Result<(), RepositoryError> {
+        let was_in_doubt = self.pace.is_in_doubt || self.pace.compared_at == Timestamp(0);
         let listing = self.list().await?;
         self.refresh().await?;
         let mut found = differences(&self.intake, &listing);
+        let lacks_id = self.repository.settings.id_on_host.is_none()
+            && self.service.cluster.rules().has(RuleChange::RepositoriesHaveIds);
+        // An idle repository costs no further request.
+        if was_in_doubt || lacks_id || !found.is_empty() {
+            self.confirm_address().await?;
+        }
         if found.is_empty() {
             found.extend(self.missing_first_run());
         }

@@ -110,7 +110,7 @@ impl RepositoryError {
                 true
             }
             RepositoryError::Rejected(rejection) => matches!(rejection, orc_domain::Rejection::Invalid(_)),
-            RepositoryError::Unavailable(_) | RepositoryError::Read(_) => false,
+            RepositoryError::Unavailable(_) | RepositoryError::Read(_) | RepositoryError::Moved => false,
         }
     }
 }

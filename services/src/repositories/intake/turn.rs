@@ -6,7 +6,7 @@ use orc_api::git_host::{GitHosts, Heads, HostError, Remote};
 use orc_domain::{
     Command, Delivery, DeliveryCommand, DeliveryResult, DeliverySource, DeliveryVia, Expect, HeadChange,
     HostKind, Intake, IntakeCommand, PendingDelivery, Rejection, Repository, RepositoryCommand,
-    RepositoryRejection, State, Text,
+    RepositoryRejection, RepositorySettings, State, Text,
 };
 
 use super::{files::WorkflowFile, pace::Pace, resolve::Resolved};
@@ -51,7 +51,11 @@ pub(super) async fn take(
             let (hosts, intake) = (&**service.hosts()?, Arc::default());
             let mut turn =
                 Turn { service, proposer, hosts, remote, repository, intake, pace, heads: None, files: None };
-            turn.work(compares).await
+            let worked = turn.work(compares).await;
+            match turn.unless_moved(worked).await {
+                Err(RepositoryError::Moved) => Ok(Progress::Waits),
+                ended => ended,
+            }
         }
         Err(error) => Err(error),
     };
@@ -81,7 +85,10 @@ impl Turn<'_> {
         }
         self.queue_occurrences().await?;
         let handled = self.handle_pending().await;
-        if handled.as_ref().is_err_and(is_rate_limit) {
+        if handled
+            .as_ref()
+            .is_err_and(|error| is_rate_limit(error) || matches!(error, RepositoryError::Moved))
+        {
             return handled;
         }
         let scheduled = self.read_schedules().await;
@@ -102,6 +109,7 @@ impl Turn<'_> {
             }
             let is_old = self.service.cluster.now().since(pending.delivery.received_at) > RETRY_FOR;
             let handled = self.handle(&pending).await;
+            let handled = self.unless_moved(handled).await;
             // A frozen host delays the end of the turn by a timeout for each ref.
             if let Err(error @ RepositoryError::Host(HostError::Unavailable { .. } | HostError::Token(_))) =
                 &handled
@@ -125,7 +133,11 @@ impl Turn<'_> {
     }
 
     async fn handle(&mut self, pending: &PendingDelivery) -> Result<Progress, RepositoryError> {
-        let (reason, head) = match self.resolve(pending).await? {
+        let resolved = self.resolve(pending).await?;
+        if !matches!(resolved, Resolved::Waits | Resolved::Ignored(_)) {
+            self.confirm_address().await?;
+        }
+        let (reason, head) = match resolved {
             Resolved::Waits => return Ok(Progress::Waits),
             Resolved::Ignored(reason) => (Some(reason.into()), HeadChange::Keep),
             Resolved::Removed(reason) => (Some(reason.into()), HeadChange::Remove),
@@ -176,12 +188,44 @@ impl Turn<'_> {
         if let Some(branch) = heads.default_branch.as_deref().filter(|_| !is_fixed)
             && *branch != *stored.default_branch
         {
-            let mut settings = Box::new(self.repository.settings.clone());
-            settings.default_branch = branch.into();
-            let (name, expect) = (self.repository.name.clone(), Expect::Version(self.repository.version));
-            self.propose(RepositoryCommand::Put { name, settings, credentials: None, expect }.into()).await?;
+            self.confirm_address().await?;
+            self.store(RepositorySettings {
+                default_branch: branch.into(),
+                ..self.repository.settings.clone()
+            })
+            .await?;
         }
         Ok(self.heads.insert(heads).clone())
+    }
+
+    /// Checks that the answers so far came from the connected repository. Stores the new address of a moved one.
+    pub(super) async fn confirm_address(&mut self) -> Result<(), RepositoryError> {
+        let located = self.service.located(&self.repository.settings, &self.remote.token).await;
+        let settings = located.inspect_err(|error| self.pace.failed(error))?;
+        let has_moved = *settings.path != self.remote.path;
+        if settings != self.repository.settings {
+            self.store(settings).await?;
+        }
+        if has_moved { Err(RepositoryError::Moved) } else { Ok(()) }
+    }
+
+    /// A host refuses many requests for the old address of a repository.
+    async fn unless_moved<T>(&mut self, result: Result<T, RepositoryError>) -> Result<T, RepositoryError> {
+        if let Err(RepositoryError::Host(
+            HostError::NotFound(_) | HostError::Invalid(_) | HostError::Permission(_),
+        )) = &result
+        {
+            self.confirm_address().await?;
+        }
+        result
+    }
+
+    async fn store(&mut self, settings: RepositorySettings) -> Result<(), RepositoryError> {
+        let (name, expect) = (self.repository.name.clone(), Expect::Version(self.repository.version));
+        self.propose(
+            RepositoryCommand::Put { name, settings: settings.into(), credentials: None, expect }.into(),
+        )
+        .await
     }
 
     pub(super) async fn send(&mut self, command: IntakeCommand) -> Result<(), RepositoryError> {

@@ -1,0 +1,59 @@
+//! Finds the address that a repository has now. Its stored address may lead to another repository.
+
+use orc_api::{
+    ReadRepository,
+    git_host::{HostError, Remote, Transfer},
+};
+use orc_domain::{HostKind, Repository, RepositorySettings, RuleChange, Text};
+
+use super::{Repositories, RepositoryError, remote_with};
+
+impl Repositories {
+    /// Asks the host for the repository's path, and for its id if that is not stored yet.
+    pub(super) async fn located(
+        &self,
+        stored: &RepositorySettings,
+        token: &str,
+    ) -> Result<RepositorySettings, RepositoryError> {
+        let mut settings = stored.clone();
+        if stored.host == HostKind::Git {
+            return Ok(settings);
+        }
+        let found = self.hosts()?.identify(&remote_with(stored, token), stored.id_on_host).await?;
+        if self.cluster.rules().has(RuleChange::RepositoriesHaveIds) {
+            settings.id_on_host = Some(found.id);
+        }
+        if let Some(root) = stored.url.strip_suffix(&*stored.path)
+            && !found.path.eq_ignore_ascii_case(&stored.path)
+        {
+            let url = format!("{root}{}", found.path);
+            [settings.clone_url, settings.url, settings.path] =
+                [format!("{url}.git"), url, found.path].map(Text::from);
+        }
+        Ok(settings)
+    }
+
+    /// Costs a request, unlike [`Repositories::remote`].
+    pub(super) async fn confirmed_remote(&self, repository: &Repository) -> Result<Remote, RepositoryError> {
+        let token = self.credentials(repository)?.token;
+        Ok(remote_with(&self.located(&repository.settings, &token).await?, &token))
+    }
+
+    /// Answers a request of a worker that checks out the commit `sha`.
+    pub async fn read(
+        &self,
+        repository: &Repository,
+        sha: &str,
+        request: &ReadRepository,
+    ) -> Result<Box<dyn Transfer>, RepositoryError> {
+        // An id gives the same object in any repository, but the name of a branch does not.
+        if !request.upload_pack.contains("command=ls-refs") {
+            match self.hosts()?.read(&self.remote(repository)?, sha, request).await {
+                // Git does not follow a rename.
+                Err(HostError::Permission(_)) if repository.settings.host != HostKind::Git => {}
+                answer => return Ok(answer?),
+            }
+        }
+        Ok(self.hosts()?.read(&self.confirmed_remote(repository).await?, sha, request).await?)
+    }
+}
