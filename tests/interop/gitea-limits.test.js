@@ -9,6 +9,8 @@ import { startGitea } from "./gitea/server.js";
 
 const USE_KEY = { id: "use", env: { KEY: "${{ secrets.KEY }}" }, run: 'test "$KEY" = dummy-value' };
 
+const PULL = "orc/ci.yaml (pull request)";
+
 const suite = scope();
 let gitea, cluster;
 
@@ -133,3 +135,19 @@ for (const fate of ["renamed", "deleted"]) {
     assert.deepEqual(await runsOf(cluster, known, stranger.head), []);
   });
 }
+
+test("a pull request is not skipped by the `paths` of an old file", async () => {
+  const steps = [{ id: "test", run: "test ! -e lib/broken" }];
+  const repo = await connected("stale", file({ triggers: { pullRequest: { paths: ["src/**"] } }, steps }));
+  const sha = await repo.push({ "lib/broken": "" }, { branch: "stale" });
+  await repo.push(file({ triggers: { pullRequest: {} }, steps }));
+  await repo.pullRequest("stale");
+  await repo.status(sha, PULL, "failure");
+});
+
+test("a change of a workflow, or of a file that it uses, is not skipped", async () => {
+  const part = (run) => ({ "ci/part.yaml": JSON.stringify({ steps: [{ id: "test", run }] }) });
+  const own = (name) => file({ name, triggers: { push: { paths: ["src/**"] } }, steps: [{ id: "part", uses: "../ci/part.yaml" }] });
+  const repo = await connected("changed", { ...own("One"), ...part("true") });
+  for (const files of [part("false"), own("Two")]) await repo.status(await repo.push(files), "orc/ci.yaml (push)", "failure");
+});

@@ -7,7 +7,7 @@ use orc_api::git_host::HostError;
 use orc_domain::Text;
 use orc_workflow::definition::{
     Compiled, Compiler, DefinitionErrors,
-    repository::{FOLDER, Files, is_workflow_path, missing_files, without_pieces},
+    repository::{FOLDER, Files, is_workflow_path, missing_files, sources, without_pieces},
 };
 
 use super::turn::Turn;
@@ -19,6 +19,8 @@ const REQUESTS_MAX: usize = 4;
 
 pub(super) struct WorkflowFile {
     pub(super) path: Text,
+    /// Its own path, and those of the files that it uses.
+    pub(super) sources: Vec<String>,
     pub(super) compiled: Result<Compiled, DefinitionErrors>,
 }
 
@@ -65,8 +67,11 @@ impl Turn<'_> {
 }
 
 fn compile(compiler: &Compiler<'_>, paths: &[String], files: &Files) -> Arc<[WorkflowFile]> {
-    let compile =
-        |path: String| WorkflowFile { compiled: compiler.repository_file(&path, files), path: path.into() };
+    let compile = |path: String| WorkflowFile {
+        compiled: compiler.repository_file(&path, files),
+        sources: sources(&path, files),
+        path: path.into(),
+    };
     without_pieces(paths, files).into_iter().map(compile).collect()
 }
 

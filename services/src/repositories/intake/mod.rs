@@ -9,6 +9,7 @@ mod pace;
 mod reactions;
 mod resolve;
 mod schedules;
+mod skips;
 mod starts;
 mod turn;
 

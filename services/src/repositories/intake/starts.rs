@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use orc_actors::plan::{PlanError, request::RunRequest};
-use orc_api::git_host::{Diff, HostError, StatusPlace};
+use orc_api::git_host::HostError;
 use orc_domain::{
     CreateRun, Failure, GitEvent, GitOrigin, IntakeCommand, Json, Limited, PendingDelivery, RefChange,
     Rejection, StartedBy, TITLE_LABEL, Text,
@@ -45,7 +45,7 @@ impl Turn<'_> {
             files => files?,
         };
         let git = visible(&commit.git);
-        let (mut selected, mut reasons, mut changed) = (Vec::new(), Vec::new(), None);
+        let (mut selected, mut reasons, mut changes) = (Vec::new(), Vec::new(), None);
         for file in files.iter() {
             match (&file.compiled, pending.change.schedule()) {
                 _ if pending.file.as_ref() == Some(&file.path) => {}
@@ -62,21 +62,11 @@ impl Turn<'_> {
                         reasons.push(format!("{}: no trigger matches", file.path));
                         continue;
                     };
-                    if trigger.has_paths() && changed.is_none() && pending.change != RefChange::Requested {
-                        changed = Some(self.changed_paths(commit).await?);
+                    if trigger.has_paths() && changes.is_none() && pending.change != RefChange::Requested {
+                        changes = Some(self.changes(commit).await?);
                     }
-                    // By changing its own `paths`, a fork would get a green status without an approval.
-                    let is_suspect = |path: &String| commit.git.needs_approval && **path == *file.path;
-                    if changed
-                        .iter()
-                        .flatten()
-                        .any(|paths| !trigger.matches_paths(paths) && !paths.iter().any(is_suspect))
-                    {
-                        self.hosts
-                            .mark_skipped(&self.remote, &status_place(&git, &file.path))
-                            .await
-                            .or_else(unless_outage)?;
-                        reasons.push(format!("{}: no changed file matches `paths`", file.path));
+                    if changes.as_ref().is_some_and(|changes| changes.skips(file)) {
+                        reasons.push(self.mark_skipped(&commit.git, &file.path).await?);
                         continue;
                     }
                 }
@@ -97,17 +87,6 @@ impl Turn<'_> {
             .await?;
         }
         Ok((!reasons.is_empty()).then(|| reasons.join("; ").into()))
-    }
-
-    /// `None` if the list is unknown.
-    async fn changed_paths(&self, commit: &Commit) -> Result<Option<Vec<String>>, HostError> {
-        let sha = &*commit.git.sha;
-        let diff = match (commit.git.pr, commit.before.as_deref()) {
-            (Some(number), _) => Diff::PullRequest { number, sha },
-            (None, Some(before)) => Diff::Push { before, sha },
-            (None, None) => return Ok(None),
-        };
-        self.hosts.changed_paths(&self.remote, diff).await.or_else(unless_outage)
     }
 
     /// A file that cannot start gets a failed run, so that its commit is red. `cause` describes an issue or a failure.
@@ -159,15 +138,6 @@ impl Turn<'_> {
     }
 }
 
-/// A refused request for a detail must not keep the commit's files from running.
-fn unless_outage<T: Default>(error: HostError) -> Result<T, HostError> {
-    if matches!(error, HostError::Unavailable { .. }) {
-        return Err(error);
-    }
-    tracing::warn!(%error, "the host refused a request about `paths`");
-    Ok(T::default())
-}
-
 fn plan(
     compiled: &Compiled,
     git: &GitOrigin,
@@ -206,7 +176,7 @@ fn plan(
 }
 
 /// The commit as expressions see it.
-fn visible(git: &GitOrigin) -> Git {
+pub(super) fn visible(git: &GitOrigin) -> Git {
     let owned = |text: &Option<Text>| text.as_deref().map(str::to_owned);
     Git {
         repo: git.repo.to_string(),
@@ -220,9 +190,4 @@ fn visible(git: &GitOrigin) -> Git {
         message: git.message.to_string(),
         fork: git.is_fork(),
     }
-}
-
-fn status_place(git: &Git, path: &str) -> StatusPlace {
-    let reference = git.branch.as_ref().or(git.tag.as_ref()).cloned();
-    StatusPlace { sha: git.sha.clone(), file: path.to_owned(), reference, pull_request: git.pr }
 }

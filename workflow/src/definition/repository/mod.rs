@@ -76,8 +76,12 @@ pub fn without_pieces(paths: &[String], files: &Files) -> Vec<String> {
 
 /// The paths that must be added to `files` before `path` can be compiled. An added file may use further files.
 pub fn missing_files(path: &str, files: &Files) -> Vec<String> {
-    let needed = used_paths(path, files).into_iter().chain([path.to_owned()]);
-    needed.filter(|path| !files.contains_key(path)).collect()
+    sources(path, files).into_iter().filter(|path| !files.contains_key(path)).collect()
+}
+
+/// The paths of a workflow file and of the files that it uses.
+pub fn sources(path: &str, files: &Files) -> Vec<String> {
+    used_paths(path, files).into_iter().chain([path.to_owned()]).collect()
 }
 
 fn used_paths(path: &str, files: &Files) -> Vec<String> {
