@@ -56,8 +56,8 @@ pub trait GitHosts: Any + Send + Sync {
     /// Whether an account may push to the repository.
     fn may_write<'a>(&'a self, remote: &'a Remote, login: &'a str) -> Answer<'a, bool>;
 
-    /// Shows the status "Skipped", unless the commit has a status of that name, which may be a failure.
-    fn mark_skipped<'a>(&'a self, remote: &'a Remote, place: &'a StatusPlace) -> Answer<'a, ()>;
+    /// Shows the status of a file that has no run. It never replaces the status of a run.
+    fn mark<'a>(&'a self, remote: &'a Remote, place: &'a StatusPlace, mark: Mark) -> Answer<'a, ()>;
 
     /// Answers the request of a worker that checks out the commit `sha`.
     fn read<'a>(
@@ -345,6 +345,14 @@ pub enum MergeMethod {
     FastForward,
     Merge,
     Squash,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Mark {
+    /// Replaces no status at all.
+    Skipped,
+    /// Also replaces "Skipped", which the commit may have got for another target branch.
+    AwaitingApproval,
 }
 
 /// The place of a status within a repository.

@@ -43,6 +43,8 @@ pub enum RuleChange {
     RefPatternsHaveOneSyntax,
     /// A repository learns its id on the host. Another repository at its address then gets no runs and no secrets.
     RepositoriesHaveIds,
+    /// An unapproved commit of a fork gets one run for its approval. Its files get their own runs afterwards.
+    ForksAreReadAfterApproval,
 }
 
 impl RuleChange {
@@ -53,7 +55,8 @@ impl RuleChange {
             | RuleChange::EffectsAreNotRepeated
             | RuleChange::WorkerFaultsAreNoVerdict
             | RuleChange::RefPatternsHaveOneSyntax
-            | RuleChange::RepositoriesHaveIds => Rules::V6,
+            | RuleChange::RepositoriesHaveIds
+            | RuleChange::ForksAreReadAfterApproval => Rules::V6,
         }
     }
 }

@@ -109,9 +109,11 @@ test("each commit of a fork needs an approval, unless its sender may write", asy
   await fork.push({ note: "1" });
   await repo.pullRequest("main", { from: fork });
   const approved = await idOf(fork.head);
-  await repo.status(fork.head, "orc/ci.yaml (pull request)", "pending");
+  await repo.status(fork.head, "orc/approval (pull request)", "pending");
   assert.equal(await answer(approved, "approve"), 200);
-  await assertRefused(approved);
+  assert.equal((await cluster.ended(approved)).status, "completed");
+  await repo.status(fork.head, "orc/ci.yaml (pull request)", "pending");
+  await assertRefused(await idOf(fork.head, { file: ".orc/ci.yaml" }));
 
   const replaced = await idOf(await fork.push({ note: "2" }));
   await waitsFor(replaced, "approval");

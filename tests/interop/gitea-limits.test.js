@@ -1,6 +1,7 @@
 // The secrets and verdicts of a repository stay with its own commits, against a real Gitea.
 
 import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
 import { after, before, test } from "node:test";
 
 import { eventually, scope, startCluster } from "./cluster.js";
@@ -10,6 +11,9 @@ import { startGitea } from "./gitea/server.js";
 const USE_KEY = { id: "use", env: { KEY: "${{ secrets.KEY }}" }, run: 'test "$KEY" = dummy-value' };
 
 const PULL = "orc/ci.yaml (pull request)";
+
+/** PULL_REQUESTS=100 sets the number of large pull requests. */
+const PULL_REQUESTS = Number(process.env.PULL_REQUESTS ?? 3);
 
 const suite = scope();
 let gitea, cluster;
@@ -150,4 +154,40 @@ test("a change of a workflow, or of a file that it uses, is not skipped", async 
   const own = (name) => file({ name, triggers: { push: { paths: ["src/**"] } }, steps: [{ id: "part", uses: "../ci/part.yaml" }] });
   const repo = await connected("changed", { ...own("One"), ...part("true") });
   for (const files of [part("false"), own("Two")]) await repo.status(await repo.push(files), "orc/ci.yaml (push)", "failure");
+});
+
+test("a stranger's change that no file watches is skipped without an approval, but only for that target", async () => {
+  const repo = await connected("skipped", file({ triggers: { pullRequest: { paths: ["src/**"] } }, steps: [{ run: "true" }] }));
+  const fork = await repo.fork(await gitea.user("writer-of-docs"));
+  const sha = await fork.push({ "docs/a": "" });
+  const number = await repo.pullRequest("main", { from: fork });
+  assert.match((await repo.status(sha, PULL, "success")).description, /^Skipped/);
+  assert.deepEqual(await runsOf(cluster, repo, sha), []);
+
+  await repo.push(file({ triggers: { pullRequest: {} }, steps: [{ run: "true" }] }), { branch: "strict" });
+  await repo.call("PATCH", `/pulls/${number}`, { base: "strict" });
+  assert.equal((await repo.status(sha, PULL, "pending")).description, "Waiting for approval");
+});
+
+test("unapproved pull requests take little memory, and an approved one has a budget", async (t) => {
+  const repo = await connected("flooded", file({ steps: [{ run: "true" }] }));
+  const fork = await repo.fork(await gitea.user("stranger"));
+  const status = () => readFileSync(`/proc/${cluster.nodes[0].program.child.pid}/status`, "utf8");
+  const usedMib = () => Number(status().match(/RssAnon:\s+(\d+)/)[1]) / 1024;
+  const large = (name) => `name: ${name}\nsandbox: true\nenv: {A: ${"x".repeat(9000)}}\nsteps: [&s {run: "true"}${", *s".repeat(279)}]\n`;
+  const before = usedMib();
+  for (let count = 0; count < PULL_REQUESTS; count++) {
+    const files = Array.from({ length: 166 }, (_, index) => [`.orc/w${index}.yaml`, large(`w${count}-${index}`)]);
+    const sha = await fork.push(Object.fromEntries(files), { branch: `large-${count}` });
+    await repo.pullRequest(`large-${count}`, { from: fork });
+    await runOf(cluster, repo, sha);
+  }
+  t.diagnostic(`${PULL_REQUESTS} pull requests added ${(usedMib() - before).toFixed(1)} MiB`);
+  assert.ok(usedMib() - before < 20);
+
+  const runs = await runsOf(cluster, repo, fork.head);
+  assert.equal(runs.length, 1);
+  const { steps } = await cluster.call("GET", `/runs/${runs[0].id}`);
+  await orc("approval", "approve", steps[0].approvalId);
+  assert.match((await ended(repo, fork.head, { file: ".orc" })).error.message, /exceed 64 MiB/);
 });

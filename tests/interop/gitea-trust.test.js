@@ -234,7 +234,7 @@ test("an unapproved fork gets no green status by changing its own `paths`", asyn
   await repo.allow(fork.owner, "read");
   const file = FILES[".orc/ci.yaml"].replace("pullRequest: {}", "pullRequest: { paths: [nothing] }");
   const sha = await fork.push({ ".orc/ci.yaml": file });
-  assert.equal((await runOf(cluster, repo, sha, { file: ".orc/ci.yaml" })).status, "waiting");
+  assert.equal((await runOf(cluster, repo, sha)).status, "waiting");
   await repo.status(sha, "orc/ci.yaml (pull request)", "pending");
 });
 

@@ -605,6 +605,10 @@ impl DeliveryCommand {
             DeliveryCommand::Intake { repo, command: IntakeCommand::Receive(_), .. } => {
                 Operation::RunRepository.on(repo)
             }
+            DeliveryCommand::Intake { command: IntakeCommand::Start { create, .. }, .. } => {
+                let rules_min = create.origin.git.as_ref().map_or(Rules::V0, |git| git.fields_rules_min());
+                unaudited().since(rules_min, "an approval run")
+            }
             DeliveryCommand::Intake { .. }
             | DeliveryCommand::Record { .. }
             | DeliveryCommand::CloseStatus { .. } => unaudited(),

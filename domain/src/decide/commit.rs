@@ -4,9 +4,9 @@
 use alloc::{format, vec::Vec};
 
 use crate::{
-    CreateRun, Event, GitEvent, GitOrigin, Group, Limited, OnConflict, Rejection, Run, State, StepIx, Text,
-    Trust,
-    decide::{Decided, hold, run},
+    Age, CreateRun, Event, GitEvent, GitOrigin, Group, Limited, OnConflict, Rejection, Run, State, StepIx,
+    Text, Trust,
+    decide::{Decided, delivery, hold, run},
 };
 
 /// How many runs of a repository's forks may wait for an approval. Any reader can open pull requests.
@@ -33,6 +33,9 @@ pub(super) fn prepare(state: &State, create: &mut CreateRun) -> Decided {
             return Err(Rejection::Invalid("the cleanup of an unapproved commit cannot run".into()));
         }
         Some(_) | None => {}
+    }
+    if git.is_approval_run {
+        events.extend(replace_approved(state, create, git));
     }
     if definition.concurrency.is_none() {
         // A run without work, such as that of an invalid file, replaces older runs but never queues.
@@ -61,12 +64,31 @@ fn replace_held(state: &State, create: &CreateRun, git: &GitOrigin) -> Vec<Event
     if !git.is_fork() {
         return Vec::new();
     }
-    let age = create.age.unwrap_or_else(|| state.new_age());
-    let reason = Text::from(format!("its pull request has a newer commit, with the run {}", create.id));
+    let (age, reason) = (age_of(state, create), newer_commit(create));
     held_forks(state, git)
         .filter(|(held, of)| of.pr == git.pr && of.sha != git.sha && held.age() < age)
         .flat_map(|(held, _)| run::cancel(state, held.id, &reason).unwrap_or_default())
         .collect()
+}
+
+/// Cancels the runs of a pull request that the files of its new commit would replace if they were read already.
+fn replace_approved(state: &State, create: &CreateRun, git: &GitOrigin) -> Vec<Event> {
+    let is_replaced = |run: &Run, of: &GitOrigin| {
+        (of.repo_id, of.pr) == (git.repo_id, git.pr)
+            && !of.needs_approval
+            && !of.is_approval_run
+            && run.age() < age_of(state, create)
+            && run.group.as_ref().is_some_and(|group| group.on_conflict == OnConflict::CancelRunning)
+    };
+    delivery::cancel_runs(state, is_replaced, &newer_commit(create))
+}
+
+fn age_of(state: &State, create: &CreateRun) -> Age {
+    create.age.unwrap_or_else(|| state.new_age())
+}
+
+fn newer_commit(create: &CreateRun) -> Text {
+    format!("its pull request has a newer commit, with the run {}", create.id).into()
 }
 
 fn held_forks<'a>(state: &'a State, git: &GitOrigin) -> impl Iterator<Item = (&'a Run, &'a GitOrigin)> {

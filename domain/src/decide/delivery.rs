@@ -9,7 +9,7 @@ use crate::{
     PendingDelivery, RefChange, Rejection, RepositoryRejection, Run, RunStatus, State, Step, StepStatus,
     Text, USER_LABEL,
     command::description::shortened,
-    decide::{Decided, run, workflow},
+    decide::{Decided, run, signal, workflow},
 };
 
 pub(super) fn decide(state: &State, command: &DeliveryCommand, user: Option<&Text>) -> Decided {
@@ -167,14 +167,27 @@ fn finish(
     match (head, delivery.reference.as_deref()) {
         (HeadChange::Set { sha, .. }, _) => delivery.sha = Some(sha.clone()),
         (HeadChange::Remove, Some(reference)) if reference.starts_with("refs/pull/") => {
-            let is_of_it = |git: &GitOrigin| git.repo == repo && *git.reference() == *reference;
+            let is_of_it = |_: &Run, git: &GitOrigin| git.repo == repo && *git.reference() == *reference;
             events = cancel_runs(state, is_of_it, "the pull request was closed");
         }
         (HeadChange::Keep | HeadChange::Remove, _) => {}
     }
     if let (HeadChange::Remove, RefChange::Issue(number)) = (head, change) {
-        let is_of_it = |git: &GitOrigin| git.repo == repo && git.event == GitEvent::Issue(*number);
+        let is_of_it = |_: &Run, git: &GitOrigin| git.repo == repo && git.event == GitEvent::Issue(*number);
         events = cancel_runs(state, is_of_it, "the issue was closed");
+    }
+    if let RefChange::Approved { run, .. } = change {
+        // The run stays pending until now, so the commit never shows only green statuses before its tests.
+        let ended = match head {
+            HeadChange::Set { .. } if delivery.result != DeliveryResult::Failed => {
+                signal::signal(state, *run, &GitOrigin::FILES_STARTED.into(), &Json::null())
+            }
+            HeadChange::Set { .. } | HeadChange::Keep => {
+                run::cancel(state, *run, &delivery.reason.clone().unwrap_or_default())
+            }
+            HeadChange::Remove => Ok(Vec::new()),
+        };
+        events.extend(ended.unwrap_or_default());
     }
     events.push(event(DeliveryEvent::Handled {
         source: DeliverySource::Repository(repo),
@@ -184,10 +197,14 @@ fn finish(
     events
 }
 
-fn cancel_runs(state: &State, is_selected: impl Fn(&GitOrigin) -> bool, reason: &str) -> Vec<Event> {
+pub(super) fn cancel_runs(
+    state: &State,
+    is_selected: impl Fn(&Run, &GitOrigin) -> bool,
+    reason: &str,
+) -> Vec<Event> {
     let is_obsolete = |run: &Run| {
         run.parent.is_none()
-            && run.origin.repository_file().is_some_and(&is_selected)
+            && run.origin.repository_file().is_some_and(|git| is_selected(run, git))
             && run.is_replaceable()
             && !run.is_uninterruptible
     };

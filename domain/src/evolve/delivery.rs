@@ -1,10 +1,10 @@
 //! Applies events about deliveries to the state.
 
-use alloc::vec::Vec;
+use alloc::{string::ToString, vec::Vec};
 
 use crate::{
-    Delivery, DeliveryEvent, DeliveryLog, DeliverySource, Head, HeadChange, Intake, RefChange, State, Text,
-    WorkflowName,
+    Delivery, DeliveryEvent, DeliveryLog, DeliverySource, DeliveryVia, Head, HeadChange, Intake,
+    PendingDelivery, RefChange, RunId, State, Text, WorkflowName,
 };
 
 pub(super) fn changed(state: &mut State, event: &DeliveryEvent) {
@@ -43,6 +43,26 @@ pub(super) fn changed(state: &mut State, event: &DeliveryEvent) {
             intake.schedules_sha.clone_from(sha);
         }),
     }
+}
+
+/// An approval run starts once it is approved, and then asks the leader for the runs of its commit.
+pub(super) fn run_started(state: &mut State, run: RunId) {
+    let git = state.runs.get(&run).and_then(|row| row.origin.git.clone()).filter(|git| git.is_approval_run);
+    let Some(git) = git.filter(|git| state.repositories.get(&git.repo).is_some_and(|row| git.is_of(row)))
+    else {
+        return;
+    };
+    let delivery = Delivery {
+        id: run.to_string().into(),
+        received_at: state.meta.now,
+        via: DeliveryVia::Manual,
+        event: Some(git.event.name().into()),
+        reference: Some(git.reference()),
+        sha: Some(git.sha.clone()),
+        ..Delivery::default()
+    };
+    let pending = PendingDelivery::new(delivery, RefChange::Approved { run, base: git.base.clone() });
+    change_intake(state, &git.repo, |intake| intake.pending.push(pending));
 }
 
 fn change_intake(state: &mut State, repo: &Text, change: impl FnOnce(&mut Intake)) {

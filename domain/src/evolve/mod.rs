@@ -60,7 +60,10 @@ pub(crate) fn evolve(state: &mut State, event: &Event) {
             run::created(state, create);
             following::open_inbox(state, create);
         }
-        Event::RunStarted { run } => run::started(state, *run),
+        Event::RunStarted { run } => {
+            run::started(state, *run);
+            delivery::run_started(state, *run);
+        }
         Event::RunPaused { run } if state.rules() == Rules::V0 => legacy::paused(state, *run, true),
         Event::RunPaused { run } => idle::paused(state, *run),
         Event::RunResumed { run } if state.rules() == Rules::V0 => legacy::paused(state, *run, false),

@@ -198,6 +198,11 @@ pub enum RefChange {
     Issue(u64),
     /// This run of the default branch has failed.
     Failed(RunId),
+    /// This approval run has started, for a pull request with this target. Only the rules create it.
+    Approved {
+        run: RunId,
+        base: Option<Text>,
+    },
 }
 
 impl RefChange {

@@ -3,10 +3,10 @@
 use alloc::format;
 use serde::{Deserialize, Serialize};
 
-use crate::model::ids::Text;
+use crate::{model::ids::Text, stored::layout};
 
 /// Facts from the repository's host. No request and no workflow file can set them.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct GitOrigin {
     pub repo: Text,
     /// See [`Repository::id`](crate::Repository::id).
@@ -26,11 +26,22 @@ pub struct GitOrigin {
     pub trust: Trust,
     /// The commit comes from a fork, its sender may not write to the repository, and it is not approved yet.
     pub needs_approval: bool,
+    /// The run only asks for that approval. The leader then reads the commit's files. See decision 092.
+    pub is_approval_run: bool,
+}
+
+layout! {
+    GitOrigin;
+    fixed: repo repo_id path event sha [branch] tag pr base author message trust needs_approval;
+    4 since V6: is_approval_run;
 }
 
 impl GitOrigin {
     /// The beginning of the branches that `repo.pull_request` pushes. No person has reviewed their code.
     pub const AGENT_BRANCHES: &'static str = "orc-agent/";
+
+    /// The signal that tells an approval run that the commit's files have started.
+    pub const FILES_STARTED: &'static str = "started";
 
     pub fn is_fork(&self) -> bool {
         self.trust == Trust::Fork

@@ -109,6 +109,40 @@ fn closing_a_pull_request_cancels_its_runs() {
     assert_eq!(cluster.run(1).status, RunStatus::Cancelled);
 }
 
+/// Creates the run that asks for the approval of a commit.
+fn ask(cluster: &mut Cluster, run: u128, sha: &str) {
+    let git = GitOrigin { is_approval_run: true, ..commits::fork(7, sha, "approval") };
+    let wait = step("start", &[], StepKind::Signal { name: GitOrigin::FILES_STARTED.into() });
+    cluster.ok(commits::request(cluster, run, git, (*definition(2, vec![wait])).clone()));
+}
+
+#[test]
+fn an_approval_run_asks_for_its_files_once_and_ends_after_them() {
+    let started = HeadChange::Set { sha: "abc".into(), base: None };
+    for (head, status) in [(started, RunStatus::Completed), (HeadChange::Keep, RunStatus::Cancelled)] {
+        let (mut cluster, id) = (Cluster::new(), run_id(1).to_string());
+        connect(&mut cluster);
+        ask(&mut cluster, 1, "abc");
+        assert_eq!(results(&cluster), []);
+        cluster.ok(commits::answer(run_id(1), true, ANN));
+        start(&mut cluster, &id, 2, "a", None);
+        assert_eq!(results(&cluster), [(DeliveryResult::Pending, 1)]);
+        assert!(cluster.run(1).status.is_under_way());
+        send(&mut cluster, finish(&id, head));
+        assert_eq!(cluster.run(1).status, status);
+    }
+}
+
+#[test]
+fn an_approval_run_replaces_the_earlier_runs_of_its_pull_request() {
+    let mut cluster = with_delivery();
+    start(&mut cluster, "first", 1, "a", None);
+    for (run, sha) in [(2, "new"), (3, "newer")] {
+        ask(&mut cluster, run, sha);
+    }
+    assert_eq!([1, 2, 3].map(|run| cluster.run(run).shown_status()), ["cancelled", "cancelled", "waiting"]);
+}
+
 #[test]
 fn closing_an_issue_cancels_only_its_own_runs() {
     let mut cluster = with_delivery();

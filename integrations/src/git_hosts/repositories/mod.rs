@@ -27,7 +27,7 @@ use std::{
 
 use orc_client::wire::git_host::{
     Answer, Comment, CommitInfo, Delivery, Diff, Draft, GitHosts, Heads, HostError, HostKind, Identity,
-    Issue, Labeling, Merge, Proposal, PullRequest, Push, Remote, StatusPlace, Thread, Transfer,
+    Issue, Labeling, Mark, Merge, Proposal, PullRequest, Push, Remote, StatusPlace, Thread, Transfer,
 };
 use orc_client::wire::{ReadRepository, Timestamp};
 
@@ -220,17 +220,14 @@ impl GitHosts for Hosts {
         })
     }
 
-    fn mark_skipped<'a>(&'a self, remote: &'a Remote, place: &'a StatusPlace) -> Answer<'a, ()> {
+    fn mark<'a>(&'a self, remote: &'a Remote, place: &'a StatusPlace, mark: Mark) -> Answer<'a, ()> {
         Box::pin(async move {
             if remote.kind == HostKind::Git {
                 return Ok(());
             }
             let repository = self.hosted(remote)?;
             let _lock = self.lock_statuses(remote, place).await;
-            repository
-                .mark_skipped(place)
-                .await
-                .map_err(|failure| repository.explain(Need::Statuses, failure))
+            repository.mark(place, mark).await.map_err(|failure| repository.explain(Need::Statuses, failure))
         })
     }
 

@@ -1,6 +1,6 @@
 //! Writes the statuses of a connected repository.
 
-use orc_client::wire::git_host::StatusPlace;
+use orc_client::wire::git_host::{Mark, StatusPlace};
 use serde_json::Value;
 
 use super::rest::Repository;
@@ -13,7 +13,7 @@ use crate::git_hosts::{
 };
 
 impl Repository<'_> {
-    pub(super) async fn mark_skipped(&self, place: &StatusPlace) -> Result<(), Failure> {
+    pub(super) async fn mark(&self, place: &StatusPlace, mark: Mark) -> Result<(), Failure> {
         let target = target(&self.remote.path, place);
         let url = match self.service {
             Service::GitLab => self.url(&["repository", "commits", &place.sha, "statuses"], &[]),
@@ -24,17 +24,19 @@ impl Repository<'_> {
             let is_of_ref = place.reference.as_ref().is_none_or(|name| {
                 status["ref"].as_str().is_none_or(|other| other == name || other.starts_with(REQUEST_REFS))
             });
-            is_of_ref && (status["context"] == target.context || status["name"] == target.context)
+            let stays =
+                mark == Mark::Skipped || status["target_url"].as_str().is_some_and(|url| !url.is_empty());
+            stays && is_of_ref && (status["context"] == target.context || status["name"] == target.context)
         };
         if self.list(url, is_same).await?.contains(&true) {
             return Ok(());
         }
-        let status = Status {
-            run_id: "none".to_owned(),
-            phase: Phase::Gated,
-            description: "Skipped".to_owned(),
-            report: None,
+        let (phase, description) = match mark {
+            Mark::Skipped => (Phase::Gated, "Skipped"),
+            Mark::AwaitingApproval => (Phase::AwaitingApproval, "Waiting for approval"),
         };
+        let status =
+            Status { run_id: "none".to_owned(), phase, description: description.to_owned(), report: None };
         self.account.show(&target, &status, None).await.map(drop)
     }
 }

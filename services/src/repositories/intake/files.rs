@@ -15,6 +15,8 @@ use super::turn::Turn;
 /// The limits for one commit, including the files that `uses` names.
 const FILES_MAX: usize = 200;
 const BYTES_MAX: usize = 8 << 20;
+/// Templates and inherited settings can make a compiled file hundreds of times larger than its text.
+const COMPILED_BYTES_MAX: usize = 64 << 20;
 const REQUESTS_MAX: usize = 4;
 
 pub(super) struct WorkflowFile {
@@ -44,7 +46,7 @@ impl Turn<'_> {
         }
         let (config, rules) = (self.service.cluster.config(), self.service.cluster.reader().rules());
         let compiled =
-            off_thread(move || compile(&Compiler::new(&config).under(rules), &paths, &files)).await?;
+            off_thread(move || compile(&Compiler::new(&config).under(rules), &paths, &files)).await??;
         self.files = Some((sha.clone(), compiled.clone()));
         Ok(compiled)
     }
@@ -66,11 +68,22 @@ impl Turn<'_> {
     }
 }
 
-fn compile(compiler: &Compiler<'_>, paths: &[String], files: &Files) -> Arc<[WorkflowFile]> {
-    let compile = |path: String| WorkflowFile {
-        compiled: compiler.repository_file(&path, files),
-        sources: sources(&path, files),
-        path: path.into(),
+fn compile(
+    compiler: &Compiler<'_>,
+    paths: &[String],
+    files: &Files,
+) -> Result<Arc<[WorkflowFile]>, HostError> {
+    let mut bytes = 0;
+    let compile = |path: String| {
+        let compiled = compiler.repository_file(&path, files);
+        bytes += compiled.as_ref().map_or(0, |compiled| compiled.definition.memory_bytes());
+        if bytes > COMPILED_BYTES_MAX {
+            return Err(HostError::Invalid(format!(
+                "the workflows of this commit exceed {} MiB once they are expanded: use fewer steps or a smaller `env`",
+                COMPILED_BYTES_MAX >> 20
+            )));
+        }
+        Ok(WorkflowFile { compiled, sources: sources(&path, files), path: path.into() })
     };
     without_pieces(paths, files).into_iter().map(compile).collect()
 }

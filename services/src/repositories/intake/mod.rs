@@ -4,6 +4,7 @@
 mod compare;
 mod failures;
 mod files;
+mod forks;
 mod issues;
 mod pace;
 mod reactions;

@@ -3,7 +3,7 @@
 
 use orc_api::git_host::{HostError, PullRequest};
 use orc_domain::{
-    DeliveryResult, DeliverySource, GitEvent, GitOrigin, PendingDelivery, RefChange, State, Text,
+    DeliveryResult, DeliverySource, GitEvent, GitOrigin, PendingDelivery, RefChange, RuleChange, State, Text,
 };
 
 use super::{reactions::Reaction, turn::Turn};
@@ -50,7 +50,7 @@ impl Turn<'_> {
                 self.resolve_push(pending, &reference, before.as_ref(), commit.clone()).await
             }
             (RefChange::Requested, None) => self.resolve_request(pending, &reference).await,
-            (RefChange::Removed | RefChange::Proposed { .. }, None) => {
+            (RefChange::Removed | RefChange::Proposed { .. } | RefChange::Approved { .. }, None) => {
                 Ok(match self.current_sha(&reference).await? {
                     Some(_) => Resolved::Ignored("the ref exists again"),
                     None => Resolved::Removed(DELETED),
@@ -61,7 +61,7 @@ impl Turn<'_> {
 
     fn is_repeated(&self, pending: &PendingDelivery, base: Option<&str>) -> bool {
         let head = pending.delivery.reference.as_ref().and_then(|name| self.intake.heads.get(name));
-        pending.change != RefChange::Requested
+        !matches!(pending.change, RefChange::Requested | RefChange::Approved { .. })
             && head.is_some_and(|head| {
                 head.is_handled
                     && pending.delivery.sha.as_ref() == Some(&head.sha)
@@ -139,6 +139,10 @@ impl Turn<'_> {
             self.pace.is_in_doubt = true;
             return Ok(Resolved::Ignored(OUTDATED));
         }
+        if matches!(&pending.change, RefChange::Approved { base: approved, .. } if approved.as_deref() != Some(&base))
+        {
+            return Ok(Resolved::Ignored("the pull request has another target branch now"));
+        }
         if self.is_repeated(pending, Some(base.as_str())) {
             return Ok(Resolved::Ignored(REPEATED));
         }
@@ -150,7 +154,13 @@ impl Turn<'_> {
         let is_of_agent = branch.starts_with(GitOrigin::AGENT_BRANCHES);
         git.trust =
             self.repository.settings.trust_of(self.service.cluster.rules(), &git, is_fork || is_of_agent);
-        git.needs_approval = is_of_agent || is_fork && !self.may_sender_write(&pending.change).await?;
+        git.needs_approval = !matches!(pending.change, RefChange::Approved { .. })
+            && (is_of_agent || is_fork && !self.may_sender_write(&pending.change).await?);
+        // Any reader can open pull requests, so their files stay unread. A manual run has a caller with rights.
+        git.is_approval_run = is_fork
+            && git.needs_approval
+            && pending.change != RefChange::Requested
+            && self.service.cluster.rules().has(RuleChange::ForksAreReadAfterApproval);
         Ok(Resolved::Commit(Box::new(Commit { git, before: None })))
     }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use orc_api::git_host::{Diff, HostError, StatusPlace};
+use orc_api::git_host::{Diff, HostError, Mark, StatusPlace};
 use orc_domain::GitOrigin;
 use orc_workflow::definition::repository::Git;
 
@@ -62,11 +62,15 @@ impl Turn<'_> {
 
     /// Returns the reason for the delivery.
     pub(super) async fn mark_skipped(&self, git: &GitOrigin, path: &str) -> Result<String, HostError> {
+        self.mark(git, path, Mark::Skipped).await?;
+        Ok(format!("{path}: no changed file matches `paths`"))
+    }
+
+    pub(super) async fn mark(&self, git: &GitOrigin, path: &str, mark: Mark) -> Result<(), HostError> {
         let reference = git.branch.as_deref().or(git.tag.as_deref()).map(str::to_owned);
         let place =
             StatusPlace { sha: git.sha.to_string(), file: path.to_owned(), reference, pull_request: git.pr };
-        self.hosts.mark_skipped(&self.remote, &place).await.or_else(unless_outage)?;
-        Ok(format!("{path}: no changed file matches `paths`"))
+        self.hosts.mark(&self.remote, &place, mark).await.or_else(unless_outage)
     }
 }
 

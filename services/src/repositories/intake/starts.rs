@@ -36,6 +36,9 @@ impl Turn<'_> {
         if commit.git.branch.as_ref().is_some_and(|name| name.starts_with(GitOrigin::AGENT_BRANCHES)) {
             return Ok(Some("the branch of an agent runs only as a pull request".into()));
         }
+        if commit.git.is_approval_run {
+            return self.ask_for_approval(pending, commit).await;
+        }
         let files = match self.workflow_files(&commit.git.sha).await {
             Err(HostError::Invalid(message)) => {
                 let git = GitOrigin { path: FOLDER.into(), ..commit.git.clone() };
