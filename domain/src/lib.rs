@@ -94,7 +94,7 @@ pub use crate::model::ids::{
     ActionName, BadId, BlockIx, ComponentId, DefinitionId, IdempotencyKey, Json, Labels, NodeId, Priority,
     RunId, SessionId, StateKey, StepIx, TaskId, Text, Timestamp, Token,
 };
-pub use crate::model::job::{JobEvent, JobRecord, JobStep, JobTurn, TaskJob};
+pub use crate::model::job::{JobEvent, JobRecord, JobStep, JobTurn, StepFiles, TaskJob};
 pub use crate::model::key::{ChangeOrigin, KeyChange, KeyRecord, KeyWrite, Transaction, VersionRecord};
 pub use crate::model::log_bundle::{
     LogBundle, LogCommand, LogExpiry, LogPiece, LogSource, LogsChanged, StoreLogs,

@@ -166,6 +166,23 @@ describe("a job", { concurrency: 3 }, () => {
     assert.deepEqual([team.lines("edited").length, team.lines("built").length], [1, 2]);
   });
 
+  for (const [name, codes] of [["no", ["EXIT_1"]], ["an", ["WORKSPACE_LOST", "EXIT_1"]]]) {
+    test(`with ${name} earlier agent gets no leftovers from the checkpoint of a later one`, async (t) => {
+      const team = await startTeam(t);
+      await team.orc("repo", "set", "app", "--grant-actions=run,agent");
+      team.worker("one", { flags: ["--agent=reader=cat code"] });
+      const agent = (id, fields) => ({ id, sandbox: false, agent: { provider: "reader", prompt: "Read" }, ...fields });
+      const steps = [BUILD, { id: "format", run: formatter("true") }, agent("explain", { if: "failure()" })];
+      let runId = await team.push(name === "an" ? [agent("first"), ...steps] : steps, { code: "a \n" });
+      assert.equal((await team.assertEnds(runId, "failed")).steps.at(-1).status, "completed");
+
+      for (const code of codes) {
+        runId = await team.retry(runId);
+        assert.equal((await team.assertEnds(runId, "failed")).error.code, code);
+      }
+    });
+  }
+
   test("does not repeat an interrupted rollback", async (t) => {
     const team = await startTeam(t);
     const worker = team.worker("one");

@@ -82,16 +82,21 @@ pub(super) fn release_run(state: &mut State, run: RunId) {
 
 pub(super) fn release_workspace(state: &mut State, key: &WorkspaceKey) {
     let Some(row) = state.workspaces.share(key) else { return };
-    let of_folder =
-        [CheckpointSlot::Base, CheckpointSlot::Changes].map(|slot| (row.checkpoint_owner(), slot));
-    let attempts = row.job.iter().flat_map(|job| &job.effect_files);
-    for (owner, slot) in of_folder
-        .into_iter()
-        .chain(attempts.map(|attempt| (CheckpointOwner::of_effects(*attempt), CheckpointSlot::Conversation)))
-    {
-        if let Some(file) = state.checkpoint(&owner, slot).map(Artifact::id) {
-            change(state, file, |checkpoint| checkpoint.owner = None);
-        }
+    release_folder(state, key);
+    for attempt in row.job.iter().flat_map(|job| &job.effect_files) {
+        release(state, &CheckpointOwner::of_effects(*attempt), CheckpointSlot::Conversation);
+    }
+}
+
+pub(super) fn release_folder(state: &mut State, key: &WorkspaceKey) {
+    let Some(owner) = state.workspaces.get(key).map(crate::Workspace::checkpoint_owner) else { return };
+    release(state, &owner, CheckpointSlot::Base);
+    release(state, &owner, CheckpointSlot::Changes);
+}
+
+fn release(state: &mut State, owner: &CheckpointOwner, slot: CheckpointSlot) {
+    if let Some(file) = state.checkpoint(owner, slot).map(Artifact::id) {
+        change(state, file, |checkpoint| checkpoint.owner = None);
     }
 }
 

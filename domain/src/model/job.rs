@@ -1,7 +1,12 @@
 //! A job: the steps of one workspace. A job with a checkout records its finished steps, so that any worker can
 //! rebuild its folder by repeating them. See decision 090.
 
-use alloc::{boxed::Box, collections::BTreeSet, format, vec::Vec};
+use alloc::{
+    boxed::Box,
+    collections::{BTreeMap, BTreeSet},
+    format,
+    vec::Vec,
+};
 use core::time::Duration;
 use serde::{Deserialize, Serialize};
 
@@ -64,12 +69,31 @@ pub struct JobRecord {
     pub reserved_on: Option<ComponentId>,
     /// Whether the record stays when the folder expires, because a retry must not repeat the run's effects.
     pub outlives_folder: bool,
+    /// By their paths, the steps whose files the checkpoint has, or the next one will have.
+    pub checkpointed: BTreeMap<Text, StepFiles>,
+    /// Those of an earlier run that this retry has not decided on yet.
+    pub checkpointed_inherited: BTreeMap<Text, StepFiles>,
+}
+
+/// Where the files of a step are. Add new variants only at the end.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum StepFiles {
+    /// An unsuccessful script has left them after the last checkpoint.
+    InFolder,
+    /// The checkpoint has them, and the record can also make them again.
+    InRecord,
+    /// Only the checkpoint has the files of this script.
+    InCheckpoint,
+    /// Only the checkpoint has the files of this completed agent.
+    OfAgent,
 }
 
 layout! {
     JobRecord;
     fixed: has_checkout steps done_count failure_count inherited effect_files has_agent_work is_too_long
         has_leftovers is_interrupted cause [reserved_on] outlives_folder;
+    4 since V6: checkpointed;
+    5 since V6: checkpointed_inherited;
 }
 
 impl JobRecord {

@@ -6,8 +6,8 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use crate::{
-    Event, FlowEvent, JobEvent, JobRecord, JobStep, JobTurn, Json, Role, State, StepOutcome, Task, TaskId,
-    TaskStatus, Text, Timestamp, WorkspaceKey,
+    Event, FlowEvent, JobEvent, JobRecord, JobStep, JobTurn, Json, Role, State, StepFiles, StepOutcome, Task,
+    TaskId, TaskStatus, Text, Timestamp, WorkspaceKey,
     decide::job::shortened,
     evolve::{scheduling::refuse, workspace},
 };
@@ -75,6 +75,7 @@ fn attempt_ended(state: &mut State, task: &Task, ending: Ending<'_>) {
         return change(state, task, |job| job.is_interrupted = true);
     }
     let output = if let Ending::Completed(output) = ending { Some(output) } else { None };
+    note_files(state, task, output.is_some());
     if task.is_agent() {
         return change(state, task, |job| job.has_agent_work |= output.is_some());
     }
@@ -86,6 +87,20 @@ fn attempt_ended(state: &mut State, task: &Task, ending: Ending<'_>) {
         && let Some(step) = finished_step(state, task, output)
     {
         change(state, task, |job| append(job, step));
+    }
+}
+
+/// Notes the files that a checkpoint may hold although `steps` does not list their step.
+fn note_files(state: &mut State, task: &Task, is_completed: bool) {
+    let files = match (task.is_agent(), is_completed) {
+        (true, true) => StepFiles::OfAgent,
+        (false, false) => StepFiles::InFolder,
+        (true, false) | (false, true) => return,
+    };
+    if let Ok(path) = state.path_of_task(task)
+        && state.job_of(task).is_some_and(JobRecord::records_steps)
+    {
+        change(state, task, |job| _ = job.checkpointed.entry(path.into()).or_insert(files));
     }
 }
 
@@ -163,6 +178,15 @@ fn move_deadlines(state: &mut State, task: &Task, later: Duration, earlier: Dura
 pub(super) fn checkpoint_stored(state: &mut State, key: &WorkspaceKey) {
     state.change_job(key, |job| {
         let open = job.steps.split_off(job.done_count as usize);
+        for files in job.checkpointed.values_mut().filter(|files| **files == StepFiles::InFolder) {
+            *files = StepFiles::InCheckpoint;
+        }
+        job.checkpointed.extend(job.steps.iter().map(|step| {
+            (
+                step.path.clone(),
+                if step.follows_checkpoint { StepFiles::InCheckpoint } else { StepFiles::InRecord },
+            )
+        }));
         job.steps.retain(|step| !step.follows_checkpoint);
         job.done_count = job.steps.len() as u32;
         job.steps.extend(open);
@@ -246,6 +270,7 @@ fn restart_if_idle(state: &mut State, key: &WorkspaceKey) {
     state.change_job(key, |job| {
         (job.done_count, job.failure_count, job.reserved_on) = (0, 0, None);
         (job.is_interrupted, job.has_leftovers) = (false, false);
+        job.checkpointed.retain(|_, files| *files != StepFiles::InFolder);
     });
     state.change_workspace(key, |row| row.has_files = false);
     workspace::moved(state, key);

@@ -4,13 +4,15 @@ use alloc::{collections::BTreeSet, format, string::String, vec::Vec};
 use core::mem::take;
 
 use super::interrupt;
-use crate::{CreateRun, JobStep, State, WorkspaceKey};
+use crate::{CreateRun, JobRecord, State, StepFiles, WorkspaceKey, evolve::checkpoint};
 
 /// The folder stays only if it holds nothing but the files of reused steps.
 pub(crate) fn taken_over(state: &mut State, key: &WorkspaceKey, create: &CreateRun) {
     let Some(row) = state.workspaces.get(key).filter(|row| state.can_rebuild(row)) else { return };
     let Some((job, reuse)) = row.checkout_job().zip(Reuse::of(state, create)) else { return };
-    if job.has_leftovers || job.steps.iter().any(|step| reuse.fate(step) != Fate::Reused) {
+    let is_spoiled = job.has_leftovers || job.steps.iter().any(|step| reuse.fate(&step.path) != Fate::Reused);
+    state.change_job(key, |job| job.checkpointed_inherited.append(&mut job.checkpointed));
+    if is_spoiled {
         state.change_job(key, |job| {
             job.inherited.splice(..0, take(&mut job.steps));
             job.done_count = 0;
@@ -23,7 +25,8 @@ pub(crate) fn taken_over(state: &mut State, key: &WorkspaceKey, create: &CreateR
 pub(crate) fn run_created(state: &mut State, create: &CreateRun) {
     let runs = state.runs.get(&create.id).into_iter().flat_map(|run| state.runs_within_workflow(run));
     let rows = runs.flat_map(|run| state.workspace_rows(run.id));
-    let undecided = rows.filter(|row| row.job.as_ref().is_some_and(|job| !job.inherited.is_empty()));
+    let is_undecided = |job: &JobRecord| !job.inherited.is_empty() || !job.checkpointed_inherited.is_empty();
+    let undecided = rows.filter(|row| row.job.as_deref().is_some_and(is_undecided));
     for key in Vec::from_iter(undecided.map(|row| row.key.clone())) {
         let Some(reuse) = Reuse::of(state, create) else { return };
         state.change_job(&key, |job| {
@@ -31,15 +34,57 @@ pub(crate) fn run_created(state: &mut State, create: &CreateRun) {
                 if step.block == create.block {
                     step.run = create.id;
                 }
-                match reuse.fate(&step) {
+                match reuse.fate(&step.path) {
                     Fate::Reused => job.steps.push(step),
                     Fate::Undecided => job.inherited.push(step),
                     Fate::Dropped => {}
                 }
             }
         });
+        let mut is_stale = false;
+        state.change_job(&key, |job| is_stale = sort_checkpointed(job, &reuse));
+        if is_stale {
+            discard_checkpoint(state, &key);
+        }
         state.indexes.scheduler.jobs.unsettled.insert(key);
     }
+}
+
+/// Returns whether the checkpoint has the files of a script that runs again. An agent continues from its own
+/// files, and a loop from those of its last round.
+fn sort_checkpointed(job: &mut JobRecord, reuse: &Reuse) -> bool {
+    let mut is_stale = false;
+    for (path, files) in take(&mut job.checkpointed_inherited) {
+        match reuse.fate(&path) {
+            Fate::Reused => _ = job.checkpointed.insert(path, files),
+            Fate::Undecided => _ = job.checkpointed_inherited.insert(path, files),
+            Fate::Dropped => {
+                is_stale |=
+                    matches!(files, StepFiles::InRecord | StepFiles::InCheckpoint) && !reuse.is_in_loop(&path)
+            }
+        }
+    }
+    is_stale
+}
+
+/// The job is lost if only the checkpoint has the files of a reused step. The next retry then repeats that step too.
+fn discard_checkpoint(state: &mut State, key: &WorkspaceKey) {
+    let Some(job) = state.workspaces.get(key).and_then(|row| row.job.as_deref()) else { return };
+    let mut reused = job.checkpointed.values().chain(job.checkpointed_inherited.values());
+    let is_needed = reused.any(|files| matches!(files, StepFiles::InCheckpoint | StepFiles::OfAgent));
+    if is_needed {
+        state.change_workspace(key, |row| row.is_lost = true);
+        return interrupt(state, key, "its agent's checkpoint has the files of a step that runs again");
+    }
+    checkpoint::release_folder(state, key);
+    state.change_workspace(key, |row| row.checkpoint = None);
+    state.change_job(key, |job| {
+        job.has_agent_work = false;
+        job.checkpointed.clear();
+        job.checkpointed_inherited.clear();
+        job.steps.iter_mut().chain(&mut job.inherited).for_each(|step| step.follows_checkpoint = false);
+    });
+    interrupt(state, key, "the run was retried");
 }
 
 #[derive(PartialEq)]
@@ -56,6 +101,7 @@ struct Reuse {
     reused: BTreeSet<String>,
     /// The ids of the blocks that may continue their earlier child run.
     continued: Vec<String>,
+    loops: Vec<String>,
 }
 
 impl Reuse {
@@ -68,11 +114,19 @@ impl Reuse {
             .flat_map(|kept| kept.items.iter().map(move |(index, ..)| format!("{}[{index}]", id(kept.step))));
         let continued =
             create.kept.iter().filter(|kept| kept.items.is_empty()).map(|kept| id(kept.step)).collect();
-        Some(Reuse { path: state.path_of_run(run), reused: steps.chain(items).collect(), continued })
+        let all = state.definitions.get(&run.definition)?.block(run.block).iter();
+        let loops = all.filter(|step| step.as_block().is_some_and(|block| block.repeat.is_some()));
+        let loops = loops.map(|step| String::from(&*step.id)).collect();
+        Some(Reuse { path: state.path_of_run(run), reused: steps.chain(items).collect(), continued, loops })
     }
 
-    fn fate(&self, step: &JobStep) -> Fate {
-        let Some(inside) = step.path.strip_prefix(&self.path) else { return Fate::Undecided };
+    fn is_in_loop(&self, path: &str) -> bool {
+        let id = path.strip_prefix(&self.path).and_then(|inside| inside.split('/').next());
+        self.loops.iter().any(|own| Some(own.as_str()) == id)
+    }
+
+    fn fate(&self, path: &str) -> Fate {
+        let Some(inside) = path.strip_prefix(&self.path) else { return Fate::Undecided };
         let [item, id] = [&['/'][..], &['/', '[']].map(|ends| inside.split(ends).next().unwrap_or(inside));
         if self.reused.contains(item) || self.reused.contains(id) {
             Fate::Reused
