@@ -17,6 +17,8 @@ use crate::{Workdir, Workspaces};
 /// The step's own work has not begun.
 const WORKER_UNFIT: &str = "WORKER_UNFIT";
 const DISK_FULL: &str = "DISK_FULL";
+/// What git and the worker report if the machine is out of processes or memory.
+const NO_RESOURCES: [&str; 2] = ["resource temporarily unavailable", "cannot allocate memory"];
 const NO_SPACE: [&str; 4] = ["no space left on device", "disk quota exceeded", "out of diskspace", "enospc"];
 
 static HAS_GIT: LazyLock<bool> = LazyLock::new(|| {
@@ -37,14 +39,28 @@ pub(crate) fn before_start(error: TaskError) -> TaskError {
     }
 }
 
-/// A machine may be out of processes or memory. Only a script is known to have done nothing by then.
+/// The machine cannot start a program. Only a script is known to have done nothing by then.
+pub(crate) fn of_machine(ctx: &TaskCtx, error: TaskError) -> TaskError {
+    if ctx.action() == "run" { TaskError::new(WORKER_UNFIT, error.message) } else { error }
+}
+
+/// A machine may be out of processes or memory.
 pub(crate) fn of_spawn(ctx: &TaskCtx, error: &io::Error, message: String) -> TaskError {
+    let failed = TaskError::permanent("SPAWN_FAILED", message);
     match error.kind() {
-        io::ErrorKind::WouldBlock | io::ErrorKind::OutOfMemory if ctx.action() == "run" => {
-            TaskError::new(WORKER_UNFIT, message)
-        }
-        _ => TaskError::permanent("SPAWN_FAILED", message),
+        io::ErrorKind::WouldBlock | io::ErrorKind::OutOfMemory => of_machine(ctx, failed),
+        _ => failed,
     }
+}
+
+pub(crate) fn of_checkout(error: &io::Error) -> TaskError {
+    let message = format!("cannot check out the commit: {error}");
+    TaskError::new(if mentions(&message, &NO_RESOURCES) { WORKER_UNFIT } else { "CHECKOUT_FAILED" }, message)
+}
+
+fn mentions(text: &str, phrases: &[&str]) -> bool {
+    let text = text.to_lowercase();
+    phrases.iter().any(|phrase| text.contains(phrase))
 }
 
 /// Wraps a handler whose work needs the worker's disk.
@@ -98,7 +114,7 @@ fn fault_in(ctx: &TaskCtx, space: &Space, began: Instant, error: Option<&TaskErr
         return (lowest == Level::Full && is_repeatable)
             .then(|| disk_full(space, DISK_FULL, "its files may be incomplete"));
     };
-    let lacks_space = |text: &str| NO_SPACE.iter().any(|words| text.to_lowercase().contains(words));
+    let lacks_space = |text: &str| mentions(text, &NO_SPACE);
     let was_full = match error.code.as_str() {
         _ if error.is_parked() || ctx.is_cancelled() => false,
         WORKER_UNFIT => {

@@ -148,8 +148,10 @@ async fn run(ctx: TaskCtx, mut run: Run, scripts: Scripts) -> Result<Value, Task
         Exports::offer(folder.path(), &mut run.env);
     }
     let credentials = if setup.confined { Vec::new() } else { scripts.workdir.pass_env(&mut run.env) };
-    let _temp = crate::job::add_variables(&scripts.workdir, &setup, &dir, &mut run.env)?;
-    let prepared = setup.prepare(&ctx, &dir, setup.home(&dir, folder.path(), &mut run.env)).await?;
+    let _temp =
+        crate::job::add_variables(&scripts.workdir, &setup, &dir, &mut run.env).map_err(before_start)?;
+    let home = setup.home(&dir, folder.path(), &mut run.env);
+    let prepared = setup.prepare(&ctx, &dir, home).await.map_err(before_start)?;
     let baseline =
         unless_cancelled(&ctx, before_script(&ctx, dir.workspace.as_ref(), folder.path())).await??;
     let reports = prepared.expect_reports(&credentials).await;

@@ -216,9 +216,7 @@ impl Prepared<'_> {
         let private = self.dir.workspace.as_ref().map(|workspace| workspace.private.as_path());
         let is_isolated = self.setup.confined || self.setup.must_be_isolated;
         let work = Box::pin(checkout.ensure(self.ctx, &self.dir.root, private, is_isolated));
-        let failed =
-            |error| TaskError::new("CHECKOUT_FAILED", format!("cannot check out the commit: {error}"));
-        let list = self.unless_cancelled(work).await?.map_err(failed)?;
+        let list = self.unless_cancelled(work).await?.map_err(|error| crate::faults::of_checkout(&error))?;
         Ok(if self.setup.cache.is_empty() { Sources::default() } else { Sources::new(&list) })
     }
 

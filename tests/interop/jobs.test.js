@@ -1,7 +1,7 @@
 // Law 8 with real git, scripts and disks: a verdict does not depend on what happens to a worker.
 
 import assert from "node:assert/strict";
-import { cpSync } from "node:fs";
+import { cpSync, writeFileSync } from "node:fs";
 import { describe, test } from "node:test";
 
 import { eventually, temporaryFolder } from "./cluster.js";
@@ -191,6 +191,19 @@ describe("a job", { concurrency: 3 }, () => {
     await worker.kill();
 
     assert.match((await team.assertEnds(runId, "failed")).error.message, /outcome unknown/);
+  });
+
+  test("leaves a worker whose git finds no free process", async (t) => {
+    const team = await startTeam(t);
+    const folder = temporaryFolder();
+    const git = `[ $1 = --version ] && exit; echo >>${team.outside}/refused; echo 'cannot fork: Resource temporarily unavailable' >&2; exit 1`;
+    writeFileSync(`${folder}/git`, `#!/bin/sh\n${git}`, { mode: 0o755 });
+    team.worker("crowded", { slots: 9, env: { PATH: `${folder}:${process.env.PATH}` } });
+    const runId = await team.push([BUILD]);
+    await team.awaitLines("refused", 1);
+    team.worker("fit");
+
+    await team.assertEnds(runId, "completed");
   });
 
   test("frees the disk of ended jobs when it needs room", AS_ROOT, async (t) => {

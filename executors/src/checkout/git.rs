@@ -27,8 +27,10 @@ pub(crate) async fn feed(mut command: Command, input: &[u8]) -> io::Result<Vec<u
 }
 
 pub(crate) async fn output(mut command: Command) -> io::Result<Vec<u8>> {
-    let missing =
-        |error| io::Error::other(format!("git cannot be started: {error}. Install it on the worker"));
+    let missing = |error: io::Error| {
+        let fix = if error.kind() == io::ErrorKind::NotFound { ". Install it on the worker" } else { "" };
+        io::Error::other(format!("git cannot be started: {error}{fix}"))
+    };
     let output = command.spawn().map_err(missing)?.wait_with_output().await?;
     if output.status.success() {
         return Ok(output.stdout);

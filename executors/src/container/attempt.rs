@@ -82,6 +82,15 @@ impl<'a> Attempt<'a> {
             pulled = self.pull(&podman_source(image)).await?;
         }
         if pulled.exit_code() != 0 {
+            let probe = self.call(&["version"], "").await?;
+            if probe.exit_code() != 0 {
+                let cause = probe.stderr.quote(QUOTE_BYTES);
+                let message = format!("the worker's container engine does not answer: {}", cause.trim());
+                return Err(crate::faults::of_machine(
+                    self.ctx,
+                    TaskError::new("IMAGE_UNAVAILABLE", message),
+                ));
+            }
             let message = format!(
                 "the image {image} could not be pulled: {}. Check its name, and whether the worker's user is \
                  logged in to its registry",

@@ -147,7 +147,8 @@ impl Sandbox {
         program.env.splice(..0, self.tools.variables.iter().cloned());
         let cgroup = self.limits.cgroups.as_ref().map(|cgroups| cgroups.create(&self.limits)).transpose();
         let cgroup = cgroup.map_err(|error| {
-            TaskError::new(NO_SANDBOX, format!("the sandbox's control group cannot be made: {error}"))
+            let message = format!("the sandbox's control group cannot be made: {error}");
+            crate::faults::of_machine(place.ctx, TaskError::new(NO_SANDBOX, message))
         })?;
         let mut argv = self.call(mounts, cgroup.as_ref()).map_err(no_folder)?;
         argv.extend(init(&place.seen(program.dir.as_ref().unwrap_or(&place.dir.root)), exit, links));
