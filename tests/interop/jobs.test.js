@@ -212,6 +212,12 @@ describe("a job", { concurrency: 3 }, () => {
     await team.assertEnds(await team.push(matrix(12, [{ id: "write", run: "head -c 10M /dev/zero >big" }])), "completed");
   });
 
+  test("frees a separate temporary folder too", AS_ROOT, async (t) => {
+    const team = await startTeam(t);
+    team.worker("small", { env: { TMPDIR: team.smallDisk(64) } });
+    await team.assertEnds(await team.push(matrix(14, [{ id: "write", run: "head -c 5M /dev/zero >$TMPDIR/big" }])), "completed");
+  });
+
   test("leaves a full worker and avoids one without git, and the doctor names both", AS_ROOT, async (t) => {
     const team = await startTeam(t);
     const { disk } = team.worker("full", { disk: team.smallDisk(16), slots: 9 });

@@ -67,8 +67,7 @@ impl Space {
 
     /// Returns the lower level of the two folders, and updates the worker's fault.
     pub(crate) fn measure(&self) -> Level {
-        let [root, temporary] = &self.folders;
-        let (level, folder) = (self.level_of_root(), root).min((level_of(temporary, None), temporary));
+        let (level, folder) = self.lowest();
         let (mut seen, now) = (self.seen(), Instant::now());
         seen.full_at = (level == Level::Full).then_some(now).or(seen.full_at);
         seen.low_at = (level <= Level::Low).then_some(now).or(seen.low_at);
@@ -105,12 +104,13 @@ impl Space {
 
     /// After a full disk, the reserve has proved too small.
     fn needs_room(&self) -> bool {
-        self.level_of_root() <= Level::Tight || self.seen().full_at.is_some_and(|at| at.elapsed() < REST)
+        self.lowest().0 <= Level::Tight || self.seen().full_at.is_some_and(|at| at.elapsed() < REST)
     }
 
-    fn level_of_root(&self) -> Level {
-        let reserve_bytes = self.seen().reserve_bytes;
-        level_of(&self.folders[0], reserve_bytes)
+    /// Jobs also keep files in the temporary folder.
+    fn lowest(&self) -> (Level, &Path) {
+        let ([root, temporary], reserve_bytes) = (&self.folders, self.seen().reserve_bytes);
+        (level_of(root, reserve_bytes), root.as_path()).min((level_of(temporary, None), temporary))
     }
 
     fn seen(&self) -> MutexGuard<'_, Seen> {
