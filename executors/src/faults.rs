@@ -8,13 +8,14 @@ use std::time::Instant;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use orc_api::abilities;
+use orc_client::wire::setup::WorkspaceOrder;
 use orc_client::wire::{LogStream, Raw};
 use orc_client::{TaskCtx, TaskError, TaskHandler};
 
 use crate::workspaces::space::{Level, Space};
 use crate::{Workdir, Workspaces};
 
-/// The step's own work has not begun.
+/// The step's own work has not begun, or its job can start again without a loss.
 const WORKER_UNFIT: &str = "WORKER_UNFIT";
 const DISK_FULL: &str = "DISK_FULL";
 /// What git and the worker report if the machine is out of processes or memory.
@@ -80,7 +81,7 @@ impl TaskHandler for Guarded {
             return self.inner.run(ctx, payload);
         };
         async move {
-            let (space, began) = (workspaces.space(), Instant::now());
+            let (space, began, room) = (workspaces.space(), Instant::now(), workspaces.room());
             if let Some(notice) = ctx.setup().and_then(|setup| setup.workspace.as_ref()?.notice.as_ref()) {
                 ctx.log_to(&LogStream::System, notice.clone());
             }
@@ -88,7 +89,13 @@ impl TaskHandler for Guarded {
                 Level::Full => Err(TaskError::new(WORKER_UNFIT, "the worker's disk is full")),
                 _ => inner.run(ctx.clone(), payload).await,
             };
-            let Some(fault) = fault_in(&ctx, space, began, result.as_ref().err()) else { return result };
+            let Some(mut fault) = fault_in(&ctx, space, began, result.as_ref().err()) else { return result };
+            // The cluster gives up sooner on a job that fills the disk, so the jobs beside it can then pass.
+            if let Some(order) = repeatable_job(&ctx).filter(|_| fault.code == DISK_FULL)
+                && !workspaces.has_filled(&order.id, room).await
+            {
+                fault = TaskError::new(WORKER_UNFIT, fault.message);
+            }
             ctx.log_to(
                 &LogStream::System,
                 format!("A fault of the worker has ended this attempt: {}", fault.message),
@@ -109,9 +116,7 @@ fn fault_in(ctx: &TaskCtx, space: &Space, began: Instant, error: Option<&TaskErr
     let lowest = space.lowest_since(began);
     let Some(error) = error else {
         // A script that ignores a failed write may pass wrongly, or leave broken files to the next step.
-        let is_repeatable =
-            ctx.setup().and_then(|setup| setup.workspace.as_ref()).is_some_and(|order| order.repeatable);
-        return (lowest == Level::Full && is_repeatable)
+        return (lowest == Level::Full && repeatable_job(ctx).is_some())
             .then(|| disk_full(space, DISK_FULL, "its files may be incomplete"));
     };
     let lacks_space = |text: &str| mentions(text, &NO_SPACE);
@@ -129,6 +134,10 @@ fn fault_in(ctx: &TaskCtx, space: &Space, began: Instant, error: Option<&TaskErr
     };
     let code = if error.code == "CHECKOUT_FAILED" { WORKER_UNFIT } else { DISK_FULL };
     was_full.then(|| disk_full(space, code, &error.message))
+}
+
+fn repeatable_job(ctx: &TaskCtx) -> Option<&WorkspaceOrder> {
+    ctx.setup()?.workspace.as_ref().filter(|order| order.repeatable)
 }
 
 fn disk_full(space: &Space, code: &str, detail: &str) -> TaskError {

@@ -6,6 +6,7 @@
 
 pub(crate) mod space;
 mod stable_paths;
+pub(crate) mod usage;
 
 use std::collections::BTreeSet;
 use std::fs::{self, DirBuilder, File, TryLockError};
@@ -103,6 +104,21 @@ impl Workspaces {
 
     pub(crate) fn space(&self) -> &space::Space {
         &self.0.space
+    }
+
+    pub(crate) fn room(&self) -> usage::Room {
+        usage::Room::measure(&self.0.root.path)
+    }
+
+    /// Whether the files of a workspace take a large part of `room`.
+    pub(crate) async fn has_filled(&self, id: &str, room: usage::Room) -> bool {
+        let (root, id) = (self.0.root.path.clone(), id.to_owned());
+        let measure = move || {
+            let private = root.join(&id);
+            let others = [stable_paths::path_of(&root, &id), crate::job::temp_folder_of(&private)];
+            room.is_taken_by(others.into_iter().flatten().chain([private]).collect())
+        };
+        spawn_blocking(measure).await.unwrap_or(true)
     }
 
     pub(crate) fn disk_id(&self) -> &str {

@@ -218,6 +218,21 @@ describe("a job", { concurrency: 3 }, () => {
     await team.assertEnds(await team.push(matrix(14, [{ id: "write", run: "head -c 5M /dev/zero >$TMPDIR/big" }])), "completed");
   });
 
+  test("passes beside one that fills the disk each time", AS_ROOT, async (t) => {
+    const team = await startTeam(t);
+    team.worker("small", { disk: team.smallDisk(32), slots: 2 });
+    const until = (condition) => `timeout 5 sh -c 'until ${condition}; do sleep 0.05; done' || true`;
+    const steps = {
+      victim: `touch $OUTSIDE/begun; ${until("[ $(stat -f -c %a .) = 0 ]")}; sleep 0.3`,
+      greedy: `${until("rm $OUTSIDE/begun")}; cat /dev/zero >big || sleep 0.3; false`,
+    };
+    const shas = Object.entries(steps).map(([id, run]) => (team.git("checkout", "-b", id), team.commit([{ id, run }])));
+    const [victim, greedy] = await Promise.all(shas.map((sha) => team.runOf(sha)));
+
+    assert.equal((await eventually("it ends", () => team.cluster.ended(greedy), 120_000)).error.code, "DISK_FULL");
+    await team.assertEnds(victim, "completed");
+  });
+
   test("leaves a full worker and avoids one without git, and the doctor names both", AS_ROOT, async (t) => {
     const team = await startTeam(t);
     const { disk } = team.worker("full", { disk: team.smallDisk(16), slots: 9 });

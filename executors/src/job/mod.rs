@@ -9,7 +9,7 @@ use std::fs;
 use orc_client::TaskError;
 
 pub(crate) use confined::{ConfinedFolders, mount_point};
-pub(crate) use temp::{TempFolder, remove_temp_folder};
+pub(crate) use temp::{TempFolder, remove_temp_folder, temp_folder_of};
 
 use crate::Workdir;
 use crate::place::no_folder;

@@ -54,8 +54,11 @@ impl Drop for TempFolder {
 
 /// Call this before the workspace's private folder is removed.
 pub(crate) fn remove_temp_folder(private: &Path) -> io::Result<()> {
-    let path = fs::read_link(private.join(LINK)).ok().filter(|path| is_own(path));
-    path.map_or(Ok(()), |path| crate::remove_tree(&path))
+    temp_folder_of(private).map_or(Ok(()), |path| crate::remove_tree(&path))
+}
+
+pub(crate) fn temp_folder_of(private: &Path) -> Option<PathBuf> {
+    fs::read_link(private.join(LINK)).ok().filter(|path| is_own(path))
 }
 
 /// Another user may have taken the name while the folder was gone.

@@ -1,0 +1,42 @@
+//! Tells whether a job has filled its disk, or has only run beside the one that did.
+
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+/// The unit of [`MetadataExt::blocks`].
+const BLOCK_BYTES: u64 = 512;
+
+/// The free space at the start of an attempt.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Room {
+    bytes: u64,
+    inodes: u64,
+}
+
+impl Room {
+    /// The smaller room of the workspaces and of the temporary folder.
+    pub(super) fn measure(root: &Path) -> Room {
+        let disks = [root, &std::env::temp_dir()].map(|folder| rustix::fs::statvfs(folder).ok());
+        let known = || disks.iter().flatten().filter(|disk| disk.f_blocks > 0);
+        let bytes = known().map(|disk| disk.f_bavail.saturating_mul(disk.f_frsize)).min();
+        let inodes = known().filter(|disk| disk.f_files > 0).map(|disk| disk.f_favail).min();
+        Room { bytes: bytes.unwrap_or(u64::MAX), inodes: inodes.unwrap_or(u64::MAX) }
+    }
+
+    /// Whether the files in these folders take a quarter of the room. Links inside them are not followed.
+    pub(super) fn is_taken_by(self, mut folders: Vec<PathBuf>) -> bool {
+        let (mut bytes, mut inodes) = (0, 0);
+        while let Some(folder) = folders.pop() {
+            for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
+                let Ok(found) = entry.metadata() else { continue };
+                (bytes, inodes) = (bytes + found.blocks() * BLOCK_BYTES, inodes + 1);
+                if bytes >= self.bytes / 4 || inodes >= self.inodes / 4 {
+                    return true;
+                }
+                folders.extend(found.is_dir().then(|| entry.path()));
+            }
+        }
+        false
+    }
+}
