@@ -137,6 +137,7 @@ impl Files {
 
 async fn run(ctx: TaskCtx, mut run: Run, scripts: Scripts) -> Result<Value, TaskError> {
     let setup = scripts.workdir.setup_of(&ctx)?;
+    let _services = scripts.workdir.services.hold(&ctx).await;
     run.input.remove("action");
     let shell = Shell::new(run.shell.as_deref().unwrap_or("sh"), run.errexit)?;
     let folder = Folder::new().map_err(before_start)?;

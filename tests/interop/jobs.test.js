@@ -141,6 +141,29 @@ describe("a job", { concurrency: 3 }, () => {
     assert.deepEqual(team.lines("served"), ["one", "one", "two", "two", "two"]);
   });
 
+  test("repeats each round with its own services, which outlast a slow step between theirs", async (t) => {
+    const team = await startTeam(t);
+    const worker = team.worker("one", { slots: 2 });
+    const server = `let count = 0; require("http").createServer((_, reply) => reply.end(String(count++))).listen($PORT, "127.0.0.1")`;
+    const services = { web: { run: `exec node <<END\n${server}\nEND` } };
+    const call = (count) => `test $(curl --silent 127.0.0.1:$ORC_SERVICE_WEB_PORT) = ${count}`;
+    const after = (name) => `timeout 60 sh -c 'until [ -e $OUTSIDE/${name} ]; do sleep 0.1; done'`;
+    const round = [
+      { id: "first", run: call(0) },
+      { id: "second", run: `touch $OUTSIDE/first; ${after("slow")}; sleep 0.5; ${call(1)}; test $ROUND = 0 || { ${GATE}; }` },
+    ];
+    const env = { ROUND: "${{ repeat.index }}" };
+    const rounds = { id: "rounds", repeat: { until: "repeat.index == 1", max: 2 }, env, services, steps: round };
+    const slow = { id: "slow", run: `${after("first")}; touch $OUTSIDE/slow; test $WORKER = one || sleep 6` };
+    const runId = await team.push([{ id: "both", parallel: [rounds, slow] }]);
+    await team.awaitLines("waiting", 1);
+    await worker.kill();
+    team.openGate();
+    team.worker("two");
+
+    await team.assertEnds(runId, "completed");
+  });
+
   test("cleans up although an earlier step cannot be repeated", async (t) => {
     const team = await startTeam(t);
     const worker = team.worker("one");

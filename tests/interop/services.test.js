@@ -58,7 +58,7 @@ test("a service is confined like its step, and a failure shows its output", asyn
   startWorker(t, {}, ["--allow=run"]);
   const file = `${folderWith({ marked: "outside" })}/marked`;
   for (const [sandbox, printed, message] of [[false, /\[web\] outside/, /not ready within/], [true, /\[web\] .*No such file/, /exit code 1/]]) {
-    const web = { run: `cat ${file}; echo; sleep 300`, readyTimeout: sandbox ? "1m" : "2s" };
+    const web = { run: `cat ${file}; echo; sleep 300`, readyTimeout: sandbox ? "1m" : "6s" };
     const id = await startRun(job([{ id: "a", run: "true", services: { web } }], { sandbox }));
     assert.match((await cluster.ended(id)).steps[0].error.message, message);
     assert.match(await log(id, "a"), printed);

@@ -23,6 +23,10 @@ pub(crate) struct GroupSetup {
     pub(super) block: Option<u32>,
     /// The run of the block, if the task is inside it.
     pub(super) run_id: Option<String>,
+    /// The run of the block, if the attempt repeats one of its steps after its end.
+    pub(super) ended_run_id: Option<String>,
+    /// Whether no further step of that run is repeated.
+    pub(super) is_last: bool,
     pub(super) sandbox: SandboxSetup,
     /// The variables that processes inherit from the workflow and its blocks.
     #[serde(deserialize_with = "crate::texts")]

@@ -47,6 +47,9 @@ impl Services {
 
     /// Stops the services that no block keeps.
     pub(crate) async fn leave(self, place: Place<'_>, has_failed: bool) {
+        for setup in place.setup.service_groups.iter().filter(|_| !has_failed) {
+            place.workdir.services.release(place.ctx, setup).await;
+        }
         for group in self.groups.into_iter().rev() {
             if has_failed {
                 group.show_logs(place.ctx).await;

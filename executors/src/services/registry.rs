@@ -5,7 +5,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use orc_client::wire::WorkspacesQuery;
-use orc_client::{Client, TaskError};
+use orc_client::{Client, TaskCtx, TaskError};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -16,8 +16,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const ANSWER_WITHIN: Duration = Duration::from_secs(10);
 /// How long unused services stay while the cluster does not answer.
 const OUTAGE_MAX: Duration = Duration::from_secs(600);
-/// How long the services of an ended block stay after one of its scripts was repeated. The next one may follow.
-const LINGER: Duration = Duration::from_secs(5);
+/// How long the services of an ended block wait for the next attempt of the job that repeats its scripts.
+const LINGER: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Default)]
 pub(crate) struct Registry(Mutex<BTreeMap<Key, Weak<Mutex<Slot>>>>);
@@ -27,6 +27,19 @@ struct Key {
     workspace: String,
     block: u32,
     run: Option<String>,
+    ended_run: Option<String>,
+}
+
+impl Key {
+    /// Returns `None` for the services of a single step.
+    fn of(ctx: &TaskCtx, setup: &GroupSetup) -> Option<Key> {
+        let (run, ended_run) = (setup.run_id.clone(), setup.ended_run_id.clone());
+        Some(Key { workspace: workspace_id(ctx)?.to_owned(), block: setup.block?, run, ended_run })
+    }
+}
+
+fn workspace_id(ctx: &TaskCtx) -> Option<&str> {
+    Some(&ctx.setup()?.workspace.as_ref()?.id)
 }
 
 struct Slot {
@@ -58,10 +71,25 @@ impl Registry {
         Ok(group)
     }
 
-    /// Returns `None` for the services of a single step.
+    /// Keeps the services of the job's ended blocks while the result exists. Another step may lie between theirs.
+    pub(crate) async fn hold(&self, ctx: &TaskCtx) -> impl Send + use<> {
+        let slots = self.0.lock().await;
+        let own =
+            slots.iter().filter(|(key, _)| key.run.is_none() && Some(&*key.workspace) == workspace_id(ctx));
+        own.filter_map(|(_, slot)| slot.upgrade()).collect::<Vec<_>>()
+    }
+
+    /// Stops keeping the services of an ended block once its last step has been repeated.
+    pub(super) async fn release(&self, ctx: &TaskCtx, setup: &GroupSetup) {
+        let Some(key) = Key::of(ctx, setup).filter(|_| setup.is_last) else { return };
+        let slot = self.0.lock().await.get(&key).and_then(Weak::upgrade);
+        if let Some(slot) = slot {
+            slot.lock().await.group = None;
+        }
+    }
+
     async fn slot(&self, place: Place<'_>, setup: &GroupSetup) -> Option<Arc<Mutex<Slot>>> {
-        let workspace = place.ctx.setup()?.workspace.as_ref()?.id.clone();
-        let key = Key { workspace, block: setup.block?, run: setup.run_id.clone() };
+        let key = Key::of(place.ctx, setup)?;
         let mut slots = self.0.lock().await;
         slots.retain(|_, slot| slot.strong_count() > 0);
         if let Some(slot) = slots.get(&key).and_then(Weak::upgrade) {
@@ -93,9 +121,9 @@ async fn keep(mut slot: Arc<Mutex<Slot>>, client: Client, query: WorkspacesQuery
     }
 }
 
-async fn is_needed(slot: &Mutex<Slot>, client: &Client, query: &WorkspacesQuery) -> bool {
+async fn is_needed(slot: &Arc<Mutex<Slot>>, client: &Client, query: &WorkspacesQuery) -> bool {
     let Some(holders) = slot.lock().await.group.as_ref().map(Arc::strong_count) else { return false };
-    let known = if holders > 1 {
+    let known = if holders > 1 || Arc::strong_count(slot) > 1 {
         Some(true)
     } else if query.check_run.is_some() {
         let answer = timeout(ANSWER_WITHIN, client.workspaces().list(query)).await;

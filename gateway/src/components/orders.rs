@@ -83,7 +83,11 @@ impl Gateway {
                 setup.requested_at = self.requested_at(id);
             }
         }
-        self.add_service_owners(&mut setup.step, id);
+        let unsent = |failure| self.fail_undeliverable(id, delivery.token, failure);
+        self.add_service_owners(&mut setup.step, task)
+            .await
+            .map_err(|error| unsent(Failure::new(codes::NOT_READY, error.to_string())))
+            .ok()?;
         let mut order = WithSetup::new(order, (setup != Setup::default()).then(|| Box::new(setup)));
         order.trace = place.as_ref().and_then(|(_, run, _)| self.trace_of_attempt(run, &order.message));
         order.secrets = secrets;
