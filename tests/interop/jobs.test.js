@@ -121,6 +121,19 @@ describe("a job", { concurrency: 3 }, () => {
     await assert.rejects(team.retry(runId), /would repeat step `deploy`/);
   });
 
+  test("of a matrix does not deploy again unless a person asks for that", async (t) => {
+    const team = await withProduction(t);
+    team.worker("one");
+    const runId = await team.push(matrix(1, [BUILD, DEPLOY, { id: "smoke", run: "test -e $OUTSIDE/open" }]));
+    await team.assertEnds(runId, "failed");
+    await assert.rejects(team.retry(runId), /would repeat step `deploy` in `all\[0\]`/);
+    team.openGate();
+    const rerun = await team.orc("runs", "rerun", runId, "--from-step=all[0]", "--quiet");
+
+    await team.assertEnds(rerun.trim(), "completed");
+    assert.equal(team.lines("deployed").length, 2);
+  });
+
   test("starts the services of its blocks again on another worker", async (t) => {
     const team = await startTeam(t);
     const worker = team.worker("one");

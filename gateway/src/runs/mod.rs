@@ -5,6 +5,7 @@ pub mod approval_view;
 pub mod approvals;
 pub mod batch_work;
 pub mod batches;
+mod effects;
 pub mod explain;
 pub mod explain_view;
 pub mod family;
