@@ -6,6 +6,7 @@ import { describe, test } from "node:test";
 
 import { eventually, temporaryFolder } from "./cluster.js";
 import { GATE, fill, formatter, startTeam } from "./jobs/team.js";
+import { freePorts } from "./servers.js";
 
 const AS_ROOT = { skip: process.getuid() !== 0 && "mounting a disk needs root" };
 const BUILD = { id: "build", run: "mkdir build; echo $WORKER >>$OUTSIDE/built" };
@@ -252,6 +253,21 @@ describe("a job", { concurrency: 3 }, () => {
     const team = await startTeam(t);
     team.worker("small", { env: { TMPDIR: team.smallDisk(64) } });
     await team.assertEnds(await team.push(matrix(14, [{ id: "write", run: "head -c 5M /dev/zero >$TMPDIR/big" }])), "completed");
+  });
+
+  test("gets the fixed port of its service again after a full disk", AS_ROOT, async (t) => {
+    const team = await startTeam(t);
+    const { disk } = team.worker("one", { disk: team.smallDisk(16) });
+    const [port] = await freePorts(1);
+    const services = { web: { port, run: `exec node -e 'require("net").createServer().listen(${port}, "127.0.0.1")'` } };
+    const runId = await team.push([{ id: "served", services, steps: [{ id: "wait", run: GATE }] }]);
+    await team.awaitLines("waiting", 1);
+    const free = fill(disk);
+    team.openGate();
+    await eventually("the attempt ends", async () => /A fault of the worker/.test(await team.orc("runs", "logs", runId)));
+    free();
+
+    await team.assertEnds(runId, "completed");
   });
 
   test("passes beside one that fills the disk each time", AS_ROOT, async (t) => {

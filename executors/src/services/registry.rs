@@ -13,6 +13,8 @@ use super::{Group, GroupSetup, Links};
 use crate::place::Place;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// The list of all workspaces of a disk may be long, so it is read less often.
+const POLLS_PER_LISTING: u32 = 10;
 const ANSWER_WITHIN: Duration = Duration::from_secs(10);
 /// How long unused services stay while the cluster does not answer.
 const OUTAGE_MAX: Duration = Duration::from_secs(600);
@@ -99,16 +101,20 @@ impl Registry {
         let mut query = WorkspacesQuery::default();
         query.disk = Some(place.workdir.workspaces.as_ref()?.disk_id().to_owned());
         (query.limit, query.check_run) = (Some(1), key.run.clone());
-        tokio::spawn(keep(Arc::clone(&slot), place.ctx.client()?.clone(), query));
+        tokio::spawn(keep(Arc::clone(&slot), place.ctx.client()?.clone(), query, key.workspace.clone()));
         slots.insert(key, Arc::downgrade(&slot));
         Some(slot)
     }
 }
 
-async fn keep(mut slot: Arc<Mutex<Slot>>, client: Client, query: WorkspacesQuery) {
+async fn keep(mut slot: Arc<Mutex<Slot>>, client: Client, query: WorkspacesQuery, workspace: String) {
+    let mut poll_count = 0_u32;
     let group = loop {
         sleep(POLL_INTERVAL).await;
-        if !is_needed(&slot, &client, &query).await {
+        poll_count = poll_count.wrapping_add(1);
+        let is_abandoned =
+            poll_count.is_multiple_of(POLLS_PER_LISTING) && is_gone(&client, &query, &workspace).await;
+        if is_abandoned || !is_needed(&slot, &client, &query).await {
             // This fails while a step is joining.
             match Arc::try_unwrap(slot) {
                 Ok(slot) => break slot.into_inner().group,
@@ -119,6 +125,13 @@ async fn keep(mut slot: Arc<Mutex<Slot>>, client: Client, query: WorkspacesQuery
     if let Some(group) = group.and_then(Arc::into_inner) {
         group.stop().await;
     }
+}
+
+/// A job that starts again gets a new workspace, whose services may need the same ports.
+async fn is_gone(client: &Client, query: &WorkspacesQuery, workspace: &str) -> bool {
+    let listed =
+        timeout(ANSWER_WITHIN, client.workspaces().on_disk(query.disk.as_deref().unwrap_or_default())).await;
+    listed.is_ok_and(|page| page.is_ok_and(|page| page.items.iter().all(|known| known.id != workspace)))
 }
 
 async fn is_needed(slot: &Arc<Mutex<Slot>>, client: &Client, query: &WorkspacesQuery) -> bool {
