@@ -150,6 +150,7 @@ impl<'r, 'c> Linker<'r, 'c> {
     /// Checks the names that a step uses, and creates a block for each list inside it.
     fn step(&mut self, draft: &mut Draft<'_>, scope: &NameScope<'_>, ended: &VisibleNames) {
         scope.check(self.reader, &draft.uses, &self.ids);
+        scope.check_matrix(&mut self.reader.report, draft);
         self.workspaces.add(&mut self.reader.report, draft);
         let visible = || scope.outer.with(&scope.before);
         draft.body = match mem::replace(&mut draft.body, Body::Group(Vec::new())) {

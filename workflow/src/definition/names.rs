@@ -19,6 +19,7 @@ use super::{
     step::{Body, Draft},
     suggest::did_you_mean,
     tree::{Node, Position},
+    workspace,
 };
 
 /// Names that are defined in every expression.
@@ -197,6 +198,8 @@ pub(super) struct StepNames {
     artifacts: Makers,
     /// The ids of the steps inside this step.
     inner: Vec<String>,
+    /// Whether this step, or one inside it, is a script in the run's workspace.
+    writes_workspace: bool,
 }
 
 impl StepNames {
@@ -211,8 +214,15 @@ impl StepNames {
             outputs,
             artifacts: step.artifacts(),
             inner: inner_steps(step).iter().map(|inner| inner.id.clone()).collect(),
+            writes_workspace: inner_steps(step).iter().any(|inner| is_script_in(inner, workspace::DEFAULT))
+                || is_script_in(step, workspace::DEFAULT),
         }
     }
+}
+
+fn is_script_in(step: &Draft<'_>, workspace: &str) -> bool {
+    matches!(&step.body, Body::Single(StepKind::Task { action, .. }) if &**action == "run")
+        && step.options.extra.workspace.as_ref().is_some_and(|own| &*own.name == workspace)
 }
 
 /// Returns all steps inside a step, at any depth.
@@ -320,6 +330,26 @@ impl NameScope<'_> {
                 (root, _) if ROOTS.contains(&root) => {}
                 (name, _) => self.check_bare(reader, node, name),
             }
+        }
+    }
+
+    /// Warns about a matrix whose items would test the commit without the changes of an earlier script.
+    pub(super) fn check_matrix(&self, report: &mut Report, step: &Draft<'_>) {
+        let Some(matrix) = step.node.get("matrix").filter(|_| report.is_of_repository && step.each.is_some())
+        else {
+            return;
+        };
+        let (inner, own) = (inner_steps(step), format!("step.{}", step.id));
+        let chooses = |field: &str| inner.iter().any(|inner| inner.node.get(field).is_some());
+        if chooses("files") || chooses("workspace") || !inner.iter().any(|inner| is_script_in(inner, &own)) {
+            return;
+        }
+        if let Some(StepNames { id, .. }) = self.steps().find(|earlier| earlier.writes_workspace) {
+            let warning = format!(
+                "each item gets a new workspace, without the files that `{id}` wrote: pass them in `files`, share \
+                 them with `workspace: default`, or write `workspace: true` if the items need none"
+            );
+            report.warn_once(matrix, &warning);
         }
     }
 

@@ -561,6 +561,9 @@ impl Reader<'_> {
                 if let Some(path) = paths.iter().find(|path| path[0] == "secrets") {
                     self.check_secret(node, text, path.get(1), secrets);
                 }
+                if self.report.is_of_repository && paths.iter().any(|path| *path == ["git", "event"]) {
+                    super::repository::events::check(&mut self.report, node, text);
+                }
                 for path in paths {
                     self.add_use(node, path);
                 }

@@ -2,6 +2,7 @@
 //! to the same definition wherever it is read again. See decision 071.
 
 mod changes;
+pub(super) mod events;
 mod git;
 
 use std::{collections::BTreeMap, time::Duration};

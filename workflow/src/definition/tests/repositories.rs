@@ -170,3 +170,36 @@ fn an_issue_needs_a_label_and_a_failure_a_workflow_file() {
         assert!(error.contains(expected), "{error}");
     }
 }
+
+#[test]
+fn a_comparison_with_an_unknown_event_gets_a_warning() {
+    for (condition, count) in [
+        ("git.event == 'pullRequest'", 1),
+        ("'tag' != git.event", 1),
+        ("git.event in ['push', 'cron', 'pr']", 2),
+        ("git.event == 'pull_request' && git.base in ['main', 'next']", 0),
+        ("git.event == 'pull' + '_request' || git.event.startsWith('pull')", 0),
+    ] {
+        let warnings = file("", &format!("run: x, if: \"{condition}\"")).unwrap().warnings;
+        assert_eq!(warnings.len(), count, "{condition}: {warnings:?}");
+        assert!(warnings.iter().all(|warning| warning.contains("push, pull_request, schedule")));
+    }
+}
+
+#[test]
+fn a_matrix_that_misses_the_files_of_an_earlier_script_gets_a_warning() {
+    for (build, test, count) in [
+        ("run: x", "run: x", 1),
+        ("steps: [{ id: c, run: x }]", "steps: [{ id: d, run: x }]", 1),
+        ("run: x", "run: x, workspace: true", 0),
+        ("run: x", "run: x, workspace: default", 0),
+        ("run: x", "run: x, needs: []", 0),
+        ("run: x", "action: echo", 0),
+        ("run: x, workspace: true", "run: x", 0),
+        ("run: x, artifacts: { dist: dist }", "run: x, files: [a.dist]", 0),
+    ] {
+        let warnings =
+            file("", &format!("{build} }}, {{ id: b, matrix: {{ n: [1] }}, {test}")).unwrap().warnings;
+        assert_eq!(warnings.len(), count, "{build}, {test}: {warnings:?}");
+    }
+}
