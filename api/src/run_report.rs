@@ -32,6 +32,9 @@ pub struct RunReport {
     /// The paths of up to 20 steps that passed only on a later attempt, each with the number of that attempt.
     #[serde(default, rename = "retriedSteps", skip_serializing_if = "BTreeMap::is_empty")]
     pub retried_steps: BTreeMap<String, u32>,
+    /// In a completed run, the number of failed tests in the reports of steps that passed. Absent if it is 0.
+    #[serde(rename = "failedTestCount", skip_serializing_if = "Option::is_none")]
+    pub failed_test_count: Option<u32>,
     /// The commit, if a connected repository has started the run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub git: Option<GitView>,
@@ -81,6 +84,7 @@ impl RunReport {
             trace: None,
             failed_step: None,
             retried_steps: BTreeMap::new(),
+            failed_test_count: None,
             git: None,
             cost_usd: None,
             step_costs_usd: BTreeMap::new(),
@@ -117,6 +121,8 @@ impl<'de> Deserialize<'de> for RunReport {
             failed_step: Option<FailedStep>,
             #[serde(default, rename = "retriedSteps")]
             retried_steps: BTreeMap<String, u32>,
+            #[serde(rename = "failedTestCount")]
+            failed_test_count: Option<u32>,
             git: Option<GitView>,
             #[serde(rename = "costUsd")]
             cost_usd: Option<f64>,
@@ -133,6 +139,7 @@ impl<'de> Deserialize<'de> for RunReport {
             trace: added.trace,
             failed_step: added.failed_step,
             retried_steps: added.retried_steps,
+            failed_test_count: added.failed_test_count,
             git: added.git,
             cost_usd: added.cost_usd,
             step_costs_usd: added.step_costs_usd,

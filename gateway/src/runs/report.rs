@@ -59,6 +59,10 @@ impl Gateway {
             }
             report.retried_steps =
                 retried.into_iter().map(|(path, attempt)| (path.to_string(), attempt)).collect();
+            if run.status == RunStatus::Completed {
+                let count = Box::pin(self.cluster.failed_test_count(run, definition)).await?;
+                report.failed_test_count = (count > 0).then_some(count);
+            }
         }
         if let Some((pipeline, definition)) = report.pipeline.as_mut().zip(reading.definition) {
             pipeline.truncated = reading.truncated;

@@ -69,9 +69,9 @@ fn describe(report: &RunReport) -> (Phase, String) {
         RunStatus::Queued => (Phase::Queued, "Queued".to_owned()),
         RunStatus::Completed if run.conclusion.as_deref() == Some("gated") => {
             let is_gate = |step: &&StepView| step.kind == "condition" && step.decision == Some(false);
-            (Phase::Gated, at("Gated", report.steps().filter(is_gate).last()) + &retried(report))
+            (Phase::Gated, at("Gated", report.steps().filter(is_gate).last()) + &caveats(report))
         }
-        RunStatus::Completed => (Phase::Completed, format!("Completed{took}{}", retried(report))),
+        RunStatus::Completed => (Phase::Completed, format!("Completed{took}{}", caveats(report))),
         RunStatus::Failed
             if report.git.is_some()
                 && run.error.as_ref().is_some_and(|error| error.code == "INVALID_DEFINITION") =>
@@ -102,12 +102,19 @@ fn describe(report: &RunReport) -> (Phase, String) {
     }
 }
 
-fn retried(report: &RunReport) -> String {
-    let Some((path, attempt)) = report.retried_steps.first_key_value() else { return String::new() };
-    match report.retried_steps.len() {
-        1 => format!(", but {path} passed only on attempt {attempt}"),
-        _ => format!(", but {path} and other steps passed only on a later attempt"),
-    }
+/// Names the failures that a successful run contains.
+fn caveats(report: &RunReport) -> String {
+    let tests = report.failed_test_count.map(|count| match count {
+        1 => "1 test failed".to_owned(),
+        _ => format!("{count} tests failed"),
+    });
+    let retried =
+        report.retried_steps.first_key_value().map(|(path, attempt)| match report.retried_steps.len() {
+            1 => format!("{path} passed only on attempt {attempt}"),
+            _ => format!("{path} and other steps passed only on a later attempt"),
+        });
+    let all: Vec<String> = tests.into_iter().chain(retried).collect();
+    if all.is_empty() { String::new() } else { format!(", but {}", all.join(", and ")) }
 }
 
 /// Finds the innermost step that caused the run's error. Other steps may have failed without effect.
@@ -177,6 +184,29 @@ mod tests {
         });
         let (_, description) = describe(&serde_json::from_str(&report.to_string()).unwrap());
         assert_eq!(description, "cart::sums failed at step test[3.11]");
+    }
+
+    fn description_of(status: &str, mut report: serde_json::Value) -> String {
+        for (field, value) in [
+            ("id", "run_1"),
+            ("workflow", "ci"),
+            ("status", status),
+            ("createdAt", "2026-01-01T00:00:00.000Z"),
+        ] {
+            report[field] = value.into();
+        }
+        describe(&serde_json::from_str(&report.to_string()).unwrap()).1
+    }
+
+    #[test]
+    fn a_green_status_counts_the_failed_tests() {
+        let report = serde_json::json!({ "durationMs": 3000, "failedTestCount": 2 });
+        assert_eq!(description_of("completed", report), "Completed in 3s, but 2 tests failed");
+        let report = serde_json::json!({ "failedTestCount": 1, "retriedSteps": { "lint": 2 } });
+        assert_eq!(
+            description_of("completed", report),
+            "Completed, but 1 test failed, and lint passed only on attempt 2"
+        );
     }
 
     #[test]
