@@ -35,6 +35,9 @@ pub struct RunReport {
     /// In a completed run, the number of failed tests in the reports of steps that passed. Absent if it is 0.
     #[serde(rename = "failedTestCount", skip_serializing_if = "Option::is_none")]
     pub failed_test_count: Option<u32>,
+    /// Why no worker takes the run's tasks. Absent until a task has waited for 10 seconds, and while another step executes.
+    #[serde(rename = "missingWorker", skip_serializing_if = "Option::is_none")]
+    pub missing_worker: Option<crate::WaitingFor>,
     /// The commit, if a connected repository has started the run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub git: Option<GitView>,
@@ -59,6 +62,9 @@ pub struct FailedStep {
     pub run_id: String,
     /// The id of the step in that run.
     pub step_id: String,
+    /// The code of the step's error. The run's own code differs if the step is in an item.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub code: Option<String>,
     /// The step's test report, if a test has failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tests: Option<crate::TestReport>,
@@ -68,7 +74,7 @@ impl FailedStep {
     /// Describes the step `step_id` of the run `run_id`.
     #[must_use]
     pub fn new(path: String, run_id: String, step_id: String) -> Self {
-        Self { path, run_id, step_id, tests: None }
+        Self { path, run_id, step_id, code: None, tests: None }
     }
 }
 
@@ -85,6 +91,7 @@ impl RunReport {
             failed_step: None,
             retried_steps: BTreeMap::new(),
             failed_test_count: None,
+            missing_worker: None,
             git: None,
             cost_usd: None,
             step_costs_usd: BTreeMap::new(),
@@ -123,6 +130,8 @@ impl<'de> Deserialize<'de> for RunReport {
             retried_steps: BTreeMap<String, u32>,
             #[serde(rename = "failedTestCount")]
             failed_test_count: Option<u32>,
+            #[serde(rename = "missingWorker")]
+            missing_worker: Option<crate::WaitingFor>,
             git: Option<GitView>,
             #[serde(rename = "costUsd")]
             cost_usd: Option<f64>,
@@ -140,6 +149,7 @@ impl<'de> Deserialize<'de> for RunReport {
             failed_step: added.failed_step,
             retried_steps: added.retried_steps,
             failed_test_count: added.failed_test_count,
+            missing_worker: added.missing_worker,
             git: added.git,
             cost_usd: added.cost_usd,
             step_costs_usd: added.step_costs_usd,

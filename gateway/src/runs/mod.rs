@@ -32,7 +32,9 @@ use orc_api::{
     ListedRun, Page, Raw, Reason, RunCauseQuery, RunChanged, RunReport, RunSummary, RunsQuery, WaitQuery,
     codes,
 };
-use orc_domain::{Answer, Command, Definition, Json, Run, RunId, RunStatus, StepStatus, TaskId, Text, Work};
+use orc_domain::{
+    Answer, Command, Definition, Json, Run, RunId, RunStatus, StepStatus, Task, TaskId, Text, Work,
+};
 use orc_services::events::waiters::Subject;
 use tokio::time::{Instant, timeout_at};
 
@@ -114,7 +116,7 @@ pub async fn list(gateway: Arc<Gateway>, call: Call) -> Answered {
     let (found, total) = gateway.cluster.list_runs(search).await?;
     let (context, mut idle) = (gateway.wait_context().await?, BTreeSet::new());
     for run in &found.rows {
-        if gateway.awaits_worker(run, &context).await? {
+        if gateway.task_without_worker(run, &context).await?.is_some() {
             idle.insert(run.id);
         }
     }
@@ -268,50 +270,54 @@ impl Gateway {
         self.cluster.find_definition(run.definition).await?.ok_or_else(gone)
     }
 
-    /// Whether a run makes no progress because no connected worker can take its tasks.
-    fn awaits_worker<'a>(
+    /// Returns one of the tasks of a run that makes no progress because no connected worker can take them.
+    fn task_without_worker<'a>(
         &'a self,
         run: &'a Run,
         context: &'a WaitContext,
-    ) -> BoxFuture<'a, Result<bool, Refusal>> {
+    ) -> BoxFuture<'a, Result<Option<Arc<Task>>, Refusal>> {
         async move {
-            let mut waits = false;
+            let mut waiting = None;
             for (step_index, step) in (0..).zip(&run.steps) {
                 let is_executing = matches!(step.status, StepStatus::Running | StepStatus::Evaluating);
                 if run.status != RunStatus::Running || !(is_executing || step.status == StepStatus::Waiting) {
                     continue;
                 }
-                waits = match step.work.as_deref() {
+                waiting = match step.work.as_deref() {
                     None => self
                         .cluster
                         .task(&TaskId::Step(run.id, step_index))
-                        .is_some_and(|task| context.lacks_worker(&task)),
-                    Some(Work::Child(child)) => self.child_awaits_worker(*child, context).await?,
+                        .filter(|task| context.lacks_worker(task)),
+                    Some(Work::Child(child)) => self.child_task_without_worker(*child, context).await?,
                     Some(Work::Block(block)) => match block.current {
-                        Some(child) => self.child_awaits_worker(child, context).await?,
-                        None => false,
+                        Some(child) => self.child_task_without_worker(child, context).await?,
+                        None => None,
                     },
                     // All running items of a `foreach` step need the same workers, so it is enough to check
                     // one item.
                     Some(Work::ForEach(_)) => match self.running_item(run, step_index).await? {
-                        Some(item) => self.child_awaits_worker(item, context).await?,
-                        None => false,
+                        Some(item) => self.child_task_without_worker(item, context).await?,
+                        None => None,
                     },
-                    Some(Work::Signal(_) | Work::Approval(_) | Work::Message(_) | Work::Event(_)) => false,
+                    Some(Work::Signal(_) | Work::Approval(_) | Work::Message(_) | Work::Event(_)) => None,
                 };
-                if !waits {
-                    return Ok(false);
+                if waiting.is_none() {
+                    return Ok(None);
                 }
             }
-            Ok(waits)
+            Ok(waiting)
         }
         .boxed()
     }
 
-    async fn child_awaits_worker(&self, child: RunId, context: &WaitContext) -> Result<bool, Refusal> {
+    async fn child_task_without_worker(
+        &self,
+        child: RunId,
+        context: &WaitContext,
+    ) -> Result<Option<Arc<Task>>, Refusal> {
         match self.cluster.find_run(child).await? {
-            Some(child) => self.awaits_worker(&child, context).await,
-            None => Ok(false),
+            Some(child) => self.task_without_worker(&child, context).await,
+            None => Ok(None),
         }
     }
 

@@ -1,6 +1,6 @@
 //! Reads the rows that are needed to show a run, including the child runs of its blocks.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use futures::{FutureExt, future::BoxFuture};
 use orc_actors::plan::{files, manual, reuse::last_round};
@@ -16,6 +16,8 @@ use crate::{
 /// Once an answer has this many inner steps, or this many bytes of their outputs, it leaves out further blocks.
 const INNER_STEPS_MAX: usize = 2_000;
 const INNER_BYTES_MAX: usize = 4 * 1024 * 1024;
+/// A worker that restarts or is being launched does not count as missing for this long.
+const WORKER_PATIENCE: Duration = Duration::from_secs(10);
 
 /// The data that a run shares with its blocks while one report is built.
 struct Reading {
@@ -50,10 +52,19 @@ impl Gateway {
         report.url = Some(self.links.run(&report.run.id));
         report.git = crate::render::repository::git(&self.cluster, run);
         report.trace = self.trace_of_run(run).await?;
+        if let Some(context) = &reading.context
+            && let Some(task) = self.task_without_worker(run, context).await?
+            && self.cluster.now().since(task.queued_at) >= WORKER_PATIENCE
+            && !task.awaits_rebuild()
+        {
+            report.missing_worker = context.of_task(&task);
+        }
         if let Some(definition) = &reading.definition {
             let Highlights { failed, retried } = run.highlights(definition.block(run.block));
             if let Some(at) = failed {
                 let mut step = FailedStep::new(at.path.to_string(), at.run.to_string(), at.step.to_string());
+                let owner = self.cluster.find_run(at.run).await?;
+                step.code = owner.and_then(|owner| Some(owner.error.as_ref()?.code.to_string()));
                 step.tests = self.cluster.failed_tests(&at).await?;
                 report.failed_step = Some(step);
             }

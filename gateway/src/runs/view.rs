@@ -216,7 +216,7 @@ fn names(def: Option<&StepDef>, step_index: StepIx) -> (String, String, String) 
     }
 }
 
-/// Builds the list entry for a run. The caller fills in `awaits_worker` from `Gateway::awaits_worker`.
+/// Builds the list entry for a run. The caller fills in `awaits_worker` from `Gateway::task_without_worker`.
 pub fn summary(run: &Run, now: Timestamp) -> RunSummary {
     let count = |steps: usize| u32::try_from(steps).unwrap_or(u32::MAX);
     RunSummary {

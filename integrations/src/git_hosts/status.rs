@@ -31,7 +31,7 @@ impl Phase {
 pub(super) struct Status {
     pub(super) run_id: String,
     pub(super) phase: Phase,
-    /// It never has an error message, because the repository may be public.
+    /// The repository may be public, so the only error message in it is that about the commit's own file.
     pub(super) description: String,
     /// `None` for a deleted run.
     pub(super) report: Option<RunReport>,
@@ -64,6 +64,8 @@ fn describe(report: &RunReport) -> (Phase, String) {
         Some(inner) => format!("{text} at step {}", inner.path),
         None => at(text, failed_step(report)),
     };
+    let inner_code = report.failed_step.as_ref().and_then(|step| step.code.as_deref());
+    let own_code = run.error.as_ref().map(|error| error.code.as_str());
     let took = run.duration_ms.map(|ms| format!(" in {}", duration(ms))).unwrap_or_default();
     match &run.status {
         RunStatus::Queued => (Phase::Queued, "Queued".to_owned()),
@@ -72,11 +74,12 @@ fn describe(report: &RunReport) -> (Phase, String) {
             (Phase::Gated, at("Gated", report.steps().filter(is_gate).last()) + &caveats(report))
         }
         RunStatus::Completed => (Phase::Completed, format!("Completed{took}{}", caveats(report))),
-        RunStatus::Failed
-            if report.git.is_some()
-                && run.error.as_ref().is_some_and(|error| error.code == "INVALID_DEFINITION") =>
-        {
-            (Phase::Failed, "The workflow file is invalid".to_owned())
+        RunStatus::Failed if report.git.is_some() && own_code == Some("INVALID_DEFINITION") => {
+            let first = run.error.as_ref().and_then(|error| error.message.lines().next()).unwrap_or_default();
+            (Phase::Failed, format!("Invalid workflow file: {}", first.replacen(" error: ", ": ", 1)))
+        }
+        RunStatus::Failed if inner_code.or(own_code) == Some("CHECKOUT_FAILED") => {
+            (Phase::Failed, failed("The checkout failed"))
         }
         RunStatus::Failed => {
             let tests = report.failed_step.as_ref().and_then(|step| step.tests.as_ref()?.headline());
@@ -96,9 +99,22 @@ fn describe(report: &RunReport) -> (Phase, String) {
             };
             match report.steps().find(|step| step.status == StepStatus::Waiting && asks(step)) {
                 Some(step) => (Phase::AwaitingApproval, at("Waiting for approval", Some(step))),
-                None => (Phase::Running, "Running".to_owned()),
+                None => (Phase::Running, running(report)),
             }
         }
+    }
+}
+
+fn running(report: &RunReport) -> String {
+    match report.missing_worker.as_ref().map(|wait| (wait.reason.as_str(), wait.detail.as_deref())) {
+        Some(("workspace", _)) => "Waiting for the worker that has the workspace".to_owned(),
+        // The other details name workers, workflows or labels, and the repository may be public.
+        Some(("labels", Some(detail))) if detail.starts_with("no worker") => {
+            format!("Waiting for a worker: {detail}")
+        }
+        Some(("labels", _)) => "Waiting for a worker with the right labels".to_owned(),
+        Some(_) => "Waiting for a worker".to_owned(),
+        None => "Running".to_owned(),
     }
 }
 
@@ -206,6 +222,32 @@ mod tests {
         assert_eq!(
             description_of("completed", report),
             "Completed, but 1 test failed, and lint passed only on attempt 2"
+        );
+    }
+
+    #[test]
+    fn a_status_names_a_failed_checkout_and_a_missing_worker() {
+        let report = serde_json::json!({
+            "error": { "code": "ITEM_FAILED", "message": "private" },
+            "failedStep": { "path": "test[1]", "runId": "run_2", "stepId": "test", "code": "CHECKOUT_FAILED" },
+        });
+        assert_eq!(description_of("failed", report), "The checkout failed at step test[1]");
+        let report =
+            serde_json::json!({ "missingWorker": { "reason": "labels", "detail": "no worker has a GPU" } });
+        assert_eq!(description_of("running", report), "Waiting for a worker: no worker has a GPU");
+        assert_eq!(description_of("running", serde_json::json!({})), "Running");
+    }
+
+    #[test]
+    fn the_status_of_an_invalid_file_has_the_line_and_the_error() {
+        let message = ".orc/ci.yaml:3:5 error: unknown field `rnu`\n1 error\n";
+        let report = serde_json::json!({
+            "error": { "code": "INVALID_DEFINITION", "message": message },
+            "git": orc_client::wire::GitView::default(),
+        });
+        assert_eq!(
+            description_of("failed", report),
+            "Invalid workflow file: .orc/ci.yaml:3:5: unknown field `rnu`"
         );
     }
 
