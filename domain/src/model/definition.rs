@@ -241,6 +241,7 @@ layout! {
     7 since V5: has_subject;
     8 since V6: has_effects;
     9 since V6: allows_repeat;
+    10 since V6: passed_secrets;
 }
 
 /// The settings of a step that have a default. New fields go here.
@@ -272,6 +273,8 @@ pub struct StepOptions {
     pub has_effects: bool,
     /// The file sets a `retry` that allows a further attempt of this task.
     pub allows_repeat: bool,
+    /// The secrets of the repository that a called workflow may get. `None` passes all of them.
+    pub passed_secrets: Option<Vec<Text>>,
 }
 
 /// The `cache` setting, which determines when the output of an earlier run is reused.

@@ -2,7 +2,7 @@
 
 use std::{iter::successors, sync::Arc};
 
-use orc_domain::{GitOrigin, Run, SecretScope, Text, Trust};
+use orc_domain::{GitOrigin, Role, Run, SecretScope, Text, Trust};
 
 use super::{Absence, KnownSecrets};
 use crate::replica::Cluster;
@@ -16,6 +16,11 @@ impl KnownSecrets {
         let of_commit = || self.of_commit(git, environment(cluster, run).as_deref(), name);
         // Any stored workflow can listen to a repository's events. Only a call passes on its secrets.
         match (stored, run.origin.workflow.is_none() || is_called(cluster, run)) {
+            (_, true) if !is_passed(cluster, run, name) => stored.and_then(|_| own().ok()).ok_or_else(|| {
+                format!(
+                    "to pass it on, add {name} to `secrets` of each `workflow` step that leads to this run"
+                )
+            }),
             (Some(_), true) => own().or_else(|hint| of_commit().map_err(|_| hint)),
             (Some(_), false) => own(),
             (None, true) => of_commit(),
@@ -68,6 +73,25 @@ pub(super) fn environment(cluster: &Cluster, run: &Run) -> Option<Text> {
 /// Whether the file of a commit waits for this run.
 fn is_called(cluster: &Cluster, run: &Run) -> bool {
     ancestors(cluster, run).any(|run| run.origin.repository_file().is_some())
+}
+
+/// Whether each call above a run either lists the secret or has no list.
+fn is_passed(cluster: &Cluster, run: &Run, name: &str) -> bool {
+    let Some(parent) = &run.parent else { return true };
+    let Some(caller) = cluster.run(&parent.run) else { return true };
+    if let Role::Step(place) = parent.role {
+        let Some(definition) = cluster.definition(&caller.definition) else { return false };
+        let Some(step) = definition.block(caller.block).get(usize::from(place)) else { return false };
+        if step
+            .options
+            .passed_secrets
+            .as_ref()
+            .is_some_and(|list| list.iter().all(|listed| &**listed != name))
+        {
+            return false;
+        }
+    }
+    is_passed(cluster, &caller, name)
 }
 
 fn ancestors(cluster: &Cluster, run: &Run) -> impl Iterator<Item = Arc<Run>> {

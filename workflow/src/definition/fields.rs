@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use orc_domain::StepOptions;
+use orc_domain::{StepOptions, Text};
 
 use super::{
     error::code,
@@ -105,7 +105,7 @@ impl Form {
             Form::Delay => &["delay", "wait", "config"],
             Form::Signal | Form::Event => &["wait", "config", "timeout"],
             Form::Approval => &["approval", "timeout"],
-            Form::Workflow => &["workflow", "inputs", "detach", "timeout"],
+            Form::Workflow => &["workflow", "inputs", "detach", "secrets", "timeout"],
             Form::State => &["state"],
             Form::Message => &["message", "timeout"],
             Form::Emit => &["emit"],
@@ -246,7 +246,17 @@ pub(super) fn read_plain(reader: &mut Reader<'_>, node: &Node) -> StepOptions {
     let cancel_grace = cancel_grace.or(merges.then_some(Duration::from_secs(90)));
     let is_uninterruptible = !reader.boolean(node, "interruptible").unwrap_or(!merges);
     let has_effects = reader.boolean(node, "effects").unwrap_or(false);
-    StepOptions { manual, has_effects, is_uninterruptible, cancel_grace, ..StepOptions::default() }
+    let passed_secrets: Option<Vec<Text>> = node
+        .get("secrets")
+        .map(|_| super::triggers::secrets(reader, node).into_iter().map(Text::from).collect());
+    StepOptions {
+        manual,
+        has_effects,
+        is_uninterruptible,
+        cancel_grace,
+        passed_secrets,
+        ..StepOptions::default()
+    }
 }
 
 /// Reports unknown fields and fields that belong to other forms.
@@ -295,6 +305,7 @@ fn misplaced_hint(form: Form, key: &str) -> Option<&'static str> {
         }
         "inputs" | "config" if form == Form::Uses => "pass inputs in `with`",
         "artifacts" | "files" | "image" | "sandbox" => "set it on a `run` or `agent` step",
+        "secrets" => "use `${{ secrets.NAME }}` in `env`; only a `workflow` step has this list",
         "services" => "only `run` steps and blocks have services",
         "reports" => "set it on the `run` step that writes the report",
         "join" => "set it on a `parallel` step, or beside `foreach`",

@@ -203,3 +203,21 @@ fn a_matrix_that_misses_the_files_of_an_earlier_script_gets_a_warning() {
         assert_eq!(warnings.len(), count, "{build}, {test}: {warnings:?}");
     }
 }
+
+#[test]
+fn a_call_keeps_its_list_of_secrets_or_gets_a_warning() {
+    for (fields, expected, warning_count) in [
+        ("inputs: {}", None, 1),
+        ("detach: true", None, 0),
+        ("secrets: []", Some(""), 0),
+        ("secrets: [A, B], environment: production, matrix: { n: [1] }", Some("A B"), 0),
+    ] {
+        let Compiled { definition, warnings, .. } = file("", &format!("workflow: notify, {fields}")).unwrap();
+        let call =
+            definition.all_steps().find(|step| matches!(step.kind, StepKind::Workflow { .. })).unwrap();
+        let passed = call.options.passed_secrets.as_ref().map(|names| names.join(" "));
+        assert_eq!((passed.as_deref(), warnings.len()), (expected, warning_count), "{fields}: {warnings:?}");
+        assert_eq!(schema::mistakes(definition.source.as_str()), [""; 0]);
+    }
+    assert!(file("", "workflow: notify, secrets: [lower]").is_err());
+}
