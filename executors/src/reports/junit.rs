@@ -5,6 +5,8 @@ use quick_xml::events::{BytesStart, Event};
 use quick_xml::{Reader, XmlVersion};
 
 const DEPTH_MAX: usize = 100;
+/// The summaries of pytest and of Go's reporters that name no cause.
+const VAGUE_SUMMARIES: [&str; 4] = ["collection failure", "Failed", "Build error", "Runtime error"];
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Malformed {
@@ -18,7 +20,7 @@ pub(super) enum Malformed {
     TooDeep,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Case {
     pub(super) name: String,
     pub(super) is_skipped: bool,
@@ -37,7 +39,8 @@ impl Failure {
     /// The text of pytest begins with source code, so the summary is better unless it lacks the cause.
     pub(super) fn message(&self) -> &str {
         let (summary, text) = (self.summary.trim(), self.text.trim());
-        if text.starts_with(summary) || summary == "collection failure" { text } else { summary }
+        let is_vague = VAGUE_SUMMARIES.contains(&summary) && !text.is_empty();
+        if text.starts_with(summary) || is_vague { text } else { summary }
     }
 }
 
@@ -82,7 +85,11 @@ impl Parser {
             _ if self.depth > DEPTH_MAX => return Err(Malformed::TooDeep),
             (b"testsuites" | b"testsuite", _) => self.has_suite = true,
             _ if !self.has_suite => return Err(Malformed::OtherFormat),
-            (b"testcase", case) => *case = Some(Case { name: name_of(element)?, ..Case::default() }),
+            (b"testcase", case) => {
+                let is_skipped =
+                    matches!(attribute(element, "status")?.as_str(), "disabled" | "notrun" | "skipped");
+                *case = Some(Case { name: name_of(element)?, is_skipped, failure: None });
+            }
             (b"skipped", Some(case)) => case.is_skipped = true,
             (kind @ (b"failure" | b"error"), Some(case)) if case.failure.is_none() => {
                 let summary = attribute(element, "message")?;
@@ -99,7 +106,10 @@ impl Parser {
         let case = self.case.take_if(|_| element == b"testcase")?;
         // pytest lists a failed test a second time if its teardown fails too.
         let is_repeated = self.last_failed.as_ref() == Some(&case.name)
-            && case.failure.as_ref().is_some_and(|failure| failure.is_error);
+            && case
+                .failure
+                .as_ref()
+                .is_some_and(|failure| failure.is_error && failure.summary.contains("teardown"));
         self.last_failed = case.failure.is_some().then(|| case.name.clone());
         (!is_repeated).then_some(case)
     }

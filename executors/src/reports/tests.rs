@@ -57,6 +57,27 @@ fn a_report_of_nextest_is_read_and_its_flaky_test_has_passed() {
 }
 
 #[test]
+fn a_disabled_test_counts_as_skipped() {
+    let cases = ["disabled", "notrun", "run"].map(|status| format!("<testcase name='a' status='{status}'/>"));
+    check(&format!("<testsuite>{}</testsuite>", cases.concat()), 3, 2, &[]);
+}
+
+#[test]
+fn an_error_after_a_failure_of_the_same_name_is_kept() {
+    let xml = "<testsuite><testcase><failure message='one'/></testcase>
+        <testcase><error message='two'/></testcase></testsuite>";
+    check(xml, 2, 0, &[("", "one"), ("", "two")]);
+}
+
+#[test]
+fn a_failure_of_go_has_its_output_as_the_message() {
+    let xml = "<testsuite><testcase name='a'><failure message='Failed'>got 1</failure></testcase>
+        <testcase name='b'><error message='Build error'>undefined: x</error></testcase>
+        <testcase name='c'><failure message='Failed'/></testcase></testsuite>";
+    check(xml, 3, 0, &[("a", "got 1"), ("b", "undefined: x"), ("c", "Failed")]);
+}
+
+#[test]
 fn a_malformed_report_gives_a_warning_and_no_tests() {
     for (xml, reason) in [
         ("", "not a JUnit file"),
