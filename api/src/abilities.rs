@@ -41,6 +41,7 @@ abilities! {
     SCRIPT "orc.script" = "2" ["mergeStreams"] "knows all fields of this script (a current `orc worker` does)";
     CACHE "orc.cache" = "2" [] "supports this form of `cache` (a current `orc worker` does)";
     CHECKOUT "orc.checkout" = "1" ["checkout", "confined"] "checks out commits (a current `orc worker` with git does)";
+    MERGE "orc.checkout.merge" = "1" [] "checks out merges (a current `orc worker` with git does)";
     REPORTS "orc.reports" = "1" ["reports"] "reads test reports (a current `orc worker` does)";
     AGENT "orc.agent" = "2" [] "knows all fields of this agent (a current `orc worker` does)";
     BUDGET "orc.budget" = "1" [] "keeps to budgets (a current `orc worker --allow agent` does)";

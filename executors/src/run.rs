@@ -62,6 +62,7 @@ impl TaskHandler for Scripts {
             abilities::REPORTS,
             abilities::CACHE,
             abilities::CHECKOUT,
+            abilities::MERGE,
             abilities::SERVICES,
         ]
         .map(Ability::pair)

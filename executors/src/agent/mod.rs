@@ -108,6 +108,7 @@ impl TaskHandler for Handler {
             abilities::SETUP,
             abilities::CACHE,
             abilities::CHECKOUT,
+            abilities::MERGE,
             abilities::BUDGET,
             abilities::AGENT,
             abilities::SERVICES,

@@ -11,6 +11,7 @@ use super::{Commit, git, protocol};
 /// A host that shuts down may end an answer early without an error.
 const TRIES_MAX: usize = 3;
 
+#[derive(Clone, Copy)]
 pub(super) struct Fetch<'a> {
     pub(super) source: Source<'a>,
     pub(super) commit: &'a Commit,
@@ -27,16 +28,25 @@ impl Fetch<'_> {
 
     pub(super) async fn without_files(&self) -> io::Result<()> {
         let (Commit { sha, branch, url, .. }, folder) = (self.commit, self.folder);
-        if ![40, 64].contains(&sha.len()) || !sha.bytes().all(|digit| digit.is_ascii_hexdigit()) {
-            return Err(io::Error::other(format!("`{sha}` is not the full id of a commit")));
+        for id in self.commit.target.iter().chain([sha]) {
+            if ![40, 64].contains(&id.len()) || !id.bytes().all(|digit| digit.is_ascii_hexdigit()) {
+                return Err(io::Error::other(format!("`{id}` is not the full id of a commit")));
+            }
         }
         let mut init = vec!["init", "--quiet", "--template="];
         init.extend((sha.len() == 64).then_some("--object-format=sha256"));
         git::run(folder, &init).await?;
         fs::create_dir_all(folder.join(".git/hooks"))?;
         git::run(folder, &["remote", "add", "--", "origin", url]).await?;
+        self.download().await?;
+        let head = branch.as_ref().map_or_else(|| sha.clone(), |branch| format!("ref: refs/heads/{branch}"));
+        fs::write(folder.join(".git/HEAD"), head + "\n")
+    }
+
+    /// A further call with a greater depth extends the history.
+    pub(super) async fn download(&self) -> io::Result<()> {
         for tries_left in (0..TRIES_MAX).rev() {
-            match self.download().await {
+            match self.try_download().await {
                 Ok(()) => break,
                 Err(error) if error.kind() != ErrorKind::UnexpectedEof || tries_left == 0 => {
                     return Err(error);
@@ -44,13 +54,12 @@ impl Fetch<'_> {
                 Err(_) => tokio::time::sleep(RETRY_PAUSE).await,
             }
         }
-        let head = branch.as_ref().map_or_else(|| sha.clone(), |branch| format!("ref: refs/heads/{branch}"));
-        fs::write(folder.join(".git/HEAD"), head + "\n")
+        Ok(())
     }
 
-    async fn download(&self) -> io::Result<()> {
+    async fn try_download(&self) -> io::Result<()> {
         let (references, sha) = (self.references().await?, &self.commit.sha);
-        let wanted: BTreeSet<&String> = references.values().chain([sha]).collect();
+        let wanted: BTreeSet<&String> = references.values().chain([sha]).chain(&self.commit.target).collect();
         let mut arguments: Vec<String> = wanted.iter().map(|id| format!("want {id}")).collect();
         arguments.extend((self.depth > 0).then(|| format!("deepen {}", self.depth)));
         arguments.extend(["ofs-delta", "no-progress", "done"].map(String::from));
@@ -64,8 +73,11 @@ impl Fetch<'_> {
             (_, Err(error)) if error.kind() != ErrorKind::BrokenPipe => return Err(error),
             (indexed, copied) => indexed.and(copied)?,
         };
+        let boundary = self.folder.join(".git/shallow");
         if !shallow.is_empty() {
-            fs::write(self.folder.join(".git/shallow"), shallow)?;
+            fs::write(boundary, shallow)?;
+        } else if boundary.exists() {
+            fs::remove_file(boundary)?;
         }
         let updates: String =
             references.iter().map(|(name, id)| format!("update {name}\0{id}\0\0")).collect();

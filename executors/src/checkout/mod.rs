@@ -4,6 +4,7 @@ pub(crate) mod commit;
 mod fetch;
 pub(crate) mod git;
 mod lfs;
+mod merge;
 mod protocol;
 mod source;
 mod submodules;
@@ -30,6 +31,7 @@ pub(crate) struct Checkout {
     depth: Option<u32>,
     submodules: bool,
     lfs: bool,
+    merge: bool,
     /// The node sets this for a repository's run.
     commit: Option<Commit>,
     /// `orc run` sets this in a clone.
@@ -42,6 +44,8 @@ struct Commit {
     sha: String,
     branch: Option<String>,
     tag: Option<String>,
+    /// The commit of the branch that a pull request is to be merged into.
+    target: Option<String>,
     url: String,
 }
 
@@ -82,7 +86,10 @@ impl Checkout {
     async fn build(&self, ctx: &TaskCtx, folder: &Path, is_isolated: bool) -> io::Result<Vec<u8>> {
         let (began, depth) = (Instant::now(), self.depth.unwrap_or(1));
         let (source, commit) = match (&self.commit, &self.clone) {
-            (Some(commit), _) => (Source::Node(ctx), commit.clone()),
+            (Some(commit), _) => (
+                Source::Node(ctx),
+                Commit { target: commit.target.clone().filter(|_| self.merge), ..commit.clone() },
+            ),
             (None, Some(clone)) => (Source::Clone(&clone.path), clone.commit(is_isolated).await?),
             (None, None) => {
                 return Err(io::Error::other(
@@ -91,7 +98,13 @@ impl Checkout {
             }
         };
         ctx.log_to(&LogStream::System, format!("Fetching {}", commit.url));
-        Fetch { source, commit: &commit, depth, folder }.run().await?;
+        let fetch = Fetch { source, commit: &commit, depth, folder };
+        if let Some(target) = &commit.target {
+            ctx.log_to(&LogStream::System, format!("Merging with {target:.12} of the target branch"));
+            Box::pin(merge::check_out(fetch, target)).await?;
+        } else {
+            fetch.run().await?;
+        }
         if self.lfs {
             Box::pin(lfs::fetch(source, folder)).await?;
         }
@@ -119,7 +132,13 @@ impl LocalClone {
         let origin = git::run(&self.path, &["config", "remote.origin.url"]).await.ok();
         let origin = origin.map(|url| crate::process::without_password(String::from_utf8_lossy(&url).trim()));
         let url = origin.unwrap_or_else(|| self.path.display().to_string());
-        Ok(Commit { sha: self.sha.clone(), branch: self.branch.clone(), tag: self.tag.clone(), url })
+        Ok(Commit {
+            sha: self.sha.clone(),
+            branch: self.branch.clone(),
+            tag: self.tag.clone(),
+            target: None,
+            url,
+        })
     }
 }
 

@@ -34,6 +34,16 @@ impl Scene {
             json!({ "path": clone, "sha": self.sh(&format!("git -C clone rev-parse {revision}")) });
         Checkout::deserialize(options).unwrap().ensure(&context().0, &work, Some(&private), is_isolated).await
     }
+
+    /// Checks out the merge of the branch `topic` with `main`.
+    async fn merge(&self, folder: &str) -> io::Result<()> {
+        self.sh(&format!("mkdir {folder}"));
+        let [sha, target] = ["topic", "main"].map(|name| self.sh(&format!("git -C clone rev-parse {name}")));
+        let commit = Commit { sha, target: Some(target.clone()), url: "/a".to_owned(), ..Commit::default() };
+        let [clone, folder] = ["clone", folder].map(|name| self.0.path().join(name));
+        let fetch = Fetch { source: Source::Clone(&clone), commit: &commit, depth: 1, folder: &folder };
+        merge::check_out(fetch, &target).await
+    }
 }
 
 #[tokio::test]
@@ -152,4 +162,26 @@ fn a_cut_or_refused_answer_is_an_error() {
         let error = protocol::copy_pack(answer.as_bytes(), io::sink()).unwrap_err();
         assert!(error.to_string().contains(reason), "{error}");
     }
+}
+
+#[tokio::test]
+async fn a_merge_finds_a_distant_base_and_always_has_the_same_id() {
+    let scene = Scene::new("");
+    scene.sh("cd clone; for n in $(seq 60); do git commit -qm $n --allow-empty; done
+        git checkout -b topic v1; echo new >added; git add .; git commit -m added");
+    scene.merge("first").await.unwrap();
+    scene.merge("second").await.unwrap();
+    assert_eq!(scene.sh("cd first; git fsck; git status -s; cat file added"), "two new");
+    assert_eq!(scene.sh("git -C first rev-parse HEAD"), scene.sh("git -C second rev-parse HEAD"));
+}
+
+#[tokio::test]
+async fn a_current_branch_needs_no_merge_and_a_conflict_names_its_files() {
+    let scene = Scene::new("");
+    scene.sh("cd clone; git checkout -b topic; echo three >file; git commit -am three");
+    scene.merge("current").await.unwrap();
+    assert_eq!(scene.sh("git -C current log -1 --format=%s"), "three");
+    scene.sh("cd clone; git checkout main; echo four >file; git commit -am four");
+    let conflict = scene.merge("outdated").await.unwrap_err();
+    assert!(conflict.to_string().contains("in file. Update the branch"), "{conflict}");
 }

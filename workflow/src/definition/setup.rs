@@ -82,10 +82,12 @@ fn needed_abilities(setup: &Map<String, JsonValue>) -> impl Iterator<Item = Abil
         field => Ability::of_field(field).expect("each field has a row in the table"),
     };
     let gpu = container.and_then(|container| container.get("gpus")).map(|_| abilities::GPU);
+    let merge = setup.get("checkout").and_then(|checkout| checkout.get("merge")).map(|_| abilities::MERGE);
     setup
         .keys()
         .map(of_field)
         .chain(gpu)
+        .chain(merge)
         .chain(services::needed_engine(setup))
         .chain(container::has_newer_fields(setup).then_some(abilities::SCRIPT))
 }

@@ -157,16 +157,20 @@ fn read_checkout(reader: &mut Reader<'_>, node: &Node) -> Option<JsonValue> {
         Value::Bool(false) => return None,
         Value::Bool(true) => {}
         Value::Map(_) => {
-            reader.fields(node, "`checkout`", &["depth", "submodules", "lfs"], &[]);
+            reader.fields(node, "`checkout`", &["depth", "submodules", "lfs", "merge"], &[]);
         }
         Value::Null | Value::Number(_) | Value::Text(_) | Value::List(_) => {
-            reader.wrong_type(node, "`checkout`", "true, false or `{ depth, submodules, lfs }`");
+            reader.wrong_type(node, "`checkout`", "true, false or `{ depth, submodules, lfs, merge }`");
         }
     }
-    Some(json!({
+    let mut checkout = json!({
         "depth": reader.integer(node, "depth", 0..=1_000_000).unwrap_or(1),
         "submodules": reader.boolean(node, "submodules").unwrap_or(false),
         "lfs": reader.boolean(node, "lfs").unwrap_or(false),
         "clone": "${{ trigger.clone }}",
-    }))
+    });
+    if reader.boolean(node, "merge") == Some(true) {
+        checkout["merge"] = true.into();
+    }
+    Some(checkout)
 }

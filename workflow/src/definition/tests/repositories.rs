@@ -221,3 +221,14 @@ fn a_call_keeps_its_list_of_secrets_or_gets_a_warning() {
     }
     assert!(file("", "workflow: notify, secrets: [lower]").is_err());
 }
+
+#[test]
+fn only_a_merge_needs_a_worker_that_can_merge() {
+    for merge in [true, false] {
+        let definition = file(&format!("checkout: {{ merge: {merge} }}"), "run: x").unwrap().definition;
+        let step = &definition.steps[0];
+        assert_eq!(task(step).1["orc.setup"]["checkout"].get("merge").is_some(), merge);
+        assert_eq!(step.labels.contains_key("orc.checkout.merge"), merge);
+        assert_eq!(schema::mistakes(definition.source.as_str()), [""; 0]);
+    }
+}
