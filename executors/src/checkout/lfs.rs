@@ -14,9 +14,10 @@ use crate::files::about;
 
 const POINTER_BYTES_MAX: u64 = 1024;
 const DOWNLOADS_MAX: usize = 4;
+const LIST_FILES: [&str; 3] = ["ls-files", "-z", ":(attr:filter=lfs)"];
 
 pub(super) async fn fetch(source: Source<'_>, folder: &Path) -> io::Result<()> {
-    let listed = git::run(folder, &["ls-files", "-z", ":(attr:filter=lfs)"]).await?;
+    let listed = git::run(folder, &LIST_FILES).await?;
     let names: Vec<&Path> = git::entries(&listed).map(|name| Path::new(OsStr::from_bytes(name))).collect();
     let bytes =
         names.iter().filter_map(|name| Some(pointer(&folder.join(name))?.size)).fold(0, u64::saturating_add);
@@ -31,6 +32,11 @@ pub(super) async fn fetch(source: Source<'_>, folder: &Path) -> io::Result<()> {
     // Without the filter of `git-lfs`, `git status` would list these files as changed.
     let mark = git::command(folder, &["update-index", "--assume-unchanged", "-z", "--stdin"]);
     git::feed(mark, &listed).await.map(drop)
+}
+
+pub(super) async fn has_pointers(folder: &Path) -> bool {
+    let listed = git::run(folder, &LIST_FILES).await.unwrap_or_default();
+    git::entries(&listed).any(|name| pointer(&folder.join(OsStr::from_bytes(name))).is_some())
 }
 
 async fn replace(source: Source<'_>, folder: &Path, name: &Path) -> io::Result<()> {

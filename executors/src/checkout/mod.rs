@@ -110,8 +110,16 @@ impl Checkout {
         }
         if self.submodules {
             let is_of_fork = ctx.setup().is_some_and(|setup| setup.step.contains_key("confined"));
-            Box::pin(Submodules { ctx, origin: &commit.url, depth, is_isolated, is_of_fork }.fetch(folder))
-                .await?;
+            let submodules = Submodules { ctx, origin: &commit.url, depth, is_isolated, is_of_fork };
+            for inner in Box::pin(submodules.fetch(folder)).await? {
+                if self.lfs && Box::pin(lfs::has_pointers(&inner)).await {
+                    let warning = format!(
+                        "Warning: the LFS files of the submodule {} stay pointers. Run `git lfs pull` there in a script",
+                        inner.strip_prefix(folder).unwrap_or(&inner).display()
+                    );
+                    ctx.log_to(&LogStream::System, warning);
+                }
+            }
         }
         let list = git::run(folder, &["ls-files", "-z", "--recurse-submodules"]).await?;
         let seconds = began.elapsed().as_secs_f64();

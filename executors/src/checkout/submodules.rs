@@ -3,7 +3,7 @@
 use std::ffi::{OsStr, OsString};
 use std::io;
 use std::os::unix::ffi::OsStrExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use orc_client::TaskCtx;
 use reqwest::Url;
@@ -27,11 +27,13 @@ pub(super) struct Submodules<'a> {
 }
 
 impl Submodules<'_> {
-    /// Goes down one level at a time, because each level names further addresses.
-    pub(super) async fn fetch(&self, root: &Path) -> io::Result<()> {
+    /// Goes down one level at a time, because each level names further addresses. Returns the submodules' folders.
+    pub(super) async fn fetch(&self, root: &Path) -> io::Result<Vec<PathBuf>> {
+        let mut fetched = Vec::new();
         let (mut open, home) = (vec![root.to_owned()], Folder::new().map_err(io::Error::other)?);
         for _ in 0..SUBMODULES_MAX {
-            let Some(folder) = open.pop() else { return Ok(()) };
+            let Some(folder) = open.pop() else { return Ok(fetched) };
+            fetched.extend((folder != root).then(|| folder.clone()));
             if !folder.join(".gitmodules").exists() {
                 continue;
             }

@@ -109,6 +109,8 @@ async fn large_files_are_verified_and_replace_their_pointers() {
     scene.sh(&format!("echo big >{object}"));
     scene.check_out("HEAD", json!({ "lfs": true }), false).await.unwrap();
     assert_eq!(scene.sh("cd work; git status -s; cat *.bin"), "big plain");
+    assert!(lfs::has_pointers(&scene.0.path().join("clone")).await);
+    assert!(!lfs::has_pointers(&scene.0.path().join("work")).await);
 }
 
 #[tokio::test]
