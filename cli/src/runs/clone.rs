@@ -20,14 +20,15 @@ pub(super) fn describe(file: &Path, trigger: &mut Map<String, Value>) -> Result<
     };
     let clone = LocalClone::around(file).map_err(refuse)?;
     let event = trigger.entry("event").or_insert_with(|| "push".into());
-    let git = clone.head(event.as_str().unwrap_or_default()).map_err(refuse)?;
-    let snapshot = clone.snapshot(&git.sha).map_err(refuse)?;
+    let mut git = clone.head(event.as_str().unwrap_or_default()).map_err(refuse)?;
+    let head = git.sha.clone();
+    git.sha = clone.snapshot(&head).map_err(refuse)?;
     trigger.insert("git".to_owned(), git.to_value());
     let path = clone.root.to_string_lossy();
-    let source = json!({ "path": path, "sha": snapshot, "branch": git.branch, "tag": git.tag });
+    let source = json!({ "path": path, "sha": git.sha, "branch": git.branch, "tag": git.tag });
     trigger.insert("clone".to_owned(), source);
-    let changes = if snapshot == git.sha { "" } else { ", with its uncommitted changes" };
-    Ok(format!("Using commit {:.7} of {}{changes}", git.sha, clone.root.display()))
+    let changes = if head == git.sha { "" } else { ", with its uncommitted changes" };
+    Ok(format!("Using commit {head:.7} of {}{changes}", clone.root.display()))
 }
 
 struct LocalClone {
@@ -129,7 +130,8 @@ mod tests {
             std::fs::write(folder.path().join(name), "ignored").unwrap();
         }
         let changed = described().unwrap();
-        assert_eq!(changed["git"], clean["git"]);
+        assert_eq!(changed["git"]["message"], "First");
+        assert_eq!(changed["git"]["sha"], changed["clone"]["sha"]);
         let snapshot = changed["clone"]["sha"].as_str().unwrap();
         assert_eq!(git(&format!("ls-tree --name-only {snapshot}")), ".gitignore\nnew");
         assert_eq!(git("status --porcelain"), "?? .gitignore\n?? new");

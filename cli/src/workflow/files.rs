@@ -16,7 +16,8 @@ pub(super) struct WorkflowFile {
 }
 
 /// Reads all given files and folders. The files of a folder are sorted by name.
-pub(super) fn read(paths: &[PathBuf]) -> Result<Vec<WorkflowFile>, Failure> {
+/// With `is_for_commits`, each file in `.orc/` counts as the file of a repository.
+pub(super) fn read(paths: &[PathBuf], is_for_commits: bool) -> Result<Vec<WorkflowFile>, Failure> {
     let mut files = Vec::new();
     for path in paths {
         if !path.is_dir() {
@@ -36,11 +37,11 @@ pub(super) fn read(paths: &[PathBuf]) -> Result<Vec<WorkflowFile>, Failure> {
             return Err(Failure::Usage(text));
         }
     }
-    Ok(without_pieces(files))
+    Ok(without_pieces(files, is_for_commits))
 }
 
 /// Leaves out the files that are only pieces of the given workflows. They are checked where they are used.
-fn without_pieces(mut files: Vec<WorkflowFile>) -> Vec<WorkflowFile> {
+fn without_pieces(mut files: Vec<WorkflowFile>, is_for_commits: bool) -> Vec<WorkflowFile> {
     let is_piece = |file: &WorkflowFile| missing_fields(&file.text) > 0;
     let used: Vec<PathBuf> = files
         .iter()
@@ -53,7 +54,7 @@ fn without_pieces(mut files: Vec<WorkflowFile>) -> Vec<WorkflowFile> {
     files.retain(|file| !(is_used(file) && is_piece(file)));
     let of_commits: Vec<PathBuf> = files
         .iter()
-        .filter(|file| repository::is_marked(&file.text))
+        .filter(|file| repository::is_marked(&file.text) || is_for_commits && is_unmarked_caller(file))
         .flat_map(|file| used_files(Path::new(&file.name), &file.text))
         .filter_map(|path| path.canonicalize().ok())
         .collect();
@@ -63,6 +64,13 @@ fn without_pieces(mut files: Vec<WorkflowFile>) -> Vec<WorkflowFile> {
             || repository::is_marked(&file.text)
     });
     files
+}
+
+/// Whether a file runs for a commit because of its folder. Files that use each other stay, and report their cycle.
+fn is_unmarked_caller(file: &WorkflowFile) -> bool {
+    let path = Path::new(&file.name);
+    let is_itself = |used: &PathBuf| used.canonicalize().ok() == path.canonicalize().ok();
+    repository::is_in_folder(path) && !used_files(path, &file.text).iter().any(is_itself)
 }
 
 fn of_folder(folder: &Path) -> Result<Vec<PathBuf>, Failure> {
@@ -114,7 +122,7 @@ mod tests {
         let read_names = |paths: &[PathBuf]| -> Result<Vec<String>, Failure> {
             let name =
                 |file: WorkflowFile| Path::new(&file.name).file_name().map(|name| name.display().to_string());
-            Ok(read(paths)?.into_iter().filter_map(name).collect())
+            Ok(read(paths, true)?.into_iter().filter_map(name).collect())
         };
         let found = read_names(&[folder.path().to_owned()]).expect("the folder can be read");
         assert_eq!(found, ["a.json", "b.yaml", "ci.yaml", "wrong.yml"]);

@@ -30,7 +30,6 @@ use orc_workflow::definition::{
     drawing::Drawing,
     duration::format_duration,
     outline::{self, StepOutline},
-    repository,
 };
 
 /// Output format of a graph
@@ -180,8 +179,8 @@ pub(crate) async fn run(global: &Global, out: &Out, command: WorkflowCommand) ->
 fn validate(out: &Out, files: &[PathBuf]) -> Result<(), Failure> {
     let mut documents = Vec::new();
     let mut valid = true;
-    for WorkflowFile { name: file, text } in files::read(files)? {
-        let result = compile_storable(&file, &text);
+    for WorkflowFile { name: file, text } in files::read(files, true)? {
+        let result = compile(&file, &text).and_then(check_storable);
         valid &= result.is_ok();
         if out.is_structured() {
             documents.push(document(&file, &result));
@@ -289,17 +288,10 @@ fn summary(compiled: &Compiled) -> String {
 }
 
 fn compile(file: &str, text: &[u8]) -> Result<Compiled, DefinitionErrors> {
-    let path = Path::new(file);
-    let compiled = Compiler::new(&ClusterConfig::default()).file(path, text)?;
-    if !compiled.is_of_repository && path.parent().is_some_and(|folder| folder.ends_with(repository::FOLDER))
-    {
-        note(&format!("{file}: warning: here this file gets no checkout: {}", repository::MARKERS));
-    }
-    Ok(compiled)
+    Compiler::new(&ClusterConfig::default()).file_of_clone(Path::new(file), text)
 }
 
-fn compile_storable(file: &str, text: &[u8]) -> Result<Compiled, DefinitionErrors> {
-    let compiled = compile(file, text)?;
+fn check_storable(compiled: Compiled) -> Result<Compiled, DefinitionErrors> {
     if compiled.is_of_repository { Ok(compiled) } else { compiled.storable().map(|_| compiled) }
 }
 

@@ -6,11 +6,12 @@ use orc_client::{
     Client,
     wire::{Page, WorkflowApplied, WorkflowVersionView, WorkflowView, WorkflowsQuery, codes},
 };
+use orc_domain::ClusterConfig;
 use serde::Serialize;
 use serde_json::Value;
 use similar::TextDiff;
 
-use super::{WorkflowCommand, check_rules, compile_or_print_errors, compile_storable, files, print_errors};
+use super::{WorkflowCommand, check_rules, check_storable, compile_or_print_errors, files, print_errors};
 use crate::{
     Failure, Global, Out,
     args::{PageArgs, values},
@@ -19,7 +20,7 @@ use crate::{
     output::{Column, column, note, text_column, watch::show_or_watch, wide},
 };
 use orc_workflow::definition::{
-    Compiled,
+    Compiled, Compiler,
     drawing::{Drawing, draw},
 };
 
@@ -145,12 +146,14 @@ async fn execute(out: &Out, client: &Client, command: WorkflowCommand) -> Result
 
 /// Compiles all files up front, so that nothing is sent if any file is invalid.
 fn compile(files: &[PathBuf]) -> Result<Vec<Compiled>, Failure> {
-    let files = files::read(files)?;
+    let files = files::read(files, false)?;
     // Collect all results before checking them, so that the errors of every file are printed.
     let compiled: Vec<_> = files
         .iter()
         .map(|file| {
-            compile_storable(&file.name, &file.text)
+            Compiler::new(&ClusterConfig::default())
+                .file(Path::new(&file.name), &file.text)
+                .and_then(check_storable)
                 .and_then(|compiled| compiled.refuse_repository_file().map(|()| compiled))
                 .map_err(|errors| print_errors(&file.name, &errors))
         })

@@ -5,7 +5,7 @@ mod changes;
 pub(super) mod events;
 mod git;
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, path::Path, time::Duration};
 
 use orc_domain::WorkspaceUse;
 use serde_json::{Value as JsonValue, json};
@@ -40,6 +40,13 @@ pub fn is_workflow_path(path: &str) -> bool {
     path.rsplit_once('/').is_some_and(|(folder, name)| {
         folder == FOLDER && [".yaml", ".yml"].iter().any(|ending| name.ends_with(ending))
     })
+}
+
+/// Like [`is_workflow_path`] for a file on disk.
+pub fn is_in_folder(path: &Path) -> bool {
+    let Ok(path) = std::path::absolute(path) else { return false };
+    path.parent().is_some_and(|folder| folder.ends_with(FOLDER))
+        && path.extension().is_some_and(|ending| ending == "yaml" || ending == "yml")
 }
 
 /// Whether a file on disk declares that it runs for a commit. See [`MARKERS`].
@@ -97,6 +104,11 @@ impl Compiler<'_> {
     pub fn repository_file(&self, path: &str, files: &Files) -> Result<Compiled, DefinitionErrors> {
         let bytes = files.get(path).and_then(Option::as_deref).unwrap_or_default();
         self.bundle(Bundler::of_commit(path, files), bytes, mark)
+    }
+
+    /// Like [`Compiler::file`], but reads a file in [`FOLDER`] as its commit would.
+    pub fn file_of_clone(&self, path: &Path, bytes: &[u8]) -> Result<Compiled, DefinitionErrors> {
+        if is_in_folder(path) { self.bundle(Bundler::new(path), bytes, mark) } else { self.file(path, bytes) }
     }
 }
 

@@ -232,3 +232,13 @@ fn only_a_merge_needs_a_worker_that_can_merge() {
         assert_eq!(schema::mistakes(definition.source.as_str()), [""; 0]);
     }
 }
+
+#[test]
+fn a_file_on_disk_needs_no_trigger_in_the_folder_of_workflows() {
+    for (path, expected) in [("shop/.orc/ci.yaml", true), (".orc/parts/ci.yaml", false), ("ci.yaml", false)] {
+        let text = b"name: CI\nsteps: [{ id: a, run: x }]";
+        let compiled =
+            Compiler::new(&ClusterConfig::default()).file_of_clone(std::path::Path::new(path), text).unwrap();
+        assert_eq!(compiled.is_of_repository, expected, "{path}");
+    }
+}
