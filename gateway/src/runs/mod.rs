@@ -280,7 +280,9 @@ impl Gateway {
             let mut waiting = None;
             for (step_index, step) in (0..).zip(&run.steps) {
                 let is_executing = matches!(step.status, StepStatus::Running | StepStatus::Evaluating);
-                if run.status != RunStatus::Running || !(is_executing || step.status == StepStatus::Waiting) {
+                // A run that cannot start its tasks gives up its slot if other runs need it.
+                let is_active = matches!(run.status, RunStatus::Running | RunStatus::Waiting);
+                if !is_active || !(is_executing || step.status == StepStatus::Waiting) {
                     continue;
                 }
                 waiting = match step.work.as_deref() {

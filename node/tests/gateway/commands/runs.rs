@@ -61,11 +61,24 @@ async fn the_status_shows_if_a_run_is_gated_or_has_no_worker() {
         &["the condition `good_enough` was false (0.2 > 0.85)"],
     );
     let page = json(&node, &["runs", "ls", "--workflow", "cmd-says-why"]).await;
-    assert_eq!(
-        (&page["items"][0]["status"], &page["items"][0]["awaitsWorker"]),
-        (&json!("running"), &json!(true))
-    );
+    assert_eq!(page["items"][0]["awaitsWorker"], true);
     orc(&node, &["runs", "terminate", &idle]).await;
+}
+
+#[tokio::test]
+async fn a_run_that_has_given_up_its_slot_still_shows_that_it_has_no_worker() {
+    let process = super::dedicated_node().await;
+    let node = process.client();
+    orc(&node, &["cluster", "config", "--set", "maxConcurrentWorkflows=1"]).await;
+    let file = json!({"name": "cmd-stalled", "steps": [{"id": "train", "action": "cmd-nobody-offers"}]});
+    for _ in 0..2 {
+        start_run(&node, &file).await;
+    }
+    // The run releases its slot only if a worker could serve another run.
+    let _worker = RunningCommand::new(&node, &["worker"]);
+    let is_waiting = |run: &Value| run["status"] == "waiting";
+    let oldest = || async { Some(json(&node, &["runs", "ls"]).await["items"][1].take()).filter(is_waiting) };
+    assert_eq!(crate::node::until(oldest).await["awaitsWorker"], true);
 }
 
 #[tokio::test]
