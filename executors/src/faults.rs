@@ -45,6 +45,15 @@ pub(crate) fn of_machine(ctx: &TaskCtx, error: TaskError) -> TaskError {
     if ctx.action() == "run" { TaskError::new(WORKER_UNFIT, error.message) } else { error }
 }
 
+/// The container engine has not cleaned up. `earlier` is the error that the attempt had before that.
+pub(crate) fn of_cleanup(ctx: &TaskCtx, earlier: Option<&TaskError>, error: TaskError) -> TaskError {
+    match earlier.filter(|earlier| earlier.code == WORKER_UNFIT) {
+        Some(earlier) => TaskError::new(WORKER_UNFIT, earlier.message.clone()),
+        None if repeatable_job(ctx).is_some() => of_machine(ctx, error),
+        None => error,
+    }
+}
+
 /// A machine may be out of processes or memory.
 pub(crate) fn of_spawn(ctx: &TaskCtx, error: &io::Error, message: String) -> TaskError {
     let failed = TaskError::permanent("SPAWN_FAILED", message);

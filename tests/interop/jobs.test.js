@@ -285,6 +285,19 @@ describe("a job", { concurrency: 3 }, () => {
     await team.assertEnds(victim, "completed");
   });
 
+  test("gets no verdict from a container engine that has stopped", async (t) => {
+    const [team, bin] = [await startTeam(t), temporaryFolder()];
+    const engine = `#!/bin/sh\n[ -e ${bin}/stopped ] && echo "no daemon" >&2 && exit 1\n[ "$1" != info ] || echo {}\n`;
+    writeFileSync(`${bin}/docker`, engine, { mode: 0o755 });
+    team.worker("engine", { flags: ["--allow=container"], env: { PATH: `${bin}:${process.env.PATH}` } });
+    await eventually("the worker connects", async () => (await team.orc("component", "list")).includes("engine"));
+    writeFileSync(`${bin}/stopped`, "");
+    const runId = await team.push([{ ...BUILD, image: "debian" }]);
+    const read = () => team.cluster.call("GET", `/runs/${runId}`);
+    await eventually("the attempt is repeated", async () => (await team.orc("runs", "logs", runId)).split("pulling the image").length > 2);
+    assert.equal((await read()).endedAt, null);
+  });
+
   test("leaves a full worker and avoids one without git, and the doctor names both", AS_ROOT, async (t) => {
     const team = await startTeam(t);
     const { disk } = team.worker("full", { disk: team.smallDisk(16), slots: 9 });

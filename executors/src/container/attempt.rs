@@ -171,7 +171,7 @@ impl<'a> Attempt<'a> {
     }
 
     /// Removes everything. A failure fails the attempt, because a remaining container can still change files.
-    pub(super) async fn remove(self) -> Result<(), TaskError> {
+    pub(super) async fn remove(self, earlier: Option<&TaskError>) -> Result<(), TaskError> {
         if self.cleanup.run().await {
             for (modes, _) in self.modes {
                 modes.restore().await;
@@ -183,7 +183,7 @@ impl<'a> Attempt<'a> {
             self.engine.program,
             self.folder.name() + "_*"
         );
-        Err(TaskError::new(CONTAINER_FAILED, message))
+        Err(crate::faults::of_cleanup(self.ctx, earlier, TaskError::new(CONTAINER_FAILED, message)))
     }
 
     pub(super) async fn inspect(&self, arguments: &[&str]) -> Result<Value, TaskError> {

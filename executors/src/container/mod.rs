@@ -95,7 +95,7 @@ pub(crate) async fn run<D: Future<Output = Result<(), TaskError>>>(
             Box::pin(futures::future::join(kill, services::show_logs(&attempt, job.services))).await;
         }
         Box::pin(user::prepare_return(&mut attempt)).await;
-        attempt.remove().await?;
+        attempt.remove(outcome.as_ref().err().map(|stopped| &stopped.error)).await?;
         outcome
     })
     .await

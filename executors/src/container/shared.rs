@@ -49,7 +49,7 @@ impl SharedServices {
             }
             Err(error) => {
                 services::show_logs(&attempt, services).await;
-                attempt.remove().await.and(Err(error))
+                attempt.remove(Some(&error)).await.and(Err(error))
             }
         }
     }
