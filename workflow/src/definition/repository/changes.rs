@@ -49,6 +49,29 @@ impl ChangeTrigger {
     pub fn matches_paths(&self, changed: &[String]) -> bool {
         self.paths.as_ref().is_none_or(|patterns| patterns.select_any(changed))
     }
+
+    /// Whether `paths` may select a file of a submodule. A change names only the submodule's folder.
+    pub fn matches_below(&self, folder: &str) -> bool {
+        let matches = |pattern: &str| {
+            GlobBuilder::new(pattern)
+                .literal_separator(true)
+                .build()
+                .map(|glob| glob.compile_matcher().is_match(folder))
+        };
+        let decides = |(glob, selects): &&(Glob, bool)| {
+            let text = glob.glob();
+            let mut beginnings = text.match_indices('/').map(|(end, _)| &text[..end]);
+            match selects {
+                true => {
+                    matches(text) != Ok(false) || beginnings.any(|beginning| matches(beginning) != Ok(false))
+                }
+                false => text
+                    .strip_suffix("/**")
+                    .is_some_and(|parent| matches(parent) == Ok(true) || matches(text) == Ok(true)),
+            }
+        };
+        self.paths.as_ref().is_none_or(|patterns| patterns.0.iter().rfind(decides).is_some_and(|last| last.1))
+    }
 }
 
 /// Each pattern, and whether it selects or excludes. The last pattern that matches a name decides.
@@ -138,8 +161,15 @@ fn read_patterns(reader: &mut Reader<'_>, trigger: &Node, field: &str) -> Option
     let mut patterns = Vec::new();
     for item in given {
         let Some(text) = reader.text(item, "a pattern") else { continue };
-        match glob(text.strip_prefix('!').unwrap_or(text)) {
-            Ok(glob) => patterns.push((glob, !text.starts_with('!'))),
+        let (pattern, selects) = (text.strip_prefix('!').unwrap_or(text), !text.starts_with('!'));
+        match glob(pattern) {
+            Ok(own) => {
+                // The name of a folder includes its files. A wildcard at the end stays within its folder.
+                let is_name = field == "paths"
+                    && !pattern.rsplit('/').next().is_some_and(|last| last.contains(['*', '?']));
+                let below = glob(&format!("{pattern}/**")).ok().filter(|_| is_name);
+                patterns.extend([own].into_iter().chain(below).map(|glob| (glob, selects)));
+            }
             Err(reason) => {
                 reader.report.at(item, code::BAD_VALUE, format!("`{text}` is not a pattern: {reason}"))
             }

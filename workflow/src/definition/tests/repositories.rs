@@ -242,3 +242,31 @@ fn a_file_on_disk_needs_no_trigger_in_the_folder_of_workflows() {
         assert_eq!(compiled.is_of_repository, expected, "{path}");
     }
 }
+
+#[test]
+fn paths_reach_into_folders_and_submodules() {
+    let table = [
+        ("[src]", "src/a/b", false, true),
+        ("['*']", "src/a", false, false),
+        ("['**', '!docs']", "docs/a", false, false),
+        ("['**', '!*']", "src/a", false, true),
+        ("['vendor/lib/**']", "vendor/lib", true, true),
+        ("['vendor/*/src/*.c']", "vendor/lib", true, true),
+        ("['**/*.c']", "vendor/lib", true, true),
+        ("['src/**']", "vendor/lib", true, false),
+        ("['**', '!vendor/**']", "vendor/lib", true, false),
+        ("['**', '!**/*.md']", "vendor/lib", true, true),
+    ];
+    let git = crate::definition::repository::Git { branch: Some("main".into()), ..Default::default() };
+    for (paths, changed, is_submodule, expected) in table {
+        let text = format!("name: CI\ntriggers: {{ push: {{ paths: {paths} }} }}\nsteps: [{{ run: x }}]");
+        let compiled = Compiler::new(&ClusterConfig::default()).text(&text).unwrap();
+        let trigger = compiled.triggers.of_change(&git).unwrap();
+        let matches = if is_submodule {
+            trigger.matches_below(changed)
+        } else {
+            trigger.matches_paths(&[changed.into()])
+        };
+        assert_eq!(matches, expected, "{paths} {changed}");
+    }
+}
