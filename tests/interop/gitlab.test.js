@@ -120,13 +120,14 @@ test("a green run joins the pipeline of a merge request, and does not replace it
   assert.deepEqual(gitlab.violations, []);
 });
 
-test("a status ends in the pipeline where it began", async () => {
+test("a status ends in the pipeline where it began, and then in a later one", async () => {
   const { sha } = await push("ci");
   const { pipeline_id } = await shows(sha, "main running");
-  gitlab.addPipeline(sha, "main", "push");
+  const later = gitlab.addPipeline(sha, "main", "push");
   // A newer run does not inherit what the bridge knew, so it has to find the open job.
   await decide(cluster, (await push("ci", { sha })).runId, true);
-  assert.equal((await shows(sha, "main success")).pipeline_id, pipeline_id);
+  await shows(sha, "main success", "main success");
+  assert.deepEqual(gitlab.statuses(sha).map((job) => job.pipeline_id), [pipeline_id, later.id]);
 });
 
 test("a transition that is repeated after a lost response counts as done", async () => {

@@ -75,6 +75,43 @@ async fn write(
         Some(pipeline) => pipeline,
         None => choose(account, target, &status.run_id).await?,
     };
+    let later = if status.phase.is_final() {
+        later_pipeline(account, &target.commit, &pipeline).await?
+    } else {
+        None
+    };
+    let written = post(account, target, status, &pipeline).await?;
+    match later {
+        Some(later) => post(account, target, status, &later).await,
+        None => Ok(written),
+    }
+}
+
+/// Finds GitLab's own pipeline if it appeared after the first status had created one. The pipeline that gets the
+/// last status decides the merge request, and must be the one with GitLab's jobs.
+async fn later_pipeline(
+    account: &Account,
+    commit: &Commit,
+    first: &Pipeline,
+) -> Result<Option<Pipeline>, Failure> {
+    let Some(id) = first.id else { return Ok(None) };
+    let all = read(account, commit, &["pipelines"], &[("sha", &first.sha)]).await?;
+    let (external, own): (Vec<_>, Vec<_>) = items(&all).iter().partition(|each| each["source"] == "external");
+    let is_of_ref = |each: &&Value| {
+        each["ref"]
+            .as_str()
+            .is_some_and(|name| Some(name) == first.reference.as_deref() || name.starts_with(REQUEST_REFS))
+    };
+    let newest = own.into_iter().find(is_of_ref).filter(|_| external.iter().any(|each| each["id"] == id));
+    Ok(newest.and_then(|newest| Pipeline::deserialize(newest).ok()))
+}
+
+async fn post(
+    account: &Account,
+    target: &Target,
+    status: &Status,
+    pipeline: &Pipeline,
+) -> Result<Option<Pipeline>, Failure> {
     let description = one_line(&status.description, LENGTH_MAX);
     let mut body = json!({"state": state(status.phase), "name": target.context, "description": description});
     if let Some(id) = pipeline.id {

@@ -18,7 +18,7 @@ const ROUTES = Object.entries({
       .map(jobView),
   "GET /pipelines": ({ pipelines }, { query }) =>
     pipelines
-      .filter(({ sha, source }) => sha === query.get("sha") && source === query.get("source"))
+      .filter(({ sha, source }) => sha === query.get("sha") && [null, source].includes(query.get("source")))
       .reverse(),
   ...REPOSITORY_ROUTES,
 }).map(([short, handler]) => {
