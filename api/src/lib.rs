@@ -89,6 +89,8 @@ mod environments;
 mod events;
 #[doc(hidden)]
 pub mod git_host;
+#[doc(hidden)]
+pub mod git_protocol;
 pub mod headers;
 mod health;
 #[doc(hidden)]

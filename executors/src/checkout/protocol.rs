@@ -2,6 +2,8 @@
 
 use std::io::{self, Read, Write};
 
+use orc_api::git_protocol;
+
 /// A branch or tag of the repository.
 pub(super) struct Reference {
     pub(super) name: String,
@@ -12,10 +14,7 @@ pub(super) struct Reference {
 
 /// `sha` is any id of the repository. Its length tells the hash function.
 pub(super) fn request(command: &str, sha: &str, arguments: &[String]) -> String {
-    let packet = |line: &str| format!("{:04x}{line}\n", line.len() + 5);
-    let format = if sha.len() == 64 { packet("object-format=sha256") } else { String::new() };
-    let arguments: String = arguments.iter().map(|argument| packet(argument)).collect();
-    format!("{}{format}0001{arguments}0000", packet(&format!("command={command}")))
+    git_protocol::request(command, sha.len() == 64, arguments)
 }
 
 /// Reads the answer to `ls-refs`.
@@ -52,11 +51,10 @@ fn next_packet(answer: &mut impl Read) -> io::Result<Option<Vec<u8>>> {
     let length = usize::from_str_radix(&String::from_utf8_lossy(&digits), 16).map_err(|_| unexpected())?;
     let mut packet = vec![0; length.saturating_sub(digits.len())];
     answer.read_exact(&mut packet).map_err(|_| unexpected())?;
-    match packet.strip_prefix(b"ERR ").or_else(|| packet.strip_prefix(b"\x03")) {
-        Some(reason) => Err(io::Error::other(format!(
-            "the host answered `{}`. Check that the commit still exists",
-            String::from_utf8_lossy(reason).trim()
-        ))),
+    match git_protocol::refusal(&packet) {
+        Some(reason) => {
+            Err(io::Error::other(format!("the host answered `{reason}`. Check that the commit still exists")))
+        }
         None => Ok((length > 0).then_some(packet)),
     }
 }
