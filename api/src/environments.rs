@@ -19,6 +19,9 @@ pub struct SetEnvironment {
     /// One of these users must approve each deployment. An empty list asks for no approval.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub approvers: Option<Vec<String>>,
+    /// Ends the hold of a restored cluster. The body then has no other field.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub release: bool,
 }
 
 /// An environment. If `branches` and `tags` are empty, the default branch and the trusted tags may deploy.
@@ -34,6 +37,9 @@ pub struct EnvironmentView {
     pub tags: Vec<String>,
     /// The users who may approve. Empty if deployments need no approval.
     pub approvers: Vec<String>,
+    /// Whether each deployment needs an approval, because the cluster was restored from a backup.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub held: bool,
     /// The last deployment that completed. Its status shows a later rollback.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deployed: Option<DeploymentView>,

@@ -10,7 +10,7 @@ use crate::Timestamp;
 /// The result of a call to a host. Each request of the call has a time limit, and none is repeated.
 pub type Answer<'a, T> = Pin<Box<dyn Future<Output = Result<T, HostError>> + Send + 'a>>;
 
-/// The client for all repositories of a node. It keeps nothing in memory for an idle repository.
+/// The client for all repositories of a node. For an idle repository, it keeps only the last lists that it polled.
 pub trait GitHosts: Any + Send + Sync {
     /// Finds the host behind the address of a repository, without sending the token. `kind` skips the search.
     fn locate<'a>(&'a self, url: &'a str, kind: Option<HostKind>, token: &'a str) -> Answer<'a, Remote>;
@@ -33,8 +33,14 @@ pub trait GitHosts: Any + Send + Sync {
     /// Reads a delivery whose signature is verified. `header` takes a name in lower case.
     fn parse(&self, kind: HostKind, header: &dyn Fn(&str) -> Option<String>, body: &[u8]) -> Delivery;
 
-    /// All branches and tags.
-    fn heads<'a>(&'a self, remote: &'a Remote) -> Answer<'a, Heads>;
+    /// The default branch, and the branches and tags whose full names begin with one of the prefixes.
+    fn heads<'a>(&'a self, remote: &'a Remote, prefixes: &'a [&'a str]) -> Answer<'a, Heads>;
+
+    /// Whether `ancestor` is `sha` or is in its history. Fails with [`HostError::NotFound`] if the host lacks `sha`.
+    fn contains<'a>(&'a self, remote: &'a Remote, sha: &'a str, ancestor: &'a str) -> Answer<'a, bool>;
+
+    /// False while the rest of the token's quota is kept for deliveries and statuses.
+    fn may_poll<'a>(&'a self, remote: &'a Remote) -> Answer<'a, bool>;
 
     /// The open pull requests, at most the 1,000 that changed last.
     fn pull_requests<'a>(&'a self, remote: &'a Remote) -> Answer<'a, Vec<PullRequest>>;
@@ -56,7 +62,7 @@ pub trait GitHosts: Any + Send + Sync {
     /// Whether an account may push to the repository.
     fn may_write<'a>(&'a self, remote: &'a Remote, login: &'a str) -> Answer<'a, bool>;
 
-    /// Shows the status of a file that has no run. It never replaces the status of a run.
+    /// Shows a status that stands for no result. It never replaces the result of a run.
     fn mark<'a>(&'a self, remote: &'a Remote, place: &'a StatusPlace, mark: Mark) -> Answer<'a, ()>;
 
     /// Answers the request of a worker that checks out the commit `sha`.
@@ -140,6 +146,8 @@ pub struct Remote {
     pub api_url: String,
     /// May be empty for [`HostKind::Git`].
     pub token: String,
+    /// The GitHub App whose private key is `token`.
+    pub app_id: Option<u64>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -221,6 +229,8 @@ pub struct CommitInfo {
     pub author: String,
     /// The first line, with at most 200 characters.
     pub message: String,
+    /// Whether any line of the message has a mark such as `[skip ci]`.
+    pub skips_ci: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -353,6 +363,12 @@ pub enum Mark {
     Skipped,
     /// Also replaces "Skipped", which the commit may have got for another target branch.
     AwaitingApproval,
+    /// "Skipped" in the place of "Waiting for approval".
+    SkippedAfterApproval,
+    /// A failure. It replaces any status that has no run.
+    MissingFile,
+    /// Replaces only a status that is not final.
+    Cancelled,
 }
 
 /// The place of a status within a repository.

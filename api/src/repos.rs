@@ -18,6 +18,9 @@ pub struct AddRepo {
     /// A token of the host that can read the code, manage hooks and write statuses.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub token: Option<String>,
+    /// Connects as this GitHub App. `token` is then its private key in PEM.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub app_id: Option<u64>,
     /// The name in the cluster. Defaults to the path on the host, such as `acme/shop`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
@@ -45,6 +48,9 @@ pub struct RepairRepo {
     /// Replaces the stored token.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub token: Option<String>,
+    /// Connects as this GitHub App from now on. `token` is then its private key in PEM.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub app_id: Option<u64>,
     /// A new address at which the host reaches the cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hook_base: Option<String>,
@@ -115,6 +121,12 @@ pub struct RunRepo {
     /// Starts only this file, whatever its triggers are. The default is the files that a push would start.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub file: Option<String>,
+    /// The full id of an earlier commit of the branch or tag. Defaults to its newest commit.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub commit: Option<String>,
+    /// Inputs for `file`. Each text is converted to the type that the file declares.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub inputs: BTreeMap<String, String>,
 }
 
 /// A connected repository.

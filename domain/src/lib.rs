@@ -63,7 +63,7 @@ pub use crate::model::child::{
     CHUNK_ITEMS, Earlier, ForEachItem, ForEachItems, ForEachItemsKey, ForEachProgress, Handling, Item, Job,
     Parent, Repeat, ReusedItems, Role,
 };
-pub use crate::model::commit_status::{CommitStatus, StatusRun};
+pub use crate::model::commit_status::{CommitStatus, Mark, StatusMark, StatusRun};
 pub use crate::model::component::{Component, ComponentStatus, HeldAttempt, Session, SessionEnd};
 pub use crate::model::component::{FORKS_LABEL, provider_label};
 pub use crate::model::config::{ClusterConfig, ConfigError, Switches};
@@ -79,14 +79,14 @@ pub use crate::model::delivery::{
     RefChange,
 };
 pub use crate::model::environment::{
-    Deployment, DeploymentStatus, Environment, Protection, ProtectionChange,
+    Deployment, DeploymentStatus, Environment, Lineage, Protection, ProtectionChange,
 };
 pub use crate::model::evaluation::{ChildStart, ContinuedChild, Evaluation};
 pub use crate::model::flow::{Block, Join, Loop, Stop, StopAs, TemplateUse, join_of};
 pub use crate::model::following::{
     AwaitedEvent, EventCursor, EventInbox, EventWait, Following, SkippedStartCause, SkippedStarts,
 };
-pub use crate::model::git::{GitEvent, GitOrigin, Trust};
+pub use crate::model::git::{DeploymentOrder, GitEvent, GitOrigin, Trust};
 pub use crate::model::group::{Age, GroupScope, HeldGroup, Membership, NewestHolder};
 pub use crate::model::health::{ErrorContext, HealthEvent, HealthReport};
 pub use crate::model::highlights::{FailedStep, Highlights};

@@ -45,6 +45,18 @@ pub enum RuleChange {
     RepositoriesHaveIds,
     /// An unapproved commit of a fork gets one run for its approval. Its files get their own runs afterwards.
     ForksAreReadAfterApproval,
+    /// A deployment needs a ref that still has its commit, and only a person moves an environment back.
+    DeploymentsFollowHistory,
+    /// A restored cluster asks before each deployment, until an operator releases the environment.
+    RestoresHoldDeployments,
+    /// Deleting a branch or tag cancels its runs.
+    DeletedRefsCancelRuns,
+    /// A run that no worker can take leaves the queue of its branch.
+    BlockedRunsLeaveQueues,
+    /// A run with the event `manual` sets no status. "Skipped" is stored until the host has it.
+    StatusesStandForPushes,
+    /// Each ref has a row of its own.
+    HeadsHaveRows,
 }
 
 impl RuleChange {
@@ -56,7 +68,13 @@ impl RuleChange {
             | RuleChange::WorkerFaultsAreNoVerdict
             | RuleChange::RefPatternsHaveOneSyntax
             | RuleChange::RepositoriesHaveIds
-            | RuleChange::ForksAreReadAfterApproval => Rules::V6,
+            | RuleChange::ForksAreReadAfterApproval
+            | RuleChange::DeploymentsFollowHistory
+            | RuleChange::RestoresHoldDeployments
+            | RuleChange::DeletedRefsCancelRuns
+            | RuleChange::BlockedRunsLeaveQueues
+            | RuleChange::StatusesStandForPushes
+            | RuleChange::HeadsHaveRows => Rules::V6,
         }
     }
 }

@@ -94,6 +94,7 @@ pub enum Kind {
     Environment = 71,
     DeliveryLog = 74,
     Intake = 75,
+    Head = 76,
     CommitStatus = 79,
     Account = 90,
     Cost = 91,
@@ -153,7 +154,7 @@ stored! {
     BackupManifest => Backup, BackupEnd => BackupEnd, Gone => Gone, RunLabels => RunLabels,
     DebouncedRun => DebouncedRun, Artifact => Artifact, ArtifactHold => ArtifactHold,
     AccessSettings => AccessSettings, AccessToken => Token, StoredSecret => Secret, Repository => Repository,
-    Environment => Environment,
+    Environment => Environment, orc_domain::Head => Head,
 }
 
 /// The size limit for decoding, which no valid value reaches. bincode allocates memory for a declared length

@@ -71,6 +71,7 @@ test("the default branch starts at once and queues, and only its newest commit d
 
   assert.equal(await answer(newer, "approve", "dev"), 403);
   assert.equal(await answer(newer, "approve"), 200);
+  await waitsFor(newer, "signal");
   const { deployed, latest } = await production();
   assert.deepEqual([deployed, latest.status, latest.runId], [undefined, "running", newer]);
   await signal(newer, "uploaded");

@@ -66,7 +66,7 @@ test("a polled folder runs each matching file of a new commit, but no old tag", 
   assert.equal(code, 0, output);
   assert.deepEqual((await runsOf(cluster, local)).map(({ git }) => `${git.event} ${git.file}`).sort(), [
     "manual .orc/by-hand.yaml",
-    "manual .orc/ci.yaml",
+    "push .orc/ci.yaml",
     "push .orc/ci.yaml",
     "push .orc/lint.yaml",
   ]);
@@ -92,9 +92,13 @@ test("paths see every commit of a push, and a push without a match is skipped", 
   for (const text of ["1", "2", "3", "4"]) await shop.commit({ "README.md": text });
   await runOf(cluster, shop, await shop.push({ "README.md": "5" }));
 
+  const passed = await shop.push({ [CI]: instant("{ push: { paths: ['src/**'] } }") });
+  for (const { id, endedAt } of await runsOf(cluster, shop)) if (!endedAt) await cluster.request("POST", `/runs/${id}/cancel`);
+  await shop.status(passed, STATUS, "success");
   const docs = await shop.push({ "README.md": "6" });
   assert.match((await shop.status(docs, STATUS, "success")).description, /Skipped/);
   assert.equal((await handled(shop, docs)).result, "ignored");
+  await handled(shop, await shop.push({ [CI]: WAITING }));
 });
 
 test("paths see a file that became a link", async () => {

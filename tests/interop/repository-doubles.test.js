@@ -94,11 +94,75 @@ for (const { kind, start, name, pulls } of HOSTS) {
       await shows(await open({ "docs/b": "", verdict: "bad" }), PULL, /^fail.*at step test/);
     });
 
+    test("an early 404 or 422 decides nothing", async (t) => {
+      t.after(() => (host.intercept = undefined));
+      const calls = kind === "github" ? [/contents\/\.orc$/, /ci\.yaml$/] : [/repository\/tree$/, /ci\.yaml\/raw$/];
+      function failOnce(matches, status) {
+        host.intercept = (request, handle) => {
+          if (!matches(request)) return handle(request);
+          host.intercept = undefined;
+          return refusal(status, "Not Found");
+        };
+      }
+      for (const call of calls) {
+        failOnce(({ path }) => call.test(path), 404);
+        await shows(await push({ code: `${call}` }), PUSH, /^success: Completed/);
+        assert.equal(host.intercept, undefined);
+      }
+      failOnce(({ body }) => body?.description === "Skipped", 422);
+      await shows(await push({ "docs/a": "late" }), PUSH, /^success: Skipped/);
+      assert.equal(host.intercept, undefined);
+    });
+
+    test("a commit is not green before all its files have a status", async () => {
+      const [ref, red] = ["refs/heads/two", "name: Red\ntriggers: { push: {} }\nsteps: [{ run: 'false' }]\n"];
+      await shows(await push({ ".orc/red.yaml": red }, ref), PUSH, /^success: Completed/);
+      const sha = await push({ "docs/a": "two" }, ref);
+      await shows(sha, PUSH, /^success: Skipped/);
+      const [first] = host.statuses(sha);
+      assert.equal(first.context ?? first.name, "orc/red.yaml (push)");
+    });
+
+    if (kind === "github") {
+      test("the branch of a merge queue gets the status of its pull request", async () => {
+        const sha = await push({ code: "queued" }, `refs/heads/gh-readonly-queue/main/pr-100-${first}`);
+        await shows(sha, PULL, /^success: Completed/);
+        assert.deepEqual((await runsOf(cluster, repository, sha)).map(({ git }) => [git.pr, git.base]), [[100, "main"]]);
+      });
+    } else {
+      test("the last status goes to a pipeline that GitLab has created meanwhile", async () => {
+        const file = "name: CI\nsteps: [{ wait: { signal: go } }]\n";
+        const sha = await push({ ".orc/ci.yaml": file }, "refs/heads/race");
+        await shows(sha, PUSH, /^running/);
+        const own = host.addPipeline(sha, "race", "push");
+        await cluster.call("POST", `/runs/${(await runOf(cluster, repository, sha)).id}/signals/go`, {});
+        await eventually("both pipelines have the result", () => host.statuses(sha).length === 2);
+        assert.deepEqual(host.statuses(sha).map(({ status }) => status), ["success", "success"]);
+        assert.equal(host.statuses(sha).at(-1).pipeline_id, own.id);
+      });
+
+      test("a fork's failure gets a comment, because GitLab does not count its status", async () => {
+        const file = "name: CI\nsteps: [{ stop: { as: failed } }]\n";
+        const sha = await open({ ".orc/ci.yaml": file }, { isFork: true });
+        const [comment] = await eventually("the request has a comment", () => repository.pulls.at(-1).comments);
+        assert.match(comment.body, new RegExp(`commit ${sha} has failed: .*run_`));
+      });
+    }
+
     test("a fork waits for an approval, also if its branch is called main", async () => {
       const sha = await open({ code: "" }, { branch: "main", author: "de", isFork: true });
       const { git } = await runOf(cluster, repository, sha);
       assert.deepEqual([git.fork, git.branch], [true, undefined]);
       assert.notEqual((await shows(sha, PULL, /^pending: Waiting for approval/)).ref, "main");
+    });
+
+    test("an approved fork that has dropped the trigger gets a final status", async () => {
+      const file = "name: CI\ntriggers: { push: {} }\nsteps: [{ delay: 1ms }]\n";
+      const sha = await open({ ".orc/ci.yaml": file }, { author: "de", isFork: true });
+      await shows(sha, PULL, /^pending: Waiting for approval/);
+      const find = async () => (await cluster.call("GET", "/approvals")).items.find(({ request }) => request.sha === sha);
+      await cluster.call("POST", `/approvals/${(await eventually("the fork asks", find)).id}/approve`, { by: "ann" });
+      await shows(sha, PULL, /^fail.*update this branch/);
     });
 
     test("a result reaches the host after an outage and a crash of the leader", async (t) => {
@@ -144,11 +208,14 @@ for (const { kind, start, name, pulls } of HOSTS) {
       assert.equal((await cluster.ended(id)).status, "completed");
     });
 
-    test("a repair leaves one hook, and a removal none", async () => {
+    test("a repair leaves one hook, and a removal neither a hook nor a running status", async () => {
+      const sha = await push({ ".orc/ci.yaml": "name: CI\nsteps: [{ delay: 30m }]\n" });
+      await shows(sha, PUSH, /Running/);
       await cluster.call("POST", `${pathOf(repository)}/repair`, {});
       assert.equal(repository.hooks.length, 1);
       await cluster.call("DELETE", pathOf(repository));
       assert.deepEqual(repository.hooks, []);
+      await shows(sha, PUSH, /^(error|canceled): Cancelled/);
     });
 
     test("all calls fit the published description", () => assert.deepEqual(host.violations, []));

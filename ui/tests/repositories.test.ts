@@ -140,7 +140,7 @@ test('a repository shows its deployment, its runs by branch, and why a commit st
   await page.getByLabel('Branch or tag').fill('round-totals');
   await page.getByTestId('submit').click();
   const { git } = await dashboard.call('GET', `/runs/${await shownRunId(page)}`);
-  expect(git).toMatchObject({ event: 'manual', sha: broken.sha });
+  expect(git).toMatchObject({ event: 'push', sha: broken.sha });
 });
 
 test('secrets are listed with the runs that get them', async () => {

@@ -44,6 +44,12 @@ pub struct HostArgs {
     /// Reads the host's token from this file; - is stdin [default: ORC_REPO_TOKEN, or a prompt]
     #[arg(long, value_name = "FILE")]
     token_file: Option<PathBuf>,
+    /// Connects as this GitHub App, which has a rate limit of its own and no token that expires
+    #[arg(long, value_name = "ID", requires = "app_key")]
+    app_id: Option<u64>,
+    /// The app's private key, a PEM file
+    #[arg(long, value_name = "FILE", requires = "app_id", conflicts_with = "token_file")]
+    app_key: Option<PathBuf>,
     /// The address at which the host reaches the cluster, if it is not the nodes' public-url
     #[arg(long, value_name = "URL")]
     hook_base: Option<String>,
@@ -58,7 +64,7 @@ pub(super) async fn add(global: &Global, out: &Out, client: &Client, args: AddAr
     // The node has another working directory.
     body.url = std::fs::canonicalize(&args.url).map_or(args.url, |folder| folder.display().to_string());
     (body.name, body.host, body.api_url) = (args.name, args.host, args.api_url);
-    body.hook_base = args.access.hook_base;
+    (body.hook_base, body.app_id) = (args.access.hook_base, args.access.app_id);
     let report = with_timeout(global, async { Ok(client.repos().add(&body).await?) }).await?;
     print(out, &report, "connected")?;
     if let Some(run) = report.delivery.as_ref().and_then(|delivery| delivery.runs.first()) {
@@ -77,7 +83,7 @@ pub(super) async fn repair(
 ) -> Result<(), Failure> {
     let mut body = RepairRepo::default();
     body.token = access.token((!global.yes).then_some("New token (hidden; Enter keeps the stored one): "))?;
-    body.hook_base = access.hook_base;
+    (body.hook_base, body.app_id) = (access.hook_base, access.app_id);
     let report = with_timeout(global, async { Ok(client.repos().repair(name, &body).await?) }).await?;
     print(out, &report, "connected")
 }
@@ -101,7 +107,7 @@ impl HostArgs {
     fn token(&self, question: Option<&str>) -> Result<Option<String>, Failure> {
         let terminal = Term::stderr();
         let variable = std::env::var(TOKEN_VARIABLE).ok().filter(|token| !token.is_empty());
-        let token = match (&self.token_file, variable, question) {
+        let token = match (self.token_file.as_ref().or(self.app_key.as_ref()), variable, question) {
             (Some(file), ..) => values::read_text(file)?,
             (None, Some(token), _) => token,
             (None, None, Some(question)) if std::io::stdin().is_terminal() && terminal.is_term() => terminal

@@ -37,6 +37,9 @@ pub enum EnvCommand {
         /// Makes each deployment wait for the approval of one of these users
         #[arg(long, value_name = "USER", value_delimiter = ',')]
         approvers: Option<Vec<String>>,
+        /// Ends the hold that a restore from a backup has put on the environment
+        #[arg(long, conflicts_with_all = ["branches", "tags", "approvers"])]
+        release: bool,
     },
     /// Lists the environments with their deployed commits
     #[command(visible_alias = "ls", after_help = "Example:\n  orc repo env list acme/shop")]
@@ -60,7 +63,9 @@ pub struct Names {
 const COLUMNS: [Column<EnvironmentView>; 6] = [
     column("ENVIRONMENT", |row, _| row.name.clone()),
     text_column("FROM", |row, _| sources(row)),
-    optional_column("APPROVERS", |row, _| row.approvers.join(", ")),
+    optional_column("APPROVERS", |row, _| {
+        if row.held { "held since a restore".to_owned() } else { row.approvers.join(", ") }
+    }),
     column("DEPLOYED", |row, out| values::or_dash(row.deployed.as_ref().map(|last| deployment(last, out)))),
     optional_column("SINCE THEN", |row, out| {
         let later = row.latest.as_ref().filter(|_| row.latest != row.deployed);
@@ -76,13 +81,14 @@ pub(super) async fn run(
     command: EnvCommand,
 ) -> Result<(), Failure> {
     match command {
-        EnvCommand::Set { names: Names { repo, name }, branches, tags, approvers } => {
+        EnvCommand::Set { names: Names { repo, name }, branches, tags, approvers, release } => {
             let mut body = SetEnvironment::default();
             [body.branches, body.tags] = [branches, tags].map(|list| list.map(ref_patterns));
-            body.approvers = approvers.map(without_empty);
+            (body.approvers, body.release) = (approvers.map(without_empty), release);
             let row =
                 with_timeout(global, async { Ok(repos.set_environment(&repo, &name, &body).await?) }).await?;
             let approval = match row.approvers.is_empty() {
+                true if row.held => "after an approval until `--release`".to_owned(),
                 true => "without approval".to_owned(),
                 false => format!("after the approval of {}", row.approvers.join(" or ")),
             };

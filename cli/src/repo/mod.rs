@@ -10,7 +10,7 @@ use orc_client::{Client, wire::PageQuery};
 
 use crate::{
     Failure, Global, Out,
-    args::ids,
+    args::{ids, values},
     connect::{client, with_timeout},
     output::watch::{WatchArg, show_or_watch},
     runs::start::watch_run,
@@ -56,6 +56,12 @@ pub enum RepoCommand {
         /// Starts only this file, whatever its triggers are [default: the files that a push would start]
         #[arg(long, value_name = "PATH")]
         file: Option<String>,
+        /// Runs this earlier commit of the branch or tag, given by its full id
+        #[arg(long, value_name = "SHA")]
+        commit: Option<String>,
+        /// Sets an input of the file; the value is converted to its declared type
+        #[arg(short = 'i', value_name = "KEY=VALUE", value_parser = values::pair, requires = "file")]
+        input_value: Vec<(String, String)>,
         /// Watches the runs until they end, and fails if one of them does
         #[arg(short, long)]
         watch: bool,
@@ -102,9 +108,10 @@ pub(crate) async fn run(global: &Global, out: &Out, command: RepoCommand) -> Res
             out.item(&repo, &name, || text::details(&repo, out))
         }
         RepoCommand::Env(command) => env::run(global, out, &repos, command).await,
-        RepoCommand::Run { name, reference, file, watch } => {
+        RepoCommand::Run { name, reference, file, commit, input_value, watch } => {
             let mut request = orc_client::wire::RunRepo::default();
             (request.reference, request.file) = (reference, file);
+            (request.commit, request.inputs) = (commit, input_value.into_iter().collect());
             let started = async { Ok(repos.run(&name, &request).await?) };
             let delivery = with_timeout(global, started).await?;
             let Some(first) = delivery.runs.first() else {

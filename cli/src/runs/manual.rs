@@ -17,7 +17,7 @@ pub struct PlayArgs {
     id: String,
     /// The id of the manual step
     step: String,
-    /// Lets the step of an ended run replace newer runs of its concurrency groups
+    /// Lets the step of an ended run replace newer runs of its concurrency groups, and deploy any commit
     #[arg(long)]
     force: bool,
 }

@@ -24,7 +24,7 @@ pub struct RetryArgs {
     /// Runs all steps again
     #[arg(long, conflicts_with = "all_matching")]
     all: bool,
-    /// Lets the new run replace newer runs of its concurrency groups
+    /// Lets the new run replace newer runs of its concurrency groups, and deploy any commit
     #[arg(long, conflicts_with = "all_matching")]
     force: bool,
 }
@@ -42,7 +42,7 @@ pub struct RerunArgs {
     /// Replaces the config of the task step given by --from-step
     #[arg(long, value_name = "JSON", requires = "from_step")]
     step_input: Option<String>,
-    /// Lets the new run replace newer runs of its concurrency groups
+    /// Lets the new run replace newer runs of its concurrency groups, and deploy any commit
     #[arg(long)]
     force: bool,
 }

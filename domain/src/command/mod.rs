@@ -593,6 +593,9 @@ impl RepositoryCommand {
             RepositoryCommand::Remove { name } => Operation::RemoveRepository.on(name),
             RepositoryCommand::SetEnvironment { name, .. } => Operation::SetEnvironment.on(name),
             RepositoryCommand::RemoveEnvironment { name, .. } => Operation::RemoveEnvironment.on(name),
+            RepositoryCommand::ReleaseEnvironment { name, .. } => {
+                Operation::SetEnvironment.on(name).since(Rules::V6, "the release of an environment")
+            }
             RepositoryCommand::Rewrap { .. } => unaudited(),
         }
     }
@@ -602,13 +605,22 @@ impl DeliveryCommand {
     fn describe(&self) -> Description<'_> {
         match self {
             // Only a manual run has a caller.
-            DeliveryCommand::Intake { repo, command: IntakeCommand::Receive(_), .. } => {
-                Operation::RunRepository.on(repo)
+            DeliveryCommand::Intake { repo, command: IntakeCommand::Receive(pending), .. } => {
+                Operation::RunRepository
+                    .on(repo)
+                    .since(pending.fields_rules_min(), "a run with inputs or a commit")
             }
             DeliveryCommand::Intake { command: IntakeCommand::Start { create, .. }, .. } => {
                 let rules_min = create.origin.git.as_ref().map_or(Rules::V0, |git| git.fields_rules_min());
-                unaudited().since(rules_min, "an approval run")
+                unaudited().since(rules_min, "this run")
             }
+            DeliveryCommand::Intake {
+                command:
+                    IntakeCommand::Mark { .. }
+                    | IntakeCommand::ReportLineage { .. }
+                    | IntakeCommand::LeaveQueue { .. },
+                ..
+            } => unaudited().since(Rules::V6, "this call"),
             DeliveryCommand::Intake { .. }
             | DeliveryCommand::Record { .. }
             | DeliveryCommand::CloseStatus { .. } => unaudited(),

@@ -4,7 +4,7 @@
 use core::cell::LazyCell;
 
 use crate::{
-    decide::{groups, job::slots, stalled, task, workspace},
+    decide::{groups, job::slots, lineage, stalled, task, workspace},
     event::Event,
     model::{
         component::Component,
@@ -32,7 +32,11 @@ pub(crate) fn admit(state: &State) -> Option<Event> {
     if next.status == RunStatus::Woken {
         return Some(Event::RunContinued { run });
     }
-    Some(groups::drop_outdated(state, next).unwrap_or(Event::RunStarted { run }))
+    Some(
+        groups::drop_outdated(state, next)
+            .or_else(|| lineage::ask(next))
+            .unwrap_or(Event::RunStarted { run }),
+    )
 }
 
 /// Assigns the first queued task that an available worker can run. The worker with the most free slots gets

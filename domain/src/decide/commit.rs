@@ -2,15 +2,19 @@
 //! approval.
 
 use alloc::{format, vec::Vec};
+use core::time::Duration;
 
 use crate::{
-    Age, CreateRun, Event, GitEvent, GitOrigin, Group, Limited, OnConflict, Rejection, Run, State, StepIx,
-    Text, Trust,
+    Age, CreateRun, DeploymentOrder, Event, GitEvent, GitOrigin, Group, Labels, Limited, OnConflict,
+    Rejection, RuleChange, Run, State, StepIx, TaskId, TaskStatus, Text, Timestamp, Trust,
     decide::{Decided, delivery, hold, run},
 };
 
 /// How many runs of a repository's forks may wait for an approval. Any reader can open pull requests.
 const HELD_MAX: u32 = 500;
+
+/// A worker that restarts is back within this time.
+const WORKER_GRACE: Duration = Duration::from_secs(10);
 
 /// Gives a new top-level run its default group. The caller records the returned events after creating the run.
 pub(super) fn prepare(state: &State, create: &mut CreateRun) -> Decided {
@@ -39,24 +43,70 @@ pub(super) fn prepare(state: &State, create: &mut CreateRun) -> Decided {
     }
     if definition.concurrency.is_none() {
         // A run without work, such as that of an invalid file, replaces older runs but never queues.
-        let group = group_of(git);
-        let joins = first.is_some() || group.on_conflict == OnConflict::CancelRunning;
+        let group = group_of(state, git);
+        // A forced run does not queue either, because the run before it may be waiting for the host.
+        let joins = first.is_some() && git.order != DeploymentOrder::Forced
+            || group.on_conflict == OnConflict::CancelRunning;
         create.group = (joins && git.event != GitEvent::Schedule).then_some(group);
     }
     Ok(events)
 }
 
-fn group_of(git: &GitOrigin) -> Group {
+fn group_of(state: &State, git: &GitOrigin) -> Group {
+    let queues = git.trust == Trust::Trusted || git.tag.is_some();
     let (name, queues) = match git.event {
         GitEvent::Issue(number) => (format!("issue-{number}").into(), true),
         // The repair of an older commit can no longer be merged.
         GitEvent::Failure => ("failure".into(), false),
+        // These runs must not cancel the one whose status the head of the ref needs.
+        GitEvent::Manual if state.has(RuleChange::StatusesStandForPushes) => {
+            (format!("manual {}", git.reference()).into(), queues)
+        }
+        GitEvent::PullRequest if git.is_of_merge_queue => {
+            (format!("queue {}", git.reference()).into(), false)
+        }
         GitEvent::Push | GitEvent::PullRequest | GitEvent::Schedule | GitEvent::Manual => {
-            (git.reference(), git.trust == Trust::Trusted || git.tag.is_some())
+            (git.reference(), queues)
         }
     };
     let on_conflict = if queues { OnConflict::Queue } else { OnConflict::CancelRunning };
     Group { name, limit: 1, on_conflict }
+}
+
+impl State {
+    /// Whether the next commit of a ref waits for the end of this top-level run, although its file sets no group.
+    pub(crate) fn holds_default_queue(&self, run: &Run) -> bool {
+        run.group
+            .as_ref()
+            .is_some_and(|group| group.on_conflict == OnConflict::Queue || run.is_uninterruptible)
+            && self.definitions.get(&run.definition).is_some_and(|own| own.concurrency.is_none())
+    }
+
+    /// Whether a later commit waits behind a run with a task that no connected worker can take.
+    pub fn blocks_queue(&self, run: &Run, now: Timestamp) -> bool {
+        self.has(RuleChange::BlockedRunsLeaveQueues)
+            && run.parent.is_none()
+            && run.status.is_under_way()
+            && run.origin.repository_file().is_some_and(|git| git.event.judges_commit())
+            && self.holds_default_queue(run)
+            && run.group_key(self.rules()).is_some_and(|key| !self.indexes.admission.group(&key).1.is_empty())
+            && lacks_worker(self, run, now)
+    }
+}
+
+/// Without any worker for the action, the next commit could not run either.
+fn lacks_worker(state: &State, run: &Run, now: Timestamp) -> bool {
+    let mut tasks =
+        (0..).take(run.steps.len()).filter_map(|place| state.tasks.get(&TaskId::Step(run.id, place)));
+    let mut children = state.indexes.children(&run.id).filter_map(|child| state.runs.get(&child));
+    tasks.any(|task| {
+        task.status == TaskStatus::Queued
+            && task.queued_at + WORKER_GRACE <= now
+            && !state
+                .workers_for(&task.action, &task.labels)
+                .any(|worker| worker.fits(&task.action, &task.labels))
+            && state.workers_for(&task.action, &Labels::new()).next().is_some()
+    }) || children.any(|child| lacks_worker(state, child, now))
 }
 
 /// Cancels the unapproved runs of a pull request's earlier commits, whatever their files and groups are.

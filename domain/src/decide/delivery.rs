@@ -6,10 +6,10 @@ use alloc::{boxed::Box, vec, vec::Vec};
 use crate::{
     Conclusion, CreateRun, Delivery, DeliveryCommand, DeliveryEvent, DeliveryResult, DeliverySource, Event,
     Failure, FileSchedule, GitEvent, GitOrigin, HeadChange, Intake, IntakeCommand, Json, Limited,
-    PendingDelivery, RefChange, Rejection, RepositoryRejection, Run, RunStatus, State, Step, StepStatus,
-    Text, USER_LABEL,
+    PendingDelivery, RefChange, Rejection, RepositoryRejection, RuleChange, Run, RunStatus, State, Step,
+    StepStatus, Text, USER_LABEL,
     command::description::shortened,
-    decide::{Decided, run, signal, workflow},
+    decide::{Decided, lineage, run, signal, workflow},
 };
 
 pub(super) fn decide(state: &State, command: &DeliveryCommand, user: Option<&Text>) -> Decided {
@@ -57,6 +57,16 @@ pub(super) fn decide(state: &State, command: &DeliveryCommand, user: Option<&Tex
         IntakeCommand::SetSchedules { sha, schedules } => {
             let schedules = schedules.iter().map(|new| continued(intake, new)).collect();
             Ok(vec![event(DeliveryEvent::SchedulesSet { repo, sha: sha.clone(), schedules })])
+        }
+        IntakeCommand::Mark { git, mark } => {
+            Ok(vec![event(DeliveryEvent::StatusMarked { git: git.clone(), mark: *mark })])
+        }
+        IntakeCommand::ReportLineage { run, lineage } => {
+            Ok(Vec::from_iter(lineage::decide(state, run, *lineage)))
+        }
+        IntakeCommand::LeaveQueue { run } => {
+            let blocker = state.runs.get(run).filter(|run| state.blocks_queue(run, state.meta.now));
+            Ok(Vec::from_iter(blocker.map(|run| event(DeliveryEvent::QueueLeft { repo, run: run.id }))))
         }
     }
 }
@@ -169,6 +179,16 @@ fn finish(
         (HeadChange::Remove, Some(reference)) if reference.starts_with("refs/pull/") => {
             let is_of_it = |_: &Run, git: &GitOrigin| git.repo == repo && *git.reference() == *reference;
             events = cancel_runs(state, is_of_it, "the pull request was closed");
+        }
+        (HeadChange::Remove, Some(reference)) if state.has(RuleChange::DeletedRefsCancelRuns) => {
+            let sha = state.head(&repo, reference).map(|head| &head.sha);
+            // The work on an issue outlasts a renamed default branch.
+            let is_of_it = |_: &Run, git: &GitOrigin| {
+                let is_of_ref =
+                    *git.reference() == *reference || git.is_of_merge_queue && sha == Some(&git.sha);
+                git.repo == repo && is_of_ref && !matches!(git.event, GitEvent::Issue(_))
+            };
+            events = cancel_runs(state, is_of_it, "its branch or tag was deleted");
         }
         (HeadChange::Keep | HeadChange::Remove, _) => {}
     }

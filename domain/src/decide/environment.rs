@@ -3,10 +3,16 @@
 use alloc::{boxed::Box, format, string::ToString, vec, vec::Vec};
 
 use crate::{
-    Conclusion, CreateRun, Environment, Event, Failure, GitEvent, GitOrigin, GroupScope, Json, Limited,
-    Membership, OUTDATED, OnConflict, Protection, ProtectionChange, Rejection, RepositoryEvent,
-    RepositoryRejection, Run, RunId, Skip, State, StepOutcome, Text,
-    decide::{Decided, begin::StepContext, handler::end_event, hold, repository},
+    CreateRun, DeploymentOrder, Environment, Event, Failure, GitEvent, GitOrigin, GroupScope, Limited,
+    Membership, Protection, ProtectionChange, Rejection, RepositoryEvent, RepositoryRejection, RuleChange,
+    Run, Skip, State, StepOutcome, Text,
+    decide::{
+        Decided,
+        begin::StepContext,
+        hold,
+        lineage::{does_same_work, drop_outdated, outdated},
+        repository,
+    },
 };
 
 const LIST_LENGTH_MAX: usize = 32;
@@ -18,23 +24,26 @@ const REFUSED: &str = "ENVIRONMENT_REFUSED";
 pub(super) fn set(state: &State, repo: &Text, name: &Text, change: &ProtectionChange) -> Decided {
     repository::known(state, repo)?;
     check_change(name, change)?;
-    let old = state.environment(repo, name).map(|row| row.protection.clone());
+    let old = state.environment(repo, name);
     if old.is_none() && state.environments_of(repo).count() >= Environment::COUNT_MAX as usize {
         return Err(Rejection::LimitExceeded { what: Limited::Environments, limit: Environment::COUNT_MAX });
     }
-    let (old, ProtectionChange { branches, tags, approvers }) = (old.unwrap_or_default(), change.clone());
+    let (row, ProtectionChange { branches, tags, approvers }) =
+        (old.cloned().unwrap_or_default(), change.clone());
+    let old = row.protection.clone();
     let asks_again = approvers.as_ref().is_some_and(|new| *new != old.approvers);
     let protection = Protection {
         branches: branches.unwrap_or(old.branches),
         tags: tags.unwrap_or(old.tags),
         approvers: approvers.unwrap_or(old.approvers),
     };
+    let row = Environment { name: name.clone(), protection: protection.clone(), ..row };
     let mut events = Vec::new();
     for (run, git) in waiting(state, repo, name) {
         if !protection.allows(state.rules(), git) {
             events.push(hold::failed(run, not_allowed(git, name)));
         } else if asks_again && (run.held_step().is_some() || !protection.approvers.is_empty()) {
-            events.extend(ask(state, run, git, name, &protection));
+            events.extend(ask(state, run, git, &row));
         }
     }
     let set = RepositoryEvent::EnvironmentSet { name: repo.clone(), environment: name.clone(), protection };
@@ -58,14 +67,42 @@ fn check_change(name: &str, change: &ProtectionChange) -> Result<(), Rejection> 
 }
 
 pub(super) fn remove(state: &State, repo: &Text, name: &Text) -> Decided {
-    repository::known(state, repo)?;
-    if state.environment(repo, name).is_none() {
-        return Err(RepositoryRejection::EnvironmentUnknown(name.clone()).into());
-    }
+    known(state, repo, name)?;
     let removed = RepositoryEvent::EnvironmentRemoved { name: repo.clone(), environment: name.clone() };
     let failed =
         waiting(state, repo, name).into_iter().map(|(run, git)| hold::failed(run, unknown(git, name)));
     Ok([Event::Repository(Box::new(removed))].into_iter().chain(failed).collect())
+}
+
+/// Follows a restore. The deployments since the backup are unknown, so an older commit could replace them.
+pub(super) fn hold_all(state: &State) -> Vec<Event> {
+    let mut events = Vec::new();
+    for (repo, _) in state.repositories.iter().filter(|_| state.has(RuleChange::RestoresHoldDeployments)) {
+        for row in state.environments_of(repo) {
+            let held = RepositoryEvent::EnvironmentHeld { name: repo.clone(), environment: row.name.clone() };
+            events.push(Event::Repository(Box::new(held)));
+            let row = Environment { is_held: true, ..row.clone() };
+            let unasked =
+                waiting(state, repo, &row.name).into_iter().filter(|(run, _)| run.held_step().is_none());
+            events.extend(unasked.filter_map(|(run, git)| ask(state, run, git, &row)));
+        }
+    }
+    events
+}
+
+/// The open requests still need their answers.
+pub(super) fn release(state: &State, repo: &Text, name: &Text) -> Decided {
+    known(state, repo, name)?;
+    let released = RepositoryEvent::EnvironmentReleased { name: repo.clone(), environment: name.clone() };
+    Ok(vec![Event::Repository(Box::new(released))])
+}
+
+fn known(state: &State, repo: &Text, name: &Text) -> Result<(), RepositoryRejection> {
+    repository::known(state, repo)?;
+    state
+        .environment(repo, name)
+        .map(drop)
+        .ok_or_else(|| RepositoryRejection::EnvironmentUnknown(name.clone()))
 }
 
 /// The deployments that wait for an approval or for their turn.
@@ -106,8 +143,8 @@ pub(super) fn enter(context: StepContext<'_>, create: &mut CreateRun) -> Result<
             return Err(Failure::new(REFUSED, message));
         }
     }
-    let protection = &state.environment_for(git, &name).ok_or_else(|| unknown(git, &name))?.protection;
-    if !protection.allows(state.rules(), git) {
+    let row = state.environment_for(git, &name).ok_or_else(|| unknown(git, &name))?;
+    if !row.protection.allows(state.rules(), git) {
         return Err(not_allowed(git, &name));
     }
     let workflow = format!("environment:{}", git.repo).into();
@@ -117,10 +154,17 @@ pub(super) fn enter(context: StepContext<'_>, create: &mut CreateRun) -> Result<
     if let Some(dropped) = drop_outdated(state, run) {
         return Ok(vec![dropped]);
     }
-    if protection.approvers.is_empty() {
-        return Ok(Vec::new());
+    let mut events = Vec::new();
+    if git.order == DeploymentOrder::Forced {
+        // A rollback must not wait for the host.
+        let unanswered =
+            waiting(state, &git.repo, &name).into_iter().filter(|(other, _)| other.awaits_lineage);
+        events.extend(unanswered.map(|(other, _)| outdated(state, other, state.top_level(run).id, false)));
     }
-    let mut events = Vec::from_iter(ask(state, run, git, &name, protection));
+    if row.protection.approvers.is_empty() && !row.is_held {
+        return Ok(events);
+    }
+    events.extend(ask(state, run, git, row));
     for (held, of) in
         state.held_runs(git.repo_id).filter(|(held, _)| held.wanted_environment() == Some(&name))
     {
@@ -134,52 +178,20 @@ pub(super) fn enter(context: StepContext<'_>, create: &mut CreateRun) -> Result<
     Ok(events)
 }
 
-fn ask(state: &State, run: &Run, git: &GitOrigin, name: &str, protection: &Protection) -> Option<Event> {
+fn ask(state: &State, run: &Run, git: &GitOrigin, row: &Environment) -> Option<Event> {
     let (step, _) = (0..).zip(&run.steps).find(|(_, step)| !step.status.is_terminal())?;
     let item = state.with_ancestors(run).find_map(|around| around.parent.as_ref()?.item.as_ref());
-    let request = hold::request_of_deployment(git, name, item, &protection.approvers);
+    let request = hold::request_of_deployment(git, row, item);
     Some(Event::ApprovalAwaited { run: run.id, step, request })
 }
 
 /// Whether one request for approval makes another one obsolete.
 fn replaces(state: &State, (run, git): (&Run, &GitOrigin), (other, of): (&Run, &GitOrigin)) -> bool {
-    state.age_of(run) > state.age_of(other) && does_same_work(git, &of.path, &of.reference(), of.event)
-}
-
-/// Another file, ref or event may deploy something else. A manual run stands for a push.
-fn does_same_work(git: &GitOrigin, path: &Text, reference: &Text, event: GitEvent) -> bool {
-    git.path == *path
-        && git.reference() == *reference
-        && (git.event == event || git.event.judges_commit() && event.judges_commit())
-}
-
-/// Ends a queued deployment or rollback if a newer run has started in its environment.
-pub(super) fn drop_outdated(state: &State, run: &Run) -> Option<Event> {
-    let git = run.origin.git.as_deref()?;
-    let latest = state.environment_for(git, run.wanted_environment()?)?.latest.as_ref()?;
-    let is_same_work = does_same_work(git, &latest.path, &latest.reference, latest.event);
-    let conflicts = match run.is_compensation() {
-        // A compensation for several environments has the policy `queue`, and must run.
-        true => {
-            run.group.as_ref()?.on_conflict != OnConflict::Queue
-                && latest.run != state.top_level(run).id
-                && (is_same_work || latest.sha != git.sha)
-        }
-        false => latest.sha != git.sha,
-    };
-    (conflicts && latest.age > state.age_of(run)).then(|| outdated(state, run, latest.run, is_same_work))
-}
-
-/// Skips work that a newer run does instead. Other work fails, because a person has asked for it
-/// or because it would be left undone.
-fn outdated(state: &State, run: &Run, newer: RunId, is_same_work: bool) -> Event {
-    let (top, name) = (state.top_level(run), run.wanted_environment().map_or("", |name| &**name));
-    let reason = format!("the newer run {newer} has reached the environment `{name}`");
-    if is_same_work && (top.earlier.is_none() || run.is_compensation() || run.held_step().is_some()) {
-        return end_event(run, Conclusion::Cancelled, Json::null(), Some(Failure::new(OUTDATED, reason)));
-    }
-    let message = format!("{reason}: `orc runs retry {} --force` deploys this older commit anyway", top.id);
-    hold::failed(run, Failure::new("DEPLOYMENT_OUTDATED", message))
+    let may_be_behind =
+        git.event == GitEvent::Manual && git.order == DeploymentOrder::ByHistory && git.sha != of.sha;
+    !may_be_behind
+        && state.age_of(run) > state.age_of(other)
+        && does_same_work(git, &of.path, &of.reference(), of.event)
 }
 
 fn unknown(git: &GitOrigin, name: &str) -> Failure {

@@ -5,7 +5,7 @@ use alloc::{format, string::String, vec, vec::Vec};
 use core::time::Duration;
 
 use crate::{
-    Conclusion, Event, Failure, GitOrigin, Json, Rejection, Run, State, Text,
+    Conclusion, Environment, Event, Failure, GitOrigin, Json, Rejection, Run, State,
     decide::{Decided, handler::end_event, signal::Verdict},
 };
 
@@ -18,15 +18,14 @@ pub(super) fn request_of_fork(git: &GitOrigin) -> Json {
     request(git, &prompt, &format!(r#""pr":{number}"#))
 }
 
-pub(super) fn request_of_deployment(
-    git: &GitOrigin,
-    environment: &str,
-    item: Option<&Json>,
-    approvers: &[Text],
-) -> Json {
+pub(super) fn request_of_deployment(git: &GitOrigin, row: &Environment, item: Option<&Json>) -> Json {
+    let (environment, approvers) = (&row.name, &row.protection.approvers);
+    let warning =
+        if row.is_held { " The cluster was restored, so the target may have a newer commit." } else { "" };
     let from = git.tag.as_deref().or(git.branch.as_deref()).unwrap_or_default();
     let item = item.map_or_else(String::new, |item| format!(" {:.200} from", item.as_str()));
-    let prompt = format!("Deploy{item} commit {:.12} ({from}) of {} to {environment}?", git.sha, git.repo);
+    let prompt =
+        format!("Deploy{item} commit {:.12} ({from}) of {} to {environment}?{warning}", git.sha, git.repo);
     let approvers = approvers.iter().map(|name| quoted(name)).collect::<Vec<_>>().join(",");
     request(git, &prompt, &format!(r#""environment":{},"approvers":[{approvers}]"#, quoted(environment)))
 }

@@ -29,6 +29,7 @@ pub mod join;
 mod join_items;
 pub mod key;
 pub mod legacy;
+mod lineage;
 mod log_bundle;
 pub mod manual;
 pub mod message;
@@ -115,7 +116,9 @@ pub(crate) fn decide(state: &State, command: &Command) -> Decided {
         Command::EndSession { component, session, end } => {
             Ok(component::end_session(state, component, *session, *end))
         }
-        Command::StartFromBackup { .. } => Ok(component::end_all_sessions(state)),
+        Command::StartFromBackup { .. } => {
+            Ok([environment::hold_all(state), component::end_all_sessions(state)].concat())
+        }
         Command::EndNodeSessions { node, except } => Ok(component::end_node_sessions(state, *node, except)),
         Command::RenewGrace => Ok(component::renew_grace(state)),
         Command::DrainComponent { component, within } => component::drain(state, component, *within),

@@ -39,6 +39,9 @@ pub(super) fn decide(state: &State, command: &RepositoryCommand) -> Decided {
         RepositoryCommand::RemoveEnvironment { name, environment } => {
             super::environment::remove(state, name, environment)
         }
+        RepositoryCommand::ReleaseEnvironment { name, environment } => {
+            super::environment::release(state, name, environment)
+        }
         RepositoryCommand::Rewrap { name, old, .. } => match known(state, name)?.credentials == *old {
             true => Ok(Vec::new()),
             false => Err(RepositoryRejection::Changed(name.clone()).into()),

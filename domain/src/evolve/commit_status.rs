@@ -2,7 +2,10 @@
 
 use alloc::{format, vec::Vec};
 
-use crate::{CommitStatus, CreateRun, HostKind, State, StatusRun, Text};
+use crate::{
+    CommitStatus, CreateRun, GitEvent, GitOrigin, HostKind, Mark, RuleChange, State, StatusMark, StatusRun,
+    Text,
+};
 
 /// The limits for one repository. The oldest statuses make room.
 const OPEN_MAX: usize = 10_000;
@@ -13,18 +16,14 @@ const RUNS_MAX: usize = 32;
 pub(super) fn run_created(state: &mut State, create: &CreateRun) {
     let Some(git) = create.origin.repository_file().filter(|_| create.parent.is_none()) else { return };
     let repository = state.repositories.get(&git.repo).filter(|row| git.is_of(row));
-    if !git.event.judges_commit() || repository.is_none_or(|row| row.settings.host == HostKind::Git) {
+    let is_by_hand = git.event == GitEvent::Manual && state.has(RuleChange::StatusesStandForPushes);
+    if !git.event.judges_commit()
+        || is_by_hand
+        || repository.is_none_or(|row| row.settings.host == HostKind::Git)
+    {
         return;
     }
-    let mut status = CommitStatus {
-        repo: git.repo.clone(),
-        sha: git.sha.clone(),
-        path: git.path.clone(),
-        is_of_pull_request: git.pr.is_some(),
-        runs: Vec::new(),
-        seq: state.meta.seq,
-        changed_at: state.meta.now,
-    };
+    let mut status = without_runs(state, git);
     for key in [CommitStatus::OPEN, CommitStatus::REPORTED].map(|stage| status.key(stage)) {
         status.runs.extend(take(state, &key).into_iter().flat_map(|earlier| earlier.runs));
     }
@@ -43,12 +42,36 @@ pub(super) fn run_created(state: &mut State, create: &CreateRun) {
         trust: git.trust,
         is_reported: false,
     });
+    open(state, status);
+}
+
+pub(super) fn marked(state: &mut State, git: &GitOrigin, mark: Mark) {
+    let mark =
+        Some(StatusMark { mark, reference: git.branch.clone().or_else(|| git.tag.clone()), pr: git.pr });
+    open(state, CommitStatus { mark, ..without_runs(state, git) });
+}
+
+fn without_runs(state: &State, git: &GitOrigin) -> CommitStatus {
+    CommitStatus {
+        repo: git.repo.clone(),
+        sha: git.sha.clone(),
+        path: git.path.clone(),
+        is_of_pull_request: git.pr.is_some(),
+        runs: Vec::new(),
+        seq: state.meta.seq,
+        changed_at: state.meta.now,
+        mark: None,
+    }
+}
+
+fn open(state: &mut State, status: CommitStatus) {
+    let repo = status.repo.clone();
     state.statuses.insert(status.key(CommitStatus::OPEN), status);
-    trim(state, CommitStatus::OPEN, &git.repo, OPEN_MAX);
+    trim(state, CommitStatus::OPEN, &repo, OPEN_MAX);
 }
 
 pub(super) fn reported(state: &mut State, key: &Text) {
-    let Some(mut status) = take(state, key) else { return };
+    let Some(mut status) = take(state, key).filter(|status| status.mark.is_none()) else { return };
     status.runs.iter_mut().for_each(|run| run.is_reported = true);
     trim(state, CommitStatus::REPORTED, &status.repo, REPORTED_MAX - 1);
     state.statuses.insert(status.key(CommitStatus::REPORTED), status);

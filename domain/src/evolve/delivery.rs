@@ -4,7 +4,7 @@ use alloc::{string::ToString, vec::Vec};
 
 use crate::{
     Delivery, DeliveryEvent, DeliveryLog, DeliverySource, DeliveryVia, Head, HeadChange, Intake,
-    PendingDelivery, RefChange, RunId, State, Text, WorkflowName,
+    PendingDelivery, RefChange, RuleChange, Run, RunId, State, Text, WorkflowName,
 };
 
 pub(super) fn changed(state: &mut State, event: &DeliveryEvent) {
@@ -33,11 +33,14 @@ pub(super) fn changed(state: &mut State, event: &DeliveryEvent) {
             })
         }
         DeliveryEvent::StatusClosed { key, .. } => super::commit_status::reported(state, key),
+        DeliveryEvent::StatusMarked { git, mark } => super::commit_status::marked(state, git, *mark),
+        DeliveryEvent::LineageAwaited { run, .. } => state.change_run(*run, |run| run.awaits_lineage = true),
+        DeliveryEvent::QueueLeft { run, .. } => state.change_run(*run, Run::leave_group),
         DeliveryEvent::Handled { source, delivery, head } => handled(state, source, delivery, head),
-        DeliveryEvent::BaselineAdded { repo, heads, is_complete } => change_intake(state, repo, |intake| {
-            heads.iter().for_each(|(reference, head)| set_head(intake, reference, head.clone()));
-            intake.has_baseline = *is_complete;
-        }),
+        DeliveryEvent::BaselineAdded { repo, heads, is_complete } => {
+            change_intake(state, repo, |intake| intake.has_baseline = *is_complete);
+            heads.iter().for_each(|(reference, head)| set_head(state, repo, reference, Some(head.clone())));
+        }
         DeliveryEvent::SchedulesSet { repo, sha, schedules } => change_intake(state, repo, |intake| {
             intake.schedules.clone_from(schedules);
             intake.schedules_sha.clone_from(sha);
@@ -77,16 +80,15 @@ fn handled(state: &mut State, source: &DeliverySource, delivery: &Delivery, head
         change_intake(state, repo, |intake| {
             intake.pending.retain(|pending| pending.delivery.id != delivery.id);
             intake.pending.shrink_to_fit();
-            match head {
-                HeadChange::Keep => {}
-                HeadChange::Set { sha, base } => set_head(
-                    intake,
-                    reference,
-                    Head { sha: sha.clone(), is_handled: true, base: base.clone() },
-                ),
-                HeadChange::Remove => drop(intake.heads.remove(reference)),
-            }
         });
+        match head {
+            HeadChange::Keep => {}
+            HeadChange::Set { sha, base } => {
+                let head = Head { sha: sha.clone(), is_handled: true, base: base.clone() };
+                set_head(state, repo, reference, Some(head));
+            }
+            HeadChange::Remove => set_head(state, repo, reference, None),
+        }
     }
     let key = source.key();
     if !state.deliveries.contains(&key) {
@@ -100,14 +102,35 @@ fn handled(state: &mut State, source: &DeliverySource, delivery: &Delivery, head
     });
 }
 
-fn set_head(intake: &mut Intake, reference: &Text, head: Head) {
-    if intake.heads.len() < Intake::HEADS_MAX || intake.heads.contains_key(reference) {
-        intake.heads.insert(reference.clone(), head);
+/// `None` removes the head.
+fn set_head(state: &mut State, repo: &Text, reference: &Text, head: Option<Head>) {
+    let (is_known, has_rows) = (state.head(repo, reference).is_some(), state.has(RuleChange::HeadsHaveRows));
+    let rows = state.intakes.update(repo, |intake| {
+        let count = intake.heads.len() + intake.head_count;
+        if !is_known && count >= Intake::HEADS_MAX {
+            return Vec::new();
+        }
+        if !has_rows {
+            intake.heads.remove(reference);
+            intake.heads.extend(head.map(|head| (reference.clone(), head)));
+            return Vec::new();
+        }
+        intake.head_count = count + usize::from(head.is_some()) - usize::from(is_known);
+        let unmoved = core::mem::take(&mut intake.heads).into_iter().map(|(name, head)| (name, Some(head)));
+        unmoved.chain([(reference.clone(), head)]).collect()
+    });
+    for (name, head) in rows.unwrap_or_default() {
+        match head {
+            Some(head) => state.heads.insert(Head::key(repo, &name), head),
+            None => state.heads.remove(&Head::key(repo, &name)),
+        }
     }
 }
 
 pub(super) fn repository_removed(state: &mut State, name: &Text) {
     state.intakes.remove(name);
+    let keys: Vec<Text> = state.heads_of(name, "").map(|(reference, _)| Head::key(name, reference)).collect();
+    keys.iter().for_each(|key| state.heads.remove(key));
     state.deliveries.remove(&DeliverySource::Repository(name.clone()).key());
 }
 

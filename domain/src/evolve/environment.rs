@@ -2,7 +2,12 @@
 
 use alloc::vec::Vec;
 
-use crate::{Conclusion, Deployment, DeploymentStatus, Environment, Protection, Run, RunId, State, Text};
+use crate::{
+    Conclusion, Deployment, DeploymentOrder, DeploymentStatus, Environment, Protection, Run, RunId, State,
+    Text,
+};
+
+const ROLLED_BACK_MAX: usize = 16;
 
 pub(super) fn set(state: &mut State, repo: &str, name: &Text, protection: &Protection) {
     let old = state.environment(repo, name).cloned().unwrap_or_default();
@@ -28,11 +33,26 @@ pub(super) fn repository_removed(state: &mut State, repo: &str) {
 pub(super) fn started(state: &mut State, id: RunId) {
     let Some(run) = state.runs.get(&id).filter(|run| run.open_steps > 0) else { return };
     let Some((key, mut new)) = deployment(state, run, DeploymentStatus::Running) else { return };
+    let order = run.origin.git.as_ref().map(|git| git.order).unwrap_or_default();
     state.change_run(new.run, |top| top.is_uninterruptible = true);
     state.environments.update(&key, |row| {
-        new.age = row.latest.as_ref().map_or(new.age, |latest| latest.age.max(new.age));
+        if let Some(latest) = row.latest.take() {
+            // A descendant can follow a newer run, whose age must not outdate the descendant's successors.
+            if latest.sha == new.sha || order != DeploymentOrder::ByHistory {
+                new.age = latest.age.max(new.age);
+            }
+            if latest.sha != new.sha {
+                row.rolled_back.push(latest.sha);
+                row.rolled_back.retain(|sha| order == DeploymentOrder::Forced && *sha != new.sha);
+                row.rolled_back.drain(..row.rolled_back.len().saturating_sub(ROLLED_BACK_MAX));
+            }
+        }
         row.latest = Some(new);
     });
+}
+
+pub(super) fn held(state: &mut State, repo: &str, name: &str, is_held: bool) {
+    state.environments.update(&Environment::key(repo, name), |row| row.is_held = is_held);
 }
 
 /// Follows the end of any child run.

@@ -2,23 +2,17 @@
 
 use alloc::sync::Arc;
 
-use crate::{OnConflict, RunId, RunStatus, State, StepIx, StepStatus, decide::hold::DURATION_MAX};
+use crate::{Run, RunId, RunStatus, State, StepIx, StepStatus, decide::hold::DURATION_MAX};
 
 /// Follows the request of any approval.
 pub(super) fn requested(state: &mut State, id: RunId, place: StepIx) {
     let Some(run) = state.runs.get(&id).filter(|run| run.status == RunStatus::Queued) else { return };
     let (top, now) = (state.top_level(run), state.meta.now);
     // The next commit's run must get past this one, or it could never replace the request.
-    let leaves_queue = top.id != id
-        && state.definitions.get(&top.definition).is_some_and(|own| own.concurrency.is_none())
-        && top
-            .group
-            .as_ref()
-            .is_some_and(|group| group.on_conflict == OnConflict::Queue || top.is_uninterruptible);
-    let top = top.id;
-    if leaves_queue {
-        state.change_run(top, |top| (top.group, top.membership) = (None, None));
+    if top.id != id && state.holds_default_queue(top) {
+        state.change_run(top.id, Run::leave_group);
     }
+    state.change_run(id, |run| run.awaits_lineage = false);
     state.change_step(id, place, |step| {
         (step.status, step.started_at, step.wakes_at) =
             (StepStatus::Waiting, Some(now), Some(now + DURATION_MAX));
@@ -27,7 +21,7 @@ pub(super) fn requested(state: &mut State, id: RunId, place: StepIx) {
 
 /// Follows the answer to any approval. After a rejection, the next event ends the run.
 pub(super) fn decided(state: &mut State, id: RunId, approved: bool) {
-    let Some(place) = state.runs.get(&id).and_then(crate::Run::held_step) else { return };
+    let Some(place) = state.runs.get(&id).and_then(Run::held_step) else { return };
     state.change_run(id, |run| {
         let step = &mut run.steps[usize::from(place)];
         (step.status, step.started_at, step.wakes_at, step.work) = (StepStatus::Pending, None, None, None);

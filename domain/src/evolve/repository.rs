@@ -17,6 +17,12 @@ pub(super) fn changed(state: &mut State, event: &RepositoryEvent) {
         RepositoryEvent::EnvironmentRemoved { name, environment } => {
             super::environment::removed(state, name, environment);
         }
+        RepositoryEvent::EnvironmentHeld { name, environment } => {
+            super::environment::held(state, name, environment, true);
+        }
+        RepositoryEvent::EnvironmentReleased { name, environment } => {
+            super::environment::held(state, name, environment, false);
+        }
     }
 }
 

@@ -64,7 +64,7 @@ pub(super) fn started(state: &mut State, id: RunId) {
     let timeout = run.and_then(|run| state.definitions.get(&run.definition)).map(|def| def.timeout);
     state.change_run(id, |run| {
         set_run_status(run, RunStatus::Running);
-        run.started_at = Some(now);
+        (run.started_at, run.awaits_lineage) = (Some(now), false);
         run.deadline = timeout.map(|timeout| now + timeout);
     });
     groups::taken(state, id);

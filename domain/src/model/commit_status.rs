@@ -3,10 +3,10 @@
 use alloc::{format, sync::Arc, vec::Vec};
 use serde::{Deserialize, Serialize};
 
-use crate::{RunId, State, Text, Timestamp, Trust};
+use crate::{RunId, State, Text, Timestamp, Trust, stored::layout};
 
 /// The runs behind one status of a commit.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CommitStatus {
     pub repo: Text,
     pub sha: Text,
@@ -18,6 +18,33 @@ pub struct CommitStatus {
     /// The position in the events at which the last run was added.
     pub seq: u64,
     pub changed_at: Timestamp,
+    /// The status of a file without a run. Such a row has no `runs`.
+    pub mark: Option<StatusMark>,
+}
+
+layout! {
+    CommitStatus;
+    fixed: repo sha path [is_of_pull_request] runs seq changed_at;
+    4 since V6: mark;
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StatusMark {
+    pub mark: Mark,
+    /// The branch or tag of a push.
+    pub reference: Option<Text>,
+    pub pr: Option<u64>,
+}
+
+/// Why a file has no run for a commit. The value is stored, so add new variants only at the end.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Mark {
+    Skipped,
+    AwaitingApproval,
+    /// The target branch of the pull request has the file, but its head does not.
+    MissingFile,
+    /// Ends [`Mark::AwaitingApproval`].
+    SkippedAfterApproval,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,8 +63,12 @@ impl CommitStatus {
     pub(crate) const REPORTED: &str = "reported ";
 
     pub(crate) fn key(&self, stage: &str) -> Text {
-        format!("{stage}{} {} {} {}", self.repo, self.sha, u8::from(self.is_of_pull_request), self.path)
-            .into()
+        let kind = match &self.mark {
+            Some(StatusMark { pr: Some(number), .. }) => format!("#{number}"),
+            Some(StatusMark { reference, .. }) => format!("@{}", reference.as_deref().unwrap_or_default()),
+            None => format!("{}", u8::from(self.is_of_pull_request)),
+        };
+        format!("{stage}{} {} {kind} {}", self.repo, self.sha, self.path).into()
     }
 }
 

@@ -5,7 +5,10 @@ use alloc::{boxed::Box, collections::BTreeMap, format, vec::Vec};
 use core::time::Duration;
 use serde::{Deserialize, Serialize};
 
-use crate::{Command, CreateRun, Failure, Overlap, RunId, State, Text, Timestamp, WorkflowName};
+use crate::{
+    Command, CreateRun, Failure, GitOrigin, Json, Lineage, Mark, Overlap, RunId, State, Text, Timestamp,
+    WorkflowName, stored::layout,
+};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum DeliverySource {
@@ -99,18 +102,25 @@ impl DeliveryLog {
 }
 
 /// The leader's progress with one repository.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Intake {
     /// Oldest first.
     pub pending: Vec<PendingDelivery>,
-    /// The last known commit of each branch, tag and open pull request, by its full name. Issues and failures
-    /// that have started a run are listed, too.
+    /// Version 6 of the rules moves these to [`State::heads`]. Read both through [`State::head`].
     pub heads: BTreeMap<Text, Head>,
-    /// Whether `heads` has the refs that existed when the repository was added.
+    /// Whether the heads include the refs that existed when the repository was added.
     pub has_baseline: bool,
     pub schedules: Vec<FileSchedule>,
     /// The commit from which the schedules were read.
     pub schedules_sha: Option<Text>,
+    /// The number of the repository's rows in [`State::heads`].
+    pub head_count: usize,
+}
+
+layout! {
+    Intake;
+    fixed: pending heads [has_baseline] schedules schedules_sha;
+    4 since V6: head_count;
 }
 
 impl Intake {
@@ -130,6 +140,8 @@ impl Intake {
     }
 }
 
+/// The last known commit of a branch, tag or open pull request. Issues and failures that have started a run have
+/// a head, too.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Head {
     pub sha: Text,
@@ -140,7 +152,14 @@ pub struct Head {
     pub base: Option<Text>,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+impl Head {
+    /// No repository has a space in its name.
+    pub(crate) fn key(repo: &str, reference: &str) -> Text {
+        format!("{repo} {reference}").into()
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PendingDelivery {
     pub delivery: Delivery,
     pub change: RefChange,
@@ -152,12 +171,24 @@ pub struct PendingDelivery {
     pub file: Option<Text>,
     /// The workflow files that have a run.
     pub started: Vec<Text>,
+    /// The inputs of a manual run, as a JSON object.
+    pub inputs: Option<Json>,
+    /// A manual run names its commit, which need not be the newest one of its ref.
+    pub is_pinned: bool,
+}
+
+layout! {
+    PendingDelivery;
+    fixed: delivery change [default_branch] user file started;
+    4 since V6: inputs;
+    5 since V6: is_pinned;
 }
 
 impl PendingDelivery {
     /// Whether the commit counts as handled afterwards.
     pub fn covers_all_files(&self) -> bool {
         self.file.is_none()
+            && !self.is_pinned
             && !matches!(self.change, RefChange::Due { .. } | RefChange::Issue(_) | RefChange::Failed(_))
     }
 
@@ -169,6 +200,8 @@ impl PendingDelivery {
             user: None,
             file: None,
             started: Vec::new(),
+            inputs: None,
+            is_pinned: false,
         }
     }
 }
@@ -277,6 +310,20 @@ pub enum IntakeCommand {
         sha: Option<Text>,
         schedules: Vec<FileSchedule>,
     },
+    /// Opens the status of a file that gets no run.
+    Mark {
+        git: Box<GitOrigin>,
+        mark: Mark,
+    },
+    /// Starts or ends a deployment that [awaits its lineage](crate::Run::awaits_lineage).
+    ReportLineage {
+        run: RunId,
+        lineage: Lineage,
+    },
+    /// Lets the next commit pass a run that [blocks its queue](State::blocks_queue).
+    LeaveQueue {
+        run: RunId,
+    },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -294,6 +341,9 @@ pub enum DeliveryEvent {
     BaselineAdded { repo: Text, heads: Vec<(Text, Head)>, is_complete: bool },
     SchedulesSet { repo: Text, sha: Option<Text>, schedules: Vec<FileSchedule> },
     StatusClosed { key: Text, repo: Text, sha: Text, path: Text },
+    StatusMarked { git: Box<GitOrigin>, mark: Mark },
+    LineageAwaited { repo: Text, run: RunId },
+    QueueLeft { repo: Text, run: RunId },
 }
 
 impl DeliveryEvent {
@@ -304,12 +354,34 @@ impl DeliveryEvent {
             DeliveryEvent::Received { .. }
             | DeliveryEvent::RunStarted { .. }
             | DeliveryEvent::StatusClosed { .. }
+            | DeliveryEvent::StatusMarked { .. }
+            | DeliveryEvent::LineageAwaited { .. }
+            | DeliveryEvent::QueueLeft { .. }
             | DeliveryEvent::Handled { .. } => 512,
         }
     }
 }
 
 impl State {
+    /// `reference` is a full name, such as `refs/heads/main`.
+    pub fn head(&self, repo: &Text, reference: &str) -> Option<&Head> {
+        self.heads.get(&Head::key(repo, reference)).or_else(|| self.intakes.get(repo)?.heads.get(reference))
+    }
+
+    /// The heads of a repository whose names begin with `prefix`.
+    pub fn heads_of<'s>(
+        &'s self,
+        repo: &Text,
+        prefix: &'s str,
+    ) -> impl Iterator<Item = (&'s str, &'s Head)> + use<'s> {
+        let (first, skipped) = (Head::key(repo, prefix), repo.len() + 1);
+        let rows = self.heads.range(first.clone()..).take_while(move |(key, _)| key.starts_with(&*first));
+        let unmoved = self.intakes.get(repo).into_iter().flat_map(|intake| &intake.heads);
+        rows.map(move |(key, head)| (&key[skipped..], head)).chain(
+            unmoved.map(|(name, head)| (&**name, head)).filter(move |(name, _)| name.starts_with(prefix)),
+        )
+    }
+
     /// The pending deliveries of a source and then the handled ones, each newest first.
     pub fn deliveries_of<'s>(
         &'s self,

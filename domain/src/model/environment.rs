@@ -4,11 +4,11 @@ use alloc::{format, vec::Vec};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    Age, GitEvent, GitOrigin, GroupScope, Rules, Run, RunId, RunStatus, StepIx, StepStatus, Text, Timestamp,
-    Trust, ref_pattern::selects,
+    Age, DeploymentOrder, GitEvent, GitOrigin, GroupScope, Rules, Run, RunId, RunStatus, StepIx, StepStatus,
+    Text, Timestamp, Trust, ref_pattern::selects, stored::layout,
 };
 
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Environment {
     pub name: Text,
     pub protection: Protection,
@@ -16,6 +16,18 @@ pub struct Environment {
     pub deployed: Option<Deployment>,
     /// The last deployment that started. Even a failed one may have changed the target.
     pub latest: Option<Deployment>,
+    /// The commits that forced deployments have replaced since the last ordinary one, oldest first. Only a person
+    /// deploys them, or their ancestors, again.
+    pub rolled_back: Vec<Text>,
+    /// After a restore, the target may have a newer commit than `latest`. Each deployment then needs an approval.
+    pub is_held: bool,
+}
+
+layout! {
+    Environment;
+    fixed: name protection [deployed] latest;
+    4 since V6: rolled_back;
+    5 since V6: is_held;
 }
 
 impl Environment {
@@ -61,6 +73,21 @@ pub struct ProtectionChange {
     pub branches: Option<Vec<Text>>,
     pub tags: Option<Vec<Text>>,
     pub approvers: Option<Vec<Text>>,
+}
+
+/// Where the commit of a deployment stands in the history of its repository.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Lineage {
+    /// Its ref is deleted, or no longer contains it.
+    Withdrawn,
+    /// It is among [`Environment::rolled_back`] or their ancestors.
+    RolledBack,
+    /// It is an ancestor of the environment's latest commit.
+    Behind,
+    /// It descends from that commit.
+    Ahead,
+    /// The history gives no order, so the newer run wins.
+    Unordered,
 }
 
 /// One execution of a step with `environment`.
@@ -116,6 +143,11 @@ impl Run {
     pub(crate) fn wanted_environment(&self) -> Option<&Text> {
         let is_deployment = self.membership.as_ref()?.scope == GroupScope::Environment;
         self.group.as_ref().filter(|_| is_deployment).map(|group| &group.name)
+    }
+
+    pub(crate) fn is_forced_deployment(&self) -> bool {
+        self.wanted_environment().is_some()
+            && self.origin.git.as_ref().is_some_and(|git| git.order == DeploymentOrder::Forced)
     }
 
     /// The step that carries the request, if the run needs an approval before it may start.

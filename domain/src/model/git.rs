@@ -28,12 +28,20 @@ pub struct GitOrigin {
     pub needs_approval: bool,
     /// The run only asks for that approval. The leader then reads the commit's files. See decision 092.
     pub is_approval_run: bool,
+    pub order: DeploymentOrder,
+    /// The commit of the target branch when the run of a pull request started.
+    pub target: Option<Text>,
+    /// The commit is the merge that the host's queue has prepared for the pull request.
+    pub is_of_merge_queue: bool,
 }
 
 layout! {
     GitOrigin;
     fixed: repo repo_id path event sha [branch] tag pr base author message trust needs_approval;
     4 since V6: is_approval_run;
+    5 since V6: order;
+    6 since V6: target;
+    7 since V6: is_of_merge_queue;
 }
 
 impl GitOrigin {
@@ -100,10 +108,27 @@ impl GitEvent {
         }
     }
 
-    /// Whether the result of the run is the status of its commit.
+    /// Whether the run has the event and the inputs that its commit gives it.
+    pub fn is_change(self) -> bool {
+        matches!(self, GitEvent::Push | GitEvent::PullRequest)
+    }
+
+    /// Whether the result of the run is the status of its commit. From version 6 of the rules on, a manual run has none.
     pub fn judges_commit(self) -> bool {
         matches!(self, GitEvent::Push | GitEvent::PullRequest | GitEvent::Manual)
     }
+}
+
+/// What decides whether a run may deploy. See decision 093.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum DeploymentOrder {
+    /// No newer run has deployed another commit.
+    #[default]
+    ByAge,
+    /// The leader compares the commit with its ref and with the deployed commit.
+    ByHistory,
+    /// A person has asked for this commit with `--force`.
+    Forced,
 }
 
 /// The columns of the table of trust, least trusted first.

@@ -86,6 +86,10 @@ impl Run {
         self.age.unwrap_or(Age { at: self.created_at, seq: 0 })
     }
 
+    pub(crate) fn leave_group(&mut self) {
+        (self.group, self.membership) = (None, None);
+    }
+
     /// See [`Membership::workflow`].
     pub(crate) fn group_owner(&self, rules: Rules) -> Text {
         match &self.membership {

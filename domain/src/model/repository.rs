@@ -138,6 +138,8 @@ pub enum RepositoryCommand {
     SetEnvironment { name: Text, environment: Text, change: crate::ProtectionChange },
     /// Deletes an environment with its secrets.
     RemoveEnvironment { name: Text, environment: Text },
+    /// Ends the hold that a restore has put on an environment.
+    ReleaseEnvironment { name: Text, environment: Text },
 }
 
 impl From<RepositoryCommand> for Command {
@@ -153,6 +155,8 @@ pub enum RepositoryEvent {
     Removed { name: Text },
     EnvironmentSet { name: Text, environment: Text, protection: crate::Protection },
     EnvironmentRemoved { name: Text, environment: Text },
+    EnvironmentHeld { name: Text, environment: Text },
+    EnvironmentReleased { name: Text, environment: Text },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]

@@ -122,6 +122,8 @@ pub struct Run {
     pub is_uninterruptible: bool,
     /// The run gave up its slot while its cleanup waited, and goes on without one.
     pub has_released_slot: bool,
+    /// The queued run holds its environment, and starts when the leader has reported its [`Lineage`](crate::Lineage).
+    pub awaits_lineage: bool,
 }
 
 layout! {
@@ -135,6 +137,7 @@ layout! {
     6 since V5: is_uninterruptible;
     7 since V5: has_released_slot;
     8 since V5: binding;
+    9 since V6: awaits_lineage;
 }
 
 /// A run's concurrency group.
@@ -205,6 +208,7 @@ impl Run {
             membership: create.membership.clone(),
             is_uninterruptible: false,
             has_released_slot: false,
+            awaits_lineage: false,
         }
     }
 

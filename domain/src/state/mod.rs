@@ -96,6 +96,8 @@ pub struct State {
     pub deliveries: Table<Text, crate::DeliveryLog>,
     /// By the name of the repository.
     pub intakes: Table<Text, crate::Intake>,
+    /// By the names of the repository and the ref.
+    pub heads: Table<Text, crate::Head>,
     pub statuses: Table<Text, crate::CommitStatus>,
     pub schedules: Table<ScheduleId, Schedule>,
     /// The workspaces of live runs, and of ended runs until they expire.
@@ -282,6 +284,7 @@ impl State {
             + self.debounced.waiting()
             + self.deliveries.waiting()
             + self.intakes.waiting()
+            + self.heads.waiting()
             + self.statuses.waiting()
             + self.schedules.waiting()
             + self.outputs.waiting()

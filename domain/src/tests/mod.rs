@@ -31,6 +31,7 @@ mod histories;
 mod idle;
 mod jobs;
 mod keys;
+mod lineage;
 mod log_bundles;
 mod messages;
 mod models;

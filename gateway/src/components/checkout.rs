@@ -79,7 +79,7 @@ impl Gateway {
             let url =
                 self.repository_of_commit(git).map(|repository| repository.settings.clone_url.to_string());
             let url = url.unwrap_or_default();
-            let commit = json!({"sha": git.sha, "branch": git.branch, "tag": git.tag, "url": url});
+            let commit = json!({"sha": git.sha, "branch": git.branch, "tag": git.tag, "target": git.target, "url": url});
             checkout.insert("commit".to_owned(), commit);
             checkout.remove("clone");
         }

@@ -1,13 +1,14 @@
 //! Adds, repairs and removes repositories. The service talks to the host, and the handlers store the result.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use orc_api::{AddRepo, DeliveryView, RepairRepo, RepoReport, RunRepo, paths};
 use orc_domain::{
     Expect, Feature, HostKind, Rejection, Repository, RepositoryCommand, RepositoryRejection,
     RepositorySettings, Text,
 };
-use orc_services::repositories::{ConnectRequest, Connection, RepositoryError};
+use orc_services::repositories::{ConnectRequest, Connection, RepositoryError, ssh_advice};
+use tokio::time::timeout;
 
 use super::settings::changed;
 use crate::{
@@ -22,15 +23,18 @@ use crate::{
 
 /// The id of the delivery that runs the default branch. A repeated call therefore starts no second run.
 const FIRST_DELIVERY: &str = "connected";
+const CANCEL_WITHIN: Duration = Duration::from_secs(10);
 
 /// `POST /repos`
 pub async fn add(gateway: Arc<Gateway>, call: Call) -> Answered {
     let body: AddRepo = call.json()?;
     let (changes, hook_base) = (body.settings.unwrap_or_default(), checked_base(body.hook_base)?);
     let unknown_kind = || Refusal::invalid("/host", "`host` is one of gitea, github, gitlab and git");
+    let advice = ssh_advice(&body.url);
     let request = ConnectRequest {
         url: body.url,
         token: body.token.unwrap_or_default(),
+        app_id: body.app_id,
         name: body.name,
         kind: body.host.map(|name| HostKind::named(&name).ok_or_else(unknown_kind)).transpose()?,
         api_url: body.api_url,
@@ -38,7 +42,9 @@ pub async fn add(gateway: Arc<Gateway>, call: Call) -> Answered {
         poll: changed(RepositorySettings::default(), &changes)?.poll,
         hook_base: gateway.hook_base(hook_base.as_deref()),
     };
-    gateway.require_rules(Feature::REPOSITORIES).await?;
+    gateway
+        .require_rules(if body.app_id.is_some() { Feature::GITHUB_APP } else { Feature::REPOSITORIES })
+        .await?;
     gateway.check_ref_patterns("/settings/tags", changes.tags.as_deref()).await?;
     let cipher = gateway.shared_cipher().await?;
     let earlier = gateway.earlier_answer(&call, gateway.keyed_idempotency(&call)?).await?;
@@ -62,6 +68,7 @@ pub async fn add(gateway: Arc<Gateway>, call: Call) -> Answered {
     // The test of the hook delivers the same commit, so it comes second.
     let first = gateway.run_default_branch(&call, &row).await;
     let mut report = gateway.test_connection(row).await?;
+    report.warnings.extend(advice);
     match first {
         Ok(delivery) => report.delivery = Some(delivery),
         Err(refusal) => report.warnings.push(format!("the default branch has no run: {}", refusal.detail())),
@@ -74,6 +81,10 @@ pub async fn add(gateway: Arc<Gateway>, call: Call) -> Answered {
 pub async fn repair(gateway: Arc<Gateway>, call: Call) -> Answered {
     let body: RepairRepo = call.json_or_default()?;
     let row = gateway.repository(&call).await?;
+    if body.app_id.is_some() {
+        body.token.as_ref().ok_or_else(|| Refusal::invalid("/token", "an app needs its private key"))?;
+        gateway.require_rules(Feature::GITHUB_APP).await?;
+    }
     let hook_base = checked_base(body.hook_base)?.or_else(|| row.settings.hook_base.clone());
     let cipher = gateway.shared_cipher().await?;
     let (row, accepted) = match gateway.earlier_answer(&call, gateway.keyed_idempotency(&call)?).await? {
@@ -81,7 +92,7 @@ pub async fn repair(gateway: Arc<Gateway>, call: Call) -> Answered {
         None => {
             let base = gateway.hook_base(hook_base.as_deref());
             let Connection { name, settings, credentials } =
-                gateway.repositories.repair(&row, body.token, &base).await?;
+                gateway.repositories.repair(&row, body.token, body.app_id, &base).await?;
             let settings = RepositorySettings { hook_base, ..settings };
             let sealed = cipher.seal_credentials(&name, &credentials);
             gateway.put_repository(&call, &name, settings, Some(sealed), Expect::Version(row.version)).await?
@@ -96,11 +107,20 @@ pub async fn remove(gateway: Arc<Gateway>, call: Call) -> Answered {
     gateway.cluster.read_barrier().await?;
     let (row, mut report) = (gateway.cluster.repository(&name), RepoReport::default());
     report.repo.name = name.to_string();
+    let open = gateway.repositories.open_places(name.clone()).await?;
     let accepted = gateway.command(&call, RepositoryCommand::Remove { name }.into()).await?;
     if let Some(row) = row.filter(|_| !accepted.replayed) {
         report.repo = super::render::view(&row, None);
         if let Err(error) = gateway.repositories.disconnect(&row).await {
             report.warnings.push(format!("the hook remains, so delete it on the host yourself: {error}"));
+        }
+        if !matches!(
+            timeout(CANCEL_WITHIN, gateway.repositories.cancel_statuses(&row, &open)).await,
+            Ok(Ok(()))
+        ) {
+            report.warnings.push(
+                "the host did not take all statuses, so some commits still show a running check".to_owned(),
+            );
         }
     }
     Ok(Reply::json(&report).rev(accepted.rev).replayed(accepted.replayed))
@@ -153,7 +173,7 @@ impl Gateway {
             .filter(|row| installed.is_some() && row.settings.hook_id != installed);
         let Some(row) = row else { return Ok(None) };
         let base = self.hook_base(row.settings.hook_base.as_deref());
-        let settings = Box::new(self.repositories.repair(&row, None, &base).await?.settings);
+        let settings = Box::new(self.repositories.repair(&row, None, None, &base).await?.settings);
         let expect = Expect::Version(row.version);
         let put = RepositoryCommand::Put { name: name.clone(), settings, credentials: None, expect };
         let outcome = self.propose(None, put.into()).await?;

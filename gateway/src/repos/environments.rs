@@ -34,8 +34,13 @@ pub async fn set(gateway: Arc<Gateway>, call: Call) -> Answered {
     let [branches, tags, approvers] = [body.branches, body.tags, body.approvers]
         .map(|list| list.map(|list| list.into_iter().map(Text::from).collect::<Vec<_>>()));
     let change = ProtectionChange { branches, tags, approvers };
-    let command =
-        RepositoryCommand::SetEnvironment { name: name.clone(), environment: environment.clone(), change };
+    let command = match (body.release, name.clone(), environment.clone()) {
+        (false, name, environment) => RepositoryCommand::SetEnvironment { name, environment, change },
+        (true, ..) if change != ProtectionChange::default() => {
+            return Err(Refusal::invalid("/release", "a release changes no setting: make two calls"));
+        }
+        (true, name, environment) => RepositoryCommand::ReleaseEnvironment { name, environment },
+    };
     let accepted = gateway.command(&call, command.into()).await?;
     gateway.cluster.wait_applied(accepted.rev).await?;
     let removed = RepositoryRejection::EnvironmentUnknown(environment.clone());

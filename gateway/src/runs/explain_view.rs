@@ -313,6 +313,7 @@ fn remedy(waiting: &WaitingFor, action: &str) -> String {
         "children" => format!("it goes on when {on} has ended"),
         "concurrency" => format!("it starts when one of {} ends", waiting.on.join(", ")),
         "handlers" => format!("it ends after {on}"),
+        "history" => "it starts when the host answers: `orc status` shows a failing repository".to_owned(),
         "evaluation" => "the leader answers within moments".to_owned(),
         other => format!("it waits for: {other}"),
     }

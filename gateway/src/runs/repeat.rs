@@ -10,8 +10,8 @@ use orc_actors::plan::{
 };
 use orc_api::{RepeatQuery, RerunRun, RetryRun, codes};
 use orc_domain::{
-    CreateRun, Definition, Earlier, Origin, Repeat, Rules, Run, RunId, RunStatus, StartedBy, StepDef,
-    WorkflowRef,
+    CreateRun, Definition, DeploymentOrder, Earlier, Origin, Repeat, RuleChange, Rules, Run, RunId,
+    RunStatus, StartedBy, StepDef, WorkflowRef,
 };
 use orc_workflow::definition::readers;
 use serde_json::{Map, Value};
@@ -97,11 +97,15 @@ fn may_reuse_approval(create: &CreateRun, definition: &Definition) -> bool {
 pub fn again(run: &Run, how: Repeat, rules: Rules) -> CreateRun {
     let mut labels = run.labels.clone();
     leave_trace(&mut labels);
+    let mut origin = Origin { by: StartedBy::Api, ..run.origin.clone() };
+    if rules.has(RuleChange::DeploymentsFollowHistory) && origin.repository_file().is_some() {
+        origin.git.iter_mut().for_each(|git| Arc::make_mut(git).order = DeploymentOrder::ByHistory);
+    }
     CreateRun {
         inputs: run.inputs.clone(),
         labels,
         priority: run.priority,
-        origin: Origin { by: StartedBy::Api, ..run.origin.clone() },
+        origin,
         earlier: Some(Earlier { run: run.id, how }),
         group: run.group.clone(),
         age: (rules >= Rules::V5).then(|| run.age()),
@@ -110,8 +114,13 @@ pub fn again(run: &Run, how: Repeat, rules: Rules) -> CreateRun {
     }
 }
 
-/// With `?force=true`, a repeated run does not keep the age of the earlier run.
-pub fn apply_force(query: &RepeatQuery, create: CreateRun) -> CreateRun {
+/// With `?force=true`, a repeated run does not keep the age of the earlier run, and may deploy any commit.
+pub fn apply_force(query: &RepeatQuery, mut create: CreateRun) -> CreateRun {
+    if let Some(git) =
+        create.origin.git.as_mut().filter(|git| query.force && git.order == DeploymentOrder::ByHistory)
+    {
+        Arc::make_mut(git).order = DeploymentOrder::Forced;
+    }
     CreateRun { age: create.age.filter(|_| !query.force), ..create }
 }
 

@@ -30,6 +30,8 @@ const HOLD_DEFAULT: Duration = Duration::from_secs(60);
 const HOLD_MIN: Duration = Duration::from_secs(1);
 /// No limit of any service has a longer period.
 const HOLD_MAX: Duration = Duration::from_secs(3600);
+/// Polls leave this part of a rate limit to deliveries and statuses.
+const RESERVED_PERCENT: u64 = 10;
 
 pub(super) trait Host: Send + Sync + 'static {
     fn api(&self) -> &Api;
@@ -177,10 +179,13 @@ impl Api {
         };
         let hold = match &answer {
             Err(Failure::Limited(pause)) => Some(*pause),
-            _ => time_to_reset(&headers),
+            _ => time_to_reset(&headers, 0),
         };
         if let Some(hold) = hold {
             self.holds.lock().insert(budget.to_owned(), Instant::now() + hold);
+        }
+        if let Some(hold) = time_to_reset(&headers, RESERVED_PERCENT) {
+            self.holds.lock().insert(polls_of(budget), Instant::now() + hold);
         }
         answer.map(|()| (status, headers, body))
     }
@@ -204,11 +209,19 @@ impl Api {
             .then_some(url)
     }
 
+    pub(super) fn may_poll(&self, budget: &str) -> bool {
+        self.remaining_hold(&polls_of(budget)).is_none()
+    }
+
     fn remaining_hold(&self, budget: &str) -> Option<Duration> {
         let (mut holds, now) = (self.holds.lock(), Instant::now());
         holds.retain(|_, until| *until > now);
         holds.get(budget).map(|until| *until - now)
     }
+}
+
+fn polls_of(budget: &str) -> String {
+    format!("polls of {budget}")
 }
 
 /// Reads a token from the variable `name` or from its file. `missing` says how to get one.
@@ -239,7 +252,7 @@ fn interpret(status: StatusCode, headers: &HeaderMap, body: &[u8]) -> Result<Val
     }
     let message = message(&body.unwrap_or_default());
     let pause = http::retry_after(headers).map(|pause| pause.clamp(HOLD_MIN, HOLD_MAX));
-    let pause = pause.or_else(|| time_to_reset(headers));
+    let pause = pause.or_else(|| time_to_reset(headers, 0));
     let is_limit = pause.is_some() || message.to_lowercase().contains("rate limit");
     Err(match status.as_u16() {
         429 => Failure::Limited(pause.unwrap_or(HOLD_DEFAULT)),
@@ -261,12 +274,14 @@ fn message(body: &Value) -> String {
     }
 }
 
-/// Returns the time until the rate limit is renewed, if no request is left. GitHub's headers begin with `x-`.
-fn time_to_reset(headers: &HeaderMap) -> Option<Duration> {
+/// Returns the time until the rate limit is renewed, if at most `percent` of it are left. GitHub's headers begin
+/// with `x-`.
+fn time_to_reset(headers: &HeaderMap, percent: u64) -> Option<Duration> {
     let number = |name: &str| -> Option<u64> {
         headers.get(format!("x-{name}")).or(headers.get(name))?.to_str().ok()?.parse().ok()
     };
-    number("ratelimit-remaining").filter(|&remaining| remaining == 0)?;
+    number("ratelimit-remaining")
+        .filter(|&remaining| remaining <= number("ratelimit-limit").unwrap_or(0) / 100 * percent)?;
     let now = http::server_time(headers).duration_since(UNIX_EPOCH).ok()?;
     Some(Duration::from_secs(number("ratelimit-reset")?).saturating_sub(now).clamp(HOLD_MIN, HOLD_MAX))
 }

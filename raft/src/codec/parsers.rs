@@ -61,7 +61,7 @@ pub fn row(bytes: &[u8]) {
     rows!(orc_domain::Workspace, orc_domain::SchedulerRow, orc_domain::Environment);
     rows!(AccessSettings, AccessToken, StoredSecret, Repository);
     rows!(EventRow, AnswerRow, Manifest, Owner, ForEachItems, DeadTask, Workflow, WorkflowVersion, Schedule);
-    rows!(CommitStatus, DeliveryLog, Intake);
+    rows!(CommitStatus, DeliveryLog, Intake, orc_domain::Head);
     rows!(orc_domain::Account, orc_domain::Cost, orc_domain::MicroUsd);
     rows!(
         CachedOutput,

@@ -90,6 +90,7 @@ impl Indexed for SchedulerRow {}
 impl Indexed for DebouncedRun {}
 impl Indexed for DeliveryLog {}
 impl Indexed for Intake {}
+impl Indexed for orc_domain::Head {}
 impl Indexed for orc_domain::Account {}
 impl Indexed for orc_domain::Cost {}
 impl Indexed for orc_domain::MicroUsd {}

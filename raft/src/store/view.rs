@@ -354,6 +354,7 @@ impl View {
         state.debounced.take_fresh(); // read through `inspect`
         state.deliveries.take_fresh(); // read through `inspect`
         state.intakes.take_fresh(); // read through `inspect`
+        state.heads.take_fresh(); // read through `inspect`
         state.statuses.take_fresh(); // read through `inspect`
         state.environments.take_fresh(); // read through `inspect`
         state.workspaces.take_fresh();

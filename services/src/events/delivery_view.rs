@@ -13,6 +13,9 @@ pub(super) fn kind(event: &DeliveryEvent) -> &'static str {
         DeliveryEvent::BaselineAdded { .. } => "repository.refsRead",
         DeliveryEvent::SchedulesSet { .. } => "repository.schedulesRead",
         DeliveryEvent::StatusClosed { .. } => "repository.statusClosed",
+        DeliveryEvent::StatusMarked { .. } => "repository.statusOpened",
+        DeliveryEvent::LineageAwaited { .. } => "repository.historyAwaited",
+        DeliveryEvent::QueueLeft { .. } => "repository.queueLeft",
     }
 }
 
@@ -31,6 +34,12 @@ pub(super) fn describe(event: &DeliveryEvent) -> EventContent {
         }
         DeliveryEvent::StatusClosed { repo, sha, path, .. } => {
             of_repository(repo).and(|data| data.text("sha", sha).text("file", path))
+        }
+        DeliveryEvent::StatusMarked { git, .. } => {
+            of_repository(&git.repo).and(|data| data.text("sha", &git.sha).text("file", &git.path))
+        }
+        DeliveryEvent::LineageAwaited { repo, run } | DeliveryEvent::QueueLeft { repo, run } => {
+            of_repository(repo).and(|data| data.text("run", run))
         }
         DeliveryEvent::BaselineAdded { repo, heads, .. } => {
             of_repository(repo).and(|data| data.with("count", heads.len()))

@@ -11,6 +11,8 @@ pub(super) fn kind(event: &RepositoryEvent) -> &'static str {
         RepositoryEvent::Removed { .. } => "repository.removed",
         RepositoryEvent::EnvironmentSet { .. } => "environment.set",
         RepositoryEvent::EnvironmentRemoved { .. } => "environment.removed",
+        RepositoryEvent::EnvironmentHeld { .. } => "environment.held",
+        RepositoryEvent::EnvironmentReleased { .. } => "environment.released",
     }
 }
 
@@ -25,7 +27,9 @@ pub(super) fn describe(event: &RepositoryEvent) -> EventContent {
                 .with("approvers", texts(&protection.approvers));
             (name, data)
         }
-        RepositoryEvent::EnvironmentRemoved { name, environment } => {
+        RepositoryEvent::EnvironmentRemoved { name, environment }
+        | RepositoryEvent::EnvironmentHeld { name, environment }
+        | RepositoryEvent::EnvironmentReleased { name, environment } => {
             (name, Data::default().text("environment", environment))
         }
     };

@@ -131,7 +131,10 @@ impl Notifier {
                 RepositoryEvent::Removed { .. } => {
                     backlog.changed.extend(&self.with_keys() - &self.notifying())
                 }
-                RepositoryEvent::EnvironmentSet { .. } | RepositoryEvent::EnvironmentRemoved { .. } => {}
+                RepositoryEvent::EnvironmentSet { .. }
+                | RepositoryEvent::EnvironmentRemoved { .. }
+                | RepositoryEvent::EnvironmentHeld { .. }
+                | RepositoryEvent::EnvironmentReleased { .. } => {}
             },
             _ => {}
         }

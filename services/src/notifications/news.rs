@@ -63,7 +63,7 @@ pub(super) async fn read(cluster: &Cluster, row: &Repository) -> Result<News, Re
         run.origin.repository_file().is_some_and(|git| {
             git.repo_id == id
                 && git.branch == branch
-                && (git.event.judges_commit() || git.event == GitEvent::Schedule)
+                && (git.event.is_change() || git.event == GitEvent::Schedule)
         })
     };
     let query = Query {

@@ -7,19 +7,20 @@ use orc_api::{
 use orc_domain::{HostKind, Repository, RepositorySettings, RuleChange, Text};
 
 use super::{Repositories, RepositoryError, remote_with};
+use crate::secrets::RepositoryCredentials;
 
 impl Repositories {
     /// Asks the host for the repository's path, and for its id if that is not stored yet.
     pub(super) async fn located(
         &self,
         stored: &RepositorySettings,
-        token: &str,
+        credentials: &RepositoryCredentials,
     ) -> Result<RepositorySettings, RepositoryError> {
         let mut settings = stored.clone();
         if stored.host == HostKind::Git {
             return Ok(settings);
         }
-        let found = self.hosts()?.identify(&remote_with(stored, token), stored.id_on_host).await?;
+        let found = self.hosts()?.identify(&remote_with(stored, credentials), stored.id_on_host).await?;
         if self.cluster.rules().has(RuleChange::RepositoriesHaveIds) {
             settings.id_on_host = Some(found.id);
         }
@@ -35,8 +36,8 @@ impl Repositories {
 
     /// Costs a request, unlike [`Repositories::remote`].
     pub(super) async fn confirmed_remote(&self, repository: &Repository) -> Result<Remote, RepositoryError> {
-        let token = self.credentials(repository)?.token;
-        Ok(remote_with(&self.located(&repository.settings, &token).await?, &token))
+        let credentials = self.credentials(repository)?;
+        Ok(remote_with(&self.located(&repository.settings, &credentials).await?, &credentials))
     }
 
     /// Answers a request of a worker that checks out the commit `sha`.

@@ -2,13 +2,16 @@
 
 use std::time::Duration;
 
-use orc_api::paths;
+use orc_api::{
+    git_host::{Mark, StatusPlace},
+    paths,
+};
 use orc_domain::{
     DeliverySource, DeliveryVia, HostKind, Rejection, Repository, RepositoryRejection, RepositorySettings,
-    Text,
+    State, Text,
 };
 
-use super::{Repositories, RepositoryError, client_kind, remote_with, stored_kind};
+use super::{Repositories, RepositoryError, client_kind, place_of_run, remote_with, stored_kind};
 use crate::secrets::RepositoryCredentials;
 
 /// Takes the place of the workflow in the path of a hook. No workflow can have this name.
@@ -19,6 +22,8 @@ pub struct ConnectRequest {
     pub url: String,
     /// May be empty for a plain git URL.
     pub token: String,
+    /// The GitHub App whose private key is `token`.
+    pub app_id: Option<u64>,
     /// The default is the repository's path on its host.
     pub name: Option<String>,
     pub kind: Option<HostKind>,
@@ -38,6 +43,21 @@ pub struct Connection {
 /// The repository that the two last segments of a hook's path stand for.
 pub fn name_in_hook(workflow: &str, hook: &str) -> Option<String> {
     (workflow == HOOK_OWNER).then(|| hook.replace('~', "/"))
+}
+
+/// Names the HTTPS address for one of SSH, which can only be a plain repository.
+pub fn ssh_advice(url: &str) -> Option<String> {
+    let (server, path) = match url.strip_prefix("ssh://") {
+        Some(rest) => rest.split_once('/')?,
+        None => {
+            url.split_once(':').filter(|(server, path)| !server.contains('/') && !path.starts_with('/'))?
+        }
+    };
+    let (host, path) = (server.rsplit('@').next()?.split(':').next()?, path.trim_end_matches(".git"));
+    Some(format!(
+        "an SSH address has no hook, statuses or pull requests, and needs `--poll`: for Gitea, Forgejo, GitHub or \
+         GitLab, add https://{host}/{path} instead"
+    ))
 }
 
 /// The name has no encoded slash, because some proxies refuse or decode those.
@@ -62,9 +82,12 @@ impl Repositories {
             return Err(Rejection::Invalid(message).into());
         }
         if host == HostKind::Git && request.poll.is_none() {
-            let message = "the address is not that of Gitea, Forgejo, GitHub or GitLab, so it cannot have a hook: \
-                           add `--poll 1m`, or name the kind with `--host`";
-            return Err(Rejection::Invalid(message.to_owned()).into());
+            let message = ssh_advice(&request.url).unwrap_or_else(|| {
+                "the address is not that of Gitea, Forgejo, GitHub or GitLab, so it cannot have a hook: \
+                 add `--poll 1m`, or name the kind with `--host`"
+                    .to_owned()
+            });
+            return Err(Rejection::Invalid(message).into());
         }
         // A new hook would replace the hook of the connected repository, with another secret.
         self.cluster.read_barrier().await?;
@@ -82,7 +105,11 @@ impl Repositories {
             poll: request.poll,
             ..RepositorySettings::default()
         };
-        let credentials = RepositoryCredentials { token: remote.token.clone(), ..Default::default() };
+        let credentials = RepositoryCredentials {
+            token: remote.token.clone(),
+            app_id: request.app_id,
+            ..Default::default()
+        };
         self.set_up(Connection { name, settings, credentials }, &request.hook_base).await
     }
 
@@ -91,11 +118,12 @@ impl Repositories {
         &self,
         repository: &Repository,
         token: Option<String>,
+        app_id: Option<u64>,
         hook_base: &str,
     ) -> Result<Connection, RepositoryError> {
         let credentials = match token {
             Some(token) => {
-                RepositoryCredentials { token, ..self.credentials(repository).unwrap_or_default() }
+                RepositoryCredentials { token, app_id, ..self.credentials(repository).unwrap_or_default() }
             }
             None => self.credentials(repository)?,
         };
@@ -106,7 +134,7 @@ impl Repositories {
         if let Some(old) =
             hook_id(&repository.settings).filter(|old| Some(*old) != hook_id(&repaired.settings))
         {
-            let remote = remote_with(&repaired.settings, &repaired.credentials.token);
+            let remote = remote_with(&repaired.settings, &repaired.credentials);
             self.hosts()?.remove_hook(&remote, old).await?;
         }
         Ok(repaired)
@@ -118,10 +146,16 @@ impl Repositories {
         hook_base: &str,
     ) -> Result<Connection, RepositoryError> {
         let (hosts, Connection { name, settings, credentials }) = (self.hosts()?, &mut connection);
-        *settings = self.located(settings, &credentials.token).await?;
-        let remote = &remote_with(settings, &credentials.token);
+        if credentials.app_id.is_some() && settings.host != HostKind::GitHub {
+            return Err(Rejection::Invalid(
+                "only GitHub has apps: connect with a token, or add `--host github`".to_owned(),
+            )
+            .into());
+        }
+        *settings = self.located(settings, credentials).await?;
+        let remote = &remote_with(settings, credentials);
         hosts.check(remote).await?;
-        if let Some(branch) = hosts.heads(remote).await?.default_branch {
+        if let Some(branch) = hosts.heads(remote, &[]).await?.default_branch {
             settings.default_branch = branch.into();
         }
         if credentials.hook_secret.is_empty() {
@@ -146,6 +180,28 @@ impl Repositories {
             delivery.via == DeliveryVia::Hook && delivery.received_at >= since
         });
         Ok(found.await?.is_some())
+    }
+
+    /// The statuses that are not final yet. The removal of their repository forgets them.
+    pub async fn open_places(&self, name: Text) -> Result<Vec<StatusPlace>, RepositoryError> {
+        let open = self.cluster.inspect(State::open_statuses).await?;
+        let own = open.iter().map(|(_, status)| status).filter(|status| status.repo == name);
+        Ok(own.flat_map(|status| status.runs.iter().map(|run| place_of_run(status, run))).collect())
+    }
+
+    /// Ends the open statuses of a removed repository.
+    pub async fn cancel_statuses(
+        &self,
+        repository: &Repository,
+        open: &[StatusPlace],
+    ) -> Result<(), RepositoryError> {
+        if !open.is_empty() {
+            let remote = self.confirmed_remote(repository).await?;
+            for place in open {
+                self.hosts()?.mark(&remote, place, Mark::Cancelled).await?;
+            }
+        }
+        Ok(())
     }
 
     /// Deletes the hook.

@@ -5,10 +5,11 @@ use std::time::Duration;
 use orc_api::{RunRepo, git_host::Change};
 use orc_domain::{
     Command, Delivery, DeliveryCommand, DeliveryLog, DeliveryResult, DeliverySource, DeliveryVia, GitEvent,
-    IntakeCommand, PendingDelivery, RefChange, Rejection, Repository, State, Text,
+    IntakeCommand, Json, PendingDelivery, RefChange, Rejection, Repository, State, Text,
 };
 use orc_raft::error::ReadError;
 use orc_workflow::definition::repository::is_workflow_path;
+use serde_json::json;
 use tokio::time::{Instant, sleep};
 use uuid::Uuid;
 
@@ -18,6 +19,7 @@ const HANDLED_WITHIN: Duration = Duration::from_secs(20);
 const WAIT_INTERVAL: Duration = Duration::from_millis(25);
 const ID_BYTES_MAX: usize = 255;
 const PATH_BYTES_MAX: usize = 1_024;
+const INPUT_BYTES_MAX: usize = 16_384;
 
 /// A delivery that the cluster makes itself.
 pub(super) fn generated(via: DeliveryVia, event: GitEvent, reference: Option<Text>) -> Delivery {
@@ -26,6 +28,10 @@ pub(super) fn generated(via: DeliveryVia, event: GitEvent, reference: Option<Tex
 
 pub(super) fn new_id() -> Text {
     Uuid::now_v7().to_string().into()
+}
+
+fn invalid(message: &str) -> RepositoryError {
+    Rejection::Invalid(message.to_owned()).into()
 }
 
 impl Repositories {
@@ -42,7 +48,10 @@ impl Repositories {
         let mut delivery = Delivery { id, event: Some(parsed.event.into()), ..Delivery::default() };
         let (reference, sha, change) = match parsed.change {
             Change::Push { reference, sha, before, commit } => {
-                let commit = commit.map(|commit| (commit.author.into(), commit.message.into()));
+                // The stored first line may lack the mark, so the leader reads such a commit from the host.
+                let commit = commit
+                    .filter(|commit| !commit.skips_ci)
+                    .map(|commit| (commit.author.into(), commit.message.into()));
                 (
                     Text::from(reference),
                     Some(sha),
@@ -79,25 +88,67 @@ impl Repositories {
         id: Text,
     ) -> Result<Command, RepositoryError> {
         if request.file.as_ref().is_some_and(|file| file.len() > PATH_BYTES_MAX || !is_workflow_path(file)) {
-            return Err(Rejection::Invalid("`file` must be a path such as .orc/ci.yaml".to_owned()).into());
+            return Err(invalid("`file` must be a path such as .orc/ci.yaml"));
         }
+        if request.file.is_none() && !request.inputs.is_empty() {
+            return Err(invalid("inputs belong to one file: name it with `--file`"));
+        }
+        if request.inputs.iter().map(|(name, value)| name.len() + value.len()).sum::<usize>()
+            > INPUT_BYTES_MAX
+        {
+            return Err(invalid(&format!("the inputs have more than {INPUT_BYTES_MAX} bytes")));
+        }
+        let sha = request.commit.as_deref().map(|sha| Text::from(sha.to_ascii_lowercase()));
         let (wanted, file) = (request.reference.as_deref(), request.file.as_deref().map(Text::from));
         let reference = match wanted.and_then(reference::pull_request_number) {
-            Some(number) => reference::of_pull_request(number),
-            None => {
-                let heads = self.hosts()?.heads(&self.confirmed_remote(repository).await?).await?;
-                let name =
-                    wanted.or(heads.default_branch.as_deref()).unwrap_or(&repository.settings.default_branch);
-                let candidates =
-                    ["", reference::BRANCHES, reference::TAGS].map(|prefix| format!("{prefix}{name}"));
-                let found = candidates.into_iter().find(|full| heads.refs.contains_key(full));
-                found.ok_or_else(|| RepositoryError::UnknownRef(name.to_owned()))?.into()
+            Some(_) if sha.is_some() => {
+                return Err(invalid("a pull request runs only with its newest commit"));
             }
+            Some(number) => reference::of_pull_request(number),
+            None => self.find_ref(repository, wanted, sha.as_deref()).await?,
         };
-        let delivery = Delivery { id, ..generated(DeliveryVia::Manual, GitEvent::Manual, Some(reference)) };
-        let pending =
-            Box::new(PendingDelivery { file, ..PendingDelivery::new(delivery, RefChange::Requested) });
-        Ok(intake_command(repository, IntakeCommand::Receive(pending)))
+        let inputs = (!request.inputs.is_empty()).then(|| Json::from(json!(request.inputs).to_string()));
+        let is_pinned = sha.is_some();
+        let delivery =
+            Delivery { id, sha, ..generated(DeliveryVia::Manual, GitEvent::Manual, Some(reference)) };
+        let pending = PendingDelivery {
+            file,
+            inputs,
+            is_pinned,
+            ..PendingDelivery::new(delivery, RefChange::Requested)
+        };
+        Ok(intake_command(repository, IntakeCommand::Receive(Box::new(pending))))
+    }
+
+    /// Returns the full name of a branch or tag. A commit gets the trust of that ref, so the ref must contain it.
+    async fn find_ref(
+        &self,
+        repository: &Repository,
+        wanted: Option<&str>,
+        sha: Option<&str>,
+    ) -> Result<Text, RepositoryError> {
+        let (hosts, remote) = (self.hosts()?, self.confirmed_remote(repository).await?);
+        let name = match wanted {
+            Some(name) => name.to_owned(),
+            None => hosts
+                .heads(&remote, &[])
+                .await?
+                .default_branch
+                .unwrap_or_else(|| repository.settings.default_branch.to_string()),
+        };
+        let unknown = || RepositoryError::UnknownRef(name.clone());
+        if name.len() > PATH_BYTES_MAX || name.contains(char::is_control) {
+            return Err(unknown());
+        }
+        let candidates = ["", reference::BRANCHES, reference::TAGS].map(|prefix| format!("{prefix}{name}"));
+        let refs = hosts.heads(&remote, &candidates.each_ref().map(String::as_str)).await?.refs;
+        let (full, tip) = candidates.iter().find_map(|full| refs.get_key_value(full)).ok_or_else(unknown)?;
+        match sha {
+            Some(sha) if !hosts.contains(&remote, tip, sha).await? => Err(invalid(&format!(
+                "{full} does not contain the commit {sha}: name its branch with `--ref`"
+            ))),
+            Some(_) | None => Ok(full.as_str().into()),
+        }
     }
 
     /// Waits until the leader has handled a manual run. With a slow host, the result is still pending.

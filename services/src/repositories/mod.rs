@@ -7,6 +7,7 @@ mod connect;
 mod deliveries;
 pub mod intake;
 mod reference;
+mod statuses;
 
 use std::sync::Arc;
 
@@ -19,7 +20,8 @@ use orc_raft::error::ReadError;
 
 use crate::{replica::Cluster, secrets::RepositoryCredentials};
 pub use actions::BuiltCommit;
-pub use connect::{ConnectRequest, Connection, name_in_hook};
+pub use connect::{ConnectRequest, Connection, name_in_hook, ssh_advice};
+pub use statuses::{client_mark, place_of_mark, place_of_run};
 
 const KINDS: [(HostKind, git_host::HostKind); 4] = [
     (HostKind::Git, git_host::HostKind::Git),
@@ -72,17 +74,18 @@ impl Repositories {
     }
 
     pub fn remote(&self, repository: &Repository) -> Result<Remote, RepositoryError> {
-        Ok(remote_with(&repository.settings, &self.credentials(repository)?.token))
+        Ok(remote_with(&repository.settings, &self.credentials(repository)?))
     }
 }
 
-fn remote_with(settings: &RepositorySettings, token: &str) -> Remote {
+fn remote_with(settings: &RepositorySettings, credentials: &RepositoryCredentials) -> Remote {
     Remote {
         kind: client_kind(settings.host),
         path: settings.path.to_string(),
         clone_url: settings.clone_url.to_string(),
         api_url: settings.api_url.to_string(),
-        token: token.to_owned(),
+        token: credentials.token.clone(),
+        app_id: credentials.app_id,
     }
 }
 

@@ -4,6 +4,7 @@ use orc_domain::Text;
 
 pub(super) const BRANCHES: &str = "refs/heads/";
 pub(super) const TAGS: &str = "refs/tags/";
+pub(super) const PULL_REQUESTS: &str = "refs/pull/";
 const ISSUES: &str = "issues/";
 const FAILURES: &str = "failures/";
 
@@ -12,11 +13,11 @@ pub(super) fn of_branch(name: &str) -> Text {
 }
 
 pub(super) fn of_pull_request(number: u64) -> Text {
-    format!("refs/pull/{number}/head").into()
+    format!("{PULL_REQUESTS}{number}/head").into()
 }
 
 pub(super) fn pull_request_number(reference: &str) -> Option<u64> {
-    reference.strip_prefix("refs/pull/")?.strip_suffix("/head")?.parse().ok()
+    reference.strip_prefix(PULL_REQUESTS)?.strip_suffix("/head")?.parse().ok()
 }
 
 pub(super) fn of_issue(number: u64) -> Text {

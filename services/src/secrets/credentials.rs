@@ -10,6 +10,9 @@ use crate::{CommandError, Proposer, replica::Cluster};
 pub struct RepositoryCredentials {
     /// Empty if the repository needs none.
     pub token: String,
+    /// The GitHub App whose private key is `token`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub app_id: Option<u64>,
     pub hook_secret: String,
     pub notify_url: Option<String>,
 }

@@ -1,8 +1,9 @@
 // Measures the time from a delivery to the first script, and the memory that idle repositories add to a node.
-// Usage: ORC_BIN=target/release/orc node tests/interop/gitea/bench.js [--pushes 30] [--repositories 1000]
+// With --tags, it measures instead what that many tags add to the cost of a push.
+// Usage: ORC_BIN=target/release/orc node tests/interop/gitea/bench.js [--pushes 30] [--repositories 1000] [--tags 40000]
 
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
@@ -78,29 +79,63 @@ async function measureMemory(t, count) {
   return added;
 }
 
+/** Returns the node's processor time for a push. It includes the comparisons that follow within a minute. */
+async function measurePush(t, tagCount, pushes) {
+  const [cluster, host] = await Promise.all([startCluster(t), startGitHub(t)]);
+  const repository = (host.repository = new Repository("acme/shop"));
+  const { after: first } = repository.commit({ ".orc/ci.yaml": "name: CI\nsteps: [{ delay: 1ms }]\n" });
+  const tags = Array.from({ length: tagCount }, (_, at) => `${first} refs/tags/v${at}\n`);
+  writeFileSync(join(repository.folder, ".git/packed-refs"), tags.join(""));
+  await cluster.call("POST", "/repos", { url: new URL("/acme/shop", host.url).href, token: host.token });
+  await sleep(SETTLE_MS);
+  const { pid } = cluster.nodes[0].program.child;
+  const before = usedMs(pid);
+  for (let push = 0; push < pushes; push++) {
+    // Each second push creates a branch, which the leader must confirm with the host.
+    const change = repository.commit({ code: `${push}` }, push % 2 ? `refs/heads/topic-${push}` : undefined);
+    await host.deliverPush(change);
+    await cluster.ended((await runOf(cluster, repository, change.after)).id);
+  }
+  await sleep(2 * SETTLE_MS);
+  const ms = (usedMs(pid) - before) / pushes;
+  console.log(`with ${tagCount} tags, a push costs the node ${ms.toFixed(0)} ms, as the mean of ${pushes}`);
+  return ms;
+}
+
+function usedMs(pid) {
+  const [user, system] = readFileSync(`/proc/${pid}/stat`, "utf8").split(") ")[1].split(" ").slice(11);
+  return (Number(user) + Number(system)) * TICK_MS;
+}
+
 /** Returns the resident memory and the processor use of a process, after a pause. */
 async function measureIdle(pid) {
-  const usedMs = () => {
-    const [user, system] = readFileSync(`/proc/${pid}/stat`, "utf8").split(") ")[1].split(" ").slice(11);
-    return (Number(user) + Number(system)) * TICK_MS;
-  };
   await sleep(SETTLE_MS);
-  const first = usedMs();
+  const first = usedMs(pid);
   await sleep(SETTLE_MS);
   const [, kib] = readFileSync(`/proc/${pid}/status`, "utf8").match(/VmRSS:\s+(\d+)/);
-  return { mib: Number(kib) / 1024, percent: (100 * (usedMs() - first)) / SETTLE_MS };
+  return { mib: Number(kib) / 1024, percent: (100 * (usedMs(pid) - first)) / SETTLE_MS };
 }
 
 const { values } = parseArgs({
-  options: { pushes: { type: "string", default: "30" }, repositories: { type: "string", default: "1000" } },
+  options: {
+    pushes: { type: "string", default: "30" },
+    repositories: { type: "string", default: "1000" },
+    tags: { type: "string" },
+  },
 });
 process.env.ORC_BIN &&= resolve(process.env.ORC_BIN);
 const [all, first] = [scope(), scope()];
 try {
-  const gitea = await startGitea(all);
-  const latency = await measureLatency(first, gitea, Number(values.pushes)).finally(() => first.close());
-  const memory = await measureMemory(all, Number(values.repositories));
-  assert.ok(latency <= LATENCY_MS_MAX && memory <= MEMORY_MIB_MAX, "a figure exceeds its target");
+  if (values.tags) {
+    const costs = [0, Number(values.tags)].map((count) => measurePush(all, count, Number(values.pushes)));
+    const [without, withTags] = await Promise.all(costs);
+    assert.ok(withTags <= 2 * without, "the tags more than double the cost of a push");
+  } else {
+    const gitea = await startGitea(all);
+    const latency = await measureLatency(first, gitea, Number(values.pushes)).finally(() => first.close());
+    const memory = await measureMemory(all, Number(values.repositories));
+    assert.ok(latency <= LATENCY_MS_MAX && memory <= MEMORY_MIB_MAX, "a figure exceeds its target");
+  }
 } finally {
   await all.close();
 }

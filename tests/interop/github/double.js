@@ -6,7 +6,7 @@
 //   await eventually("a green status", () => github.statuses(sha).at(-1)?.state === "success");
 //   assert.deepEqual(github.violations, []);
 
-import { generateKeyPairSync, randomUUID, verify } from "node:crypto";
+import { createHash, generateKeyPairSync, randomUUID, verify } from "node:crypto";
 
 import { operation } from "./openapi.js";
 import { REPOSITORY_ROUTES, deliverIssue, deliverPull, deliverPush, issueEdits } from "./repository-routes.js";
@@ -21,7 +21,7 @@ const ROUTES = [
   ["GET /app", ["jwt"], () => ({ id: APP_ID })],
   ["GET /repos/{owner}/{repo}/installation", ["jwt"], findInstallation],
   ["POST /app/installations/{installation_id}/access_tokens", ["jwt"], createToken],
-  ["POST /repos/{owner}/{repo}/statuses/{sha}", ["token"], createStatus],
+  ["POST /repos/{owner}/{repo}/statuses/{sha}", ["token", "installation"], createStatus],
   ["POST /repos/{owner}/{repo}/check-runs", ["installation"], createCheck],
   ["PATCH /repos/{owner}/{repo}/check-runs/{check_run_id}", ["installation"], updateCheck],
   ["GET /repos/{owner}/{repo}/commits/{ref}/check-runs", ["installation"], listChecks],
@@ -36,12 +36,14 @@ const ROUTES = [
 /** `violations` lists the requests and answers that GitHub's description or its documented limits forbid. */
 export async function startGitHub(t) {
   const state = { statuses: [], checks: [], owners: [], tokens: new Map() };
-  const github = await serve(t, "/api/v3", (request) => answer(github, request));
+  const github = await serve(t, "/api/v3", (request) => metered(github, request));
   return Object.assign(github, {
     state,
     token: `ghp_${randomUUID()}`,
     app: { id: APP_ID, key: (type) => keys.privateKey.export({ type, format: "pem" }) },
     tokenLifetimeMs: 3_600_000,
+    /** The limit of an hour. The answer 304 does not count. */
+    quota: { limit: 5000, used: 0 },
     violations: [],
     deliverPush: (change) => deliverPush(github, change),
     deliverIssue: (issue) => deliverIssue(github, issue),
@@ -50,6 +52,23 @@ export async function startGitHub(t) {
     statuses: (sha) => state.statuses.filter((status) => status.sha === sha),
     checks: (sha) => state.checks.filter((check) => check.head_sha === sha),
   });
+}
+
+function metered(github, request) {
+  const { quota } = github;
+  const answered = quota.used < quota.limit ? answer(github, request) : refusal(403, "API rate limit exceeded");
+  const etag = `"${createHash("sha256").update(JSON.stringify(answered)).digest("hex")}"`;
+  const isKnown = answered.status === 200 && request.headers["if-none-match"] === etag;
+  quota.used = Math.min(quota.limit, quota.used + Number(!isKnown));
+  quota.resetAt ??= Math.ceil(Date.now() / 1000) + 3600;
+  const headers = {
+    etag,
+    "x-ratelimit-limit": quota.limit,
+    "x-ratelimit-remaining": quota.limit - quota.used,
+    "x-ratelimit-reset": quota.resetAt,
+    ...answered.headers,
+  };
+  return isKnown ? { status: 304, headers } : { ...answered, headers };
 }
 
 function answer(github, { method, path, pathname, query, headers, body }) {

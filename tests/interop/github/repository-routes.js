@@ -27,6 +27,8 @@ export const REPOSITORY_ROUTES = Object.entries({
       message: repository.message(sha),
       parents: repository.parents(sha).map((parent) => ({ ...example.parents[0], sha: parent })),
     },
+  "GET /git/trees/{tree_sha}": ({ repository }, { tree_sha: sha, example }) =>
+    repository.typeOf(sha) && { sha, tree: repository.tree(sha).map((entry) => ({ ...example.tree[0], ...entry })) },
   "GET /contents/{path}": contents,
   "GET /compare/{basehead}": ({ repository }, { basehead, example }) => ({
     status: "ahead",
@@ -68,7 +70,7 @@ export const REPOSITORY_ROUTES = Object.entries({
     github.statuses(ref).map((status, id) => ({ ...example[0], ...status, id })),
 }).map(([route, handler]) => [
   route.replace(" ", " /repos/{owner}/{repo}"),
-  ["token"],
+  ["token", "installation"],
   (github, call) => call.repository === github.repository?.name && handler(github, call),
 ]);
 

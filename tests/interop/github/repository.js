@@ -1,10 +1,12 @@
 // The git repository behind a double, and the hooks and pull requests that the double keeps for it.
 
-import { execFileSync } from "node:child_process";
+import { execFileSync, spawnSync } from "node:child_process";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 
 import { temporaryFolder } from "../cluster.js";
+
+const ENV = { PATH: process.env.PATH, GIT_CONFIG_NOSYSTEM: "1" };
 
 export class Repository {
   folder = temporaryFolder();
@@ -27,7 +29,7 @@ export class Repository {
   }
 
   /** Adds a commit to `ref`, which starts at `main`. Returns the fields of a push. */
-  commit(files, ref = "refs/heads/main") {
+  commit(files, ref = "refs/heads/main", message = `Change ${ref}`) {
     const head = (name) => this.git("for-each-ref", "--format=%(objectname)", name);
     const before = head(ref) || head("refs/heads/main");
     if (before) this.git("read-tree", before);
@@ -37,7 +39,7 @@ export class Repository {
       this.git("add", name);
     }
     const parents = before ? ["-p", before] : [];
-    const after = this.git("commit-tree", ...parents, "-m", `Change ${ref}`, this.git("write-tree"));
+    const after = this.git("commit-tree", ...parents, "-m", message, this.git("write-tree"));
     this.git("update-ref", ref, after);
     return { ref, before, after };
   }
@@ -55,8 +57,13 @@ export class Repository {
 
   entries(sha, folder) {
     if (this.typeOf(`${sha}:${folder}`) !== "tree") return undefined;
-    const lines = this.git("ls-tree", sha, `${folder}/`).split("\n");
-    return lines.map((line) => ({ type: line.split(" ")[1], path: line.split("\t")[1] }));
+    return this.tree(`${sha}:${folder}`).map(({ type, path }) => ({ type, path: join(folder, path) }));
+  }
+
+  /** The entries of a tree or of a commit's root. */
+  tree(name) {
+    const lines = this.git("ls-tree", name).split("\n");
+    return lines.map((line) => line.split(/\s/)).map(([mode, type, sha, path]) => ({ mode, type, sha, path }));
   }
 
   message(sha) {
@@ -104,7 +111,9 @@ export class Repository {
 
   /** Answers a request of git's protocol. A push updates or merges the pull requests. */
   serve(service, request, protocol) {
-    const answer = this.#run([service, "--stateless-rpc", "."], request, { GIT_PROTOCOL: protocol });
+    const options = { cwd: this.folder, env: { ...ENV, GIT_PROTOCOL: protocol }, input: request, maxBuffer: 1 << 28 };
+    // A refusal is a part of the answer.
+    const answer = spawnSync("git", [service, "--stateless-rpc", "."], options).stdout;
     for (const pull of service === "receive-pack" ? this.pulls : []) {
       pull.sha = this.git("rev-parse", pull.branch);
       if (pull.sha === this.git("rev-parse", "main")) pull.mergedAs = pull.sha;
@@ -112,9 +121,8 @@ export class Repository {
     return answer;
   }
 
-  #run(args, input, variables) {
-    const env = { PATH: process.env.PATH, GIT_CONFIG_NOSYSTEM: "1", ...variables };
+  #run(args, input) {
     const author = ["-c", "user.name=Dev", "-c", "user.email=dev@example.test"];
-    return execFileSync("git", [...author, ...args], { cwd: this.folder, env, input });
+    return execFileSync("git", [...author, ...args], { cwd: this.folder, env: ENV, input });
   }
 }

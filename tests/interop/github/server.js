@@ -9,24 +9,27 @@ import { HOST, listen } from "../servers.js";
 /**
  * Serves `handle(request)`, which returns `{ status, body, headers }`.
  * A test can set `intercept(request, handle)` to answer in its place. The answer `null` breaks the connection.
- * It can also set `repository`, which the double then serves.
+ * It can also set `repository`, which the double then serves. While `staleRefs` is set, git lists those refs instead.
  */
 export async function serve(t, basePath, handle) {
   const double = { requests: [], refusedGitCalls: 0, intercept: undefined };
   const server = createServer(async (incoming, outgoing) => {
     const { pathname, searchParams } = new URL(incoming.url, `http://${HOST}`);
     const received = await buffer(incoming);
+    // A numbered name is a copy of the repository.
     const service = ["upload-pack", "receive-pack"].find(
-      (name) => pathname === `/${double.repository?.name}.git/git-${name}`,
+      (name) => pathname.replace(/-\d+\.git\//, ".git/") === `/${double.repository?.name}.git/git-${name}`,
     );
     if (service) {
       const { authorization = "", "git-protocol": protocol } = incoming.headers;
-      if (!atob(authorization.replace("Basic ", "")).endsWith(`:${double.token}`)) {
+      const token = atob(authorization.replace("Basic ", "")).split(":").at(-1);
+      if (token !== double.token && !double.state?.tokens.has(token)) {
         double.refusedGitCalls++;
         return outgoing.writeHead(401).end();
       }
       outgoing.writeHead(200, { "content-type": `application/x-git-${service}-result` });
-      return outgoing.end(double.repository.serve(service, received, protocol));
+      const isStale = double.staleRefs && received.includes("command=ls-refs");
+      return outgoing.end(isStale ? double.staleRefs : double.repository.serve(service, received, protocol));
     }
     const request = {
       method: incoming.method,

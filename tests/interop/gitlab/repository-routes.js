@@ -27,7 +27,7 @@ export const REPOSITORY_ROUTES = {
       parent_ids: repository.parents(sha),
     },
   "GET /repository/tree": ({ repository }, { query }) =>
-    repository.entries(query.get("ref"), query.get("path")),
+    repository.entries(query.get("ref"), query.get("path") ?? ""),
   "GET /repository/files/{file_path}/raw": ({ repository }, { file_path, query }) =>
     repository.file(query.get("ref"), decodeURIComponent(file_path)),
   "GET /repository/compare": ({ repository }, { query }) => ({
@@ -74,6 +74,13 @@ export const REPOSITORY_ROUTES = {
   ],
   "POST /issues/{noteable_id}/notes": ({ repository }, { noteable_id, body }) =>
     noteView(repository.addComment(noteable_id, body.body)),
+  "GET /merge_requests/{noteable_id}/notes": ({ repository }, { noteable_id }) =>
+    (repository.pulls[noteable_id - 1].comments ?? []).map(noteView),
+  "POST /merge_requests/{noteable_id}/notes": ({ repository }, { noteable_id, body }) => {
+    const comments = (repository.pulls[noteable_id - 1].comments ??= []);
+    comments.push({ id: comments.length + 1, body: body.body, author: "dev", at: new Date().toISOString() });
+    return noteView(comments.at(-1));
+  },
   "GET /members/all": ({ repository }, { query }) =>
     repository.writers
       .filter((name) => name.includes(query.get("query")))

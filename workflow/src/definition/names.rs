@@ -315,10 +315,10 @@ impl NameScope<'_> {
                     name.into_iter().for_each(|name| check_var(reader, node, name))
                 }
                 ("git", field) if reader.report.is_of_repository => {
-                    if let Some(field) = field.filter(|field| !Git::FIELDS.contains(&field.as_str())) {
-                        let message = format!("`git` has no `{field}`{}", did_you_mean(field, Git::FIELDS));
+                    if let Some(field) = field.filter(|field| !Git::NAMES.contains(&field.as_str())) {
+                        let message = format!("`git` has no `{field}`{}", did_you_mean(field, Git::NAMES));
                         reader.report.at(node, code::UNKNOWN_NAME, message);
-                        reader.report.hint(format!("it has {}", Git::FIELDS.join(", ")));
+                        reader.report.hint(format!("it has {}", Git::NAMES.join(", ")));
                     }
                 }
                 ("env", Some(name)) => check_env(reader, node, name),

@@ -74,7 +74,8 @@ fn stuck_waiters(state: &State, first: RunId) -> BTreeMap<RunId, Waiter<'_>> {
 
 /// The queued descendants of a run, except those that a cancellation is about to reach.
 fn queued_inside(state: &State, id: &RunId) -> Vec<RunId> {
-    let Some(run) = state.runs.get(id).filter(|run| run.status == RunStatus::Queued) else {
+    let Some(run) = state.runs.get(id).filter(|run| run.status == RunStatus::Queued && !run.awaits_lineage)
+    else {
         return state.indexes.children(id).flat_map(|child| queued_inside(state, &child)).collect();
     };
     let mut around = state.with_ancestors(run).take_while(|run| run.handling.is_none());

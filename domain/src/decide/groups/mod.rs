@@ -141,7 +141,7 @@ fn started_later(state: &State, workflow: &str, group: &Group, age: Age) -> Opti
 /// Ends a queued run whose turn has come, if a newer run has held its group in the meantime.
 pub(super) fn drop_outdated(state: &State, run: &Run) -> Option<Event> {
     if run.wanted_environment().is_some() {
-        return super::environment::drop_outdated(state, run);
+        return super::lineage::drop_outdated(state, run);
     }
     let group = run.group.as_ref()?;
     let newer = started_later(state, &run.group_owner(state.rules()), group, state.age_of(run))?;

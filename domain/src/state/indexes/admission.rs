@@ -57,12 +57,16 @@ impl Candidate {
         }
         let place = match &run.membership {
             // A rollback goes before the next deployment.
-            Some(membership) => (if run.is_compensation() { 0 } else { place }, membership.arrival),
+            Some(membership) => (
+                if run.is_compensation() || run.is_forced_deployment() { 0 } else { place },
+                membership.arrival,
+            ),
             None => (place, 0),
         };
         Candidate {
             run: run.id,
             phase: match run.status {
+                RunStatus::Queued if run.awaits_lineage => Phase::Suspended,
                 RunStatus::Queued => Phase::Queued(place),
                 RunStatus::Woken => Phase::Woken(place),
                 RunStatus::Waiting | RunStatus::Paused if rules >= Rules::V1 => Phase::Suspended,

@@ -35,15 +35,17 @@ const INSTALLATIONS_MAX: usize = 10_000;
 const NOT_A_KEY: &str =
     "the app's key is not an unencrypted RSA key in PEM: generate one in the app's settings";
 
-pub(super) struct App {
+pub(in crate::git_hosts) struct App {
     pub(super) id: u64,
+    /// The body of the request for a token. It can narrow the token's permissions.
+    scope: Value,
     pem: Credential,
     /// An app has one installation for each user or organization, with its own rate limit.
     installations: Mutex<HashMap<String, Installation>>,
 }
 
 #[derive(Clone)]
-pub(super) struct Installation {
+pub(in crate::git_hosts) struct Installation {
     pub(super) owner: String,
     token: String,
     /// The time since 1970 at which the token ends.
@@ -51,7 +53,7 @@ pub(super) struct Installation {
 }
 
 impl Installation {
-    pub(super) fn token(&self) -> &str {
+    pub(in crate::git_hosts) fn token(&self) -> &str {
         &self.token
     }
 }
@@ -65,8 +67,16 @@ impl App {
         let usage = |text: &str| Error::Usage(text.to_owned());
         let pem =
             pem.ok_or_else(|| usage("--app-id needs the app's key: pass --app-key, or set GITHUB_APP_KEY"))?;
-        parse_key(pem.expose()).ok_or_else(|| usage(NOT_A_KEY))?;
-        Ok(App { id, pem, installations: Mutex::default() })
+        Ok(App {
+            scope: json!({"permissions": {"checks": "write"}}),
+            ..App::with_key(id, pem).map_err(usage)?
+        })
+    }
+
+    /// Its tokens have all permissions of the installation.
+    pub(in crate::git_hosts) fn with_key(id: u64, pem: Credential) -> Result<App, &'static str> {
+        parse_key(pem.expose()).ok_or(NOT_A_KEY)?;
+        Ok(App { id, scope: json!({}), pem, installations: Mutex::default() })
     }
 
     pub(super) async fn verify(&self, api: &Api) -> Result<(), Failure> {
@@ -74,7 +84,11 @@ impl App {
     }
 
     /// Returns the installation of the repository's owner, with a token that is valid for some more minutes.
-    pub(super) async fn installation(&self, api: &Api, repository: &str) -> Result<Installation, Failure> {
+    pub(in crate::git_hosts) async fn installation(
+        &self,
+        api: &Api,
+        repository: &str,
+    ) -> Result<Installation, Failure> {
         let owner = repository.split('/').next().unwrap_or_default();
         let known = {
             let (mut installations, soon) = (self.installations.lock(), now() + RENEWAL_MARGIN);
@@ -113,7 +127,7 @@ impl App {
             found => found?["id"].to_string(),
         };
         let url = api.url_of(["app", "installations", &id, "access_tokens"]);
-        let request = api.request(Method::POST, url, &jwt).json(&json!({"permissions": {"checks": "write"}}));
+        let request = api.request(Method::POST, url, &jwt).json(&self.scope);
         api.send(BUDGET, request).await.map_err(|failure| match failure {
             // The installation lacks the permission, which concerns all its statuses.
             Failure::Refused(message) => {

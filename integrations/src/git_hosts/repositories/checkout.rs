@@ -52,6 +52,7 @@ pub(super) async fn read(
     sha: &str,
     request: &ReadRepository,
 ) -> Result<Box<dyn Transfer>, HostError> {
+    let remote = &*hosts.signed_in(remote).await?;
     let content = match &request.lfs {
         Some(object) if remote.clone_url.starts_with("http") => {
             Content::Http(lfs(hosts.http()?, remote, object).await?)

@@ -10,6 +10,7 @@ use serde_json::Value;
 use super::{
     commit_info,
     rest::{Need, Repository},
+    unavailable,
 };
 use crate::git_hosts::{
     commit::Service,
@@ -20,10 +21,8 @@ impl Repository<'_> {
     pub(super) async fn commit(&self, sha: &str) -> Result<CommitInfo, HostError> {
         self.read_commit(sha, |answer| {
             let commit = answer.get("commit").unwrap_or(answer);
-            commit_info(
-                commit["author"]["name"].as_str().or(commit["author_name"].as_str()),
-                commit["message"].as_str(),
-            )
+            let author = commit["author"]["name"].as_str().or(commit["author_name"].as_str());
+            Some(commit_info(author.unwrap_or_default(), commit["message"].as_str()?))
         })
         .await
     }
@@ -47,9 +46,11 @@ impl Repository<'_> {
         };
         let answer =
             optional(self.account.get(url).await).map_err(|failure| self.explain(Need::Code, failure))?;
-        answer.as_ref().and_then(read).ok_or_else(|| {
-            HostError::NotFound(format!("{} has no commit {sha} that the token can see", self.remote.path))
-        })
+        answer.as_ref().and_then(read).ok_or_else(|| self.no_commit(sha))
+    }
+
+    fn no_commit(&self, sha: &str) -> HostError {
+        HostError::NotFound(format!("{} has no commit {sha} that the token can see", self.remote.path))
     }
 
     pub(super) async fn files(&self, sha: &str, folder: &str) -> Result<Vec<String>, HostError> {
@@ -63,7 +64,7 @@ impl Repository<'_> {
             let entries = self.account.get(self.url_at("contents", folder, sha)).await;
             entries.map(|entries| items(&entries).iter().map(path).collect())
         };
-        Ok(self.unless_missing(sha, listed).await?.into_iter().flatten().flatten().collect())
+        Ok(self.unless_missing(sha, folder, "tree", listed).await?.into_iter().flatten().flatten().collect())
     }
 
     pub(super) async fn file(&self, sha: &str, path: &str) -> Result<Option<Vec<u8>>, HostError> {
@@ -75,19 +76,55 @@ impl Repository<'_> {
         let headers = HeaderMap::from_iter([(ACCEPT, HeaderValue::from_static(accepted))]);
         let request = self.account.request(Method::GET, url).headers(headers);
         let answer = self.account.api.download(&self.account.budget, request, FILE_BYTES_MAX + 1).await;
-        self.unless_missing(sha, answer.map(|(_, _, body)| body)).await
+        self.unless_missing(sha, path, "blob", answer.map(|(_, _, body)| body)).await
     }
 
     fn url_at(&self, call: &str, path: &str, sha: &str) -> Url {
         self.url(&[call].into_iter().chain(path.split('/')).collect::<Vec<_>>(), &[("ref", sha)])
     }
 
-    /// A missing commit and a hidden repository also give 404, and must not pass for a commit without the file.
-    async fn unless_missing<T>(&self, sha: &str, answer: Result<T, Failure>) -> Result<Option<T>, HostError> {
-        let found = optional(answer).map_err(|failure| self.explain(Need::Code, failure))?;
-        if found.is_none() {
-            self.commit(sha).await?;
+    /// A server that lacks the commit yet also answers 404. Only a tree that was read proves that a path is absent.
+    async fn unless_missing<T>(
+        &self,
+        sha: &str,
+        path: &str,
+        kind: &str,
+        answer: Result<T, Failure>,
+    ) -> Result<Option<T>, HostError> {
+        let explain = |failure| self.explain(Need::Code, failure);
+        let found = optional(answer).map_err(explain)?;
+        if found.is_none()
+            && optional(self.has_entry(sha, path, kind).await)
+                .map_err(explain)?
+                .ok_or_else(|| self.no_commit(sha))?
+        {
+            return Err(unavailable(format!("{} does not send {path} of commit {sha} yet", self.service)));
         }
         Ok(found)
+    }
+
+    /// `kind` is git's name for a file or a folder.
+    async fn has_entry(&self, sha: &str, path: &str, kind: &str) -> Result<bool, Failure> {
+        let (names, mut tree): (Vec<&str>, String) = (path.split('/').collect(), sha.to_owned());
+        for depth in 0..names.len() {
+            let (entries, name) = if self.service == Service::GitLab {
+                let folder = names[..depth].join("/");
+                let query = [("ref", sha), ("path", &folder)];
+                let url = self.url(&["repository", "tree"], &query[..if depth == 0 { 1 } else { 2 }]);
+                (self.list(url, Value::clone).await?, names[..=depth].join("/"))
+            } else {
+                (
+                    items(&self.get(&["git", "trees", &tree], &[]).await?["tree"]).to_vec(),
+                    names[depth].to_owned(),
+                )
+            };
+            let kind = if depth + 1 == names.len() { kind } else { "tree" };
+            let Some(entry) = entries.iter().find(|entry| entry["path"] == name && entry["type"] == kind)
+            else {
+                return Ok(false);
+            };
+            entry["sha"].as_str().unwrap_or_default().clone_into(&mut tree);
+        }
+        Ok(true)
     }
 }

@@ -105,8 +105,9 @@ fn push(body: &Value, head: &Value, commits: &[Value]) -> Option<Change> {
         return Some(ignored(TEST));
     }
     let commit = commits.iter().find(|commit| commit["id"] == *head);
-    let commit =
-        commit.and_then(|commit| commit_info(commit["author"]["name"].as_str(), commit["message"].as_str()));
+    let commit = commit.and_then(|commit| {
+        Some(commit_info(commit["author"]["name"].as_str().unwrap_or_default(), commit["message"].as_str()?))
+    });
     Some(Change::Push { reference, sha: sha(head)?, before: sha(&body["before"]), commit })
 }
 

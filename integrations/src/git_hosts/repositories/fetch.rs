@@ -41,7 +41,7 @@ impl Fetch<'_> {
                 |error| unavailable(format!("the node cannot write its copy of the repository: {error}"));
             fs::write(&marker, sha).await.map_err(unwritten)?;
         }
-        let refs = heads(self.remote).await?.refs;
+        let refs = heads(self.remote, &["refs/heads/", "refs/tags/"]).await?.refs;
         let own: Vec<String> =
             refs.iter().filter(|(_, tip)| *tip == sha).map(|(name, _)| forced(name)).collect();
         let fits = match self.fetch(if own.is_empty() { vec![sha.to_owned()] } else { own }).await {

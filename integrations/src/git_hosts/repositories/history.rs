@@ -49,8 +49,11 @@ pub(super) async fn add_earlier(
     runs: &mut Vec<(Status, OpenRun)>,
 ) -> Result<bool, Stopped> {
     let own: Vec<GitView> = runs.iter().filter_map(|(status, _)| git_of(status).cloned()).collect();
-    let may_replace =
-        own.iter().any(|git| git.event == "manual" || (git.trust == "trusted" && git.branch.is_some()));
+    let may_replace = own.iter().any(|git| git.trust == "trusted" && git.branch.is_some())
+        || runs
+            .iter()
+            .filter_map(|(status, _)| status.report.as_ref())
+            .any(|report| report.run.started_by == "api");
     for (age, sent) in history.iter().enumerate() {
         let status = Status::new(sent.run_id.clone(), source.run(&sent.run_id).await?.map(|run| run.report));
         if status.report.is_none() && age == 0 && sent.is_red && !may_replace {

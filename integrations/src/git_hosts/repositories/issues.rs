@@ -9,7 +9,10 @@ use orc_client::wire::{
 use reqwest::{StatusCode, Url};
 use serde_json::{Value, json};
 
-use super::rest::{LIST_MAX, Need, Repository};
+use super::{
+    pages::{LIST_MAX, Polled},
+    rest::{Need, Repository},
+};
 use crate::git_hosts::{
     commit::Service,
     host::{Failure, items},
@@ -27,7 +30,11 @@ impl Repository<'_> {
         }
     }
 
-    pub(super) async fn changed_issues(&self, since: Timestamp) -> Result<Vec<Issue>, HostError> {
+    pub(super) async fn changed_issues(
+        &self,
+        since: Timestamp,
+        polled: &Polled<Issue>,
+    ) -> Result<Vec<Issue>, HostError> {
         let since = format!("{:.19}Z", since.to_string());
         let query = match self.service {
             Service::Gitea => [("state", "all"), ("since", since.as_str()), ("type", "issues")],
@@ -36,8 +43,8 @@ impl Repository<'_> {
                 [("scope", "all"), ("updated_after", since.as_str()), ("order_by", "updated_at")]
             }
         };
-        let listed = self.list(self.url(&["issues"], &query), read_issue).await;
-        Ok(listed.map_err(|failure| self.explain(Need::Issues, failure))?.into_iter().flatten().collect())
+        let listed = self.poll(self.url(&["issues"], &query), polled, read_issue).await;
+        listed.map_err(|failure| self.explain(Need::Issues, failure))
     }
 
     pub(super) async fn labelings(&self, number: u64) -> Result<Vec<Labeling>, HostError> {

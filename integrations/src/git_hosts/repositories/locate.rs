@@ -32,7 +32,14 @@ pub(super) async fn locate(
             HostKind::Gitea | HostKind::Git => format!("{root}/api/v1"),
         };
         let path = parts[depth..].join("/");
-        Remote { kind, clone_url: format!("{root}/{path}.git"), path, api_url, token: String::new() }
+        Remote {
+            kind,
+            clone_url: format!("{root}/{path}.git"),
+            path,
+            api_url,
+            token: String::new(),
+            app_id: None,
+        }
     };
     match (kind, origin.as_str()) {
         (Some(HostKind::GitLab), _) | (None, "https://gitlab.com") => return Ok(hosted(HostKind::GitLab, 0)),
@@ -110,6 +117,7 @@ fn plain(address: &str, kind: Option<HostKind>) -> Result<Remote, HostError> {
         clone_url: address.to_owned(),
         api_url: String::new(),
         token: String::new(),
+        app_id: None,
     })
 }
 

@@ -1,6 +1,8 @@
 //! The node's client for connected repositories. `rest` and its neighbours call the API of a host, and `plain`
 //! runs git for a repository that has none.
 
+mod ancestry;
+mod apps;
 mod changes;
 mod checkout;
 mod contents;
@@ -13,6 +15,7 @@ mod identity;
 mod issues;
 mod locate;
 mod locks;
+mod pages;
 mod plain;
 mod proposals;
 mod refs;
@@ -39,11 +42,13 @@ use super::{
 };
 use crate::http;
 use locks::Locks;
+use pages::Polled;
 use plain::Mirrors;
 pub use reporter::{OpenRun, OpenStatus, StatusSource, report_statuses};
 use rest::{Need, Repository};
 
 const TEXT_LENGTH_MAX: usize = 200;
+const SKIP_MARKS: [&str; 4] = ["[skip ci]", "[ci skip]", "[no ci]", "[skip orc]"];
 
 /// Measures whether the node's disk has more free space than its low threshold. The call blocks.
 type HasRoom = Arc<dyn Fn() -> bool + Send + Sync>;
@@ -54,6 +59,9 @@ pub struct Hosts {
     holds: Holds,
     mirrors: Mirrors,
     status_locks: Locks,
+    apps: apps::Apps,
+    pull_requests: Polled<PullRequest>,
+    issues: Polled<Issue>,
 }
 
 impl Hosts {
@@ -65,6 +73,9 @@ impl Hosts {
             holds: Holds::default(),
             mirrors: Mirrors::new(folder, Arc::new(has_room)),
             status_locks: Locks::default(),
+            apps: apps::Apps::default(),
+            pull_requests: Polled::default(),
+            issues: Polled::default(),
         }
     }
 
@@ -86,7 +97,12 @@ impl Hosts {
         self.status_locks.lock(&format!("{} {}", remote.clone_url, place.sha)).await
     }
 
-    fn hosted<'a>(&self, remote: &'a Remote) -> Result<Repository<'a>, HostError> {
+    fn api(&self, service: Service, remote: &Remote) -> Result<Api, HostError> {
+        let api = Api::sharing(service, &remote.api_url, self.http()?.clone(), self.holds.clone());
+        api.map_err(|error| HostError::Invalid(error.to_string()))
+    }
+
+    async fn hosted<'a>(&self, remote: &'a Remote) -> Result<Repository<'a>, HostError> {
         let service = match remote.kind {
             HostKind::Gitea => Service::Gitea,
             HostKind::GitHub => Service::GitHub,
@@ -98,13 +114,16 @@ impl Hosts {
                 )));
             }
         };
+        let remote = self.signed_in(remote).await?;
         if !is_token(&remote.token) {
             let fix = rest::token_advice(service);
             return Err(HostError::Token(format!("the token for {service} is missing or malformed: {fix}")));
         }
-        let api = Api::sharing(service, &remote.api_url, self.http()?.clone(), self.holds.clone());
-        let api = api.map_err(|error| HostError::Invalid(error.to_string()))?;
-        Ok(Repository { service, account: Account::new(api, remote.token.clone().into()), remote })
+        Ok(Repository {
+            service,
+            account: Account::new(self.api(service, &remote)?, remote.token.clone().into()),
+            remote,
+        })
     }
 }
 
@@ -118,38 +137,54 @@ impl GitHosts for Hosts {
     fn check<'a>(&'a self, remote: &'a Remote) -> Answer<'a, ()> {
         Box::pin(async move {
             if remote.kind != HostKind::Git {
-                self.hosted(remote)?.check().await?;
+                // A repair may follow a change of the app's permissions, which only a new token has.
+                self.apps.lock().clear();
+                self.hosted(remote).await?.check().await?;
             }
-            self.heads(remote).await.map(drop)
+            self.heads(remote, &[]).await.map(drop)
         })
     }
 
     fn identify<'a>(&'a self, remote: &'a Remote, id: Option<u64>) -> Answer<'a, Identity> {
-        Box::pin(async move { self.hosted(remote)?.identify(id).await })
+        Box::pin(async move { self.hosted(remote).await?.identify(id).await })
     }
 
     fn install_hook<'a>(&'a self, remote: &'a Remote, url: &'a str, secret: &'a str) -> Answer<'a, u64> {
-        Box::pin(async move { self.hosted(remote)?.install_hook(url, secret).await })
+        Box::pin(async move { self.hosted(remote).await?.install_hook(url, secret).await })
     }
 
     fn test_hook<'a>(&'a self, remote: &'a Remote, id: u64) -> Answer<'a, ()> {
-        Box::pin(async move { self.hosted(remote)?.test_hook(id).await })
+        Box::pin(async move { self.hosted(remote).await?.test_hook(id).await })
     }
 
     fn remove_hook<'a>(&'a self, remote: &'a Remote, id: u64) -> Answer<'a, ()> {
-        Box::pin(async move { self.hosted(remote)?.remove_hook(id).await })
+        Box::pin(async move { self.hosted(remote).await?.remove_hook(id).await })
     }
 
     fn parse(&self, kind: HostKind, header: &dyn Fn(&str) -> Option<String>, body: &[u8]) -> Delivery {
         deliveries::parse(kind, header, body)
     }
 
-    fn heads<'a>(&'a self, remote: &'a Remote) -> Answer<'a, Heads> {
+    fn heads<'a>(&'a self, remote: &'a Remote, prefixes: &'a [&'a str]) -> Answer<'a, Heads> {
         Box::pin(async move {
             match remote.kind {
-                HostKind::Git => plain::heads(remote).await,
-                _ => self.hosted(remote)?.heads(self.http()?).await,
+                HostKind::Git => plain::heads(remote, prefixes).await,
+                _ => self.hosted(remote).await?.heads(self.http()?, prefixes).await,
             }
+        })
+    }
+
+    fn contains<'a>(&'a self, remote: &'a Remote, sha: &'a str, ancestor: &'a str) -> Answer<'a, bool> {
+        Box::pin(ancestry::contains(self, remote, sha, ancestor))
+    }
+
+    fn may_poll<'a>(&'a self, remote: &'a Remote) -> Answer<'a, bool> {
+        Box::pin(async move {
+            if remote.kind == HostKind::Git {
+                return Ok(true);
+            }
+            let account = self.hosted(remote).await?.account;
+            Ok(account.api.may_poll(&account.budget))
         })
     }
 
@@ -157,20 +192,20 @@ impl GitHosts for Hosts {
         Box::pin(async move {
             match remote.kind {
                 HostKind::Git => Ok(Vec::new()),
-                _ => self.hosted(remote)?.pull_requests().await,
+                _ => self.hosted(remote).await?.pull_requests(&self.pull_requests).await,
             }
         })
     }
 
     fn pull_request<'a>(&'a self, remote: &'a Remote, number: u64) -> Answer<'a, Option<PullRequest>> {
-        Box::pin(async move { self.hosted(remote)?.pull_request(number).await })
+        Box::pin(async move { self.hosted(remote).await?.pull_request(number).await })
     }
 
     fn commit<'a>(&'a self, remote: &'a Remote, sha: &'a str) -> Answer<'a, CommitInfo> {
         Box::pin(async move {
             match remote.kind {
                 HostKind::Git => self.mirrors.commit(remote, sha).await,
-                _ => self.hosted(remote)?.commit(checked(sha)?).await,
+                _ => self.hosted(remote).await?.commit(checked(sha)?).await,
             }
         })
     }
@@ -180,7 +215,7 @@ impl GitHosts for Hosts {
             let mut paths = match remote.kind {
                 _ if !is_inside(folder) => Vec::new(),
                 HostKind::Git => self.mirrors.files(remote, sha, &format!("{folder}/")).await?,
-                _ => self.hosted(remote)?.files(checked(sha)?, folder).await?,
+                _ => self.hosted(remote).await?.files(checked(sha)?, folder).await?,
             };
             paths.sort();
             Ok(paths)
@@ -192,7 +227,7 @@ impl GitHosts for Hosts {
             match remote.kind {
                 _ if !is_inside(path) => Ok(None),
                 HostKind::Git => self.mirrors.file(remote, sha, path).await,
-                _ => self.hosted(remote)?.file(checked(sha)?, path).await,
+                _ => self.hosted(remote).await?.file(checked(sha)?, path).await,
             }
         })
     }
@@ -207,7 +242,7 @@ impl GitHosts for Hosts {
                     self.mirrors.changed_paths(remote, before, sha).await
                 }
                 (HostKind::Git, Diff::PullRequest { .. }) => Ok(None),
-                _ => self.hosted(remote)?.changed_paths(diff).await,
+                _ => self.hosted(remote).await?.changed_paths(diff).await,
             }
         })
     }
@@ -216,7 +251,7 @@ impl GitHosts for Hosts {
         Box::pin(async move {
             Ok(remote.kind != HostKind::Git
                 && is_inside(login)
-                && self.hosted(remote)?.may_write(login).await?)
+                && self.hosted(remote).await?.may_write(login).await?)
         })
     }
 
@@ -225,7 +260,7 @@ impl GitHosts for Hosts {
             if remote.kind == HostKind::Git {
                 return Ok(());
             }
-            let repository = self.hosted(remote)?;
+            let repository = self.hosted(remote).await?;
             let _lock = self.lock_statuses(remote, place).await;
             repository.mark(place, mark).await.map_err(|failure| repository.explain(Need::Statuses, failure))
         })
@@ -241,47 +276,47 @@ impl GitHosts for Hosts {
     }
 
     fn issue<'a>(&'a self, remote: &'a Remote, number: u64) -> Answer<'a, Option<Issue>> {
-        Box::pin(async move { self.hosted(remote)?.issue(number).await })
+        Box::pin(async move { self.hosted(remote).await?.issue(number).await })
     }
 
     fn changed_issues<'a>(&'a self, remote: &'a Remote, since: Timestamp) -> Answer<'a, Vec<Issue>> {
-        Box::pin(async move { self.hosted(remote)?.changed_issues(since).await })
+        Box::pin(async move { self.hosted(remote).await?.changed_issues(since, &self.issues).await })
     }
 
     fn labelings<'a>(&'a self, remote: &'a Remote, number: u64) -> Answer<'a, Vec<Labeling>> {
-        Box::pin(async move { self.hosted(remote)?.labelings(number).await })
+        Box::pin(async move { self.hosted(remote).await?.labelings(number).await })
     }
 
     fn is_edited<'a>(&'a self, remote: &'a Remote, issue: &'a Issue, since: Timestamp) -> Answer<'a, bool> {
-        Box::pin(async move { self.hosted(remote)?.is_edited(issue, since).await })
+        Box::pin(async move { self.hosted(remote).await?.is_edited(issue, since).await })
     }
 
     fn comments<'a>(&'a self, remote: &'a Remote, thread: Thread, part: &'a str) -> Answer<'a, Vec<Comment>> {
-        Box::pin(async move { self.hosted(remote)?.comments(thread, part).await })
+        Box::pin(async move { self.hosted(remote).await?.comments(thread, part).await })
     }
 
     fn add_comment<'a>(&'a self, remote: &'a Remote, thread: Thread, body: &'a str) -> Answer<'a, u64> {
-        Box::pin(async move { self.hosted(remote)?.add_comment(thread, body).await })
+        Box::pin(async move { self.hosted(remote).await?.add_comment(thread, body).await })
     }
 
     fn push<'a>(&'a self, remote: &'a Remote, push: Push<'a>) -> Answer<'a, ()> {
-        Box::pin(async move { self.hosted(remote)?.push(self.http()?, push).await })
+        Box::pin(async move { self.hosted(remote).await?.push(self.http()?, push).await })
     }
 
     fn proposal<'a>(&'a self, remote: &'a Remote, number: u64) -> Answer<'a, Proposal> {
-        Box::pin(async move { self.hosted(remote)?.proposal(number).await })
+        Box::pin(async move { self.hosted(remote).await?.proposal(number).await })
     }
 
     fn propose<'a>(&'a self, remote: &'a Remote, draft: Draft<'a>) -> Answer<'a, (u64, String)> {
-        Box::pin(async move { self.hosted(remote)?.propose(draft).await })
+        Box::pin(async move { self.hosted(remote).await?.propose(draft).await })
     }
 
     fn first_parent<'a>(&'a self, remote: &'a Remote, sha: &'a str) -> Answer<'a, Option<String>> {
-        Box::pin(async move { self.hosted(remote)?.first_parent(checked(sha)?).await })
+        Box::pin(async move { self.hosted(remote).await?.first_parent(checked(sha)?).await })
     }
 
     fn merge<'a>(&'a self, remote: &'a Remote, merge: Merge<'a>) -> Answer<'a, ()> {
-        Box::pin(async move { self.hosted(remote)?.merge(self.http()?, merge).await })
+        Box::pin(async move { self.hosted(remote).await?.merge(self.http()?, merge).await })
     }
 }
 
@@ -302,8 +337,10 @@ fn first_line(text: &str) -> String {
     one_line(text.lines().next().unwrap_or_default(), TEXT_LENGTH_MAX)
 }
 
-fn commit_info(author: Option<&str>, message: Option<&str>) -> Option<CommitInfo> {
-    Some(CommitInfo { author: first_line(author.unwrap_or_default()), message: first_line(message?) })
+fn commit_info(author: &str, message: &str) -> CommitInfo {
+    let whole = message.to_lowercase();
+    let skips_ci = SKIP_MARKS.iter().any(|mark| whole.contains(mark));
+    CommitInfo { author: first_line(author), message: first_line(message), skips_ci }
 }
 
 #[cfg(test)]

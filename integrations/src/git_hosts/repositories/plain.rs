@@ -16,7 +16,7 @@ use tokio::{
     time::timeout,
 };
 
-use super::{HasRoom, checked, fetch::Fetch, first_line, locks::Locks, refs::is_branch_or_tag, unavailable};
+use super::{HasRoom, checked, commit_info, fetch::Fetch, locks::Locks, refs::is_branch_or_tag, unavailable};
 use crate::git_hosts::{
     host::{BODY_BYTES_MAX, digest},
     status::one_line,
@@ -31,9 +31,10 @@ pub(super) struct Mirrors {
     has_room: HasRoom,
 }
 
-pub(super) async fn heads(remote: &Remote) -> Result<Heads, HostError> {
+pub(super) async fn heads(remote: &Remote, prefixes: &[&str]) -> Result<Heads, HostError> {
     let mut command = git_for(remote);
-    command.args(["ls-remote", "--symref", "--", &remote.clone_url, "HEAD", "refs/heads/*", "refs/tags/*"]);
+    command.args(["ls-remote", "--symref", "--", &remote.clone_url, "HEAD"]);
+    command.args(prefixes.iter().map(|prefix| format!("{prefix}*")));
     let listed = whole_output(&mut command).await?;
     let mut heads = Heads::default();
     for (value, name) in records(&listed, b'\n').filter_map(|line| line.split_once('\t')) {
@@ -61,7 +62,7 @@ impl Mirrors {
         let shown = read(&self.with_commit(remote, sha).await?, &arguments).await?;
         let shown = String::from_utf8_lossy(&shown);
         let (author, message) = shown.split_once('\n').unwrap_or_default();
-        Ok(CommitInfo { author: first_line(author), message: first_line(message) })
+        Ok(commit_info(author, message))
     }
 
     /// Lists the file `path`, or the files in it if it ends with a slash.
@@ -239,7 +240,7 @@ fn records(bytes: &[u8], end: u8) -> impl Iterator<Item = &str> {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use orc_client::wire::git_host::HostKind;
 
     use super::*;
@@ -248,25 +249,27 @@ mod tests {
         mkdir -p .orc/parts && echo a > .orc/ci.yaml && echo b > .orc/parts/b && git add . && git commit -m One
         git tag -a v1 -m v1 && git mv .orc/parts/b ä && git commit -m Two -m Why";
 
-    #[tokio::test]
-    async fn a_folder_is_read_through_a_copy_that_goes_with_its_repository() {
+    /// Runs a script in a new folder, which the caller deletes.
+    pub(in super::super) async fn repository(script: &str) -> (PathBuf, Remote) {
         let folder = std::env::temp_dir().join(uuid::Uuid::new_v4().to_string());
         std::fs::create_dir(&folder).unwrap();
         let mut shell = Command::new("sh");
         shell
-            .args(["-ec", HISTORY])
+            .args(["-ec", script])
             .current_dir(&folder)
             .env_clear()
             .env("PATH", std::env::var("PATH").unwrap());
         assert!(shell.output().await.unwrap().status.success());
-        let (clone_url, mirrors) = (
-            folder.display().to_string(),
-            Mirrors::new(folder.join("mirrors"), std::sync::Arc::new(|| true)),
-        );
-        let (path, api_url, token) = Default::default();
-        let remote = Remote { kind: HostKind::Git, path, clone_url, api_url, token };
+        let ((path, api_url, token), clone_url) = (Default::default(), folder.display().to_string());
+        (folder, Remote { kind: HostKind::Git, path, clone_url, api_url, token, app_id: None })
+    }
 
-        let Heads { default_branch, refs } = heads(&remote).await.unwrap();
+    #[tokio::test]
+    async fn a_folder_is_read_through_a_copy_that_goes_with_its_repository() {
+        let (folder, remote) = repository(HISTORY).await;
+        let mirrors = Mirrors::new(folder.join("mirrors"), std::sync::Arc::new(|| true));
+
+        let Heads { default_branch, refs } = heads(&remote, &["refs/"]).await.unwrap();
         let (first, last) = (&refs["refs/tags/v1"], &refs["refs/heads/main"]);
         assert_eq!(default_branch.as_deref(), Some("main"));
         let begun = async {

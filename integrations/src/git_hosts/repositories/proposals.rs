@@ -24,7 +24,7 @@ const MERGEABLE: [&str; 4] = ["clean", "unstable", "has_hooks", "mergeable"];
 
 impl Repository<'_> {
     pub(super) async fn push(&self, http: &Client, push: Push<'_>) -> Result<(), HostError> {
-        let (remote, branch, new) = (self.remote, push.branch, checked(push.new)?);
+        let (remote, branch, new) = (&self.remote, push.branch, checked(push.new)?);
         let absent = "0".repeat(new.len());
         let old = push.old.map(checked).transpose()?.unwrap_or(&absent);
         let format = if new.len() == 64 { " object-format=sha256" } else { "" };

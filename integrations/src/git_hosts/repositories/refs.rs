@@ -1,7 +1,10 @@
 //! Lists branches and tags with git's own protocol. That is one request on every host, and uses none of the API's
 //! rate limit. Pages of the API could also miss a branch while another one is deleted.
 
-use orc_client::wire::git_host::{Heads, HostError};
+use orc_client::wire::{
+    git_host::{Heads, HostError},
+    git_protocol::{request, split_packet},
+};
 
 use super::rest::{Need, Repository};
 use crate::git_hosts::{
@@ -9,33 +12,36 @@ use crate::git_hosts::{
     host::{BODY_BYTES_MAX, Failure},
 };
 
-/// Each line begins with its length, as four hexadecimal digits.
-const LS_REFS: &str = "0014command=ls-refs\n00010009peel\n000csymrefs\n0014ref-prefix HEAD\n\
-                       001bref-prefix refs/heads/\n001aref-prefix refs/tags/\n0000";
-
 impl Repository<'_> {
-    pub(super) async fn heads(&self, http: &reqwest::Client) -> Result<Heads, HostError> {
-        let remote = self.remote;
-        let request = http
-            .post(format!("{}/git-upload-pack", remote.clone_url))
-            .basic_auth(remote.kind.git_user(), Some(&remote.token))
-            .header("content-type", "application/x-git-upload-pack-request")
-            .header("git-protocol", "version=2")
-            .body(LS_REFS);
-        let answer = self.account.api.download(&remote.clone_url, request, BODY_BYTES_MAX).await;
-        let cut = || Failure::Outage("the list of branches and tags is incomplete".to_owned());
-        answer
-            .and_then(|(_, _, body)| parse(&body).ok_or_else(cut))
-            .map_err(|failure| self.explain(Need::Code, failure))
+    /// A server ends its answer at once if the request names the wrong hash function.
+    pub(super) async fn heads(&self, http: &reqwest::Client, prefixes: &[&str]) -> Result<Heads, HostError> {
+        let remote = &self.remote;
+        for is_sha256 in [false, true] {
+            let prefixes = ["HEAD"].iter().chain(prefixes).map(|prefix| format!("ref-prefix {prefix}"));
+            let arguments: Vec<_> =
+                ["peel", "symrefs"].map(String::from).into_iter().chain(prefixes).collect();
+            let body = request("ls-refs", is_sha256, &arguments);
+            let request = http
+                .post(format!("{}/git-upload-pack", remote.clone_url))
+                .basic_auth(remote.kind.git_user(), Some(&remote.token))
+                .header("content-type", "application/x-git-upload-pack-request")
+                .header("git-protocol", "version=2")
+                .body(body);
+            let answer = self.account.api.download(&remote.clone_url, request, BODY_BYTES_MAX).await;
+            if let Some(heads) = parse(&answer.map_err(|failure| self.explain(Need::Code, failure))?.2) {
+                return Ok(heads);
+            }
+        }
+        Err(self
+            .explain(Need::Code, Failure::Outage("the list of branches and tags is incomplete".to_owned())))
     }
 }
 
 fn parse(mut rest: &[u8]) -> Option<Heads> {
     let mut heads = Heads::default();
     while !rest.starts_with(b"0000") {
-        let length = usize::from_str_radix(str::from_utf8(rest.get(..4)?).ok()?, 16).ok()?;
-        let line = rest.get(4..length)?;
-        rest = &rest[length..];
+        let (line, after) = split_packet(rest)?;
+        rest = after;
         let Ok(line) = str::from_utf8(line) else { continue };
         let mut words = line.trim_end_matches('\n').split(' ');
         let (sha, name) = (words.next().filter(|sha| is_sha(sha))?, words.next()?);

@@ -6,7 +6,7 @@ use std::{collections::HashMap, pin::pin, sync::Arc, time::Duration};
 use futures::{StreamExt, stream};
 use orc_client::wire::{
     RunReport, Timestamp,
-    git_host::{HostKind, Remote, StatusPlace},
+    git_host::{GitHosts, HostError, HostKind, Mark, Remote, StatusPlace, Thread},
 };
 use tokio::{
     task::JoinSet,
@@ -56,6 +56,9 @@ pub struct OpenStatus {
     pub changed_at: Timestamp,
     /// The newest run of each ref that has the commit, oldest first.
     pub runs: Vec<OpenRun>,
+    /// Takes the place of the runs.
+    pub mark: Option<(StatusPlace, Mark)>,
+    pub id_on_host: Option<u64>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -79,6 +82,8 @@ struct Tracked {
     /// Until this time, an unanswered request may overwrite the status. It is then sent once more.
     unsure_until: Option<Instant>,
     refresh_at: Instant,
+    /// The repository's path, as the host has confirmed it since the last change of the status.
+    path: Option<String>,
 }
 
 /// Lists a repository among the node's integrations while its statuses cannot be sent.
@@ -108,7 +113,9 @@ pub async fn report_statuses<S: StatusSource>(hosts: Arc<Hosts>, source: S, regi
     loop {
         // The queue gives each repository one turn at a time, so a slow host delays no other.
         while let Some(turn) = queue.pop() {
-            let Some(mut one): Option<Tracked> = tracked.get(&turn).cloned() else {
+            let Some(mut one): Option<Tracked> =
+                tracked.get(&turn).filter(|one| !is_early(one, &tracked)).cloned()
+            else {
                 queue.release(&turn);
                 failing.update(&queue, &turn.commit.repository);
                 continue;
@@ -131,11 +138,27 @@ pub async fn report_statuses<S: StatusSource>(hosts: Arc<Hosts>, source: S, regi
                 failing.update(&queue, &turn.commit.repository);
                 if let Some(one) = tracked.get_mut(&turn) {
                     (one.shown, one.history, one.unsure_until) = (sent.shown, sent.history, sent.unsure_until);
+                    one.path = sent.path.filter(|_| sent.status == one.status);
                 }
             }
             () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => {}
         }
     }
+}
+
+/// "Skipped" follows the other statuses of its commit. Alone, it would let the host merge the commit.
+fn is_early(one: &Tracked, tracked: &HashMap<Target, Tracked>) -> bool {
+    let Some((place, Mark::Skipped | Mark::SkippedAfterApproval)) = &one.status.mark else { return false };
+    tracked.values().filter(|other| other.status.repository == one.status.repository).any(
+        |other| match &other.status.mark {
+            Some((at, mark)) => {
+                at.sha == place.sha
+                    && matches!(mark, Mark::AwaitingApproval | Mark::MissingFile)
+                    && !other.shown.contains_key(&None)
+            }
+            None => other.shown.is_empty() && other.status.runs.iter().any(|run| run.place.sha == place.sha),
+        },
+    )
 }
 
 /// Waits for an event after `seq`. Returns the open statuses, and the `seq` of the next scan.
@@ -155,16 +178,18 @@ fn follow(
 ) -> HashMap<Target, Tracked> {
     let (mut tracked, now) = (HashMap::new(), Instant::now());
     for status in open {
-        let Some(run) = status.runs.first() else { continue };
-        let mut turn = target(&status.repository, &run.place);
-        turn.commit.reference = None;
+        let Some(place) = status.place() else { continue };
+        let mut turn = target(&status.repository, place);
+        turn.commit.reference.take_if(|_| status.mark.is_none());
         let mut one = known.remove(&turn).unwrap_or_else(|| Tracked {
             status: status.clone(),
             shown: HashMap::new(),
             history: None,
             unsure_until: (status.seq <= first_seq).then_some(now + LATE_MAX),
             refresh_at: now,
+            path: None,
         });
+        one.path.take_if(|_| one.status != status);
         if one.refresh_at <= now || one.status != status {
             (one.status, one.refresh_at) = (status, now + REFRESH_INTERVAL);
             queue.push(&turn);
@@ -174,10 +199,68 @@ fn follow(
     tracked
 }
 
+impl OpenStatus {
+    fn place(&self) -> Option<&StatusPlace> {
+        self.mark.as_ref().map(|(place, _)| place).or(self.runs.first().map(|run| &run.place))
+    }
+}
+
+fn unready() -> Failure {
+    Failure::Outage("the cluster cannot answer".to_owned())
+}
+
+fn failure_of(error: HostError) -> Failure {
+    match error {
+        HostError::Unavailable { retry_after: Some(pause), .. } => Failure::Limited(pause),
+        HostError::NotFound(message) => Failure::Denied { status: reqwest::StatusCode::NOT_FOUND, message },
+        other => Failure::Outage(other.to_string()),
+    }
+}
+
 impl Tracked {
     async fn send<S: StatusSource>(&mut self, hosts: &Hosts, source: &S) -> Result<(), Failure> {
-        let unready = || Failure::Outage("the cluster cannot answer".to_owned());
-        let remote = source.remote(&self.status.repository).await.ok_or_else(unready)?;
+        let mut remote = source.remote(&self.status.repository).await.ok_or_else(unready)?;
+        let is_done = match self.confirm_path(hosts, &mut remote).await {
+            Ok(()) if self.status.mark.is_none() => self.send_runs(hosts, source, remote).await?,
+            confirmed => {
+                let sent = match confirmed {
+                    Ok(()) => self.send_mark(hosts, &remote).await,
+                    Err(failure) => Err(failure),
+                };
+                if let (Err(failure), Some(place)) = (sent, self.status.place()) {
+                    self.unless_hopeless(failure, place, &Status::new("none".to_owned(), None))?;
+                }
+                true
+            }
+        };
+        if is_done && !source.close(&self.status).await { Err(unready()) } else { Ok(()) }
+    }
+
+    /// After a rename, the stored path may belong to another repository.
+    async fn confirm_path(&mut self, hosts: &Hosts, remote: &mut Remote) -> Result<(), Failure> {
+        if self.path.is_none() && self.status.id_on_host.is_some() {
+            self.path = Some(hosts.identify(remote, self.status.id_on_host).await.map_err(failure_of)?.path);
+        }
+        if let Some(path) = &self.path {
+            remote.path.clone_from(path);
+        }
+        Ok(())
+    }
+
+    async fn send_mark(&mut self, hosts: &Hosts, remote: &Remote) -> Result<(), Failure> {
+        let Some((place, mark)) = &self.status.mark else { return Ok(()) };
+        hosts.hosted(remote).await.map_err(failure_of)?.mark(place, *mark).await?;
+        self.shown.insert(None, Shown::new(&Status::new(String::new(), None), ""));
+        Ok(())
+    }
+
+    /// Returns whether the host has the final results.
+    async fn send_runs<S: StatusSource>(
+        &mut self,
+        hosts: &Hosts,
+        source: &S,
+        remote: Remote,
+    ) -> Result<bool, Failure> {
         let mut runs = Vec::new();
         for run in self.status.runs.clone() {
             let report: Option<RunReport> =
@@ -188,7 +271,7 @@ impl Tracked {
             && remote.kind != HostKind::GitLab
             && let Some((status, run)) = runs.last()
         {
-            let repository = hosts.hosted(&remote).map_err(|error| Failure::Outage(error.to_string()))?;
+            let repository = hosts.hosted(&remote).await.map_err(failure_of)?;
             match repository.history(&run.place).await {
                 Ok(history) => self.history = Some(history),
                 Err(failure) => self.unless_hopeless(failure, &run.place, status)?,
@@ -209,11 +292,11 @@ impl Tracked {
             };
             if is_due && !stays_red {
                 result = result.and(self.show(hosts, &remote, &run.place, &status).await);
+                result = result.and(comment_on_fork(hosts, &remote, &run, &status).await);
             }
         }
         result?;
-        let is_done = self.unsure_until.is_none() && ranks.iter().all(|(_, phase)| phase.is_final());
-        if is_done && !source.close(&self.status).await { Err(unready()) } else { Ok(()) }
+        Ok(self.unsure_until.is_none() && ranks.iter().all(|(_, phase)| phase.is_final()))
     }
 
     async fn show(
@@ -223,7 +306,7 @@ impl Tracked {
         place: &StatusPlace,
         status: &Status,
     ) -> Result<(), Failure> {
-        let account = hosts.hosted(remote).map_err(|error| Failure::Outage(error.to_string()))?.account;
+        let account = hosts.hosted(remote).await.map_err(failure_of)?.account;
         let target = target(&remote.path, place);
         let key = target.commit.reference.clone().filter(|_| remote.kind == HostKind::GitLab);
         let _lock = hosts.lock_statuses(remote, place).await;
@@ -248,6 +331,37 @@ impl Tracked {
         }
         warn!(repository, sha, run, %failure, "cannot send a status, trying again later");
         Err(failure)
+    }
+}
+
+/// GitLab does not count the status of a fork's commit for its merge request, so a failure also gets a comment.
+async fn comment_on_fork(
+    hosts: &Hosts,
+    remote: &Remote,
+    run: &OpenRun,
+    status: &Status,
+) -> Result<(), Failure> {
+    let is_due = remote.kind == HostKind::GitLab
+        && run.trust == 0
+        && matches!(status.phase, Phase::Failed | Phase::TimedOut);
+    let Some(thread) = run.place.pull_request.filter(|_| is_due).map(Thread::PullRequest) else {
+        return Ok(());
+    };
+    let commented = async {
+        if hosts.comments(remote, thread, &run.id).await?.is_empty() {
+            let (sha, link) = (&run.place.sha, status.url().unwrap_or(&run.id));
+            hosts.add_comment(remote, thread, &format!("A check of commit {sha} has failed: {link}")).await?;
+        }
+        Ok(())
+    };
+    match commented.await {
+        Err(error @ HostError::Unavailable { .. }) => Err(failure_of(error)),
+        commented => {
+            commented.unwrap_or_else(
+                |error| warn!(repository = remote.path, %error, "cannot comment on a fork's failure"),
+            );
+            Ok(())
+        }
     }
 }
 

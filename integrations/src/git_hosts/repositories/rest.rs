@@ -1,24 +1,25 @@
 //! A repository on a host: requests, pages, permissions, and the messages that say how to fix a refusal.
 
+use std::borrow::Cow;
+
 use orc_client::wire::git_host::{HostError, PullRequest, Remote};
-use reqwest::{Method, StatusCode, Url};
+use reqwest::{StatusCode, Url};
 use serde_json::{Value, json};
 
-use super::{deliveries, unavailable};
+use super::{deliveries, pages::Polled, unavailable};
 use crate::git_hosts::{
     account::Account,
     commit::Service,
-    host::{BODY_BYTES_MAX, Failure, items, optional},
+    host::{Failure, items, optional},
 };
 
-pub(super) const LIST_MAX: usize = 1000;
 /// The lowest role that may push.
 const GITLAB_DEVELOPER: u64 = 30;
 
 pub(super) struct Repository<'a> {
     pub(super) service: Service,
     pub(super) account: Account,
-    pub(super) remote: &'a Remote,
+    pub(super) remote: Cow<'a, Remote>,
 }
 
 /// The purpose of a call, which names the permission that it needs.
@@ -41,50 +42,6 @@ impl Repository<'_> {
         self.account.get(self.url(path, query)).await
     }
 
-    /// Reads the first [`LIST_MAX`] items, and keeps what `read` takes from each.
-    pub(super) async fn list<T>(&self, url: Url, read: impl Fn(&Value) -> T) -> Result<Vec<T>, Failure> {
-        let mut all = Vec::new();
-        self.visit(url, LIST_MAX, |item| all.push(read(item))).await?;
-        all.truncate(LIST_MAX);
-        Ok(all)
-    }
-
-    /// Reads pages until `take` has seen at least `count_max` items. Returns whether the list has ended.
-    pub(super) async fn visit(
-        &self,
-        url: Url,
-        count_max: usize,
-        mut take: impl FnMut(&Value),
-    ) -> Result<bool, Failure> {
-        let size = if self.service == Service::Gitea { "limit" } else { "per_page" };
-        let mut count = 0;
-        for page in 1..=count_max {
-            let mut url = url.clone();
-            url.query_pairs_mut().append_pair(size, "100").append_pair("page", &page.to_string());
-            let request = self.account.request(Method::GET, url);
-            let (_, headers, body) =
-                self.account.api.download(&self.account.budget, request, BODY_BYTES_MAX).await?;
-            let items = serde_json::from_slice::<Option<Vec<Value>>>(&body);
-            let items = items
-                .map_err(|_| Failure::Refused("the response is not a list".to_owned()))?
-                .unwrap_or_default();
-            items.iter().for_each(&mut take);
-            count += items.len();
-            // A host may shorten its pages, so only the headers tell whether more follow.
-            let header =
-                |name: &str| headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
-            let has_more = header("link").contains("rel=\"next\"")
-                || header("x-total-count").parse().is_ok_and(|total: usize| total > count);
-            if !has_more || items.is_empty() {
-                return Ok(true);
-            }
-            if count >= count_max {
-                break;
-            }
-        }
-        Ok(false)
-    }
-
     pub(super) async fn check(&self) -> Result<(), HostError> {
         self.describe().await?;
         // No host lists what a token may do. Each checks the permission before it refuses this status. Gitea gets a
@@ -96,14 +53,17 @@ impl Repository<'_> {
             Err(Failure::Denied { message, .. }) if message.to_lowercase().contains("commit not found") => {}
             Err(failure) => return Err(self.explain(Need::Statuses, failure)),
         }
-        self.pull_requests().await.map(drop)
+        self.pull_requests(&Polled::default()).await.map(drop)
     }
 
     pub(super) async fn describe(&self) -> Result<Value, HostError> {
         self.get(&[], &[]).await.map_err(|failure| self.explain(Need::Code, failure))
     }
 
-    pub(super) async fn pull_requests(&self) -> Result<Vec<PullRequest>, HostError> {
+    pub(super) async fn pull_requests(
+        &self,
+        polled: &Polled<PullRequest>,
+    ) -> Result<Vec<PullRequest>, HostError> {
         let url = match self.service {
             Service::Gitea => self.url(&["pulls"], &[("state", "open"), ("sort", "recentupdate")]),
             Service::GitHub => {
@@ -113,8 +73,8 @@ impl Repository<'_> {
                 self.url(&["merge_requests"], &[("state", "opened"), ("order_by", "updated_at")])
             }
         };
-        let failure = match self.list(url, |request| self.read_request(request)).await {
-            Ok(requests) => return Ok(requests.into_iter().flatten().collect()),
+        let failure = match self.poll(url, polled, |request| self.read_request(request)).await {
+            Ok(requests) => return Ok(requests),
             Err(failure) => failure,
         };
         if let Failure::Denied { .. } = failure {

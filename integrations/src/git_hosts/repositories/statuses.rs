@@ -20,21 +20,29 @@ impl Repository<'_> {
             Service::Gitea | Service::GitHub => self.url(&["commits", &place.sha, "statuses"], &[]),
         };
         // GitLab has separate statuses for each branch.
-        let is_same = |status: &Value| {
+        let read = |status: &Value| {
             let is_of_ref = place.reference.as_ref().is_none_or(|name| {
                 status["ref"].as_str().is_none_or(|other| other == name || other.starts_with(REQUEST_REFS))
             });
-            let stays =
-                mark == Mark::Skipped || status["target_url"].as_str().is_some_and(|url| !url.is_empty());
-            stays && is_of_ref && (status["context"] == target.context || status["name"] == target.context)
+            (is_of_ref && (status["context"] == target.context || status["name"] == target.context))
+                .then(|| status.clone())
         };
-        if self.list(url, is_same).await?.contains(&true) {
+        let shown: Vec<Value> = self.list(url, read).await?.into_iter().flatten().collect();
+        let has_run =
+            shown.iter().any(|status| status["target_url"].as_str().is_some_and(|url| !url.is_empty()));
+        let is_final = shown.iter().max_by_key(|status| status["id"].as_u64()).is_some_and(|newest| {
+            !matches!(newest["state"].as_str().or(newest["status"].as_str()), Some("pending" | "running"))
+        });
+        let (is_kept, phase, description) = match mark {
+            Mark::Skipped => (!shown.is_empty(), Phase::Gated, "Skipped"),
+            Mark::SkippedAfterApproval => (has_run || is_final, Phase::Gated, "Skipped"),
+            Mark::AwaitingApproval => (has_run, Phase::AwaitingApproval, "Waiting for approval"),
+            Mark::MissingFile => (has_run, Phase::Failed, "The commit lacks this check: update this branch"),
+            Mark::Cancelled => (is_final, Phase::Cancelled, "Cancelled"),
+        };
+        if is_kept {
             return Ok(());
         }
-        let (phase, description) = match mark {
-            Mark::Skipped => (Phase::Gated, "Skipped"),
-            Mark::AwaitingApproval => (Phase::AwaitingApproval, "Waiting for approval"),
-        };
         let status =
             Status { run_id: "none".to_owned(), phase, description: description.to_owned(), report: None };
         self.account.show(&target, &status, None).await.map(drop)

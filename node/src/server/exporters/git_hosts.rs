@@ -3,13 +3,11 @@
 use std::{any::Any, sync::Arc};
 
 use orc_actors::while_leader;
-use orc_api::{
-    Timestamp,
-    git_host::{Remote, StatusPlace},
-};
+use orc_api::{Timestamp, git_host::Remote};
 use orc_domain::{CommitStatus, DeliveryCommand, State, StatusRun};
 use orc_integrations::git_hosts::{Hosts, OpenRun, OpenStatus, StatusSource, report_statuses};
 use orc_runtime::jobs::Jobs;
+use orc_services::repositories::{client_mark, place_of_mark, place_of_run};
 
 use super::source::NodeSource;
 
@@ -54,6 +52,8 @@ impl StatusSource for NodeSource {
             repository: status.repo.to_string(),
             changed_at: Timestamp(status.changed_at.0),
             runs: status.runs.iter().map(|run| self.open_run(status, run)).collect(),
+            mark: place_of_mark(status).zip(status.mark.as_ref().map(|marked| client_mark(marked.mark))),
+            id_on_host: self.0.cluster.repository(&status.repo).and_then(|row| row.settings.id_on_host),
         });
         Some(open.collect())
     }
@@ -76,16 +76,10 @@ impl StatusSource for NodeSource {
 
 impl NodeSource {
     fn open_run(&self, status: &CommitStatus, run: &StatusRun) -> OpenRun {
-        let place = StatusPlace {
-            sha: status.sha.to_string(),
-            file: status.path.to_string(),
-            reference: run.branch.as_ref().or(run.tag.as_ref()).map(ToString::to_string),
-            pull_request: run.pr,
-        };
         let stage = self.0.cluster.reader().run(&run.run).map(|live| live.shown_status());
         OpenRun {
             id: run.run.to_string(),
-            place,
+            place: place_of_run(status, run),
             trust: run.trust as u8,
             is_reported: run.is_reported,
             stage,

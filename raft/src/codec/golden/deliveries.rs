@@ -36,6 +36,8 @@ fn intake() -> Intake {
         user: Some("ann".into()),
         file: Some("b".into()),
         started: vec!["a".into()],
+        inputs: None,
+        is_pinned: false,
     };
     let schedule = FileSchedule {
         key,
@@ -56,5 +58,6 @@ fn intake() -> Intake {
         has_baseline: true,
         schedules: vec![schedule],
         schedules_sha: Some("def".into()),
+        head_count: 0,
     }
 }

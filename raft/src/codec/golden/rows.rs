@@ -191,6 +191,7 @@ pub(super) fn run() -> Run {
         membership: None,
         is_uninterruptible: false,
         has_released_slot: false,
+        awaits_lineage: false,
     }
 }
 

@@ -45,7 +45,7 @@ impl Action<'_> {
     }
 
     async fn check_and_merge(&self, arguments: &Arguments, subject: &Subject) -> Result<Value, Failed> {
-        let heads = self.hosts.heads(&self.remote).await?;
+        let heads = self.hosts.heads(&self.remote, &[reference::BRANCHES]).await?;
         let proposal = self.hosts.proposal(&self.remote, subject.number).await?;
         // An earlier call may have merged it. After a push, a host needs a moment to mark the pull request.
         let (request, target) = (&proposal.request, self.target()?);

@@ -44,7 +44,8 @@ impl Action<'_> {
             return Err(Failed::invalid("the `title` of a pull request must not be empty"));
         }
         self.check_publishable().await?;
-        let head = self.hosts.heads(&self.remote).await?.refs.remove(&*reference::of_branch(&branch));
+        let name = reference::of_branch(&branch);
+        let head = self.hosts.heads(&self.remote, &[&name]).await?.refs.remove(&*name);
         let open = if head.is_some() { self.hosts.pull_requests(&self.remote).await? } else { Vec::new() };
         let number = open
             .iter()

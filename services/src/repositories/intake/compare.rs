@@ -8,18 +8,22 @@ use std::{
 use orc_api::git_host::HostError;
 use orc_domain::{
     Delivery, DeliveryVia, GitEvent, Head, Intake, IntakeCommand, PendingDelivery, RefChange, RuleChange,
-    Text, Timestamp,
+    State, Text, Timestamp,
 };
 
-use super::turn::Turn;
+use super::{refs::just_delivered, turn::Turn};
 use crate::repositories::{RepositoryError, deliveries::generated, reference};
 
 const HEADS_PER_COMMAND: usize = 1_000;
 const FIRST_RUN_WITHIN: Duration = Duration::from_secs(60);
-/// Further differences wait for the next comparison.
+/// A further comparison follows once these are handled.
 const DELIVERIES_MAX: usize = 100;
 /// A list of this length may be cut.
 const PULL_REQUESTS_MAX: usize = 1_000;
+const HISTORY_QUESTIONS_MAX: usize = 50;
+
+/// A ref, with its commit unless it is gone.
+pub(super) type Difference = (Text, Option<Text>);
 
 /// The commits of all refs and open pull requests.
 struct Listing {
@@ -27,12 +31,13 @@ struct Listing {
     /// The target branch of each pull request.
     bases: BTreeMap<Text, Text>,
     has_all_pull_requests: bool,
+    has_tags: bool,
 }
 
 impl Turn<'_> {
     /// The refs that precede the connection start no runs. `orc repo add` asks for the default branch itself.
     pub(super) async fn add_baseline(&mut self) -> Result<(), RepositoryError> {
-        let Listing { shas, bases, .. } = self.list().await?;
+        let Listing { shas, bases, .. } = self.list(true, true).await?;
         let head = |(name, sha): (Text, Text)| {
             let base = bases.get(&name).cloned();
             (name, Head { sha, is_handled: false, base })
@@ -46,10 +51,22 @@ impl Turn<'_> {
     }
 
     pub(super) async fn compare(&mut self) -> Result<(), RepositoryError> {
+        self.pace.is_cut = false;
         let was_in_doubt = self.pace.is_in_doubt || self.pace.compared_at == Timestamp(0);
-        let listing = self.list().await?;
+        let (repo, now) = (self.repository.name.clone(), self.service.cluster.now());
+        let expects_delivery =
+            self.repository.settings.hook_id.is_some() && self.repository.settings.poll.is_none();
+        let with_tags = was_in_doubt || !expects_delivery || self.pace.are_tags_due(now);
+        let listing = self.list(with_tags, self.hosts.may_poll(&self.remote).await?).await?;
         self.refresh().await?;
-        let mut found = differences(&self.intake, &listing);
+        let intake = self.intake.clone();
+        let read = move |state: &State| {
+            let prefixes: &[&str] =
+                if listing.has_tags { &["refs/"] } else { &[reference::BRANCHES, reference::PULL_REQUESTS] };
+            let heads = prefixes.iter().flat_map(|prefix| state.heads_of(&repo, prefix)).collect();
+            (differences(&intake, &heads, &listing), just_delivered(state, &repo, now))
+        };
+        let (mut found, may_lag) = self.service.cluster.inspect(read).await?;
         let lacks_id = self.repository.settings.id_on_host.is_none()
             && self.service.cluster.rules().has(RuleChange::RepositoriesHaveIds);
         // An idle repository costs no further request.
@@ -57,16 +74,24 @@ impl Turn<'_> {
             self.confirm_address().await?;
         }
         if found.is_empty() {
-            found.extend(self.missing_first_run());
+            found.extend(self.missing_first_run().await?);
         }
         let earlier = std::mem::replace(&mut self.pace.awaited, found.clone());
         // A delivery is worth waiting for, because only it names the sender and each commit of a series.
-        let settings = &self.repository.settings;
-        let expects_delivery = settings.hook_id.is_some() && settings.poll.is_none();
-        let is_lost = |found: &(Text, Option<Text>)| !expects_delivery || earlier.contains(found);
-        let mut lost: Vec<_> = found.into_iter().filter(is_lost).take(DELIVERIES_MAX).collect();
+        let is_lost = |found: &Difference| {
+            (!expects_delivery || earlier.contains(found)) && !may_lag.contains(&found.0)
+        };
+        let mut lost: Vec<_> = found.into_iter().filter(is_lost).collect();
+        let default = reference::of_branch(&self.repository.settings.default_branch);
+        lost.sort_by_key(|(name, sha)| (*name != default, sha.is_none(), name.len()));
+        let room = (Intake::PENDING_MAX as usize / 2).saturating_sub(self.intake.pending.len());
+        self.pace.is_cut = lost.len() > DELIVERIES_MAX && room >= DELIVERIES_MAX;
+        lost.truncate(DELIVERIES_MAX);
         // The order of the pushes is unknown. The default branch comes last, so that no tag outdates its deployment.
-        let default = reference::of_branch(&settings.default_branch);
+        let (mut tags, mut lost): (Vec<_>, Vec<_>) =
+            lost.into_iter().partition(|(name, sha)| name.starts_with(reference::TAGS) && sha.is_some());
+        self.sort_by_history(&mut tags).await?;
+        lost.splice(..0, tags);
         lost.sort_by_key(|(name, _)| *name == default);
         for difference in lost {
             self.pace.awaited.remove(&difference);
@@ -75,22 +100,49 @@ impl Turn<'_> {
         Ok(())
     }
 
-    /// The default branch has no run if `orc repo add` was interrupted.
-    fn missing_first_run(&self) -> Option<(Text, Option<Text>)> {
-        let name = reference::of_branch(&self.repository.settings.default_branch);
-        let is_late = self.service.cluster.now() > self.repository.created_at + FIRST_RUN_WITHIN;
-        let head = self.intake.heads.get(&name)?;
-        (is_late && !head.is_handled && self.intake.pending.is_empty())
-            .then(|| (name, Some(head.sha.clone())))
+    /// Moves each tag before those that descend from it. The names usually have that order already.
+    async fn sort_by_history(&self, tags: &mut [Difference]) -> Result<(), HostError> {
+        let mut questions = 0..HISTORY_QUESTIONS_MAX;
+        for sorted in 1..tags.len() {
+            for place in (1..=sorted).rev() {
+                let (earlier, later) = (&tags[place - 1].1, &tags[place].1);
+                let is_reversed = earlier != later
+                    && questions.next().is_some()
+                    && self.contains(earlier.as_ref(), later.as_deref().unwrap_or_default()).await?;
+                if !is_reversed {
+                    break;
+                }
+                tags.swap(place - 1, place);
+            }
+        }
+        Ok(())
     }
 
-    async fn list(&mut self) -> Result<Listing, RepositoryError> {
-        self.heads = None;
-        let heads = self.heads().await?;
-        let pulls = match self.hosts.pull_requests(&self.remote).await {
+    /// The default branch has no run if `orc repo add` was interrupted.
+    async fn missing_first_run(&self) -> Result<Option<Difference>, RepositoryError> {
+        let name = reference::of_branch(&self.repository.settings.default_branch);
+        let is_late = self.service.cluster.now() > self.repository.created_at + FIRST_RUN_WITHIN;
+        let head = self
+            .head(&name)
+            .await?
+            .filter(|head| is_late && !head.is_handled && self.intake.pending.is_empty());
+        Ok(head.map(|head| (name, Some(head.sha))))
+    }
+
+    async fn list(&mut self, has_tags: bool, with_pull_requests: bool) -> Result<Listing, RepositoryError> {
+        self.tips.clear();
+        let heads = self
+            .heads([reference::BRANCHES].into_iter().chain(has_tags.then_some(reference::TAGS)).collect())
+            .await?;
+        if has_tags {
+            self.pace.listed_tags(heads.refs.len(), self.service.cluster.now());
+        }
+        let pulls =
+            if with_pull_requests { Some(self.hosts.pull_requests(&self.remote).await) } else { None };
+        let pulls = match pulls {
             // The repository has switched pull requests off.
-            Err(HostError::NotFound(_) | HostError::Permission(_)) => None,
-            pulls => Some(pulls?),
+            Some(Err(HostError::NotFound(_) | HostError::Permission(_))) => None,
+            pulls => pulls.transpose()?,
         };
         (self.pace.compared_at, self.pace.is_in_doubt) = (self.service.cluster.now(), false);
         let of_refs = heads.refs.iter().map(|(name, sha)| (Text::from(name.as_str()), sha));
@@ -104,23 +156,23 @@ impl Turn<'_> {
                 .map(|pull| (reference::of_pull_request(pull.number), pull.base.as_str().into()))
                 .collect(),
             has_all_pull_requests: pulls.is_some_and(|pulls| pulls.len() < PULL_REQUESTS_MAX),
+            has_tags,
         })
     }
 }
 
-/// The refs that have changed without a pending delivery, each with its commit unless it is gone.
-fn differences(intake: &Intake, listing: &Listing) -> BTreeSet<(Text, Option<Text>)> {
+/// The refs that have changed without a pending delivery.
+fn differences(intake: &Intake, heads: &BTreeMap<&str, &Head>, listing: &Listing) -> BTreeSet<Difference> {
     // Beyond the limit, an unknown ref may be an old one.
-    let knows_all = listing.shas.len().max(intake.heads.len()) < Intake::HEADS_MAX;
+    let knows_all = listing.shas.len().max(intake.heads.len() + intake.head_count) < Intake::HEADS_MAX;
     let is_retargeted =
         |name: &Text, head: &Head| head.base.is_some() && head.base.as_ref() != listing.bases.get(name);
     let moved = listing.shas.iter().filter(|(name, sha)| {
-        intake.heads.get(*name).map_or(knows_all, |head| head.sha != **sha || is_retargeted(name, head))
+        heads.get(&***name).map_or(knows_all, |head| head.sha != **sha || is_retargeted(name, head))
     });
     // A repository that is being restored is empty for a while. Its old tags must not run again afterwards.
-    let gone = intake.heads.keys().filter(|name| {
+    let gone = heads.keys().copied().filter(|name| {
         !listing.shas.is_empty()
-            && reference::is_of_git(name)
             && !listing.shas.contains_key(*name)
             && (listing.has_all_pull_requests || reference::pull_request_number(name).is_none())
     });
@@ -129,7 +181,7 @@ fn differences(intake: &Intake, listing: &Listing) -> BTreeSet<(Text, Option<Tex
         of_changes.filter_map(|pending| pending.delivery.reference.as_ref()).collect();
     let all = moved
         .map(|(name, sha)| (name.clone(), Some(sha.clone())))
-        .chain(gone.map(|name| (name.clone(), None)));
+        .chain(gone.map(|name| (name.into(), None)));
     all.filter(|(name, _)| !pending.contains(name)).collect()
 }
 
@@ -146,6 +198,10 @@ fn delivery_of(name: Text, sha: Option<Text>) -> PendingDelivery {
 mod tests {
     use super::*;
 
+    fn compared(intake: &Intake, listing: &Listing) -> BTreeSet<Difference> {
+        differences(intake, &intake.heads.iter().map(|(name, head)| (&**name, head)).collect(), listing)
+    }
+
     #[test]
     fn only_a_complete_list_shows_that_a_ref_is_gone() {
         let [main, pull, tag] = ["refs/heads/main", "refs/pull/1/head", "refs/tags/v1"];
@@ -158,8 +214,10 @@ mod tests {
             (vec![], true, vec![]),
         ] {
             let shas = shas.into_iter().map(|(name, sha)| (name.into(), sha.into())).collect();
-            let found =
-                differences(&intake, &Listing { shas, bases: BTreeMap::new(), has_all_pull_requests });
+            let found = compared(
+                &intake,
+                &Listing { shas, bases: BTreeMap::new(), has_all_pull_requests, has_tags: true },
+            );
             assert_eq!(
                 found.iter().map(|(name, sha)| (&**name, sha.as_deref())).collect::<Vec<_>>(),
                 expected
@@ -175,7 +233,8 @@ mod tests {
         for (base, count) in [("stack", 0), ("main", 1)] {
             let [shas, bases] = ["abc", base].map(|text| BTreeMap::from([(name.clone(), Text::from(text))]));
             assert_eq!(
-                differences(&intake, &Listing { shas, bases, has_all_pull_requests: true }).len(),
+                compared(&intake, &Listing { shas, bases, has_all_pull_requests: true, has_tags: true })
+                    .len(),
                 count
             );
         }

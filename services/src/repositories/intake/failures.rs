@@ -15,7 +15,6 @@ use serde_json::{Value, json};
 use super::{
     reactions::{Reaction, triggers_of},
     resolve::Resolved,
-    schedules::default_sha,
     turn::Turn,
 };
 use crate::{
@@ -28,7 +27,7 @@ impl Turn<'_> {
     pub(super) async fn find_failures(&mut self, sha: &Text) -> Result<(), RepositoryError> {
         for file in self.pace.interests.files.clone() {
             let name = reference::of_failure(&file);
-            if self.is_pending(&name) || self.intake.heads.get(&name).is_some_and(|head| head.sha == *sha) {
+            if self.is_pending(&name) || self.head(&name).await?.is_some_and(|head| head.sha == *sha) {
                 continue;
             }
             if let Some(run) = self.last_run(file, sha.clone()).await?.filter(|run| is_broken(run)) {
@@ -47,8 +46,7 @@ impl Turn<'_> {
         let (id, branch) = (self.repository.id, Some(self.repository.settings.default_branch.clone()));
         let labels = vec![vec![Group::of(&Facet::Label("sha".into(), sha.clone()))]];
         let is_wanted = move |run: &Run| {
-            let git =
-                run.origin.repository_file().filter(|git| git.repo_id == id && git.event.judges_commit());
+            let git = run.origin.repository_file().filter(|git| git.repo_id == id && git.event.is_change());
             run.parent.is_none()
                 && git.is_some_and(|git| git.branch == branch && git.sha == sha && *git.path == *file)
         };
@@ -66,7 +64,7 @@ impl Turn<'_> {
         let Some(run) = self.service.cluster.find_run(id).await? else {
             return Ok(Resolved::Ignored("the failed run is deleted"));
         };
-        let newest = default_sha(&self.repository, &self.intake);
+        let newest = self.default_sha.clone();
         let Some(git) = run.origin.repository_file().filter(|git| newest.as_ref() == Some(&git.sha)) else {
             return Ok(Resolved::Ignored("the default branch has a newer commit"));
         };
@@ -83,7 +81,7 @@ impl Turn<'_> {
     }
 }
 
-fn is_broken(run: &Run) -> bool {
+pub(super) fn is_broken(run: &Run) -> bool {
     matches!(run.status, RunStatus::Failed | RunStatus::TimedOut)
         && run.error.as_ref().is_none_or(|error| !NO_VERDICT.contains(&&*error.code))
 }

@@ -4,13 +4,14 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use futures::future::try_join_all;
 use orc_api::git_host::HostError;
-use orc_domain::Text;
+use orc_domain::{GitOrigin, Text};
 use orc_workflow::definition::{
     Compiled, Compiler, DefinitionErrors,
     repository::{FOLDER, Files, is_workflow_path, missing_files, sources, without_pieces},
 };
 
 use super::turn::Turn;
+use crate::repositories::{RepositoryError, reference};
 
 /// The limits for one commit, including the files that `uses` names.
 const FILES_MAX: usize = 200;
@@ -28,7 +29,7 @@ pub(super) struct WorkflowFile {
 
 impl Turn<'_> {
     pub(super) async fn workflow_files(&mut self, sha: &Text) -> Result<Arc<[WorkflowFile]>, HostError> {
-        if let Some((_, files)) = self.files.as_ref().filter(|(read, _)| read == sha) {
+        if let Some((_, files)) = self.files.iter().find(|(read, _)| read == sha) {
             return Ok(files.clone());
         }
         let mut paths = self.hosts.files(&self.remote, sha, FOLDER).await?;
@@ -47,8 +48,22 @@ impl Turn<'_> {
         let (config, rules) = (self.service.cluster.config(), self.service.cluster.reader().rules());
         let compiled =
             off_thread(move || compile(&Compiler::new(&config).under(rules), &paths, &files)).await??;
-        self.files = Some((sha.clone(), compiled.clone()));
+        self.files.truncate(1);
+        self.files.insert(0, (sha.clone(), compiled.clone()));
         Ok(compiled)
+    }
+
+    /// The files of a pull request's target branch. `None` if they are unknown.
+    pub(super) async fn target_files(
+        &mut self,
+        git: &GitOrigin,
+    ) -> Result<Option<Arc<[WorkflowFile]>>, RepositoryError> {
+        let Some(base) = &git.base else { return Ok(None) };
+        let Some(sha) = self.current_sha(&reference::of_branch(base)).await? else { return Ok(None) };
+        match self.workflow_files(&sha).await {
+            Err(HostError::Invalid(_) | HostError::Permission(_)) => Ok(None),
+            files => Ok(Some(files?)),
+        }
     }
 
     async fn fetch(&self, sha: &str, paths: &[String], files: &mut Files) -> Result<(), HostError> {

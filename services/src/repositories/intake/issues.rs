@@ -1,9 +1,12 @@
 //! The trigger `issue`. A delivery only names the issue. The host's history says who added which label, so a
 //! lost, late or repeated delivery has the same result.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
-use orc_api::git_host::{HostError, Issue, Labeling};
+use orc_api::git_host::{Issue, Labeling};
 use orc_domain::{DeliveryVia, GitEvent, HostKind, IntakeCommand, PendingDelivery, RefChange};
 use serde_json::json;
 
@@ -18,6 +21,7 @@ use crate::repositories::{RepositoryError, deliveries::generated, reference};
 const LABEL_AGE_MS_MAX: u64 = 48 * 3_600_000;
 /// How far the host's clock may be behind.
 const SKEW_MS: u64 = 60_000;
+const SAME_REQUEST_FOR: Duration = Duration::from_hours(6);
 const CHANGED: &str = "the issue has changed since it got its label, and its author has no write access: read it, and add the label again";
 const CONFIDENTIAL: &str =
     "the issue is confidential, and a run could publish it: `confidential: true` in the trigger allows that";
@@ -29,7 +33,7 @@ impl Turn<'_> {
         let files = self.workflow_files(&sha).await?;
         let labels: BTreeSet<String> =
             triggers_of(&files).filter_map(|(_, of)| of.issue_label.clone()).collect();
-        if labels.is_empty() && !self.intake.heads.contains_key(&reference::of_issue(number)) {
+        if labels.is_empty() && self.head(&reference::of_issue(number)).await?.is_none() {
             return Ok(Resolved::Ignored(UNWANTED));
         }
         let Some(issue) = self.hosts.issue(&self.remote, number).await?.filter(|issue| issue.open) else {
@@ -67,16 +71,23 @@ impl Turn<'_> {
 
     pub(super) async fn find_issues(&mut self) -> Result<(), RepositoryError> {
         let (labels, now) = (self.pace.interests.labels.clone(), self.service.cluster.now());
-        if labels.is_empty() || self.repository.settings.host == HostKind::Git {
+        if labels.is_empty()
+            || self.repository.settings.host == HostKind::Git
+            || !self.hosts.may_poll(&self.remote).await?
+        {
             return Ok(());
         }
-        let since = self.pace.interests.issues_read_at.0.saturating_sub(SKEW_MS).max(self.oldest_label_ms());
-        for issue in self.hosts.changed_issues(&self.remote, orc_api::Timestamp(since)).await? {
+        let read_at = self.pace.interests.issues_read_at;
+        let since = read_at.0.saturating_sub(SKEW_MS).max(self.oldest_label_ms());
+        let changed = self.hosts.changed_issues(&self.remote, orc_api::Timestamp(since)).await?;
+        // The request keeps its address while nothing changes, so that the host can answer it for free.
+        let moves_on = !changed.is_empty() || now.since(read_at) > SAME_REQUEST_FOR;
+        for issue in changed {
             let name = reference::of_issue(issue.number);
             let is_due = match issue.open {
                 _ if self.is_pending(&name) => false,
                 true => !self.new_labelings(&issue, &labels).await?.is_empty(),
-                false => self.intake.heads.contains_key(&name),
+                false => self.head(&name).await?.is_some(),
             };
             if is_due {
                 let delivery = generated(DeliveryVia::Poll, GitEvent::Issue(issue.number), Some(name));
@@ -84,7 +95,7 @@ impl Turn<'_> {
                 self.send(IntakeCommand::Receive(Box::new(pending))).await?;
             }
         }
-        self.pace.interests.issues_read_at = now;
+        self.pace.interests.issues_read_at = if moves_on { now } else { read_at };
         Ok(())
     }
 
@@ -93,11 +104,11 @@ impl Turn<'_> {
         &self,
         issue: &Issue,
         wanted: &BTreeSet<String>,
-    ) -> Result<Vec<Labeling>, HostError> {
+    ) -> Result<Vec<Labeling>, RepositoryError> {
         if !issue.labels.iter().any(|label| wanted.contains(label)) {
             return Ok(Vec::new());
         }
-        let head = self.intake.heads.get(&reference::of_issue(issue.number));
+        let head = self.head(&reference::of_issue(issue.number)).await?;
         let handled: Option<u64> = head.and_then(|head| head.base.as_deref()?.parse().ok());
         let all = self.hosts.labelings(&self.remote, issue.number).await?;
         let newest: BTreeMap<String, Labeling> =

@@ -2,14 +2,17 @@
 //! turn. A repository has a task only during its turn, and never two turns at once.
 
 mod compare;
+mod deployments;
 mod failures;
 mod files;
 mod forks;
 mod issues;
 mod pace;
 mod reactions;
+mod refs;
 mod resolve;
 mod schedules;
+mod select;
 mod skips;
 mod starts;
 mod turn;
@@ -18,7 +21,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use orc_actors::while_leader;
 use orc_domain::{
-    DeliveryEvent, DeliverySource, DeliveryVia, Event, Recorded, Repository, State, Text, Timestamp,
+    DeliveryEvent, DeliverySource, DeliveryVia, Event, Recorded, Repository, RunId, State, Text, Timestamp,
 };
 use tokio::{
     sync::broadcast::{Receiver, error::RecvError},
@@ -71,7 +74,7 @@ async fn next_delivery(events: &mut Receiver<Arc<[Arc<Recorded>]>>, failure_coun
     let is_failure = |recorded: &Arc<Recorded>| {
         matches!(&recorded.event, Event::RunEnded { failure: Some(_), parent: None, .. })
     };
-    let is_delivery = |recorded: &Arc<Recorded>| matches!(&recorded.event, Event::Delivery(event) if matches!(**event, DeliveryEvent::Received { .. }));
+    let is_delivery = |recorded: &Arc<Recorded>| matches!(&recorded.event, Event::Delivery(event) if matches!(**event, DeliveryEvent::Received { .. } | DeliveryEvent::LineageAwaited { .. }));
     loop {
         let received = events.recv().await;
         *failure_count += u64::from(received.as_ref().ok().is_none_or(|batch| batch.iter().any(is_failure)));
@@ -89,26 +92,34 @@ struct Standing {
     has_work: bool,
     /// When the newest pending delivery arrived.
     received_at: Option<Timestamp>,
+    /// The runs that wait for a command of the leader.
+    waiting: Vec<RunId>,
     /// The last change of a ref, or of the repository's settings.
     changed_at: Timestamp,
 }
 
 fn survey(state: &State, now: Timestamp) -> Vec<Standing> {
+    let mut all_waiting = BTreeMap::<u64, Vec<RunId>>::new();
+    for (run, git) in deployments::waiting(state, now) {
+        all_waiting.entry(git.repo_id).or_default().push(run.id);
+    }
     let standing = |name: &Text| {
         let (repository, intake) = (state.repositories.share(name)?, state.intakes.get(name));
-        let has_work = intake.is_none_or(|intake| {
-            !intake.has_baseline
-                || !intake.pending.is_empty()
-                || intake.due_schedules(now).next().is_some()
-                || intake.schedules_sha != schedules::default_sha(&repository, intake)
-        });
+        let waiting = all_waiting.get(&repository.id).cloned().unwrap_or_default();
+        let has_work = !waiting.is_empty()
+            || intake.is_none_or(|intake| {
+                !intake.has_baseline
+                    || !intake.pending.is_empty()
+                    || intake.due_schedules(now).next().is_some()
+                    || intake.schedules_sha != schedules::default_sha(state, &repository)
+            });
         let received_at = intake.and_then(|intake| Some(intake.pending.last()?.delivery.received_at));
         let mut deliveries = state.deliveries_of(&DeliverySource::Repository(name.clone()));
         let last =
             deliveries.find(|delivery| delivery.sha.is_some() && delivery.via != DeliveryVia::Schedule);
         let changed_at =
             last.map_or(repository.updated_at, |last| last.received_at.max(repository.updated_at));
-        Some(Standing { repository, has_work, received_at, changed_at })
+        Some(Standing { repository, has_work, received_at, waiting, changed_at })
     };
     state.repositories.iter().filter_map(|(name, _)| standing(name)).collect()
 }

@@ -6,10 +6,10 @@ use orc_api::{
     git_host::HostError,
     outside::{Health, times},
 };
-use orc_domain::{Text, Timestamp};
+use orc_domain::{RunId, Timestamp};
 
-use super::{Standing, reactions::Interests, turn::Progress};
-use crate::repositories::RepositoryError;
+use super::{Standing, compare::Difference, reactions::Interests, turn::Progress};
+use crate::repositories::{RepositoryError, reference};
 
 /// How long the delivery of a change may take before it counts as lost.
 const DELIVERY_GRACE: Duration = Duration::from_secs(10);
@@ -18,6 +18,8 @@ const INTERVAL_MIN: Duration = Duration::from_secs(20);
 const INTERVAL_MAX: Duration = Duration::from_secs(300);
 /// Stretches the longest interval, so that many idle repositories stay within a host's rate limit.
 const INTERVAL_PER_REPOSITORY: Duration = Duration::from_secs(3);
+/// With more refs, the frequent comparisons after a change leave the tags out.
+const FEW_REFS: usize = 1_000;
 const PAUSE_MIN: Duration = Duration::from_millis(500);
 const RATE_LIMIT_MAX: Duration = Duration::from_secs(3_600);
 
@@ -26,7 +28,11 @@ pub(super) struct Pace {
     pub(super) ended_at: Timestamp,
     pub(super) compared_at: Timestamp,
     /// The differences that the last comparison left to their deliveries.
-    pub(super) awaited: BTreeSet<(Text, Option<Text>)>,
+    pub(super) awaited: BTreeSet<Difference>,
+    /// The last comparison has found more differences than it could deliver.
+    pub(super) is_cut: bool,
+    /// A long list of tags is not read again before this time.
+    tags_due_at: Timestamp,
     /// An outage or a late delivery suggests that deliveries were lost.
     pub(super) is_in_doubt: bool,
     pub(super) interests: Interests,
@@ -37,6 +43,8 @@ pub(super) struct Pace {
     limited_until: Timestamp,
     /// The repository's version and newest delivery in the last turn. A change of these ends a pause.
     seen: (u64, Option<Timestamp>),
+    /// The runs that waited in the last turn. A further one also ends a pause.
+    seen_runs: Vec<RunId>,
 }
 
 impl Pace {
@@ -54,9 +62,10 @@ impl Pace {
 
     pub(super) fn may_start(&self, standing: &Standing, now: Timestamp) -> bool {
         let (version, received_at) = self.seen;
+        let is_new = standing.received_at > received_at
+            || standing.waiting.iter().any(|run| !self.seen_runs.contains(run));
         version != standing.repository.version
-            || now >= self.limited_until
-                && (now >= self.ended_at + self.pause || standing.received_at > received_at)
+            || now >= self.limited_until && (now >= self.ended_at + self.pause || is_new)
     }
 
     pub(super) fn is_comparison_due(&self, standing: &Standing, count: usize, now: Timestamp) -> bool {
@@ -69,7 +78,15 @@ impl Pace {
         if self.health.is_failing() {
             interval = interval.min(times().pause_max);
         }
-        now >= self.compared_at + interval
+        now >= self.compared_at + interval || self.is_cut
+    }
+
+    pub(super) fn are_tags_due(&self, now: Timestamp) -> bool {
+        now >= self.tags_due_at || self.awaited.iter().any(|(name, _)| name.starts_with(reference::TAGS))
+    }
+
+    pub(super) fn listed_tags(&mut self, ref_count: usize, now: Timestamp) {
+        self.tags_due_at = if ref_count > FEW_REFS { now + INTERVAL_MAX } else { now };
     }
 
     pub(super) fn end_turn(
@@ -79,6 +96,7 @@ impl Pace {
         now: Timestamp,
     ) {
         (self.ended_at, self.seen) = (now, (standing.repository.version, standing.received_at));
+        self.seen_runs.clone_from(&standing.waiting);
         if ended.is_ok() && !self.is_in_doubt {
             self.health.succeeded();
         }

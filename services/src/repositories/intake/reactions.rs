@@ -7,7 +7,7 @@ use orc_domain::{GitEvent, GitOrigin, HeadChange, PendingDelivery, Text, Timesta
 use orc_workflow::definition::triggers::Triggers;
 use serde_json::Value;
 
-use super::{files::WorkflowFile, schedules::default_sha, turn::Turn};
+use super::{files::WorkflowFile, starts::Details, turn::Turn};
 use crate::repositories::{RepositoryError, reference};
 
 /// The labels and failures that the files of the default branch wait for.
@@ -33,7 +33,7 @@ pub(super) struct Reaction {
 impl Turn<'_> {
     /// Makes deliveries for a broken default branch and, if `asks_host`, for issues whose delivery was lost.
     pub(super) async fn find_causes(&mut self, asks_host: bool) -> Result<(), RepositoryError> {
-        let Some(sha) = default_sha(&self.repository, &self.intake) else { return Ok(()) };
+        let Some(sha) = self.default_sha.clone() else { return Ok(()) };
         if self.pace.interests.sha.as_ref() != Some(&sha) {
             let files = match self.workflow_files(&sha).await {
                 Err(HostError::Invalid(_) | HostError::NotFound(_)) => Arc::default(),
@@ -61,11 +61,17 @@ impl Turn<'_> {
     ) -> Result<HeadChange, RepositoryError> {
         let Reaction { event, sha, starts, mark } = reaction;
         let branch = reference::of_branch(&self.repository.settings.default_branch);
-        let git = self.describe(event, &branch, sha.clone(), None).await?;
+        let git = self.describe(event, &branch, sha.clone(), None).await?.0;
         let files = self.workflow_files(&sha).await?;
         for (path, cause) in starts {
             if let Some(file) = files.iter().find(|file| file.path == path) {
-                self.start(pending, &GitOrigin { path, ..git.clone() }, file, &cause).await?;
+                self.start(
+                    pending,
+                    &GitOrigin { path, ..git.clone() },
+                    file,
+                    &Details { cause, ..Details::default() },
+                )
+                .await?;
             }
         }
         Ok(HeadChange::Set { sha, base: mark })
@@ -74,7 +80,7 @@ impl Turn<'_> {
     /// The commit that the default branch has on the host.
     pub(super) async fn newest_sha(&mut self) -> Result<Option<Text>, RepositoryError> {
         // This call may change the name of the default branch.
-        self.heads().await?;
+        self.current_sha(&reference::of_branch(&self.repository.settings.default_branch)).await?;
         let branch = reference::of_branch(&self.repository.settings.default_branch);
         self.current_sha(&branch).await
     }

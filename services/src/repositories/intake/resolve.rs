@@ -3,7 +3,8 @@
 
 use orc_api::git_host::{HostError, PullRequest};
 use orc_domain::{
-    DeliveryResult, DeliverySource, GitEvent, GitOrigin, PendingDelivery, RefChange, RuleChange, State, Text,
+    DeliveryResult, DeliverySource, DeploymentOrder, GitEvent, GitOrigin, Head, PendingDelivery, RefChange,
+    RuleChange, Rules, State, Text,
 };
 
 use super::{reactions::Reaction, turn::Turn};
@@ -28,16 +29,27 @@ pub(super) struct Commit {
     pub(super) git: GitOrigin,
     /// The commit with which `paths` compares a push.
     pub(super) before: Option<Text>,
+    /// The branch that a pull request comes from.
+    pub(super) source: Option<Text>,
+    /// Whether the message of a push asks for no run.
+    pub(super) skips_ci: bool,
+}
+
+impl Commit {
+    pub(super) fn new(git: GitOrigin) -> Commit {
+        Commit { git, before: None, source: None, skips_ci: false }
+    }
 }
 
 impl Turn<'_> {
     pub(super) async fn resolve(&mut self, pending: &PendingDelivery) -> Result<Resolved, RepositoryError> {
         if pending.default_branch.is_some() {
-            self.heads().await?;
+            self.heads(Vec::new()).await?;
         }
         let reference = pending.delivery.reference.clone().unwrap_or_default();
+        let head = self.head(&reference).await?;
         match (&pending.change, reference::pull_request_number(&reference)) {
-            (RefChange::Pushed { .. }, None) if self.is_repeated(pending, None) => {
+            (RefChange::Pushed { .. }, None) if is_repeated(pending, head.as_ref(), None) => {
                 Ok(Resolved::Ignored(REPEATED))
             }
             (RefChange::Issue(number), _) => self.resolve_issue(*number).await,
@@ -59,16 +71,6 @@ impl Turn<'_> {
         }
     }
 
-    fn is_repeated(&self, pending: &PendingDelivery, base: Option<&str>) -> bool {
-        let head = pending.delivery.reference.as_ref().and_then(|name| self.intake.heads.get(name));
-        !matches!(pending.change, RefChange::Requested | RefChange::Approved { .. })
-            && head.is_some_and(|head| {
-                head.is_handled
-                    && pending.delivery.sha.as_ref() == Some(&head.sha)
-                    && head.base.as_deref() == base
-            })
-    }
-
     async fn resolve_push(
         &mut self,
         pending: &PendingDelivery,
@@ -77,7 +79,7 @@ impl Turn<'_> {
         described: Option<(Text, Text)>,
     ) -> Result<Resolved, RepositoryError> {
         let sha = pending.delivery.sha.clone().unwrap_or_default();
-        let handled = self.intake.heads.get(reference).map(|head| head.sha.clone());
+        let handled = self.head(reference).await?.map(|head| head.sha);
         let continues = before.is_some() && before == handled.as_ref() && !self.was_seen(pending).await?;
         if !continues
             && pending.started.is_empty()
@@ -88,8 +90,12 @@ impl Turn<'_> {
         }
         // The handled commit is the base, because the delivery's own omits the changes of a lost push.
         let before = handled.filter(|handled| *handled != sha && reference.starts_with(reference::BRANCHES));
-        let git = self.describe(GitEvent::Push, reference, sha, described).await?;
-        Ok(Resolved::Commit(Box::new(Commit { git, before })))
+        let (git, has_mark) = self.describe(GitEvent::Push, reference, sha, described).await?;
+        Ok(Resolved::Commit(Box::new(Commit {
+            before,
+            skips_ci: has_mark && git.tag.is_none(),
+            ..Commit::new(git)
+        })))
     }
 
     /// After a forced push back to an earlier commit, an old delivery can seem to continue the head.
@@ -115,11 +121,9 @@ impl Turn<'_> {
         let Some(sha) = pending.delivery.sha.clone().or(current) else {
             return Ok(Resolved::Removed(DELETED));
         };
-        // A request that overtakes the delivery of a push takes its place.
-        let is_known = self.intake.heads.get(reference).is_some_and(|head| head.sha == sha);
-        let event = if is_known || pending.file.is_some() { GitEvent::Manual } else { GitEvent::Push };
-        let git = self.describe(event, reference, sha, None).await?;
-        Ok(Resolved::Commit(Box::new(Commit { git, before: None })))
+        // A run that sets the status of a push must do the work of a push.
+        let event = if pending.covers_all_files() { GitEvent::Push } else { GitEvent::Manual };
+        Ok(Resolved::Commit(Box::new(Commit::new(self.describe(event, reference, sha, None).await?.0))))
     }
 
     async fn resolve_pull_request(
@@ -143,12 +147,19 @@ impl Turn<'_> {
         {
             return Ok(Resolved::Ignored("the pull request has another target branch now"));
         }
-        if self.is_repeated(pending, Some(base.as_str())) {
+        if is_repeated(
+            pending,
+            self.head(&reference::of_pull_request(number)).await?.as_ref(),
+            Some(base.as_str()),
+        ) {
             return Ok(Resolved::Ignored(REPEATED));
         }
-        let mut git = self
-            .describe(GitEvent::PullRequest, &reference::of_pull_request(number), sha.into(), None)
-            .await?;
+        let event = if pending.inputs.is_some() { GitEvent::Manual } else { GitEvent::PullRequest };
+        let (mut git, _) =
+            self.describe(event, &reference::of_pull_request(number), sha.into(), None).await?;
+        if self.service.cluster.rules() >= Rules::V6 {
+            git.target = self.current_sha(&reference::of_branch(&base)).await?;
+        }
         git.base = Some(base.into());
         // The sender of an agent's commit is the account of the token, which has not read it.
         let is_of_agent = branch.starts_with(GitOrigin::AGENT_BRANCHES);
@@ -161,7 +172,7 @@ impl Turn<'_> {
             && git.needs_approval
             && pending.change != RefChange::Requested
             && self.service.cluster.rules().has(RuleChange::ForksAreReadAfterApproval);
-        Ok(Resolved::Commit(Box::new(Commit { git, before: None })))
+        Ok(Resolved::Commit(Box::new(Commit { source: Some(branch.into()), ..Commit::new(git) })))
     }
 
     async fn may_sender_write(&self, change: &RefChange) -> Result<bool, HostError> {
@@ -172,23 +183,20 @@ impl Turn<'_> {
         }
     }
 
-    pub(super) async fn current_sha(&mut self, reference: &str) -> Result<Option<Text>, RepositoryError> {
-        Ok(self.heads().await?.refs.get(reference).map(|sha| sha.as_str().into()))
-    }
-
-    /// `described` has the author and the message, if they are known.
+    /// `described` has the author and the message, if they are known. Also returns whether the message has
+    /// a mark such as `[skip ci]`.
     pub(super) async fn describe(
         &self,
         event: GitEvent,
         reference: &str,
         sha: Text,
         described: Option<(Text, Text)>,
-    ) -> Result<GitOrigin, HostError> {
-        let (author, message) = match described {
-            Some(described) => described,
+    ) -> Result<(GitOrigin, bool), HostError> {
+        let (author, message, has_mark) = match described {
+            Some((author, message)) => (author, message, false),
             None => {
                 let commit = self.hosts.commit(&self.remote, &sha).await?;
-                (commit.author.into(), commit.message.into())
+                (commit.author.into(), commit.message.into(), commit.skips_ci)
             }
         };
         let mut git = GitOrigin {
@@ -204,6 +212,18 @@ impl Turn<'_> {
             ..GitOrigin::default()
         };
         git.trust = self.repository.settings.trust_of(self.service.cluster.rules(), &git, false);
-        Ok(git)
+        if git.pr.is_none() && self.service.cluster.rules().has(RuleChange::DeploymentsFollowHistory) {
+            git.order = DeploymentOrder::ByHistory;
+        }
+        Ok((git, has_mark))
     }
+}
+
+fn is_repeated(pending: &PendingDelivery, head: Option<&Head>, base: Option<&str>) -> bool {
+    !matches!(pending.change, RefChange::Requested | RefChange::Approved { .. })
+        && head.is_some_and(|head| {
+            head.is_handled
+                && pending.delivery.sha.as_ref() == Some(&head.sha)
+                && head.base.as_deref() == base
+        })
 }

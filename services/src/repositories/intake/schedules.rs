@@ -5,7 +5,7 @@ use std::time::Duration;
 use orc_api::git_host::HostError;
 use orc_domain::{
     Command, DeliveryVia, FileSchedule, FileScheduleKey, GitEvent, Intake, IntakeCommand, Occurrence,
-    Overlap, PendingDelivery, RefChange, Repository, Text, Timestamp,
+    Overlap, PendingDelivery, RefChange, Repository, State, Text, Timestamp,
 };
 use orc_workflow::{calendar::Calendar, definition::triggers::CronTrigger};
 use uuid::Uuid;
@@ -18,14 +18,17 @@ use crate::repositories::{RepositoryError, deliveries::generated, reference};
 
 const NEVER: Occurrence = Occurrence { instant: Timestamp(u64::MAX), due_at: Timestamp(u64::MAX) };
 
-pub(super) fn default_sha(repository: &Repository, intake: &Intake) -> Option<Text> {
-    Some(intake.heads.get(&reference::of_branch(&repository.settings.default_branch))?.sha.clone())
+/// The last handled commit of the default branch.
+pub(super) fn default_sha(state: &State, repository: &Repository) -> Option<Text> {
+    Some(
+        state.head(&repository.name, &reference::of_branch(&repository.settings.default_branch))?.sha.clone(),
+    )
 }
 
 impl Turn<'_> {
     /// An invalid file keeps its schedules, so that they fail visibly instead of stopping.
     pub(super) async fn read_schedules(&mut self) -> Result<(), RepositoryError> {
-        let sha = default_sha(&self.repository, &self.intake);
+        let sha = self.default_sha.clone();
         if sha == self.intake.schedules_sha {
             return Ok(());
         }
@@ -74,9 +77,7 @@ impl Turn<'_> {
         key: &FileScheduleKey,
         occurrence: Occurrence,
     ) -> Result<Resolved, RepositoryError> {
-        let (Some(schedule), Some(sha)) =
-            (self.intake.schedule(key), default_sha(&self.repository, &self.intake))
-        else {
+        let (Some(schedule), Some(sha)) = (self.intake.schedule(key), self.default_sha.clone()) else {
             return Ok(Resolved::Ignored("the default branch no longer has this schedule"));
         };
         if occurrence.due_at + schedule.catch_up < pending.delivery.received_at {
@@ -108,8 +109,8 @@ impl Turn<'_> {
             (Some(_), Overlap::CancelRunning | Overlap::Queue) => return Ok(Resolved::Waits),
         }
         let branch = reference::of_branch(&self.repository.settings.default_branch);
-        let git = self.describe(GitEvent::Schedule, &branch, sha, None).await?;
-        Ok(Resolved::Commit(Box::new(Commit { git, before: None })))
+        let git = self.describe(GitEvent::Schedule, &branch, sha, None).await?.0;
+        Ok(Resolved::Commit(Box::new(Commit::new(git))))
     }
 }
 

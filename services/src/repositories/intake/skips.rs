@@ -1,19 +1,31 @@
-//! Decides which files a change skips because of their `paths`. A skipped file gets a green status.
+//! Decides which files a change skips because of their `paths`. A skipped file gets a green status, so nothing that
+//! it watches may differ from a commit on which it has passed.
 
 use std::sync::Arc;
 
-use orc_api::git_host::{Diff, HostError, Mark, StatusPlace};
-use orc_domain::GitOrigin;
+use orc_api::git_host::{Diff, HostError};
+use orc_domain::{
+    DeploymentOrder, Facet, GitOrigin, HostKind, IntakeCommand, Mark, RuleChange, Run, RunStatus, Text,
+};
+use orc_raft::{
+    error::ReadError,
+    store::{Group, Query},
+};
 use orc_workflow::definition::repository::Git;
 
-use super::{files::WorkflowFile, resolve::Commit, starts::visible, turn::Turn};
-use crate::repositories::{RepositoryError, reference};
+use super::{failures::is_broken, files::WorkflowFile, resolve::Commit, starts::visible, turn::Turn};
+use crate::repositories::{RepositoryError, statuses};
+
+const SUBMODULES_FILE: &str = ".gitmodules";
 
 /// The facts about a change on which a skip depends.
+#[derive(Clone)]
 pub(super) struct Changes {
     git: Git,
     /// `None` if the list is unknown.
     pub(super) paths: Option<Vec<String>>,
+    /// The text of the commit's [`SUBMODULES_FILE`].
+    submodules: String,
     /// The files of the branch that a pull request targets.
     pub(super) target: Arc<[WorkflowFile]>,
 }
@@ -33,44 +45,143 @@ impl Changes {
     pub(super) fn starts(&self, file: &WorkflowFile) -> bool {
         let Ok(compiled) = &file.compiled else { return true };
         compiled.triggers.of_change(&self.git).is_some_and(|trigger| {
-            self.paths.as_ref().is_none_or(|paths| {
-                trigger.matches_paths(paths) || paths.iter().any(|path| file.sources.contains(path))
+            self.paths_for(file).is_none_or(|paths| {
+                let mut submodules = paths.iter().filter(|path| self.may_be_submodule(path));
+                trigger.matches_paths(paths) || submodules.any(|path| trigger.matches_below(path))
             })
         })
+    }
+
+    /// `None` if all of the file's work is due, because the list is unknown or has the file itself.
+    pub(super) fn paths_for(&self, file: &WorkflowFile) -> Option<&[String]> {
+        self.paths.as_deref().filter(|paths| !paths.iter().any(|path| file.sources.contains(path)))
+    }
+
+    /// A removed submodule is missing from the text.
+    fn may_be_submodule(&self, path: &str) -> bool {
+        let mut values = self.submodules.lines().filter_map(|line| line.split_once('='));
+        values.any(|(_, value)| value.trim().trim_matches('"') == path)
+            || self.paths.iter().flatten().any(|other| other == SUBMODULES_FILE)
     }
 }
 
 impl Turn<'_> {
+    /// The changes of a push since the last handled commit, or of a pull request since its merge base.
     pub(super) async fn changes(&mut self, commit: &Commit) -> Result<Changes, RepositoryError> {
-        let mut changes = Changes { git: visible(&commit.git), paths: None, target: Arc::default() };
-        if let Some(base) = &commit.git.base {
-            let Some(sha) = self.current_sha(&reference::of_branch(base)).await? else { return Ok(changes) };
-            let Some(files) = self.workflow_files(&sha).await.map(Some).or_else(unless_outage)? else {
-                return Ok(changes);
-            };
-            changes.target = files;
-        }
+        let mut changes = Changes {
+            git: visible(&commit.git),
+            paths: None,
+            submodules: String::new(),
+            target: Arc::default(),
+        };
         let sha = &*commit.git.sha;
         let diff = match (commit.git.pr, commit.before.as_deref()) {
-            (Some(number), _) => Diff::PullRequest { number, sha },
+            (Some(number), _) => {
+                let Some(files) = self.target_files(&commit.git).await? else { return Ok(changes) };
+                changes.target = files;
+                Diff::PullRequest { number, sha }
+            }
             (None, Some(before)) => Diff::Push { before, sha },
             (None, None) => return Ok(changes),
         };
         changes.paths = self.hosts.changed_paths(&self.remote, diff).await.or_else(unless_outage)?;
+        if changes.paths.is_some() {
+            let text = self.hosts.file(&self.remote, sha, SUBMODULES_FILE).await?.unwrap_or_default();
+            changes.submodules = String::from_utf8_lossy(&text).into_owned();
+        }
         Ok(changes)
     }
 
+    /// Adds the changes that the file has not passed yet. A pull request inherits them from a red target branch.
+    pub(super) async fn since_success(
+        &self,
+        commit: &Commit,
+        changes: &Changes,
+        file: &WorkflowFile,
+    ) -> Result<Changes, RepositoryError> {
+        let (git, mut changes) = (&commit.git, changes.clone());
+        let (Some(mut paths), Some(branch)) =
+            (changes.paths.take(), git.base.as_ref().or(git.branch.as_ref()))
+        else {
+            return Ok(changes);
+        };
+        let last = self.newest_run(&file.path, branch, git.pr.is_some()).await?;
+        let passed = last
+            .as_ref()
+            .filter(|run| run.status == RunStatus::Completed)
+            .and_then(|run| run.origin.git.as_ref());
+        changes.paths = match passed.map(|git| &git.sha) {
+            _ if git.pr.is_some() => Some(paths).filter(|_| !last.as_deref().is_some_and(is_broken)),
+            None => None,
+            // The run of a commit that a forced push has withdrawn may have skipped its deployment.
+            Some(passed) if !self.contains(Some(&git.sha), passed).await? => None,
+            Some(passed) if Some(passed) == commit.before.as_ref() || *passed == git.sha => Some(paths),
+            Some(passed) => {
+                let diff = Diff::Push { before: passed, sha: &git.sha };
+                let earlier = self.hosts.changed_paths(&self.remote, diff).await.or_else(unless_outage)?;
+                earlier.map(|earlier| {
+                    paths.extend(earlier);
+                    paths.sort();
+                    paths.dedup();
+                    paths
+                })
+            }
+        };
+        Ok(changes)
+    }
+
+    async fn newest_run(
+        &self,
+        path: &Text,
+        branch: &Text,
+        needs_verdict: bool,
+    ) -> Result<Option<Arc<Run>>, ReadError> {
+        let wanted =
+            GitOrigin { repo: self.repository.name.clone(), path: path.clone(), ..GitOrigin::default() };
+        let (id, branch) = (self.repository.id, branch.clone());
+        let counted = vec![Group::of(&Facet::Workflow(wanted.workflow_name()))];
+        let label =
+            Git { branch: Some(branch.to_string()), ..Git::default() }.labels().remove_entry("branch");
+        let labels =
+            label.map(|(name, value)| vec![Group::of(&Facet::Label(name, value))]).into_iter().collect();
+        let is_wanted = move |run: &Run| {
+            let git = run.origin.repository_file().filter(|git| git.repo_id == id && git.event.is_change());
+            // Compared with the commit of a rollback, any push would deploy the replaced code again.
+            run.parent.is_none()
+                && git.is_some_and(|git| git.order != DeploymentOrder::Forced)
+                && (!needs_verdict || run.status == RunStatus::Completed || is_broken(run))
+                && git.is_some_and(|git| git.path == wanted.path && git.branch.as_ref() == Some(&branch))
+        };
+        let query = Query { counted, labels, filter: Arc::new(is_wanted), is_plain: false, ..Query::new(1) };
+        self.service.cluster.first_run(query).await
+    }
+
     /// Returns the reason for the delivery.
-    pub(super) async fn mark_skipped(&self, git: &GitOrigin, path: &str) -> Result<String, HostError> {
-        self.mark(git, path, Mark::Skipped).await?;
+    pub(super) async fn mark_skipped(
+        &mut self,
+        git: &GitOrigin,
+        path: &Text,
+        mark: Mark,
+    ) -> Result<String, RepositoryError> {
+        self.mark(git, path, mark).await?;
         Ok(format!("{path}: no changed file matches `paths`"))
     }
 
-    pub(super) async fn mark(&self, git: &GitOrigin, path: &str, mark: Mark) -> Result<(), HostError> {
-        let reference = git.branch.as_deref().or(git.tag.as_deref()).map(str::to_owned);
-        let place =
-            StatusPlace { sha: git.sha.to_string(), file: path.to_owned(), reference, pull_request: git.pr };
-        self.hosts.mark(&self.remote, &place, mark).await.or_else(unless_outage)
+    pub(super) async fn mark(
+        &mut self,
+        git: &GitOrigin,
+        path: &Text,
+        mark: Mark,
+    ) -> Result<(), RepositoryError> {
+        if self.repository.settings.host == HostKind::Git {
+            return Ok(());
+        }
+        if self.service.cluster.rules().has(RuleChange::StatusesStandForPushes) {
+            let git = Box::new(GitOrigin { path: path.clone(), ..git.clone() });
+            return self.send(IntakeCommand::Mark { git, mark }).await;
+        }
+        let place = statuses::place(&git.sha, path, git.branch.as_deref().or(git.tag.as_deref()), git.pr);
+        Ok(self.hosts.mark(&self.remote, &place, statuses::client_mark(mark)).await.or_else(unless_outage)?)
     }
 }
 

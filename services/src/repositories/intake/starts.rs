@@ -1,11 +1,11 @@
 //! Starts a run for each workflow file that matches a delivery.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use orc_actors::plan::{PlanError, request::RunRequest};
 use orc_api::git_host::HostError;
 use orc_domain::{
-    CreateRun, Failure, GitEvent, GitOrigin, IntakeCommand, Json, Limited, PendingDelivery, RefChange,
+    CreateRun, Failure, GitEvent, GitOrigin, IntakeCommand, Json, Limited, Mark, PendingDelivery, RefChange,
     Rejection, StartedBy, TITLE_LABEL, Text,
 };
 use orc_workflow::definition::{
@@ -14,7 +14,12 @@ use orc_workflow::definition::{
 };
 use serde_json::{Value, json};
 
-use super::{files::WorkflowFile, resolve::Commit, turn::Turn};
+use super::{
+    files::WorkflowFile,
+    resolve::Commit,
+    select::{Selection, queued_pull_request},
+    turn::Turn,
+};
 use crate::repositories::RepositoryError;
 
 /// The definition of a run whose file cannot start. A retry of that run fails, too.
@@ -26,6 +31,16 @@ steps:
 ";
 const MESSAGE_BYTES_MAX: usize = 4_096;
 
+/// The parts of a run's `trigger` that its origin does not store.
+#[derive(Clone, Default)]
+pub(super) struct Details {
+    /// Describes an issue or a failure.
+    pub(super) cause: Value,
+    pub(super) head: Option<String>,
+    pub(super) before: Option<String>,
+    pub(super) changed: Option<Vec<String>>,
+}
+
 impl Turn<'_> {
     /// Returns the reason why files got no run. All calls to the host precede the first start.
     pub(super) async fn start_files(
@@ -35,6 +50,9 @@ impl Turn<'_> {
     ) -> Result<Option<Text>, RepositoryError> {
         if commit.git.branch.as_ref().is_some_and(|name| name.starts_with(GitOrigin::AGENT_BRANCHES)) {
             return Ok(Some("the branch of an agent runs only as a pull request".into()));
+        }
+        if commit.skips_ci && queued_pull_request(&self.repository, &commit.git).is_none() {
+            return Ok(Some("the commit's message asks for no run".into()));
         }
         if commit.git.is_approval_run {
             return self.ask_for_approval(pending, commit).await;
@@ -47,63 +65,42 @@ impl Turn<'_> {
             }
             files => files?,
         };
-        let git = visible(&commit.git);
-        let (mut selected, mut reasons, mut changes) = (Vec::new(), Vec::new(), None);
-        for file in files.iter() {
-            match (&file.compiled, pending.change.schedule()) {
-                _ if pending.file.as_ref() == Some(&file.path) => {}
-                _ if pending.file.is_some() => continue,
-                (_, Some(key)) if key.path != file.path => continue,
-                (Ok(compiled), Some(key))
-                    if compiled.triggers.cron.iter().all(|cron| *cron.id != *key.trigger) =>
-                {
-                    continue;
-                }
-                (Err(_), _) | (Ok(_), Some(_)) => {}
-                (Ok(compiled), None) => {
-                    let Some(trigger) = compiled.triggers.of_change(&git) else {
-                        reasons.push(format!("{}: no trigger matches", file.path));
-                        continue;
-                    };
-                    if trigger.has_paths() && changes.is_none() && pending.change != RefChange::Requested {
-                        changes = Some(self.changes(commit).await?);
-                    }
-                    if changes.as_ref().is_some_and(|changes| changes.skips(file)) {
-                        reasons.push(self.mark_skipped(&commit.git, &file.path).await?);
-                        continue;
-                    }
-                }
-            }
-            selected.push(file);
-        }
-        if selected.is_empty() && reasons.is_empty() {
+        let Selection { starts, mut marks, mut reasons } = self.select(pending, commit, &files).await?;
+        marks.extend(self.missing_files(pending, commit, &files).await?);
+        if starts.is_empty() && reasons.is_empty() && marks.is_empty() {
             let wanted = pending.file.as_deref().unwrap_or("for this event in .orc/");
             reasons.push(format!("the commit has no workflow file {wanted}"));
         }
-        for file in selected {
-            self.start(
-                pending,
-                &GitOrigin { path: file.path.clone(), ..commit.git.clone() },
-                file,
-                &Value::Null,
-            )
-            .await?;
+        for (file, git, details) in starts {
+            self.start(pending, &git, file, &details).await?;
+        }
+        // "Skipped" comes last, so that the commit is never green before its other files have a status.
+        marks.sort_by_key(|(_, mark)| *mark == Mark::Skipped);
+        for (path, mark) in marks {
+            if mark == Mark::Skipped {
+                let is_approved = matches!(pending.change, RefChange::Approved { .. });
+                let mark = if is_approved { Mark::SkippedAfterApproval } else { mark };
+                reasons.push(self.mark_skipped(&commit.git, &path, mark).await?);
+            } else {
+                self.mark(&commit.git, &path, mark).await?;
+                reasons.push(format!("{path}: only the target branch has this check, so update the branch"));
+            }
         }
         Ok((!reasons.is_empty()).then(|| reasons.join("; ").into()))
     }
 
-    /// A file that cannot start gets a failed run, so that its commit is red. `cause` describes an issue or a failure.
+    /// A file that cannot start gets a failed run, so that its commit is red.
     pub(super) async fn start(
         &mut self,
         pending: &PendingDelivery,
         git: &GitOrigin,
         file: &WorkflowFile,
-        cause: &Value,
+        details: &Details,
     ) -> Result<(), RepositoryError> {
         let start =
             |create| IntakeCommand::Start { delivery: pending.delivery.id.clone(), create, failure: None };
         let (code, message) =
-            match file.compiled.as_ref().map(|compiled| plan(compiled, git, &pending.change, cause)) {
+            match file.compiled.as_ref().map(|compiled| plan(compiled, git, pending, details)) {
                 Err(errors) => ("INVALID_DEFINITION", errors.render(&file.path)),
                 Ok(Err(error)) => ("INVALID_DEFINITION", format!("{}: {error}", file.path)),
                 Ok(Ok(create)) => match self.send(start(create)).await {
@@ -129,8 +126,9 @@ impl Turn<'_> {
             Failure::new(code, message[..message.floor_char_boundary(MESSAGE_BYTES_MAX)].trim_end());
         let compiled =
             Compiler::new(&self.service.cluster.config()).text(UNUSABLE).expect("the text is valid");
-        let mut create = plan(&compiled, git, &pending.change, &Value::Null)
-            .expect("the workflow has no inputs and no group");
+        let mut create =
+            plan(&compiled, git, &PendingDelivery { inputs: None, ..pending.clone() }, &Details::default())
+                .expect("the workflow has no inputs and no group");
         create.labels = visible(git).labels();
         self.send(IntakeCommand::Start {
             delivery: pending.delivery.id.clone(),
@@ -144,10 +142,15 @@ impl Turn<'_> {
 fn plan(
     compiled: &Compiled,
     git: &GitOrigin,
-    change: &RefChange,
-    cause: &Value,
+    pending: &PendingDelivery,
+    details: &Details,
 ) -> Result<Box<CreateRun>, PlanError> {
-    let mut request = RunRequest { trigger: Some(visible(git).trigger()), ..RunRequest::default() };
+    let (change, Details { cause, head, before, changed }) = (&pending.change, details.clone());
+    let trigger = Some(Git { head, before, changed, ..visible(git) }.trigger());
+    let mut request = RunRequest { trigger, ..RunRequest::default() };
+    if let Some(inputs) = &pending.inputs {
+        request.inputs = typed(compiled, serde_json::from_str(inputs.as_str())?);
+    }
     if let RefChange::Due { schedule, occurrence, .. } = change {
         let trigger = json!({
             "type": "cron", "schedule": &*schedule.trigger, "scheduledAt": occurrence.instant.0, "manual": false,
@@ -178,6 +181,16 @@ fn plan(
     Ok(Box::new(create))
 }
 
+/// Converts the inputs of a manual run, unless the file declares a text.
+fn typed(compiled: &Compiled, texts: BTreeMap<String, String>) -> Value {
+    let convert = |(name, text): (String, String)| {
+        let parsed =
+            serde_json::from_str(&text).ok().filter(|_| compiled.inputs.type_of(&name) != Some("string"));
+        (name, parsed.unwrap_or(Value::String(text)))
+    };
+    Value::Object(texts.into_iter().map(convert).collect())
+}
+
 /// The commit as expressions see it.
 pub(super) fn visible(git: &GitOrigin) -> Git {
     let owned = |text: &Option<Text>| text.as_deref().map(str::to_owned);
@@ -192,5 +205,6 @@ pub(super) fn visible(git: &GitOrigin) -> Git {
         author: git.author.to_string(),
         message: git.message.to_string(),
         fork: git.is_fork(),
+        ..Git::default()
     }
 }

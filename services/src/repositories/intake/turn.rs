@@ -1,15 +1,19 @@
 //! One turn of a repository. Any turn may end halfway, because the next one continues from the state.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
-use orc_api::git_host::{GitHosts, Heads, HostError, Remote};
+use orc_api::git_host::{GitHosts, HostError, Remote};
 use orc_domain::{
     Command, Delivery, DeliveryCommand, DeliveryResult, DeliverySource, DeliveryVia, Expect, HeadChange,
     HostKind, Intake, IntakeCommand, PendingDelivery, Rejection, Repository, RepositoryCommand,
     RepositoryRejection, RepositorySettings, State, Text,
 };
 
-use super::{files::WorkflowFile, pace::Pace, resolve::Resolved};
+use super::{files::WorkflowFile, pace::Pace, refs::LAG_MAX, resolve::Resolved, schedules::default_sha};
 use crate::{
     Proposer,
     repositories::{Repositories, RepositoryError, deliveries::new_id, intake_command},
@@ -26,15 +30,17 @@ pub(super) struct Turn<'a> {
     pub(super) repository: Arc<Repository>,
     pub(super) intake: Arc<Intake>,
     pub(super) pace: &'a mut Pace,
-    /// The host's refs. They were read after the arrival of the deliveries that they judge.
-    pub(super) heads: Option<Arc<Heads>>,
-    /// The commit that was read last.
-    pub(super) files: Option<(Text, Arc<[WorkflowFile]>)>,
+    /// The last handled commit of the default branch.
+    pub(super) default_sha: Option<Text>,
+    /// The host's commits of some refs. They were read after the arrival of the deliveries that they judge.
+    pub(super) tips: BTreeMap<Text, Option<Text>>,
+    /// The two commits that were read last, such as a pull request and its target.
+    pub(super) files: Vec<(Text, Arc<[WorkflowFile]>)>,
 }
 
 pub(super) enum Progress {
     Done,
-    /// A scheduled run waits for the end of the one before it.
+    /// A scheduled run waits for the end of the one before it, or a deployment for a host that lags.
     Waits,
 }
 
@@ -49,8 +55,18 @@ pub(super) async fn take(
     let ended = match service.remote(&repository) {
         Ok(remote) => {
             let (hosts, intake) = (&**service.hosts()?, Arc::default());
-            let mut turn =
-                Turn { service, proposer, hosts, remote, repository, intake, pace, heads: None, files: None };
+            let mut turn = Turn {
+                service,
+                proposer,
+                hosts,
+                remote,
+                repository,
+                intake,
+                pace,
+                default_sha: None,
+                tips: BTreeMap::new(),
+                files: Vec::new(),
+            };
             let worked = turn.work(compares).await;
             match turn.unless_moved(worked).await {
                 Err(RepositoryError::Moved) => Ok(Progress::Waits),
@@ -91,12 +107,14 @@ impl Turn<'_> {
         {
             return handled;
         }
+        let deployed = self.answer_waiting_runs().await;
         let scheduled = self.read_schedules().await;
         if compares {
             self.compare().await?;
         }
         let searched = self.find_causes(compares).await;
-        scheduled.and(searched).and(handled)
+        let (handled, deployed) = (scheduled.and(searched).and(handled)?, deployed?);
+        Ok(if matches!(handled, Progress::Waits) { handled } else { deployed })
     }
 
     /// Handles the deliveries of each ref in order. A delivery that must wait holds up only its own ref.
@@ -109,7 +127,7 @@ impl Turn<'_> {
             }
             let is_old = self.service.cluster.now().since(pending.delivery.received_at) > RETRY_FOR;
             let handled = self.handle(&pending).await;
-            let handled = self.unless_moved(handled).await;
+            let handled = self.unless_early(&pending, handled).await;
             // A frozen host delays the end of the turn by a timeout for each ref.
             if let Err(error @ RepositoryError::Host(HostError::Unavailable { .. } | HostError::Token(_))) =
                 &handled
@@ -175,38 +193,40 @@ impl Turn<'_> {
         self.send(IntakeCommand::Finish { delivery, is_failed: true, reason, head }).await
     }
 
-    /// Also follows a change of the default branch, on which the trust in a commit depends.
-    pub(super) async fn heads(&mut self) -> Result<Arc<Heads>, RepositoryError> {
-        if let Some(heads) = &self.heads {
-            return Ok(heads.clone());
-        }
-        let heads = Arc::new(self.hosts.heads(&self.remote).await?);
-        // In a working copy, HEAD names the branch that is checked out, which must not become trusted.
-        let stored = &self.repository.settings;
-        let is_fixed = stored.host == HostKind::Git
-            && heads.refs.contains_key(&format!("refs/heads/{}", stored.default_branch));
-        if let Some(branch) = heads.default_branch.as_deref().filter(|_| !is_fixed)
-            && *branch != *stored.default_branch
-        {
-            self.confirm_address().await?;
-            self.store(RepositorySettings {
-                default_branch: branch.into(),
-                ..self.repository.settings.clone()
-            })
-            .await?;
-        }
-        Ok(self.heads.insert(heads).clone())
-    }
-
     /// Checks that the answers so far came from the connected repository. Stores the new address of a moved one.
     pub(super) async fn confirm_address(&mut self) -> Result<(), RepositoryError> {
-        let located = self.service.located(&self.repository.settings, &self.remote.token).await;
+        let located = self
+            .service
+            .located(&self.repository.settings, &self.service.credentials(&self.repository)?)
+            .await;
         let settings = located.inspect_err(|error| self.pace.failed(error))?;
         let has_moved = *settings.path != self.remote.path;
         if settings != self.repository.settings {
             self.store(settings).await?;
         }
         if has_moved { Err(RepositoryError::Moved) } else { Ok(()) }
+    }
+
+    /// A host announces a commit before all its servers have it.
+    async fn unless_early(
+        &mut self,
+        pending: &PendingDelivery,
+        result: Result<Progress, RepositoryError>,
+    ) -> Result<Progress, RepositoryError> {
+        let Err(RepositoryError::Host(HostError::NotFound(message))) = &result else {
+            return self.unless_moved(result).await;
+        };
+        self.confirm_address().await?;
+        let Delivery { reference, sha, received_at, .. } = &pending.delivery;
+        let may_arrive = self.repository.settings.host != HostKind::Git
+            && (self.service.cluster.now().since(*received_at) < LAG_MAX
+                || sha.is_some()
+                    && self.current_sha(reference.as_deref().unwrap_or_default()).await? == *sha);
+        if may_arrive {
+            Err(HostError::Unavailable { message: message.clone(), retry_after: None }.into())
+        } else {
+            result
+        }
     }
 
     /// A host refuses many requests for the old address of a repository.
@@ -220,7 +240,7 @@ impl Turn<'_> {
         result
     }
 
-    async fn store(&mut self, settings: RepositorySettings) -> Result<(), RepositoryError> {
+    pub(super) async fn store(&mut self, settings: RepositorySettings) -> Result<(), RepositoryError> {
         let (name, expect) = (self.repository.name.clone(), Expect::Version(self.repository.version));
         self.propose(
             RepositoryCommand::Put { name, settings: settings.into(), credentials: None, expect }.into(),
@@ -241,11 +261,18 @@ impl Turn<'_> {
 
     pub(super) async fn refresh(&mut self) -> Result<(), RepositoryError> {
         let name = self.repository.name.clone();
-        let read = move |state: &State| (state.repositories.share(&name), state.intakes.share(&name));
-        let (repository, intake) = self.service.cluster.inspect(read).await?;
+        let read = move |state: &State| {
+            let repository = state.repositories.share(&name);
+            (
+                repository.as_ref().and_then(|row| default_sha(state, row)),
+                repository,
+                state.intakes.share(&name),
+            )
+        };
+        let (sha, repository, intake) = self.service.cluster.inspect(read).await?;
         let removed = || Rejection::from(RepositoryRejection::Unknown(self.repository.name.clone()));
         self.repository = repository.filter(|row| row.id == self.repository.id).ok_or_else(removed)?;
-        self.intake = intake.unwrap_or_default();
+        (self.intake, self.default_sha) = (intake.unwrap_or_default(), sha);
         Ok(())
     }
 }

@@ -31,7 +31,8 @@ export function Environments({ repo }: { repo: Api<'RepoView'> }) {
     {
       title: 'Approvers',
       class: 'wrap wide-only',
-      cell: ({ approvers }) => approvers.join(', ') || 'No approval',
+      cell: ({ approvers, held }) =>
+        held ? 'Held since a restore: each deployment asks' : approvers.join(', ') || 'No approval',
     },
   ];
   const empty = (

@@ -25,9 +25,21 @@ pub struct Git {
     pub author: String,
     pub message: String,
     pub fork: bool,
+    /// The branch that a pull request comes from.
+    pub head: Option<String>,
+    /// The last handled commit of a pushed branch.
+    pub before: Option<String>,
+    /// The paths that the file has not passed yet. `None` if they are unknown.
+    pub changed: Option<Vec<String>>,
 }
 
 impl Git {
+    pub const NAMES: [&'static str; 13] = [
+        "repo", "event", "sha", "branch", "tag", "pr", "base", "author", "message", "fork", "head", "before",
+        "changed",
+    ];
+
+    /// The names that scripts get as variables. A further one would change the definitions of stored files.
     pub const FIELDS: [&'static str; 10] =
         ["repo", "event", "sha", "branch", "tag", "pr", "base", "author", "message", "fork"];
 

@@ -1,0 +1,103 @@
+//! Keeps an environment from moving back. The ages of runs and the history of their commits order its deployments.
+//! See decision 093.
+
+use alloc::{boxed::Box, format};
+
+use crate::{
+    Conclusion, DeliveryEvent, DeploymentOrder, Event, Failure, GitEvent, GitOrigin, Json, Lineage, OUTDATED,
+    OnConflict, Run, RunId, StartedBy, State, Text,
+    decide::{handler::end_event, hold},
+};
+
+/// Ends a queued deployment or rollback if a newer run has started in its environment.
+pub(super) fn drop_outdated(state: &State, run: &Run) -> Option<Event> {
+    let git = run.origin.git.as_deref()?;
+    let row = state.environment_for(git, run.wanted_environment()?)?;
+    // Two tags can arrive in any order, and a manual run can name any commit. The older run may then be ahead.
+    let latest = row.latest.as_ref()?;
+    let is_unordered = latest.reference != git.reference() || latest.event == GitEvent::Manual;
+    let may_be_ahead = needs_lineage(run) && row.rolled_back.is_empty() && is_unordered;
+    if may_be_ahead { None } else { drop_older(state, run) }
+}
+
+/// Follows the turn of a queued run.
+pub(super) fn ask(run: &Run) -> Option<Event> {
+    let repo = run.origin.git.as_ref().filter(|_| needs_lineage(run))?.repo.clone();
+    Some(Event::Delivery(Box::new(DeliveryEvent::LineageAwaited { repo, run: run.id })))
+}
+
+/// The run holds its environment, so the commit that the leader has compared is still the latest one.
+pub(super) fn decide(state: &State, id: &RunId, lineage: Lineage) -> Option<Event> {
+    let run = state.runs.get(id).filter(|run| run.awaits_lineage)?;
+    let (git, top) = (run.origin.git.as_deref()?, state.top_level(run));
+    let row = state.environment_for(git, run.wanted_environment()?)?;
+    let (name, reference) = (&row.name, git.reference());
+    let is_by_person = top.origin.by == StartedBy::Api;
+    let reason = match (lineage, &row.latest) {
+        (Lineage::Withdrawn, _) => format!("{reference} no longer contains this commit"),
+        (Lineage::RolledBack, _) if !is_by_person => {
+            format!("the environment `{name}` was rolled back from this commit")
+        }
+        (Lineage::Behind, Some(latest)) => {
+            let reason = format!("the environment `{name}` has the later commit {:.12}", latest.sha);
+            let is_same_work = does_same_work(git, &latest.path, &latest.reference, latest.event);
+            return Some(refused(state, run, &reason, is_same_work && !is_by_person));
+        }
+        (Lineage::Ahead, _) if row.rolled_back.is_empty() => return Some(Event::RunStarted { run: run.id }),
+        (Lineage::RolledBack | Lineage::Behind | Lineage::Ahead | Lineage::Unordered, _) => {
+            return Some(drop_older(state, run).unwrap_or(Event::RunStarted { run: run.id }));
+        }
+    };
+    Some(refused(state, run, &reason, !is_by_person))
+}
+
+/// A block whose steps are all reused deploys nothing.
+fn needs_lineage(run: &Run) -> bool {
+    run.wanted_environment().is_some()
+        && !run.is_compensation()
+        && run.open_steps > 0
+        && run.origin.git.as_ref().is_some_and(|git| git.order == DeploymentOrder::ByHistory)
+}
+
+fn drop_older(state: &State, run: &Run) -> Option<Event> {
+    let git = run.origin.git.as_deref()?;
+    let latest = state.environment_for(git, run.wanted_environment()?)?.latest.as_ref()?;
+    let is_same_work = does_same_work(git, &latest.path, &latest.reference, latest.event);
+    let conflicts = match run.is_compensation() {
+        // A compensation for several environments has the policy `queue`, and must run.
+        true => {
+            run.group.as_ref()?.on_conflict != OnConflict::Queue
+                && latest.run != state.top_level(run).id
+                && (is_same_work || latest.sha != git.sha)
+        }
+        false => latest.sha != git.sha,
+    };
+    (conflicts && latest.age > state.age_of(run)).then(|| outdated(state, run, latest.run, is_same_work))
+}
+
+/// Another file, ref or event may deploy something else. A manual run stands for a push.
+pub(super) fn does_same_work(git: &GitOrigin, path: &Text, reference: &Text, event: GitEvent) -> bool {
+    git.path == *path
+        && git.reference() == *reference
+        && (git.event == event || git.event.judges_commit() && event.judges_commit())
+}
+
+/// Skips work that a newer run does instead. Other work fails, because a person has asked for it
+/// or because it would be left undone.
+pub(super) fn outdated(state: &State, run: &Run, newer: RunId, is_same_work: bool) -> Event {
+    let name = run.wanted_environment().map_or("", |name| &**name);
+    let is_first_try = state.top_level(run).earlier.is_none();
+    let is_skipped = is_same_work && (is_first_try || run.is_compensation() || run.held_step().is_some());
+    refused(state, run, &format!("the newer run {newer} has reached the environment `{name}`"), is_skipped)
+}
+
+fn refused(state: &State, run: &Run, reason: &str, is_skipped: bool) -> Event {
+    if is_skipped {
+        return end_event(run, Conclusion::Cancelled, Json::null(), Some(Failure::new(OUTDATED, reason)));
+    }
+    let message = format!(
+        "{reason}: `orc runs retry {} --force` deploys this older commit anyway",
+        state.top_level(run).id
+    );
+    hold::failed(run, Failure::new("DEPLOYMENT_OUTDATED", message))
+}

@@ -1,0 +1,158 @@
+//! Deployments that wait for the leader's answer about the history of their commits.
+
+use crate::tests::{
+    commits::{REPO, answer, connected, request},
+    *,
+};
+
+/// Returns a cluster with the environment `prod`.
+fn shop() -> Cluster {
+    let mut cluster = connected();
+    let change = ProtectionChange::default();
+    cluster
+        .ok(RepositoryCommand::SetEnvironment { name: REPO.into(), environment: "prod".into(), change }
+            .into());
+    cluster
+}
+
+fn tag(name: &str) -> GitOrigin {
+    let order = DeploymentOrder::ByHistory;
+    GitOrigin {
+        tag: Some(name.into()),
+        sha: name.into(),
+        trust: Trust::Trusted,
+        order,
+        ..GitOrigin::default()
+    }
+}
+
+fn forced(name: &str) -> GitOrigin {
+    GitOrigin { order: DeploymentOrder::Forced, ..tag(name) }
+}
+
+/// Starts a run, which reaches its deployment with [`arrive`].
+fn push(cluster: &mut Cluster, id: u128, git: GitOrigin) {
+    let block = Block { body: 1, is_wrapper: true, is_deployment: true, ..Block::default() };
+    let main = definition(1, vec![step("deploy", &[], StepKind::Block(Box::new(block)))]);
+    let upload = step("upload", &[], StepKind::Delay { duration: Duration::from_secs(1) });
+    let mut command = request(cluster, id, git, Definition { blocks: vec![vec![upload]], ..(*main).clone() });
+    if let Command::CreateRun(create) = &mut command {
+        create.origin.by = StartedBy::Webhook(REPO.into());
+    }
+    cluster.ok(command);
+}
+
+/// Returns the child run that deploys.
+fn arrive(cluster: &mut Cluster, id: u128) -> RunId {
+    let point = outstanding(&cluster.state).find_map(|effect| match effect {
+        Effect::Evaluate { run, point } if run == run_id(id) => Some(point),
+        _ => None,
+    });
+    let group = Some(Group { name: "prod".into(), limit: 1, on_conflict: OnConflict::SkipOutdated });
+    let evaluation = Evaluation::Block(Box::new(BlockStart { group, ..BlockStart::default() }));
+    cluster.ok(Command::RecordEvaluation {
+        run: run_id(id),
+        point: point.expect("the step waits"),
+        evaluation,
+    });
+    cluster.state.indexes.children(&run_id(id)).next().unwrap_or(run_id(0))
+}
+
+fn report(cluster: &mut Cluster, run: RunId, lineage: Lineage) {
+    let repo_id = cluster.state.repositories.get(&REPO.into()).expect("it is connected").id;
+    let command = IntakeCommand::ReportLineage { run, lineage };
+    cluster.ok(DeliveryCommand::Intake { repo: REPO.into(), repo_id, command }.into());
+    cluster.pass(Duration::from_secs(2));
+}
+
+fn deploy(cluster: &mut Cluster, id: u128, git: GitOrigin, lineage: Lineage) {
+    push(cluster, id, git);
+    let child = arrive(cluster, id);
+    report(cluster, child, lineage);
+}
+
+fn prod(cluster: &Cluster) -> &Environment {
+    cluster.state.environment(REPO, "prod").expect("it exists")
+}
+
+fn latest(cluster: &Cluster) -> &str {
+    prod(cluster).latest.as_ref().map_or("", |latest| &latest.sha)
+}
+
+#[test]
+fn the_history_decides_before_the_age() {
+    for (lineage, deployed, status) in [
+        (Lineage::Ahead, "older", RunStatus::Completed),
+        (Lineage::Unordered, "newer", RunStatus::Failed),
+        (Lineage::Behind, "newer", RunStatus::Failed),
+        (Lineage::Withdrawn, "newer", RunStatus::Completed),
+    ] {
+        let mut cluster = shop();
+        push(&mut cluster, 1, tag("older"));
+        deploy(&mut cluster, 2, tag("newer"), Lineage::Unordered);
+        let child = arrive(&mut cluster, 1);
+        report(&mut cluster, child, lineage);
+        assert_eq!((latest(&cluster), cluster.run(1).status), (deployed, status), "{lineage:?}");
+    }
+}
+
+#[test]
+fn a_deployment_holds_its_environment_while_it_waits_for_the_host() {
+    let mut cluster = shop();
+    let [first, second] = [(1, "a"), (2, "b")].map(|(id, name)| {
+        push(&mut cluster, id, tag(name));
+        arrive(&mut cluster, id)
+    });
+    report(&mut cluster, second, Lineage::Ahead);
+    assert_eq!(latest(&cluster), "");
+    report(&mut cluster, first, Lineage::Unordered);
+    report(&mut cluster, second, Lineage::Ahead);
+    assert_eq!([1, 2].map(|run| cluster.run(run).status), [RunStatus::Completed; 2]);
+}
+
+#[test]
+fn a_manual_run_of_an_old_commit_does_not_outdate_the_head() {
+    let mut cluster = shop();
+    let on_main = |sha: &str| GitOrigin { tag: None, branch: Some("main".into()), ..tag(sha) };
+    push(&mut cluster, 1, on_main("head"));
+    deploy(&mut cluster, 2, GitOrigin { event: GitEvent::Manual, ..on_main("old") }, Lineage::Unordered);
+    let child = arrive(&mut cluster, 1);
+    report(&mut cluster, child, Lineage::Ahead);
+    assert_eq!(latest(&cluster), "head");
+}
+
+#[test]
+fn a_rollback_does_not_wait_for_the_host() {
+    let mut cluster = shop();
+    for (id, git) in [(1, tag("a")), (2, tag("b")), (3, forced("a"))] {
+        push(&mut cluster, id, git);
+        arrive(&mut cluster, id);
+    }
+    assert_eq!(latest(&cluster), "a");
+}
+
+#[test]
+fn a_rollback_remembers_each_replaced_commit_until_a_new_one() {
+    let mut cluster = shop();
+    for (id, git) in [(1, tag("good")), (2, forced("bad")), (3, forced("good"))] {
+        deploy(&mut cluster, id, git, Lineage::Unordered);
+    }
+    assert_eq!(prod(&cluster).rolled_back, [Text::from("bad")]);
+    deploy(&mut cluster, 4, tag("bad"), Lineage::RolledBack);
+    assert_eq!(latest(&cluster), "good");
+    deploy(&mut cluster, 5, tag("fixed"), Lineage::Ahead);
+    assert_eq!((latest(&cluster), prod(&cluster).rolled_back.len()), ("fixed", 0));
+}
+
+#[test]
+fn a_restore_makes_a_waiting_deployment_ask() {
+    let mut cluster = shop();
+    push(&mut cluster, 1, tag("a"));
+    let child = arrive(&mut cluster, 1);
+    cluster.ok(Command::StartFromBackup { token_min: Token(0) });
+    report(&mut cluster, child, Lineage::Unordered);
+    assert_eq!(latest(&cluster), "");
+    cluster.ok(answer(child, true, ANN));
+    report(&mut cluster, child, Lineage::Unordered);
+    assert_eq!(latest(&cluster), "a");
+}

@@ -1,0 +1,119 @@
+//! Compares the commit of a deployment with its ref and with the environment's commit, just before the deployment
+//! begins. Also lets later commits pass a run that no worker can take.
+
+use std::sync::Arc;
+
+use orc_api::git_host::HostError;
+use orc_domain::{Environment, GitOrigin, IntakeCommand, Lineage, Run, RunId, State, Text, Timestamp};
+
+use super::{
+    refs::just_delivered,
+    turn::{Progress, Turn},
+};
+use crate::repositories::RepositoryError;
+
+/// A run that needs a command of the leader.
+struct Waiting {
+    run: RunId,
+    git: Arc<GitOrigin>,
+    /// `None` for a run that blocks its queue.
+    environment: Option<Environment>,
+}
+
+pub(super) fn waiting(state: &State, now: Timestamp) -> impl Iterator<Item = (&Run, &Arc<GitOrigin>)> {
+    let runs = state.runs_with_commit().filter(move |run| run.awaits_lineage || state.blocks_queue(run, now));
+    runs.filter_map(|run| Some((run, run.origin.git.as_ref()?)))
+}
+
+impl Turn<'_> {
+    pub(super) async fn answer_waiting_runs(&mut self) -> Result<Progress, RepositoryError> {
+        let (id, now) = (self.repository.id, self.service.cluster.now());
+        let read = move |state: &State| -> Vec<Waiting> {
+            let own = waiting(state, now).filter(|(_, git)| git.repo_id == id);
+            own.map(|(run, git)| {
+                let group = run.group.as_ref().filter(|_| run.awaits_lineage);
+                let environment = group.and_then(|group| state.environment(&git.repo, &group.name)).cloned();
+                Waiting { run: run.id, git: git.clone(), environment }
+            })
+            .collect()
+        };
+        let mut progress = Progress::Done;
+        for Waiting { run, git, environment } in self.service.cluster.inspect(read).await? {
+            let Some(environment) = environment else {
+                self.send(IntakeCommand::LeaveQueue { run }).await?;
+                progress = Progress::Waits;
+                continue;
+            };
+            let Some(lineage) = self.lineage(&git, &environment).await? else {
+                progress = Progress::Waits;
+                continue;
+            };
+            self.confirm_address().await?;
+            self.send(IntakeCommand::ReportLineage { run, lineage }).await?;
+        }
+        Ok(progress)
+    }
+
+    /// `None` while the host's refs and its deliveries disagree about the commit.
+    async fn lineage(
+        &mut self,
+        git: &GitOrigin,
+        environment: &Environment,
+    ) -> Result<Option<Lineage>, RepositoryError> {
+        let (reference, sha) = (git.reference(), &git.sha);
+        self.tips.remove(&reference);
+        let tip = self.current_sha(&reference).await?;
+        let is_contained = match &tip {
+            Some(tip) => self.hosts.contains(&self.remote, tip, sha).await?,
+            None => false,
+        };
+        let handled = self.head(&reference).await?.map(|head| head.sha);
+        if handled != tip
+            && self.may_lag(&reference).await?
+            && self.contains(handled.as_ref(), sha).await? != is_contained
+        {
+            return Ok(None);
+        }
+        let Some(latest) = environment.latest.as_ref().filter(|latest| is_contained && latest.sha != *sha)
+        else {
+            return Ok(Some(if is_contained { Lineage::Unordered } else { Lineage::Withdrawn }));
+        };
+        Ok(Some(if self.contains(Some(&latest.sha), sha).await? {
+            // A forced push that takes the deployed commit away from its ref is a person's request.
+            let is_taken_back =
+                latest.reference == reference && !self.contains(tip.as_ref(), &latest.sha).await?;
+            if is_taken_back { Lineage::Unordered } else { Lineage::Behind }
+        } else if self.any_contains(&environment.rolled_back, sha).await? {
+            Lineage::RolledBack
+        } else if self.contains(Some(sha), &latest.sha).await? {
+            Lineage::Ahead
+        } else {
+            Lineage::Unordered
+        }))
+    }
+
+    async fn any_contains(&self, commits: &[Text], ancestor: &str) -> Result<bool, HostError> {
+        for sha in commits {
+            if self.contains(Some(sha), ancestor).await? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    async fn may_lag(&self, reference: &Text) -> Result<bool, RepositoryError> {
+        let (repo, now) = (self.repository.name.clone(), self.service.cluster.now());
+        let recent =
+            self.service.cluster.inspect(move |state: &State| just_delivered(state, &repo, now)).await?;
+        Ok(recent.contains(reference) || self.is_pending(reference))
+    }
+
+    /// A commit that the host has deleted contains no other.
+    pub(super) async fn contains(&self, sha: Option<&Text>, ancestor: &str) -> Result<bool, HostError> {
+        let Some(sha) = sha else { return Ok(false) };
+        match self.hosts.contains(&self.remote, sha, ancestor).await {
+            Err(HostError::NotFound(_)) => Ok(false),
+            answer => answer,
+        }
+    }
+}

@@ -1,0 +1,76 @@
+//! Reads single refs, from the host and from the state. The cost of a push does not grow with the other refs.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use orc_api::git_host::Heads;
+use orc_domain::{
+    DeliveryResult, DeliverySource, DeliveryVia, Head, HostKind, RepositorySettings, State, Text, Timestamp,
+};
+use orc_raft::error::ReadError;
+
+use super::turn::Turn;
+use crate::repositories::{RepositoryError, reference};
+
+/// For how long a host's answers may be behind its deliveries.
+pub(super) const LAG_MAX: Duration = Duration::from_secs(30);
+const REFS_PER_REQUEST: usize = 100;
+
+impl Turn<'_> {
+    /// The last handled commit of a ref.
+    pub(super) async fn head(&self, reference: &str) -> Result<Option<Head>, ReadError> {
+        let (repo, reference) = (self.repository.name.clone(), reference.to_owned());
+        self.service.cluster.inspect(move |state: &State| state.head(&repo, &reference).cloned()).await
+    }
+
+    /// The commit that a ref has on the host. The request also covers other pending deliveries.
+    pub(super) async fn current_sha(&mut self, reference: &str) -> Result<Option<Text>, RepositoryError> {
+        if !self.tips.contains_key(reference) {
+            let pending = self.intake.pending.iter().filter_map(|pending| pending.delivery.reference.clone());
+            let unread = pending.filter(|name| reference::is_of_git(name) && !self.tips.contains_key(name));
+            let names: Vec<Text> = unread.take(REFS_PER_REQUEST).chain([reference.into()]).collect();
+            let refs = self.heads(names.iter().map(|name| &**name).collect()).await?.refs;
+            for name in names {
+                let sha = refs.get(&*name).map(|sha| sha.as_str().into());
+                self.tips.insert(name, sha);
+            }
+        }
+        Ok(self.tips.get(reference).cloned().flatten())
+    }
+
+    /// Also follows a change of the default branch, on which the trust in a commit depends.
+    pub(super) async fn heads(&mut self, prefixes: Vec<&str>) -> Result<Heads, RepositoryError> {
+        let stored = self.repository.settings.clone();
+        let default = reference::of_branch(&stored.default_branch);
+        let prefixes: Vec<&str> = prefixes.into_iter().chain([&*default]).collect();
+        let heads = self.hosts.heads(&self.remote, &prefixes).await?;
+        // In a working copy, HEAD names the branch that is checked out, which must not become trusted.
+        let is_fixed = stored.host == HostKind::Git && heads.refs.contains_key(&*default);
+        if let Some(branch) = heads.default_branch.as_deref().filter(|_| !is_fixed)
+            && *branch != *stored.default_branch
+        {
+            self.confirm_address().await?;
+            self.store(RepositorySettings {
+                default_branch: branch.into(),
+                ..self.repository.settings.clone()
+            })
+            .await?;
+        }
+        Ok(heads)
+    }
+}
+
+/// The refs whose head a hook has just set or removed. The host may still list their earlier commits.
+pub(super) fn just_delivered(state: &State, repo: &Text, now: Timestamp) -> BTreeSet<Text> {
+    let deliveries = state.deliveries_of(&DeliverySource::Repository(repo.clone()));
+    let recent = deliveries.filter(|delivery| {
+        delivery.via == DeliveryVia::Hook
+            && delivery.result != DeliveryResult::Pending
+            && now.since(delivery.received_at) < LAG_MAX
+    });
+    recent
+        .filter_map(|delivery| {
+            let name = delivery.reference.clone()?;
+            (state.head(repo, &name).map(|head| &head.sha) == delivery.sha.as_ref()).then_some(name)
+        })
+        .collect()
+}

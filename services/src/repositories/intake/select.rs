@@ -1,0 +1,146 @@
+//! Chooses the workflow files that a delivery starts, and those that get a status without a run.
+
+use orc_domain::{
+    GitEvent, GitOrigin, HostKind, Mark, PendingDelivery, RefChange, Repository, Rules, Text, Trust,
+};
+use orc_workflow::definition::repository::{FOLDER, is_workflow_path};
+
+use super::{
+    files::WorkflowFile,
+    resolve::Commit,
+    starts::{Details, visible},
+    turn::Turn,
+};
+use crate::repositories::RepositoryError;
+
+/// The size of the longest `git.changed`. Each task carries a copy.
+const CHANGED_BYTES_MAX: usize = 32_768;
+
+#[derive(Default)]
+pub(super) struct Selection<'f> {
+    pub(super) starts: Vec<(&'f WorkflowFile, GitOrigin, Details)>,
+    pub(super) marks: Vec<(Text, Mark)>,
+    /// Why further files get no run.
+    pub(super) reasons: Vec<String>,
+}
+
+impl Turn<'_> {
+    pub(super) async fn select<'f>(
+        &mut self,
+        pending: &PendingDelivery,
+        commit: &Commit,
+        files: &'f [WorkflowFile],
+    ) -> Result<Selection<'f>, RepositoryError> {
+        let mut queued = queued_pull_request(&self.repository, &commit.git);
+        queued.iter_mut().for_each(|git| git.is_of_merge_queue = self.service.cluster.rules() >= Rules::V6);
+        let [head, before] = [&commit.source, &commit.before].map(|text| text.as_deref().map(str::to_owned));
+        let (mut selection, mut changes) = (Selection::default(), None);
+        for file in files {
+            let (mut git, mut changed) = (&commit.git, None);
+            match (&file.compiled, pending.change.schedule()) {
+                _ if pending.file.as_ref() == Some(&file.path) => {}
+                _ if pending.file.is_some() => continue,
+                (_, Some(key)) if key.path != file.path => continue,
+                (Ok(compiled), Some(key))
+                    if compiled.triggers.cron.iter().all(|cron| *cron.id != *key.trigger) =>
+                {
+                    continue;
+                }
+                (Ok(_), Some(_)) => {}
+                (Err(_), _) => git = queued.as_ref().unwrap_or(git),
+                (Ok(compiled), None) => {
+                    let matches = |git: &GitOrigin| compiled.triggers.of_change(&visible(git));
+                    git = queued.as_ref().filter(|queued| matches(queued).is_some()).unwrap_or(git);
+                    let Some(trigger) = matches(git) else {
+                        selection.reasons.push(format!("{}: no trigger matches", file.path));
+                        continue;
+                    };
+                    let reads_changes = compiled.definition.source.as_str().contains("git.changed");
+                    if (trigger.has_paths() || reads_changes)
+                        && pending.change != RefChange::Requested
+                        && queued.is_none()
+                    {
+                        let all = match changes.take() {
+                            Some(all) => all,
+                            None => self.changes(commit).await?,
+                        };
+                        let own = self.since_success(commit, changes.insert(all), file).await?;
+                        if own.skips(file) {
+                            selection.marks.push((file.path.clone(), Mark::Skipped));
+                            continue;
+                        }
+                        let fits = |paths: &&[String]| {
+                            paths.iter().map(String::len).sum::<usize>() <= CHANGED_BYTES_MAX
+                        };
+                        changed = own
+                            .paths_for(file)
+                            .filter(|_| reads_changes)
+                            .filter(fits)
+                            .map(<[String]>::to_vec);
+                    }
+                }
+            }
+            let details =
+                Details { head: head.clone(), before: before.clone(), changed, ..Details::default() };
+            selection.starts.push((file, GitOrigin { path: file.path.clone(), ..git.clone() }, details));
+        }
+        Ok(selection)
+    }
+
+    /// The files that the target of a pull request has got since its merge base. Without a status, a required
+    /// check would block the pull request, and the host would show no reason.
+    pub(super) async fn missing_files(
+        &mut self,
+        pending: &PendingDelivery,
+        commit: &Commit,
+        own: &[WorkflowFile],
+    ) -> Result<Vec<(Text, Mark)>, RepositoryError> {
+        let Some(target) = commit.git.target.as_ref().filter(|_| pending.covers_all_files()) else {
+            return Ok(Vec::new());
+        };
+        // The approval of a fork has left a pending status, which needs an end even if the fork has changed the file.
+        let (git, is_approved) = (visible(&commit.git), matches!(pending.change, RefChange::Approved { .. }));
+        let is_missing = |path: &str| {
+            !own.iter().any(|file| match &file.compiled {
+                Ok(compiled) if is_approved => {
+                    *file.path == *path && compiled.triggers.of_change(&git).is_some()
+                }
+                Ok(_) | Err(_) => file.sources.iter().any(|source| source == path),
+            })
+        };
+        let paths = self.hosts.files(&self.remote, target, FOLDER).await?;
+        if !paths.iter().any(|path| is_workflow_path(path) && is_missing(path)) {
+            return Ok(Vec::new());
+        }
+        let (changes, mut marks) = (self.changes(commit).await?, Vec::new());
+        for file in changes.target.iter().filter(|file| is_missing(&file.path)) {
+            let applies =
+                file.compiled.as_ref().is_ok_and(|compiled| compiled.triggers.of_change(&git).is_some());
+            let is_deleted = changes.paths.iter().flatten().any(|path| *path == *file.path) && !is_approved;
+            if applies && !is_deleted {
+                let is_due = self.since_success(commit, &changes, file).await?.starts(file);
+                marks.push((file.path.clone(), if is_due { Mark::MissingFile } else { Mark::Skipped }));
+            }
+        }
+        Ok(marks)
+    }
+}
+
+/// GitHub's merge queue pushes the branch `gh-readonly-queue/BASE/pr-NUMBER-SHA`, and waits for the statuses that
+/// the pull request needs.
+pub(super) fn queued_pull_request(repository: &Repository, git: &GitOrigin) -> Option<GitOrigin> {
+    let branch = git
+        .branch
+        .as_deref()
+        .filter(|_| repository.settings.host == HostKind::GitHub && git.event == GitEvent::Push)?;
+    let (base, entry) = branch.strip_prefix("gh-readonly-queue/")?.rsplit_once("/pr-")?;
+    let (pr, base) = (Some(entry.split_once('-')?.0.parse().ok()?), Some(base.into()));
+    Some(GitOrigin {
+        event: GitEvent::PullRequest,
+        branch: None,
+        pr,
+        base,
+        trust: Trust::Branch,
+        ..git.clone()
+    })
+}
