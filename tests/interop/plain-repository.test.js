@@ -1,8 +1,9 @@
 // The node's copy of a plain repository, on a small disk.
 
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
-import { cpSync, renameSync, statfsSync, symlinkSync } from "node:fs";
+import { cpSync, renameSync, symlinkSync } from "node:fs";
 import { test } from "node:test";
 
 import { eventually } from "./cluster.js";
@@ -18,7 +19,6 @@ test("a push that does not fit on the node's disk fails only its own delivery", 
   cpSync(node.dataDir, `${disk}/data`, { recursive: true });
   renameSync(node.dataDir, `${node.dataDir}.old`);
   symlinkSync(`${disk}/data`, node.dataDir);
-  const freeBytes = () => statfsSync(disk).bavail * statfsSync(disk).bsize;
   const steps = [{ id: "pause", delay: "1ms" }];
   team.git("config", "core.compression", "0");
   team.git("checkout", "-b", "large");
@@ -26,7 +26,6 @@ test("a push that does not fit on the node's disk fails only its own delivery", 
   team.git("checkout", "main");
   const small = team.commit(steps);
   await node.start();
-  const before = freeBytes();
 
   const failed = await eventually("the delivery fails", async () => {
     const { items } = await team.cluster.call("GET", "/repos/app/deliveries");
@@ -35,7 +34,8 @@ test("a push that does not fit on the node's disk fails only its own delivery", 
   assert.match(failed.reason, /do not fit on the node's disk/);
   await team.assertEnds(await team.runOf(small), "completed");
   await team.assertEnds(await team.push(steps), "completed");
-  assert.ok(before - freeBytes() < 10 * MIB, "the unfinished pack is removed");
+  const copyMib = parseInt(execFileSync("du", ["-sm", `${disk}/data/mirrors`], { encoding: "utf8" }));
+  assert.ok(copyMib < 10, "the unfinished pack is removed");
 
   team.git("checkout", "-B", "large", "main");
   await team.assertEnds(await team.push(steps), "completed");
