@@ -63,9 +63,7 @@ pub(super) async fn read(
             upload_pack(&mirror, &request.upload_pack).await.map_err(unreadable)?
         }
         None => {
-            let request = post(hosts.http()?, remote, format!("{}/git-upload-pack", remote.clone_url))
-                .header("content-type", "application/x-git-upload-pack-request")
-                .header("accept", "application/x-git-upload-pack-result")
+            let request = git_request(hosts.http()?, remote, "upload-pack")
                 .header("git-protocol", "version=2")
                 .timeout(TRANSFER_TIMEOUT)
                 .body(request.upload_pack.clone());
@@ -132,6 +130,13 @@ async fn local_lfs(remote: &Remote, object: &LfsObject) -> Result<Content, HostE
     Err(HostError::NotFound(
         "the node finds no such LFS file: add the repository with its HTTP address".to_owned(),
     ))
+}
+
+/// A request to one of git's services, such as `upload-pack`.
+pub(super) fn git_request(client: &Client, remote: &Remote, service: &str) -> RequestBuilder {
+    post(client, remote, format!("{}/git-{service}", remote.clone_url))
+        .header("content-type", format!("application/x-git-{service}-request"))
+        .header("accept", format!("application/x-git-{service}-result"))
 }
 
 fn post(client: &Client, remote: &Remote, url: String) -> RequestBuilder {

@@ -6,7 +6,9 @@ use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
 use super::{
-    checked, first_line,
+    checked,
+    checkout::git_request,
+    first_line,
     issues::{inert, text_at},
     rest::{Need, Repository},
     unavailable,
@@ -31,12 +33,7 @@ impl Repository<'_> {
         let command = format!("{old} {new} refs/heads/{branch}\0 report-status{format}");
         let mut body = format!("{:04x}{command}0000", command.len() + 4).into_bytes();
         body.extend(push.pack);
-        let request = http
-            .post(format!("{}/git-receive-pack", remote.clone_url))
-            .basic_auth(remote.kind.git_user(), Some(&remote.token))
-            .header("content-type", "application/x-git-receive-pack-request")
-            .header("accept", "application/x-git-receive-pack-result")
-            .body(body);
+        let request = git_request(http, remote, "receive-pack").body(body);
         let answer = self.account.api.download(&remote.clone_url, request, ANSWER_BYTES_MAX).await;
         let (_, _, report) = answer.map_err(|failure| self.explain(Need::Changes, failure))?;
         let (report, service) = (String::from_utf8_lossy(&report), self.service);

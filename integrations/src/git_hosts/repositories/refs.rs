@@ -6,7 +6,10 @@ use orc_client::wire::{
     git_protocol::{request, split_packet},
 };
 
-use super::rest::{Need, Repository};
+use super::{
+    checkout::git_request,
+    rest::{Need, Repository},
+};
 use crate::git_hosts::{
     commit::is_sha,
     host::{BODY_BYTES_MAX, Failure},
@@ -21,12 +24,8 @@ impl Repository<'_> {
             let arguments: Vec<_> =
                 ["peel", "symrefs"].map(String::from).into_iter().chain(prefixes).collect();
             let body = request("ls-refs", is_sha256, &arguments);
-            let request = http
-                .post(format!("{}/git-upload-pack", remote.clone_url))
-                .basic_auth(remote.kind.git_user(), Some(&remote.token))
-                .header("content-type", "application/x-git-upload-pack-request")
-                .header("git-protocol", "version=2")
-                .body(body);
+            let request =
+                git_request(http, remote, "upload-pack").header("git-protocol", "version=2").body(body);
             let answer = self.account.api.download(&remote.clone_url, request, BODY_BYTES_MAX).await;
             if let Some(heads) = parse(&answer.map_err(|failure| self.explain(Need::Code, failure))?.2) {
                 return Ok(heads);

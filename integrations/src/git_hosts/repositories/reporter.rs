@@ -220,19 +220,15 @@ fn failure_of(error: HostError) -> Failure {
 impl Tracked {
     async fn send<S: StatusSource>(&mut self, hosts: &Hosts, source: &S) -> Result<(), Failure> {
         let mut remote = source.remote(&self.status.repository).await.ok_or_else(unready)?;
-        let is_done = match self.confirm_path(hosts, &mut remote).await {
-            Ok(()) if self.status.mark.is_none() => self.send_runs(hosts, source, remote).await?,
-            confirmed => {
-                let sent = match confirmed {
-                    Ok(()) => self.send_mark(hosts, &remote).await,
-                    Err(failure) => Err(failure),
-                };
-                if let (Err(failure), Some(place)) = (sent, self.status.place()) {
-                    self.unless_hopeless(failure, place, &Status::new("none".to_owned(), None))?;
-                }
-                true
-            }
+        let sent = match self.confirm_path(hosts, &mut remote).await {
+            Ok(()) if self.status.mark.is_none() => Ok(self.send_runs(hosts, source, remote).await?),
+            Ok(()) => self.send_mark(hosts, &remote).await.map(|()| true),
+            Err(failure) => Err(failure),
         };
+        let is_done = sent.or_else(|failure| {
+            let place = self.status.place().expect("only a status with a place is tracked");
+            self.unless_hopeless(failure, place, &Status::new("none".to_owned(), None)).map(|()| true)
+        })?;
         if is_done && !source.close(&self.status).await { Err(unready()) } else { Ok(()) }
     }
 

@@ -70,7 +70,8 @@ async fn a_run_that_has_given_up_its_slot_still_shows_that_it_has_no_worker() {
     let process = super::dedicated_node().await;
     let node = process.client();
     orc(&node, &["cluster", "config", "--set", "maxConcurrentWorkflows=1"]).await;
-    let file = json!({"name": "cmd-stalled", "steps": [{"id": "train", "action": "cmd-nobody-offers"}]});
+    let step = json!({"id": "train", "action": "cmd-nobody-offers"});
+    let file = json!({"name": "cmd-stalled", "steps": [step]});
     for _ in 0..2 {
         start_run(&node, &file).await;
     }

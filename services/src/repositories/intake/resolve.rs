@@ -54,12 +54,12 @@ impl Turn<'_> {
             }
             (RefChange::Issue(number), _) => self.resolve_issue(*number).await,
             (RefChange::Failed(run), _) => self.resolve_failure(*run).await,
-            (_, Some(number)) => self.resolve_pull_request(pending, number).await,
+            (_, Some(number)) => self.resolve_pull_request(pending, number, head).await,
             (RefChange::Due { schedule, occurrence, .. }, None) => {
                 self.resolve_occurrence(pending, schedule, *occurrence).await
             }
             (RefChange::Pushed { before, commit }, None) => {
-                self.resolve_push(pending, &reference, before.as_ref(), commit.clone()).await
+                self.resolve_push(pending, head, before.as_ref(), commit.clone()).await
             }
             (RefChange::Requested, None) => self.resolve_request(pending, &reference).await,
             (RefChange::Removed | RefChange::Proposed { .. } | RefChange::Approved { .. }, None) => {
@@ -74,12 +74,13 @@ impl Turn<'_> {
     async fn resolve_push(
         &mut self,
         pending: &PendingDelivery,
-        reference: &Text,
+        head: Option<Head>,
         before: Option<&Text>,
         described: Option<(Text, Text)>,
     ) -> Result<Resolved, RepositoryError> {
         let sha = pending.delivery.sha.clone().unwrap_or_default();
-        let handled = self.head(reference).await?.map(|head| head.sha);
+        let reference = &pending.delivery.reference.clone().unwrap_or_default();
+        let handled = head.map(|head| head.sha);
         let continues = before.is_some() && before == handled.as_ref() && !self.was_seen(pending).await?;
         if !continues
             && pending.started.is_empty()
@@ -130,6 +131,7 @@ impl Turn<'_> {
         &mut self,
         pending: &PendingDelivery,
         number: u64,
+        head: Option<Head>,
     ) -> Result<Resolved, RepositoryError> {
         let Some(PullRequest { sha, branch, base, is_fork, .. }) =
             self.hosts.pull_request(&self.remote, number).await?
@@ -147,11 +149,7 @@ impl Turn<'_> {
         {
             return Ok(Resolved::Ignored("the pull request has another target branch now"));
         }
-        if is_repeated(
-            pending,
-            self.head(&reference::of_pull_request(number)).await?.as_ref(),
-            Some(base.as_str()),
-        ) {
+        if is_repeated(pending, head.as_ref(), Some(base.as_str())) {
             return Ok(Resolved::Ignored(REPEATED));
         }
         let event = if pending.inputs.is_some() { GitEvent::Manual } else { GitEvent::PullRequest };

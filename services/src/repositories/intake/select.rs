@@ -8,6 +8,7 @@ use orc_workflow::definition::repository::{FOLDER, is_workflow_path};
 use super::{
     files::WorkflowFile,
     resolve::Commit,
+    skips::Changes,
     starts::{Details, visible},
     turn::Turn,
 };
@@ -22,6 +23,8 @@ pub(super) struct Selection<'f> {
     pub(super) marks: Vec<(Text, Mark)>,
     /// Why further files get no run.
     pub(super) reasons: Vec<String>,
+    /// Set if a file has needed them.
+    pub(super) changes: Option<Changes>,
 }
 
 impl Turn<'_> {
@@ -34,7 +37,7 @@ impl Turn<'_> {
         let mut queued = queued_pull_request(&self.repository, &commit.git);
         queued.iter_mut().for_each(|git| git.is_of_merge_queue = self.service.cluster.rules() >= Rules::V6);
         let [head, before] = [&commit.source, &commit.before].map(|text| text.as_deref().map(str::to_owned));
-        let (mut selection, mut changes) = (Selection::default(), None);
+        let mut selection = Selection::default();
         for file in files {
             let (mut git, mut changed) = (&commit.git, None);
             match (&file.compiled, pending.change.schedule()) {
@@ -60,11 +63,11 @@ impl Turn<'_> {
                         && pending.change != RefChange::Requested
                         && queued.is_none()
                     {
-                        let all = match changes.take() {
+                        let all = match selection.changes.take() {
                             Some(all) => all,
                             None => self.changes(commit).await?,
                         };
-                        let own = self.since_success(commit, changes.insert(all), file).await?;
+                        let own = self.since_success(commit, selection.changes.insert(all), file).await?;
                         if own.skips(file) {
                             selection.marks.push((file.path.clone(), Mark::Skipped));
                             continue;
@@ -94,6 +97,7 @@ impl Turn<'_> {
         pending: &PendingDelivery,
         commit: &Commit,
         own: &[WorkflowFile],
+        known: Option<Changes>,
     ) -> Result<Vec<(Text, Mark)>, RepositoryError> {
         let Some(target) = commit.git.target.as_ref().filter(|_| pending.covers_all_files()) else {
             return Ok(Vec::new());
@@ -112,7 +116,11 @@ impl Turn<'_> {
         if !paths.iter().any(|path| is_workflow_path(path) && is_missing(path)) {
             return Ok(Vec::new());
         }
-        let (changes, mut marks) = (self.changes(commit).await?, Vec::new());
+        let changes = match known {
+            Some(changes) => changes,
+            None => self.changes(commit).await?,
+        };
+        let mut marks = Vec::new();
         for file in changes.target.iter().filter(|file| is_missing(&file.path)) {
             let applies =
                 file.compiled.as_ref().is_ok_and(|compiled| compiled.triggers.of_change(&git).is_some());

@@ -65,8 +65,9 @@ impl Turn<'_> {
             }
             files => files?,
         };
-        let Selection { starts, mut marks, mut reasons } = self.select(pending, commit, &files).await?;
-        marks.extend(self.missing_files(pending, commit, &files).await?);
+        let Selection { starts, mut marks, mut reasons, changes } =
+            self.select(pending, commit, &files).await?;
+        marks.extend(self.missing_files(pending, commit, &files, changes).await?);
         if starts.is_empty() && reasons.is_empty() && marks.is_empty() {
             let wanted = pending.file.as_deref().unwrap_or("for this event in .orc/");
             reasons.push(format!("the commit has no workflow file {wanted}"));
