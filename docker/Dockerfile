@@ -16,6 +16,7 @@ COPY runtime/Cargo.toml runtime/
 COPY raft/Cargo.toml raft/
 COPY workflow/Cargo.toml workflow/
 COPY api/Cargo.toml api/
+COPY internal/Cargo.toml internal/
 COPY actors/Cargo.toml actors/
 COPY services/Cargo.toml services/
 COPY gateway/Cargo.toml gateway/

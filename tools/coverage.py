@@ -18,7 +18,8 @@ ROOT = pathlib.Path(__file__).resolve().parent.parent
 OUT = pathlib.Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).resolve() / "coverage.lcov"
 # Minimum line coverage in percent, for `domain` and overall.
 DOMAIN_MIN, ALL_MIN = 90, 90
-PACKAGES = ["domain", "raft", "actors", "workflow", "api", "services", "gateway", "client", "executors", "integrations", "cli", "node"]
+PACKAGES = ["domain", "raft", "actors", "workflow", "api", "internal", "services", "gateway", "client", "executors"]
+PACKAGES += ["integrations", "cli", "node"]
 
 
 def find_llvm_tool(name: str) -> str:

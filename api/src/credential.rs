@@ -146,8 +146,8 @@ pub fn find(text: &str) -> impl Iterator<Item = Range<usize>> {
 }
 
 /// Finds the beginning of a credential that reaches to the end of the text.
-#[cfg(feature = "redaction")]
-pub(crate) fn begun_at_end(text: &str) -> Option<Range<usize>> {
+#[doc(hidden)]
+pub fn begun_at_end(text: &str) -> Option<Range<usize>> {
     let start = text.trim_end_matches(|letter: char| letter.is_ascii_alphanumeric()).len();
     let start = start.checked_sub(PREFIX_LENGTH)?;
     Kind::of(text.get(start..)?).map(|_| start..text.len())

@@ -87,31 +87,18 @@ mod debounce;
 mod deliveries;
 mod environments;
 mod events;
-#[doc(hidden)]
-pub mod git_host;
-#[doc(hidden)]
-pub mod git_protocol;
 pub mod headers;
 mod health;
-#[doc(hidden)]
-pub mod hosts;
-#[doc(hidden)]
-pub mod json_text;
 mod links;
 mod logs;
 mod messages;
 #[cfg(test)]
 mod openapi;
-#[doc(hidden)]
-pub mod outside;
 pub mod paths;
 mod problem;
 mod query;
 pub mod questions;
 mod queue;
-#[cfg(feature = "redaction")]
-#[doc(hidden)]
-pub mod redaction;
 mod related_runs;
 pub mod repo_actions;
 mod repos;

@@ -1,8 +1,8 @@
 //! `orc bridge` and `orc mcp`: run an integration with the cluster and the token that the command selects.
 
 use clap::Subcommand;
-use orc_client::wire::outside::Times;
 use orc_integrations::{Error, brokers, git_hosts, linear, mcp};
+use orc_internal::outside::Times;
 
 use crate::{Failure, Global, NodeError, connect::builder, stop_requested};
 

@@ -1,6 +1,6 @@
 //! Shortens texts. [`crate::redaction`] comes first, and the node hides the pieces of secrets that only it knows.
 
-use orc_api::redaction::CUT_MARK;
+use orc_internal::redaction::CUT_MARK;
 
 /// How far a cut may move to reach the end of a line or a word.
 const BOUNDARY_BYTES_MAX: usize = 1024;

@@ -8,9 +8,9 @@ use std::sync::Arc;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use orc_api::redaction::Redactor;
 use orc_client::wire::{LogStream, Raw, codes};
 use orc_client::{Client, TaskCtx, TaskError, TaskHandler};
+use orc_internal::redaction::Redactor;
 
 use crate::process::{self, Folder, OutputLog, Program};
 use crate::redaction::in_outputs;

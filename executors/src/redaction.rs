@@ -4,9 +4,9 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use orc_api::redaction::{Cuts, End, Part, Redacted, Redactor, ScreenRedactor, Wanted};
 use orc_client::TaskCtx;
 use orc_client::wire::setup::TaskSecrets;
+use orc_internal::redaction::{Cuts, End, Part, Redacted, Redactor, ScreenRedactor, Wanted};
 use serde::de::IgnoredAny;
 
 /// Shorter values are left to the node. They could match the words of an agent's protocol.

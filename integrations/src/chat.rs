@@ -3,7 +3,7 @@
 
 use std::sync::OnceLock;
 
-use orc_client::wire::git_host::{HostError, Notice, NoticeKind};
+use orc_internal::git_host::{HostError, Notice, NoticeKind};
 use reqwest::header::CONTENT_TYPE;
 use serde_json::{Value, json};
 

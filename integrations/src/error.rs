@@ -1,8 +1,7 @@
 //! The errors that end an integration. An outage is none of them, because integrations wait for its end.
 
 use orc_client::WorkerError;
-
-use crate::outside::CredentialError;
+use orc_internal::outside::CredentialError;
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {

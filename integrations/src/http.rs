@@ -1,9 +1,10 @@
 //! The HTTP client for the APIs of other systems, and the parts of a response that all of them share.
 
 pub(crate) use orc_client::retry_after::{retry_after, server_time};
+use orc_internal::outside::times;
 use reqwest::{Response, header::HeaderValue};
 
-use crate::{Error, outside::times};
+use crate::Error;
 
 /// A shorter text also occurs by chance.
 const TOKEN_BYTES_MIN: usize = 8;

@@ -1,7 +1,6 @@
 //! Connects a cluster to other systems. Each public module serves one system, and knows the cluster only
 //! through the types of its API.
 
-mod backoff;
 pub mod brokers;
 pub mod chat;
 mod error;
@@ -17,4 +16,3 @@ pub mod source;
 mod tls;
 
 pub use error::Error;
-use orc_client::wire::outside;

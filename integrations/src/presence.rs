@@ -2,16 +2,14 @@
 
 use std::{convert::Infallible, time::Duration};
 
-use orc_client::{
-    Client, Worker,
-    wire::outside::{ERROR_LABEL, Health, times},
-};
+use orc_client::{Client, Worker};
+use orc_internal::outside::{ERROR_LABEL, Health, times};
 use tokio::time::{Instant, sleep};
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Keeps the error label of `worker` current until the future is dropped. The worker must have its handlers and
-/// its [`BRIDGE_LABEL`](orc_client::wire::outside::BRIDGE_LABEL). It need not be connected.
+/// its [`BRIDGE_LABEL`](orc_internal::outside::BRIDGE_LABEL). It need not be connected.
 pub(crate) fn report(
     client: &Client,
     worker: &Worker,

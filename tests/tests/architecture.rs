@@ -17,25 +17,47 @@ use tree::{File, crate_of, root, rust_files, text_files};
 
 /// Each entry lists a crate folder, the workspace packages that the crate may depend on, and the packages
 /// that only its tests may use.
-const ALLOWED_DEPENDENCIES: [(&str, &[&str], &[&str]); 18] = [
+const ALLOWED_DEPENDENCIES: [(&str, &[&str], &[&str]); 19] = [
     ("domain", &[], &[]),
     ("runtime", &[], &[]),
     ("raft", &["orc-domain", "orc-runtime"], &[]),
-    ("workflow", &["orc-api", "orc-domain"], &[]),
+    ("workflow", &["orc-api", "orc-domain", "orc-internal"], &[]),
     ("api", &[], &[]),
+    ("internal", &["orc-api"], &[]),
     ("actors", &["orc-domain", "orc-runtime", "orc-workflow"], &[]),
-    ("services", &["orc-actors", "orc-api", "orc-domain", "orc-raft", "orc-runtime", "orc-workflow"], &[]),
+    (
+        "services",
+        &["orc-actors", "orc-api", "orc-domain", "orc-internal", "orc-raft", "orc-runtime", "orc-workflow"],
+        &[],
+    ),
     (
         "gateway",
-        &["orc-actors", "orc-api", "orc-domain", "orc-raft", "orc-runtime", "orc-services", "orc-workflow"],
+        &[
+            "orc-actors",
+            "orc-api",
+            "orc-domain",
+            "orc-internal",
+            "orc-raft",
+            "orc-runtime",
+            "orc-services",
+            "orc-workflow",
+        ],
         &[],
     ),
     ("client", &["orc-api"], &[]),
-    ("executors", &["orc-api", "orc-client"], &[]),
-    ("integrations", &["orc-client"], &[]),
+    ("executors", &["orc-api", "orc-client", "orc-internal"], &[]),
+    ("integrations", &["orc-client", "orc-internal"], &[]),
     (
         "cli",
-        &["orc-client", "orc-domain", "orc-executors", "orc-integrations", "orc-runtime", "orc-workflow"],
+        &[
+            "orc-client",
+            "orc-domain",
+            "orc-executors",
+            "orc-integrations",
+            "orc-internal",
+            "orc-runtime",
+            "orc-workflow",
+        ],
         &[],
     ),
     ("ui", &[], &[]),
@@ -50,6 +72,7 @@ const ALLOWED_DEPENDENCIES: [(&str, &[&str], &[&str]); 18] = [
             "orc-domain",
             "orc-gateway",
             "orc-integrations",
+            "orc-internal",
             "orc-raft",
             "orc-runtime",
             "orc-services",

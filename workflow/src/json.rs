@@ -1,7 +1,7 @@
 //! Parses JSON without rounding long integers. Such integers are usually ids, so they become strings that
 //! keep every digit. Script outputs follow the same rule.
 
-use orc_api::json_text::token_length;
+use orc_internal::json_text::token_length;
 use serde::de::IgnoredAny;
 use serde_json::Value;
 

@@ -81,7 +81,7 @@ fn the_document_has_every_error_code() {
 #[test]
 fn the_document_has_every_field() {
     // These files describe messages on WebSockets, parts of workflow files, and the outputs and files of steps.
-    let not_http = ["calls.rs", "change.rs", "container.rs", "git_host.rs", "session.rs", "transcript.rs"];
+    let not_http = ["calls.rs", "change.rs", "container.rs", "session.rs"];
     let mut documented = Vec::new();
     collect_field_sets(&document::build(), &mut documented);
     let (mut checked, mut missing) = (0, Vec::new());

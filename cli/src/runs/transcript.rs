@@ -3,11 +3,9 @@
 use clap::Args;
 use orc_client::{
     Client,
-    wire::{
-        Artifact, Problem, codes,
-        transcript::{self, Entry, Event},
-    },
+    wire::{Artifact, Problem, codes},
 };
+use orc_internal::transcript::{self, Entry, Event};
 use serde::Serialize;
 
 use crate::{

@@ -7,7 +7,7 @@ use std::time::Duration;
 use orc_client::TaskError;
 use orc_client::wire::Millis;
 use orc_client::wire::questions::{Question, QuestionAnswer};
-use orc_client::wire::transcript::Event;
+use orc_internal::transcript::Event;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::time::timeout;

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use orc_client::TaskError;
-use orc_client::wire::transcript::Event;
 use orc_client::wire::{Millis, codes};
+use orc_internal::transcript::Event;
 use serde::Deserialize;
 use serde_json::{Value, json};
 

@@ -29,9 +29,9 @@ use std::sync::{Arc, Mutex};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use orc_api::abilities::{self, Ability};
-use orc_client::wire::transcript::Event;
 use orc_client::wire::{self, Raw, codes};
 use orc_client::{TaskCtx, TaskError, TaskHandler};
+use orc_internal::transcript::Event;
 use serde_json::{Map, Value, json};
 use tokio::time::Instant;
 

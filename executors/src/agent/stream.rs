@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use orc_client::TaskError;
-use orc_client::wire::transcript::Event;
+use orc_internal::transcript::Event;
 use serde_json::{Map, Value};
 
 use crate::cut;

@@ -4,10 +4,12 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use orc_api::redaction::End;
-use orc_client::wire::transcript::{self, Entry, Event};
 use orc_client::wire::{LogStream, Millis, Timestamp};
 use orc_client::{TaskCtx, Upload};
+use orc_internal::{
+    redaction::End,
+    transcript::{self, Entry, Event},
+};
 use tokio::time::Instant;
 
 use crate::cut;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures::future::{TryFutureExt, try_join};
 use orc_client::TaskError;
-use orc_client::wire::transcript::Event;
+use orc_internal::transcript::Event;
 use serde_json::{Map, Value};
 use tempfile::NamedTempFile;
 use tokio::process::ChildStdin;

@@ -2,7 +2,7 @@
 
 use std::io::{self, Read, Write};
 
-use orc_api::git_protocol;
+use orc_internal::git_protocol;
 
 /// A branch or tag of the repository.
 pub(super) struct Reference {

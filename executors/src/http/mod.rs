@@ -12,9 +12,9 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use encoding_rs::{Encoding, UTF_8};
-use orc_api::redaction::End;
 use orc_client::wire::{Millis, headers::TRACEPARENT};
 use orc_client::{TaskCtx, TaskError, tls};
+use orc_internal::redaction::End;
 use reqwest::header::{ACCEPT_ENCODING, CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue, SET_COOKIE};
 use reqwest::redirect::Policy;
 use reqwest::{Client, ClientBuilder, Method, Response, Url};

@@ -3,9 +3,9 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use orc_api::redaction::{CUT_MARK, End};
 use orc_client::TaskCtx;
 use orc_client::wire::{LOG_LINE_BYTES_MAX, LogStream, cut_log_line};
+use orc_internal::redaction::{CUT_MARK, End};
 use tokio::sync::mpsc;
 
 use super::streams::Exit;

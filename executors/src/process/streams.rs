@@ -4,9 +4,9 @@ use std::os::fd::OwnedFd;
 use std::process::ExitStatus;
 use std::{env, io};
 
-use orc_api::redaction::End;
 use orc_client::TaskCtx;
 use orc_client::wire::LogStream;
+use orc_internal::redaction::End;
 use tokio::process::{Child, ChildStderr, ChildStdout, Command};
 
 use super::lines::Lines;

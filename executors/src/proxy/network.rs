@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use orc_api::hosts::{HostPattern, InvalidHost};
+use orc_internal::hosts::{HostPattern, InvalidHost};
 
 use super::models::Prices;
 

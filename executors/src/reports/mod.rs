@@ -9,8 +9,8 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::os::unix::fs::MetadataExt;
 
-use orc_api::redaction::End;
 use orc_api::{FailedTest, TestReport};
+use orc_internal::redaction::End;
 
 use crate::files::Selection;
 use crate::redaction::Redaction;

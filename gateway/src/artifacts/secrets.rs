@@ -4,8 +4,9 @@
 use std::sync::Arc;
 
 use futures::{StreamExt, stream};
-use orc_api::{Change, codes, transcript};
+use orc_api::{Change, codes};
 use orc_domain::TaskId;
+use orc_internal::transcript;
 use orc_services::artifacts::Content;
 use tokio::time::{Duration, Instant, timeout_at};
 

@@ -75,7 +75,7 @@ async fn store(
         return Err(ArtifactRejection::OldRules.into());
     }
     gateway.check_attempt(&call.caller, task, Some(Token(query.token)))?;
-    if kind == ArtifactKind::Artifact && orc_api::transcript::attempt_of(&query.name).is_some() {
+    if kind == ArtifactKind::Artifact && orc_internal::transcript::attempt_of(&query.name).is_some() {
         super::secrets::redact_transcript(gateway, task, &query.name, body).await?;
         query.bytes = None;
     }

@@ -5,9 +5,10 @@ use std::{borrow::Cow, collections::BTreeMap, sync::Arc, time::Duration};
 
 use orc_api::{
     AttemptHeartbeat, AttemptPulse, CompleteAttemptWithVars, ErrorBody, FailAttemptLeaving, Raw, TaskChanged,
-    TaskStatus, codes, redaction::End,
+    TaskStatus, codes,
 };
 use orc_domain::{Command, Failure, HeldAttempt, Json, Rejection, Rules, Task, TaskId, Text, Token};
+use orc_internal::redaction::End;
 use orc_services::secrets::Redaction;
 use orc_workflow::surrogates;
 use serde_json::{Value, value::RawValue};

@@ -4,8 +4,9 @@ use std::{io, sync::Arc};
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use futures::{StreamExt, stream};
-use orc_api::{ReadRepository, codes, git_host::HostError, repo_actions::RepoAction};
+use orc_api::{ReadRepository, codes, repo_actions::RepoAction};
 use orc_domain::{GitOrigin, Rejection, Repository, Task, Token};
+use orc_internal::git_host::HostError;
 use orc_services::repositories::{BuiltCommit, RepositoryError};
 use serde_json::{Map, Value, json};
 use warp::{Reply as _, http::header};

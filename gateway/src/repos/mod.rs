@@ -6,8 +6,9 @@ pub mod settings;
 
 use std::sync::Arc;
 
-use orc_api::{DeliveryView, Page, PageQuery, RepoView, RunRepo, codes, git_host::HostError};
+use orc_api::{DeliveryView, Page, PageQuery, RepoView, RunRepo, codes};
 use orc_domain::{DeliverySource, Idempotency, Rejection, Repository, RepositoryRejection, State, Text};
+use orc_internal::git_host::HostError;
 use orc_services::{render::repository as render, repositories::RepositoryError};
 use uuid::Uuid;
 

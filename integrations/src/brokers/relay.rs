@@ -5,6 +5,7 @@ use std::{future::pending, time::Duration};
 
 use futures::FutureExt;
 use orc_client::{Client, Worker, wire::session::NodeMessage, worker::Session};
+use orc_internal::outside::{BRIDGE_LABEL, Backoff, Health, times};
 use tokio::{
     sync::watch,
     time::{sleep, timeout},
@@ -15,12 +16,7 @@ use super::{
     ledger::Ledger,
     url::BrokerUrl,
 };
-use crate::{
-    Error,
-    backoff::Backoff,
-    outside::{BRIDGE_LABEL, Health, times},
-    presence,
-};
+use crate::{Error, presence};
 
 const PAUSE_MAX: Duration = Duration::from_secs(2);
 /// The relay must leave a frozen broker before the cluster counts a delivery as timed out.

@@ -1,8 +1,9 @@
 //! The URL of a broker. It may contain a password, so only its server is ever shown.
 
+use orc_internal::outside::Credential;
 use reqwest::Url;
 
-use crate::{Error, outside::Credential};
+use crate::Error;
 
 #[derive(Clone, Debug)]
 pub struct BrokerUrl(Credential);

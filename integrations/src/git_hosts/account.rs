@@ -1,5 +1,6 @@
 //! The API of a host with a token. Bridges and connected repositories send their requests and statuses through it.
 
+use orc_internal::outside::Credential;
 use reqwest::{Method, RequestBuilder, StatusCode, Url};
 use serde_json::Value;
 
@@ -10,7 +11,7 @@ use super::{
     selection::Target,
     status::Status,
 };
-use crate::{Error, outside::Credential};
+use crate::Error;
 
 pub(super) struct Account {
     pub(super) api: Api,

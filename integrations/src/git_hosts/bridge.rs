@@ -13,6 +13,7 @@ use orc_client::{
     Client, Worker,
     wire::{Permission, RunsQuery, Timestamp, codes},
 };
+use orc_internal::outside::{BRIDGE_LABEL, Backoff, Health};
 use tokio::{
     task::JoinSet,
     time::{Instant, MissedTickBehavior, interval_at, sleep, sleep_until, timeout},
@@ -28,12 +29,7 @@ use super::{
     selection::{Selection, Target},
     status::Status,
 };
-use crate::{
-    Error,
-    backoff::Backoff,
-    outside::{BRIDGE_LABEL, Health},
-    presence,
-};
+use crate::{Error, presence};
 
 /// Most events of steps are left out, because the node would send them for every run of the cluster.
 const EVENT_TYPES: [&str; 12] = [

@@ -6,6 +6,7 @@ use std::{
     time::{Duration, UNIX_EPOCH},
 };
 
+use orc_internal::outside::Credential;
 use parking_lot::Mutex;
 use reqwest::{Method, Request, RequestBuilder, Response, StatusCode, Url, header::HeaderMap};
 use serde::{Deserialize, Serialize};
@@ -19,7 +20,7 @@ use super::{
     selection::Target,
     status::{Phase, Status, one_line},
 };
-use crate::{Error, http, outside::Credential};
+use crate::{Error, http};
 
 /// A list of changed files includes their patches.
 pub(super) const BODY_BYTES_MAX: usize = 16 * 1024 * 1024;

@@ -8,11 +8,11 @@ use std::{
     time::Duration,
 };
 
+use orc_internal::outside::{Backoff, times};
 use reqwest::StatusCode;
 use tokio::time::Instant;
 
 use super::{host::Failure, selection::Target};
-use crate::{backoff::Backoff, outside::times};
 
 /// Access to a repository can be denied for days, and each attempt counts toward the rate limit.
 const DENIED_PAUSE_MAX: Duration = Duration::from_secs(60);

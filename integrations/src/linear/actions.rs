@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use orc_internal::outside::{Backoff, times};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
@@ -14,7 +15,7 @@ use super::{
     payloads::{Line, Lookup, NewComment, NewIssue, Update},
     runs::Run,
 };
-use crate::{backoff::Backoff, markdown, outside::times};
+use crate::markdown;
 
 /// For how long an attempt waits for Linear or for a new key. Longer outages are left to `retry`.
 const OUTAGE_MAX: Duration = Duration::from_secs(300);

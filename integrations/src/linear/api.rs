@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use orc_client::TaskCtx;
+use orc_internal::outside::{Credential, Health};
 use reqwest::{
     StatusCode, Url,
     header::{AUTHORIZATION, HeaderValue},
@@ -13,10 +14,7 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use super::{budget::Budget, failure::Failure};
-use crate::{
-    Error, http,
-    outside::{Credential, Health},
-};
+use crate::{Error, http};
 
 pub(super) const URL: &str = "https://api.linear.app/graphql";
 const KEY_VARIABLE: &str = "LINEAR_API_KEY";

@@ -17,14 +17,11 @@ mod runs;
 use std::{convert::Infallible, pin::pin, sync::Arc, time::Duration};
 
 use orc_client::{Client, Worker, WorkerError};
+use orc_internal::outside::{BRIDGE_LABEL, times};
 use serde::Deserialize;
 use serde_json::json;
 
-use crate::{
-    Error,
-    outside::{BRIDGE_LABEL, times},
-    presence,
-};
+use crate::{Error, presence};
 use api::{Api, Caller};
 use failure::Failure;
 use names::Names;

@@ -9,16 +9,13 @@ mod spans;
 use std::{convert::Infallible, time::Duration};
 
 use opentelemetry_proto::tonic::trace::v1::Span;
+use orc_internal::outside::{Backoff, Health, times};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 use tracing::{error, info, warn};
 
 pub use settings::{Settings, SettingsError};
 
-use crate::{
-    backoff::Backoff,
-    outside::{Health, times},
-    source::{Events, Source, Stopped},
-};
+use crate::source::{Events, Source, Stopped};
 use position::Position;
 use receiver::{Outcome, Receiver};
 

@@ -2,13 +2,12 @@
 
 use std::{fmt, path::Path};
 
+use orc_internal::outside::Credential;
 use percent_encoding::percent_decode_str;
 use reqwest::{
     Url,
     header::{HeaderMap, HeaderName, HeaderValue},
 };
-
-use crate::outside::Credential;
 
 const TRACES_PATH: &str = "/v1/traces";
 

@@ -2,6 +2,7 @@
 
 use std::{fmt, io, path::Path};
 
+use orc_internal::outside::{Credential, times};
 use tokio::net::lookup_host;
 use tokio_postgres::{
     Client, Config, Connection, Socket,
@@ -16,10 +17,7 @@ use super::{
     url::{Server, Url},
     within,
 };
-use crate::{
-    Error,
-    outside::{Credential, times},
-};
+use crate::Error;
 
 /// The client works only while the connection is polled.
 type Connected = (Client, Connection<Socket, <MakeRustlsConnect as MakeTlsConnect<Socket>>::Stream>);

@@ -2,7 +2,9 @@
 
 use std::{error::Error, io, iter::successors, time::Duration};
 
-use crate::{outside::CredentialError, source::Stopped, tls};
+use orc_internal::outside::CredentialError;
+
+use crate::{source::Stopped, tls};
 
 const MOVE_ASIDE: &str =
     "use another database, or keep the old tables with `ALTER SCHEMA orc RENAME TO orc_old`";

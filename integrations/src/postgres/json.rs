@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use orc_client::wire::json_text::token_length;
+use orc_internal::json_text::token_length;
 
 /// The type `numeric` allows more, but `1e100000` would be returned to readers with all its digits.
 const NUMBER_DIGITS_MAX: usize = 1_000;

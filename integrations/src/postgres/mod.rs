@@ -16,6 +16,7 @@ mod writer;
 
 use std::{convert::Infallible, time::Duration};
 
+use orc_internal::outside::{Backoff, times};
 use parking_lot::Mutex;
 use tokio::time::{sleep, timeout};
 use tokio_postgres::{Client, Transaction};
@@ -23,11 +24,7 @@ use tracing::{info, warn};
 
 pub use database::Database;
 
-use crate::{
-    backoff::Backoff,
-    outside::times,
-    source::{Events, Source, Stopped},
-};
+use crate::source::{Events, Source, Stopped};
 use batch::Batch;
 use error::ProjectionError;
 use writer::Writer;

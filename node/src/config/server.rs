@@ -163,7 +163,7 @@ impl ServerConfig {
         let rules = reader.rules();
         let access = reader.access(rules);
         let browsers = access.accept_names(browsers);
-        reader.errors.extend(orc_api::outside::Times::from_env().err());
+        reader.errors.extend(orc_internal::outside::Times::from_env().err());
         let secrets_file = reader.text("secrets-file").map(PathBuf::from);
         #[cfg(feature = "integrations")]
         let (postgres, otlp) = (reader.postgres(&mut notes), reader.otlp());

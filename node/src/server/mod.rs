@@ -216,7 +216,7 @@ async fn open_services(
     let secrets = Arc::new(SecretStore::new(secrets, cluster.clone(), catalog.clone()));
     let (access, waiters) = (Arc::new(AccessMonitor::new(cluster.clone())), Default::default());
     #[cfg(feature = "integrations")]
-    let hosts: Option<Arc<dyn orc_api::git_host::GitHosts>> = {
+    let hosts: Option<Arc<dyn orc_internal::git_host::GitHosts>> = {
         let (folder, limits) = (config.data_dir.clone(), config.disk);
         let has_room =
             move || !DiskSpace::measure(&folder, limits).is_ok_and(|room| room.stage() > Stage::Plenty);

@@ -22,8 +22,8 @@ use object_store::{
     aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey},
     path::Path,
 };
-use orc_api::outside::{Health, times};
 use orc_domain::{ArtifactId, NodeId};
+use orc_internal::outside::{Health, times};
 use parking_lot::Mutex;
 use tokio::time::{sleep, timeout};
 use uuid::Uuid;

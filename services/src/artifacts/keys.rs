@@ -4,7 +4,7 @@ use std::{path::Path, sync::Arc};
 
 use futures::future::BoxFuture;
 use object_store::{CredentialProvider, aws::AwsCredential};
-use orc_api::outside::Credential;
+use orc_internal::outside::Credential;
 
 const SETTING: &str = "artifacts.credentials-file";
 

@@ -4,11 +4,9 @@
 use std::collections::BTreeMap;
 
 use orc_actors::CoordinatorHandle;
-use orc_api::{
-    IntegrationStatus,
-    outside::{BRIDGE_LABEL, ERROR_LABEL, Health, Registry, times},
-};
+use orc_api::IntegrationStatus;
 use orc_domain::{Component, ComponentId, NodeId, Timestamp};
+use orc_internal::outside::{BRIDGE_LABEL, ERROR_LABEL, Health, Registry, times};
 use tokio::time::sleep;
 
 use crate::{

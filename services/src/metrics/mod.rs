@@ -41,7 +41,7 @@ use crate::metrics::{
 pub struct Metrics {
     pub(crate) artifacts: artifacts::ArtifactMetrics,
     /// The health of the outside systems that this node calls.
-    pub integrations: orc_api::outside::Registry,
+    pub integrations: orc_internal::outside::Registry,
     pub otlp: otlp::OtlpMetrics,
     pub postgres: postgres::PostgresMetrics,
     registry: Registry,

@@ -10,12 +10,12 @@ use std::{
 };
 
 use futures::{StreamExt, future::BoxFuture, stream::FuturesUnordered};
-use orc_api::{
-    git_host::{HostError, Notice, NoticeKind},
-    outside::{Health, times},
-};
 use orc_domain::{
     Command, Event, Expect, Json, Repository, RepositoryEvent, RunId, State, StateKey, Unavailable,
+};
+use orc_internal::{
+    git_host::{HostError, Notice, NoticeKind},
+    outside::{Health, times},
 };
 use orc_raft::error::ReadError;
 use tokio::sync::{Semaphore, broadcast::error::RecvError};

@@ -5,8 +5,8 @@ use std::{
     sync::Arc,
 };
 
-use orc_api::git_host::{Notice, NoticeKind};
 use orc_domain::{Age, Facet, GitEvent, Json, Repository, Run, RunId, RunStatus, Skip, State, StepIx, Work};
+use orc_internal::git_host::{Notice, NoticeKind};
 use orc_raft::{
     error::ReadError,
     store::{Group, Order, Query},

@@ -4,8 +4,8 @@ use std::{collections::BTreeMap, time::Duration};
 
 use futures::future::join_all;
 use orc_actors::CoordinatorHandle;
-use orc_api::outside::Registry;
 use orc_domain::{ComponentId, NodeId};
+use orc_internal::outside::Registry;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 

@@ -1,10 +1,8 @@
 //! Finds the address that a repository has now. Its stored address may lead to another repository.
 
-use orc_api::{
-    ReadRepository,
-    git_host::{HostError, Remote, Transfer},
-};
+use orc_api::ReadRepository;
 use orc_domain::{HostKind, Repository, RepositorySettings, RuleChange, Text};
+use orc_internal::git_host::{HostError, Remote, Transfer};
 
 use super::{Repositories, RepositoryError, remote_with};
 use crate::secrets::RepositoryCredentials;

@@ -2,14 +2,12 @@
 
 use std::time::Duration;
 
-use orc_api::{
-    git_host::{Mark, StatusPlace},
-    paths,
-};
+use orc_api::paths;
 use orc_domain::{
     DeliverySource, DeliveryVia, HostKind, Rejection, Repository, RepositoryRejection, RepositorySettings,
     State, Text,
 };
+use orc_internal::git_host::{Mark, StatusPlace};
 
 use super::{Repositories, RepositoryError, client_kind, place_of_run, remote_with, stored_kind};
 use crate::secrets::RepositoryCredentials;

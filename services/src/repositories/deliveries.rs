@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
-use orc_api::{RunRepo, git_host::Change};
+use orc_api::RunRepo;
 use orc_domain::{
     Command, Delivery, DeliveryCommand, DeliveryLog, DeliveryResult, DeliverySource, DeliveryVia, GitEvent,
     IntakeCommand, Json, PendingDelivery, RefChange, Rejection, Repository, State, Text,
 };
+use orc_internal::git_host::Change;
 use orc_raft::error::ReadError;
 use orc_workflow::definition::repository::is_workflow_path;
 use serde_json::json;

@@ -11,11 +11,11 @@ mod statuses;
 
 use std::sync::Arc;
 
-use orc_api::git_host::{self, GitHosts, HostError, Remote};
 use orc_domain::{
     Command, DeliveryCommand, HostKind, IntakeCommand, Rejection, Repository, RepositorySettings, Text,
     Unavailable,
 };
+use orc_internal::git_host::{self, GitHosts, HostError, Remote};
 use orc_raft::error::ReadError;
 
 use crate::{replica::Cluster, secrets::RepositoryCredentials};

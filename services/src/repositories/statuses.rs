@@ -1,7 +1,7 @@
 //! Translates stored statuses into the terms of the hosts' client.
 
-use orc_api::git_host::{self, StatusPlace};
 use orc_domain::{CommitStatus, Mark, StatusRun};
+use orc_internal::git_host::{self, StatusPlace};
 
 /// The place of a status that has a mark.
 pub fn place_of_mark(status: &CommitStatus) -> Option<StatusPlace> {

@@ -7,11 +7,9 @@ use std::{
     sync::Arc,
 };
 
-use orc_api::{
-    Change, LOG_LINE_BYTES_MAX,
-    redaction::{Cuts, End, Part, Redacted},
-};
+use orc_api::{Change, LOG_LINE_BYTES_MAX};
 use orc_domain::{GitOrigin, Json, Rights, Run, StepKind, TaskId, Trust, WorkflowName};
+use orc_internal::redaction::{Cuts, End, Part, Redacted};
 use orc_workflow::expression::fill_secrets;
 use serde_json::value::{RawValue, to_raw_value};
 

@@ -3,8 +3,8 @@
 
 use std::{cmp::Reverse, collections::BTreeMap, sync::Arc, time::Duration};
 
-use orc_api::redaction::Redactor;
 use orc_domain::{AccessRows, State, StoredSecret, Text, Timestamp, WorkflowName};
+use orc_internal::redaction::Redactor;
 use orc_workflow::pattern::Pattern;
 use parking_lot::RwLock;
 

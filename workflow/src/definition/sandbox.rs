@@ -1,6 +1,6 @@
 //! Reads `sandbox`, and decides which scripts and agents get one.
 
-use orc_api::hosts::HostPattern;
+use orc_internal::hosts::HostPattern;
 use serde_json::{Value as JsonValue, json};
 
 use super::{

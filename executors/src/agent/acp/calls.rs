@@ -4,7 +4,7 @@ use std::path::{Component, Path};
 
 use orc_client::TaskError;
 use orc_client::wire::codes;
-use orc_client::wire::transcript::Event;
+use orc_internal::transcript::Event;
 use serde_json::{Value, json};
 
 use crate::agent::tools;

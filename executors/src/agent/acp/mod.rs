@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use orc_client::TaskError;
 use orc_client::wire::codes;
-use orc_client::wire::transcript::Event;
+use orc_internal::transcript::Event;
 use serde_json::{Value, json};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{sleep, timeout};

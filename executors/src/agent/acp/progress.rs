@@ -3,9 +3,8 @@
 use std::collections::VecDeque;
 use std::path::PathBuf;
 
-use orc_api::redaction::End;
 use orc_client::TaskError;
-use orc_client::wire::transcript::Event;
+use orc_internal::{redaction::End, transcript::Event};
 use serde_json::{Value, json};
 
 use super::calls::{AllowedKinds, Call};

@@ -4,9 +4,9 @@
 
 use std::time::Duration;
 
-use orc_api::redaction::{End, ScreenRedactor};
 use orc_client::wire::{LogStream, Timestamp};
 use orc_client::{TaskCtx, TaskError};
+use orc_internal::redaction::{End, ScreenRedactor};
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use super::events::{Event, Events};

@@ -12,6 +12,7 @@ use aws_lc_rs::{
 };
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use orc_client::wire::Timestamp;
+use orc_internal::outside::Credential;
 use parking_lot::Mutex;
 use reqwest::{Method, StatusCode};
 use rustls::pki_types::{PrivateKeyDer, pem::PemObject};
@@ -21,7 +22,6 @@ use super::repository_url;
 use crate::{
     Error,
     git_hosts::host::{Api, Failure, reread},
-    outside::Credential,
 };
 
 /// GitHub accepts a JWT that ends within ten minutes. These times allow for a clock that differs by minutes.

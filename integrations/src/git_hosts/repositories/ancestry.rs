@@ -1,15 +1,15 @@
 //! Asks whether one commit is in the history of another. Git's protocol answers this alike on every host, and uses
 //! none of the API's rate limit.
 
-use orc_client::wire::{
-    ReadRepository,
+use orc_client::wire::ReadRepository;
+use orc_internal::{
     git_host::{HostError, Remote},
     git_protocol,
+    outside::times,
 };
 use tokio::time::timeout;
 
 use super::{Hosts, checked, checkout, first_line, unavailable};
-use crate::outside::times;
 
 /// The signature, the version and the number of objects.
 const PACK_HEADER_BYTES: usize = 12;
@@ -97,7 +97,7 @@ fn parse(mut rest: &[u8]) -> Option<Reply> {
 
 #[cfg(test)]
 mod tests {
-    use orc_client::wire::git_host::GitHosts;
+    use orc_internal::git_host::GitHosts;
 
     use super::{super::plain::tests::repository, *};
 

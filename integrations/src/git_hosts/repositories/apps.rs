@@ -2,7 +2,7 @@
 
 use std::{borrow::Cow, collections::HashMap, sync::Arc};
 
-use orc_client::wire::git_host::{HostError, Remote};
+use orc_internal::git_host::{HostError, Remote};
 use parking_lot::Mutex;
 
 use super::{Hosts, unavailable};

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use orc_client::wire::git_host::{Diff, HostError};
+use orc_internal::git_host::{Diff, HostError};
 use serde_json::Value;
 
 use super::rest::{Need, Repository};

@@ -4,10 +4,8 @@
 use std::{io, path::Path, process::Stdio, time::Duration};
 
 use bytes::{Bytes, BytesMut};
-use orc_client::wire::{
-    LfsObject, ReadRepository,
-    git_host::{Answer, HostError, HostKind, Remote, Transfer},
-};
+use orc_client::wire::{LfsObject, ReadRepository};
+use orc_internal::git_host::{Answer, HostError, HostKind, Remote, Transfer};
 use reqwest::{Client, RequestBuilder, Response, Url};
 use serde_json::{Value, json};
 use tokio::{

@@ -1,6 +1,6 @@
 //! Reads a commit and its files through the API of a host.
 
-use orc_client::wire::git_host::{CommitInfo, FILE_BYTES_MAX, HostError};
+use orc_internal::git_host::{CommitInfo, FILE_BYTES_MAX, HostError};
 use reqwest::{
     Method, Url,
     header::{ACCEPT, HeaderMap, HeaderValue},

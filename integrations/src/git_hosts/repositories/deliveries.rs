@@ -1,6 +1,6 @@
 //! Translates the deliveries and pull requests of each host into the common terms.
 
-use orc_client::wire::git_host::{Change, Delivery, HostKind, PullRequest};
+use orc_internal::git_host::{Change, Delivery, HostKind, PullRequest};
 use serde_json::Value;
 
 use super::{commit_info, first_line, refs::is_branch_or_tag};

@@ -1,9 +1,7 @@
 //! Finds out whether the text of an issue was edited after it got a label.
 
-use orc_client::wire::{
-    Timestamp,
-    git_host::{HostError, Issue},
-};
+use orc_client::wire::Timestamp;
+use orc_internal::git_host::{HostError, Issue};
 use serde_json::{Value, json};
 
 use super::{

@@ -2,7 +2,7 @@
 
 use std::{path::Path, time::Duration};
 
-use orc_client::wire::git_host::{HostError, Remote};
+use orc_internal::git_host::{HostError, Remote};
 use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::{fs, time::sleep};
 

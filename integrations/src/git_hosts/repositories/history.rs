@@ -1,7 +1,8 @@
 //! Finds the earlier runs of a commit through the links of its statuses, because the cluster remembers only the
 //! statuses of recent commits. GitLab does not need this, since each of its refs has its own statuses.
 
-use orc_client::wire::{GitView, git_host::StatusPlace};
+use orc_client::wire::GitView;
+use orc_internal::git_host::StatusPlace;
 use serde_json::Value;
 
 use super::{reporter::OpenRun, rest::Repository};

@@ -1,6 +1,6 @@
 //! Creates, tests and deletes the hook of a repository.
 
-use orc_client::wire::git_host::HostError;
+use orc_internal::git_host::HostError;
 use reqwest::Method;
 use serde_json::{Value, json};
 

@@ -1,6 +1,6 @@
 //! Finds a repository by its id, because a rename, a transfer or a deletion frees its path for another one.
 
-use orc_client::wire::git_host::{HostError, Identity};
+use orc_internal::git_host::{HostError, Identity};
 use serde::Deserialize;
 use serde_json::Value;
 

@@ -2,10 +2,8 @@
 
 use std::collections::VecDeque;
 
-use orc_client::wire::{
-    Timestamp,
-    git_host::{Comment, HostError, Issue, Labeling, Thread},
-};
+use orc_client::wire::Timestamp;
+use orc_internal::git_host::{Comment, HostError, Issue, Labeling, Thread};
 use reqwest::{StatusCode, Url};
 use serde_json::{Value, json};
 

@@ -1,6 +1,6 @@
 //! Finds the kind of host and its API from the address of a repository.
 
-use orc_client::wire::git_host::{HostError, HostKind, Remote};
+use orc_internal::git_host::{HostError, HostKind, Remote};
 use reqwest::Url;
 use serde_json::Value;
 

@@ -28,11 +28,11 @@ use std::{
     sync::{Arc, OnceLock},
 };
 
-use orc_client::wire::git_host::{
+use orc_client::wire::{ReadRepository, Timestamp};
+use orc_internal::git_host::{
     Answer, Comment, CommitInfo, Delivery, Diff, Draft, GitHosts, Heads, HostError, HostKind, Identity,
     Issue, Labeling, Mark, Merge, Proposal, PullRequest, Push, Remote, StatusPlace, Thread, Transfer,
 };
-use orc_client::wire::{ReadRepository, Timestamp};
 
 use super::{
     account::Account,

@@ -9,7 +9,10 @@ use std::{
 };
 
 use base64::{Engine, engine::general_purpose::STANDARD};
-use orc_client::wire::git_host::{CommitInfo, FILE_BYTES_MAX, Heads, HostError, Remote};
+use orc_internal::{
+    git_host::{CommitInfo, FILE_BYTES_MAX, Heads, HostError, Remote},
+    outside::times,
+};
 use tokio::{
     io::{AsyncRead, AsyncReadExt},
     process::{Child, Command},
@@ -21,7 +24,6 @@ use crate::git_hosts::{
     host::{BODY_BYTES_MAX, digest},
     status::one_line,
 };
-use crate::outside::times;
 
 const ERROR_LENGTH_MAX: usize = 400;
 
@@ -241,7 +243,7 @@ fn records(bytes: &[u8], end: u8) -> impl Iterator<Item = &str> {
 
 #[cfg(test)]
 pub(super) mod tests {
-    use orc_client::wire::git_host::HostKind;
+    use orc_internal::git_host::HostKind;
 
     use super::*;
 

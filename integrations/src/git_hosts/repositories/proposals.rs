@@ -1,6 +1,6 @@
 //! Pushes a commit with git's own protocol, and opens, edits and merges its pull request. See decision 079.
 
-use orc_client::wire::git_host::{Draft, HostError, Merge, MergeMethod, Proposal, Push};
+use orc_internal::git_host::{Draft, HostError, Merge, MergeMethod, Proposal, Push};
 use reqwest::{Client, Method};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};

@@ -1,7 +1,7 @@
 //! Lists branches and tags with git's own protocol. That is one request on every host, and uses none of the API's
 //! rate limit. Pages of the API could also miss a branch while another one is deleted.
 
-use orc_client::wire::{
+use orc_internal::{
     git_host::{Heads, HostError},
     git_protocol::{request, split_packet},
 };

@@ -4,9 +4,10 @@
 use std::{collections::HashMap, pin::pin, sync::Arc, time::Duration};
 
 use futures::{StreamExt, stream};
-use orc_client::wire::{
-    RunReport, Timestamp,
+use orc_client::wire::{RunReport, Timestamp};
+use orc_internal::{
     git_host::{GitHosts, HostError, HostKind, Mark, Remote, StatusPlace, Thread},
+    outside::{Health, Registry},
 };
 use tokio::{
     task::JoinSet,
@@ -27,7 +28,6 @@ use crate::{
         selection::Target,
         status::{Phase, Status},
     },
-    outside::{Health, Registry},
     source::Source,
 };
 

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use orc_client::wire::git_host::{HostError, PullRequest, Remote};
+use orc_internal::git_host::{HostError, PullRequest, Remote};
 use reqwest::{StatusCode, Url};
 use serde_json::{Value, json};
 

@@ -1,6 +1,6 @@
 //! Writes the statuses of a connected repository.
 
-use orc_client::wire::git_host::{Mark, StatusPlace};
+use orc_internal::git_host::{Mark, StatusPlace};
 use serde_json::Value;
 
 use super::rest::Repository;

@@ -3,9 +3,10 @@
 use std::{any::Any, sync::Arc};
 
 use orc_actors::while_leader;
-use orc_api::{Timestamp, git_host::Remote};
+use orc_api::Timestamp;
 use orc_domain::{CommitStatus, DeliveryCommand, State, StatusRun};
 use orc_integrations::git_hosts::{Hosts, OpenRun, OpenStatus, StatusSource, report_statuses};
+use orc_internal::git_host::Remote;
 use orc_runtime::jobs::Jobs;
 use orc_services::repositories::{client_mark, place_of_mark, place_of_run};
 

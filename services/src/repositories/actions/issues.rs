@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use orc_api::git_host::{HostError, HostKind, Issue, Thread};
 use orc_domain::NOT_GRANTED;
+use orc_internal::git_host::{HostError, HostKind, Issue, Thread};
 use serde::Deserialize;
 use serde_json::{Value, json};
 

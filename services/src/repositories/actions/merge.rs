@@ -1,10 +1,8 @@
 //! `repo.merge`: merges the commit that an approval has shown, and no other.
 
-use orc_api::{
-    git_host::{Heads, HostError, Merge, MergeMethod, Proposal},
-    repo_actions::{HOST_UNAVAILABLE, MERGE_REFUSED},
-};
+use orc_api::repo_actions::{HOST_UNAVAILABLE, MERGE_REFUSED};
 use orc_domain::GitOrigin;
+use orc_internal::git_host::{Heads, HostError, Merge, MergeMethod, Proposal};
 use serde::Deserialize;
 use serde_json::{Value, json};
 

@@ -9,10 +9,10 @@ use std::{iter::successors, sync::Arc, time::Duration};
 
 use orc_api::{
     ErrorBody, codes,
-    git_host::{GitHosts, HostError, Remote},
     repo_actions::{COMMENT, GET_ISSUE, HOST_UNAVAILABLE, MERGE, PULL_REQUEST, RepoActionResult},
 };
 use orc_domain::{GitEvent, GitOrigin, HostKind, NOT_GRANTED, Repeat, Role, Run, RunId, Task, Trust};
+use orc_internal::git_host::{GitHosts, HostError, Remote};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use sha2::{Digest, Sha256};

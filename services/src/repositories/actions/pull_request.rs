@@ -1,7 +1,7 @@
 //! `repo.pull_request`: pushes a worker's commit to the run's own branch, and opens or updates its pull request.
 
-use orc_api::git_host::{Draft, Push};
 use orc_domain::{GitOrigin, Role};
+use orc_internal::git_host::{Draft, Push};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 

@@ -5,11 +5,11 @@ use std::{
     time::Duration,
 };
 
-use orc_api::git_host::HostError;
 use orc_domain::{
     Delivery, DeliveryVia, GitEvent, Head, Intake, IntakeCommand, PendingDelivery, RefChange, RuleChange,
     State, Text, Timestamp,
 };
+use orc_internal::git_host::HostError;
 
 use super::{refs::just_delivered, turn::Turn};
 use crate::repositories::{RepositoryError, deliveries::generated, reference};

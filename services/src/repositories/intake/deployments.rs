@@ -3,8 +3,8 @@
 
 use std::sync::Arc;
 
-use orc_api::git_host::HostError;
 use orc_domain::{Environment, GitOrigin, IntakeCommand, Lineage, Run, RunId, State, Text, Timestamp};
+use orc_internal::git_host::HostError;
 
 use super::{
     refs::just_delivered,

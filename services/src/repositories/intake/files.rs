@@ -3,8 +3,8 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use futures::future::try_join_all;
-use orc_api::git_host::HostError;
 use orc_domain::{GitOrigin, Text};
+use orc_internal::git_host::HostError;
 use orc_workflow::definition::{
     Compiled, Compiler, DefinitionErrors,
     repository::{FOLDER, Files, is_workflow_path, missing_files, sources, without_pieces},

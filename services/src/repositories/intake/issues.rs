@@ -6,8 +6,8 @@ use std::{
     time::Duration,
 };
 
-use orc_api::git_host::{Issue, Labeling};
 use orc_domain::{DeliveryVia, GitEvent, HostKind, IntakeCommand, PendingDelivery, RefChange};
+use orc_internal::git_host::{Issue, Labeling};
 use serde_json::json;
 
 use super::{

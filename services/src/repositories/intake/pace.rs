@@ -2,11 +2,11 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use orc_api::{
+use orc_domain::{RunId, Timestamp};
+use orc_internal::{
     git_host::HostError,
     outside::{Health, times},
 };
-use orc_domain::{RunId, Timestamp};
 
 use super::{Standing, compare::Difference, reactions::Interests, turn::Progress};
 use crate::repositories::{RepositoryError, reference};

@@ -2,8 +2,8 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use orc_api::git_host::HostError;
 use orc_domain::{GitEvent, GitOrigin, HeadChange, PendingDelivery, Text, Timestamp};
+use orc_internal::git_host::HostError;
 use orc_workflow::definition::triggers::Triggers;
 use serde_json::Value;
 

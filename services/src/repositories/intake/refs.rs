@@ -2,10 +2,10 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use orc_api::git_host::Heads;
 use orc_domain::{
     DeliveryResult, DeliverySource, DeliveryVia, Head, HostKind, RepositorySettings, State, Text, Timestamp,
 };
+use orc_internal::git_host::Heads;
 use orc_raft::error::ReadError;
 
 use super::turn::Turn;

@@ -1,11 +1,11 @@
 //! Decides whether a delivery still counts, and describes its commit. Deliveries arrive late, twice or out of
 //! order. Only a push that continues the last handled commit counts without a question to the host.
 
-use orc_api::git_host::{HostError, PullRequest};
 use orc_domain::{
     DeliveryResult, DeliverySource, DeploymentOrder, GitEvent, GitOrigin, Head, PendingDelivery, RefChange,
     RuleChange, Rules, State, Text,
 };
+use orc_internal::git_host::{HostError, PullRequest};
 
 use super::{reactions::Reaction, turn::Turn};
 use crate::repositories::{RepositoryError, reference};

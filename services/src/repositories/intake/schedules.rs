@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use orc_api::git_host::HostError;
 use orc_domain::{
     Command, DeliveryVia, FileSchedule, FileScheduleKey, GitEvent, Intake, IntakeCommand, Occurrence,
     Overlap, PendingDelivery, RefChange, Repository, State, Text, Timestamp,
 };
+use orc_internal::git_host::HostError;
 use orc_workflow::{calendar::Calendar, definition::triggers::CronTrigger};
 use uuid::Uuid;
 

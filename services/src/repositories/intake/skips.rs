@@ -3,10 +3,10 @@
 
 use std::sync::Arc;
 
-use orc_api::git_host::{Diff, HostError};
 use orc_domain::{
     DeploymentOrder, Facet, GitOrigin, HostKind, IntakeCommand, Mark, RuleChange, Run, RunStatus, Text,
 };
+use orc_internal::git_host::{Diff, HostError};
 use orc_raft::{
     error::ReadError,
     store::{Group, Query},

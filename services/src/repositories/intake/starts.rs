@@ -3,11 +3,11 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use orc_actors::plan::{PlanError, request::RunRequest};
-use orc_api::git_host::HostError;
 use orc_domain::{
     CreateRun, Failure, GitEvent, GitOrigin, IntakeCommand, Json, Limited, Mark, PendingDelivery, RefChange,
     Rejection, StartedBy, TITLE_LABEL, Text,
 };
+use orc_internal::git_host::HostError;
 use orc_workflow::definition::{
     Compiled, Compiler,
     repository::{FOLDER, Git},

@@ -6,12 +6,12 @@ use std::{
     time::Duration,
 };
 
-use orc_api::git_host::{GitHosts, HostError, Remote};
 use orc_domain::{
     Command, Delivery, DeliveryCommand, DeliveryResult, DeliverySource, DeliveryVia, Expect, HeadChange,
     HostKind, Intake, IntakeCommand, PendingDelivery, Rejection, Repository, RepositoryCommand,
     RepositoryRejection, RepositorySettings, State, Text,
 };
+use orc_internal::git_host::{GitHosts, HostError, Remote};
 
 use super::{files::WorkflowFile, pace::Pace, refs::LAG_MAX, resolve::Resolved, schedules::default_sha};
 use crate::{

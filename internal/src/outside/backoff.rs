@@ -5,24 +5,24 @@ use std::time::Duration;
 const PAUSE_MIN: Duration = Duration::from_millis(100);
 
 #[derive(Debug, Clone)]
-pub(crate) struct Backoff {
+pub struct Backoff {
     failures: u32,
     pause_max: Duration,
 }
 
 impl Backoff {
-    pub(crate) fn up_to(pause_max: Duration) -> Self {
+    pub fn up_to(pause_max: Duration) -> Self {
         Backoff { failures: 0, pause_max }
     }
 
     /// Counts a failure, and returns the pause before the next attempt. Jitter shortens it by up to half.
-    pub(crate) fn next_pause(&mut self) -> Duration {
+    pub fn next_pause(&mut self) -> Duration {
         let full = PAUSE_MIN.saturating_mul(2_u32.saturating_pow(self.failures)).min(self.pause_max);
         self.failures = self.failures.saturating_add(1);
         full.mul_f64(0.5 + fastrand::f64() / 2.0)
     }
 
-    pub(crate) fn reset(&mut self) {
+    pub fn reset(&mut self) {
         self.failures = 0;
     }
 }

@@ -2,7 +2,7 @@
 
 use std::{env, sync::LazyLock, time::Duration};
 
-use crate::Millis;
+use orc_api::Millis;
 
 const VARIABLE: &str = "ORC_INTEGRATION_TIMEOUT";
 const ANSWER_DEFAULT: Duration = Duration::from_secs(30);

@@ -2,8 +2,9 @@
 
 use base64::{Engine, engine::general_purpose::STANDARD_NO_PAD};
 
+use orc_api::credential::Kind;
+
 use super::*;
-use crate::credential::Kind;
 
 const PASSWORD: &str = "pine\"app&le/7ä \\'x\n😀";
 

@@ -1,11 +1,10 @@
 //! What a node needs from a Git host, in the same terms for all hosts. `integrations` implements the interface
-//! and `services` calls it. It is here because both depend on this crate, and is no part of the HTTP API.
+//! and `services` calls it.
 
 use std::{any::Any, fmt, pin::Pin, time::Duration};
 
+use orc_api::{GitView, ReadRepository, Timestamp};
 use serde::{Deserialize, Serialize};
-
-use crate::Timestamp;
 
 /// The result of a call to a host. Each request of the call has a time limit, and none is repeated.
 pub type Answer<'a, T> = Pin<Box<dyn Future<Output = Result<T, HostError>> + Send + 'a>>;
@@ -70,7 +69,7 @@ pub trait GitHosts: Any + Send + Sync {
         &'a self,
         remote: &'a Remote,
         sha: &'a str,
-        request: &'a crate::ReadRepository,
+        request: &'a ReadRepository,
     ) -> Answer<'a, Box<dyn Transfer>>;
 
     /// `None` if the repository has no such issue.
@@ -396,7 +395,7 @@ impl StatusPlace {
 pub struct Notice {
     pub kind: NoticeKind,
     pub run_id: String,
-    pub git: crate::GitView,
+    pub git: GitView,
     /// The failed step and test, or the question of the approval.
     pub detail: Option<String>,
 }

@@ -1,10 +1,12 @@
 //! The behaviour that all clients of outside systems share, in nodes and in bridges: credentials that rotate,
 //! time limits, and the record of failures. See decision 085.
 
+mod backoff;
 mod credential;
 mod health;
 mod times;
 
+pub use backoff::Backoff;
 pub use credential::{Credential, CredentialError};
 pub use health::{Health, Registry};
 pub use times::{Times, times};

@@ -9,9 +9,9 @@ mod tests;
 
 use std::{collections::BTreeSet, fmt, ops::Range};
 
+use orc_api::credential;
 use serde::de::IgnoredAny;
 
-use crate::credential;
 use decode::{DecodedText, ESC, colour_codes, read_string};
 use patterns::{Matcher, PIECE_BYTES, Pattern, SECRET_BYTES_MIN, as_parsed, fields, in_base64};
 pub use screen::ScreenRedactor;
