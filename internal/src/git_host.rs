@@ -1,16 +1,18 @@
 //! What a node needs from a Git host, in the same terms for all hosts. `integrations` implements the interface
 //! and `services` calls it.
 
-use std::{any::Any, fmt, pin::Pin, time::Duration};
+use std::{fmt, pin::Pin, time::Duration};
 
 use orc_api::{GitView, ReadRepository, Timestamp};
 use serde::{Deserialize, Serialize};
+
+use crate::commit_status::{Shown, Status};
 
 /// The result of a call to a host. Each request of the call has a time limit, and none is repeated.
 pub type Answer<'a, T> = Pin<Box<dyn Future<Output = Result<T, HostError>> + Send + 'a>>;
 
 /// The client for all repositories of a node. For an idle repository, it keeps only the last lists that it polled.
-pub trait GitHosts: Any + Send + Sync {
+pub trait GitHosts: Send + Sync {
     /// Finds the host behind the address of a repository, without sending the token. `kind` skips the search.
     fn locate<'a>(&'a self, url: &'a str, kind: Option<HostKind>, token: &'a str) -> Answer<'a, Remote>;
 
@@ -61,8 +63,17 @@ pub trait GitHosts: Any + Send + Sync {
     /// Whether an account may push to the repository.
     fn may_write<'a>(&'a self, remote: &'a Remote, login: &'a str) -> Answer<'a, bool>;
 
-    /// Shows a status that stands for no result. It never replaces the result of a run.
-    fn mark<'a>(&'a self, remote: &'a Remote, place: &'a StatusPlace, mark: Mark) -> Answer<'a, ()>;
+    /// The statuses that a place has received, newest first.
+    fn statuses<'a>(&'a self, remote: &'a Remote, place: &'a StatusPlace) -> Answer<'a, Vec<SentStatus>>;
+
+    /// Makes the host show `status`, and sends nothing if `shown` says that it already does.
+    fn show<'a>(
+        &'a self,
+        remote: &'a Remote,
+        place: &'a StatusPlace,
+        status: &'a Status,
+        shown: Option<Shown>,
+    ) -> Answer<'a, Shown>;
 
     /// Answers the request of a worker that checks out the commit `sha`.
     fn read<'a>(
@@ -356,22 +367,17 @@ pub enum MergeMethod {
     Squash,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Mark {
-    /// Replaces no status at all.
-    Skipped,
-    /// Also replaces "Skipped", which the commit may have got for another target branch.
-    AwaitingApproval,
-    /// "Skipped" in the place of "Waiting for approval".
-    SkippedAfterApproval,
-    /// A failure. It replaces any status that has no run.
-    MissingFile,
-    /// Replaces only a status that is not final.
-    Cancelled,
+/// A status that a host has received.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SentStatus {
+    /// The run that its link names.
+    pub run_id: Option<String>,
+    pub is_final: bool,
+    pub is_red: bool,
 }
 
 /// The place of a status within a repository.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct StatusPlace {
     pub sha: String,
     /// The path of the workflow file, such as `.orc/ci.yaml`.

@@ -1,9 +1,11 @@
 //! Code that nodes, workers and bridges share. It is no part of the API, and may change in any release.
 
+pub mod commit_status;
 pub mod git_host;
 pub mod git_protocol;
 pub mod hosts;
 pub mod json_text;
+pub mod locks;
 pub mod outside;
 pub mod redaction;
 pub mod transcript;

@@ -1,15 +1,17 @@
 //! The API of a host with a token. Bridges and connected repositories send their requests and statuses through it.
 
-use orc_internal::outside::Credential;
+use orc_internal::{
+    commit_status::{Shown, Status, digest},
+    outside::Credential,
+};
 use reqwest::{Method, RequestBuilder, StatusCode, Url};
 use serde_json::Value;
 
 use super::{
     commit::Service,
     github, gitlab,
-    host::{self, Api, Failure, Host, Shown, digest},
+    host::{self, Api, Failure, Host},
     selection::Target,
-    status::Status,
 };
 use crate::Error;
 

@@ -1,19 +1,17 @@
 //! The main loop. An event only marks a target as changed. The run is read when the target's turn comes, so a
 //! late or repeated request never carries an old status.
 
-use std::{
-    collections::HashMap,
-    pin::pin,
-    sync::Arc,
-    time::{Duration, UNIX_EPOCH},
-};
+use std::{collections::HashMap, pin::pin, sync::Arc, time::Duration};
 
 use futures::{FutureExt, StreamExt};
 use orc_client::{
     Client, Worker,
     wire::{Permission, RunsQuery, Timestamp, codes},
 };
-use orc_internal::outside::{BRIDGE_LABEL, Backoff, Health};
+use orc_internal::{
+    commit_status::{Queue, Shown, Status},
+    outside::{BRIDGE_LABEL, Backoff, Health},
+};
 use tokio::{
     task::JoinSet,
     time::{Instant, MissedTickBehavior, interval_at, sleep, sleep_until, timeout},
@@ -22,12 +20,10 @@ use tracing::{debug, warn};
 
 use super::{
     commit::Service,
-    host::{Failure, Host, Shown},
+    host::{Failure, Host},
     journal::{Cursor, Journal, Record},
-    queue::Queue,
     runs::{CREATED, ClusterResult, Runs},
     selection::{Selection, Target},
-    status::Status,
 };
 use crate::{Error, presence};
 
@@ -60,9 +56,6 @@ const SAVE_INTERVAL: Duration = Duration::from_secs(5);
 const UNSAVED_EVENTS_MAX: u64 = 10_000;
 const RECONNECT_PAUSE_MAX: Duration = Duration::from_secs(10);
 const STOP_GRACE: Duration = Duration::from_secs(5);
-/// For how long after its end a run is offered to a host that refuses its status, or denies access.
-const REFUSED_PATIENCE: Duration = Duration::from_secs(5 * 60);
-const DENIED_PATIENCE: Duration = Duration::from_secs(7 * 24 * 3600);
 
 pub(super) async fn run<H: Host>(
     client: Client,
@@ -131,7 +124,7 @@ struct Bridge<H> {
     targets: HashMap<String, Target>,
     /// Whether the journal has open records that did not fit into memory.
     has_shed: bool,
-    queue: Queue,
+    queue: Queue<Target>,
     health: Health,
     deliveries: JoinSet<Delivery>,
     /// The result of a delivery on its way to the journal. A stop interrupts that write, and must repeat it.
@@ -363,7 +356,7 @@ impl<H: Host> Bridge<H> {
         let (repository, sha, run) = (&target.commit.repository, &target.commit.sha, &sent.run_id);
         let is_done = match &shown {
             Ok(_) => status.phase.is_final(),
-            Err(failure) => is_hopeless(failure, &status, sent.created_at),
+            Err(failure) => status.is_hopeless(&failure.into(), sent.created_at),
         };
         match &shown {
             Ok(_) => debug!(repository, sha, run, phase = ?status.phase, "the status is current"),
@@ -373,7 +366,7 @@ impl<H: Host> Bridge<H> {
         match &shown {
             // A refusal says nothing about the repository. The next event or refresh tries again.
             Ok(_) | Err(Failure::Refused(_)) => self.queue.release(target),
-            Err(failure) => self.queue.retry(target, Some(failure)),
+            Err(failure) => self.queue.retry(target, Some(&failure.into())),
         }
         self.update_health();
 
@@ -418,15 +411,4 @@ impl<H: Host> Bridge<H> {
         }
         Ok(())
     }
-}
-
-pub(super) fn is_hopeless(failure: &Failure, status: &Status, created_at: Timestamp) -> bool {
-    let patience = match failure {
-        Failure::Refused(_) => REFUSED_PATIENCE,
-        Failure::Denied { .. } => DENIED_PATIENCE,
-        Failure::Outage(_) | Failure::Limited(_) => return false,
-    };
-    let ended = status.report.as_ref().map_or(Some(created_at), |report| report.run.ended_at);
-    let now = UNIX_EPOCH.elapsed().unwrap_or_default();
-    ended.is_some_and(|ended| Duration::from_millis(ended.0) + patience < now)
 }

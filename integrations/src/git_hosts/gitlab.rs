@@ -3,35 +3,24 @@
 //! Without a pipeline's id, GitLab takes or creates a pipeline of the branch, and lets it decide the merge request.
 //! A status therefore joins the merge request's own pipeline, and ends in the pipeline where it began.
 
+use orc_internal::commit_status::{Phase, Pipeline, Shown, Status, one_line};
 use reqwest::StatusCode;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::{
     account::Account,
     commit::Commit,
-    host::{Failure, Shown, items},
+    host::{Failure, items},
     selection::Target,
-    status::{Phase, Status, one_line},
 };
 
 /// The limit of a description and of a link, in characters.
 const LENGTH_MAX: usize = 255;
 pub(super) const REQUEST_REFS: &str = "refs/merge-requests/";
 
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Pipeline {
-    /// `None` leaves the choice to GitLab.
-    id: Option<u64>,
-    sha: String,
-    #[serde(rename = "ref")]
-    reference: Option<String>,
-}
-
-impl Pipeline {
-    fn of_job(job: &Value) -> Option<Pipeline> {
-        Some(Pipeline { id: job["pipeline_id"].as_u64(), ..Pipeline::deserialize(job).ok()? })
-    }
+fn pipeline_of_job(job: &Value) -> Option<Pipeline> {
+    Some(Pipeline { id: job["pipeline_id"].as_u64(), ..Pipeline::deserialize(job).ok()? })
 }
 
 pub(super) async fn show(
@@ -124,7 +113,7 @@ async fn post(
         body["target_url"] = json!(url);
     }
     let url = account.url(&target.commit.repository, &["statuses", &pipeline.sha], &[]);
-    Ok(Pipeline::of_job(&account.post(url, &body).await?))
+    Ok(pipeline_of_job(&account.post(url, &body).await?))
 }
 
 /// Prefers the pipeline of an open job, which would otherwise stay open.
@@ -145,7 +134,7 @@ async fn choose(account: &Account, target: &Target, run_id: &str) -> Result<Pipe
         let is_of_ref = [branch, pipeline.reference.as_deref()].contains(&job["ref"].as_str());
         (job["status"] == "pending" || job["status"] == "running") && (is_of_run || is_of_ref)
     });
-    Ok(open.and_then(Pipeline::of_job).unwrap_or(pipeline))
+    Ok(open.and_then(pipeline_of_job).unwrap_or(pipeline))
 }
 
 /// The merge request that the ref names, or the open one of the branch. Null if there is none.

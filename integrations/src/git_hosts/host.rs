@@ -6,20 +6,17 @@ use std::{
     time::{Duration, UNIX_EPOCH},
 };
 
-use orc_internal::outside::Credential;
+use orc_internal::{
+    commit_status::{Shown, Status, one_line},
+    git_host::HostError,
+    outside::Credential,
+};
 use parking_lot::Mutex;
 use reqwest::{Method, Request, RequestBuilder, Response, StatusCode, Url, header::HeaderMap};
-use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use sha2::{Digest, Sha256};
 use tokio::time::Instant;
 
-use super::{
-    commit::Service,
-    gitlab::Pipeline,
-    selection::Target,
-    status::{Phase, Status, one_line},
-};
+use super::{commit::Service, selection::Target};
 use crate::{Error, http};
 
 /// A list of changed files includes their patches.
@@ -49,30 +46,6 @@ pub(super) trait Host: Send + Sync + 'static {
     ) -> impl Future<Output = Result<Shown, Failure>> + Send;
 }
 
-/// The last status that a host accepted for a target.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Shown {
-    pub(super) phase: Phase,
-    pub(super) digest: String,
-    /// The id of a check. It is not stored, because a bridge may crash just after it completed the check.
-    #[serde(skip)]
-    pub(super) check: Option<u64>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) pipeline: Option<Pipeline>,
-}
-
-impl Shown {
-    /// The digest omits the link, which can differ between nodes.
-    pub(super) fn new(status: &Status, details: &str) -> Shown {
-        let digest = digest(&[&status.run_id, &status.description, details]);
-        Shown { phase: status.phase, digest, check: None, pipeline: None }
-    }
-}
-
-pub(super) fn digest(parts: &[&str]) -> String {
-    hex::encode(&Sha256::digest(parts.join("\0"))[..16])
-}
-
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum Failure {
     /// The call may or may not have had its effect.
@@ -86,6 +59,20 @@ pub(super) enum Failure {
     /// The host does not accept this one status, for example because it lacks the commit.
     #[error("{0}")]
     Refused(String),
+}
+
+impl From<&Failure> for HostError {
+    fn from(failure: &Failure) -> HostError {
+        let message = failure.to_string();
+        match *failure {
+            Failure::Outage(_) => HostError::Unavailable { message, retry_after: None },
+            Failure::Limited(pause) => HostError::Unavailable { message, retry_after: Some(pause) },
+            Failure::Denied { status: StatusCode::FORBIDDEN, .. } => HostError::Permission(message),
+            Failure::Denied { status: StatusCode::NOT_FOUND, .. } => HostError::NotFound(message),
+            Failure::Denied { .. } => HostError::Token(message),
+            Failure::Refused(_) => HostError::Invalid(message),
+        }
+    }
 }
 
 /// Turns the answer 404 into `None`.

@@ -9,13 +9,10 @@ use orc_client::{
     Client, Error,
     wire::{KeysQuery, Timestamp},
 };
+use orc_internal::commit_status::{Shown, digest};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
-use super::{
-    commit::Service,
-    host::{Shown, digest},
-    selection::Target,
-};
+use super::{commit::Service, selection::Target};
 
 /// A closed record stops older runs whose events are read again. Nodes keep events for this long by default.
 const CLOSED_KEPT: Duration = Duration::from_secs(7 * 24 * 3600);

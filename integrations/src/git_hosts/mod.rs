@@ -1,7 +1,7 @@
 //! The clients of Gitea, GitHub and GitLab. `orc bridge` reports runs as the statuses of their commits.
 //!
-//! `bridge` follows the events. `runs`, `selection` and `commit` find the commit of a run, and `status` says
-//! what to show there. `queue` orders the work, a `host` sends it, and `journal` keeps it across restarts.
+//! `bridge` follows the events. `runs`, `selection` and `commit` find the commit of a run. A `host`
+//! sends its status, and `journal` keeps it across restarts.
 //! `repositories` serves the repositories that are connected to the cluster.
 
 mod account;
@@ -11,11 +11,9 @@ mod github;
 mod gitlab;
 mod host;
 mod journal;
-mod queue;
 mod repositories;
 mod runs;
 mod selection;
-mod status;
 
 use std::path::PathBuf;
 
@@ -26,7 +24,7 @@ use account::Account;
 use commit::Service;
 use github::Checks;
 use host::Api;
-pub use repositories::{Hosts, OpenRun, OpenStatus, StatusSource, report_statuses};
+pub use repositories::Hosts;
 use selection::Selection;
 
 #[derive(Debug, clap::Subcommand)]

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use orc_client::wire::RunView;
+use orc_internal::commit_status::InRepository;
 use serde::{Deserialize, Serialize};
 
 use super::commit::{Commit, Service};
@@ -35,6 +36,12 @@ pub(super) struct Target {
     pub(super) commit: Commit,
     /// The name of the status, such as `orc/ci`.
     pub(super) context: String,
+}
+
+impl InRepository for Target {
+    fn repository(&self) -> &str {
+        &self.commit.repository
+    }
 }
 
 impl Selection {

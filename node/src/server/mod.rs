@@ -9,12 +9,15 @@ mod error;
 #[cfg(feature = "integrations")]
 mod exporters;
 mod file_limit;
+#[cfg(feature = "integrations")]
+mod git_hosts;
 mod jobs;
 mod keys;
 #[cfg(feature = "integrations")]
 mod notifications;
 mod replica_adapter;
 mod service_manager;
+mod statuses;
 
 use std::{future::Future, net::SocketAddr, path::Path, sync::Arc, time::Duration};
 
@@ -27,6 +30,7 @@ use orc_gateway::{
     settings::PublicUrl,
     starting,
 };
+use orc_internal::git_host::GitHosts;
 use orc_raft::identity::Identity;
 use orc_raft::phases::Phases;
 use orc_raft::replica::{Limits, Mode, Replica, ReplicaOptions, StartFailure, Timings};
@@ -74,9 +78,20 @@ pub async fn run(
     secrets: Secrets,
     shutdown: impl Future<Output = ()> + Send,
 ) -> Result<(), ServerError> {
+    run_with_hosts(config, secrets, None, shutdown).await
+}
+
+/// Like [`run`]. The simulation replaces the client for Git hosts with `hosts`.
+#[doc(hidden)]
+pub async fn run_with_hosts(
+    config: ServerConfig,
+    secrets: Secrets,
+    hosts: Option<Arc<dyn GitHosts>>,
+    shutdown: impl Future<Output = ()> + Send,
+) -> Result<(), ServerError> {
     // On its own thread, consensus needs few wake-ups, and a busy gateway cannot delay its heartbeats.
     let consensus = DedicatedRuntime::start("orc-raft").map_err(consensus_failed)?;
-    let ended = Box::pin(run_with(&consensus, config, secrets, shutdown)).await;
+    let ended = Box::pin(run_with(&consensus, config, secrets, hosts, shutdown)).await;
     consensus.stop().await;
     ended
 }
@@ -89,6 +104,7 @@ async fn run_with(
     consensus: &DedicatedRuntime,
     mut config: ServerConfig,
     secrets: Secrets,
+    hosts: Option<Arc<dyn GitHosts>>,
     shutdown: impl Future<Output = ()> + Send,
 ) -> Result<(), ServerError> {
     let mut shutdown = std::pin::pin!(shutdown);
@@ -131,7 +147,8 @@ async fn run_with(
         full = &mut disk_full => return Err(full),
         () = &mut shutdown => return Ok(()),
     };
-    let services = open_services(&config, secrets, replica.clone(), room.clone(), jobs.clone()).await?;
+    let services =
+        open_services(&config, secrets, hosts, replica.clone(), room.clone(), jobs.clone()).await?;
     let excluded = replica.excluded();
     let public_url =
         config.public_url.clone().unwrap_or_else(|| PublicUrl::of_node(&http_addr, encryption.is_offered()));
@@ -196,6 +213,7 @@ async fn disk_full(config: &ServerConfig, mut room: watch::Receiver<DiskSpace>) 
 async fn open_services(
     config: &ServerConfig,
     secrets: Secrets,
+    hosts: Option<Arc<dyn GitHosts>>,
     replica: Replica,
     room: watch::Receiver<DiskSpace>,
     jobs: Jobs,
@@ -205,6 +223,8 @@ async fn open_services(
     // The stores open on blocking threads, since an old folder may have many files.
     let (folder, limits) = (task_logs::folder(&config.data_dir), config.task_logs);
     let failed = |source| ServerError::Logs { folder: task_logs::folder(&config.data_dir), source };
+    #[cfg(feature = "integrations")]
+    let hosts = hosts.or_else(|| Some(git_hosts::open(config, &cluster, &jobs)));
     let logs = blocking_io(move || LogStore::open(folder, limits, &jobs)).await.map_err(failed)?;
     let open_artifacts = {
         let (folder, settings) = (config.data_dir.clone(), config.artifacts.clone());
@@ -215,15 +235,6 @@ async fn open_services(
     let logs = TaskLogs::new(logs, cluster.clone(), artifacts.clone());
     let secrets = Arc::new(SecretStore::new(secrets, cluster.clone(), catalog.clone()));
     let (access, waiters) = (Arc::new(AccessMonitor::new(cluster.clone())), Default::default());
-    #[cfg(feature = "integrations")]
-    let hosts: Option<Arc<dyn orc_internal::git_host::GitHosts>> = {
-        let (folder, limits) = (config.data_dir.clone(), config.disk);
-        let has_room =
-            move || !DiskSpace::measure(&folder, limits).is_ok_and(|room| room.stage() > Stage::Plenty);
-        Some(Arc::new(orc_integrations::git_hosts::Hosts::new(config.data_dir.join("mirrors"), has_room)))
-    };
-    #[cfg(not(feature = "integrations"))]
-    let hosts = None;
     let repositories = Repositories::new(cluster.clone(), hosts);
     Ok(Services { cluster, catalog, metrics, logs, artifacts, secrets, repositories, access, waiters })
 }
@@ -356,6 +367,7 @@ impl Node {
         });
         handles.start_jobs(&jobs, replica_adapter.clone(), replica_adapter);
         jobs::start_after_actors(&jobs, &services, &proposer, &handles.coordinator, &config.data_dir, room);
+        statuses::start(&jobs, &gateway, &proposer);
         #[cfg(feature = "integrations")]
         notifications::start(&jobs, &gateway, &proposer);
         jobs.spawn("health", monitor.clone(), move |monitor| monitor.run(proposer.handle.clone()));

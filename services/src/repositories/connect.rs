@@ -5,11 +5,10 @@ use std::time::Duration;
 use orc_api::paths;
 use orc_domain::{
     DeliverySource, DeliveryVia, HostKind, Rejection, Repository, RepositoryRejection, RepositorySettings,
-    State, Text,
+    Text,
 };
-use orc_internal::git_host::{Mark, StatusPlace};
 
-use super::{Repositories, RepositoryError, client_kind, place_of_run, remote_with, stored_kind};
+use super::{Repositories, RepositoryError, client_kind, remote_with, stored_kind};
 use crate::secrets::RepositoryCredentials;
 
 /// Takes the place of the workflow in the path of a hook. No workflow can have this name.
@@ -178,28 +177,6 @@ impl Repositories {
             delivery.via == DeliveryVia::Hook && delivery.received_at >= since
         });
         Ok(found.await?.is_some())
-    }
-
-    /// The statuses that are not final yet. The removal of their repository forgets them.
-    pub async fn open_places(&self, name: Text) -> Result<Vec<StatusPlace>, RepositoryError> {
-        let open = self.cluster.inspect(State::open_statuses).await?;
-        let own = open.iter().map(|(_, status)| status).filter(|status| status.repo == name);
-        Ok(own.flat_map(|status| status.runs.iter().map(|run| place_of_run(status, run))).collect())
-    }
-
-    /// Ends the open statuses of a removed repository.
-    pub async fn cancel_statuses(
-        &self,
-        repository: &Repository,
-        open: &[StatusPlace],
-    ) -> Result<(), RepositoryError> {
-        if !open.is_empty() {
-            let remote = self.confirmed_remote(repository).await?;
-            for place in open {
-                self.hosts()?.mark(&remote, place, Mark::Cancelled).await?;
-            }
-        }
-        Ok(())
     }
 
     /// Deletes the hook.

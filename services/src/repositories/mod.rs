@@ -1,5 +1,5 @@
-//! Connected repositories: their hooks, their deliveries, and the leader's job that starts their runs. See
-//! decision 069.
+//! Connected repositories: their hooks, their deliveries, and the leader's jobs that start their runs and send
+//! their statuses. See decision 069.
 
 mod actions;
 mod address;
@@ -15,13 +15,16 @@ use orc_domain::{
     Command, DeliveryCommand, HostKind, IntakeCommand, Rejection, Repository, RepositorySettings, Text,
     Unavailable,
 };
-use orc_internal::git_host::{self, GitHosts, HostError, Remote};
+use orc_internal::{
+    git_host::{self, GitHosts, HostError, Remote},
+    locks::Locks,
+};
 use orc_raft::error::ReadError;
 
 use crate::{replica::Cluster, secrets::RepositoryCredentials};
 pub use actions::BuiltCommit;
 pub use connect::{ConnectRequest, Connection, name_in_hook, ssh_advice};
-pub use statuses::{client_mark, place_of_mark, place_of_run};
+pub use statuses::{Render, Reporter};
 
 const KINDS: [(HostKind, git_host::HostKind); 4] = [
     (HostKind::Git, git_host::HostKind::Git),
@@ -34,6 +37,7 @@ pub struct Repositories {
     cluster: Cluster,
     /// `None` in a build without integrations.
     hosts: Option<Arc<dyn GitHosts>>,
+    status_locks: Locks,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -61,7 +65,7 @@ pub enum RepositoryError {
 
 impl Repositories {
     pub fn new(cluster: Cluster, hosts: Option<Arc<dyn GitHosts>>) -> Arc<Repositories> {
-        Arc::new(Repositories { cluster, hosts })
+        Arc::new(Repositories { cluster, hosts, status_locks: Locks::default() })
     }
 
     pub fn hosts(&self) -> Result<&Arc<dyn GitHosts>, RepositoryError> {

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use orc_internal::commit_status::{Phase, Shown, Status, one_line};
 use reqwest::Method;
 use serde_json::{Value, json};
 
@@ -13,9 +14,8 @@ use super::{
 use crate::{
     Error,
     git_hosts::{
-        host::{Api, Failure, Host, Shown},
+        host::{Api, Failure, Host},
         selection::Target,
-        status::{Phase, Status, one_line},
     },
 };
 

@@ -1,13 +1,13 @@
 //! Commit statuses on GitHub, which any token with access to the repository can write. Gitea has the same call.
 
+use orc_internal::commit_status::{Phase, Shown, Status, one_line};
 use serde_json::json;
 
 use crate::git_hosts::{
     account::Account,
     commit::Service,
-    host::{Failure, Shown, optional},
+    host::{Failure, optional},
     selection::Target,
-    status::{Phase, Status, one_line},
 };
 
 const DESCRIPTION_LENGTH_MAX: usize = 140;

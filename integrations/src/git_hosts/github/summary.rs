@@ -1,11 +1,9 @@
 //! The summary of a check: a list of the run's steps in Markdown.
 
 use orc_client::wire::StepView;
+use orc_internal::commit_status::{Status, duration, name, one_line};
 
-use crate::{
-    git_hosts::status::{Status, duration, name, one_line},
-    markdown::code_span,
-};
+use crate::markdown::code_span;
 
 /// Together, these limits keep a summary below GitHub's 65,535 bytes.
 const STEPS_MAX: usize = 100;

@@ -2,15 +2,14 @@
 
 use std::{borrow::Cow, collections::HashMap, sync::Arc};
 
-use orc_internal::git_host::{HostError, Remote};
+use orc_internal::{
+    commit_status::digest,
+    git_host::{HostError, Remote},
+};
 use parking_lot::Mutex;
 
 use super::{Hosts, unavailable};
-use crate::git_hosts::{
-    commit::Service,
-    github::App,
-    host::{Failure, digest},
-};
+use crate::git_hosts::{commit::Service, github::App, host::Failure};
 
 /// Beyond this number of keys, all tokens are created again.
 const APPS_MAX: usize = 1_000;

@@ -9,17 +9,14 @@ mod contents;
 mod deliveries;
 mod edits;
 mod fetch;
-mod history;
 mod hooks;
 mod identity;
 mod issues;
 mod locate;
-mod locks;
 mod pages;
 mod plain;
 mod proposals;
 mod refs;
-mod reporter;
 mod rest;
 mod statuses;
 
@@ -29,22 +26,23 @@ use std::{
 };
 
 use orc_client::wire::{ReadRepository, Timestamp};
-use orc_internal::git_host::{
-    Answer, Comment, CommitInfo, Delivery, Diff, Draft, GitHosts, Heads, HostError, HostKind, Identity,
-    Issue, Labeling, Mark, Merge, Proposal, PullRequest, Push, Remote, StatusPlace, Thread, Transfer,
+use orc_internal::{
+    commit_status::{Shown, Status, one_line},
+    git_host::{
+        Answer, Comment, CommitInfo, Delivery, Diff, Draft, GitHosts, Heads, HostError, HostKind, Identity,
+        Issue, Labeling, Merge, Proposal, PullRequest, Push, Remote, SentStatus, StatusPlace, Thread,
+        Transfer,
+    },
 };
 
 use super::{
     account::Account,
     commit::{Service, is_sha},
     host::{Api, Holds, is_token},
-    status::one_line,
 };
 use crate::http;
-use locks::Locks;
 use pages::Polled;
 use plain::Mirrors;
-pub use reporter::{OpenRun, OpenStatus, StatusSource, report_statuses};
 use rest::{Need, Repository};
 
 const TEXT_LENGTH_MAX: usize = 200;
@@ -58,7 +56,6 @@ pub struct Hosts {
     http: OnceLock<reqwest::Client>,
     holds: Holds,
     mirrors: Mirrors,
-    status_locks: Locks,
     apps: apps::Apps,
     pull_requests: Polled<PullRequest>,
     issues: Polled<Issue>,
@@ -72,7 +69,6 @@ impl Hosts {
             http: OnceLock::new(),
             holds: Holds::default(),
             mirrors: Mirrors::new(folder, Arc::new(has_room)),
-            status_locks: Locks::default(),
             apps: apps::Apps::default(),
             pull_requests: Polled::default(),
             issues: Polled::default(),
@@ -90,11 +86,6 @@ impl Hosts {
         }
         let client = http::client().map_err(|error| unavailable(error.to_string()))?;
         Ok(self.http.get_or_init(|| client))
-    }
-
-    /// Keeps a run's status from arriving between the read and the write of "Skipped".
-    async fn lock_statuses(&self, remote: &Remote, place: &StatusPlace) -> tokio::sync::OwnedMutexGuard<()> {
-        self.status_locks.lock(&format!("{} {}", remote.clone_url, place.sha)).await
     }
 
     fn api(&self, service: Service, remote: &Remote) -> Result<Api, HostError> {
@@ -255,14 +246,26 @@ impl GitHosts for Hosts {
         })
     }
 
-    fn mark<'a>(&'a self, remote: &'a Remote, place: &'a StatusPlace, mark: Mark) -> Answer<'a, ()> {
+    fn statuses<'a>(&'a self, remote: &'a Remote, place: &'a StatusPlace) -> Answer<'a, Vec<SentStatus>> {
         Box::pin(async move {
-            if remote.kind == HostKind::Git {
-                return Ok(());
-            }
             let repository = self.hosted(remote).await?;
-            let _lock = self.lock_statuses(remote, place).await;
-            repository.mark(place, mark).await.map_err(|failure| repository.explain(Need::Statuses, failure))
+            repository.statuses(place).await.map_err(|failure| repository.explain(Need::Statuses, failure))
+        })
+    }
+
+    fn show<'a>(
+        &'a self,
+        remote: &'a Remote,
+        place: &'a StatusPlace,
+        status: &'a Status,
+        shown: Option<Shown>,
+    ) -> Answer<'a, Shown> {
+        Box::pin(async move {
+            let repository = self.hosted(remote).await?;
+            repository
+                .show(place, status, shown)
+                .await
+                .map_err(|failure| repository.explain(Need::Statuses, failure))
         })
     }
 

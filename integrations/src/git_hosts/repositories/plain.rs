@@ -10,7 +10,9 @@ use std::{
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use orc_internal::{
+    commit_status::{digest, one_line},
     git_host::{CommitInfo, FILE_BYTES_MAX, Heads, HostError, Remote},
+    locks::Locks,
     outside::times,
 };
 use tokio::{
@@ -19,11 +21,8 @@ use tokio::{
     time::timeout,
 };
 
-use super::{HasRoom, checked, commit_info, fetch::Fetch, locks::Locks, refs::is_branch_or_tag, unavailable};
-use crate::git_hosts::{
-    host::{BODY_BYTES_MAX, digest},
-    status::one_line,
-};
+use super::{HasRoom, checked, commit_info, fetch::Fetch, refs::is_branch_or_tag, unavailable};
+use crate::git_hosts::host::BODY_BYTES_MAX;
 
 const ERROR_LENGTH_MAX: usize = 400;
 

@@ -1,6 +1,5 @@
 //! Runs the exporters, which copy the cluster's history to other systems. Only the leader exports.
 
-mod git_hosts;
 mod source;
 
 use std::{sync::Arc, time::Duration};
@@ -21,9 +20,8 @@ use source::NodeSource;
 /// How often the metrics and the health of an exporter are updated.
 const MEASURE_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Starts the jobs for Git hosts, and the exporters that the settings ask for.
+/// Starts the exporters that the settings ask for.
 pub(super) fn start(jobs: &Jobs, config: &ServerConfig, gateway: &Arc<Gateway>, monitor: &Arc<Monitor>) {
-    git_hosts::start(jobs, NodeSource(gateway.clone()));
     if let Some(database) = config.postgres.clone() {
         // The projection survives a restart of the job, because its counts must not fall below the metrics.
         let context = (Arc::new(Projection::new(database)), NodeSource(gateway.clone()), monitor.clone());

@@ -181,7 +181,7 @@ impl Turn<'_> {
             return self.send(IntakeCommand::Mark { git, mark }).await;
         }
         let place = statuses::place(&git.sha, path, git.branch.as_deref().or(git.tag.as_deref()), git.pr);
-        Ok(self.hosts.mark(&self.remote, &place, statuses::client_mark(mark)).await.or_else(unless_outage)?)
+        Ok(self.service.mark(&self.remote, &place, mark).await.or_else(unless_outage)?)
     }
 }
 

@@ -1,14 +1,24 @@
 //! What a commit shows for a run, before it is put into the words of a host.
 
-use orc_client::{
-    RunStatus, StepStatus,
-    wire::{RunReport, StepView},
-};
+mod queue;
+mod shown;
+
+use std::time::{Duration, UNIX_EPOCH};
+
+use orc_api::{RunReport, RunStatus, StepStatus, StepView, Timestamp};
 use serde::{Deserialize, Serialize};
+
+use crate::git_host::HostError;
+pub use queue::{InRepository, Queue};
+pub use shown::{Pipeline, Shown, digest};
+
+/// For how long after its end a run is offered to a host that refuses its status, or denies access.
+const REFUSED_PATIENCE: Duration = Duration::from_secs(5 * 60);
+const DENIED_PATIENCE: Duration = Duration::from_secs(7 * 24 * 3600);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(super) enum Phase {
+pub enum Phase {
     Queued,
     Running,
     AwaitingApproval,
@@ -17,28 +27,28 @@ pub(super) enum Phase {
     Failed,
     Cancelled,
     TimedOut,
-    /// The run was deleted before the bridge could read its result.
+    /// The run was deleted before its result was read.
     Deleted,
 }
 
 impl Phase {
-    pub(super) fn is_final(self) -> bool {
+    pub fn is_final(self) -> bool {
         !matches!(self, Phase::Queued | Phase::Running | Phase::AwaitingApproval)
     }
 }
 
 #[derive(Debug)]
-pub(super) struct Status {
-    pub(super) run_id: String,
-    pub(super) phase: Phase,
+pub struct Status {
+    pub run_id: String,
+    pub phase: Phase,
     /// The repository may be public, so the only error message in it is that about the commit's own file.
-    pub(super) description: String,
+    pub description: String,
     /// `None` for a deleted run.
-    pub(super) report: Option<RunReport>,
+    pub report: Option<RunReport>,
 }
 
 impl Status {
-    pub(super) fn new(run_id: String, report: Option<RunReport>) -> Status {
+    pub fn new(run_id: String, report: Option<RunReport>) -> Status {
         let (phase, description) = match &report {
             Some(report) => describe(report),
             None => (Phase::Deleted, "The run was deleted before its result was reported".to_owned()),
@@ -46,7 +56,23 @@ impl Status {
         Status { run_id, phase, description, report }
     }
 
-    pub(super) fn url(&self) -> Option<&str> {
+    pub fn without_run(phase: Phase, description: &str) -> Status {
+        Status { run_id: "none".to_owned(), phase, description: description.to_owned(), report: None }
+    }
+
+    /// Whether a sender gives up on this status. Without a report, the patience begins at `created_at`.
+    pub fn is_hopeless(&self, failure: &HostError, created_at: Timestamp) -> bool {
+        let patience = match failure {
+            HostError::Invalid(_) => REFUSED_PATIENCE,
+            HostError::Token(_) | HostError::Permission(_) | HostError::NotFound(_) => DENIED_PATIENCE,
+            HostError::Unavailable { .. } => return false,
+        };
+        let ended = self.report.as_ref().map_or(Some(created_at), |report| report.run.ended_at);
+        let now = UNIX_EPOCH.elapsed().unwrap_or_default();
+        ended.is_some_and(|ended| Duration::from_millis(ended.0) + patience < now)
+    }
+
+    pub fn url(&self) -> Option<&str> {
         self.report.as_ref()?.url.as_deref()
     }
 }
@@ -143,11 +169,11 @@ fn failed_step(report: &RunReport) -> Option<&StepView> {
     report.steps().filter(is_cause).last()
 }
 
-pub(super) fn name(step: &StepView) -> &str {
+pub fn name(step: &StepView) -> &str {
     if step.name.is_empty() { &step.id } else { &step.name }
 }
 
-pub(super) fn duration(ms: u64) -> String {
+pub fn duration(ms: u64) -> String {
     match ms / 1000 {
         0 => format!("{ms}ms"),
         seconds @ ..60 => format!("{seconds}s"),
@@ -157,7 +183,7 @@ pub(super) fn duration(ms: u64) -> String {
 }
 
 /// Puts text on one line of at most `length_max` characters.
-pub(super) fn one_line(text: &str, length_max: usize) -> String {
+pub fn one_line(text: &str, length_max: usize) -> String {
     let characters = text.chars().map(|character| if character.is_control() { ' ' } else { character });
     if text.chars().count() <= length_max {
         return characters.collect();
@@ -243,7 +269,7 @@ mod tests {
         let message = ".orc/ci.yaml:3:5 error: unknown field `rnu`\n1 error\n";
         let report = serde_json::json!({
             "error": { "code": "INVALID_DEFINITION", "message": message },
-            "git": orc_client::wire::GitView::default(),
+            "git": orc_api::GitView::default(),
         });
         assert_eq!(
             description_of("failed", report),

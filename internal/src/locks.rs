@@ -5,10 +5,10 @@ use std::{collections::HashMap, sync::Arc};
 use tokio::sync::{Mutex, OwnedMutexGuard};
 
 #[derive(Default)]
-pub(super) struct Locks(parking_lot::Mutex<HashMap<String, Arc<Mutex<()>>>>);
+pub struct Locks(parking_lot::Mutex<HashMap<String, Arc<Mutex<()>>>>);
 
 impl Locks {
-    pub(super) async fn lock(&self, name: &str) -> OwnedMutexGuard<()> {
+    pub async fn lock(&self, name: &str) -> OwnedMutexGuard<()> {
         let lock = {
             let mut locks = self.0.lock();
             locks.retain(|_, lock| Arc::strong_count(lock) > 1);

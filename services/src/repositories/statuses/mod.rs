@@ -1,0 +1,226 @@
+//! The leader's job that sends the statuses of connected repositories. The cluster's state lists the open ones, so
+//! a new leader needs nothing from the old one. This file decides which status has its turn.
+
+mod choice;
+mod marks;
+mod send;
+
+use std::{collections::HashMap, pin::pin, sync::Arc, time::Duration};
+
+use futures::{StreamExt, future::BoxFuture, stream};
+use orc_actors::while_leader;
+use orc_api::RunReport;
+use orc_domain::{CommitStatus, Mark, Run, State, StatusRun, Text};
+use orc_internal::{
+    commit_status::{InRepository, Queue, Shown},
+    git_host::{HostError, SentStatus, StatusPlace},
+    outside::Health,
+};
+use tokio::{
+    task::JoinSet,
+    time::{Instant, sleep, sleep_until, timeout},
+};
+
+use super::Repositories;
+use crate::Proposer;
+use send::Unsent;
+
+const SCAN_PAUSE: Duration = Duration::from_millis(200);
+/// Open statuses are read this often, also if nothing points to a change.
+const REFRESH_INTERVAL: Duration = Duration::from_secs(10);
+/// For how long a host may still execute a request whose answer was lost.
+const LATE_MAX: Duration = Duration::from_secs(30);
+
+/// Shows a run as the API does. Returns `None` if a read fails.
+pub type Render = Arc<dyn Fn(Arc<Run>) -> BoxFuture<'static, Option<RunReport>> + Send + Sync>;
+
+#[derive(Clone)]
+pub struct Reporter {
+    pub service: Arc<Repositories>,
+    pub proposer: Proposer,
+    pub render: Render,
+}
+
+/// The name of an open status.
+#[derive(Clone, PartialEq, Eq, Hash)]
+struct Key {
+    repo: Text,
+    /// The key of its row in the state.
+    row: Text,
+}
+
+impl InRepository for Key {
+    fn repository(&self) -> &str {
+        &self.repo
+    }
+}
+
+#[derive(Clone, PartialEq, Eq)]
+struct Open {
+    status: Arc<CommitStatus>,
+    /// These change when a run starts, waits or ends.
+    stages: Vec<Option<&'static str>>,
+}
+
+#[derive(Clone)]
+struct Tracked {
+    open: Open,
+    /// What the host shows, by the ref. Only GitLab has more than one entry.
+    shown: HashMap<Option<StatusPlace>, Shown>,
+    is_marked: bool,
+    /// The statuses that the commit had before the first write.
+    history: Option<Vec<SentStatus>>,
+    /// Until this time, an unanswered request may overwrite the status. It is then sent once more.
+    unsure_until: Option<Instant>,
+    refresh_at: Instant,
+    /// The repository's path, as the host has confirmed it since the last change of the status.
+    path: Option<String>,
+}
+
+impl Reporter {
+    pub async fn run(self) {
+        while_leader(self.service.cluster.replica().leadership(), |_| self.lead()).await;
+    }
+
+    async fn lead(&self) {
+        let (mut tracked, mut queue, mut sending) = (HashMap::new(), Queue::default(), JoinSet::new());
+        let (mut failing, first_seq) = (HashMap::new(), self.service.cluster.last_seq());
+        let mut scans = pin!(stream::unfold(0, |seq| self.scan(seq)));
+        loop {
+            // The queue gives each repository one turn at a time, so a slow host delays no other.
+            while let Some(key) = queue.pop() {
+                let Some(mut one): Option<Tracked> =
+                    tracked.get(&key).filter(|one| !is_early(one, &tracked)).cloned()
+                else {
+                    queue.release(&key);
+                    self.update_health(&mut failing, &queue, &key.repo);
+                    continue;
+                };
+                let reporter = self.clone();
+                sending.spawn(async move { (reporter.send(&key, &mut one).await, key, one) });
+            }
+            let due = queue.due();
+            tokio::select! {
+                scanned = scans.next() => if let Some(open) = scanned.flatten() {
+                    tracked = follow(tracked, open, first_seq, &mut queue);
+                },
+                Some(sent) = sending.join_next() => {
+                    let (result, key, sent) = sent.expect("sending a status does not panic");
+                    match result {
+                        // A refusal says nothing about the repository. The next refresh tries again.
+                        Ok(()) | Err(Unsent::Host(HostError::Invalid(_))) => queue.release(&key),
+                        Err(Unsent::Host(error)) => queue.retry(&key, Some(&error)),
+                        Err(Unsent::Unready) => queue.retry(&key, None),
+                    }
+                    self.update_health(&mut failing, &queue, &key.repo);
+                    if let Some(one) = tracked.get_mut(&key) {
+                        let path = sent.path.filter(|_| sent.open == one.open);
+                        let is_marked = sent.is_marked && sent.open == one.open;
+                        *one = Tracked { open: one.open.clone(), refresh_at: one.refresh_at, path, is_marked, ..sent };
+                    }
+                }
+                () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => {}
+            }
+        }
+    }
+
+    /// Waits for an event after `seq`. Returns the open statuses unless the read fails, and the `seq` of the next scan.
+    async fn scan(&self, seq: u64) -> Option<(Option<Vec<(Key, Open)>>, u64)> {
+        let cluster = &self.service.cluster;
+        sleep(SCAN_PAUSE).await;
+        let mut applied = cluster.reader().applied();
+        let changed = async { while cluster.last_seq() <= seq && applied.changed().await.is_ok() {} };
+        timeout(REFRESH_INTERVAL, changed).await.ok();
+        let seq = cluster.last_seq();
+        if cluster.access().repositories.is_empty() {
+            return Some((Some(Vec::new()), seq));
+        }
+        let Ok(mut open) = cluster.inspect(State::open_statuses).await else { return Some((None, seq)) };
+        open.sort_by_key(|(_, status)| status.seq);
+        let stage = |run: &StatusRun| cluster.run(&run.run).map(|live| live.shown_status());
+        let open = open.into_iter().map(|(row, status)| {
+            (
+                Key { repo: status.repo.clone(), row },
+                Open { stages: status.runs.iter().map(stage).collect(), status },
+            )
+        });
+        Some((Some(open.collect()), seq))
+    }
+
+    /// Lists a repository among the node's integrations while its statuses cannot be sent.
+    fn update_health(&self, failing: &mut HashMap<Text, Health>, queue: &Queue<Key>, repo: &Text) {
+        if let Some(error) = queue.error_of(repo) {
+            let health = self.proposer.metrics.integrations.track(&format!("statuses/{repo}"));
+            health.failed(format!("cannot send a status: {error}"));
+            failing.insert(repo.clone(), health);
+        } else {
+            failing.remove(repo);
+        }
+    }
+}
+
+/// "Skipped" follows the other statuses of its commit. Alone, it would let the host merge the commit.
+fn is_early(one: &Tracked, tracked: &HashMap<Key, Tracked>) -> bool {
+    let is_skip = |one: &Tracked| {
+        matches!(
+            one.open.status.mark.as_ref().map(|marked| marked.mark),
+            Some(Mark::Skipped | Mark::SkippedAfterApproval)
+        )
+    };
+    let own = &one.open.status;
+    is_skip(one)
+        && tracked.values().any(|other| {
+            (&other.open.status.repo, &other.open.status.sha) == (&own.repo, &own.sha)
+                && !is_skip(other)
+                && !other.is_marked
+                && other.shown.is_empty()
+        })
+}
+
+/// Queues the statuses that may have changed. An earlier leader may have sent those up to `first_seq`.
+fn follow(
+    mut known: HashMap<Key, Tracked>,
+    all: Vec<(Key, Open)>,
+    first_seq: u64,
+    queue: &mut Queue<Key>,
+) -> HashMap<Key, Tracked> {
+    let (mut tracked, now) = (HashMap::new(), Instant::now());
+    for (key, open) in all {
+        let mut one = known.remove(&key).unwrap_or_else(|| Tracked {
+            open: open.clone(),
+            shown: HashMap::new(),
+            is_marked: false,
+            history: None,
+            unsure_until: (open.status.seq <= first_seq).then_some(now + LATE_MAX),
+            refresh_at: now,
+            path: None,
+        });
+        if one.open != open {
+            (one.path, one.is_marked, one.refresh_at) = (None, false, now);
+        }
+        if one.refresh_at <= now {
+            (one.open, one.refresh_at) = (open, now + REFRESH_INTERVAL);
+            queue.push(&key);
+        }
+        tracked.insert(key, one);
+    }
+    tracked
+}
+
+fn place_of_run(status: &CommitStatus, run: &StatusRun) -> StatusPlace {
+    place(&status.sha, &status.path, run.branch.as_deref().or(run.tag.as_deref()), run.pr)
+}
+
+pub(super) fn place(
+    sha: &str,
+    file: &str,
+    reference: Option<&str>,
+    pull_request: Option<u64>,
+) -> StatusPlace {
+    StatusPlace {
+        sha: sha.to_owned(),
+        file: file.to_owned(),
+        reference: reference.map(str::to_owned),
+        pull_request,
+    }
+}

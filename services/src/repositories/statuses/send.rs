@@ -1,0 +1,191 @@
+//! Sends one status. As in a bridge, its runs are read only now, so a late turn never carries an old state.
+
+use orc_api::Timestamp;
+use orc_domain::{Command, CommitStatus, DeliveryCommand, RunId, StatusRun, Trust};
+use orc_internal::{
+    commit_status::{Phase, Status},
+    git_host::{GitHosts, HostError, HostKind, Remote, StatusPlace, Thread},
+};
+use orc_raft::error::ReadError;
+use tokio::time::Instant;
+use tracing::warn;
+
+use super::{Key, LATE_MAX, Reporter, Tracked, choice::decisive, place, place_of_run};
+
+pub(super) enum Unsent {
+    Host(HostError),
+    /// The cluster cannot answer now.
+    Unready,
+}
+
+impl From<HostError> for Unsent {
+    fn from(error: HostError) -> Unsent {
+        Unsent::Host(error)
+    }
+}
+
+impl From<ReadError> for Unsent {
+    fn from(_: ReadError) -> Unsent {
+        Unsent::Unready
+    }
+}
+
+impl Reporter {
+    pub(super) async fn send(&self, key: &Key, one: &mut Tracked) -> Result<(), Unsent> {
+        let (cluster, open) = (&self.service.cluster, one.open.status.clone());
+        // A replaced leader must send nothing old.
+        cluster.read_barrier().await.map_err(|_| Unsent::Unready)?;
+        let repository = cluster.repository(&open.repo).ok_or(Unsent::Unready)?;
+        let hosts = &**self.service.hosts().map_err(|_| Unsent::Unready)?;
+        let mut remote = self
+            .service
+            .remote(&repository)
+            .map_err(|error| HostError::Unavailable { message: error.to_string(), retry_after: None })?;
+        let confirmed = confirm_path(hosts, one, &mut remote, repository.settings.id_on_host).await;
+        let sent = match (confirmed, &open.mark) {
+            (Ok(()), None) => Ok(self.send_runs(hosts, &remote, one).await?),
+            (Ok(()), Some(marked)) => {
+                let place = place(&open.sha, &open.path, marked.reference.as_deref(), marked.pr);
+                let sent = self.service.mark(&remote, &place, marked.mark).await;
+                one.is_marked = sent.is_ok();
+                sent.map(|()| true)
+            }
+            (Err(error), _) => Err(error),
+        };
+        let without_run = Status::without_run(Phase::Deleted, "");
+        if sent.or_else(|error| unless_hopeless(error, &open, &without_run).map(|()| true))? {
+            let close = DeliveryCommand::CloseStatus { key: key.row.clone(), seq: open.seq };
+            let closed = self.proposer.propose(Command::from(close)).await;
+            closed.ok().and_then(|outcome| outcome.result.ok()).ok_or(Unsent::Unready)?;
+        }
+        Ok(())
+    }
+
+    /// Returns whether the host has the final results.
+    async fn send_runs(
+        &self,
+        hosts: &dyn GitHosts,
+        remote: &Remote,
+        one: &mut Tracked,
+    ) -> Result<bool, Unsent> {
+        let (open, mut runs) = (one.open.status.clone(), Vec::new());
+        for run in &open.runs {
+            runs.push((self.status_of(run.run).await?, run.clone()));
+        }
+        if one.history.is_none()
+            && remote.kind != HostKind::GitLab
+            && let Some((status, run)) = runs.last()
+        {
+            match hosts.statuses(remote, &place_of_run(&open, run)).await {
+                Ok(history) => one.history = Some(history),
+                Err(error) => unless_hopeless(error, &open, status)?,
+            }
+        }
+        let stays_red =
+            self.add_earlier(&open, one.history.as_deref().unwrap_or_default(), &mut runs).await?;
+        let ranks: Vec<_> = runs.iter().map(|(status, run)| (run.trust, status.phase)).collect();
+        if one.unsure_until.take_if(|until| *until <= Instant::now()).is_some() {
+            one.shown.clear();
+        }
+        let mut result = Ok(());
+        for (index, (status, run)) in runs.into_iter().enumerate() {
+            let is_due = if remote.kind == HostKind::GitLab {
+                !run.is_reported
+            } else {
+                Some(index) == decisive(&ranks)
+            };
+            if is_due && !stays_red {
+                result = result.and(self.show(hosts, remote, one, place_of_run(&open, &run), &status).await);
+                result = result.and(comment_on_fork(hosts, remote, &open, &run, &status).await);
+            }
+        }
+        result?;
+        Ok(one.unsure_until.is_none() && ranks.iter().all(|(_, phase)| phase.is_final()))
+    }
+
+    pub(super) async fn status_of(&self, id: RunId) -> Result<Status, Unsent> {
+        let report = match self.service.cluster.find_run(id).await? {
+            Some(run) => Some((self.render)(run).await.ok_or(Unsent::Unready)?),
+            None => None,
+        };
+        Ok(Status::new(id.to_string(), report))
+    }
+
+    async fn show(
+        &self,
+        hosts: &dyn GitHosts,
+        remote: &Remote,
+        one: &mut Tracked,
+        place: StatusPlace,
+        status: &Status,
+    ) -> Result<(), HostError> {
+        let key = (remote.kind == HostKind::GitLab).then(|| place.clone());
+        let _lock = self.service.lock_statuses(remote, &place).await;
+        match hosts.show(remote, &place, status, one.shown.remove(&key)).await {
+            Ok(shown) => {
+                one.shown.insert(key, shown);
+                Ok(())
+            }
+            Err(error) => {
+                if let HostError::Unavailable { retry_after: None, .. } = error {
+                    one.unsure_until = Some(Instant::now() + LATE_MAX);
+                }
+                unless_hopeless(error, &one.open.status, status)
+            }
+        }
+    }
+}
+
+/// After a rename, the stored path may belong to another repository.
+async fn confirm_path(
+    hosts: &dyn GitHosts,
+    one: &mut Tracked,
+    remote: &mut Remote,
+    id_on_host: Option<u64>,
+) -> Result<(), HostError> {
+    if one.path.is_none() && id_on_host.is_some() {
+        one.path = Some(hosts.identify(remote, id_on_host).await?.path);
+    }
+    if let Some(path) = &one.path {
+        remote.path.clone_from(path);
+    }
+    Ok(())
+}
+
+fn unless_hopeless(failure: HostError, open: &CommitStatus, status: &Status) -> Result<(), HostError> {
+    let (repository, sha, run) = (&*open.repo, &*open.sha, &status.run_id);
+    if status.is_hopeless(&failure, Timestamp(open.changed_at.0)) {
+        warn!(repository, sha, run, %failure, "giving up on a status");
+        return Ok(());
+    }
+    warn!(repository, sha, run, %failure, "cannot send a status, trying again later");
+    Err(failure)
+}
+
+/// GitLab does not count the status of a fork's commit for its merge request, so a failure also gets a comment.
+async fn comment_on_fork(
+    hosts: &dyn GitHosts,
+    remote: &Remote,
+    open: &CommitStatus,
+    run: &StatusRun,
+    status: &Status,
+) -> Result<(), HostError> {
+    let is_due = remote.kind == HostKind::GitLab
+        && run.trust == Trust::Fork
+        && matches!(status.phase, Phase::Failed | Phase::TimedOut);
+    let Some(thread) = run.pr.filter(|_| is_due).map(Thread::PullRequest) else { return Ok(()) };
+    let commented = async {
+        if hosts.comments(remote, thread, &status.run_id).await?.is_empty() {
+            let (sha, link) = (&open.sha, status.url().unwrap_or(&status.run_id));
+            hosts.add_comment(remote, thread, &format!("A check of commit {sha} has failed: {link}")).await?;
+        }
+        Ok(())
+    };
+    commented.await.or_else(|error| {
+        if matches!(error, HostError::Unavailable { .. }) {
+            return Err(error);
+        }
+        warn!(repository = remote.path, %error, "cannot comment on a fork's failure");
+        Ok(())
+    })
+}
