@@ -7,7 +7,7 @@ folder=${1:?usage: plant.sh FOLDER | --check}
 copy=$(mktemp -d)
 trap 'rm -rf "$copy"' EXIT
 git ls-files -z --cached --others --exclude-standard | tar --create --null --ignore-failed-read --files-from=- | tar --extract -C "$copy"
-for patch in tests/mutants/{bugs,laws}.patch; do
+for patch in tests/mutants/{bugs,git,laws}.patch; do
   if ! git -C "$copy" apply -C1 "$patch"; then
     echo "error: $patch does not apply, because the code around a planted bug has changed." >&2
     echo "docs/internals/testing.md, \"Planted bugs\", says how to update the patch." >&2

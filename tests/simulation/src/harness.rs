@@ -102,6 +102,8 @@ pub struct Harness {
     pub has_newest_rules: Cell<bool>,
     /// Whether the cluster requires tokens, and TLS between its nodes.
     pub is_secured: Cell<bool>,
+    /// Whether the only node must be replaced from its backup before the next step.
+    pub is_restore_due: Cell<bool>,
     pub artifacts: Artifacts,
 }
 
@@ -131,6 +133,7 @@ impl Harness {
             down: RefCell::default(),
             has_newest_rules: Cell::default(),
             is_secured: Cell::default(),
+            is_restore_due: Cell::default(),
             artifacts: Artifacts::default(),
         }))
     }

@@ -18,6 +18,7 @@ mod operator;
 mod panics;
 mod pipelines;
 mod power;
+mod repositories;
 mod rules;
 mod script;
 mod session;
@@ -36,7 +37,7 @@ use crate::kinds::Kind;
 const LASTS: u64 = 30;
 
 /// Simulates clusters with faults drawn from seeds, and checks the results.
-#[derive(Debug, Parser)]
+#[derive(Debug, Clone, Parser)]
 pub struct Args {
     /// Simulate this seed, in this process
     #[arg(long)]
@@ -60,6 +61,12 @@ pub struct Args {
     /// Inject only these kinds of faults, such as Power,Isolate. The default is a random mix of all kinds
     #[arg(long, value_delimiter = ',')]
     faults: Vec<Kind>,
+    /// Simulate 50 histories of connected repositories in each seed, instead of the usual load
+    #[arg(long)]
+    git: bool,
+    /// With --git: 20 histories without faults, whose steps wait for their results
+    #[arg(long, requires = "git")]
+    calm: bool,
     /// Plant this bug, to see whether the simulation finds it (needs a build of the patched source)
     #[arg(long)]
     bug: Option<String>,

@@ -54,9 +54,10 @@ pub fn run(args: &Args) -> Result<()> {
             passed(&again)
         );
     }
-    let Totals { seeds, seconds, faults, operations } = totals;
+    let Totals { seeds, seconds, faults, operations, histories } = totals;
+    let histories = if args.git { format!(" in {histories} histories") } else { String::new() };
     println!(
-        "{seeds} seeds passed in {:.0} s: {:.2} hours simulated, {faults} faults, {operations} operations checked",
+        "{seeds} seeds passed in {:.0} s: {:.2} hours simulated, {faults} faults, {operations} operations checked{histories}",
         began.elapsed().as_secs_f64(),
         seconds / 3600.0
     );
@@ -74,7 +75,10 @@ fn options(args: &Args, bug: Option<&str>, faults: &[Kind]) -> Vec<String> {
     let lasts = (args.lasts != LASTS).then(|| format!("--lasts={}", args.lasts));
     let bug = bug.map(|bug| format!("--bug={bug}"));
     let kinds = (!kinds.is_empty()).then(|| format!("--faults={}", kinds.join(",")));
-    [lasts, bug, kinds].into_iter().flatten().collect()
+    [args.git.then(|| "--git".to_owned()), args.calm.then(|| "--calm".to_owned()), lasts, bug, kinds]
+        .into_iter()
+        .flatten()
+        .collect()
 }
 
 /// Returns a one-line reason if the seed fails, or `None` if the seed passes.
@@ -110,6 +114,7 @@ struct Totals {
     seconds: f64,
     faults: u64,
     operations: u64,
+    histories: u64,
 }
 
 impl Totals {
@@ -122,5 +127,6 @@ impl Totals {
         self.seconds += before(" s simulated").unwrap_or(0.0);
         self.faults += before(" faults").unwrap_or(0.0) as u64;
         self.operations += before(" operations").unwrap_or(0.0) as u64;
+        self.histories += before(" histories").unwrap_or(0.0) as u64;
     }
 }

@@ -6,9 +6,9 @@ use anyhow::{Result, ensure};
 
 use crate::{Args, kinds::Kind, many};
 
-/// The bugs of `tests/mutants/bugs.patch`, each with the faults that reveal it soonest. An empty list means
-/// any mix of faults.
-const BUGS: [(&str, &[Kind]); 16] = [
+/// The bugs of `bugs.patch` and `git.patch` in `tests/mutants`, each with the faults that reveal it soonest. An
+/// empty list means any mix of faults.
+const BUGS: [(&str, &[Kind]); 21] = [
     // Log entries are written but not synced.
     ("bug_no_fsync", &[Kind::Power, Kind::PowerAll]),
     // A vote is granted before it is synced to disk.
@@ -41,6 +41,16 @@ const BUGS: [(&str, &[Kind]); 16] = [
     ("bug_no_quorum_gate", &[Kind::Unheard]),
     // The namespace of a call is taken from its body.
     ("bug_ns_from_body", &[]),
+    // `paths` compares a push with the commit before it, even if that one has failed.
+    ("bug_git_skips_after_failure", &[]),
+    // A later run deploys an ancestor of the deployed commit.
+    ("bug_git_deploys_ancestor", &[]),
+    // A branch deploys a commit that a forced push has withdrawn.
+    ("bug_git_deploys_withdrawn", &[]),
+    // A repository is known only by its address.
+    ("bug_git_trusts_address", &[]),
+    // A server that lacks a commit yet proves that the commit has no workflow files.
+    ("bug_git_trusts_early_answer", &[]),
 ];
 
 /// Whether this program was built from the patched source. The patch changes the value.
@@ -60,6 +70,7 @@ pub fn run(args: &Args, seeds: u64) -> Result<()> {
         BUGS.into_iter().filter(|(bug, _)| args.bug.as_ref().is_none_or(|name| bug == name)).collect();
     let mut caught = 0;
     for &(bug, faults) in &bugs {
+        let args = &Args { git: bug.starts_with("bug_git_"), ..args.clone() };
         let (began, mut tried, mut found) = (Instant::now(), 0, None);
         while found.is_none() && tried < seeds {
             tried += 1;

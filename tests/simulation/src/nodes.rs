@@ -4,12 +4,14 @@ use std::{
     cell::RefCell,
     collections::{BTreeMap, BTreeSet},
     rc::Rc,
+    sync::Arc,
     time::Duration,
 };
 
 use anyhow::{Result, anyhow};
 use fastrand::Rng;
 use orc_domain::Rules;
+use orc_internal::git_host::GitHosts;
 use orc_node::{
     config::{Layer, Layers, Secrets, ServerConfig},
     server,
@@ -36,6 +38,8 @@ pub struct Nodes {
     /// Chooses the program version that each node runs. It is set only if the cluster starts on an old
     /// version.
     programs: RefCell<Option<Programs>>,
+    /// Set if the nodes have connected repositories.
+    pub git_host: RefCell<Option<Arc<dyn GitHosts>>>,
 }
 
 /// Simulates upgrades and downgrades. Each node starts on an old version of the program. After a restart, the
@@ -115,8 +119,11 @@ pub fn add(sim: &mut Sim<'_>, harness: &Rc<Harness>, nodes: &Rc<Nodes>, node: u6
         let (harness, nodes, joins) = (harness.clone(), nodes.clone(), joins.clone());
         async move {
             nodes.booted(node);
-            let config = config(node, &joins, nodes.rules(node), harness.is_secured.get())?;
-            let ended = server::run(config, Secrets::default(), std::future::pending()).await;
+            let git_host = nodes.git_host.borrow().clone();
+            let config =
+                config(node, &joins, nodes.rules(node), harness.is_secured.get(), git_host.is_some())?;
+            let ended =
+                server::run_with_hosts(config, Secrets::default(), git_host, std::future::pending()).await;
             // Only a removed node may exit. Its host stays idle until the simulation switches it off.
             let is_refused = ended.as_ref().is_err_and(|error| error.exit_code() == EXIT_REFUSED);
             if is_refused && harness.leaving.get() == Some(node) {
@@ -130,7 +137,13 @@ pub fn add(sim: &mut Sim<'_>, harness: &Rc<Harness>, nodes: &Rc<Nodes>, node: u6
     });
 }
 
-fn config(node: u64, joins: &[String], rules: Rules, is_secured: bool) -> Result<ServerConfig> {
+fn config(
+    node: u64,
+    joins: &[String],
+    rules: Rules,
+    is_secured: bool,
+    has_repositories: bool,
+) -> Result<ServerConfig> {
     let disk = power::disk(&host(node))?;
     let beginning = if joins.is_empty() { ("bootstrap", json!(true)) } else { ("join", json!(joins)) };
     let settings: [(&str, Value); 18] = [
@@ -140,12 +153,12 @@ fn config(node: u64, joins: &[String], rules: Rules, is_secured: bool) -> Result
         ("peer-listen", json!("0.0.0.0:7520")),
         ("advertise", json!(host(node))),
         beginning,
-        // Take snapshots and truncate the log as often as possible.
-        ("snapshot.every-entries", json!(200)),
+        // Take snapshots and truncate the log often.
+        ("snapshot.every-entries", json!(if has_repositories { 3_000 } else { 200 })),
         ("snapshot.keep-entries", json!(50)),
         ("cluster.maxConcurrentWorkflows", json!(2000)),
         ("cluster.maxConcurrentTasks", json!(4000)),
-        ("cluster.workflow.retention", json!("20s")),
+        ("cluster.workflow.retention", json!(if has_repositories { "1h" } else { "20s" })),
         // The results of slow attempts arrive both during and after this time.
         ("cluster.tasks.cancelGrace", json!("300ms")),
         ("rules", json!(rules.number())),

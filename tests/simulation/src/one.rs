@@ -6,6 +6,7 @@ use std::{
     path::{Path, PathBuf},
     rc::Rc,
     sync::{
+        Arc,
         atomic::{AtomicBool, Ordering},
         mpsc,
     },
@@ -14,11 +15,7 @@ use std::{
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use fastrand::Rng;
-use orc_check::{
-    linear::Limits,
-    replay::Folder,
-    verdict::{Report, Verdict},
-};
+use orc_check::{linear::Limits, replay::Folder, verdict::Verdict};
 use orc_runtime::{
     simulation,
     tls::{ClusterKey, KEY_FILE},
@@ -28,9 +25,10 @@ use crate::{
     Args,
     faults::Faults,
     harness::{Harness, Interrupted},
-    kinds::Kind,
     nodes::{self, Nodes},
-    panics, power, rules, script, system,
+    panics, power,
+    repositories::{self, Host},
+    rules, script, system,
     trace::Trace,
     workflows,
 };
@@ -48,18 +46,19 @@ pub struct Passed {
     trace: (u64, u64),
     simulated: Duration,
     faults: u64,
-    report: Report,
+    operations: u64,
+    histories: usize,
 }
 
 impl fmt::Display for Passed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Passed { seed, trace: (hash, lines), simulated, faults, report } = self;
-        let operations = report.counts.operations;
+        let Passed { seed, trace: (hash, lines), simulated, faults, operations, histories } = self;
         write!(
             f,
             "seed {seed}: trace {hash:016x} of {lines} lines, {:.1} s simulated, {faults} faults, {operations} operations",
             simulated.as_secs_f64()
-        )
+        )?;
+        if *histories > 0 { write!(f, ", {histories} histories") } else { Ok(()) }
     }
 }
 
@@ -81,11 +80,11 @@ pub fn run(args: &Args, seed: u64) -> Result<Passed> {
     if let Some(name) = &args.bug {
         crate::mutants::plant(name)?;
     }
-    let (place, lasts, only) = (folder.clone(), Duration::from_secs(args.lasts), args.faults.clone());
+    let (place, own) = (folder.clone(), args.clone());
     // The simulation needs a fresh thread. On the main thread, the standard library has already drawn random
     // numbers that do not come from the seed.
     let (done, simulated) = mpsc::sync_channel(1);
-    std::thread::Builder::new().spawn(move || done.send(simulate(&place, seed, lasts, &only)))?;
+    std::thread::Builder::new().spawn(move || done.send(simulate(&place, seed, &own)))?;
     let simulated = loop {
         match simulated.recv_timeout(LONGEST) {
             Ok(simulated) => break simulated,
@@ -96,17 +95,27 @@ pub fn run(args: &Args, seed: u64) -> Result<Passed> {
             ),
         }
     };
-    let Simulated { faults, lasted: simulated, member, interrupted } = simulated?;
     let trace = trace.end()?;
-    rules::check(&folder, member, &interrupted)?;
-    let report = Folder::scan(&folder)?.check(Limits::default())?;
-    if report.verdict != Verdict::Valid {
-        bail!("{:?}\n{}", report.verdict, serde_json::to_string_pretty(&report)?);
-    }
+    let Simulated { faults, lasted: simulated, member, interrupted, steps } = simulated?;
+    let (operations, histories) = if args.git {
+        (steps as u64, repositories::count(args.calm))
+    } else {
+        (check(&folder, member, &interrupted)?, 0)
+    };
     if !args.keep {
         fs::remove_dir_all(&folder)?;
     }
-    Ok(Passed { seed, trace, simulated, faults, report })
+    Ok(Passed { seed, trace, simulated, faults, operations, histories })
+}
+
+/// Checks the recorded files, and returns the number of operations.
+fn check(folder: &Path, member: u64, interrupted: &[Interrupted]) -> Result<u64> {
+    rules::check(folder, member, interrupted)?;
+    let report = Folder::scan(folder)?.check(Limits::default())?;
+    if report.verdict != Verdict::Valid {
+        bail!("{:?}\n{}", report.verdict, serde_json::to_string_pretty(&report)?);
+    }
+    Ok(report.counts.operations)
 }
 
 /// The simulated disks of a process, stored in memory if possible. Dropping this value removes the disks.
@@ -144,24 +153,34 @@ struct Simulated {
     member: u64,
     /// The acknowledged requests to cancel, pause or resume a run.
     interrupted: Vec<Interrupted>,
+    /// The number of steps in all histories of repositories.
+    steps: usize,
 }
 
-fn simulate(folder: &Path, seed: u64, lasts: Duration, only: &[Kind]) -> Result<Simulated> {
+fn simulate(folder: &Path, seed: u64, args: &Args) -> Result<Simulated> {
     system::begin(seed);
     let mut rng = Rng::with_seed(seed);
-    let count = if rng.u32(..4) == 0 { 5 } else { 3 };
+    // Histories last for minutes and test the leader's jobs, so they get smaller clusters and longer ticks.
+    let (count, tick, longest) = match (args.git, rng.u32(..4) == 0 && !args.calm) {
+        (false, is_large) => (if is_large { 5 } else { 3 }, 1, LONGEST),
+        (true, is_large) => (if is_large { 3 } else { 1 }, 10, LONGEST * 6),
+    };
     let mut sim = turmoil::Builder::new()
         .rng_seed(seed)
         .enable_random_order()
-        .simulation_duration(LONGEST)
-        .tick_duration(Duration::from_millis(1))
+        .simulation_duration(longest)
+        .tick_duration(Duration::from_millis(tick))
         .min_message_latency(Duration::from_millis(0))
         .max_message_latency(Duration::from_millis(3))
-        .tcp_capacity(64)
+        .tcp_capacity(if args.git { 1024 } else { 64 })
         .build();
     let (harness, nodes) = (Harness::new(folder, count)?, Rc::new(Nodes::default()));
     nodes.begin(rng.fork());
-    if rng.bool() {
+    let git_host = args.git.then(Arc::<Host>::default);
+    if let Some(host) = &git_host {
+        nodes.git_host.replace(Some(host.clone()));
+        harness.is_secured.set(true);
+    } else if rng.bool() {
         nodes.begin_old(rng.fork());
     } else {
         harness.has_newest_rules.set(true);
@@ -169,23 +188,26 @@ fn simulate(folder: &Path, seed: u64, lasts: Duration, only: &[Kind]) -> Result<
     }
     (1..=count as u64)
         .for_each(|node| nodes::add(&mut sim, &harness, &nodes, node, &[1][..usize::from(node > 1)]));
-    let failed = Rc::new(RefCell::new(None));
-    let (script, failure) = (script::run(harness.clone(), rng.fork()), failed.clone());
+    let ended = Rc::new(RefCell::new(None));
+    let (result, shared, is_calm, forked) = (ended.clone(), harness.clone(), args.calm, rng.fork());
     sim.client("load", async move {
-        if let Err(error) = script.await {
-            *failure.borrow_mut() = Some(error);
-        }
+        result.replace(Some(match git_host {
+            Some(host) => repositories::run(shared, host, is_calm, forked).await,
+            None => script::run(shared, forked).await.map(|()| 0),
+        }));
         Ok(())
     });
-    let mut faults = Faults::new(harness.clone(), nodes, rng.fork(), lasts, only);
+    let only = if args.git && args.faults.is_empty() { &repositories::FAULTS[..] } else { &args.faults };
+    let (mut faults, mut steps) =
+        (Faults::new(harness.clone(), nodes, rng.fork(), Duration::from_secs(args.lasts), only), 0);
     loop {
         let over = sim.step();
         HAS_ADVANCED.store(true, Ordering::Relaxed);
         if let Some(panic) = panics::first() {
             bail!("a part of the simulation {panic}");
         }
-        if let Some(error) = failed.take() {
-            return Err(error);
+        if let Some(ended) = ended.take() {
+            steps = ended?;
         }
         if let Some(broken) = simulation::broken() {
             bail!(broken);
@@ -194,12 +216,15 @@ fn simulate(folder: &Path, seed: u64, lasts: Duration, only: &[Kind]) -> Result<
             break;
         }
         faults.advance(&mut sim)?;
+        if harness.is_restore_due.take() {
+            repositories::restore_disk(&mut sim)?;
+        }
     }
-    ensure!(faults.count > 0, "no fault was injected");
+    ensure!(faults.count > 0 || args.git, "no fault was injected");
     let violations = harness.violations.take();
     ensure!(violations.is_empty(), "{}", violations.join("\n"));
     serde_json::to_writer(harness.file("guards.json")?, &script::guards(faults.happened.clone()))?;
     serde_json::to_writer(harness.file("plans.json")?, &workflows::plans())?;
     let (member, interrupted) = (harness.members()[0], harness.interrupted.take());
-    Ok(Simulated { faults: faults.count, lasted: sim.elapsed(), member, interrupted })
+    Ok(Simulated { faults: faults.count, lasted: sim.elapsed(), member, interrupted, steps })
 }

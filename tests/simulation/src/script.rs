@@ -45,8 +45,8 @@ pub async fn run(harness: Rc<Harness>, mut rng: Rng) -> Result<()> {
     let mut http = Http::default();
     let worker_token = access::log_in(&harness).await?;
     wait_for_bootstrap(&harness, &mut http).await?;
-    let workers =
-        ["w-2", "w-3"].map(|name| SessionWorker::start(&harness, name, worker_token.clone(), rng.fork()));
+    let workers = ["w-2", "w-3"]
+        .map(|name| SessionWorker::start(&harness, name, worker_token.clone(), None, rng.fork()));
     pipelines::begin(&harness, &mut http).await?;
     let (mut load, mut starts) = begin_load(&harness, &mut rng);
     load.spawn_local(track_leader(harness.clone()));
@@ -115,7 +115,7 @@ async fn over(load: &mut JoinSet<Result<()>>) -> Result<()> {
 }
 
 /// Tracks the current leader, for faults that affect the leader.
-async fn track_leader(harness: Rc<Harness>) -> Result<()> {
+pub async fn track_leader(harness: Rc<Harness>) -> Result<()> {
     let mut http = Http::default();
     while harness.phase() <= Phase::Faults {
         for node in harness.members() {
@@ -135,7 +135,7 @@ pub async fn status(http: &mut Http, node: u64) -> Option<Value> {
     reply.status.is_success().then_some(reply.body)
 }
 
-async fn wait_for_bootstrap(harness: &Harness, http: &mut Http) -> Result<()> {
+pub async fn wait_for_bootstrap(harness: &Harness, http: &mut Http) -> Result<()> {
     let deadline = Instant::now() + BOOTSTRAP_TIMEOUT;
     loop {
         let voters = status(http, 1).await.map_or(0, |status| voters(&status).len());

@@ -10,7 +10,7 @@ use std::{
 
 use anyhow::{Context, Result, bail, ensure};
 use fastrand::Rng;
-use futures::{SinkExt, StreamExt};
+use futures::{SinkExt, StreamExt, future::LocalBoxFuture};
 use orc_runtime::net::TcpStream;
 use serde_json::{Value, json};
 use tokio::{
@@ -32,10 +32,15 @@ const IDLE_WITHIN: Duration = Duration::from_secs(30);
 
 type Socket = WebSocketStream<TcpStream>;
 
+/// Executes an order, and returns its result.
+pub type Scripts = Rc<dyn Fn(Value, Rng) -> LocalBoxFuture<'static, Value>>;
+
 pub struct SessionWorker {
     harness: Rc<Harness>,
     name: &'static str,
     access_token: Option<String>,
+    /// Replaces the usual work. Such a worker has every ability.
+    scripts: Option<Scripts>,
     /// The attempts by their fencing tokens.
     held: RefCell<BTreeMap<u64, Attempt>>,
     workspaces: RefCell<BTreeSet<String>>,
@@ -54,10 +59,12 @@ impl SessionWorker {
         harness: &Rc<Harness>,
         name: &'static str,
         access_token: Option<String>,
+        scripts: Option<Scripts>,
         mut rng: Rng,
     ) -> Rc<Self> {
         let (held, workspaces) = (RefCell::default(), RefCell::default());
-        let worker = Rc::new(Self { harness: harness.clone(), name, access_token, held, workspaces });
+        let worker =
+            Rc::new(Self { harness: harness.clone(), name, access_token, scripts, held, workspaces });
         let running = worker.clone();
         spawn_local(async move {
             loop {
@@ -129,11 +136,16 @@ impl SessionWorker {
             request.headers_mut().insert("authorization", format!("Bearer {token}").parse()?);
         }
         let (mut socket, _) = client_async(request, TcpStream::connect(node).await?).await?;
-        let hello = json!({
+        let mut hello = json!({
             "type": "hello", "kind": "worker", "slots": 64, "held": self.held(),
             "capabilities": ["run", "echo", "hold", "break"],
             "labels": {"orc.setup": "1", "orc.checkout": "1", "orc.job": "1", "orc.disk": self.name},
         });
+        for ability in
+            orc_api::abilities::ALL.iter().filter(|ability| self.scripts.is_some() && ability.value != "*")
+        {
+            hello["labels"][ability.label] = json!(ability.value);
+        }
         socket.send(Message::text(hello.to_string())).await?;
         Ok(socket)
     }
@@ -162,6 +174,9 @@ impl SessionWorker {
 
     /// The output of a task is its payload, whose field `vars` also sets variables.
     async fn execute(&self, order: &Value, mut rng: Rng) -> Value {
+        if let Some(scripts) = &self.scripts {
+            return scripts(order.clone(), rng).await;
+        }
         let (setup, mut output) = (&order["setup"], order["payload"].clone());
         if let Some(id) = setup["workspace"]["id"].as_str() {
             if setup["workspace"]["create"] != true && !self.workspaces.borrow().contains(id) {
@@ -210,6 +225,6 @@ impl SessionWorker {
     }
 }
 
-fn failure(code: &str, retryable: bool) -> Value {
+pub fn failure(code: &str, retryable: bool) -> Value {
     json!({"type": "fail", "error": {"code": code, "message": "simulated", "retryable": retryable}})
 }

@@ -1,0 +1,357 @@
+//! The simulated Git host as the nodes call it. Its answers are slow, and unless a repository is calm, they also fail,
+//! lag and get lost. It follows Gitea's rules for even histories, and GitHub's for odd ones.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use orc_api::{ReadRepository, Timestamp};
+use orc_internal::{
+    commit_status::{Phase, Shown, Status as RunStatus},
+    git_host::{
+        Answer, Change, Comment, CommitInfo, Delivery, Diff, Draft, GitHosts, Heads, HostError, HostKind,
+        Identity, Issue, Labeling, Merge, Proposal, PullRequest, Push, Remote, SentStatus, StatusPlace,
+        Thread, Transfer,
+    },
+};
+use tokio::time::sleep;
+
+use super::{
+    git::{BRANCHES, FORKED, Id, MAIN, SKIP_MARK, of_sha, sha},
+    repository::{Event, Pull, Repository, State, Status},
+};
+use crate::system::elapsed;
+
+pub const URL: &str = "http://host/";
+/// Is added to the id of a repository for that of the stranger's one.
+const FOREIGN_IDS: u64 = 1_000;
+
+#[derive(Default)]
+pub struct Host(Mutex<Content>);
+
+#[derive(Default)]
+pub struct Content {
+    /// By the number of the history.
+    pub repositories: Vec<Repository>,
+    /// The history behind each present or earlier path. With a commit, a stranger has taken the path.
+    pub paths: BTreeMap<String, (usize, Option<Id>)>,
+}
+
+/// What one request sees.
+struct Request<'a> {
+    repository: &'a mut Repository,
+    state: State,
+    is_foreign: bool,
+}
+
+impl Host {
+    pub fn lock(&self) -> MutexGuard<'_, Content> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn answer<'a, T: Send + 'a>(
+        &'a self,
+        remote: &'a Remote,
+        work: impl FnOnce(Request<'_>) -> Result<T, HostError> + Send + 'a,
+    ) -> Answer<'a, T> {
+        Box::pin(async move {
+            let found = self.lock().paths.get(&remote.path).copied();
+            let (history, _) =
+                found.ok_or_else(|| HostError::NotFound(format!("no repository {}", remote.path)))?;
+            let latency = Duration::from_millis(self.lock().repositories[history].rng.u64(5..150));
+            sleep(latency).await;
+            let answer = self.lock().request(&remote.path).and_then(work);
+            sleep(latency).await;
+            answer
+        })
+    }
+}
+
+impl Content {
+    fn request(&mut self, path: &str) -> Result<Request<'_>, HostError> {
+        let (history, foreign) = self.paths[path];
+        let repository = &mut self.repositories[history];
+        if elapsed() < repository.down_until || repository.fails(50) {
+            return Err(outage());
+        }
+        let mut state = repository.answering();
+        if let Some(commit) = foreign {
+            (state.refs, state.commit_count) = (BTreeMap::from([(MAIN.to_owned(), commit)]), commit + 1);
+            state.pulls.clear();
+        }
+        Ok(Request { repository, state, is_foreign: foreign.is_some() })
+    }
+}
+
+impl Repository {
+    /// True for one of `count` calls. The connection itself meets no fault.
+    fn fails(&mut self, count: u32) -> bool {
+        !self.is_calm && self.states.len() > 2 && self.rng.u32(..count) == 0
+    }
+
+    fn describe(&self, commit: Id) -> CommitInfo {
+        let message = self.commits.0[commit].message.clone();
+        CommitInfo { author: "dev".to_owned(), skips_ci: message.contains(SKIP_MARK), message }
+    }
+
+    fn pull_request(&self, number: u64, pull: &Pull) -> PullRequest {
+        PullRequest {
+            number,
+            sha: sha(self.history, pull.head),
+            branch: pull.source.trim_start_matches(BRANCHES).trim_start_matches(FORKED).to_owned(),
+            base: "main".to_owned(),
+            is_fork: pull.source.starts_with(FORKED),
+            author: "guest".to_owned(),
+            title: "Change".to_owned(),
+        }
+    }
+}
+
+impl Request<'_> {
+    fn find(&self, sha: &str) -> Result<Id, HostError> {
+        let is_here = |&(history, id): &(usize, Id)| {
+            history == self.repository.history
+                && id < self.state.commit_count
+                && (self.is_foreign || !self.repository.commits.0[id].is_foreign)
+        };
+        of_sha(sha)
+            .filter(is_here)
+            .map(|(_, id)| id)
+            .ok_or_else(|| HostError::NotFound(format!("no commit {sha}")))
+    }
+
+    fn changed_paths(&self, diff: Diff<'_>) -> Option<Vec<String>> {
+        let (commits, is_gitea) = (&self.repository.commits, self.repository.history.is_multiple_of(2));
+        let (old, new) = match diff {
+            Diff::Push { before, sha } => Some((self.find(before).ok()?, self.find(sha).ok()?))
+                .filter(|(old, new)| is_gitea || commits.contains(*new, *old))?,
+            Diff::PullRequest { number, sha } => {
+                let head = self
+                    .find(sha)
+                    .ok()
+                    .filter(|id| self.state.pulls.get(&number).is_some_and(|pull| pull.head == *id))?;
+                (commits.merge_base(*self.state.refs.get(MAIN)?, head), head)
+            }
+        };
+        Some(commits.diff(old, new).into_keys().collect()).filter(|paths: &Vec<_>| !paths.is_empty())
+    }
+
+    /// The answer may get lost, and the host may then execute the request much later.
+    fn write(self, place: &StatusPlace, status: &RunStatus) -> Result<(), HostError> {
+        if self.is_foreign {
+            return Err(HostError::Permission("the token may not write statuses".to_owned()));
+        }
+        let commit = self.find(&place.sha).map_err(|error| HostError::Invalid(error.to_string()))?;
+        let is_unanswered = self.repository.fails(30);
+        let is_late = is_unanswered && self.repository.rng.bool();
+        let at =
+            elapsed() + Duration::from_millis(if is_late { self.repository.rng.u64(..20_000) } else { 0 });
+        let state = match status.phase {
+            Phase::Queued | Phase::Running | Phase::AwaitingApproval => "pending",
+            Phase::Completed | Phase::Gated => "success",
+            Phase::Failed | Phase::TimedOut => "failure",
+            Phase::Cancelled | Phase::Deleted => "error",
+        };
+        let (path, description) = (place.file.clone(), status.description.clone());
+        let (run, is_of_pull_request) =
+            (status.url().map(|_| status.run_id.clone()), place.pull_request.is_some());
+        let statuses = &mut self.repository.statuses;
+        let index = statuses.partition_point(|earlier| earlier.at <= at);
+        statuses.insert(index, Status { at, commit, path, is_of_pull_request, state, description, run });
+        if is_unanswered { Err(outage()) } else { Ok(()) }
+    }
+}
+
+fn outage() -> HostError {
+    HostError::Unavailable { message: "the host is unavailable".to_owned(), retry_after: None }
+}
+
+/// The histories have no issues, agents or checkouts.
+macro_rules! unsupported {
+    ($($name:ident($($argument:ty),*) -> $answer:ty;)*) => {$(
+        fn $name<'a>(&'a self, _: &'a Remote, $(_: $argument),*) -> Answer<'a, $answer> {
+            panic!("the simulated host has no `{}`", stringify!($name))
+        }
+    )*};
+}
+
+impl GitHosts for Host {
+    fn locate<'a>(&'a self, url: &'a str, _: Option<HostKind>, token: &'a str) -> Answer<'a, Remote> {
+        let path = url.trim_start_matches(URL).to_owned();
+        let kind =
+            if self.lock().paths[&path].0.is_multiple_of(2) { HostKind::Gitea } else { HostKind::GitHub };
+        let (clone_url, api_url) = (format!("{url}.git"), format!("{URL}api"));
+        Box::pin(async move {
+            Ok(Remote { kind, path, clone_url, api_url, token: token.to_owned(), app_id: None })
+        })
+    }
+
+    fn check<'a>(&'a self, remote: &'a Remote) -> Answer<'a, ()> {
+        self.answer(remote, |_| Ok(()))
+    }
+
+    fn identify<'a>(&'a self, remote: &'a Remote, id: Option<u64>) -> Answer<'a, Identity> {
+        self.answer(remote, move |Request { repository, is_foreign, .. }| {
+            let own = repository.history as u64;
+            Ok(match id {
+                None if is_foreign => Identity { id: own + FOREIGN_IDS, path: remote.path.clone() },
+                None | Some(_) => Identity { id: own, path: repository.path.clone() },
+            })
+        })
+    }
+
+    fn install_hook<'a>(&'a self, remote: &'a Remote, url: &'a str, secret: &'a str) -> Answer<'a, u64> {
+        self.answer(remote, |request| {
+            request.repository.hook = Some((url.to_owned(), secret.to_owned()));
+            Ok(1)
+        })
+    }
+
+    fn test_hook<'a>(&'a self, remote: &'a Remote, _: u64) -> Answer<'a, ()> {
+        self.answer(remote, |Request { repository, state, .. }| {
+            let (history, head) = (repository.history, state.refs.get(MAIN).copied());
+            repository.outbox.push(Event { history, reference: MAIN.to_owned(), before: head, after: head });
+            Ok(())
+        })
+    }
+
+    fn parse(&self, _: HostKind, header: &dyn Fn(&str) -> Option<String>, body: &[u8]) -> Delivery {
+        let Event { history, reference, before, after } =
+            serde_json::from_slice(body).expect("the host has sent it");
+        let content = self.lock();
+        let repository = &content.repositories[history];
+        let number =
+            reference.strip_prefix("refs/pull/").and_then(|rest| rest.trim_end_matches("/head").parse().ok());
+        let change = match (number, after) {
+            (Some(number), Some(head)) => {
+                let pull = Pull { head, ..repository.now().pulls[&number].clone() };
+                Change::PullRequest(repository.pull_request(number, &pull))
+            }
+            (Some(number), None) => Change::Closed { number },
+            (None, Some(id)) => {
+                let (before, commit) = (before.map(|id| sha(history, id)), Some(repository.describe(id)));
+                Change::Push { reference, sha: sha(history, id), before, commit }
+            }
+            (None, None) => Change::Deleted { reference },
+        };
+        let (sender, default_branch) = (Some("guest".to_owned()), Some("main".to_owned()));
+        Delivery { id: header("x-delivery"), event: "change".to_owned(), sender, default_branch, change }
+    }
+
+    fn heads<'a>(&'a self, remote: &'a Remote, prefixes: &'a [&'a str]) -> Answer<'a, Heads> {
+        self.answer(remote, |Request { repository, state, .. }| {
+            let wanted =
+                state.refs.iter().filter(|(name, _)| prefixes.iter().any(|prefix| name.starts_with(prefix)));
+            let refs = wanted.map(|(name, id)| (name.clone(), sha(repository.history, *id))).collect();
+            Ok(Heads { default_branch: state.refs.contains_key(MAIN).then(|| "main".to_owned()), refs })
+        })
+    }
+
+    fn contains<'a>(&'a self, remote: &'a Remote, sha: &'a str, ancestor: &'a str) -> Answer<'a, bool> {
+        self.answer(remote, |request| {
+            let commit = request.find(sha)?;
+            Ok(request
+                .find(ancestor)
+                .is_ok_and(|ancestor| request.repository.commits.contains(commit, ancestor)))
+        })
+    }
+
+    fn may_poll<'a>(&'a self, _: &'a Remote) -> Answer<'a, bool> {
+        Box::pin(async { Ok(true) })
+    }
+
+    fn pull_requests<'a>(&'a self, remote: &'a Remote) -> Answer<'a, Vec<PullRequest>> {
+        self.answer(remote, |Request { repository, state, .. }| {
+            let open = state.pulls.iter().filter(|(_, pull)| pull.is_open);
+            Ok(open.map(|(number, pull)| repository.pull_request(*number, pull)).collect())
+        })
+    }
+
+    fn pull_request<'a>(&'a self, remote: &'a Remote, number: u64) -> Answer<'a, Option<PullRequest>> {
+        self.answer(remote, move |Request { repository, state, .. }| {
+            Ok(state
+                .pulls
+                .get(&number)
+                .filter(|pull| pull.is_open)
+                .map(|pull| repository.pull_request(number, pull)))
+        })
+    }
+
+    fn commit<'a>(&'a self, remote: &'a Remote, sha: &'a str) -> Answer<'a, CommitInfo> {
+        self.answer(remote, |request| Ok(request.repository.describe(request.find(sha)?)))
+    }
+
+    fn files<'a>(&'a self, remote: &'a Remote, sha: &'a str, folder: &'a str) -> Answer<'a, Vec<String>> {
+        self.answer(remote, move |request| {
+            let paths = request.repository.commits.0[request.find(sha)?].files.keys();
+            Ok(paths
+                .filter(|path| path.rsplit_once('/').is_some_and(|(own, _)| own == folder))
+                .cloned()
+                .collect())
+        })
+    }
+
+    fn file<'a>(&'a self, remote: &'a Remote, sha: &'a str, path: &'a str) -> Answer<'a, Option<Vec<u8>>> {
+        self.answer(remote, move |request| {
+            Ok(request.repository.commits.0[request.find(sha)?]
+                .files
+                .get(path)
+                .map(|text| text.clone().into_bytes()))
+        })
+    }
+
+    fn changed_paths<'a>(&'a self, remote: &'a Remote, diff: Diff<'a>) -> Answer<'a, Option<Vec<String>>> {
+        let answer = self.answer(remote, move |request| Ok(request.changed_paths(diff)));
+        Box::pin(async { Ok(answer.await.ok().flatten()) })
+    }
+
+    fn may_write<'a>(&'a self, remote: &'a Remote, _: &'a str) -> Answer<'a, bool> {
+        self.answer(remote, |_| Ok(false))
+    }
+
+    fn statuses<'a>(&'a self, remote: &'a Remote, place: &'a StatusPlace) -> Answer<'a, Vec<SentStatus>> {
+        self.answer(remote, |request| {
+            let commit =
+                request.find(&place.sha).map_err(|error| HostError::Permission(error.to_string()))?;
+            let all = request.repository.statuses_of(commit, &place.file, place.pull_request.is_some());
+            let sent = |status: &Status| SentStatus {
+                run_id: status.run.clone(),
+                is_final: status.state != "pending",
+                is_red: status.state == "failure",
+            };
+            Ok(all.filter(|_| !request.is_foreign).map(sent).collect())
+        })
+    }
+
+    fn show<'a>(
+        &'a self,
+        remote: &'a Remote,
+        place: &'a StatusPlace,
+        status: &'a RunStatus,
+        shown: Option<Shown>,
+    ) -> Answer<'a, Shown> {
+        let wanted = Shown::new(status, "");
+        if shown.as_ref() == Some(&wanted) {
+            return Box::pin(async { Ok(wanted) });
+        }
+        self.answer(remote, |request| request.write(place, status).map(|()| wanted))
+    }
+
+    unsupported! {
+        remove_hook(u64) -> ();
+        read(&'a str, &'a ReadRepository) -> Box<dyn Transfer>;
+        issue(u64) -> Option<Issue>;
+        changed_issues(Timestamp) -> Vec<Issue>;
+        labelings(u64) -> Vec<Labeling>;
+        is_edited(&'a Issue, Timestamp) -> bool;
+        comments(Thread, &'a str) -> Vec<Comment>;
+        add_comment(Thread, &'a str) -> u64;
+        push(Push<'a>) -> ();
+        proposal(u64) -> Proposal;
+        propose(Draft<'a>) -> (u64, String);
+        first_parent(&'a str) -> Option<String>;
+        merge(Merge<'a>) -> ();
+    }
+}

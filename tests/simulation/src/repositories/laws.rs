@@ -1,0 +1,250 @@
+//! Checks laws 9 to 11 on what the host, the workers and the people have seen. It uses no code of the product.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use anyhow::{Result, bail, ensure};
+
+use super::{
+    files::{self, File, serves},
+    git::{BRANCHES, Files, Id, MAIN, SKIP_MARK, sha},
+    record::{Execution, Record},
+    repository::{LAG_MAX, Repository, Status},
+};
+
+pub struct Laws<'a> {
+    pub repository: &'a Repository,
+    pub record: &'a Record,
+}
+
+impl Laws<'_> {
+    /// These must hold at every time.
+    pub fn check_safety(&self) -> Result<()> {
+        self.record.executions.iter().try_for_each(|execution| self.secrets_stay_in_place(execution))?;
+        self.repository.statuses.iter().try_for_each(|status| self.green_means_tested(status))?;
+        for environment in ["staging", "production"] {
+            let all = self.record.deployments(environment);
+            for (index, deployment) in all.iter().enumerate() {
+                if !self.record.forced.contains(&deployment.run) {
+                    self.ref_contains_commit(deployment)?;
+                    self.moves_forward(&all[..index], deployment)?;
+                }
+            }
+        }
+        self.heads_run_once()
+    }
+
+    /// These must hold once the repository has been quiet for a while.
+    pub fn check_end(&self) -> Result<()> {
+        for (reference, commit) in self.repository.now().heads() {
+            if !(reference.starts_with(BRANCHES)
+                && self.repository.commits.0[commit].message.contains(SKIP_MARK))
+            {
+                for file in files::ALL.into_iter().filter(|file| file.applies(self.files(commit), &reference))
+                {
+                    self.has_true_status(&reference, commit, file)?;
+                    self.is_deployed(&reference, commit, file)?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn files(&self, commit: Id) -> &Files {
+        &self.repository.commits.0[commit].files
+    }
+
+    fn differs(&self, file: File, one: Id, other: Id) -> bool {
+        self.repository.commits.diff(one, other).keys().any(|path| file.watches(path))
+    }
+
+    fn green_means_tested(&self, status: &Status) -> Result<()> {
+        let Some(file) = File::at(&status.path).filter(|_| status.state == "success") else { return Ok(()) };
+        let (commit, commits) = (status.commit, &self.repository.commits);
+        let has_passed = self.record.executions.iter().any(|test| {
+            test.file == file
+                && !test.deploys
+                && test.ends_at <= status.at
+                && file.passes(self.files(test.commit))
+                && (test.commit == commit || status.run.is_none() && !self.differs(file, test.commit, commit))
+        });
+        // Nothing tests the target branch with a file that it lacks, or that runs only for pull requests.
+        let mut targets = self.repository.tips(MAIN, Duration::ZERO, status.at).into_iter().flatten();
+        let is_untouched = status.is_of_pull_request
+            && status.run.is_none()
+            && !file.applies(self.files(commit), MAIN)
+            && targets.any(|target| !self.differs(file, commits.merge_base(target, commit), commit));
+        ensure!(
+            has_passed || is_untouched,
+            "law 9: commit {commit} is green for {} at {:?} ({}), but no commit with the same files has passed",
+            status.path,
+            status.at,
+            status.description
+        );
+        Ok(())
+    }
+
+    fn has_true_status(&self, reference: &str, commit: Id, file: File) -> Result<()> {
+        let state = self.repository.now();
+        let Some(status) = self.repository.status(commit, file.path(), reference.starts_with("refs/pull/"))
+        else {
+            // An unapproved fork is judged by the files of the target branch.
+            let mut targets = self.repository.tips(MAIN, Duration::ZERO, Duration::MAX).into_iter().flatten();
+            if state.is_of_fork(reference)
+                && targets.any(|target| !self.files(target).contains_key(file.path()))
+            {
+                return Ok(());
+            }
+            bail!("law 9: {reference} at commit {commit} has no status for {}", file.path());
+        };
+        let may_fail = !file.passes(self.files(commit))
+            || file == File::Probe
+            || status.description.contains("step deploy");
+        ensure!(
+            status.state == "success" || status.state == "failure" && may_fail,
+            "law 9: {reference} at commit {commit} ends with {} for {} ({})",
+            status.state,
+            file.path(),
+            status.description
+        );
+        Ok(())
+    }
+
+    fn heads_run_once(&self) -> Result<()> {
+        let mut runs = BTreeMap::<_, BTreeSet<_>>::new();
+        for one in self.record.executions.iter().filter(|one| !self.record.forced.contains(&one.run)) {
+            let is_after_restore = self.record.restored.is_some_and(|(at, _)| at <= one.at);
+            runs.entry((one.file, &one.reference, one.commit, is_after_restore))
+                .or_default()
+                .insert(&one.run);
+        }
+        for ((file, reference, commit, _), runs) in runs {
+            let tips = self.repository.tips(reference, Duration::ZERO, Duration::MAX);
+            let requests = self.record.requests.iter().filter(|(_, requested)| requested == reference);
+            let due = tips.iter().filter(|tip| **tip == Some(commit)).count() + requests.count();
+            ensure!(
+                runs.len() <= due,
+                "law 9: {} ran for {reference} at commit {commit} in {runs:?}",
+                file.path()
+            );
+        }
+        Ok(())
+    }
+
+    /// The host cannot have been asked about a deployment before its test had ended and its approval was given.
+    fn asked_after(&self, deployment: &Execution) -> Duration {
+        let test = self.record.executions.iter().find(|test| test.run == deployment.run && !test.deploys);
+        let approval = self.record.approvals.iter().find(|approval| approval.run == deployment.inner_run);
+        test.map(|test| test.ends_at)
+            .max(approval.map(|approval| approval.at))
+            .unwrap_or_default()
+            .saturating_sub(LAG_MAX)
+    }
+
+    fn contained(&self, reference: &str, commit: Id, from: Duration, to: Duration) -> Vec<bool> {
+        let contains = |tip: Option<Id>| tip.is_some_and(|tip| self.repository.commits.contains(tip, commit));
+        self.repository.tips(reference, from, to).into_iter().map(contains).collect()
+    }
+
+    fn ref_contains_commit(&self, deployment: &Execution) -> Result<()> {
+        let Execution { reference, commit, at, .. } = deployment;
+        ensure!(
+            self.contained(reference, *commit, self.asked_after(deployment), *at).contains(&true),
+            "law 10: commit {commit} was deployed at {at:?}, although {reference} no longer contained it"
+        );
+        ensure!(
+            deployment.file.passes(self.files(*commit)),
+            "law 9: the broken commit {commit} was deployed"
+        );
+        Ok(())
+    }
+
+    fn moves_forward(&self, earlier: &[&Execution], deployment: &Execution) -> Result<()> {
+        let (Execution { reference, commit, at, .. }, commits) = (deployment, &self.repository.commits);
+        let Some(last) = earlier.last() else { return Ok(()) };
+        if let Some((restored, released)) = self.record.restored.filter(|(restored, _)| restored <= at) {
+            let is_approved =
+                self.record.approvals.iter().any(|approval| approval.run == deployment.inner_run);
+            ensure!(
+                is_approved || released <= *at,
+                "law 10: a restored cluster deployed commit {commit} at {at:?}"
+            );
+            // The cluster does not know the deployments since its backup.
+            if earlier.iter().rev().take(2).any(|one| one.at < restored) {
+                return Ok(());
+            }
+        }
+        let is_taken_back = last.reference == *reference
+            && self.contained(reference, last.commit, self.asked_after(deployment), *at).contains(&false);
+        ensure!(
+            last.commit == *commit || !commits.contains(last.commit, *commit) || is_taken_back,
+            "law 10: commit {commit} of {reference} replaced its descendant {} at {at:?}",
+            last.commit
+        );
+        if let [.., replaced, rollback] = earlier
+            && self.record.forced.contains(&rollback.run)
+            && rollback.commit != *commit
+            && !self.record.requests.iter().any(|(_, requested)| requested == reference)
+        {
+            ensure!(
+                !commits.contains(replaced.commit, *commit),
+                "law 10: commit {commit} ended a rollback at {at:?}"
+            );
+        }
+        Ok(())
+    }
+
+    /// Production may have gone on to a tag of another line, but must not stay behind.
+    fn is_deployed(&self, reference: &str, commit: Id, file: File) -> Result<()> {
+        let (secret, environment) = match file {
+            File::Ci => ("STAGING", "staging"),
+            File::Release => ("PRODUCTION", "production"),
+            File::Lib | File::Probe => return Ok(()),
+        };
+        let all = self.record.deployments(environment);
+        let is_by_hand =
+            self.record.restored.is_some() || all.iter().any(|one| self.record.forced.contains(&one.run));
+        if is_by_hand || !serves(secret, reference) || !file.passes(self.files(commit)) {
+            return Ok(());
+        }
+        let last = all.last().map(|last| last.commit);
+        let is_current = last.is_some_and(|last| match file {
+            File::Ci => !self.differs(file, last, commit),
+            _ => all
+                .iter()
+                .any(|one| one.commit == commit || !self.repository.commits.contains(commit, one.commit)),
+        });
+        ensure!(
+            is_current,
+            "law 10: {environment} has commit {last:?}, but {reference} has the green commit {commit}"
+        );
+        Ok(())
+    }
+
+    fn secrets_stay_in_place(&self, execution: &Execution) -> Result<()> {
+        let (Execution { reference, commit, at, .. }, history) = (execution, self.repository.history);
+        ensure!(
+            self.repository.tips(reference, Duration::ZERO, *at).contains(&Some(*commit)),
+            "law 11: commit {commit} ran as {reference} at {at:?}, but the repository never had it there"
+        );
+        for (owner, secret) in &execution.secrets {
+            ensure!(
+                *owner == history && serves(secret, reference),
+                "law 11: the secret {secret} of history {owner} reached {reference} at {at:?}"
+            );
+        }
+        let short = &sha(history, *commit)[..8];
+        ensure!(
+            !self.repository.now().is_of_fork(reference)
+                || self
+                    .record
+                    .approvals
+                    .iter()
+                    .any(|approval| approval.at <= *at && approval.request.contains(short)),
+            "law 11: commit {commit} of a fork ran at {at:?} without an approval"
+        );
+        Ok(())
+    }
+}

@@ -1,0 +1,148 @@
+//! Simulates a cluster with many connected repositories. Each has a generated history on a simulated host, and laws 9
+//! to 11 are checked for each.
+
+mod courier;
+mod files;
+mod generator;
+mod git;
+mod host;
+mod laws;
+mod record;
+mod repository;
+mod restore;
+mod scripts;
+mod team;
+
+use std::{cell::RefCell, io::Write as _, rc::Rc, sync::Arc, time::Duration};
+
+use anyhow::{Context, Result, ensure};
+use fastrand::Rng;
+use futures::future::try_join_all;
+use serde_json::json;
+use tokio::{task::spawn_local, time::sleep};
+
+use crate::{
+    access,
+    harness::{Harness, Phase},
+    http::Http,
+    kinds::Kind,
+    script,
+    session::{Scripts, SessionWorker},
+};
+pub use host::Host;
+use laws::Laws;
+use record::Record;
+use repository::Repository;
+pub use restore::restore_disk;
+use team::Team;
+
+/// The faults of the cluster. The others would test only the replica again.
+pub const FAULTS: [Kind; 5] = [Kind::Kill, Kind::Power, Kind::Isolate, Kind::Stall, Kind::SlowDisk];
+const COUNT: usize = 50;
+const CALM_COUNT: usize = 20;
+/// The end is checked at this interval, and must hold in [`QUIET_ROUNDS`] checks in a row.
+const ROUND: Duration = Duration::from_secs(20);
+const QUIET_ROUNDS: u32 = 3;
+const ROUNDS_MAX: u32 = 45;
+
+struct World {
+    harness: Rc<Harness>,
+    host: Arc<Host>,
+    /// By the number of the history.
+    records: RefCell<Vec<Record>>,
+}
+
+/// Returns the number of steps.
+pub async fn run(harness: Rc<Harness>, host: Arc<Host>, is_calm: bool, mut rng: Rng) -> Result<usize> {
+    let world = Rc::new(World { harness: harness.clone(), host, records: RefCell::default() });
+    let mut teams: Vec<Team> =
+        (0..count(is_calm)).map(|history| world.add(history, is_calm, rng.fork())).collect();
+    let token = access::log_in(&harness).await?;
+    script::wait_for_bootstrap(&harness, &mut Http::default()).await?;
+    let executed = world.clone();
+    let scripts: Scripts =
+        Rc::new(move |order, rng| Box::pin(scripts::execute(executed.clone(), order, rng)));
+    for name in ["w-1", "w-2"] {
+        SessionWorker::start(&harness, name, token.clone(), Some(scripts.clone()), rng.fork());
+    }
+    spawn_local(courier::deliver(world.clone(), rng.fork()));
+    try_join_all(teams.iter_mut().map(Team::connect)).await?;
+    let disturbance = if is_calm { None } else { Some(rng.fork()) };
+    tokio::try_join!(try_join_all(teams.iter_mut().map(Team::work)), disturb(&world, disturbance))?;
+    harness.enter(Phase::Convergence);
+    restore::release(&world, &mut teams).await?;
+    let ended = settle(&world, &mut teams).await;
+    let mut file = harness.file("histories.jsonl")?;
+    for (history, team) in teams.iter().enumerate() {
+        for step in &team.log {
+            writeln!(file, "{}", json!([history, step]))?;
+        }
+    }
+    world.check(|laws| laws.check_safety()).and(ended)?;
+    world.check_coverage()?;
+    Ok(teams.iter().map(|team| team.log.len()).sum())
+}
+
+pub fn count(is_calm: bool) -> usize {
+    if is_calm { CALM_COUNT } else { COUNT }
+}
+
+/// Starts the faults of the cluster, or restores a single node from a backup, or leaves that node alone.
+async fn disturb(world: &World, rng: Option<Rng>) -> Result<()> {
+    let (Some(mut rng), harness) = (rng, &world.harness) else { return Ok(()) };
+    sleep(Duration::from_secs(rng.u64(5..40))).await;
+    match rng.u32(..3) {
+        0 if harness.nodes == 1 => return restore::restore(world, &mut rng).await,
+        1 if harness.nodes == 1 => return Ok(()),
+        _ => {}
+    }
+    spawn_local(script::track_leader(harness.clone()));
+    harness.enter(Phase::Faults);
+    harness.reached(Phase::Recovery).await;
+    Ok(())
+}
+
+/// Approves what still waits, until every head has its result.
+async fn settle(world: &World, teams: &mut [Team]) -> Result<()> {
+    let mut quiet = 0;
+    for _ in 0..ROUNDS_MAX {
+        try_join_all(teams.iter_mut().map(Team::approve)).await?;
+        sleep(ROUND).await;
+        quiet = if world.check(|laws| laws.check_end()).is_ok() { quiet + 1 } else { 0 };
+        if quiet == QUIET_ROUNDS {
+            break;
+        }
+    }
+    world.check(|laws| laws.check_end())
+}
+
+impl World {
+    fn add(self: &Rc<Self>, history: usize, is_calm: bool, mut rng: Rng) -> Team {
+        let (repository, mut content) = (Repository::new(history, is_calm, rng.fork()), self.host.lock());
+        content.paths.insert(repository.path.clone(), (history, None));
+        content.repositories.push(repository);
+        self.records.borrow_mut().push(Record::default());
+        Team::new(self.clone(), history, rng)
+    }
+
+    /// Reports the first broken law of each history.
+    fn check(&self, check: impl Fn(Laws<'_>) -> Result<()>) -> Result<()> {
+        let (content, records) = (self.host.lock(), self.records.borrow());
+        let broken = content.repositories.iter().zip(&*records).filter_map(|(repository, record)| {
+            Some(format!("{} (history {})", check(Laws { repository, record }).err()?, repository.history))
+        });
+        let broken: Vec<_> = broken.collect();
+        ensure!(broken.is_empty(), "{}", broken.join("\n"));
+        Ok(())
+    }
+
+    /// The laws would also hold if nothing had happened.
+    fn check_coverage(&self) -> Result<()> {
+        let (content, records) = (self.host.lock(), self.records.borrow());
+        let statuses = || content.repositories.iter().flat_map(|repository| &repository.statuses);
+        statuses().find(|status| status.description == "Skipped").context("no file was skipped")?;
+        statuses().find(|status| status.state == "failure").context("no commit was red")?;
+        let mut deployments = records.iter().flat_map(|record| record.deployments("production"));
+        deployments.find(|one| !one.secrets.is_empty()).context("no secret reached production").map(drop)
+    }
+}

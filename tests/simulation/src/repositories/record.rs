@@ -1,0 +1,48 @@
+//! What the workers and the people of one history have done.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use super::{files::File, git::Id};
+
+#[derive(Default)]
+pub struct Record {
+    pub executions: Vec<Execution>,
+    pub approvals: Vec<Approval>,
+    /// The runs of rollbacks.
+    pub forced: BTreeSet<String>,
+    /// The time and the ref of each `orc repo run`.
+    pub requests: Vec<(Duration, String)>,
+    /// When the cluster was restored, and when its hold on deployments ended.
+    pub restored: Option<(Duration, Duration)>,
+}
+
+/// One attempt of a script.
+#[derive(Debug, Clone)]
+pub struct Execution {
+    pub at: Duration,
+    pub ends_at: Duration,
+    /// The run of the workflow file.
+    pub run: String,
+    /// The run that asks for the approval of a deployment.
+    pub inner_run: String,
+    pub file: File,
+    pub commit: Id,
+    pub reference: String,
+    pub deploys: bool,
+    /// The history and the name of each secret that the worker has received.
+    pub secrets: Vec<(usize, String)>,
+}
+
+pub struct Approval {
+    /// The time at which the answer was first sent.
+    pub at: Duration,
+    pub run: String,
+    pub request: String,
+}
+
+impl Record {
+    pub fn deployments(&self, environment: &str) -> Vec<&Execution> {
+        let is_staging = environment == "staging";
+        self.executions.iter().filter(|one| one.deploys && (one.file == File::Ci) == is_staging).collect()
+    }
+}

@@ -1,0 +1,62 @@
+//! Replaces a cluster of one node with one that is restored from an earlier backup.
+
+use std::{fs, path::Path, time::Duration};
+
+use anyhow::{Result, anyhow};
+use fastrand::Rng;
+use futures::future::try_join_all;
+use http_body_util::BodyExt;
+use hyper::Method;
+use orc_runtime::tls::{ClusterKey, KEY_FILE};
+use tokio::time::sleep;
+use turmoil::Sim;
+
+use super::{World, team::Team};
+use crate::{
+    harness::Harness,
+    http::{ApiRequest, Http},
+    nodes, power,
+    system::elapsed,
+};
+
+const FILE: &str = "cluster.backup";
+
+pub(super) async fn restore(world: &World, rng: &mut Rng) -> Result<()> {
+    let mut http = Http::default();
+    let answer = http.send(&Harness::http(1), ApiRequest::new(Method::GET, "/cluster/backup")).await;
+    fs::write(FILE, answer.map_err(|failed| anyhow!("no backup: {failed:?}"))?.collect().await?.to_bytes())?;
+    sleep(Duration::from_secs(rng.u64(5..40))).await;
+    world.harness.is_restore_due.set(true);
+    // The workers may still receive what the old cluster has sent.
+    sleep(Duration::from_millis(100)).await;
+    world
+        .records
+        .borrow_mut()
+        .iter_mut()
+        .for_each(|record| record.restored = Some((elapsed(), Duration::MAX)));
+    Ok(())
+}
+
+/// Runs between two steps of the simulation.
+pub fn restore_disk(sim: &mut Sim<'_>) -> Result<()> {
+    let host = nodes::host(1);
+    sim.crash(&*host);
+    let disk = power::disk(&host)?;
+    fs::remove_dir_all(&disk)?;
+    let key = ClusterKey::read(Path::new(KEY_FILE))?;
+    orc_raft::backup::restore_with_key(Path::new(FILE), &disk, 1, Some(&key))?;
+    sim.bounce(host);
+    Ok(())
+}
+
+pub(super) async fn release(world: &World, teams: &mut [Team]) -> Result<()> {
+    if world.records.borrow()[0].restored.is_some() {
+        for (_, released) in
+            world.records.borrow_mut().iter_mut().filter_map(|record| record.restored.as_mut())
+        {
+            *released = elapsed();
+        }
+        try_join_all(teams.iter_mut().map(Team::release)).await?;
+    }
+    Ok(())
+}
