@@ -58,7 +58,7 @@ pub(crate) struct StepSetup {
     /// Whether checkpoints store the step's home, which it therefore does not share with its job.
     #[serde(skip)]
     pub(crate) has_own_home: bool,
-    checkout: Option<Checkout>,
+    pub(crate) checkout: Option<Checkout>,
     reports: test_reports::ReportsSetup,
 }
 

@@ -14,7 +14,7 @@ let gitea, cluster, shop;
 
 before(async () => {
   [gitea, cluster] = await Promise.all([startGitea(shared), startCluster(shared, { access: true })]);
-  cluster.start(shared, ["worker", "--allow=run"], { ORC_TOKEN: await cluster.token("worker") });
+  cluster.start(shared, ["worker", "--allow=run,repo", "--agent=sh=sh"], { ORC_TOKEN: await cluster.token("worker") });
   shop = await gitea.repository("shop");
   await connect(cluster, shop);
 });
@@ -86,6 +86,30 @@ test("history, large files and submodules are fetched on request, but submodules
   assert.match((await run(workflow, files, "failed")).error.message, /A private one needs git credentials/);
   await library.call("PATCH", "", { private: false });
   assert.deepEqual(printed(await run(workflow)), ["v1\nbig library"]);
+});
+
+test("an agent's change begins at the merge with the target, and its run may not push it", async () => {
+  const agent = { provider: "sh", prompt: "test -e target && echo new >agent; echo Done", change: true };
+  const steps = [
+    { run: "touch script; git add .; git -c user.name=a -c user.email=a@example.test commit -qm script; git rev-parse HEAD~" },
+    { id: "code", agent, sandbox: false },
+    { id: "alone", agent, sandbox: false, workspace: false },
+    { id: "pr", action: "repo.pull_request", with: { change: "${{ steps.code.outputs.change }}", title: "Fix" } },
+  ];
+  const workflow = { name: "CI", triggers: { pullRequest: {} }, checkout: { merge: true }, steps };
+  const app = await gitea.repository("app", { ".orc/ci.yaml": JSON.stringify(workflow) });
+  await connect(cluster, app, ["--grant-actions=agent,repo.*"]);
+  const head = await app.push({ head: "" }, { branch: "topic" });
+  await app.push({ target: "" });
+  await app.pullRequest("topic");
+  const report = await cluster.ended((await runOf(cluster, app, head)).id);
+  const step = (id) => cluster.call("GET", `/runs/${report.id}/steps/${id}`);
+  assert.equal((await step("pr")).error?.code, "NOT_GRANTED", JSON.stringify(report));
+  const merge = report.steps[0].output.stdout.trim();
+  for (const [id, paths] of Object.entries({ code: ["agent", "script"], alone: ["agent"] })) {
+    const { base, files } = (await step(id)).output.change;
+    assert.deepEqual([base, files.map(({ path }) => path)], [merge, paths]);
+  }
 });
 
 test("a worker of the release gets no task that needs a checkout or confinement", async () => {

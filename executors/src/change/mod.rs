@@ -16,7 +16,7 @@ use orc_client::{TaskCtx, TaskError, Upload};
 use serde::{Deserialize, Serialize};
 use tokio::io::AsyncReadExt;
 
-use crate::checkout::git;
+use crate::checkout::{Checkout, git};
 use crate::checkpoint::{read_optional, store, write_whole};
 use crate::files::{Patterns, invalid, open_below};
 use crate::process::Folder;
@@ -44,7 +44,8 @@ pub(crate) struct ChangeOptions {
 #[derive(Clone, Serialize, Deserialize)]
 struct Start {
     base: String,
-    at: SystemTime,
+    /// When the first agent began. `None` until then.
+    at: Option<SystemTime>,
 }
 
 pub(crate) struct Baseline {
@@ -52,7 +53,8 @@ pub(crate) struct Baseline {
     root: File,
     /// The root of the repository within that folder.
     inside: PathBuf,
-    start: Start,
+    base: String,
+    began_at: SystemTime,
     /// The objects of the base commit.
     pack: PathBuf,
     protected: Patterns,
@@ -68,6 +70,13 @@ struct Difference {
     text: Vec<u8>,
 }
 
+/// Makes the merge commit of a new checkout the base of its workspace. No order names that commit, and a step may
+/// move `HEAD` before the first agent begins.
+pub(crate) fn record_merge(private: &Path, commit: &str) -> io::Result<()> {
+    let starts = BTreeMap::from([(PathBuf::new(), Start { base: commit.to_owned(), at: None })]);
+    write_whole(&private.join(STARTS), &serde_json::to_vec(&starts)?)
+}
+
 impl Baseline {
     /// Records the base commit before the agent starts. `private` is a folder that lasts as long as `dir`.
     pub(crate) async fn take(
@@ -77,16 +86,16 @@ impl Baseline {
         options: &ChangeOptions,
     ) -> Result<Self, TaskError> {
         let working = dir.path.strip_prefix(&dir.root).or_else(|_| dir.path.strip_prefix(crate::run::MOUNT));
-        let is_isolated = StepSetup::of(ctx)?.is_isolated();
+        let setup = StepSetup::of(ctx)?;
         let (root, working) = match working {
             Ok(working) => (&dir.root, working),
-            Err(_) if is_isolated => {
+            Err(_) if setup.is_isolated() => {
                 return Err(failed(invalid("the `workdir` is outside the step's folder")));
             }
             Err(_) => (&dir.path, Path::new("")),
         };
-        let checkout = ctx.setup().and_then(|setup| setup.step.get("checkout"));
-        let commit = checkout.and_then(|checkout| checkout["commit"]["sha"].as_str());
+        // Without a workspace, this attempt has just made the merge, so it is still `HEAD`.
+        let commit = setup.checkout.as_ref().and_then(Checkout::unmerged_commit);
         unless_cancelled(ctx, Self::read(root, working, commit, private, options)).await?
     }
 
@@ -99,13 +108,14 @@ impl Baseline {
     ) -> Result<Self, TaskError> {
         let (scratch, _turn) = (private_folder()?, turn_to_unpack(private).await);
         let read = async {
-            let (root, at) = (File::open(root)?, SystemTime::now());
+            let (root, now) = (File::open(root)?, SystemTime::now());
             let starts = read_optional(&private.join(STARTS))?.unwrap_or_else(|| b"{}".to_vec());
             let mut starts: BTreeMap<PathBuf, Start> = serde_json::from_slice(&starts)?;
             let inside = find_repository(&root, working, &starts)?;
             let first = checked_out.filter(|_| inside.as_os_str().is_empty()).unwrap_or("HEAD");
             let mut start =
-                starts.get(&inside).cloned().unwrap_or_else(|| Start { base: first.to_owned(), at });
+                starts.get(&inside).cloned().unwrap_or_else(|| Start { base: first.to_owned(), at: None });
+            let began_at = *start.at.get_or_insert(now);
             let prefix = private.join("base");
             if !prefix.with_extension(&start.base).exists() {
                 let source = open_below(root.try_clone()?, &inside, false)?;
@@ -116,7 +126,15 @@ impl Baseline {
             let (pack, protected) = (prefix.with_extension(&start.base), Patterns::new(&options.protect)?);
             let patch_bytes_max =
                 options.max_bytes.unwrap_or(DEFAULT_PATCH_BYTES).min(Change::PATCH_BYTES_MAX);
-            Ok::<_, io::Error>(Self { root, inside, start, pack, protected, patch_bytes_max })
+            Ok::<_, io::Error>(Self {
+                root,
+                inside,
+                base: start.base,
+                began_at,
+                pack,
+                protected,
+                patch_bytes_max,
+            })
         };
         read.await.map_err(failed)
     }
@@ -136,19 +154,19 @@ impl Baseline {
             let added = Vec::from_iter(added_lines(&text).flatten().copied());
             upload(ctx, &added).await?;
         }
-        let mut change = Change::new(&self.start.base, tree, upload(ctx, &patch).await?);
+        let mut change = Change::new(&self.base, tree, upload(ctx, &patch).await?);
         ctx.log_to(&LogStream::System, format!("Files changed since {:.12}: {}", change.base, files.len()));
         (change.files, change.ignored) = (files, ignored);
         Ok(change)
     }
 
     async fn compare(&self) -> Result<Difference, TaskError> {
-        let (scratch, base) = (private_folder()?, self.start.base.as_str());
+        let (scratch, base) = (private_folder()?, self.base.as_str());
         let own = scratch.path().join("own");
         let compared = async {
             repository::create(&own, &self.pack, base).await?;
             let source = open_below(self.root.try_clone()?, &self.inside, false)?;
-            let ignored = repository::stage(&own, source, self.start.at).await?;
+            let ignored = repository::stage(&own, source, self.began_at).await?;
             let tree = git::run(&own, &["write-tree"]).await?;
             let tree = String::from_utf8_lossy(&tree).trim().to_owned();
             let files = changed_files(&own, base, &tree).await?;

@@ -66,3 +66,28 @@ async fn a_protected_path_or_a_large_patch_fails_the_step() {
         assert_eq!(found, expected, "{script}");
     }
 }
+
+#[tokio::test]
+async fn a_change_after_a_merge_leaves_out_the_target() {
+    let parent = tempfile::tempdir().unwrap();
+    let (private, work) = (parent.path(), parent.path().join("work"));
+    let history = format!(
+        "git init -qb main work; cd work; echo out >.gitignore; {COMMIT}; git branch topic; touch target; {COMMIT}
+        git checkout -q topic; touch head; {COMMIT}
+        git -c user.name=a -c user.email=a@example.com merge -q --no-edit main >/dev/null; git rev-parse HEAD"
+    );
+    let merge = shell(private, &history);
+    record_merge(private, &merge).unwrap();
+    shell(&work, &format!("touch script out; {COMMIT}"));
+    let options = ChangeOptions::default();
+    for (round, expected) in [("one", vec!["one", "script"]), ("two", vec!["one", "script", "two"])] {
+        let baseline = Baseline::read(&work, Path::new(""), None, private, &options).await.unwrap();
+        shell(&work, &format!("touch {round}; {COMMIT}"));
+        let Difference { files, ignored, .. } = baseline.compare().await.unwrap();
+        assert_eq!(baseline.base, merge);
+        assert_eq!(Vec::from_iter(files.iter().map(|file| file.path.as_str())), expected);
+        assert!(ignored.is_empty(), "a script wrote these before the first agent: {ignored:?}");
+        // A checkpoint does not carry the pack to the next worker.
+        fs::remove_file(&baseline.pack).unwrap();
+    }
+}

@@ -77,19 +77,31 @@ impl Checkout {
         let draft = private.join(format!("{LIST}-{}", crate::random_name()));
         fs::create_dir(&draft)?;
         let list = self.build(ctx, &draft, is_isolated).await?;
+        if self.target().is_some() {
+            let merge = git::run(&draft, &["rev-parse", "HEAD"]).await?;
+            crate::change::record_merge(private, String::from_utf8_lossy(&merge).trim())?;
+        }
         move_entries(&draft, root)?;
         fs::write(draft.join(LIST), &list)?;
         fs::rename(draft.join(LIST), private.join(LIST))?;
         fs::remove_dir(draft).map(|()| list)
     }
 
+    /// The run's commit, unless the checkout merges it with a target.
+    pub(crate) fn unmerged_commit(&self) -> Option<&str> {
+        self.commit.as_ref().filter(|_| self.target().is_none()).map(|commit| commit.sha.as_str())
+    }
+
+    fn target(&self) -> Option<&String> {
+        self.commit.as_ref()?.target.as_ref().filter(|_| self.merge)
+    }
+
     async fn build(&self, ctx: &TaskCtx, folder: &Path, is_isolated: bool) -> io::Result<Vec<u8>> {
         let (began, depth) = (Instant::now(), self.depth.unwrap_or(1));
         let (source, commit) = match (&self.commit, &self.clone) {
-            (Some(commit), _) => (
-                Source::Node(ctx),
-                Commit { target: commit.target.clone().filter(|_| self.merge), ..commit.clone() },
-            ),
+            (Some(commit), _) => {
+                (Source::Node(ctx), Commit { target: self.target().cloned(), ..commit.clone() })
+            }
             (None, Some(clone)) => (Source::Clone(&clone.path), clone.commit(is_isolated).await?),
             (None, None) => {
                 return Err(io::Error::other(

@@ -13,7 +13,7 @@ use orc_domain::{
     Command, Definition, Failure, Json, QueuedMessage, Repeat, Role, Run, Step, StepDef, StepKind,
     StepStatus, Task, TaskId, Token,
 };
-use orc_services::budgets;
+use orc_services::{budgets, repositories::check_pull_request};
 use orc_workflow::expression::fill_secrets;
 use serde_json::{Map, Value};
 
@@ -39,7 +39,7 @@ impl Gateway {
             return None;
         }
         if let Some((definition, run, _)) = &place
-            && let Some(failure) = self.secrets.check_first_task(run, definition).await
+            && let Some(failure) = self.lasting_obstacle(&delivery.task, run, definition).await
         {
             self.fail_attempt(id, delivery.token, failure, false);
             return None;
@@ -93,6 +93,11 @@ impl Gateway {
         order.secrets = secrets;
         order.grace = self.grace(step, &delivery.task.action);
         Some(order)
+    }
+
+    /// A failure that no further attempt would avoid.
+    async fn lasting_obstacle(&self, task: &Task, run: &Run, definition: &Definition) -> Option<Failure> {
+        self.secrets.check_first_task(run, definition).await.or_else(|| check_pull_request(task, run))
     }
 
     /// Gives the order the work of `step`, which may be an earlier step of the task's job. Returns its secrets.

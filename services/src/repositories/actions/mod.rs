@@ -11,7 +11,9 @@ use orc_api::{
     ErrorBody, codes,
     repo_actions::{COMMENT, GET_ISSUE, HOST_UNAVAILABLE, MERGE, PULL_REQUEST, RepoActionResult},
 };
-use orc_domain::{GitEvent, GitOrigin, HostKind, NOT_GRANTED, Repeat, Role, Run, RunId, Task, Trust};
+use orc_domain::{
+    Failure, GitEvent, GitOrigin, HostKind, NOT_GRANTED, Repeat, Role, Run, RunId, Task, Trust,
+};
 use orc_internal::git_host::{GitHosts, HostError, Remote};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -22,6 +24,8 @@ use crate::replica::Cluster;
 pub use pull_request::BuiltCommit;
 
 const HOST_REFUSED: &str = "HOST_REFUSED";
+const UNTRUSTED: &str =
+    "only a trusted run may write to the repository: move the step to a run of the default branch";
 const TIMEOUT: Duration = Duration::from_secs(80);
 const RETRIES_MAX: usize = 1_000;
 /// GitHub accepts 65,536 characters, which must also hold a marker.
@@ -45,6 +49,14 @@ struct Action<'a> {
 struct Failed {
     error: ErrorBody,
     output: Value,
+}
+
+/// Refuses the pull request of an untrusted run before a worker builds its commit. The base of that commit may be a
+/// merge that the host does not have, and the failed fetch would hide the reason.
+pub fn check_pull_request(task: &Task, run: &Run) -> Option<Failure> {
+    let git = run.origin.repository_file()?;
+    (&*task.action == PULL_REQUEST && git.trust != Trust::Trusted)
+        .then(|| Failure::new(NOT_GRANTED, UNTRUSTED))
 }
 
 impl Repositories {
@@ -103,10 +115,7 @@ impl Action<'_> {
     async fn perform(&self, commit: Option<BuiltCommit>) -> Result<Value, Failed> {
         match &*self.task.action {
             GET_ISSUE => self.get_issue().await,
-            _ if self.git.trust != Trust::Trusted => Err(Failed::new(
-                NOT_GRANTED,
-                "only a trusted run may write to the repository: move the step to a run of the default branch",
-            )),
+            _ if self.git.trust != Trust::Trusted => Err(Failed::new(NOT_GRANTED, UNTRUSTED)),
             COMMENT => self.comment().await,
             PULL_REQUEST => self.pull_request(commit).await,
             MERGE => self.merge().await,
