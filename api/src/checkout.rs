@@ -16,6 +16,9 @@ pub struct ReadRepository {
     /// A file of Git LFS to read instead.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lfs: Option<LfsObject>,
+    /// Sends `uploadPack` to another repository of the same host, such as `acme/lib`. It needs a grant.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub submodule: Option<String>,
 }
 
 impl ReadRepository {

@@ -94,6 +94,9 @@ pub struct RepoSettings {
     /// Whether runs may send messages to components.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub grant_messages: Option<bool>,
+    /// The repositories of the same host that a checkout may read as submodules, such as `acme/lib` or `acme/*`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub grant_submodules: Option<Vec<String>>,
 }
 
 macro_rules! debug_without_fields {
@@ -183,6 +186,9 @@ pub struct RepoGrants {
     pub actions: Vec<String>,
     /// Whether runs may send messages to components.
     pub messages: bool,
+    /// Patterns of the repositories that a checkout may read as submodules.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub submodules: Vec<String>,
 }
 
 /// The result of adding, repairing or removing a repository.

@@ -8,4 +8,5 @@ pub mod json_text;
 pub mod locks;
 pub mod outside;
 pub mod redaction;
+pub mod submodules;
 pub mod transcript;

@@ -71,6 +71,7 @@ INVALID_BODIES = [
     ("the fields of a secret depend on its name", "PUT /secrets/{name}", "applies only to"),
     ("a secret must fit into a variable", "PUT /secrets/{name}", "has a NUL byte"),
     ("an address must fit its host", "POST /repos", "--poll"),
+    ("submodules need a host", "POST /repos|PATCH /repos/{repo}", "^a grant of submodules needs"),
     ("an app needs a key and GitHub", "POST /repos(/{repo}/repair)?", "^an app needs its|^only GitHub has apps"),
     ("a manual run must fit its ref", "POST /repos/{repo}/runs", "^inputs belong to|its full id|not contain the"),
     ("a release changes no setting", "PUT /repos/{repo}/environments/{environment}", "make two calls$"),

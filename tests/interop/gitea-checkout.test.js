@@ -2,11 +2,11 @@
 
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
-import { writeFileSync } from "node:fs";
+import { mkdirSync, writeFileSync } from "node:fs";
 import { after, before, test } from "node:test";
 
 import { eventually, scope, startCluster, temporaryFolder } from "./cluster.js";
-import { connect, runOf } from "./gitea/connect.js";
+import { connect, pathOf, runOf } from "./gitea/connect.js";
 import { startGitea } from "./gitea/server.js";
 
 const shared = scope();
@@ -83,9 +83,60 @@ test("history, large files and submodules are fetched on request, but submodules
     checkout: { depth: 0, lfs: true, submodules: true },
     steps: [{ run: "git status --short; git describe --abbrev=0; cat a.bin library/README.md" }],
   };
-  assert.match((await run(workflow, files, "failed")).error.message, /A private one needs git credentials/);
+  assert.match((await run(workflow, files, "failed")).error.message, /A private one needs `orc repo set REPO --grant-submodules/);
   await library.call("PATCH", "", { private: false });
   assert.deepEqual(printed(await run(workflow)), ["v1\nbig library"]);
+});
+
+test("a grant opens private submodules to the repository's runs, but not to forks", async () => {
+  const [store, outer, inner, kim] = await Promise.all([
+    ...["store", "lib-outer", "lib-inner"].map((name) => gitea.repository(name)),
+    gitea.user("kim"),
+  ]);
+  /** Records a submodule without cloning it. */
+  async function link(repository, path, url, sha) {
+    mkdirSync(`${repository.folder}/${path}`);
+    await repository.git("update-index", "--add", "--cacheinfo", `160000,${sha},${path}`);
+    await repository.push({ ".gitmodules": `[submodule "${path}"]\npath = ${path}\nurl = ${url}\n` });
+  }
+  await link(outer, "inner", `ssh://git@${new URL(gitea.url).host}/dev/Lib-Inner.git`, inner.head);
+  await link(store, "outer", "../lib-outer.git", outer.head);
+  await inner.push({ "README.md": "newer" });
+  await store.allow(kim, "write");
+  await connect(cluster, store, ["--grant-submodules=dev/other"]);
+  const grant = (pattern) => cluster.orc(["repo", "set", store.name, `--grant-submodules=${pattern}`]);
+  const steps = [
+    { run: "git status --short; cat outer/README.md outer/inner/README.md" },
+    { run: "(env; find .git -name config -exec cat {} +) | base64" },
+  ];
+  const file = (fields) => ({ ".orc/ci.yaml": JSON.stringify({ name: "CI", checkout: { submodules: true }, steps, ...fields }) });
+  const endOf = async (sha) => cluster.ended((await runOf(cluster, store, sha)).id);
+  assert.match((await endOf(await store.push(file()))).error.message, /--grant-submodules/);
+
+  assert.match((await grant("dev/../lib")).output, /is not a pattern/);
+  assert.equal((await grant("dev/lib-*")).code, 0);
+  assert.deepEqual((await cluster.call("GET", pathOf(store))).grants.submodules, ["dev/lib-*"]);
+  const report = await endOf(await store.push(file()));
+  assert.equal(report.status, "completed", JSON.stringify(report));
+  const [files, encoded] = printed(report);
+  assert.equal(files, "lib-outerlib-inner");
+  assert.ok(!atob(encoded).includes(store.owner.token) && !/authorization/i.test(atob(encoded)));
+
+  // The test takes the place of a worker for forks, and asks the node for the submodule all the same.
+  const labels = { "orc.setup": "1", "orc.container": "true", "orc.script": "2", "orc.checkout": "1", "orc.forks": "true", pool: "own" };
+  await cluster.call("PUT", "/components/own", { capabilities: ["run"], labels, slots: 1 });
+  const fork = await store.fork(kim);
+  await fork.push(file({ steps: [{ run: "true", image: "debian", workspace: false, labels: { pool: "own" } }] }));
+  await store.pullRequest("main", { from: fork });
+  const poll = async () => (await cluster.call("POST", "/components/own/poll", { wait: 0 })).tasks[0];
+  const { taskId, token, setup } = await eventually("the fork's task arrives", poll);
+  assert.doesNotMatch(JSON.stringify(setup), /dev\/lib-/);
+  const request = { token, submodule: outer.name, uploadPack: "0014command=ls-refs\n0000" };
+  const refused = await cluster.request("POST", `/tasks/${taskId}/checkout`, request);
+  assert.equal(refused.status, 403, refused.text);
+  assert.match(refused.text, /a fork may not/);
+  await cluster.call("POST", `/tasks/${taskId}/complete`, { token, output: {} });
+  await cluster.call("DELETE", "/components/own");
 });
 
 test("an agent's change begins at the merge with the target, and its run may not push it", async () => {

@@ -133,6 +133,7 @@ NOT_RUN = {
     "docs/benchmarks.md": [NotRun("orc bench|perf ", "profiles the whole machine under full load")],
     "docs/agents/changes.md": [NotRun("name: Solve", "needs a host; see tests/interop", check_workflow)],
     "docs/guides/artifacts.md": [NotRun("name: test", "needs a repository and its crates", check_workflow)],
+    "docs/guides/checkout.md": [NotRun("orc .*acme/shop", "needs a host; tests/interop runs it against Gitea")],
     "docs/guides/containers.md": [NotRun("name: Test in", "needs images from a registry", check_workflow)],
     "docs/guides/jobs.md": [
         NotRun("Repeating step", "is a log line that tests/interop checks", None),

@@ -36,6 +36,9 @@ pub struct SettingsArgs {
     /// Lets runs send messages to components
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     grant_messages: Option<bool>,
+    /// Lets checkouts read these repositories of the same host as submodules, such as acme/lib
+    #[arg(long, value_name = "PATTERN", value_delimiter = ',')]
+    grant_submodules: Option<Vec<String>>,
 }
 
 impl SettingsArgs {
@@ -49,6 +52,7 @@ impl SettingsArgs {
         settings.grant_workflows = self.grant_workflows.map(without_empty);
         settings.grant_actions = self.grant_actions.map(without_empty);
         settings.grant_messages = self.grant_messages;
+        settings.grant_submodules = self.grant_submodules.map(without_empty);
         if let Some(labels) = self.grant_workers.map(without_empty) {
             let labels: Result<_, String> = labels.iter().map(|label| values::label(label)).collect();
             settings.grant_workers =

@@ -57,6 +57,7 @@ pub(super) fn details(repo: &RepoView, out: &Out) -> String {
         ("workflows", grants.workflows.join(", ")),
         ("actions", grants.actions.join(", ")),
         ("messages", on(grants.messages)),
+        ("submodules", grants.submodules.join(", ")),
         ("last delivery", last_delivery(repo.last_delivery.as_ref(), out)),
     ];
     let mut text = format!("{}  {}", style::bold(&repo.name), repo.url);

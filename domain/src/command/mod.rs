@@ -587,9 +587,10 @@ impl ApplyWorkflow {
 impl RepositoryCommand {
     fn describe(&self) -> Description<'_> {
         match self {
-            RepositoryCommand::Put { name, settings, .. } => {
-                Operation::SetRepository.on(name).since(settings.fields_rules_min(), "the id of a repository")
-            }
+            RepositoryCommand::Put { name, settings, .. } => Operation::SetRepository
+                .on(name)
+                .since(settings.fields_rules_min(), "the id of a repository")
+                .since(settings.grants.fields_rules_min(), Feature::SUBMODULE_GRANTS.name),
             RepositoryCommand::Remove { name } => Operation::RemoveRepository.on(name),
             RepositoryCommand::SetEnvironment { name, .. } => Operation::SetEnvironment.on(name),
             RepositoryCommand::RemoveEnvironment { name, .. } => Operation::RemoveEnvironment.on(name),

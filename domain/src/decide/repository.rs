@@ -76,11 +76,16 @@ impl RepositorySettings {
             url, clone_url, api_url, path, default_branch, trusted_tags, grants, ..
         } = self;
         let lists = [&grants.state, &grants.events, &grants.workflows, &grants.actions];
-        let mut lengths = lists.into_iter().map(Vec::len).chain([trusted_tags.len(), grants.workers.len()]);
+        let mut lengths = lists.into_iter().map(Vec::len).chain([
+            trusted_tags.len(),
+            grants.workers.len(),
+            grants.submodules.len(),
+        ]);
         let mut texts = [url, clone_url, api_url, path, default_branch]
             .into_iter()
             .chain(self.hook_id.iter().chain(&self.hook_url).chain(&self.hook_base))
             .chain(grants.workers.keys().chain(grants.workers.values()))
+            .chain(&grants.submodules)
             .chain(trusted_tags);
         if lengths.any(|length| length > LIST_LENGTH_MAX) || texts.any(|text| text.len() > TEXT_BYTES_MAX) {
             return Err(Rejection::Invalid(format!(

@@ -113,8 +113,9 @@ impl HostKind {
     }
 }
 
-/// What the files of a repository may use besides scripts. The lists hold [patterns](crate::pattern::Pattern).
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// What the files of a repository may use besides scripts. The lists hold [patterns](crate::pattern::Pattern),
+/// except for `submodules`.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Grants {
     /// The labels that a worker must have.
     pub workers: Labels,
@@ -124,6 +125,14 @@ pub struct Grants {
     /// `http` and `agent` are actions, too.
     pub actions: Vec<Text>,
     pub messages: bool,
+    /// Paths on the repository's host, such as `acme/*`, that a checkout may read with the repository's token.
+    pub submodules: Vec<Text>,
+}
+
+layout! {
+    Grants;
+    fixed: workers state events workflows actions [messages];
+    4 since V6: submodules;
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

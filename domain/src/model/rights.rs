@@ -92,6 +92,11 @@ impl<'a> Rights<'a> {
         self.check(&self.grants()?.workflows, name, "workflow", "workflows")
     }
 
+    /// The patterns of the repositories that a checkout may read. A fork could print their files, so it has none.
+    pub fn submodules(self) -> &'a [Text] {
+        self.grants.filter(|_| !self.git.is_fork()).map_or(&[], |grants| &grants.submodules)
+    }
+
     fn check(self, granted: &[Text], asked: &str, noun: &str, flag: &str) -> Result<(), Failure> {
         let is_granted = granted.iter().any(|pattern| covers(pattern, asked));
         self.require(is_granted, &format!("use the {noun} `{asked}`"), &format!("{flag} PATTERN"))

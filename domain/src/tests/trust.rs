@@ -355,3 +355,13 @@ fn untrusted_outputs_are_evicted_before_trusted_ones() {
         index.remove(key, evicted);
     }
 }
+
+#[test]
+fn a_fork_gets_no_granted_submodules() {
+    let cluster = connected(Grants { submodules: vec!["acme/*".into()], ..Grants::default() });
+    let repository = cluster.state.repositories.get(&REPO.into()).unwrap();
+    for (_, trust) in LEVELS {
+        let git = GitOrigin { repo_id: repository.id, trust, ..GitOrigin::default() };
+        assert_eq!(Rights::of(&git, Some(repository)).submodules().is_empty(), trust == Trust::Fork);
+    }
+}

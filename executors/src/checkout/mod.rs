@@ -3,6 +3,7 @@
 pub(crate) mod commit;
 mod fetch;
 pub(crate) mod git;
+mod granted;
 mod lfs;
 mod merge;
 mod protocol;
@@ -19,7 +20,7 @@ use orc_client::TaskCtx;
 use orc_client::wire::LogStream;
 use serde::Deserialize;
 
-use self::{fetch::Fetch, source::Source, submodules::Submodules};
+use self::{fetch::Fetch, granted::Grant, source::Source, submodules::Submodules};
 use crate::files::remove_tree;
 
 /// This file in a workspace's private folder lists the commit's files. It exists once the checkout is complete.
@@ -47,6 +48,8 @@ struct Commit {
     /// The commit of the branch that a pull request is to be merged into.
     target: Option<String>,
     url: String,
+    /// Absent for a plain repository, and in the orders of older nodes.
+    grant: Option<Grant>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -122,7 +125,8 @@ impl Checkout {
         }
         if self.submodules {
             let is_of_fork = ctx.setup().is_some_and(|setup| setup.step.contains_key("confined"));
-            let submodules = Submodules { ctx, origin: &commit.url, depth, is_isolated, is_of_fork };
+            let (origin, grant) = (commit.url.as_str(), commit.grant.as_ref());
+            let submodules = Submodules { ctx, origin, grant, depth, is_isolated, is_of_fork };
             for inner in Box::pin(submodules.fetch(folder)).await? {
                 if self.lfs && Box::pin(lfs::has_pointers(&inner)).await {
                     let warning = format!(
@@ -158,6 +162,7 @@ impl LocalClone {
             tag: self.tag.clone(),
             target: None,
             url,
+            grant: None,
         })
     }
 }

@@ -18,6 +18,8 @@ pub(super) const RETRY_PAUSE: Duration = Duration::from_secs(1);
 #[derive(Clone, Copy)]
 pub(super) enum Source<'a> {
     Node(&'a TaskCtx),
+    /// The repository with this path on the host of the task's repository.
+    Submodule(&'a TaskCtx, &'a str),
     Clone(&'a Path),
 }
 
@@ -26,8 +28,8 @@ impl Source<'_> {
     pub(super) async fn upload_pack(self, text: String, folder: &Path) -> io::Result<File> {
         let mut file = tempfile::tempfile_in(folder)?;
         match self {
-            Source::Node(ctx) => {
-                let mut request = ReadRepository::default();
+            Source::Node(ctx) | Source::Submodule(ctx, _) => {
+                let mut request = self.request();
                 request.upload_pack = text;
                 download(ctx, request, &file).await?;
             }
@@ -43,8 +45,8 @@ impl Source<'_> {
     /// Writes the content of a large file to `file`.
     pub(super) async fn lfs(self, object: &LfsObject, file: File) -> io::Result<()> {
         match self {
-            Source::Node(ctx) => {
-                let mut request = ReadRepository::default();
+            Source::Node(ctx) | Source::Submodule(ctx, _) => {
+                let mut request = self.request();
                 request.lfs = Some(object.clone());
                 download(ctx, request, &file).await
             }
@@ -56,6 +58,14 @@ impl Source<'_> {
                 tokio::task::spawn_blocking(move || io::copy(&mut content, &mut &file).map(drop)).await?
             }
         }
+    }
+
+    fn request(self) -> ReadRepository {
+        let mut request = ReadRepository::default();
+        if let Source::Submodule(_, path) = self {
+            request.submodule = Some(path.to_owned());
+        }
+        request
     }
 }
 

@@ -1,5 +1,7 @@
-//! Fetches submodules directly from their addresses. A commit chooses these, so they never get the host's token.
+//! Fetches submodules. A commit chooses their addresses, so those without a grant are fetched directly, and never get
+//! the host's token.
 
+use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
 use std::io;
 use std::os::unix::ffi::OsStrExt;
@@ -8,7 +10,7 @@ use std::path::{Path, PathBuf};
 use orc_client::TaskCtx;
 use reqwest::Url;
 
-use super::git;
+use super::{git, granted::Grant};
 use crate::process::{self, Folder, Program};
 
 const SUBMODULES_MAX: usize = 1000;
@@ -19,6 +21,7 @@ pub(super) struct Submodules<'a> {
     pub(super) ctx: &'a TaskCtx,
     /// The address of the repository.
     pub(super) origin: &'a str,
+    pub(super) grant: Option<&'a Grant>,
     pub(super) depth: u32,
     /// Whether the keys and the git configuration of the worker's user are out of the step's reach.
     pub(super) is_isolated: bool,
@@ -38,12 +41,13 @@ impl Submodules<'_> {
                 continue;
             }
             git::run(&folder, &["submodule", "init"]).await?;
+            let links = links(&folder).await?;
+            if let Some(grant) = self.grant.filter(|grant| !grant.patterns.is_empty()) {
+                Box::pin(grant.fetch(self.ctx, &folder, &links, self.depth)).await?;
+            }
             self.check(&git::run(&folder, &["config", "--local", "--list", "-z"]).await?)?;
             self.update(&folder, &home).await?;
-            let index = git::run(&folder, &["ls-files", "--stage", "-z"]).await?;
-            let links = git::entries(&index).filter(|entry| entry.starts_with(b"160000 "));
-            let names = links.filter_map(|entry| entry.splitn(2, |byte| *byte == b'\t').nth(1));
-            open.extend(names.map(|name| folder.join(OsStr::from_bytes(name))));
+            open.extend(links.keys().map(|place| folder.join(place)));
         }
         Err(io::Error::other(format!("a repository must have fewer than {SUBMODULES_MAX} submodules")))
     }
@@ -60,7 +64,8 @@ impl Submodules<'_> {
                     true => "a fork may use only the repository's host",
                     false => "a worker without `--allow run` needs https://, or the repository's host",
                 };
-                return Err(io::Error::other(format!("the submodule at {url} is refused: {rule}")));
+                let advice = self.advice();
+                return Err(io::Error::other(format!("the submodule at {url} is refused: {rule}. {advice}")));
             }
         }
         Ok(())
@@ -96,9 +101,33 @@ impl Submodules<'_> {
             return Ok(());
         };
         Err(io::Error::other(format!(
-            "a submodule cannot be fetched. A private one needs git credentials of the worker's user, and a \
-             worker with `--allow run`. Git ended with {}",
+            "a submodule cannot be fetched. {}. Git ended with {}",
+            self.advice(),
             failure.message
         )))
     }
+
+    fn advice(&self) -> &'static str {
+        match self.grant {
+            _ if self.is_of_fork => "A fork gets no private submodule",
+            Some(_) => {
+                "A private one needs `orc repo set REPO --grant-submodules OWNER/NAME`, or on another host git \
+                 credentials of the worker's user and a worker with `--allow run`"
+            }
+            None => {
+                "A private one needs git credentials of the worker's user, and a worker with `--allow run`"
+            }
+        }
+    }
+}
+
+/// The folders of a repository's submodules, with their commits.
+pub(super) async fn links(folder: &Path) -> io::Result<BTreeMap<PathBuf, String>> {
+    let index = git::run(folder, &["ls-files", "--stage", "-z"]).await?;
+    let link = |entry: &[u8]| {
+        let sha = entry.strip_prefix(b"160000 ")?.split(|byte| *byte == b' ').next()?;
+        let place = entry.splitn(2, |byte| *byte == b'\t').nth(1)?;
+        Some((PathBuf::from(OsStr::from_bytes(place)), String::from_utf8_lossy(sha).into_owned()))
+    };
+    Ok(git::entries(&index).filter_map(link).collect())
 }

@@ -122,6 +122,7 @@ async fn an_isolated_step_reads_no_repository_of_the_machine() {
     let submodules = Submodules {
         ctx: &context().0,
         origin: "http://git.example.test/a/b",
+        grant: None,
         depth: 1,
         is_isolated: true,
         is_of_fork: false,
@@ -140,10 +141,51 @@ fn a_fork_gets_submodules_only_from_the_host_of_its_repository() {
         ("https://other.test/c", true, false),
         ("https://other.test/c", false, true),
     ] {
-        let submodules = Submodules { ctx, origin, depth: 1, is_isolated: true, is_of_fork };
+        let submodules = Submodules { ctx, origin, grant: None, depth: 1, is_isolated: true, is_of_fork };
         let config = format!("submodule.c.url\n{url}\0");
         assert_eq!(submodules.check(config.as_bytes()).is_ok(), is_allowed, "{url}");
     }
+}
+
+#[test]
+fn only_granted_addresses_of_the_same_host_go_through_the_node() {
+    let grant = Grant { host: "https://git.test/git/".into(), patterns: vec!["acme/*".into()] };
+    for (url, expected) in [
+        ("https://git.test/git/acme/lib.git", Some("acme/lib")),
+        ("https://ann@GIT.test:443/git/Acme/lib/", Some("Acme/lib")),
+        ("git@git.test:acme/lib.git", Some("acme/lib")),
+        ("ssh://git@git.test:2222/acme/lib", Some("acme/lib")),
+        ("https://git.test/git/other/lib", None),
+        ("https://git.test/git/acme/%2e%2e/other/lib", None),
+        ("https://git.test/acme/lib", None),
+        ("https://git.test:8443/git/acme/lib", None),
+        ("https://git.test@other.test/git/acme/lib", None),
+        ("git@other.test:acme/lib.git", None),
+        ("/git/acme/lib", None),
+    ] {
+        assert_eq!(grant.path_of(url).as_deref(), expected, "{url}");
+    }
+}
+
+#[tokio::test]
+async fn a_granted_submodule_gets_its_recorded_commit_and_the_address_of_the_host() {
+    let scene = Scene::new("");
+    scene.sh("git init work; cd work; git remote add origin https://git.test/acme/app.git
+        add() {
+            mkdir $1; git update-index --add --cacheinfo 160000,$(git -C ../clone rev-parse HEAD~),$1
+            git config -f .gitmodules submodule.my.$1.path $1; git config -f .gitmodules submodule.my.$1.url $2
+        }
+        add near ../near.git; add ssh git@git.test:acme/ssh; add other ../../other/lib; add skipped ../skipped
+        git config -f .gitmodules submodule.my.skipped.update none; git submodule init");
+    let [clone, work] = ["clone", "work"].map(|name| scene.0.path().join(name));
+    let grant = Grant { host: "https://git.test/".into(), patterns: vec!["acme/*".into()] };
+    let granted = grant.select(&work, &submodules::links(&work).await.unwrap()).await.unwrap();
+    for submodule in &granted {
+        submodule.fill(Source::Clone(&clone), &work, 1).await.unwrap();
+    }
+    let shown = scene.sh("cd work; grep . */file; git config submodule.my.ssh.url");
+    assert_eq!(shown, "near/file:one ssh/file:one https://git.test/acme/ssh.git");
+    assert!(granted[0].fill(Source::Clone(&clone), &work, 1).await.is_err(), "the folder is not empty");
 }
 
 #[tokio::test]

@@ -5,9 +5,9 @@ use std::{io, sync::Arc};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use futures::{StreamExt, stream};
 use orc_api::{ReadRepository, codes, repo_actions::RepoAction};
-use orc_domain::{GitOrigin, Rejection, Repository, Task, Token};
+use orc_domain::{GitOrigin, Rejection, Repository, Rights, Task, Token};
 use orc_internal::git_host::HostError;
-use orc_services::repositories::{BuiltCommit, RepositoryError};
+use orc_services::repositories::{BuiltCommit, RepositoryError, host_address};
 use serde_json::{Map, Value, json};
 use warp::{Reply as _, http::header};
 
@@ -32,7 +32,7 @@ pub async fn read(gateway: Arc<Gateway>, call: Call) -> Answered {
                 .hint("connect it, and start a new run")
         })?;
     let transfer =
-        gateway.repositories.read(&repository, &git.sha, &request).await.map_err(|error| match error {
+        gateway.repositories.read(&repository, git, &request).await.map_err(|error| match error {
             // A rejected token may be in the middle of a rotation.
             RepositoryError::Host(HostError::Unavailable { message, .. } | HostError::Token(message)) => {
                 Refusal::new(codes::NOT_READY, message)
@@ -77,10 +77,14 @@ impl Gateway {
             setup.insert("confined".to_owned(), true.into());
         }
         if let Some(Value::Object(checkout)) = setup.get_mut("checkout") {
-            let url =
-                self.repository_of_commit(git).map(|repository| repository.settings.clone_url.to_string());
-            let url = url.unwrap_or_default();
-            let commit = json!({"sha": git.sha, "branch": git.branch, "tag": git.tag, "target": git.target, "url": url});
+            let repository = self.repository_of_commit(git);
+            let url = repository.as_ref().map_or("", |repository| &*repository.settings.clone_url);
+            let mut commit = json!({"sha": git.sha, "branch": git.branch, "tag": git.tag, "target": git.target, "url": url});
+            if let Some(host) = repository.as_ref().and_then(|repository| host_address(&repository.settings))
+            {
+                let patterns = Rights::of(git, repository.as_deref()).submodules();
+                commit["grant"] = json!({"host": host, "patterns": patterns});
+            }
             checkout.insert("commit".to_owned(), commit);
             checkout.remove("clone");
         }

@@ -10,7 +10,7 @@ use orc_domain::{
 use orc_services::repositories::{ConnectRequest, Connection, RepositoryError, ssh_advice};
 use tokio::time::timeout;
 
-use super::settings::changed;
+use super::settings::{changed, check_submodules};
 use crate::{
     Gateway,
     http::{
@@ -45,6 +45,9 @@ pub async fn add(gateway: Arc<Gateway>, call: Call) -> Answered {
     gateway
         .require_rules(if body.app_id.is_some() { Feature::GITHUB_APP } else { Feature::REPOSITORIES })
         .await?;
+    if changes.grant_submodules.as_ref().is_some_and(|patterns| !patterns.is_empty()) {
+        gateway.require_rules(Feature::SUBMODULE_GRANTS).await?;
+    }
     gateway.check_ref_patterns("/settings/tags", changes.tags.as_deref()).await?;
     let cipher = gateway.shared_cipher().await?;
     let earlier = gateway.earlier_answer(&call, gateway.keyed_idempotency(&call)?).await?;
@@ -56,6 +59,7 @@ pub async fn add(gateway: Arc<Gateway>, call: Call) -> Answered {
         (connection, _) => {
             let Connection { name, settings, mut credentials } = connection?;
             let settings = changed(RepositorySettings { hook_base, ..settings }, &changes)?;
+            check_submodules(&settings)?;
             credentials.notify_url = changes.notify.filter(|url| !url.is_empty());
             let sealed = cipher.seal_credentials(&name, &credentials);
             let hook_id = settings.hook_id.clone();

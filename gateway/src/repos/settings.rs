@@ -6,6 +6,7 @@ use orc_api::RepoSettings;
 use orc_domain::{
     Expect, Feature, HostKind, Repository, RepositoryCommand, RepositorySettings, Sealed, Text, ref_pattern,
 };
+use orc_internal::submodules;
 
 use crate::{
     Gateway,
@@ -29,6 +30,7 @@ pub async fn change(gateway: Arc<Gateway>, call: Call) -> Answered {
     if settings.poll.is_none() && settings.host == HostKind::Git {
         return Err(Refusal::invalid("/poll", "a repository without a host needs `poll`"));
     }
+    check_submodules(&settings)?;
     if changes.notify.is_some() {
         let cipher = gateway.shared_cipher().await?;
         let mut credentials = gateway.repositories.credentials(&row)?;
@@ -64,6 +66,7 @@ pub(super) fn changed(
         (&mut grants.events, &changes.grant_events),
         (&mut grants.workflows, &changes.grant_workflows),
         (&mut grants.actions, &changes.grant_actions),
+        (&mut grants.submodules, &changes.grant_submodules),
     ] {
         if let Some(given) = given {
             *list = given.iter().map(text).collect();
@@ -74,7 +77,22 @@ pub(super) fn changed(
     }
     grants.messages = changes.grant_messages.unwrap_or(grants.messages);
     settings.check()?;
+    if let Some(text) = changes.grant_submodules.iter().flatten().find(|text| !submodules::is_pattern(text)) {
+        let message =
+            format!("`{text:.80}` is not a pattern: write a path on the host, such as acme/lib or acme/*");
+        return Err(Refusal::invalid("/grantSubmodules", message));
+    }
     Ok(settings)
+}
+
+/// The neighbours of a plain repository may be any folders of a node.
+pub(super) fn check_submodules(settings: &RepositorySettings) -> Result<(), Refusal> {
+    if settings.host == HostKind::Git && !settings.grants.submodules.is_empty() {
+        let message =
+            "a grant of submodules needs Gitea, GitHub or GitLab: give the workers git credentials instead";
+        return Err(Refusal::invalid("/grantSubmodules", message));
+    }
+    Ok(())
 }
 
 impl Gateway {

@@ -23,6 +23,7 @@ pub fn view(row: &Repository, last: Option<&Delivery>) -> RepoView {
     view.grants.workflows = texts(&grants.workflows);
     view.grants.actions = texts(&grants.actions);
     view.grants.messages = grants.messages;
+    view.grants.submodules = texts(&grants.submodules);
     view.created_at = time(row.created_at);
     view.last_delivery = last.map(delivery);
     view

@@ -1,7 +1,7 @@
 //! Finds the address that a repository has now. Its stored address may lead to another repository.
 
 use orc_api::ReadRepository;
-use orc_domain::{HostKind, Repository, RepositorySettings, RuleChange, Text};
+use orc_domain::{GitOrigin, HostKind, Repository, RepositorySettings, RuleChange, Text};
 use orc_internal::git_host::{HostError, Remote, Transfer};
 
 use super::{Repositories, RepositoryError, remote_with};
@@ -38,13 +38,17 @@ impl Repositories {
         Ok(remote_with(&self.located(&repository.settings, &credentials).await?, &credentials))
     }
 
-    /// Answers a request of a worker that checks out the commit `sha`.
+    /// Answers a request of a worker that checks out the commit of `git`.
     pub async fn read(
         &self,
         repository: &Repository,
-        sha: &str,
+        git: &GitOrigin,
         request: &ReadRepository,
     ) -> Result<Box<dyn Transfer>, RepositoryError> {
+        if let Some(path) = &request.submodule {
+            return self.read_submodule(repository, git, path, request).await;
+        }
+        let sha = &*git.sha;
         // An id gives the same object in any repository, but the name of a branch does not.
         if !request.upload_pack.contains("command=ls-refs") {
             match self.hosts()?.read(&self.remote(repository)?, sha, request).await {

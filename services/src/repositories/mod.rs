@@ -8,6 +8,7 @@ mod deliveries;
 pub mod intake;
 mod reference;
 mod statuses;
+mod submodules;
 
 use std::sync::Arc;
 
@@ -25,6 +26,7 @@ use crate::{replica::Cluster, secrets::RepositoryCredentials};
 pub use actions::{BuiltCommit, check_pull_request};
 pub use connect::{ConnectRequest, Connection, name_in_hook, ssh_advice};
 pub use statuses::{Render, Reporter};
+pub use submodules::host_address;
 
 const KINDS: [(HostKind, git_host::HostKind); 4] = [
     (HostKind::Git, git_host::HostKind::Git),

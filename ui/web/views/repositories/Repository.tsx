@@ -99,7 +99,7 @@ function Summary({ repo }: Props) {
 }
 
 function Settings({ repo }: Props) {
-  const { workers, state, events, workflows, actions, messages } = repo.grants;
+  const { workers, state, events, workflows, actions, messages, submodules = [] } = repo.grants;
   const listed = (patterns: string[]) => patterns.join(', ') || 'None';
   const connection = {
     Host: HOSTS[repo.host] ?? repo.host,
@@ -115,6 +115,7 @@ function Settings({ repo }: Props) {
     Events: listed(events),
     Workflows: listed(workflows),
     Actions: listed(actions),
+    Submodules: listed(submodules),
     Messages: messages ? 'Allowed' : 'Refused',
   };
   return (
