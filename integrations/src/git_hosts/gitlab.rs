@@ -152,7 +152,7 @@ async fn merge_request(account: &Account, commit: &Commit) -> Result<Value, Fail
     read(account, commit, &["merge_requests", &u64::to_string(&number)], &[]).await
 }
 
-pub(super) fn is_own(request: &Value) -> bool {
+fn is_own(request: &Value) -> bool {
     request["source_project_id"].is_u64() && request["source_project_id"] == request["target_project_id"]
 }
 

@@ -1,12 +1,16 @@
-//! Translates the deliveries and pull requests of each host into the common terms.
+//! Translates a delivery into the common terms. The module of its host reads all but the fields of a push.
 
 use orc_internal::git_host::{Change, Delivery, HostKind, PullRequest};
+use serde::Deserialize;
 use serde_json::Value;
 
-use super::{commit_info, first_line, refs::is_branch_or_tag};
-use crate::git_hosts::{commit::is_sha, gitlab, host::items};
-
-const TEST: &str = "the host tested the hook";
+use super::{
+    answers::{Malformed, at, field, read},
+    contents::commit_at,
+    first_line, github_like, gitlab,
+    refs::is_branch_or_tag,
+};
+use crate::git_hosts::commit::is_sha;
 
 pub(super) fn parse(kind: HostKind, header: &dyn Fn(&str) -> Option<String>, body: &[u8]) -> Delivery {
     let first = |names: &[&str]| names.iter().copied().find_map(header).map(|value| first_line(&value));
@@ -14,141 +18,75 @@ pub(super) fn parse(kind: HostKind, header: &dyn Fn(&str) -> Option<String>, bod
         first(&["x-forgejo-event", "x-gitea-event", "x-github-event", "x-gitlab-event"]).unwrap_or_default();
     let id = first(&["x-forgejo-delivery", "x-gitea-delivery", "x-github-delivery", "idempotency-key"]);
     let body: Value = serde_json::from_slice(body).unwrap_or_default();
-    let (change, sender, repository) = match kind {
-        HostKind::GitLab => (
-            of_gitlab(&body),
-            body.get("user_username").unwrap_or(&body["user"]["username"]),
-            &body["project"],
-        ),
-        _ => (of_github(&event, &body), &body["sender"]["login"], &body["repository"]),
+    // A maintainer who reopens or retargets a pull request does not vouch for its commits, and is no sender.
+    let (change, sender, branch_field) = match kind {
+        HostKind::GitLab => (gitlab::change(&body), gitlab::sender(&body), "project.default_branch"),
+        _ => (github_like::change(&event, &body), github_like::sender(&body), "repository.default_branch"),
     };
-    let change =
-        change.unwrap_or_else(|| ignored("the body is not the JSON of this event: run `orc repo repair`"));
-    // A maintainer who reopens or retargets a pull request does not vouch for its commits.
-    let reopens = body["action"] == "reopened" || body["object_attributes"]["action"] == "reopen";
-    let retargets = changes_base(&body) && body["object_attributes"]["action"] != "open";
-    let sender = text(sender).filter(|_| !reopens && !retargets);
-    Delivery { id, event, sender, default_branch: text(&repository["default_branch"]), change }
-}
-
-/// Looks for the names that GitHub, Gitea and GitLab give to a new target branch.
-fn changes_base(body: &Value) -> bool {
-    ["base", "ref", "target_branch"].into_iter().any(|field| body["changes"][field].is_object())
-}
-
-/// Gitea's deliveries have the same shape.
-fn of_github(event: &str, body: &Value) -> Option<Change> {
-    Some(match event {
-        "ping" => ignored(TEST),
-        "push" => {
-            let head = &body["head_commit"];
-            // For an annotated tag, `after` is the id of the tag and not of its commit.
-            let of_tag = head
-                .get("id")
-                .filter(|_| body["ref"].as_str().is_some_and(|name| name.starts_with("refs/tags/")));
-            push(body, of_tag.unwrap_or(&body["after"]), std::slice::from_ref(head))?
-        }
-        "delete" => {
-            let folder = if body["ref_type"].as_str()? == "tag" { "refs/tags/" } else { "refs/heads/" };
-            let name = body["ref"].as_str()?;
-            Change::Deleted { reference: format!("{folder}{name}") }
-        }
-        "pull_request" => match body["action"].as_str()? {
-            "opened" | "reopened" | "synchronize" | "synchronized" => {
-                Change::PullRequest(pull_request(&body["pull_request"])?)
-            }
-            "edited" if changes_base(body) => Change::PullRequest(pull_request(&body["pull_request"])?),
-            "closed" => Change::Closed { number: body["pull_request"]["number"].as_u64()? },
-            action => ignored(&format!("the action `{action}` brings no new commit")),
-        },
-        "issues" => match body["action"].as_str()? {
-            "opened" | "labeled" | "label_updated" | "closed" | "deleted" => {
-                Change::Issue { number: body["issue"]["number"].as_u64()? }
-            }
-            action => ignored(&format!("the action `{action}` adds no label")),
-        },
-        event => ignored(&format!("the event `{event}` starts no runs")),
-    })
-}
-
-fn of_gitlab(body: &Value) -> Option<Change> {
-    let request = &body["object_attributes"];
-    Some(match body["object_kind"].as_str()? {
-        "push" | "tag_push" => push(body, &body["checkout_sha"], items(&body["commits"]))?,
-        "issue" => match (request["action"].as_str()?, body["changes"]["labels"].is_object()) {
-            ("open" | "close", _) | (_, true) => Change::Issue { number: request["iid"].as_u64()? },
-            (action, false) => ignored(&format!("the action `{action}` adds no label")),
-        },
-        "merge_request" => {
-            match (request["action"].as_str()?, request["oldrev"].is_string() || changes_base(body)) {
-                // The delivery has no login of the author.
-                ("open" | "reopen", _) | ("update", true) => {
-                    Change::PullRequest(merge_request(request, &request["last_commit"]["id"], &body["user"])?)
-                }
-                ("close" | "merge", _) => Change::Closed { number: request["iid"].as_u64()? },
-                (action, _) => ignored(&format!("the action `{action}` brings no new commit")),
-            }
-        }
-        event => ignored(&format!("the event `{event}` starts no runs")),
-    })
-}
-
-fn push(body: &Value, head: &Value, commits: &[Value]) -> Option<Change> {
-    let reference = text(&body["ref"])?;
-    if !is_branch_or_tag(&reference) {
-        return Some(ignored("the ref is neither a branch nor a tag"));
-    }
-    if text(&body["after"])?.bytes().all(|byte| byte == b'0') {
-        return Some(Change::Deleted { reference });
-    }
-    if body["before"] == body["after"] {
-        return Some(ignored(TEST));
-    }
-    let commit = commits.iter().find(|commit| commit["id"] == *head);
-    let commit = commit.and_then(|commit| {
-        Some(commit_info(commit["author"]["name"].as_str().unwrap_or_default(), commit["message"].as_str()?))
+    let change = change.unwrap_or_else(|cause| {
+        ignored(&format!("the body is not the JSON of this event ({cause}): run `orc repo repair`"))
     });
-    Some(Change::Push { reference, sha: sha(head)?, before: sha(&body["before"]), commit })
+    let [sender, default_branch] =
+        [sender, field(&body, branch_field)].map(|text| text.ok().flatten().filter(|text| !text.is_empty()));
+    Delivery { id, event, sender, default_branch, change }
 }
 
-pub(super) fn pull_request(request: &Value) -> Option<PullRequest> {
-    let (head, base) = (&request["head"], &request["base"]);
-    let branch = text(&head["ref"])?;
-    let is_own = head["repo"]["id"].is_u64() && head["repo"]["id"] == base["repo"]["id"];
-    Some(PullRequest {
-        number: request["number"].as_u64()?,
-        sha: sha(&head["sha"])?,
-        // On Gitea, a reader can push to `refs/for/main`. That head is in the repository, but on no branch.
-        is_fork: !is_own || branch.starts_with("refs/"),
-        branch,
-        base: text(&base["ref"])?,
-        author: text(&request["user"]["login"]).unwrap_or_default(),
-        title: first_line(request["title"].as_str().unwrap_or_default()),
-    })
+#[derive(Deserialize)]
+struct Push {
+    r#ref: String,
+    before: Option<String>,
+    after: String,
 }
 
-pub(super) fn merge_request(request: &Value, head: &Value, author: &Value) -> Option<PullRequest> {
-    Some(PullRequest {
-        number: request["iid"].as_u64()?,
-        sha: sha(head)?,
-        is_fork: !gitlab::is_own(request),
-        branch: text(&request["source_branch"])?,
-        base: text(&request["target_branch"])?,
-        author: text(&author["username"]).unwrap_or_default(),
-        title: first_line(request["title"].as_str().unwrap_or_default()),
-    })
+/// `head_field` is the path of the field that names the new commit.
+pub(super) fn push(body: &Value, head_field: &str, commits: &[Value]) -> Result<Change, Malformed> {
+    let Push { r#ref: reference, before, after } = read(body)?;
+    if !is_branch_or_tag(&reference) {
+        return Ok(ignored("the ref is neither a branch nor a tag"));
+    }
+    if after.is_empty() {
+        return Err(Malformed("after".to_owned()));
+    }
+    if after.bytes().all(|byte| byte == b'0') {
+        return Ok(Change::Deleted { reference });
+    }
+    if before == Some(after) {
+        return Ok(hook_test());
+    }
+    let head: String = field(body, head_field)?;
+    let commit = commits.iter().find(|commit| at(commit, "id").as_str() == Some(head.as_str()));
+    let commit = commit.and_then(|commit| commit_at(commit, "").ok());
+    let sha = full_id(head).ok_or_else(|| Malformed(head_field.to_owned()))?;
+    Ok(Change::Push { reference, sha, before: before.and_then(full_id), commit })
+}
+
+fn full_id(text: String) -> Option<String> {
+    is_sha(&text).then(|| text.to_ascii_lowercase())
+}
+
+/// A delivery must have the head of its pull request.
+pub(super) fn proposed(request: Option<PullRequest>, head_field: &str) -> Result<Change, Malformed> {
+    request.map(Change::PullRequest).ok_or_else(|| Malformed(head_field.to_owned()))
+}
+
+pub(super) fn hook_test() -> Change {
+    ignored("the host tested the hook")
+}
+
+pub(super) fn no_commit(action: &str) -> Change {
+    ignored(&format!("the action `{action}` brings no new commit"))
+}
+
+pub(super) fn no_label(action: &str) -> Change {
+    ignored(&format!("the action `{action}` adds no label"))
+}
+
+pub(super) fn no_runs(event: &str) -> Change {
+    ignored(&format!("the event `{event}` starts no runs"))
 }
 
 fn ignored(reason: &str) -> Change {
     Change::Ignored { reason: first_line(reason) }
-}
-
-fn text(value: &Value) -> Option<String> {
-    value.as_str().filter(|text| !text.is_empty()).map(str::to_owned)
-}
-
-fn sha(value: &Value) -> Option<String> {
-    value.as_str().filter(|text| is_sha(text)).map(str::to_ascii_lowercase)
 }
 
 #[cfg(test)]
@@ -188,6 +126,24 @@ mod tests {
         ];
         for (event, body, expected) in table {
             assert_eq!(summary(HostKind::Gitea, event, &body), expected, "{body}");
+        }
+    }
+
+    #[test]
+    fn a_malformed_delivery_is_ignored_with_the_name_of_the_field() {
+        let opened = |head: Value| json!({"action": "opened", "pull_request": {"number": 7, "head": head, "base": {"ref": "main"}}});
+        let table = [
+            (HostKind::GitHub, opened(json!({"name": "a"})), "pull_request.head.ref"),
+            (HostKind::GitHub, opened(json!({"ref": "a", "repo": {"id": "1"}})), "pull_request.head.repo.id"),
+            (HostKind::Gitea, opened(json!({"ref": "a", "sha": ""})), "pull_request.head"),
+            (HostKind::GitLab, json!({"object_kind": "push", "ref": "refs/heads/a", "after": ""}), "after"),
+            (HostKind::GitLab, json!({"object_kind": "issue"}), "object_attributes.action"),
+        ];
+        for (kind, body, path) in table {
+            let change =
+                parse(kind, &|_| Some("pull_request".to_owned()), body.to_string().as_bytes()).change;
+            let cause = format!("(`{path}` is missing or malformed)");
+            assert!(matches!(&change, Change::Ignored { reason } if reason.contains(&cause)), "{change:?}");
         }
     }
 

@@ -2,51 +2,42 @@
 
 use orc_internal::git_host::HostError;
 use reqwest::Method;
-use serde_json::{Value, json};
+use serde::Deserialize;
 
-use super::rest::{Need, Repository};
-use crate::git_hosts::{
-    commit::Service,
-    host::{Failure, optional},
+use super::{
+    answers::{field, read},
+    rest::{Need, Repository, by_host},
 };
+use crate::git_hosts::host::{Failure, optional};
+
+/// GitLab and Forgejo have the address of the receiver in `url`, and GitHub and Gitea in `config`.
+#[derive(Deserialize)]
+struct Hook {
+    id: u64,
+    url: Option<String>,
+    config: Option<Config>,
+}
+
+#[derive(Deserialize)]
+struct Config {
+    url: Option<String>,
+}
 
 impl Repository<'_> {
     /// An old hook is deleted and not changed, because Gitea ignores a new secret.
     pub(super) async fn install_hook(&self, url: &str, secret: &str) -> Result<u64, HostError> {
-        let same =
-            |hook: &Value| hook["id"].as_u64().filter(|_| hook["config"]["url"] == url || hook["url"] == url);
-        let old = self.list(self.url(&["hooks"], &[]), same).await;
-        for id in old.map_err(|failure| self.explain(Need::Hooks, failure))?.into_iter().flatten() {
-            self.remove_hook(id).await?;
+        let old = self.list(self.url(&["hooks"], &[]), read::<Hook>).await;
+        for hook in old.map_err(|failure| self.explain(Need::Hooks, failure))?.into_iter().flatten() {
+            let configured = hook.config.and_then(|config| config.url);
+            if configured.as_deref() == Some(url) || hook.url.as_deref() == Some(url) {
+                self.remove_hook(hook.id).await?;
+            }
         }
-        let config = json!({"url": url, "content_type": "json", "secret": secret});
-        let body = match self.service {
-            Service::Gitea => {
-                // `pull_request` would include labels, reviews and comments. A deleted branch sends no push.
-                let events = [
-                    "push",
-                    "delete",
-                    "pull_request_only",
-                    "pull_request_sync",
-                    "issues_only",
-                    "issue_label",
-                ];
-                json!({"type": "gitea", "active": true, "events": events, "config": config})
-            }
-            Service::GitHub => {
-                json!({"active": true, "events": ["push", "pull_request", "issues"], "config": config})
-            }
-            Service::GitLab => json!({
-                "url": url, "token": secret,
-                "push_events": true, "tag_push_events": true, "merge_requests_events": true,
-                "issues_events": true, "confidential_issues_events": true,
-            }),
-        };
-        let service = self.service;
+        let (service, body) = (self.service, by_host!(self.service, hook(url, secret)));
         match self.account.post(self.url(&["hooks"], &[]), &body).await {
-            Ok(hook) => hook["id"]
-                .as_u64()
-                .ok_or_else(|| HostError::Invalid(format!("{service} gave the hook no id"))),
+            Ok(hook) => {
+                field(&hook, "id").map_err(|_| HostError::Invalid(format!("{service} gave the hook no id")))
+            }
             Err(Failure::Refused(cause)) => Err(HostError::Invalid(format!(
                 "{service} refused a hook to {url} ({}): set `public-url` to an address that {service} can \
                  reach, or add --poll 1m",
@@ -57,12 +48,8 @@ impl Repository<'_> {
     }
 
     pub(super) async fn test_hook(&self, id: u64) -> Result<(), HostError> {
-        let id = id.to_string();
-        let url = match self.service {
-            Service::Gitea => self.url(&["hooks", &id, "tests"], &[]),
-            Service::GitHub => self.url(&["hooks", &id, "pings"], &[]),
-            Service::GitLab => self.url(&["hooks", &id, "test", "push_events"], &[]),
-        };
+        let path = format!("hooks/{id}/{}", by_host!(self.service, HOOK_TEST));
+        let url = self.url(&path.split('/').collect::<Vec<_>>(), &[]);
         match optional(self.account.call(Method::POST, url).await) {
             // GitLab answers 422 if its delivery fails. The caller sees that none arrives.
             Ok(Some(_)) | Err(Failure::Refused(_)) => Ok(()),

@@ -5,11 +5,12 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::{
+    answers::read,
     is_inside,
-    rest::{Need, Repository},
+    rest::{Need, Repository, by_host},
     unavailable,
 };
-use crate::git_hosts::{commit::Service, host::optional};
+use crate::git_hosts::host::optional;
 
 #[derive(Deserialize)]
 struct About {
@@ -20,14 +21,14 @@ struct About {
 
 impl Repository<'_> {
     pub(super) async fn identify(&self, id: Option<u64>) -> Result<Identity, HostError> {
-        let Some(id) = id else { return self.identity_in(self.describe().await?) };
+        let Some(id) = id else { return self.identity_in(&self.describe().await?) };
         // GitHub documents only the request by path, so the usual case does not depend on the other one.
-        match self.describe().await.and_then(|about| self.identity_in(about)) {
+        match self.describe().await.and_then(|about| self.identity_in(&about)) {
             Ok(found) if found.id == id => return Ok(found),
             Err(error @ (HostError::Unavailable { .. } | HostError::Token(_))) => return Err(error),
             Ok(_) | Err(_) => {}
         }
-        let list = if self.service == Service::GitLab { "projects" } else { "repositories" };
+        let list = by_host!(self.service, REPOSITORIES);
         let found = optional(self.account.get(self.account.api.url_of([list, &id.to_string()])).await);
         let about = found.map_err(|failure| self.explain(Need::Code, failure))?.ok_or_else(|| {
             HostError::NotFound(format!(
@@ -36,11 +37,11 @@ impl Repository<'_> {
                 self.remote.path
             ))
         })?;
-        self.identity_in(about)
+        self.identity_in(&about)
     }
 
-    fn identity_in(&self, answer: Value) -> Result<Identity, HostError> {
-        let about = serde_json::from_value::<About>(answer).ok().filter(|about| is_inside(&about.full_name));
+    fn identity_in(&self, answer: &Value) -> Result<Identity, HostError> {
+        let about = read::<About>(answer).ok().filter(|about| is_inside(&about.full_name));
         let unnamed =
             || unavailable(format!("{} gave no id and name for {}", self.service, self.remote.path));
         about.map(|about| Identity { id: about.id, path: about.full_name }).ok_or_else(unnamed)

@@ -4,28 +4,66 @@ use std::collections::VecDeque;
 
 use orc_client::wire::Timestamp;
 use orc_internal::git_host::{Comment, HostError, Issue, Labeling, Thread};
-use reqwest::{StatusCode, Url};
+use reqwest::StatusCode;
+use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::{
+    answers::{Malformed, field, read},
     pages::{LIST_MAX, Polled},
-    rest::{Need, Repository},
+    rest::{Need, Repository, by_host},
 };
-use crate::git_hosts::{
-    commit::Service,
-    host::{Failure, items},
-};
+use crate::git_hosts::host::Failure;
 
 const BODY_BYTES_MAX: usize = 64 * 1024;
 const COMMENTS_MAX: usize = 5000;
+/// GitHub and GitLab store the time of a label and that of its issue separately.
+const SAME_CHANGE_MS: u64 = 3_000;
+
+/// The descriptions of GitHub's and GitLab's APIs allow both forms.
+#[derive(Deserialize)]
+#[serde(untagged)]
+pub(super) enum Label {
+    Name(String),
+    Object { name: Option<String> },
+}
+
+impl Label {
+    pub(super) fn into_name(self) -> String {
+        match self {
+            Label::Name(name) => name,
+            Label::Object { name } => name.unwrap_or_default(),
+        }
+    }
+}
+
+/// The fields of an issue's event that have the same name on all hosts.
+#[derive(Deserialize)]
+struct Event {
+    id: u64,
+    created_at: Timestamp,
+    /// Also null for a deleted label.
+    label: Option<Label>,
+}
+
+pub(super) enum EventKind {
+    Closed,
+    Labeled { sender: String },
+    Other,
+}
 
 impl Repository<'_> {
     pub(super) async fn issue(&self, number: u64) -> Result<Option<Issue>, HostError> {
         match self.get(&["issues", &number.to_string()], &[]).await {
-            Ok(issue) => Ok(read_issue(&issue)),
+            Ok(issue) => self.well_formed(self.read_issue(&issue)),
             Err(Failure::Denied { status: StatusCode::NOT_FOUND | StatusCode::GONE, .. }) => Ok(None),
             Err(failure) => Err(self.explain(Need::Issues, failure)),
         }
+    }
+
+    fn read_issue(&self, answer: &Value) -> Result<Option<Issue>, Malformed> {
+        let issue = by_host!(self.service, issue(answer))?;
+        Ok(issue.map(|issue| Issue { body: cut(issue.body), ..issue }))
     }
 
     pub(super) async fn changed_issues(
@@ -34,66 +72,44 @@ impl Repository<'_> {
         polled: &Polled<Issue>,
     ) -> Result<Vec<Issue>, HostError> {
         let since = format!("{:.19}Z", since.to_string());
-        let query = match self.service {
-            Service::Gitea => [("state", "all"), ("since", since.as_str()), ("type", "issues")],
-            Service::GitHub => [("state", "all"), ("since", since.as_str()), ("sort", "updated")],
-            Service::GitLab => {
-                [("scope", "all"), ("updated_after", since.as_str()), ("order_by", "updated_at")]
-            }
-        };
-        let listed = self.poll(self.url(&["issues"], &query), polled, read_issue).await;
+        let query = by_host!(self.service, changed_since(&since));
+        let url = self.url(&["issues"], &query);
+        let listed = self.poll(url, polled, |issue| self.read_issue(issue).ok().flatten()).await;
         listed.map_err(|failure| self.explain(Need::Issues, failure))
     }
 
     pub(super) async fn labelings(&self, number: u64) -> Result<Vec<Labeling>, HostError> {
-        let events = self.events(&number.to_string()).await;
-        let mut events = events.map_err(|failure| self.explain(Need::Issues, failure))?;
-        // A cut list could hide that the issue was closed.
+        let number = number.to_string();
+        let events = by_host!(self.service, events(self, &number).await);
+        let events = events.map_err(|failure| self.explain(Need::Issues, failure))?;
+        // A cut list or a malformed event could hide that the issue was closed.
         if events.len() >= LIST_MAX {
             return Ok(Vec::new());
         }
-        events.sort_by_cached_key(|event| (created_at(event), event["id"].as_u64()));
-        let closes = |event: &Value| {
-            event["type"] == "close" || event["event"] == "closed" || event["state"] == "closed"
-        };
-        let first = events.iter().rposition(closes).map_or(0, |last| last + 1);
-        Ok(events[first..].iter().filter_map(read_labeling).collect())
+        Ok(since_closing(&events, |event| by_host!(self.service, event_kind(event))).unwrap_or_default())
     }
 
-    async fn events(&self, number: &str) -> Result<Vec<Value>, Failure> {
-        let url = |list: &str| self.url(&["issues", number, list], &[]);
-        let mut all = Vec::new();
-        match self.service {
-            Service::GitHub => all = self.list(url("events"), Value::clone).await?,
-            Service::GitLab => {
-                all.extend(self.list(url("resource_label_events"), Value::clone).await?);
-                all.extend(self.list(url("resource_state_events"), Value::clone).await?);
-            }
-            // The headers of this list count only the page itself.
-            Service::Gitea => {
-                for page in 1..=LIST_MAX {
-                    let page = page.to_string();
-                    let query = [("limit", "50"), ("page", page.as_str())];
-                    let events = self.get(&["issues", number, "timeline"], &query).await?;
-                    all.extend_from_slice(items(&events));
-                    if items(&events).is_empty() || all.len() >= LIST_MAX {
-                        break;
-                    }
-                }
-            }
+    pub(super) async fn is_edited(&self, issue: &Issue, since: Timestamp) -> Result<bool, HostError> {
+        // The history may be incomplete, so it excuses only a change close to the label.
+        if issue.changed_at.0 > since.0 + SAME_CHANGE_MS {
+            return Ok(true);
         }
-        Ok(all)
+        match by_host!(self.service, edits(self, issue).await) {
+            Ok(Some(times)) => Ok(times.iter().any(|at| *at >= since)),
+            // Without a history, every change counts.
+            Ok(None) | Err(Failure::Denied { .. }) => Ok(issue.changed_at > since),
+            Err(failure) => Err(self.explain(Need::Issues, failure)),
+        }
     }
 
     pub(super) async fn comments(&self, thread: Thread, part: &str) -> Result<Vec<Comment>, HostError> {
-        let mut url = self.comments_url(thread);
-        if self.service == Service::GitLab {
-            url.set_query(Some("sort=asc"));
-        }
+        let query = by_host!(self.service, OLDEST_COMMENT_FIRST);
+        let url = by_host!(self.service, comments_url(self, thread, query));
         let mut kept = VecDeque::new();
         let keep = |item: &Value| {
-            if item["body"].as_str().unwrap_or_default().contains(part) {
-                kept.extend(read_comment(item));
+            let comment = by_host!(self.service, comment(item));
+            if let Some(comment) = comment.filter(|comment| comment.body.contains(part)) {
+                kept.push_back(Comment { body: cut(comment.body), ..comment });
             }
             if kept.len() > LIST_MAX {
                 kept.pop_front();
@@ -108,19 +124,12 @@ impl Repository<'_> {
     }
 
     pub(super) async fn add_comment(&self, thread: Thread, body: &str) -> Result<u64, HostError> {
-        let body = json!({"body": inert(self.service, body)});
-        let added = self.account.post(self.comments_url(thread), &body).await;
-        let id = added.map_err(|failure| self.explain_in(thread, failure))?["id"].as_u64();
-        id.ok_or_else(|| HostError::Invalid(format!("{} gave the comment no id", self.service)))
-    }
-
-    fn comments_url(&self, thread: Thread) -> Url {
-        let (kind, number, list) = match (self.service, thread) {
-            (Service::GitLab, Thread::Issue(number)) => ("issues", number, "notes"),
-            (Service::GitLab, Thread::PullRequest(number)) => ("merge_requests", number, "notes"),
-            (_, Thread::Issue(number) | Thread::PullRequest(number)) => ("issues", number, "comments"),
-        };
-        self.url(&[kind, &number.to_string(), list], &[])
+        let text = by_host!(self.service, inert(body));
+        let url = by_host!(self.service, comments_url(self, thread, &[]));
+        let added = self.account.post(url, &json!({"body": text})).await;
+        let added = added.map_err(|failure| self.explain_in(thread, failure))?;
+        field(&added, "id")
+            .map_err(|_| HostError::Invalid(format!("{} gave the comment no id", self.service)))
     }
 
     fn explain_in(&self, thread: Thread, failure: Failure) -> HostError {
@@ -134,66 +143,31 @@ impl Repository<'_> {
     }
 }
 
-/// GitLab executes a line such as `/merge` in a comment or description, with the rights of the token.
-pub(super) fn inert(service: Service, text: &str) -> String {
-    let escaped = |line: &str| match service == Service::GitLab && line.trim_start().starts_with('/') {
-        true => line.replacen('/', "\\/", 1),
-        false => line.to_owned(),
-    };
-    text.split_inclusive(['\n', '\r']).map(escaped).collect()
+fn since_closing(
+    listed: &[Value],
+    kind_of: impl Fn(&Value) -> Result<EventKind, Malformed>,
+) -> Result<Vec<Labeling>, Malformed> {
+    let mut events = Vec::new();
+    // Gitea lists null for an event whose details it cannot load.
+    for event in listed.iter().filter(|event| !event.is_null()) {
+        events.push((read::<Event>(event)?, kind_of(event)?));
+    }
+    events.sort_by_key(|(event, _)| (event.created_at, event.id));
+    let mut labelings = Vec::new();
+    for (event, kind) in events {
+        match kind {
+            EventKind::Closed => labelings.clear(),
+            EventKind::Labeled { sender } => {
+                let label = event.label.map(Label::into_name).unwrap_or_default();
+                labelings.push(Labeling { id: event.id, label, sender, at: event.created_at });
+            }
+            EventKind::Other => {}
+        }
+    }
+    Ok(labelings)
 }
 
-/// The first of these fields that has a text. The hosts differ mostly in their names.
-pub(super) fn text_at(value: &Value, pointers: &[&str]) -> String {
-    pointers.iter().find_map(|pointer| value.pointer(pointer)?.as_str()).unwrap_or_default().to_owned()
-}
-
-/// GitHub and Gitea also list pull requests as issues.
-fn read_issue(issue: &Value) -> Option<Issue> {
-    Some(Issue {
-        number: issue["iid"]
-            .as_u64()
-            .or(issue["number"].as_u64())
-            .filter(|_| issue["pull_request"].is_null())?,
-        title: text_at(issue, &["/title"]),
-        body: body_of(issue),
-        author: login_of(issue),
-        url: text_at(issue, &["/html_url", "/web_url"]),
-        labels: items(&issue["labels"]).iter().map(|label| text_at(label, &["/name", ""])).collect(),
-        open: issue["state"] != "closed",
-        confidential: issue["confidential"] == true,
-        changed_at: text_at(issue, &["/updated_at"]).parse().unwrap_or_default(),
-    })
-}
-
-fn read_labeling(event: &Value) -> Option<Labeling> {
-    let adds = event["event"] == "labeled"
-        || event["action"] == "add"
-        || event["type"] == "label" && event["body"] == "1";
-    let id = event["id"].as_u64().filter(|_| adds)?;
-    Some(Labeling {
-        id,
-        label: text_at(event, &["/label/name"]),
-        sender: login_of(event),
-        at: created_at(event),
-    })
-}
-
-fn read_comment(comment: &Value) -> Option<Comment> {
-    let id = comment["id"].as_u64().filter(|_| comment["system"] != true && comment["internal"] != true)?;
-    Some(Comment { id, author: login_of(comment), body: body_of(comment), at: created_at(comment) })
-}
-
-fn login_of(value: &Value) -> String {
-    text_at(value, &["/actor/login", "/user/login", "/user/username", "/author/username"])
-}
-
-pub(super) fn created_at(value: &Value) -> Timestamp {
-    text_at(value, &["/created_at"]).parse().unwrap_or_default()
-}
-
-fn body_of(value: &Value) -> String {
-    let mut body = text_at(value, &["/body", "/description"]);
+fn cut(mut body: String) -> String {
     if body.len() > BODY_BYTES_MAX {
         body.truncate(body.floor_char_boundary(BODY_BYTES_MAX));
         body.push_str("\n[cut at 64 KiB]");
@@ -203,12 +177,46 @@ fn body_of(value: &Value) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use super::{
+        super::{gitea, github},
+        *,
+    };
+
+    const TIME: &str = "2026-01-02T03:04:05Z";
 
     #[test]
-    fn a_text_holds_no_quick_action_of_gitlab() {
-        let text = "/merge\nsee a/b\r\n /close";
-        assert_eq!(inert(Service::GitLab, text), "\\/merge\nsee a/b\r\n \\/close");
-        assert_eq!(inert(Service::GitHub, text), text);
+    fn an_issue_needs_its_required_fields_only() {
+        let table = [
+            ("body", Value::Null, Ok(true)),
+            ("user", Value::Null, Ok(true)),
+            ("labels", Value::Null, Ok(true)),
+            ("labels", json!(["a", {"name": "b"}]), Ok(true)),
+            ("pull_request", json!({}), Ok(false)),
+            ("number", json!("7"), Err("number")),
+            ("user", json!({"name": "ann"}), Err("user.login")),
+            ("updated_at", json!("today"), Err("updated_at")),
+        ];
+        for (name, value, expected) in table {
+            let mut answer =
+                json!({"number": 7, "title": "", "html_url": "", "state": "open", "updated_at": TIME});
+            answer[name] = value;
+            let expected = expected.map_err(|path| Malformed(path.to_owned()));
+            assert_eq!(github::issue(&answer).map(|issue| issue.is_some()), expected, "{answer}");
+        }
+    }
+
+    #[test]
+    fn only_labels_after_the_last_closing_count() {
+        let event = |id: u64, kind: &str| json!({"id": id, "type": kind, "body": "1", "created_at": TIME});
+        let table = [
+            (vec![event(3, "label"), event(2, "close"), event(1, "label")], Some(vec![3])),
+            (vec![event(1, "label"), Value::Null, event(2, "comment")], Some(vec![1])),
+            (vec![event(1, "label"), json!({"id": 2, "type": "close"})], None),
+        ];
+        for (events, expected) in table {
+            let labelings = since_closing(&events, gitea::event_kind).ok();
+            let ids = labelings.map(|all| all.iter().map(|labeling| labeling.id).collect::<Vec<u64>>());
+            assert_eq!(ids, expected, "{events:?}");
+        }
     }
 }

@@ -1,14 +1,17 @@
 //! The node's client for connected repositories. `rest` and its neighbours call the API of a host, and `plain`
-//! runs git for a repository that has none.
+//! runs git for a repository that has none. `gitea`, `github` and `gitlab` hold what differs between the hosts.
 
 mod ancestry;
-mod apps;
+mod answers;
 mod changes;
 mod checkout;
 mod contents;
 mod deliveries;
-mod edits;
 mod fetch;
+mod gitea;
+mod github;
+mod github_like;
+mod gitlab;
 mod hooks;
 mod identity;
 mod issues;
@@ -41,6 +44,7 @@ use super::{
     host::{Api, Holds, is_token},
 };
 use crate::http;
+use github::apps;
 use pages::Polled;
 use plain::Mirrors;
 use rest::{Need, Repository};

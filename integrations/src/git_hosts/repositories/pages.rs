@@ -10,7 +10,7 @@ use reqwest::{
 use serde_json::Value;
 use tokio::time::Instant;
 
-use super::rest::Repository;
+use super::rest::{Repository, by_host};
 use crate::git_hosts::{
     commit::Service,
     host::{BODY_BYTES_MAX, Failure},
@@ -111,8 +111,7 @@ impl Repository<'_> {
         count: usize,
         etag: Option<HeaderValue>,
     ) -> Result<Page<Value>, Failure> {
-        let (mut url, size) =
-            (url.clone(), if self.service == Service::Gitea { "limit" } else { "per_page" });
+        let (mut url, size) = (url.clone(), by_host!(self.service, PAGE_SIZE));
         url.query_pairs_mut().append_pair(size, "100").append_pair("page", &number.to_string());
         let condition = etag.map(|etag| (IF_NONE_MATCH, etag)).into_iter().collect();
         let request = self.account.request(Method::GET, url).headers(condition);

@@ -1,28 +1,23 @@
 //! Pushes a commit with git's own protocol, and opens, edits and merges its pull request. See decision 079.
 
-use orc_internal::git_host::{Draft, HostError, Merge, MergeMethod, Proposal, Push};
+use orc_internal::git_host::{Draft, HostError, Merge, Proposal, Push};
 use reqwest::{Client, Method};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
 use super::{
+    answers::field,
     checked,
     checkout::git_request,
     first_line,
-    issues::{inert, text_at},
-    rest::{Need, Repository},
+    rest::{Need, Repository, by_host},
     unavailable,
 };
-use crate::git_hosts::{
-    commit::Service,
-    host::{Failure, optional},
-};
+use crate::git_hosts::host::{Failure, optional};
 
 const ANSWER_BYTES_MAX: usize = 64 * 1024;
 const EMPTY_PACK: &[u8] = b"PACK\0\0\0\x02\0\0\0\0";
 const EMPTY_PACK_SHA1: &str = "029d08823bd8a8eab510ad6ac75c823cfd3ed31e";
-/// The states in which GitHub and GitLab would merge a pull request themselves.
-const MERGEABLE: [&str; 4] = ["clean", "unstable", "has_hooks", "mergeable"];
 
 impl Repository<'_> {
     pub(super) async fn push(&self, http: &Client, push: Push<'_>) -> Result<(), HostError> {
@@ -56,27 +51,15 @@ impl Repository<'_> {
                 self.remote.path
             ))
         })?;
-        let early = || unavailable(format!("{} shows no head of pull request {number} yet", self.service));
-        let is_merged = found["merged"] == true || found["state"] == "merged";
-        let state = text_at(&found, &["/mergeable_state", "/detailed_merge_status"]);
-        Ok(Proposal {
-            request: self.read_request(&found).ok_or_else(early)?,
-            body: text_at(&found, &["/body", "/description"]),
-            is_open: !is_merged && found["state"] != "closed",
-            merged_as: is_merged
-                .then(|| text_at(&found, &["/merge_commit_sha", "/squash_commit_sha", "/sha", "/head/sha"])),
-            obstacle: (self.service != Service::Gitea && !MERGEABLE.contains(&state.as_str()))
-                .then_some(state),
-        })
+        let request = self.read_request(&found, number)?;
+        self.well_formed(by_host!(self.service, proposal(&found, request)))
     }
 
     pub(super) async fn propose(&self, draft: Draft<'_>) -> Result<(u64, String), HostError> {
-        let (edit, [text, head, base]) = match self.service {
-            Service::GitLab => (Method::PUT, ["description", "source_branch", "target_branch"]),
-            Service::Gitea | Service::GitHub => (Method::PATCH, ["body", "head", "base"]),
-        };
+        let edit = by_host!(self.service, EDIT_METHOD);
+        let [text, head, base] = by_host!(self.service, DRAFT_FIELDS);
         let mut body = json!({"title": draft.title});
-        body[text] = inert(self.service, draft.body).into();
+        body[text] = Value::String(by_host!(self.service, inert(draft.body)));
         let request = match draft.number {
             Some(number) => {
                 self.account.request(edit, self.url(&[self.requests_path(), &number.to_string()], &[]))
@@ -89,10 +72,10 @@ impl Repository<'_> {
         };
         let answer = self.account.api.send(&self.account.budget, request.json(&body)).await;
         let saved = answer.map_err(|failure| self.explain(Need::Changes, failure))?;
-        let number = saved["iid"].as_u64().or(saved["number"].as_u64());
-        let number = number
-            .ok_or_else(|| HostError::Invalid(format!("{} gave the pull request no number", self.service)))?;
-        Ok((number, text_at(&saved, &["/html_url", "/web_url"])))
+        let [number, link] = by_host!(self.service, SAVED_DRAFT_FIELDS);
+        let number = field::<u64>(&saved, number)
+            .map_err(|_| HostError::Invalid(format!("{} gave the pull request no number", self.service)))?;
+        Ok((number, field::<String>(&saved, link).unwrap_or_default()))
     }
 
     pub(super) async fn merge(&self, http: &Client, merge: Merge<'_>) -> Result<(), HostError> {
@@ -101,21 +84,11 @@ impl Repository<'_> {
         if let Some(obstacle) = &merge.proposal.obstacle {
             return Err(HostError::Invalid(format!("{} reports the state `{obstacle}`", self.service)));
         }
-        let style = match merge.method {
-            MergeMethod::FastForward => "fast-forward-only",
-            MergeMethod::Merge => "merge",
-            MergeMethod::Squash => "squash",
-        };
-        let (method, body) = match (self.service, merge.method) {
-            (Service::Gitea, _) => (Method::POST, json!({"Do": style, "head_commit_id": sha})),
-            // These hosts have no call that compares the base. They mark the pull request as merged after a push.
-            (_, MergeMethod::FastForward) => {
-                let push =
-                    Push { branch: &request.base, old: Some(merge.parent), new: sha, pack: empty_pack(sha) };
-                return self.push(http, push).await;
-            }
-            (Service::GitHub, _) => (Method::PUT, json!({"sha": sha, "merge_method": style})),
-            (Service::GitLab, _) => (Method::PUT, json!({"sha": sha, "squash": style == "squash"})),
+        let Some((method, body)) = by_host!(self.service, merge_call(merge.method, sha)) else {
+            // The host has no call that compares the base. It marks the pull request as merged after a push.
+            let push =
+                Push { branch: &request.base, old: Some(merge.parent), new: sha, pack: empty_pack(sha) };
+            return self.push(http, push).await;
         };
         self.request_merge(method, request.number, &body).await
     }

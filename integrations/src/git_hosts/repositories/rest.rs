@@ -6,15 +6,29 @@ use orc_internal::git_host::{HostError, PullRequest, Remote};
 use reqwest::{StatusCode, Url};
 use serde_json::{Value, json};
 
-use super::{deliveries, pages::Polled, unavailable};
+use super::{
+    answers::{Malformed, field},
+    first_line,
+    pages::Polled,
+    unavailable,
+};
 use crate::git_hosts::{
     account::Account,
-    commit::Service,
-    host::{Failure, items, optional},
+    commit::{Service, is_sha},
+    host::{Failure, optional},
 };
 
-/// The lowest role that may push.
-const GITLAB_DEVELOPER: u64 = 30;
+/// Takes a constant from the module of a host, or calls one of its functions. All three must have the item.
+macro_rules! by_host {
+    ($service:expr, $($item:tt)+) => {
+        match $service {
+            $crate::git_hosts::commit::Service::Gitea => $crate::git_hosts::repositories::gitea::$($item)+,
+            $crate::git_hosts::commit::Service::GitHub => $crate::git_hosts::repositories::github::$($item)+,
+            $crate::git_hosts::commit::Service::GitLab => $crate::git_hosts::repositories::gitlab::$($item)+,
+        }
+    };
+}
+pub(super) use by_host;
 
 pub(super) struct Repository<'a> {
     pub(super) service: Service,
@@ -64,24 +78,15 @@ impl Repository<'_> {
         &self,
         polled: &Polled<PullRequest>,
     ) -> Result<Vec<PullRequest>, HostError> {
-        let url = match self.service {
-            Service::Gitea => self.url(&["pulls"], &[("state", "open"), ("sort", "recentupdate")]),
-            Service::GitHub => {
-                self.url(&["pulls"], &[("state", "open"), ("sort", "updated"), ("direction", "desc")])
-            }
-            Service::GitLab => {
-                self.url(&["merge_requests"], &[("state", "opened"), ("order_by", "updated_at")])
-            }
-        };
-        let failure = match self.poll(url, polled, |request| self.read_request(request)).await {
+        let url = self.url(&[self.requests_path()], by_host!(self.service, OPEN_REQUESTS));
+        let read = |request: &Value| by_host!(self.service, pull_request(request, "")).ok().flatten();
+        let failure = match self.poll(url, polled, read).await {
             Ok(requests) => return Ok(requests),
             Err(failure) => failure,
         };
         if let Failure::Denied { .. } = failure {
             let about = self.describe().await?;
-            let is_off = about["has_pull_requests"] == false || about["merge_requests_enabled"] == false;
-            if is_off || about["empty"] == true || (self.service == Service::Gitea && about["mirror"] == true)
-            {
+            if self.well_formed(by_host!(self.service, has_no_requests(&about)))? {
                 return Ok(Vec::new());
             }
         }
@@ -90,69 +95,34 @@ impl Repository<'_> {
 
     pub(super) async fn pull_request(&self, number: u64) -> Result<Option<PullRequest>, HostError> {
         let answer = optional(self.get(&[self.requests_path(), &number.to_string()], &[]).await);
-        match answer.map_err(|failure| self.explain(Need::PullRequests, failure))? {
-            Some(request) if request["state"] == "closed" || request["state"] == "merged" => Ok(None),
-            Some(request) => {
-                let early =
-                    || unavailable(format!("{} shows no head of pull request {number} yet", self.service));
-                self.read_request(&request).map(Some).ok_or_else(early)
-            }
-            None => self.describe().await.map(|_| None),
+        let Some(request) = answer.map_err(|failure| self.explain(Need::PullRequests, failure))? else {
+            return self.describe().await.map(|_| None);
+        };
+        match self.well_formed(field::<String>(&request, "state"))?.as_str() {
+            "closed" | "merged" => Ok(None),
+            _ => self.read_request(&request, number).map(Some),
         }
     }
 
     pub(super) fn requests_path(&self) -> &'static str {
-        if self.service == Service::GitLab { "merge_requests" } else { "pulls" }
+        by_host!(self.service, REQUESTS)
     }
 
-    pub(super) fn read_request(&self, request: &Value) -> Option<PullRequest> {
-        match self.service {
-            Service::GitLab => deliveries::merge_request(request, &request["sha"], &request["author"]),
-            Service::Gitea | Service::GitHub => deliveries::pull_request(request),
-        }
+    pub(super) fn read_request(&self, answer: &Value, number: u64) -> Result<PullRequest, HostError> {
+        let early = || unavailable(format!("{} shows no head of pull request {number} yet", self.service));
+        self.well_formed(by_host!(self.service, pull_request(answer, "")))?.ok_or_else(early)
     }
 
     pub(super) async fn may_write(&self, login: &str) -> Result<bool, HostError> {
-        let answer = if self.service == Service::GitLab {
-            let is_writer = |member: &Value| {
-                member["username"] == login
-                    && member["state"] == "active"
-                    && member["access_level"].as_u64() >= Some(GITLAB_DEVELOPER)
-            };
-            self.list(self.url(&["members", "all"], &[("query", login)]), is_writer)
-                .await
-                .map(|found| found.contains(&true))
-        } else {
-            match self.get(&["collaborators", login, "permission"], &[]).await {
-                Ok(answer) if allows_writing(&answer["permission"]) => Ok(true),
-                Ok(_) if self.service == Service::Gitea => self.is_in_writing_team(login).await,
-                answer => answer.map(|_| false),
-            }
-        };
-        match answer {
+        match by_host!(self.service, may_write(self, login).await) {
             // An account that the token cannot look up needs an approval.
             Err(Failure::Denied { status: StatusCode::FORBIDDEN | StatusCode::NOT_FOUND, .. }) => Ok(false),
             answer => answer.map_err(|failure| self.explain(Need::Code, failure)),
         }
     }
 
-    /// Gitea's answer about a collaborator leaves out the teams that have a permission for each unit.
-    async fn is_in_writing_team(&self, login: &str) -> Result<bool, Failure> {
-        let teams = match self.get(&["teams"], &[]).await {
-            // The repository belongs to no organization.
-            Err(Failure::Denied { status: StatusCode::METHOD_NOT_ALLOWED, .. }) => return Ok(false),
-            teams => teams?,
-        };
-        for team in items(&teams).iter().filter(|team| allows_writing(&team["units_map"]["repo.code"])) {
-            let url = self.account.api.url_of(["teams", &team["id"].to_string(), "members", login]);
-            let member = optional(self.account.get(url).await).inspect_err(|failure| {
-                tracing::warn!(repo = self.remote.path, %failure, "cannot read a team: the token needs `read:organization`");
-            });
-            if member?.is_some() {
-                return Ok(true);
-            }
-        }
-        Ok(false)
+    pub(super) fn well_formed<T>(&self, answer: Result<T, Malformed>) -> Result<T, HostError> {
+        answer.map_err(|malformed| self.explain(Need::Code, malformed.into()))
     }
 
     pub(super) fn explain(&self, need: Need, failure: Failure) -> HostError {
@@ -193,7 +163,7 @@ impl Repository<'_> {
             )),
             (403 | 404, _) => HostError::Permission(format!(
                 "the token has no permission to {action} of {path} ({cause}): it needs {}",
-                permission(service, need)
+                by_host!(service, permission(need))
             )),
             (300..=399, _) => {
                 HostError::Invalid(format!("{path} has moved ({cause}): add it with its current address"))
@@ -206,36 +176,13 @@ impl Repository<'_> {
     }
 }
 
-fn allows_writing(permission: &Value) -> bool {
-    matches!(permission.as_str(), Some("write" | "admin" | "owner"))
-}
-
 pub(super) fn token_advice(service: Service) -> &'static str {
-    match service {
-        Service::Gitea => "create a token with the scope `write:repository` under Settings > Applications",
-        Service::GitHub => {
-            "create a token that may read Contents and Pull requests, and write Commit statuses and Webhooks"
-        }
-        Service::GitLab => "create a token with the scope `api` and the role Maintainer",
-    }
+    by_host!(service, TOKEN_ADVICE)
 }
 
-fn permission(service: Service, need: Need) -> &'static str {
-    match (service, need) {
-        (Service::Gitea, Need::Hooks) => {
-            "the scope `write:repository` and an administrator of the repository. --poll needs no hook"
-        }
-        (Service::Gitea, Need::Issues) => "the scope `write:issue`",
-        (Service::Gitea, _) => "the scope `write:repository` and an account with write access",
-        (Service::GitHub, Need::Code) => "read access to Contents, or the scope `repo`",
-        (Service::GitHub, Need::PullRequests) => "read access to Pull requests, or the scope `repo`",
-        (Service::GitHub, Need::Statuses) => "write access to Commit statuses, or the scope `repo`",
-        (Service::GitHub, Need::Issues) => "write access to Issues and Pull requests, or the scope `repo`",
-        (Service::GitHub, Need::Changes) => "write access to Contents and Pull requests, or the scope `repo`",
-        (Service::GitHub, Need::Hooks) => {
-            "write access to Webhooks and an administrator of the repository. --poll needs no hook"
-        }
-        (Service::GitLab, Need::Hooks) => "the scope `api` and the role Maintainer. --poll needs no hook",
-        (Service::GitLab, _) => "the scope `api` and the role Developer",
-    }
+/// Normalizes a pull request. `None` if it lacks its commit or one of its branches.
+pub(super) fn with_head(request: PullRequest) -> Option<PullRequest> {
+    let (sha, title) = (request.sha.to_ascii_lowercase(), first_line(&request.title));
+    let is_complete = is_sha(&sha) && !request.branch.is_empty() && !request.base.is_empty();
+    is_complete.then_some(PullRequest { sha, title, ..request })
 }

@@ -4,42 +4,50 @@ use orc_internal::{
     commit_status::{Shown, Status},
     git_host::{SentStatus, StatusPlace},
 };
+use serde::Deserialize;
 use serde_json::Value;
 
-use super::rest::Repository;
+use super::{
+    answers::{field, read},
+    rest::{Repository, by_host},
+};
 use crate::git_hosts::{
-    commit::{Commit, Service},
+    commit::Commit,
     gitlab::REQUEST_REFS,
     host::{Failure, Host},
     selection::Target,
 };
 
+/// The fields that have the same name on all hosts.
+#[derive(Deserialize)]
+struct Listed {
+    id: u64,
+    target_url: Option<String>,
+    /// GitLab has separate statuses for each branch.
+    r#ref: Option<String>,
+}
+
 impl Repository<'_> {
     pub(super) async fn statuses(&self, place: &StatusPlace) -> Result<Vec<SentStatus>, Failure> {
-        let context = place.context();
-        let url = match self.service {
-            Service::GitLab => self.url(&["repository", "commits", &place.sha, "statuses"], &[]),
-            Service::Gitea | Service::GitHub => self.url(&["commits", &place.sha, "statuses"], &[]),
-        };
-        let read = |status: &Value| {
-            // GitLab has separate statuses for each branch.
-            let is_of_ref = place.reference.as_ref().is_none_or(|name| {
-                status["ref"].as_str().is_none_or(|other| other == name || other.starts_with(REQUEST_REFS))
+        let (context, [context_field, state_field]) =
+            (place.context(), by_host!(self.service, STATUS_FIELDS));
+        let of_place = |status: &Value| -> Option<(u64, SentStatus)> {
+            let Listed { id, target_url, r#ref: reference } = read(status).ok()?;
+            let (name, state): (String, String) =
+                (field(status, context_field).ok()?, field(status, state_field).ok()?);
+            let is_of_ref = place.reference.as_ref().is_none_or(|wanted| {
+                reference.as_ref().is_none_or(|other| other == wanted || other.starts_with(REQUEST_REFS))
             });
-            let (link, state) =
-                (status["target_url"].as_str(), status["state"].as_str().or(status["status"].as_str()));
+            let run_id = target_url.as_deref().and_then(|url| url.rsplit('/').next());
             let sent = SentStatus {
-                run_id: link
-                    .and_then(|url| url.rsplit('/').next())
-                    .filter(|id| !id.is_empty())
-                    .map(str::to_owned),
-                is_final: !matches!(state, Some("pending" | "running")),
-                is_red: state == Some("failure"),
+                run_id: run_id.filter(|id| !id.is_empty()).map(str::to_owned),
+                is_final: !matches!(state.as_str(), "pending" | "running"),
+                is_red: state == "failure",
             };
-            (is_of_ref && (status["context"] == context || status["name"] == context))
-                .then(|| (status["id"].as_u64(), sent))
+            (is_of_ref && name == context).then_some((id, sent))
         };
-        let mut all: Vec<_> = self.list(url, read).await?.into_iter().flatten().collect();
+        let url = by_host!(self.service, statuses_url(self, &place.sha));
+        let mut all: Vec<_> = self.list(url, of_place).await?.into_iter().flatten().collect();
         all.sort_by_key(|(id, _)| std::cmp::Reverse(*id));
         Ok(all.into_iter().map(|(_, sent)| sent).collect())
     }

@@ -8,18 +8,25 @@ use orc_internal::{
 };
 use parking_lot::Mutex;
 
-use super::{Hosts, unavailable};
-use crate::git_hosts::{commit::Service, github::App, host::Failure};
+use crate::git_hosts::{
+    commit::Service,
+    github::App,
+    host::Failure,
+    repositories::{Hosts, unavailable},
+};
 
 /// Beyond this number of keys, all tokens are created again.
 const APPS_MAX: usize = 1_000;
 
 /// By the digest of the address, the id and the key.
-pub(super) type Apps = Mutex<HashMap<String, Arc<App>>>;
+pub(in super::super) type Apps = Mutex<HashMap<String, Arc<App>>>;
 
 impl Hosts {
     /// The repository with a token that its host accepts.
-    pub(super) async fn signed_in<'a>(&self, remote: &'a Remote) -> Result<Cow<'a, Remote>, HostError> {
+    pub(in super::super) async fn signed_in<'a>(
+        &self,
+        remote: &'a Remote,
+    ) -> Result<Cow<'a, Remote>, HostError> {
         let Some(id) = remote.app_id else { return Ok(Cow::Borrowed(remote)) };
         let (app, api) = (self.app(id, remote)?, self.api(Service::GitHub, remote)?);
         let installation = app.installation(&api, &remote.path).await.map_err(|failure| match failure {
