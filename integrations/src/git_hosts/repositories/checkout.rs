@@ -57,7 +57,10 @@ pub(super) async fn read(
         }
         Some(object) => local_lfs(remote, object).await?,
         None if remote.kind == HostKind::Git => {
-            let mirror = hosts.mirrors.with_commit(remote, sha).await?;
+            let mirror = match needs_refs(&request.upload_pack, sha) {
+                true => hosts.mirrors.with_refs(remote, sha).await?,
+                false => hosts.mirrors.with_commit(remote, sha).await?,
+            };
             upload_pack(&mirror, &request.upload_pack).await.map_err(unreadable)?
         }
         None => {
@@ -69,6 +72,12 @@ pub(super) async fn read(
         }
     };
     Ok(Box::new(content))
+}
+
+/// A worker may want the ids that another node has listed. A search for an ancestor has a `have`, and needs no refs.
+fn needs_refs(request: &str, sha: &str) -> bool {
+    let wants_more = request.split("want ").skip(1).any(|rest| !rest.starts_with(sha));
+    request.contains("command=ls-refs") || (wants_more && !request.contains("have "))
 }
 
 async fn upload_pack(mirror: &Path, request: &str) -> io::Result<Content> {
@@ -165,4 +174,24 @@ fn outage(error: reqwest::Error) -> HostError {
 
 fn unreadable(error: io::Error) -> HostError {
     unavailable(format!("the node cannot read its copy of the repository: {error}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use orc_internal::git_protocol::request;
+
+    use super::*;
+
+    #[test]
+    fn only_a_request_beyond_the_commit_needs_refs() {
+        for (command, arguments, expected) in [
+            ("fetch", ["want aa", "deepen 1"], false),
+            ("fetch", ["want bb", "have aa"], false),
+            ("fetch", ["want aa", "want bb"], true),
+            ("ls-refs", ["peel", "ref-prefix refs/tags/v1"], true),
+        ] {
+            let text = request(command, false, &arguments.map(String::from));
+            assert_eq!(needs_refs(&text, "aa"), expected, "{text}");
+        }
+    }
 }

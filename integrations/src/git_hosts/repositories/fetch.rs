@@ -1,6 +1,6 @@
 //! Updates the node's copy of a plain repository, without filling the node's disk.
 
-use std::{path::Path, time::Duration};
+use std::{io, path::Path, time::Duration};
 
 use orc_internal::git_host::{HostError, Remote};
 use rustix::process::{Pid, Signal, kill_process_group};
@@ -26,39 +26,49 @@ pub(super) struct Fetch<'a> {
 }
 
 impl Fetch<'_> {
-    /// Fetches all branches and tags, which a checkout may ask for. If they do not fit, it fetches only this commit.
+    /// Fetches the commit by its id, so the number of refs on the host does not matter.
     pub(super) async fn commit(&self, sha: &str) -> Result<(), HostError> {
         let format = if sha.len() == 64 { "--object-format=sha256" } else { "--object-format=sha1" };
         whole_output(git().args(["init", "--quiet", "--bare", "--template=", format]).arg(self.mirror))
             .await?;
+        // Up to 256 refs keep recent commits from git's garbage collection, and tell the host what the copy has.
+        match self.fetch("--no-tags", vec![format!("+{sha}:refs/orc/{sha:.2}")]).await {
+            // A server with an older protocol sends only the commits that its refs name.
+            Err(error)
+                if ["unadvertised object", "not our ref"]
+                    .iter()
+                    .any(|text| error.to_string().contains(text)) =>
+            {
+                self.refs(sha).await
+            }
+            fits => fits?.then_some(()).ok_or_else(|| too_large(sha)),
+        }
+    }
+
+    /// Fetches all branches and tags. If they do not fit, it fetches only those of this commit.
+    pub(super) async fn refs(&self, sha: &str) -> Result<(), HostError> {
         let marker = self.mirror.join(TOO_LARGE);
         let marked_at = fs::metadata(&marker).await.and_then(|found| found.modified());
         if !marked_at.is_ok_and(|at| at.elapsed().is_ok_and(|age| age < TOO_LARGE_FOR)) {
-            if self.fetch(["refs/heads/*", "refs/tags/*"].map(forced).into()).await? {
+            if self.fetch("--prune", ["refs/heads/*", "refs/tags/*"].map(forced).into()).await? {
                 return Ok(());
             }
-            let unwritten =
-                |error| unavailable(format!("the node cannot write its copy of the repository: {error}"));
             fs::write(&marker, sha).await.map_err(unwritten)?;
         }
         let refs = heads(self.remote, &["refs/heads/", "refs/tags/"]).await?.refs;
         let own: Vec<String> =
             refs.iter().filter(|(_, tip)| *tip == sha).map(|(name, _)| forced(name)).collect();
-        let fits = match self.fetch(if own.is_empty() { vec![sha.to_owned()] } else { own }).await {
+        let fits = match self.fetch("--prune", if own.is_empty() { vec![sha.to_owned()] } else { own }).await
+        {
             // The caller reports a commit that the host no longer has.
             Err(error) if error.to_string().contains("not our ref") => return Ok(()),
             fits => fits?,
         };
-        fits.then_some(()).ok_or_else(|| {
-            HostError::Invalid(format!(
-                "the commit {sha} and its history do not fit on the node's disk: remove its large files, or \
-                 enlarge the disk and use `orc repo run`"
-            ))
-        })
+        fits.then_some(()).ok_or_else(|| too_large(sha))
     }
 
     /// Returns false if git was stopped because the disk became low.
-    async fn fetch(&self, refspecs: Vec<String>) -> Result<bool, HostError> {
+    async fn fetch(&self, option: &str, refspecs: Vec<String>) -> Result<bool, HostError> {
         self.remove_unfinished_packs().await;
         if !self.has_room().await {
             return Err(unavailable("the node's disk is too low for a fetch: free some space".to_owned()));
@@ -66,7 +76,7 @@ impl Fetch<'_> {
         let mut command = git_for(self.remote);
         // A pack appears at once, so a reader never finds a commit without its files.
         command.env("GIT_DIR", self.mirror).args(["-c", "fetch.unpackLimit=1", "-c", "gc.autoDetach=false"]);
-        command.args(["fetch", "--quiet", "--prune", "--update-shallow", "--", &self.remote.clone_url]);
+        command.args(["fetch", "--quiet", option, "--update-shallow", "--", &self.remote.clone_url]);
         let child = spawn(command.args(refspecs).process_group(0))?;
         let group = child.id().and_then(|id| Pid::from_raw(i32::try_from(id).ok()?));
         let mut fetching = std::pin::pin!(output(child, BODY_BYTES_MAX, TIMEOUT));
@@ -107,4 +117,15 @@ impl Fetch<'_> {
 
 fn forced(name: &str) -> String {
     format!("+{name}:{name}")
+}
+
+fn too_large(sha: &str) -> HostError {
+    HostError::Invalid(format!(
+        "the commit {sha} and its history do not fit on the node's disk: remove its large files, or enlarge the \
+         disk and use `orc repo run`"
+    ))
+}
+
+fn unwritten(error: io::Error) -> HostError {
+    unavailable(format!("the node cannot write its copy of the repository: {error}"))
 }

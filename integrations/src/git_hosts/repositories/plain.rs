@@ -32,6 +32,11 @@ pub(super) struct Mirrors {
     has_room: HasRoom,
 }
 
+enum Missing {
+    Commit,
+    Refs,
+}
+
 pub(super) async fn heads(remote: &Remote, prefixes: &[&str]) -> Result<Heads, HostError> {
     let mut command = git_for(remote);
     command.args(["ls-remote", "--symref", "--", &remote.clone_url, "HEAD"]);
@@ -112,14 +117,32 @@ impl Mirrors {
         if has_commit(&path, checked(sha)?).await {
             return Ok(path);
         }
+        self.fetch(remote, sha, Missing::Commit).await?;
+        let missing =
+            || HostError::NotFound(format!("no branch or tag of {} has the commit {sha}", remote.path));
+        has_commit(&path, sha).await.then_some(path).ok_or_else(missing)
+    }
+
+    /// Like [`Mirrors::with_commit`], but the repository also has the current branches and tags.
+    pub(super) async fn with_refs(&self, remote: &Remote, sha: &str) -> Result<PathBuf, HostError> {
+        let path = self.with_commit(remote, sha).await?;
+        self.fetch(remote, sha, Missing::Refs).await?;
+        Ok(path)
+    }
+
+    async fn fetch(&self, remote: &Remote, sha: &str, missing: Missing) -> Result<(), HostError> {
         let lock = self.locks.lock(&remote.clone_url).await;
-        let (source, mirror, wanted) = (remote.clone(), path.clone(), sha.to_owned());
+        let (source, mirror, wanted) = (remote.clone(), self.path(remote), sha.to_owned());
         let has_room = self.has_room.clone();
         // The fetch outlives a caller that gives up, because a large repository would otherwise never arrive.
         let fetching = tokio::spawn(async move {
             let _lock = lock;
             let fetch = Fetch { remote: &source, mirror: &mirror, has_room };
-            match fetch.commit(&wanted).await {
+            let fetched = match missing {
+                Missing::Commit => fetch.commit(&wanted).await,
+                Missing::Refs => fetch.refs(&wanted).await,
+            };
+            match fetched {
                 // A killed git leaves its locks behind, so the next call starts anew.
                 Err(error) if error.to_string().contains("File exists") => {
                     delete(&mirror).await.and(Err(error))
@@ -127,10 +150,7 @@ impl Mirrors {
                 fetched => fetched,
             }
         });
-        fetching.await.map_err(|error| unavailable(format!("git did not finish: {error}")))??;
-        let missing =
-            || HostError::NotFound(format!("no branch or tag of {} has the commit {sha}", remote.path));
-        has_commit(&path, sha).await.then_some(path).ok_or_else(missing)
+        fetching.await.map_err(|error| unavailable(format!("git did not finish: {error}")))?
     }
 
     pub(super) async fn keep(&self, clone_urls: &[String]) {
@@ -298,5 +318,27 @@ pub(super) mod tests {
             assert_eq!(mirrors.path(&remote).exists(), !kept.is_empty());
         }
         delete(&folder).await.unwrap();
+    }
+
+    #[tokio::test]
+    async fn a_commit_comes_without_refs_unless_the_server_refuses_its_id() {
+        for (protocol, has_tag) in [(2, false), (0, true)] {
+            let script = format!(
+                "{HISTORY} && git rev-parse HEAD >wanted && git commit --allow-empty -m Three
+                git init --bare copy && git -C copy config protocol.version {protocol}"
+            );
+            let (folder, remote) = repository(&script).await;
+            let mirrors = Mirrors::new(folder.clone(), std::sync::Arc::new(|| true));
+            std::fs::rename(folder.join("copy"), mirrors.path(&remote)).unwrap();
+            let sha = std::fs::read_to_string(folder.join("wanted")).unwrap();
+
+            let copy = mirrors.with_commit(&remote, sha.trim()).await.unwrap();
+            assert_eq!(has_commit(&copy, "v1").await, has_tag);
+            read(&copy, &["gc", "--quiet", "--prune=now"]).await.unwrap();
+            assert!(has_commit(&copy, sha.trim()).await);
+            mirrors.with_refs(&remote, sha.trim()).await.unwrap();
+            assert!(has_commit(&copy, "v1").await);
+            delete(&folder).await.unwrap();
+        }
     }
 }
