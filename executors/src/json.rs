@@ -3,11 +3,12 @@
 
 use std::collections::BTreeMap;
 
+use orc_internal::json_text;
 use serde_json::value::RawValue;
 use serde_json::{Result, Value, from_str};
 
 pub(crate) fn parse(text: &str) -> Result<Value> {
-    let mut value = from_str(text)?;
+    let mut value = json_text::parse(text)?;
     restore_digits(&mut value, text.trim())?;
     Ok(value)
 }
@@ -42,5 +43,11 @@ mod tests {
         let parsed = super::parse(r#"{"a": [ 12345678901234567890123, 18446744073709551615, 1e30 ]}"#);
         let expected = serde_json::json!({ "a": ["12345678901234567890123", u64::MAX, 1e30] });
         assert_eq!(parsed.expect("JSON"), expected);
+    }
+
+    #[test]
+    fn an_output_cannot_have_the_reserved_key() {
+        let error = super::parse(r#"{"a": {"$serde_json::private::RawValue": "1"}}"#).unwrap_err();
+        assert!(error.to_string().contains("is reserved"), "{error}");
     }
 }

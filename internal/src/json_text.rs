@@ -1,4 +1,43 @@
-//! Splits JSON text for code that replaces single values and keeps all other bytes.
+//! Parses the JSON of other programs, and splits JSON text for code that replaces single values and keeps all
+//! other bytes.
+
+use serde::de::Error;
+use serde_json::Value;
+
+/// `serde_json` parses the string under this key as JSON, and counts its depth from zero. Nested uses of the key
+/// therefore overflow the stack, which aborts the process.
+pub const RESERVED_KEY: &str = "$serde_json::private::RawValue";
+
+/// Like `serde_json::from_slice`, but rejects [`RESERVED_KEY`].
+///
+/// # Errors
+/// Fails if the text is not JSON, or has that key.
+pub fn parse(json: impl AsRef<[u8]>) -> serde_json::Result<Value> {
+    let text = str::from_utf8(json.as_ref()).map_err(serde_json::Error::custom)?;
+    if has_reserved_key(text) {
+        return Err(serde_json::Error::custom(format!("the key `{RESERVED_KEY}` is reserved")));
+    }
+    serde_json::from_str(text)
+}
+
+/// Whether an object has [`RESERVED_KEY`], with or without escapes.
+#[must_use]
+pub fn has_reserved_key(mut text: &str) -> bool {
+    if !text.contains(RESERVED_KEY) && !text.contains("\\u00") {
+        return false;
+    }
+    while let Some(start) = text.find('"') {
+        let (string, rest) = text[start..].split_at(token_length(&text[start..]));
+        if string.len() > RESERVED_KEY.len()
+            && rest.trim_ascii_start().starts_with(':')
+            && serde_json::from_str::<String>(string).is_ok_and(|key| key == RESERVED_KEY)
+        {
+            return true;
+        }
+        text = rest;
+    }
+    false
+}
 
 /// The length of the string, number or other character at the start of `text`.
 #[inline]
@@ -13,5 +52,36 @@ pub fn token_length(text: &str) -> usize {
         Some('"') => text.bytes().skip(1).position(ends_string).map_or(text.len(), |end| end + 2),
         Some('-' | '0'..='9') => text.bytes().take_while(|byte| b"0123456789+-.eE".contains(byte)).count(),
         other => other.map_or(0, char::len_utf8),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_reserved_key_is_rejected_only_as_a_key() {
+        for (template, is_accepted) in [
+            (r#"{"KEY": "1"}"#, false),
+            (r#"["\"", {"a": 1, "KEY" : "1"}]"#, false),
+            (r#"{"a": "KEY"}"#, true),
+            (r#"{"a": "{\"KEY\": 1}"}"#, true),
+            (r#"{"KEYs": 1}"#, true),
+        ] {
+            for key in [RESERVED_KEY.to_owned(), RESERVED_KEY.replace('R', "\\u0052")] {
+                let text = template.replace("KEY", &key);
+                assert_eq!(parse(&text).is_ok(), is_accepted, "{text}");
+            }
+        }
+    }
+
+    #[test]
+    fn json_inside_strings_does_not_overflow_the_stack() {
+        let (open, close) = ("[".repeat(120), "]".repeat(120));
+        let text = (0..140).fold("0".to_owned(), |inner, _| {
+            let inner = inner.replace('\\', "\\u005c").replace('"', "\\u0022");
+            format!(r#"{{"{RESERVED_KEY}":"{open}{inner}{close}"}}"#)
+        });
+        assert!(parse(text).is_err());
     }
 }

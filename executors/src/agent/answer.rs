@@ -3,6 +3,7 @@
 use jsonschema::{PatternOptions, Validator};
 use orc_client::TaskError;
 use orc_client::wire::codes;
+use orc_internal::json_text;
 use serde_json::{Map, Value, json};
 
 use super::account::Account;
@@ -157,9 +158,9 @@ fn invalid(why: &str) -> TaskError {
 /// Parses the whole text as JSON. If that fails, parses its last fenced `json` block or its final value.
 /// Large integers are not converted to strings, because the schema defines the types.
 fn json_in(text: &str) -> Option<Value> {
-    serde_json::from_str(text.trim())
+    json_text::parse(text.trim())
         .ok()
-        .or_else(|| serde_json::from_str(&last_block(text)?).ok())
+        .or_else(|| json_text::parse(last_block(text)?).ok())
         .or_else(|| final_value(text))
 }
 
@@ -167,7 +168,7 @@ fn json_in(text: &str) -> Option<Value> {
 fn final_value(text: &str) -> Option<Value> {
     let rests = text.rmatch_indices('\n').map(|(at, _)| &text[at + 1..]);
     let candidates = rests.filter(|rest| rest.starts_with(['{', '[']));
-    candidates.take(FINAL_VALUE_TRIES_MAX).find_map(|rest| serde_json::from_str(rest).ok())
+    candidates.take(FINAL_VALUE_TRIES_MAX).find_map(|rest| json_text::parse(rest).ok())
 }
 
 fn last_block(text: &str) -> Option<String> {
@@ -198,6 +199,7 @@ mod tests {
             ("  ```json\n  2\n  ```", Some(json!(2))),
             ("```json\n1\n```\n```json\nno\n```", None),
             ("```\n1\n```", None),
+            (r#"{"$serde_json::private::RawValue": "1"}"#, None),
             ("", None),
         ] {
             assert_eq!(json_in(text), expected, "{text}");

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use orc_client::TaskError;
-use orc_internal::transcript::Event;
+use orc_internal::{json_text, transcript::Event};
 use serde_json::{Map, Value};
 
 use crate::cut;
@@ -87,7 +87,7 @@ pub(super) fn message(line: &str, kind: &str) -> Option<Map<String, Value>> {
     if !line.trim_start().starts_with('{') {
         return None;
     }
-    let message: Map<String, Value> = serde_json::from_str(line).ok()?;
+    let Ok(Value::Object(message)) = json_text::parse(line) else { return None };
     (message.get("type")?.as_str()? == kind).then_some(message)
 }
 

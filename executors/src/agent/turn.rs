@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures::future::{TryFutureExt, try_join};
 use orc_client::TaskError;
-use orc_internal::transcript::Event;
+use orc_internal::{json_text, transcript::Event};
 use serde_json::{Map, Value};
 use tempfile::NamedTempFile;
 use tokio::process::ChildStdin;
@@ -122,7 +122,7 @@ fn reader(attempt: &Attempt<'_>, control: watch::Sender<Control>, servers: McpSe
     let (transcript, account) = (attempt.transcript.clone(), attempt.account.clone());
     let notes = (attempt.provider.protocol == Protocol::ClaudeCode).then(|| Arc::clone(&attempt.notes));
     OutputLog::Formatted(Arc::new(move |line| {
-        let message: Value = serde_json::from_str(line).unwrap_or_default();
+        let message = json_text::parse(line).unwrap_or_default();
         let Some(mut events) = stream::events(&message) else {
             control.send_modify(|control| control.observe_text(line));
             transcript.add(None, Event::Text { text: line.to_owned() });

@@ -8,10 +8,10 @@ use orc_api::{
     TaskStatus, codes,
 };
 use orc_domain::{Command, Failure, HeldAttempt, Json, Rejection, Rules, Task, TaskId, Text, Token};
-use orc_internal::redaction::End;
+use orc_internal::{json_text, redaction::End};
 use orc_services::secrets::Redaction;
 use orc_workflow::surrogates;
-use serde_json::{Value, value::RawValue};
+use serde_json::value::RawValue;
 
 use crate::{
     Gateway,
@@ -114,7 +114,7 @@ pub fn readable(json: &str) -> Result<Cow<'_, str>, String> {
         return Err("the result nests too deep".to_owned());
     }
     let json = surrogates::replace_lone(json);
-    serde_json::from_str::<Value>(&json).map_err(|error| format!("the result cannot be read: {error}"))?;
+    json_text::parse(json.as_bytes()).map_err(|error| format!("the result cannot be read: {error}"))?;
     Ok(json)
 }
 

@@ -4,6 +4,7 @@
 use std::borrow::Cow;
 
 use orc_api::{ProblemError, codes};
+use orc_internal::json_text::{RESERVED_KEY, has_reserved_key};
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::error::Category;
 use serde_path_to_error::{Path, Segment, Track};
@@ -32,6 +33,9 @@ fn checked_text(body: &[u8]) -> Result<Cow<'_, str>, Refusal> {
     if let Some((line, column)) = too_deep(text.as_bytes()) {
         let detail = format!("the body nests more than {DEPTH_MAX} deep");
         return Err(Refusal::invalid("", detail.clone()).errors(vec![place("", (line, column), detail)]));
+    }
+    if has_reserved_key(&text) {
+        return Err(Refusal::invalid("", format!("the key `{RESERVED_KEY}` is reserved: rename it")));
     }
     Ok(text)
 }
@@ -193,6 +197,13 @@ mod tests {
         check::<SetState>(&nested(DEPTH_MAX), 422, "", "64 deep");
         let text = format!("{{\"value\":\"{}\\\"[\"}}", "[".repeat(100));
         assert!(read::<SetState>(text.as_bytes()).is_ok(), "brackets in a text do not nest");
+    }
+
+    #[test]
+    fn raw_json_cannot_have_the_reserved_key() {
+        let body = br#"{"value": {"$serde_json::private::RawValue": "1"}}"#;
+        let (problem, _) = read::<SetState>(body).expect_err("the key is reserved").into_parts();
+        assert_eq!(problem.status, 422, "{problem}");
     }
 
     #[test]

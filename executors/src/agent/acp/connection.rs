@@ -1,6 +1,7 @@
 //! JSON-RPC on an agent's standard input and output, with one message on each line.
 
 use orc_client::TaskError;
+use orc_internal::json_text;
 use serde_json::{Value, json};
 use tokio::io::AsyncWriteExt;
 use tokio::process::ChildStdin;
@@ -48,7 +49,7 @@ impl<'p, 'a> Connection<'p, 'a> {
         self.last_id += 1;
         self.send(json!({ "id": self.last_id, "method": method, "params": parameters })).await;
         while let Some(line) = self.lines.recv().await {
-            let mut message: Value = serde_json::from_str(&line).unwrap_or_default();
+            let mut message = json_text::parse(&line).unwrap_or_default();
             if message["method"].is_string() {
                 self.serve(&message).await?;
             } else if message["id"] != self.last_id {

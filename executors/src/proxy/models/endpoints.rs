@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use hyper::Method;
+use orc_internal::json_text;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
@@ -68,7 +69,7 @@ impl Call {
             endpoint.ok_or("the proxy passes on only the calls whose cost it can count")?;
         let malformed = |_: serde_json::Error| "the body is not a JSON object";
         let mut fields: BTreeMap<String, Box<RawValue>> = serde_json::from_slice(body).map_err(malformed)?;
-        let request: Value = serde_json::from_slice(body).map_err(malformed)?;
+        let request = json_text::parse(body).map_err(malformed)?;
         let model = model.or(request["model"].as_str()).filter(|model| is_name(model, "-._:/@[]"));
         let model = model.ok_or("the request names no valid model")?;
         if has_remote_work(api, &request) || has_remote_file(&request) {
@@ -197,5 +198,10 @@ mod tests {
         let call = read(Api::OpenAi, "chat/completions", r#","model":"n","stream":true"#).unwrap();
         assert_eq!(call.model, "n");
         assert_eq!(call.body, br#"{"model":"n","stream":true,"stream_options":{"include_usage":true}}"#);
+    }
+
+    #[test]
+    fn a_request_with_the_reserved_key_is_refused() {
+        assert!(read(Api::OpenAi, "responses", r#","a":{"$serde_json::private::RawValue":"1"}"#).is_none());
     }
 }

@@ -1,5 +1,6 @@
 //! Reads the numbers of tokens from a model's answer, which is one JSON value or a stream of events.
 
+use orc_internal::json_text;
 use serde_json::Value;
 
 use super::endpoints::Api;
@@ -70,7 +71,7 @@ impl Usage {
         let pending = std::mem::take(&mut self.pending);
         let prefix: &[u8] = if self.is_stream == Some(true) { b"data:" } else { b"" };
         let Some(json) = pending.trim_ascii_start().strip_prefix(prefix) else { return };
-        match serde_json::from_slice(json) {
+        match json_text::parse(json) {
             Ok(Value::Array(events)) => events.iter().for_each(|event| self.observe(event)),
             Ok(event) => self.observe(&event),
             Err(_) => self.generated_bytes += json.len(),
