@@ -17,7 +17,7 @@ pub(super) fn request(command: &str, sha: &str, arguments: &[String]) -> String 
     git_protocol::request(command, sha.len() == 64, arguments)
 }
 
-/// Reads the answer to `ls-refs`.
+/// Reads the answer to `ls-refs`. A server may ignore the prefixes of the request, and list all of its refs.
 pub(super) fn references(mut answer: impl Read) -> io::Result<Vec<Reference>> {
     let mut references = Vec::new();
     while let Some(packet) = next_packet(&mut answer)? {
@@ -25,7 +25,17 @@ pub(super) fn references(mut answer: impl Read) -> io::Result<Vec<Reference>> {
         let mut words = line.split_ascii_whitespace();
         let (id, name) = words.next().zip(words.next()).ok_or_else(unexpected)?;
         let commit = words.find_map(|word| word.strip_prefix("peeled:")).unwrap_or(id);
-        references.push(Reference { name: name.to_owned(), id: id.to_owned(), commit: commit.to_owned() });
+        // A zero byte would end a field in the input of `git update-ref`.
+        if !is_id(id.as_bytes()) || !is_id(commit.as_bytes()) || name.contains('\0') {
+            return Err(unexpected());
+        }
+        if name.starts_with("refs/heads/") || name.starts_with("refs/tags/") {
+            references.push(Reference {
+                name: name.to_owned(),
+                id: id.to_owned(),
+                commit: commit.to_owned(),
+            });
+        }
     }
     Ok(references)
 }
@@ -36,8 +46,11 @@ pub(super) fn copy_pack(mut answer: impl Read, mut pack: impl Write) -> io::Resu
     while let Some(packet) = next_packet(&mut answer)? {
         if let Some(bytes) = packet.strip_prefix(b"\x01") {
             pack.write_all(bytes)?;
-        } else if let Some(id) = packet.strip_prefix(b"shallow ") {
-            shallow.extend_from_slice(id.trim_ascii());
+        } else if let Some(id) = packet.strip_prefix(b"shallow ").map(<[u8]>::trim_ascii) {
+            if !is_id(id) {
+                return Err(unexpected());
+            }
+            shallow.extend_from_slice(id);
             shallow.push(b'\n');
         }
     }
@@ -48,7 +61,7 @@ pub(super) fn copy_pack(mut answer: impl Read, mut pack: impl Write) -> io::Resu
 fn next_packet(answer: &mut impl Read) -> io::Result<Option<Vec<u8>>> {
     let mut digits = [0; 4];
     answer.read_exact(&mut digits).map_err(|_| unexpected())?;
-    let length = usize::from_str_radix(&String::from_utf8_lossy(&digits), 16).map_err(|_| unexpected())?;
+    let length = git_protocol::packet_length(digits).ok_or_else(unexpected)?;
     let mut packet = vec![0; length.saturating_sub(digits.len())];
     answer.read_exact(&mut packet).map_err(|_| unexpected())?;
     match git_protocol::refusal(&packet) {
@@ -59,7 +72,37 @@ fn next_packet(answer: &mut impl Read) -> io::Result<Option<Vec<u8>>> {
     }
 }
 
+fn is_id(id: &[u8]) -> bool {
+    matches!(id.len(), 40 | 64) && id.iter().all(u8::is_ascii_hexdigit)
+}
+
 fn unexpected() -> io::Error {
     let message = "the host's answer is incomplete, or is not in version 2 of git's protocol";
     io::Error::new(io::ErrorKind::UnexpectedEof, message)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// `ID` in a line stands for the id of an object.
+    fn answer(lines: &[&str]) -> String {
+        let lines = lines.iter().map(|line| line.replace("ID", &"1".repeat(40)));
+        Vec::from_iter(lines.map(|line| format!("{:04x}{line}\n", line.len() + 5))).concat() + "0000"
+    }
+
+    #[test]
+    fn only_branches_and_tags_are_taken_from_a_list() {
+        let list = answer(&["ID HEAD", "ID refs/heads/a", "ID refs/replace/ID", "ID refs/tags/v peeled:ID"]);
+        let names = Vec::from_iter(references(list.as_bytes()).unwrap().into_iter().map(|found| found.name));
+        assert_eq!(names, ["refs/heads/a", "refs/tags/v"]);
+    }
+
+    #[test]
+    fn a_malformed_id_or_name_does_not_reach_git() {
+        for line in ["main refs/heads/a", "ID refs/tags/v peeled:main", "ID refs/heads/a\0ID"] {
+            assert!(references(answer(&[line]).as_bytes()).is_err(), "{line}");
+        }
+        assert!(copy_pack(answer(&["shallow main"]).as_bytes(), io::sink()).is_err());
+    }
 }

@@ -16,6 +16,7 @@ const PACK_HEADER_BYTES: usize = 12;
 /// How many generations are searched without the help of dates.
 const DEPTH: u32 = 1_000;
 
+#[derive(Debug, PartialEq, Eq)]
 enum Reply {
     Pack {
         is_empty: bool,
@@ -65,10 +66,10 @@ async fn fetch(hosts: &Hosts, remote: &Remote, sha: &str, search: Vec<String>) -
     let mut request = ReadRepository::default();
     request.upload_pack = git_protocol::request("fetch", sha.len() == 64, &arguments.concat());
     let reading = async {
-        let (mut transfer, mut bytes) = (checkout::read(hosts, remote, sha, &request).await?, Vec::new());
+        let mut transfer = checkout::read(hosts, remote, sha, &request).await?;
+        let mut reader = Reader::default();
         while let Some(piece) = transfer.next_piece().await? {
-            bytes.extend_from_slice(&piece);
-            if let Some(reply) = parse(&bytes) {
+            if let Some(reply) = reader.read(&piece) {
                 return Ok(Some(reply));
             }
         }
@@ -78,21 +79,44 @@ async fn fetch(hosts: &Hosts, remote: &Remote, sha: &str, search: Vec<String>) -
     reply.ok_or_else(|| unavailable(format!("the host did not compare the commit {sha:.12} with another")))
 }
 
-/// `None` until enough of the answer has arrived.
-fn parse(mut rest: &[u8]) -> Option<Reply> {
-    let mut pack = Vec::new();
-    while pack.len() < PACK_HEADER_BYTES {
-        let (packet, after) = git_protocol::split_packet(rest)?;
-        if let Some(reason) = git_protocol::refusal(packet) {
-            return Some(Reply::Refusal(first_line(&reason)));
+/// Keeps only the unfinished packet and the beginning of the pack, however long the answer is.
+#[derive(Default)]
+struct Reader {
+    pending: Vec<u8>,
+    pack: Vec<u8>,
+}
+
+impl Reader {
+    /// `None` until enough of the answer has arrived.
+    fn read(&mut self, piece: &[u8]) -> Option<Reply> {
+        let malformed = || Reply::Refusal("its answer is not in git's protocol".to_owned());
+        self.pending.extend_from_slice(piece);
+        let mut rest = self.pending.as_slice();
+        while let Some((packet, after)) = git_protocol::split_packet(rest) {
+            if let Some(reason) = git_protocol::refusal(packet) {
+                return Some(Reply::Refusal(first_line(&reason)));
+            }
+            if packet.starts_with(b"unshallow ") {
+                return Some(Reply::Unshallow);
+            }
+            self.pack.extend_from_slice(packet.strip_prefix(b"\x01").unwrap_or_default());
+            if let Some(header) = self.pack.get(..PACK_HEADER_BYTES) {
+                let is_empty = header.ends_with(&[0; 4]);
+                return Some(if header.starts_with(b"PACK") {
+                    Reply::Pack { is_empty }
+                } else {
+                    malformed()
+                });
+            }
+            rest = after;
         }
-        if packet.starts_with(b"unshallow ") {
-            return Some(Reply::Unshallow);
+        if rest.first_chunk().is_some_and(|digits| git_protocol::packet_length(*digits).is_none()) {
+            return Some(malformed());
         }
-        pack.extend_from_slice(packet.strip_prefix(b"\x01").unwrap_or_default());
-        rest = after;
+        let read_bytes = self.pending.len() - rest.len();
+        self.pending.drain(..read_bytes);
+        None
     }
-    Some(Reply::Pack { is_empty: pack[8..PACK_HEADER_BYTES] == [0; 4] })
 }
 
 #[cfg(test)]
@@ -126,5 +150,21 @@ mod tests {
             assert_eq!(contains(&hosts, &remote, sha, ancestor).await, Ok(expected), "{sha} {ancestor}");
         }
         std::fs::remove_dir_all(folder).unwrap();
+    }
+
+    #[test]
+    fn a_long_answer_is_not_kept_in_memory() {
+        let mut reader = Reader::default();
+        assert_eq!(reader.read(&b"0005\x01".repeat(1_000)), None);
+        assert_eq!(reader.read(b"0011\x01PACK"), None);
+        assert_eq!(reader.pending.len(), 9);
+        assert_eq!(reader.read(b"\0\0\0\x02\0\0\0\0"), Some(Reply::Pack { is_empty: true }));
+    }
+
+    #[test]
+    fn an_answer_in_another_format_proves_no_ancestor() {
+        for answer in ["<html>", "0011\x01JUNK\0\0\0\0\0\0\0\0"] {
+            assert!(matches!(Reader::default().read(answer.as_bytes()), Some(Reply::Refusal(_))), "{answer}");
+        }
     }
 }

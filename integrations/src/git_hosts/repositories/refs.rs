@@ -45,11 +45,11 @@ fn parse(mut rest: &[u8]) -> Option<Heads> {
         let mut words = line.trim_end_matches('\n').split(' ');
         let (sha, name) = (words.next().filter(|sha| is_sha(sha))?, words.next()?);
         if name == "HEAD" {
-            heads.default_branch =
-                words.find_map(|word| word.strip_prefix("symref-target:refs/heads/")).map(str::to_owned);
+            let target = words.find_map(|word| word.strip_prefix("symref-target:refs/heads/"));
+            heads.default_branch = target.filter(|branch| !branch.is_empty()).map(str::to_owned);
         } else if is_branch_or_tag(name) {
             let sha = words.find_map(|word| word.strip_prefix("peeled:")).unwrap_or(sha);
-            heads.refs.insert(name.to_owned(), sha.to_owned());
+            heads.refs.insert(name.to_owned(), is_sha(sha).then(|| sha.to_ascii_lowercase())?);
         }
     }
     Some(heads)
@@ -74,5 +74,15 @@ mod tests {
         assert_eq!(parse(list.as_bytes()), Some(expected));
         assert!((0..list.len()).all(|length| parse(&list.as_bytes()[..length]).is_none()));
         assert_eq!(parse(b"00010000"), None);
+    }
+
+    #[test]
+    fn a_tag_without_a_valid_commit_is_rejected() {
+        let list = |commit: &str| {
+            let line = format!("{} refs/tags/v1 peeled:{commit}\n", "2".repeat(40));
+            parse(format!("{:04x}{line}0000", line.len() + 4).as_bytes())
+        };
+        assert_eq!(list("main"), None);
+        assert_eq!(list(&"A".repeat(40)).unwrap().refs["refs/tags/v1"], "a".repeat(40));
     }
 }
