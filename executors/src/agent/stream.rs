@@ -14,7 +14,7 @@ use crate::cut;
 const METADATA_FIELDS: [(&str, &str); 4] =
     [("total_cost_usd", "costUsd"), ("num_turns", "turns"), ("usage", "usage"), ("session_id", "sessionId")];
 /// An error message quotes at most this many bytes of the agent's answer.
-const MESSAGE_BYTES_MAX: usize = 2048;
+pub(super) const MESSAGE_BYTES_MAX: usize = 2048;
 
 /// Converts a message to events. Returns `None` if it is no message of `stream-json`.
 pub(super) fn events(message: &Value) -> Option<Vec<Event>> {
@@ -186,7 +186,7 @@ pub(super) fn denial(tools: &[&str], input: &Value) -> TaskError {
     let message = format!(
         "the agent was denied {}: extend `allowedTools`, or set `ask: true` or `allowDenials: true`. The first \
          denied call had the input {}",
-        tools.join(", "),
+        cut::head(&tools.join(", "), MESSAGE_BYTES_MAX),
         cut::head(&input.to_string(), MESSAGE_BYTES_MAX)
     );
     TaskError::permanent("AGENT_DENIED", message)
@@ -238,5 +238,11 @@ mod tests {
         ] {
             assert_eq!(failure(line).as_deref(), expected);
         }
+    }
+
+    #[test]
+    fn a_denial_quotes_a_limited_part_of_the_names_of_tools() {
+        let error = denial(&["Bash"; 10_000], &Value::Null);
+        assert!(error.message.len() < 2 * MESSAGE_BYTES_MAX, "{}", error.message.len());
     }
 }

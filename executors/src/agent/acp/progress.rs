@@ -100,7 +100,7 @@ impl<'a> Progress<'a> {
         } else if consent.is_some() && self.attempt.request.ask.is_some() {
             self.attempt.permit(call.kind(), &self.subject_of(&call)).await?.is_ok()
         } else {
-            let denied = format!("denied {}: {}", call.kind(), cut::head(call.title(), MESSAGE_BYTES_MAX));
+            let denied = cut::head(&format!("denied {}: {}", call.kind(), call.title()), MESSAGE_BYTES_MAX);
             self.note(&denied);
             self.first_denial.get_or_insert(denied);
             false
