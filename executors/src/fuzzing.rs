@@ -1,6 +1,7 @@
-//! The entry point through which a fuzz target reaches the parsers of the files that scripts write.
+//! The entry points through which fuzz targets reach the parsers of a worker. Each one panics if a parser breaks
+//! one of its rules.
 
-use crate::{output, redaction::Redaction, reports};
+use crate::{agent, checkout, output, proxy, redaction::Redaction, reports};
 
 /// Parses the bytes as a JUnit file, and as the lines of `$ORC_ENV`.
 pub fn script_file(bytes: &[u8]) {
@@ -8,11 +9,40 @@ pub fn script_file(bytes: &[u8]) {
     let _ = output::for_each_pair("$ORC_ENV", &String::from_utf8_lossy(bytes), |_, _| {});
 }
 
-#[test]
-fn no_prefix_of_the_corpus_causes_a_panic() {
-    let corpus = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/fuzz/corpus/script_file");
-    for entry in std::fs::read_dir(corpus).unwrap() {
-        let bytes = std::fs::read(entry.unwrap().path()).unwrap();
-        (0..=bytes.len()).for_each(|length| script_file(&bytes[..length]));
+/// Parses the bytes as git's answers to a checkout.
+pub fn git_packets(bytes: &[u8]) {
+    checkout::fuzz_packets(bytes);
+}
+
+/// Parses the bytes as the answer of a model's API, and as an agent's `stream-json`.
+pub fn model_answer(bytes: &[u8]) {
+    proxy::metered_answer(bytes);
+    agent::fuzzing::stream_json(bytes);
+}
+
+/// Parses the bytes as the messages of an ACP agent.
+pub fn acp(bytes: &[u8]) {
+    agent::fuzzing::acp_messages(bytes);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Replays each file of a corpus, shortened in steps of `step_bytes`.
+    fn replay(name: &str, step_bytes: usize, target: fn(&[u8])) {
+        let corpus = format!("{}/../tests/fuzz/corpus/{name}", env!("CARGO_MANIFEST_DIR"));
+        for entry in std::fs::read_dir(corpus).unwrap() {
+            let bytes = std::fs::read(entry.unwrap().path()).unwrap();
+            (0..=bytes.len()).rev().step_by(step_bytes).for_each(|length| target(&bytes[..length]));
+        }
+    }
+
+    #[test]
+    fn no_prefix_of_the_corpus_causes_a_panic() {
+        replay("script_file", 1, script_file);
+        replay("git_packets", 1, git_packets);
+        replay("model_answer", 13, model_answer);
+        replay("acp", 13, acp);
     }
 }

@@ -4,6 +4,8 @@
 pub mod brokers;
 pub mod chat;
 mod error;
+#[cfg(any(test, feature = "fuzzing"))]
+pub mod fuzzing;
 pub mod git_hosts;
 mod http;
 pub mod linear;

@@ -12,6 +12,8 @@ mod checkpoints;
 mod claude;
 mod conversation;
 mod defaults;
+#[cfg(any(test, feature = "fuzzing"))]
+pub(crate) mod fuzzing;
 mod mcp;
 mod providers;
 mod request;

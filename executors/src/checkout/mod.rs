@@ -20,6 +20,8 @@ use orc_client::TaskCtx;
 use orc_client::wire::LogStream;
 use serde::Deserialize;
 
+#[cfg(any(test, feature = "fuzzing"))]
+pub(crate) use self::protocol::fuzz_packets;
 use self::{fetch::Fetch, granted::Grant, source::Source, submodules::Submodules};
 use crate::files::remove_tree;
 

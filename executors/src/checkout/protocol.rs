@@ -81,6 +81,51 @@ fn unexpected() -> io::Error {
     io::Error::new(io::ErrorKind::UnexpectedEof, message)
 }
 
+/// Reads the bytes as both kinds of answer, and compares the results with the packets that a node sees in them.
+/// Their lines also become the arguments of a request.
+#[cfg(any(test, feature = "fuzzing"))]
+pub(crate) fn fuzz_packets(bytes: &[u8]) {
+    /// The packets before the end of an answer, if it has an end.
+    fn packets(mut rest: &[u8]) -> Option<Vec<&[u8]>> {
+        let mut found = Vec::new();
+        while !rest.starts_with(b"0000") {
+            let (packet, after) = git_protocol::split_packet(rest)?;
+            found.push(packet);
+            rest = after;
+        }
+        Some(found)
+    }
+
+    let is_hex = |id: &str| [40, 64].contains(&id.len()) && id.chars().all(|digit| digit.is_ascii_hexdigit());
+    let complete =
+        packets(bytes).filter(|all| all.iter().all(|packet| git_protocol::refusal(packet).is_none()));
+    if let Ok(listed) = references(bytes) {
+        assert!(complete.is_some(), "a cut or refused list was accepted");
+        for Reference { name, id, commit } in listed {
+            assert!(name.starts_with("refs/heads/") || name.starts_with("refs/tags/"), "{name}");
+            assert!(
+                !name.contains(['\0', '\n', ' ']) && is_hex(&id) && is_hex(&commit),
+                "{id} {name} {commit}"
+            );
+        }
+    }
+    let mut pack = Vec::<u8>::new();
+    if let Ok(shallow) = copy_pack(bytes, &mut pack) {
+        let complete = complete.expect("a cut or refused pack is an error");
+        let pieces = Vec::from_iter(complete.into_iter().filter_map(|packet| packet.strip_prefix(b"\x01")));
+        assert_eq!(pack, pieces.concat());
+        assert!(String::from_utf8_lossy(&shallow).lines().all(is_hex), "{shallow:?}");
+    }
+
+    let text = String::from_utf8_lossy(&bytes[..bytes.len().min(16 * 1024)]);
+    let arguments = Vec::from_iter(text.lines().map(str::to_owned));
+    let written = request("fetch", "", &arguments);
+    let read = packets(written.as_bytes()).expect("a request has an end");
+    // The command and the end of its section come first.
+    let read = Vec::from_iter(read[2..].iter().map(|packet| packet.strip_suffix(b"\n")));
+    assert_eq!(read, Vec::from_iter(arguments.iter().map(|argument| Some(argument.as_bytes()))));
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -44,6 +44,12 @@ impl Folder {
         Ok(Self { path: dir.keep(), watchdog, lock })
     }
 
+    /// A folder that does not exist, for an attempt that starts no program.
+    #[cfg(any(test, feature = "fuzzing"))]
+    pub(crate) fn absent() -> Self {
+        Self { path: PathBuf::from("/nonexistent/attempt"), watchdog: Mutex::default(), lock: None }
+    }
+
     pub(crate) fn path(&self) -> &Path {
         &self.path
     }

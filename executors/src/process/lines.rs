@@ -139,6 +139,19 @@ impl Lines {
     }
 }
 
+/// The lines that a dialogue receives if a program's output arrives in chunks of this size.
+#[cfg(any(test, feature = "fuzzing"))]
+pub(crate) async fn dialogue_lines(ctx: &TaskCtx, output: &[u8], chunk_bytes: usize) -> Vec<String> {
+    let (sender, mut receiver) = mpsc::channel(output.len() + 1);
+    let redaction = Redaction { keeps_json: true, ..Redaction::default() };
+    let mut lines = Lines { dialogue: Some(sender), ..Lines::new(ctx.clone(), LogStream::Stdout, redaction) };
+    for chunk in output.chunks(chunk_bytes) {
+        lines.push(chunk).await;
+    }
+    lines.end(Exit::Success).await;
+    std::iter::from_fn(|| receiver.try_recv().ok()).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

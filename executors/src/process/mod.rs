@@ -30,6 +30,8 @@ pub(crate) use folder::{
 };
 pub use init::supervise_if_first_process;
 pub(crate) use lines::OutputLog;
+#[cfg(any(test, feature = "fuzzing"))]
+pub(crate) use lines::dialogue_lines;
 use streams::Exit;
 use tail::{Reader, Tail};
 use tree::Tree;

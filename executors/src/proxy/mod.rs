@@ -26,6 +26,8 @@ use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
 use hosts::Hosts;
+#[cfg(any(test, feature = "fuzzing"))]
+pub(crate) use models::fuzzing::metered_answer;
 pub(crate) use models::{Meter, Models, withhold_keys};
 pub use network::{InvalidNetwork, Network};
 

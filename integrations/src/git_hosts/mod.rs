@@ -25,6 +25,8 @@ use commit::Service;
 use github::Checks;
 use host::Api;
 pub use repositories::Hosts;
+#[cfg(any(test, feature = "fuzzing"))]
+pub(crate) use repositories::{fuzz_ancestry, fuzz_refs};
 use selection::Selection;
 
 #[derive(Debug, clap::Subcommand)]

@@ -3,8 +3,7 @@
 use orc_client::TaskError;
 use orc_internal::json_text;
 use serde_json::{Value, json};
-use tokio::io::AsyncWriteExt;
-use tokio::process::ChildStdin;
+use tokio::io::{AsyncWrite, AsyncWriteExt};
 use tokio::sync::mpsc;
 
 use super::progress::Progress;
@@ -28,19 +27,15 @@ impl From<TaskError> for Failure {
 }
 
 /// Dropping this value ends the agent's input.
-pub(super) struct Connection<'p, 'a> {
-    stdin: ChildStdin,
+pub(super) struct Connection<'p, 'a, W> {
+    stdin: W,
     lines: mpsc::Receiver<String>,
     pub(super) progress: &'p mut Progress<'a>,
     last_id: u64,
 }
 
-impl<'p, 'a> Connection<'p, 'a> {
-    pub(super) fn new(
-        stdin: ChildStdin,
-        lines: mpsc::Receiver<String>,
-        progress: &'p mut Progress<'a>,
-    ) -> Self {
+impl<'p, 'a, W: AsyncWrite + Unpin> Connection<'p, 'a, W> {
+    pub(super) fn new(stdin: W, lines: mpsc::Receiver<String>, progress: &'p mut Progress<'a>) -> Self {
         Self { stdin, lines, progress, last_id: 0 }
     }
 

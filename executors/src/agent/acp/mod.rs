@@ -3,6 +3,8 @@
 
 mod calls;
 mod connection;
+#[cfg(any(test, feature = "fuzzing"))]
+pub(super) mod fuzzing;
 mod progress;
 
 use std::collections::BTreeMap;
@@ -12,6 +14,7 @@ use orc_client::TaskError;
 use orc_client::wire::codes;
 use orc_internal::transcript::Event;
 use serde_json::{Value, json};
+use tokio::io::AsyncWrite;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{sleep, timeout};
 
@@ -87,7 +90,11 @@ fn refuse_unenforceable(request: &Request) -> Result<(), TaskError> {
     Err(TaskError::permanent(codes::INVALID_PAYLOAD, message))
 }
 
-async fn converse(mut agent: Connection<'_, '_>, attempt: &Attempt<'_>, prompt: &str) -> Result<(), Failure> {
+async fn converse<W: AsyncWrite + Unpin>(
+    mut agent: Connection<'_, '_, W>,
+    attempt: &Attempt<'_>,
+    prompt: &str,
+) -> Result<(), Failure> {
     let client = json!({ "name": "orc", "version": env!("CARGO_PKG_VERSION") });
     let hello =
         json!({ "protocolVersion": PROTOCOL_VERSION, "clientCapabilities": {}, "clientInfo": client });
@@ -138,8 +145,8 @@ impl Session {
 }
 
 /// Loads the session of the checkpoint, or else starts one.
-async fn open(
-    agent: &mut Connection<'_, '_>,
+async fn open<W: AsyncWrite + Unpin>(
+    agent: &mut Connection<'_, '_, W>,
     attempt: &Attempt<'_>,
     abilities: &Value,
 ) -> Result<Session, Failure> {

@@ -3,6 +3,8 @@
 
 mod bill;
 mod endpoints;
+#[cfg(any(test, feature = "fuzzing"))]
+pub(super) mod fuzzing;
 mod prices;
 mod upstream;
 mod usage;

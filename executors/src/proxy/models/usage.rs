@@ -12,7 +12,7 @@ const BYTES_PER_TOKEN: usize = 4;
 /// Images make a request far larger than its tokens.
 const ESTIMATED_TOKENS_MAX: u64 = 200_000;
 
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Tokens {
     /// Without the tokens that were read from a cache or written to it.
     pub(super) input: u64,

@@ -119,6 +119,22 @@ impl Reader {
     }
 }
 
+/// Reads the bytes as the answer to a comparison, in pieces of several sizes.
+#[cfg(any(test, feature = "fuzzing"))]
+pub(crate) fn fuzz_ancestry(bytes: &[u8]) {
+    let reply = Reader::default().read(bytes);
+    for size in [1, 7] {
+        let mut reader = Reader::default();
+        let found = bytes.chunks(size).find_map(|piece| reader.read(piece));
+        assert_eq!(found, reply, "the pieces have changed the reply");
+        let keeps_packet = git_protocol::split_packet(&reader.pending).is_some();
+        assert!(found.is_some() || !keeps_packet, "a complete packet stays in memory");
+    }
+    if let Some(Reply::Refusal(reason)) = reply {
+        crate::fuzzing::check_line(&reason);
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use orc_internal::git_host::GitHosts;

@@ -48,6 +48,8 @@ use github::apps;
 use pages::Polled;
 use plain::Mirrors;
 use rest::{Need, Repository};
+#[cfg(any(test, feature = "fuzzing"))]
+pub(crate) use {ancestry::fuzz_ancestry, refs::fuzz_refs};
 
 const TEXT_LENGTH_MAX: usize = 200;
 const SKIP_MARKS: [&str; 4] = ["[skip ci]", "[ci skip]", "[no ci]", "[skip orc]"];

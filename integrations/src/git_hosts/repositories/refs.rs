@@ -59,6 +59,18 @@ pub(super) fn is_branch_or_tag(name: &str) -> bool {
     name.starts_with("refs/heads/") || name.starts_with("refs/tags/")
 }
 
+/// Reads the bytes as a list of refs.
+#[cfg(any(test, feature = "fuzzing"))]
+pub(crate) fn fuzz_refs(bytes: &[u8]) {
+    let Some(heads) = parse(bytes) else { return };
+    assert!(bytes.windows(4).any(|digits| digits == b"0000"), "a cut list was accepted");
+    assert_ne!(heads.default_branch.as_deref(), Some(""));
+    for (name, sha) in &heads.refs {
+        crate::fuzzing::check_reference(name);
+        crate::fuzzing::check_sha(sha);
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
