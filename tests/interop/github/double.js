@@ -9,8 +9,11 @@
 import { createHash, generateKeyPairSync, randomUUID, verify } from "node:crypto";
 
 import { operation } from "./openapi.js";
+import { pageOfGitHub } from "./pages.js";
+import { refusePush } from "./protection.js";
+import { Quota } from "./quota.js";
 import { REPOSITORY_ROUTES, deliverIssue, deliverPull, deliverPush, issueEdits } from "./repository-routes.js";
-import { page, patternOf, refusal, serve } from "./server.js";
+import { patternOf, refusal, serve } from "./server.js";
 
 const APP_ID = 1234;
 const keys = generateKeyPairSync("rsa", { modulusLength: 2048 });
@@ -43,7 +46,10 @@ export async function startGitHub(t) {
     app: { id: APP_ID, key: (type) => keys.privateKey.export({ type, format: "pem" }) },
     tokenLifetimeMs: 3_600_000,
     /** The limit of an hour. The answer 304 does not count. */
-    quota: { limit: 5000, used: 0 },
+    quota: new Quota(5000, 3600),
+    /** See protection.js. */
+    protection: undefined,
+    refusePush: (push) => refusePush(github, push),
     violations: [],
     deliverPush: (change) => deliverPush(github, change),
     deliverIssue: (issue) => deliverIssue(github, issue),
@@ -56,22 +62,24 @@ export async function startGitHub(t) {
 
 function metered(github, request) {
   const { quota } = github;
-  const answered = quota.used < quota.limit ? answer(github, request) : refusal(403, "API rate limit exceeded");
+  quota.renew();
+  const answered = quota.remaining > 0 ? answer(github, request) : refusal(403, "API rate limit exceeded");
   const etag = `"${createHash("sha256").update(JSON.stringify(answered)).digest("hex")}"`;
   const isKnown = answered.status === 200 && request.headers["if-none-match"] === etag;
   quota.used = Math.min(quota.limit, quota.used + Number(!isKnown));
-  quota.resetAt ??= Math.ceil(Date.now() / 1000) + 3600;
   const headers = {
     etag,
     "x-ratelimit-limit": quota.limit,
-    "x-ratelimit-remaining": quota.limit - quota.used,
+    "x-ratelimit-used": quota.used,
+    "x-ratelimit-remaining": quota.remaining,
     "x-ratelimit-reset": quota.resetAt,
     ...answered.headers,
   };
   return isKnown ? { status: 304, headers } : { ...answered, headers };
 }
 
-function answer(github, { method, path, pathname, query, headers, body }) {
+function answer(github, request) {
+  const { method, path, pathname, query, headers, body } = request;
   if (pathname === "/api/graphql") return issueEdits(github, body.variables);
   const route = ROUTES.find(({ pattern }) => pattern.test(`${method} ${path}`));
   if (!route) return refusal(404, "Not Found", { "x-github-request-id": randomUUID() });
@@ -86,7 +94,10 @@ function answer(github, { method, path, pathname, query, headers, body }) {
   github.violations.push(...findings.map((finding) => `${method} ${path}: ${finding}`));
   if (findings.length > 0) return refusal(422, "Validation Failed");
 
-  if (/^0+$/.test(parameters.sha)) return refusal(422, `No commit found for SHA: ${parameters.sha}`);
+  const isLate = namesLateCommit(github, request);
+  if (/^0+$/.test(parameters.sha) || (isLate && parameters.sha))
+    return refusal(422, `No commit found for SHA: ${parameters.sha}`);
+  if (isLate) return refusal(404, "Not Found");
   const repository = `${parameters.owner}/${parameters.repo}`;
   const fields = route.handler(github, {
     ...parameters,
@@ -97,10 +108,18 @@ function answer(github, { method, path, pathname, query, headers, body }) {
     example: route.example,
   });
   if (!fields) return refusal(404, "Not Found");
+  if (fields.status >= 400) return fields;
   if (Buffer.isBuffer(fields)) return { status: 200, body: fields };
   const answered = Array.isArray(fields) ? fields : { ...route.example, ...fields };
   github.violations.push(...route.checkAnswer(answered).map((finding) => `answer to ${path}: ${finding}`));
-  return query.has("page") ? page(answered, query) : { status: route.status, body: answered };
+  const isPaged = route.isPaged && Array.isArray(answered);
+  return isPaged ? pageOfGitHub(answered, request) : { status: route.status, body: answered };
+}
+
+/** GitHub announces a commit before all its servers have it. The id of a tree has no lag of its own. */
+function namesLateCommit(github, { path, query }) {
+  const ids = `${path} ${query.get("ref")}`.match(/\b[0-9a-f]{40}\b/g) ?? [];
+  return ids.some((id) => github.isLate(id) && github.repository?.typeOf(id) !== "tree");
 }
 
 function authenticate(github, token) {

@@ -24,6 +24,7 @@ export function operation(route) {
   return {
     status: Number(status),
     example,
+    isPaged: queries.some(({ name }) => name === "page"),
     checkAnswer: (body) => {
       // Some of GitHub's examples do not fit its own schemas.
       const ofExample = findings(answer.schema, example);

@@ -6,8 +6,10 @@ import { sign } from "@octokit/webhooks-methods";
 
 import { example, push } from "./deliveries.js";
 import { operation } from "./openapi.js";
+import { mergeableState, refuseMerge } from "./protection.js";
 import { post } from "./server.js";
 
+const COMPARED_FILES_MAX = 300;
 // The example of a single issue has another shape than the answer.
 const [ISSUE] = operation("GET /repos/{owner}/{repo}/issues").example;
 
@@ -32,15 +34,13 @@ export const REPOSITORY_ROUTES = Object.entries({
   "GET /contents/{path}": contents,
   "GET /compare/{basehead}": ({ repository }, { basehead, example }) => ({
     status: "ahead",
-    files: repository.changed(basehead).map((filename) => ({ ...example.files[0], filename })),
+    files: repository
+      .changed(basehead)
+      .slice(0, COMPARED_FILES_MAX)
+      .map((filename) => ({ ...example.files[0], filename })),
   }),
   "GET /pulls": ({ repository }, { example }) => repository.pulls.map((pull) => pullView(example[0], pull)),
-  "GET /pulls/{pull_number}": ({ repository }, { pull_number, example }) => {
-    const pull = repository.pulls[pull_number - 1];
-    return (
-      pull && { ...pullView(example, pull), changed_files: repository.changed(`main...${pull.sha}`).length }
-    );
-  },
+  "GET /pulls/{pull_number}": readPull,
   "GET /pulls/{pull_number}/files": ({ repository }, { pull_number, example }) =>
     repository
       .changed(`main...${repository.pulls[pull_number - 1].sha}`)
@@ -48,8 +48,7 @@ export const REPOSITORY_ROUTES = Object.entries({
   "POST /pulls": ({ repository }, { body, example }) => pullView(example, repository.addPull(body.head, body.body)),
   "PATCH /pulls/{pull_number}": ({ repository }, { pull_number, body, example }) =>
     pullView(example, Object.assign(repository.pulls[pull_number - 1], body)),
-  "PUT /pulls/{pull_number}/merge": ({ repository }, { pull_number, body }) =>
-    repository.merge(repository.pulls[pull_number - 1], body.sha, body.merge_method === "squash") && {},
+  "PUT /pulls/{pull_number}/merge": mergePull,
   "GET /issues": ({ repository }) => repository.issues.map((issue) => issueView(ISSUE, issue)),
   "GET /issues/{issue_number}": ({ repository }, { issue_number }) =>
     issueView(ISSUE, repository.issues[issue_number - 1]),
@@ -86,6 +85,27 @@ function contents({ repository }, { path, query, headers, example }) {
   );
 }
 
+/** GitHub finds out in the background whether a new head can be merged. */
+function readPull(github, { pull_number, example }) {
+  const pull = github.repository.pulls[pull_number - 1];
+  if (!pull) return undefined;
+  const isKnown = !pull.mergedAs && !github.isLate(`${pull.number} ${pull.sha}`);
+  const mergeable_state = isKnown ? mergeableState(github, pull) : "unknown";
+  return {
+    ...pullView(example, pull),
+    ...{ mergeable_state, mergeable: isKnown ? mergeable_state !== "dirty" : null },
+    changed_files: github.repository.changed(`main...${pull.sha}`).length,
+  };
+}
+
+function mergePull(github, { pull_number, body }) {
+  const pull = github.repository.pulls[pull_number - 1];
+  const refused = refuseMerge(github, pull, body.sha);
+  if (refused) return refused;
+  github.repository.merge(pull, body.merge_method === "squash");
+  return { sha: pull.mergedAs };
+}
+
 function textView(example, { id = example.id, body, author }) {
   return { ...example, id, body, user: { ...example.user, login: author } };
 }
@@ -103,7 +123,7 @@ export function issueEdits({ repository }, { url }) {
   return { status: 200, body: { data: { resource: { lastEditedAt: editedAt, timelineItems: { nodes } } } } };
 }
 
-function pullView(example, { number, sha, branch, author, isFork, body = "", mergedAs = null, isBlocked }) {
+function pullView(example, { number, sha, branch, author, isFork, body = "", mergedAs = null }) {
   const repo = { ...example.head.repo, id: example.base.repo.id + Number(isFork) };
   const [head, base] = [
     { ...example.head, sha, ref: branch, repo },
@@ -112,7 +132,7 @@ function pullView(example, { number, sha, branch, author, isFork, body = "", mer
   return {
     ...textView(example, { body, author }),
     ...{ number, head, base, state: mergedAs ? "closed" : "open" },
-    ...{ merged: mergedAs !== null, merge_commit_sha: mergedAs, mergeable_state: isBlocked ? "blocked" : "clean" },
+    ...{ merged: mergedAs !== null, merge_commit_sha: mergedAs, mergeable: null, mergeable_state: "unknown" },
   };
 }
 

@@ -78,6 +78,19 @@ export class Repository {
     return this.git("diff", "--name-only", range).split("\n").filter(Boolean);
   }
 
+  /** Whether `ancestor` is in the history of `sha`. */
+  contains(sha, ancestor) {
+    return this.#succeeds("merge-base", "--is-ancestor", ancestor, sha);
+  }
+
+  hasConflict(sha) {
+    return !this.#succeeds("merge-tree", "--write-tree", "main", sha);
+  }
+
+  unpack(pack) {
+    this.#run(["unpack-objects", "-q"], pack);
+  }
+
   addHook(fields) {
     this.hooks.push({ id: ++this.#hookCount, ...fields });
     return this.hooks.at(-1);
@@ -94,13 +107,11 @@ export class Repository {
     return this.pulls.at(-1);
   }
 
-  /** Merges a pull request if `sha` is its head. */
-  merge(pull, sha, isSquash) {
-    if (sha !== pull.sha) return undefined;
+  merge(pull, isSquash) {
+    const { sha } = pull;
     const tree = this.git("merge-tree", "--write-tree", "main", sha);
     pull.mergedAs = this.git("commit-tree", "-p", "main", ...(isSquash ? [] : ["-p", sha]), "-m", "Merge", tree);
     this.git("update-ref", "refs/heads/main", pull.mergedAs);
-    return pull;
   }
 
   addComment(number, body, author = "dev") {
@@ -119,6 +130,10 @@ export class Repository {
       if (pull.sha === this.git("rev-parse", "main")) pull.mergedAs = pull.sha;
     }
     return answer;
+  }
+
+  #succeeds(...args) {
+    return spawnSync("git", args, { cwd: this.folder, env: ENV }).status === 0;
   }
 
   #run(args, input) {

@@ -5,35 +5,53 @@ import { createServer } from "node:http";
 import { buffer } from "node:stream/consumers";
 
 import { HOST, listen } from "../servers.js";
+import { advertisement, refusedPush } from "./pushes.js";
 
 /**
  * Serves `handle(request)`, which returns `{ status, body, headers }`.
  * A test can set `intercept(request, handle)` to answer in its place. The answer `null` breaks the connection.
  * It can also set `repository`, which the double then serves. While `staleRefs` is set, git lists those refs instead.
+ * `lagMs` is the time that the API needs for a new commit or pull request. It starts at the first call about it.
+ * With `Infinity`, the lag lasts until the test sets 0.
  */
 export async function serve(t, basePath, handle) {
-  const double = { requests: [], refusedGitCalls: 0, intercept: undefined };
+  const double = { requests: [], refusedGitCalls: 0, intercept: undefined, lagMs: 0 };
+  const firstCalls = new Map();
+  double.isLate = (subject) => {
+    if (!firstCalls.has(subject)) firstCalls.set(subject, { at: performance.now(), lags: double.lagMs > 0 });
+    const { at, lags } = firstCalls.get(subject);
+    return lags && performance.now() < at + double.lagMs;
+  };
   const server = createServer(async (incoming, outgoing) => {
-    const { pathname, searchParams } = new URL(incoming.url, `http://${HOST}`);
+    const url = new URL(incoming.url, double.url);
+    const { pathname, searchParams } = url;
     const received = await buffer(incoming);
     // A numbered name is a copy of the repository.
     const service = ["upload-pack", "receive-pack"].find(
       (name) => pathname.replace(/-\d+\.git\//, ".git/") === `/${double.repository?.name}.git/git-${name}`,
     );
-    if (service) {
+    const isAdvertisement = incoming.url === `/${double.repository?.name}.git/info/refs?service=git-receive-pack`;
+    if (service || isAdvertisement) {
       const { authorization = "", "git-protocol": protocol } = incoming.headers;
       const token = atob(authorization.replace("Basic ", "")).split(":").at(-1);
       if (token !== double.token && !double.state?.tokens.has(token)) {
         double.refusedGitCalls++;
         return outgoing.writeHead(401).end();
       }
+      if (isAdvertisement) {
+        outgoing.writeHead(200, { "content-type": "application/x-git-receive-pack-advertisement" });
+        return outgoing.end(advertisement(double.repository));
+      }
       outgoing.writeHead(200, { "content-type": `application/x-git-${service}-result` });
+      const refused = service === "receive-pack" && refusedPush(double, received);
+      if (refused) return outgoing.end(refused);
       const isStale = double.staleRefs && received.includes("command=ls-refs");
       return outgoing.end(isStale ? double.staleRefs : double.repository.serve(service, received, protocol));
     }
     const request = {
       method: incoming.method,
       path: pathname.startsWith(basePath) ? pathname.slice(basePath.length) : "",
+      url,
       pathname,
       query: searchParams,
       headers: incoming.headers,
@@ -55,13 +73,6 @@ export async function serve(t, basePath, handle) {
 /** Matches a route such as `GET /repos/{owner}`. Only `{path}` may have slashes. */
 export const patternOf = (route) =>
   new RegExp(`^${route.replace("{path}", "(?<path>.+)").replaceAll(/\{(\w+)\}/g, "(?<$1>[^/]+)")}$`);
-
-/** Answers with one item of a short list, however many the caller asks for, so that it has to follow the pages. */
-export function page(items, query) {
-  const [number, size] = [Number(query.get("page")), items.length > 1000 ? 100 : 1];
-  const headers = number * size < items.length ? { link: `<?page=${number + 1}>; rel="next"` } : {};
-  return { status: 200, headers, body: items.slice((number - 1) * size, number * size) };
-}
 
 /** Sends a delivery, and fails unless it is accepted. */
 export async function post(url, body, headers) {

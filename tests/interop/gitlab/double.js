@@ -2,8 +2,11 @@
 
 import { randomUUID } from "node:crypto";
 
-import { page, patternOf, refusal, serve } from "../github/server.js";
+import { pageOfGitLab } from "../github/pages.js";
+import { Quota } from "../github/quota.js";
+import { patternOf, refusal, serve } from "../github/server.js";
 import { findings } from "./openapi.js";
+import { MAINTAINER, mayUpdateMain, refusePush } from "./protection.js";
 import { PROJECT_ID, REPOSITORY_ROUTES, deliverIssue, deliverPull, deliverPush } from "./repository-routes.js";
 
 const STATES = ["pending", "running", "success", "failed", "canceled", "skipped"];
@@ -27,9 +30,16 @@ const ROUTES = Object.entries({
 });
 
 export async function startGitLab(t) {
-  const gitlab = await serve(t, "/api/v4", (request) => answer(gitlab, request));
+  const gitlab = await serve(t, "/api/v4", (request) => metered(gitlab, request));
   return Object.assign(gitlab, {
     token: `glpat-${randomUUID()}`,
+    /** The default of an instance that turns the limit on. Every request counts, also a refused one. */
+    quota: new Quota(7200, 3600),
+    /** See protection.js for these three. */
+    role: MAINTAINER,
+    protection: undefined,
+    pipelineMustSucceed: false,
+    refusePush: (push) => refusePush(gitlab, push),
     jobs: [],
     pipelines: [],
     violations: [],
@@ -45,8 +55,33 @@ export async function startGitLab(t) {
   });
 }
 
+function metered(gitlab, request) {
+  const { quota } = gitlab;
+  quota.renew();
+  const answered = ++quota.used > quota.limit ? throttled(quota) : answer(gitlab, request);
+  const headers = {
+    "ratelimit-name": "throttle_authenticated_api",
+    // This header is converted to one minute. The other counts are those of the whole period.
+    "ratelimit-limit": Math.ceil((quota.limit * 60) / quota.periodSeconds),
+    "ratelimit-observed": quota.used,
+    "ratelimit-remaining": quota.remaining,
+    "ratelimit-reset": quota.resetAt,
+    ...answered.headers,
+  };
+  return { ...answered, headers };
+}
+
+function throttled({ resetAt }) {
+  const headers = {
+    "content-type": "text/plain",
+    "retry-after": resetAt - Math.floor(Date.now() / 1000),
+    "ratelimit-resettime": new Date(resetAt * 1000).toUTCString(),
+  };
+  return { status: 429, headers, body: Buffer.from("Retry later\n") };
+}
+
 function answer(gitlab, request) {
-  const { method, path, query, headers } = request;
+  const { method, path, headers } = request;
   const found = ROUTES.find(({ pattern }) => pattern.test(`${method} ${path}`));
   if (!found && !["/user", "/version"].includes(path))
     return { status: 404, body: { error: "404 Not Found" } };
@@ -61,8 +96,8 @@ function answer(gitlab, request) {
   const body = found.handler(gitlab, { ...request, ...parameters, project }) ?? refusal(404, "404 Not found");
   if (body.status >= 400) return body;
   gitlab.violations.push(...findings(found.route, request, body));
-  return query.has("page")
-    ? page(body, query)
+  return Array.isArray(body)
+    ? pageOfGitLab(body, request)
     : { status: { GET: 200, PUT: 200, POST: 201, DELETE: 204 }[method], body };
 }
 
@@ -85,6 +120,7 @@ function setStatus(gitlab, { project, sha, body }) {
   const { jobs } = gitlab;
   const { state, ref = "main", name = "default", pipeline_id, ...fields } = body;
   if (/^0+$/.test(sha)) return refusal(404, "404 Commit Not Found");
+  if (ref === "main" && !mayUpdateMain(gitlab)) return refusal(403, "403 Forbidden");
   if (!STATES.includes(state)) return { status: 400, body: { error: "state does not have a valid value" } };
   const isWrong = ([field, value]) => !FIELDS.includes(field) || [...String(value)].length > 255;
   const [wrong] = Object.entries(body).find(isWrong) ?? [];

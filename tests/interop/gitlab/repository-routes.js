@@ -3,13 +3,19 @@
 import { randomUUID } from "node:crypto";
 
 import { post } from "../github/server.js";
+import { headPipeline, isPreparing, mergeStatus, refuseMerge } from "./protection.js";
 
 export const PROJECT_ID = 1;
 
 const diffs = (paths) => paths.map((path) => ({ old_path: path, new_path: path }));
 
 export const REPOSITORY_ROUTES = {
-  "GET ": ({ repository }) => ({ id: PROJECT_ID, path_with_namespace: repository.name, merge_requests_enabled: true }),
+  "GET ": ({ repository, pipelineMustSucceed }) => ({
+    id: PROJECT_ID,
+    path_with_namespace: repository.name,
+    merge_requests_enabled: true,
+    only_allow_merge_if_pipeline_succeeds: pipelineMustSucceed,
+  }),
   "GET /hooks": ({ repository }) => repository.hooks.map(({ id, url }) => ({ id, url })),
   "POST /hooks": ({ repository }, { body }) => ({ id: repository.addHook(body).id, url: body.url }),
   "DELETE /hooks/{hook_id}": ({ repository }, { hook_id }) => repository.removeHook(hook_id) && {},
@@ -38,28 +44,14 @@ export const REPOSITORY_ROUTES = {
     repository.pulls
       .filter(({ branch }) => [null, branch].includes(query.get("source_branch")))
       .map(requestView),
-  "GET /merge_requests/{merge_request_iid}": ({ repository }, { merge_request_iid }) => {
-    const pull = repository.pulls[merge_request_iid - 1];
-    if (!pull) return undefined;
-    const changes_count = String(repository.changed(`main...${pull.sha}`).length);
-    return {
-      ...requestView(pull),
-      changes_count,
-      description: pull.body,
-      merge_commit_sha: pull.mergedAs,
-      detailed_merge_status: pull.isBlocked ? "not_approved" : "mergeable",
-      diff_refs: { head_sha: pull.sha },
-      head_pipeline: pull.pipeline,
-    };
-  },
-  "GET /merge_requests/{merge_request_iid}/diffs": ({ repository }, { merge_request_iid }) =>
-    diffs(repository.changed(`main...${repository.pulls[merge_request_iid - 1].sha}`)),
+  "GET /merge_requests/{merge_request_iid}": readRequest,
+  "GET /merge_requests/{merge_request_iid}/diffs": (gitlab, { merge_request_iid }) =>
+    diffs(changesOf(gitlab, gitlab.repository.pulls[merge_request_iid - 1]) ?? []),
   "POST /merge_requests": ({ repository }, { body }) =>
     linkView(repository.addPull(body.source_branch, body.description)),
   "PUT /merge_requests/{merge_request_iid}": ({ repository }, { merge_request_iid, body }) =>
     linkView(Object.assign(repository.pulls[merge_request_iid - 1], { body: body.description })),
-  "PUT /merge_requests/{merge_request_iid}/merge": ({ repository }, { merge_request_iid, body }) =>
-    repository.merge(repository.pulls[merge_request_iid - 1], body.sha, body.squash) && {},
+  "PUT /merge_requests/{merge_request_iid}/merge": mergeRequest,
   "GET /issues": ({ repository }) => repository.issues.map(issueView),
   "GET /issues/{issue_iid}": ({ repository }, { issue_iid }) => issueView(repository.issues[issue_iid - 1]),
   "GET /issues/{eventable_id}/resource_label_events": ({ repository }, { eventable_id }) => {
@@ -86,6 +78,33 @@ export const REPOSITORY_ROUTES = {
       .filter((name) => name.includes(query.get("query")))
       .map((username) => ({ username, state: "active", access_level: 30 })),
 };
+
+function readRequest(gitlab, { merge_request_iid }) {
+  const pull = gitlab.repository.pulls[merge_request_iid - 1];
+  if (!pull) return undefined;
+  const changes = changesOf(gitlab, pull);
+  return {
+    ...requestView(pull),
+    changes_count: changes && String(changes.length),
+    description: pull.body,
+    merge_commit_sha: pull.mergedAs,
+    detailed_merge_status: mergeStatus(gitlab, pull),
+    diff_refs: changes && { head_sha: pull.sha },
+    head_pipeline: headPipeline(gitlab, pull),
+  };
+}
+
+function changesOf(gitlab, pull) {
+  return isPreparing(gitlab, pull) ? null : gitlab.repository.changed(`main...${pull.sha}`);
+}
+
+function mergeRequest(gitlab, { merge_request_iid, body }) {
+  const pull = gitlab.repository.pulls[merge_request_iid - 1];
+  const refused = refuseMerge(gitlab, pull, body.sha);
+  if (refused) return refused;
+  gitlab.repository.merge(pull, body.squash);
+  return {};
+}
 
 const linkView = ({ number }) => ({ iid: number, web_url: `https://gitlab.example.test/${number}` });
 const noteView = ({ id, body, author, at }) => ({ id, body, author: { username: author }, created_at: at });

@@ -1,0 +1,249 @@
+// What gets into a protected `main` on the doubles of GitHub and GitLab.
+
+import assert from "node:assert/strict";
+import { after, before, describe, test } from "node:test";
+
+import { eventually, scope, startCluster, startProgram } from "./cluster.js";
+import { runOf } from "./gitea/connect.js";
+import { PULL, PUSH, connectDouble } from "./github/connected.js";
+import { DEVELOPER, MAINTAINER, NO_ONE } from "./gitlab/protection.js";
+
+const paths = ["**", "!docs/**"];
+const TEST = { id: "test", run: "grep good verdict" };
+const [PASS, FAIL] = [{ delay: "1ms" }, { stop: { as: "failed" } }];
+/** The states in which each host shows a pull request. */
+const STATES = {
+  github: { early: "unknown", untested: "blocked", red: "blocked", green: "clean" },
+  gitlab: { early: "preparing", untested: "ci_must_pass", red: "ci_must_pass", green: "mergeable" },
+};
+
+const file = scope();
+let cluster;
+
+before(async () => {
+  cluster = await startCluster(file, { env: { ORC_INTEGRATION_TIMEOUT: "12s" } });
+  cluster.start(file, ["worker", "--allow=run,repo", "--agent=sh=sh", "--slots=8"]);
+});
+after(() => file.close());
+
+// The refusals take a minute, so they run beside the other tests.
+describe("branch protection", { concurrency: true }, () => {
+  before(() => eventually("the cluster runs", () => cluster));
+  for (const kind of Object.keys(STATES)) testRefusedMerge(kind);
+  describe("quick cases", { concurrency: 1 }, () => {
+    describe("github", () => [testStatuses, testMerge, testGitHub].forEach((define) => define("github")));
+    describe("gitlab", () => [testStatuses, testMerge, testGitLab].forEach((define) => define("gitlab")));
+  });
+});
+
+function testStatuses(kind) {
+  test("a commit to the documentation does not get a broken branch merged, but a fix does", async (t) => {
+    const { repository, push, shows, merge } = await protect(t, kind, PUSH, { push: { paths } }, TEST);
+    await shows(await push({ verdict: "bad" }, "work"), PUSH, /^fail/);
+    const pull = repository.addPull("work", "");
+    assert.deepEqual(await merge(pull), [STATES[kind].red, 405]);
+
+    await shows(await push({ "docs/a.md": "" }, "work"), PUSH, /^(fail|success)/);
+    assert.deepEqual(await merge(pull), [STATES[kind].red, 405]);
+
+    await shows(await push({ verdict: "good again" }, "work"), PUSH, /^success: Completed/);
+    assert.deepEqual(await merge(pull), [STATES[kind].green, 200]);
+    assert.equal(repository.git("show", "main:verdict"), "good again");
+  });
+
+  test("a pull request that changes only documentation is merged into a green branch, but not into a red one", async (t) => {
+    const triggers = { push: { branches: ["main"] }, pullRequest: { paths } };
+    const { host, repository, first, push, shows, merge } = await protect(t, kind, PULL, triggers, TEST);
+    function open(branch) {
+      repository.commit({ [`docs/${branch}.md`]: "" }, `refs/heads/${branch}`);
+      return repository.addPull(branch, "");
+    }
+    await shows(first, PUSH, /^success/);
+    const pull = open("green");
+    await host.deliverPull(pull);
+    await shows(pull.sha, PULL, /^success: Skipped/);
+    assert.deepEqual(await merge(pull), [STATES[kind].green, 200]);
+
+    await shows(await push({ verdict: "bad" }), PUSH, /^fail/);
+    const next = open("red");
+    await host.deliverPull(next);
+    await shows(next.sha, PULL, /^(fail|success)/);
+    assert.deepEqual(await merge(next), [STATES[kind].red, 405]);
+  });
+}
+
+function testMerge(kind) {
+  test("repo.merge waits for the host's examination and for the required status", async (t) => {
+    const site = await protect(t, kind, PULL, { pullRequest: {} }, PASS);
+    site.host.lagMs = Infinity;
+    const run = await approveChange(site);
+    await waitsFor(run, `reports the state \`${STATES[kind].early}\``);
+    site.host.lagMs = 0;
+    await waitsFor(run, `reports the state \`${STATES[kind].untested}\``);
+    assert.equal(site.repository.git("rev-parse", "main"), site.first);
+
+    const { sha } = await approveTests(site);
+    assert.deepEqual((await mergeStep(run)).output, { merged: true, commit: sha, number: 1 });
+    assert.equal(site.repository.git("rev-parse", "main"), sha);
+  });
+}
+
+function testRefusedMerge(kind) {
+  test(`${kind}: repo.merge fails after a minute if the required status is red`, async (t) => {
+    const site = await protect(t, kind, PULL, { pullRequest: {} }, FAIL);
+    const [began, run] = [performance.now(), await approveChange(site)];
+    await site.shows((await approveTests(site)).sha, PULL, /^fail/);
+    const { error, output } = await mergeStep(run);
+    assert.deepEqual([error?.code, output], ["MERGE_REFUSED", { merged: false }]);
+    assert.match(error.message, new RegExp(`#1 cannot be merged .*\`${STATES[kind].red}\`.*check its reviews, statuses`));
+    assert.ok(performance.now() - began >= 60_000);
+    assert.equal(site.repository.git("rev-parse", "main"), site.first);
+  });
+}
+
+function testGitHub(kind) {
+  test("allowMovedBase does not pass the rule that a branch must be up to date", async (t) => {
+    const site = await protect(t, kind, PULL, { pullRequest: {} }, PASS, { allowMovedBase: true });
+    site.host.protection.strict = true;
+    const run = await approveChange(site);
+    const moved = await site.push({ other: "" });
+    const pull = await approveTests(site);
+    await site.shows(pull.sha, PULL, /^success/);
+    await waitsFor(run, "reports the state `behind`");
+    assert.deepEqual(await site.merge(pull), ["behind", 405]);
+
+    site.host.protection.strict = false;
+    const { output } = await mergeStep(run);
+    assert.deepEqual(site.repository.parents(output.commit), [moved, pull.sha]);
+  });
+
+  test("git pushes only a green commit, and never by force", async (t) => {
+    const site = await protect(t, kind, PUSH, { push: {} }, TEST);
+    const [red, green] = [await site.push({ verdict: "bad" }, "red"), await site.push({ code: "" }, "green")];
+    await Promise.all([site.shows(red, PUSH, /^fail/), site.shows(green, PUSH, /^success/)]);
+    assert.match(await gitPush(t, site, red), /GH006.*\(push\)" is failing.*protected branch hook declined/s);
+    site.host.protection.requiresPullRequest = true;
+    assert.match(await gitPush(t, site, green), /through a pull request/);
+    site.host.protection.requiresPullRequest = false;
+    await gitPush(t, site, green);
+    assert.match(await gitPush(t, site, site.first), /Cannot force-push/);
+    assert.equal(site.repository.git("rev-parse", "main"), green);
+  });
+}
+
+function testGitLab(kind) {
+  test("where no role may push, a fast-forward waits with the reason, and a squash is merged", async (t) => {
+    for (const method of ["fastForward", "squash"]) {
+      const site = await protect(t, kind, PULL, { pullRequest: {} }, PASS, { method });
+      site.host.protection.push = NO_ONE;
+      const run = await approveChange(site);
+      const { sha } = await approveTests(site);
+      if (method === "squash") assert.notEqual((await mergeStep(run)).output.commit, sha);
+      else await waitsFor(run, "refused the push to main (pre-receive hook declined");
+      assert.equal(site.repository.typeOf("main:new"), method === "squash" ? "blob" : undefined);
+    }
+  });
+
+  test("a developer's status on a protected branch is reported, holds up no other, and arrives with the role", async (t) => {
+    const { host, repository, first, push, shows } = await protect(t, kind, PUSH, { push: {} }, PASS);
+    await shows(first, PUSH, /^success/);
+    host.role = DEVELOPER;
+    const sha = await push({ code: "" });
+    assert.match(await statusFailure(repository), /403 Forbidden/);
+    await shows(await push({ code: "other" }, "work"), PUSH, /^success/);
+    assert.deepEqual(host.statuses(sha), []);
+    host.role = MAINTAINER;
+    await shows(sha, PUSH, /^success/);
+  });
+
+  test("git pushes only with the role, and never by force", async (t) => {
+    const site = await protect(t, kind, PUSH, { push: {} }, PASS);
+    const sha = await site.push({ code: "" }, "work");
+    site.host.role = DEVELOPER;
+    assert.match(await gitPush(t, site, sha), /not allowed to push code.*pre-receive hook declined/s);
+    site.host.role = MAINTAINER;
+    await gitPush(t, site, sha);
+    assert.match(await gitPush(t, site, site.first), /not allowed to force push/);
+    assert.equal(site.repository.git("rev-parse", "main"), sha);
+  });
+}
+
+/** Connects a repository whose `main` requires the status `context` of a file with one step. */
+async function protect(t, kind, context, triggers, step, mergeOptions = {}) {
+  const files = { ".orc/ci.yaml": { name: "CI", triggers, steps: [step] }, ".orc/agent.yaml": agent(mergeOptions) };
+  const site = await connectDouble(t, cluster, kind, { ...files, verdict: "good" }, ["--grant-actions=agent,repo.*"]);
+  const rules = {
+    github: { protection: { contexts: [context] } },
+    gitlab: { protection: { push: MAINTAINER, merge: MAINTAINER }, pipelineMustSucceed: true },
+  };
+  Object.assign(site.host, rules[kind]);
+  /** Merges as a person does. Returns the state that the host showed, and the status of its answer. */
+  async function merge({ number, sha }) {
+    const { body } = await site.callPulls("GET", `/${number}`);
+    const { status } = await site.callPulls("PUT", `/${number}/merge`, { sha });
+    return [body.mergeable_state ?? body.detailed_merge_status, status];
+  }
+  return { ...site, merge };
+}
+
+function agent(mergeOptions) {
+  const steps = [
+    { id: "code", sandbox: false, agent: { provider: "sh", prompt: "echo new > new; echo Done", change: true } },
+    { id: "pr", action: "repo.pull_request", with: { change: "${{ steps.code.outputs.change }}", title: "New" } },
+    { id: "review", approval: { prompt: "Merge?", subject: "${{ steps.pr.outputs.change }}" } },
+    { id: "merge", action: "repo.merge", retry: 1, with: { approval: "${{ steps.review.outputs }}", ...mergeOptions } },
+  ];
+  return { name: "Agent", triggers: { issue: { label: "agent" } }, steps };
+}
+
+/** Opens an issue, approves the agent's change, and returns the id of its run. */
+async function approveChange({ host, repository, first }) {
+  repository.issues.push({ number: 1, body: "", author: "dev", sender: "dev", at: new Date().toISOString(), comments: [] });
+  await host.deliverIssue(repository.issues[0]);
+  const { id } = await runOf(cluster, repository, first, { file: ".orc/agent.yaml" });
+  await approve(id);
+  return id;
+}
+
+/** Lets the tests of the agent's pull request run, and returns that request. */
+async function approveTests({ host, repository }) {
+  const [pull] = repository.pulls;
+  await host.deliverPull(pull);
+  await approve((await runOf(cluster, repository, pull.sha)).id);
+  return pull;
+}
+
+async function approve(run) {
+  const find = async () => (await cluster.call("GET", "/approvals")).items.find(({ runId }) => runId === run);
+  const { id, digest } = await eventually(`${run} asks`, find);
+  await cluster.call("POST", `/approvals/${id}/approve`, { digest, by: "ann" });
+}
+
+function waitsFor(run, cause) {
+  return eventually(`the merge waits, because the host ${cause}`, async () => {
+    const { text } = await cluster.request("GET", `/runs/${run}/logs?step=merge`);
+    assert.ok(text.includes(cause), text);
+    return true;
+  });
+}
+
+async function mergeStep(run) {
+  await eventually(`${run} ends`, async () => (await cluster.call("GET", `/runs/${run}/wait?timeout=5000`)).endedAt, 120_000);
+  return cluster.call("GET", `/runs/${run}/steps/merge`);
+}
+
+function statusFailure({ name }) {
+  return eventually("the cluster reports the failure", async () => {
+    const { integrations } = await cluster.call("GET", "/status");
+    return integrations.find((each) => each.name === `statuses/${name}`)?.error;
+  });
+}
+
+/** Sets `main` to a commit with the program `git`, and returns its output. */
+async function gitPush(t, { host, repository, url }, sha) {
+  const header = `http.extraHeader=Authorization: Basic ${btoa(`dev:${host.token}`)}`;
+  const args = ["-c", header, "push", `${url}.git`, `+${sha}:refs/heads/main`];
+  const git = startProgram(t, "git", args, { cwd: repository.folder, env: { GIT_CONFIG_NOSYSTEM: "1" } });
+  await git.exited;
+  return git.output;
+}

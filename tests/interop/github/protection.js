@@ -1,0 +1,58 @@
+// GitHub's protection of `main`. No account may bypass it.
+//
+//   github.protection = { contexts: ["orc/ci.yaml (push)"], strict: true, requiresPullRequest: true };
+//
+// `contexts` are the required statuses. With `strict`, a pull request must contain the head of `main`.
+
+import { refusal } from "./server.js";
+
+const PASSING = ["success", "neutral", "skipped"];
+
+/** The `mergeable_state` of a pull request. `isBlocked` stands for a missing review. */
+export function mergeableState(github, pull) {
+  const { repository, protection } = github;
+  if (repository.hasConflict(pull.sha)) return "dirty";
+  if (protection?.strict && protection.contexts?.length && !repository.contains(pull.sha, "main")) return "behind";
+  if (pull.isBlocked || missingStatus(github, pull.sha)) return "blocked";
+  return [...results(github, pull.sha).values()].every((result) => PASSING.includes(result)) ? "clean" : "unstable";
+}
+
+export function refuseMerge(github, pull, sha = pull.sha) {
+  const state = mergeableState(github, pull);
+  if (pull.mergedAs || state === "dirty") return refusal(405, "Pull Request is not mergeable");
+  if (sha !== pull.sha) return refusal(409, "Head branch was modified. Review and try the merge again.");
+  // The statuses of a branch that is behind do not count.
+  if (state === "behind") return refusal(405, required(github.protection.contexts[0], "expected"));
+  if (state === "blocked") return refusal(405, missingStatus(github, sha) ?? "At least 1 approving review is required.");
+  return undefined;
+}
+
+/** A commit with the required statuses may be pushed, also where it must be the head of a pull request. */
+export function refusePush(github, { sha, isForced }) {
+  const isProposed = github.repository.pulls.some((pull) => pull.sha === sha && !pull.isBlocked);
+  const cause =
+    (isForced && "Cannot force-push to a protected branch") ||
+    (github.protection.requiresPullRequest && !isProposed && "Changes must be made through a pull request.") ||
+    missingStatus(github, sha);
+  const text = `error: GH006: Protected branch update failed for refs/heads/main.\nerror: ${cause}`;
+  return cause && { reason: "protected branch hook declined", text };
+}
+
+/** Describes the first required status that has not passed. */
+function missingStatus(github, sha) {
+  const found = results(github, sha);
+  const context = github.protection?.contexts?.find((name) => !PASSING.includes(found.get(name)));
+  if (!context) return undefined;
+  const words = { pending: "pending", error: "errored" };
+  return required(context, found.has(context) ? (words[found.get(context)] ?? "failing") : "expected");
+}
+
+const required = (context, word) => `Required status check "${context}" is ${word}.`;
+
+/** The newest result of each status and each check, by its name. */
+function results(github, sha) {
+  return new Map([
+    ...github.statuses(sha).map(({ context, state }) => [context, state]),
+    ...github.checks(sha).map(({ name, conclusion }) => [name, conclusion ?? "pending"]),
+  ]);
+}
