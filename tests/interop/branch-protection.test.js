@@ -144,6 +144,17 @@ function testGitLab(kind) {
     }
   });
 
+  test("repo.merge names the missing role if the token may not merge", async (t) => {
+    const site = await protect(t, kind, PULL, { pullRequest: {} }, PASS, { method: "merge" });
+    site.host.role = DEVELOPER;
+    const run = await approveChange(site);
+    await approveTests(site);
+    await eventually("GitLab refuses the merge", () => site.host.requests.some(({ status }) => status === 401));
+    const { error, output } = await mergeStep(run, 10_000);
+    assert.deepEqual([error.code, output], ["HOST_REFUSED", { merged: false }]);
+    assert.match(error.message, /role .*merge into main/);
+  });
+
   test("a developer's status on a protected branch is reported, holds up no other, and arrives with the role", async (t) => {
     const { host, repository, first, push, shows } = await protect(t, kind, PUSH, { push: {} }, PASS);
     await shows(first, PUSH, /^success/);
@@ -227,8 +238,8 @@ function waitsFor(run, cause) {
   });
 }
 
-async function mergeStep(run) {
-  await eventually(`${run} ends`, async () => (await cluster.call("GET", `/runs/${run}/wait?timeout=5000`)).endedAt, 120_000);
+async function mergeStep(run, withinMs = 120_000) {
+  await eventually(`${run} ends`, async () => (await cluster.call("GET", `/runs/${run}/wait?timeout=5000`)).endedAt, withinMs);
   return cluster.call("GET", `/runs/${run}/steps/merge`);
 }
 

@@ -97,6 +97,8 @@ function testGitLab() {
 
   test("polls leave the last tenth of a minute's quota to statuses", (t) => checkReserve(t, new Quota(2000, 60)));
 
+  test("polls leave the last tenth of an hour's quota to statuses", (t) => checkReserve(t, new Quota(7200, 3600)));
+
   test("the client Gitbeaker follows the pages of the double", async (t) => {
     const { host, repository } = await start(t, "gitlab");
     await cluster.call("DELETE", pathOf(repository));

@@ -268,8 +268,14 @@ fn time_to_reset(headers: &HeaderMap, percent: u64) -> Option<Duration> {
     let number = |name: &str| -> Option<u64> {
         headers.get(format!("x-{name}")).or(headers.get(name))?.to_str().ok()?.parse().ok()
     };
-    number("ratelimit-remaining")
-        .filter(|&remaining| remaining <= number("ratelimit-limit").unwrap_or(0) / 100 * percent)?;
+    let remaining = number("ratelimit-remaining")?;
+    // GitLab converts the limit to one minute, but its two counts cover the whole period.
+    let limit = number("ratelimit-observed")
+        .map(|used| used.saturating_add(remaining))
+        .max(number("ratelimit-limit"));
+    if remaining > limit.unwrap_or(0) / 100 * percent {
+        return None;
+    }
     let now = http::server_time(headers).duration_since(UNIX_EPOCH).ok()?;
     Some(Duration::from_secs(number("ratelimit-reset")?).saturating_sub(now).clamp(HOLD_MIN, HOLD_MAX))
 }

@@ -1,7 +1,7 @@
 //! Pushes a commit with git's own protocol, and opens, edits and merges its pull request. See decision 079.
 
-use orc_internal::git_host::{Draft, HostError, Merge, Proposal, Push};
-use reqwest::{Client, Method};
+use orc_internal::git_host::{Draft, HostError, Merge, Proposal, PullRequest, Push};
+use reqwest::{Client, Method, StatusCode};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
@@ -90,15 +90,24 @@ impl Repository<'_> {
                 Push { branch: &request.base, old: Some(merge.parent), new: sha, pack: empty_pack(sha) };
             return self.push(http, push).await;
         };
-        self.request_merge(method, request.number, &body).await
+        self.request_merge(method, request, &body).await
     }
 
-    async fn request_merge(&self, method: Method, number: u64, body: &Value) -> Result<(), HostError> {
-        let url = self.url(&[self.requests_path(), &number.to_string(), "merge"], &[]);
+    async fn request_merge(&self, method: Method, pull: &PullRequest, body: &Value) -> Result<(), HostError> {
+        let url = self.url(&[self.requests_path(), &pull.number.to_string(), "merge"], &[]);
         let request = self.account.request(method, url).json(body);
         let cause = match self.account.api.download(&self.account.budget, request, ANSWER_BYTES_MAX).await {
             Ok(_) => return Ok(()),
             Err(Failure::Denied { status, message }) if matches!(status.as_u16(), 405 | 406) => message,
+            // GitLab also gives this answer to a valid token.
+            Err(Failure::Denied { status: StatusCode::UNAUTHORIZED, .. })
+                if self.describe().await.is_ok() =>
+            {
+                return Err(HostError::Permission(format!(
+                    "the token's role may not merge into {}: raise the role, or change the protection of the branch",
+                    pull.base
+                )));
+            }
             Err(Failure::Outage(message)) if message.starts_with("409") => message,
             Err(failure) => return Err(self.explain(Need::Changes, failure)),
         };
