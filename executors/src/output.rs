@@ -6,6 +6,7 @@ use std::{fs, io};
 
 use orc_client::wire::codes;
 use orc_client::{TaskCtx, TaskError};
+use orc_internal::json_text::RESERVED_KEY;
 use rustix::fs::{Mode, OFlags};
 use serde_json::{Map, Value};
 
@@ -85,6 +86,9 @@ pub(crate) fn for_each_pair(
         let sign = line.find('=').into_iter().chain(line.find("<<")).min();
         let (key, rest) =
             line.split_at(sign.ok_or_else(|| invalid(name, &format!("has a line without `=`: {line}")))?);
+        if key.trim() == RESERVED_KEY {
+            return Err(invalid(name, &format!("has the reserved name `{RESERVED_KEY}`: rename it")));
+        }
         let value = match rest.strip_prefix("<<") {
             None => rest[1..].to_owned(),
             Some(end) => {
@@ -134,5 +138,11 @@ mod tests {
         assert_eq!(read("a<<X=1\r\n{\"b\":\r\n2}\r\nX=1"), Ok(json!({ "a": { "b": 2 } })));
         assert_eq!(read("a<<EOF\nb\n EOF"), Err("$ORC_OUTPUT has no line `EOF` after `a<<EOF`".to_owned()));
         assert_eq!(read("words"), Err("$ORC_OUTPUT has a line without `=`: words".to_owned()));
+    }
+
+    #[test]
+    fn a_line_cannot_have_the_reserved_key_as_its_name() {
+        let error = for_each_pair("$ORC_VARS", &format!(" {RESERVED_KEY} =x"), |_, _| {}).unwrap_err();
+        assert!(error.message.contains("reserved"), "{}", error.message);
     }
 }

@@ -1,11 +1,15 @@
 //! Parses the JSON of other programs, and splits JSON text for code that replaces single values and keeps all
 //! other bytes.
 
-use serde::de::Error;
+use serde::Serialize;
+use serde::de::{DeserializeOwned, Error};
 use serde_json::Value;
 
 /// `serde_json` parses the string under this key as JSON, and counts its depth from zero. Nested uses of the key
 /// therefore overflow the stack, which aborts the process.
+///
+/// This happens whenever a [`Value`] is deserialized, from any format, or is made from raw JSON. Code that parses
+/// outside text, or turns it into keys, must reject the key. Readers of stored JSON rely on that.
 pub const RESERVED_KEY: &str = "$serde_json::private::RawValue";
 
 /// Like `serde_json::from_slice`, but rejects [`RESERVED_KEY`].
@@ -14,10 +18,46 @@ pub const RESERVED_KEY: &str = "$serde_json::private::RawValue";
 /// Fails if the text is not JSON, or has that key.
 pub fn parse(json: impl AsRef<[u8]>) -> serde_json::Result<Value> {
     let text = str::from_utf8(json.as_ref()).map_err(serde_json::Error::custom)?;
-    if has_reserved_key(text) {
-        return Err(serde_json::Error::custom(format!("the key `{RESERVED_KEY}` is reserved")));
-    }
+    check(text)?;
     serde_json::from_str(text)
+}
+
+/// Like [`parse`], for a type that contains a [`Value`].
+///
+/// # Errors
+/// Fails if the text is not the JSON of that type, or has [`RESERVED_KEY`].
+pub fn parse_as<T: DeserializeOwned>(json: &[u8]) -> serde_json::Result<T> {
+    check(&String::from_utf8_lossy(json))?;
+    serde_json::from_slice(json)
+}
+
+/// Like `serde_json::to_value`, for a type that contains raw JSON.
+///
+/// # Errors
+/// Fails if the value has no JSON form, or has [`RESERVED_KEY`].
+pub fn to_value<T: Serialize>(value: &T) -> serde_json::Result<Value> {
+    check(&serde_json::to_string(value)?)?;
+    serde_json::to_value(value)
+}
+
+/// Whether [`parse`] accepts the text. Replaces the check of `contentMediaType` in a JSON Schema.
+#[must_use]
+pub fn is_json(text: &str) -> bool {
+    parse(text).is_ok()
+}
+
+/// Checks JSON text before it is parsed.
+///
+/// # Errors
+/// Fails if an object has [`RESERVED_KEY`].
+pub fn check(text: &str) -> serde_json::Result<()> {
+    if has_reserved_key(text) { Err(serde_json::Error::custom(reserved_key_message())) } else { Ok(()) }
+}
+
+/// The error message for [`RESERVED_KEY`].
+#[must_use]
+pub fn reserved_key_message() -> String {
+    format!("the key `{RESERVED_KEY}` is reserved: rename it")
 }
 
 /// Whether an object has [`RESERVED_KEY`], with or without escapes.
@@ -71,6 +111,9 @@ mod tests {
             for key in [RESERVED_KEY.to_owned(), RESERVED_KEY.replace('R', "\\u0052")] {
                 let text = template.replace("KEY", &key);
                 assert_eq!(parse(&text).is_ok(), is_accepted, "{text}");
+                assert_eq!(parse_as::<Value>(text.as_bytes()).is_ok(), is_accepted, "{text}");
+                let raw: orc_api::Raw = serde_json::from_str(&text).unwrap();
+                assert_eq!(to_value(&raw).is_ok(), is_accepted, "{text}");
             }
         }
     }

@@ -9,6 +9,8 @@ pub use orc_api::transcript::{NAME_PREFIX, attempt_of};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::json_text;
+
 /// The size limit of a transcript's artifact.
 pub const BYTES_MAX: usize = 8 << 20;
 const TAR_HEADER_BYTES: usize = 512;
@@ -17,7 +19,7 @@ const TAR_HEADER_BYTES: usize = 512;
 #[must_use]
 pub fn entries(archive: &[u8]) -> Vec<Entry> {
     let lines = archive.get(TAR_HEADER_BYTES..).unwrap_or_default().split(|byte| *byte == b'\n');
-    lines.filter_map(|line| serde_json::from_slice(line).ok()).collect()
+    lines.filter_map(|line| json_text::parse_as(line).ok()).collect()
 }
 
 /// Packs the results of [`Entry::to_line`] as the artifact `name`.
@@ -200,6 +202,7 @@ mod tests {
         let lines = [
             r#""toolCall","id":"1","name":"Bash","input":{"all":true,"command":"rm a"}"#,
             r#""later""#,
+            r#""toolCall","id":"2","name":"Bash","input":{"$serde_json::private::RawValue":"1"}"#,
             r#""toolResult","id":"1","text":"no\nsuch file\n","isError":true"#,
             r#""usage","costUsd":0.06,"turns":1"#,
         ];

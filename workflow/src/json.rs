@@ -1,12 +1,14 @@
 //! Parses JSON without rounding long integers. Such integers are usually ids, so they become strings that
 //! keep every digit. Script outputs follow the same rule.
 
-use orc_internal::json_text::token_length;
+use orc_internal::json_text::{self, token_length};
 use serde::de::IgnoredAny;
 use serde_json::Value;
 
-/// Parses JSON. An integer becomes a string if parsing would change its digits.
+/// Parses JSON. An integer becomes a string if parsing would change its digits. Rejects
+/// [`json_text::RESERVED_KEY`].
 pub fn parse(text: &str) -> serde_json::Result<Value> {
+    json_text::check(text)?;
     let (mut quoted, mut copied, mut at) = (String::new(), 0, 0);
     while let Some(byte) = text.as_bytes().get(at) {
         let start = at;
@@ -63,5 +65,11 @@ mod tests {
         assert_eq!(parse(&text).expect("valid JSON"), expected);
         assert!(parse(&format!("0.{long}")).expect("valid JSON").is_f64());
         assert!(parse(&format!("{{{long}: 1}}")).is_err());
+    }
+
+    #[test]
+    fn the_reserved_key_is_rejected() {
+        let error = parse(r#"[{"$serde_json::private::RawValue": "1"}]"#).unwrap_err();
+        assert!(error.to_string().contains("is reserved"), "{error}");
     }
 }

@@ -143,10 +143,7 @@ fn read(kind: &str, text: &str) -> Value {
     match kind {
         // The shell has already removed one level of quotes. If the value is still quoted, the user meant it
         // as a JSON string.
-        "string" => match serde_json::from_str(text) {
-            Ok(Value::String(inner)) => Value::from(inner),
-            Ok(_) | Err(_) => Value::from(text),
-        },
+        "string" => serde_json::from_str(text).map_or_else(|_| Value::from(text), Value::String),
         "integer" => number(expression::whole_number_of(&Value::from(text)), text),
         "number" => number(expression::number_of(&Value::from(text)), text),
         _ => values::input_or_text(text),

@@ -7,6 +7,7 @@ use std::{
 
 use clap::Args;
 use orc_client::wire::{ItemCounts, Raw, Timestamp};
+use orc_internal::json_text;
 use serde_json::{
     Value,
     value::{RawValue, to_raw_value},
@@ -78,7 +79,7 @@ pub(crate) fn json_or_text(text: &str) -> Value {
         Value::Number(number) => number.to_string() == text.trim(),
         _ => true,
     };
-    serde_json::from_str(text).ok().filter(is_whole).unwrap_or_else(|| Value::from(text))
+    json_text::parse(text).ok().filter(is_whole).unwrap_or_else(|| Value::from(text))
 }
 
 /// Like [`json_or_text`], but for the input of a run. Integers that do not fit in 64 bits become strings, as
@@ -235,5 +236,11 @@ mod tests {
     fn pairs_need_a_name() {
         assert_eq!(pair("a=b=c"), Ok(("a".to_owned(), "b=c".to_owned())));
         assert!(pair("=b").is_err() && pair("b").is_err());
+    }
+
+    #[test]
+    fn json_with_the_reserved_key_stays_text() {
+        let text = r#"{"$serde_json::private::RawValue": "1"}"#;
+        assert_eq!(input_or_text(text), json!(text));
     }
 }

@@ -17,6 +17,7 @@ use orc_client::{
         NodeRole, RemoveNodeQuery,
     },
 };
+use orc_internal::json_text;
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -295,8 +296,7 @@ fn changes(file: Option<&Path>, settings: &[(String, String)]) -> Result<Value, 
         None => json!({}),
         Some(file) => {
             let text = values::read_text(file)?;
-            serde_json::from_str(&text)
-                .map_err(|error| Failure::Usage(format!("{}: {error}", file.display())))?
+            json_text::parse(&text).map_err(|error| Failure::Usage(format!("{}: {error}", file.display())))?
         }
     };
     if !changes.is_object() {
@@ -305,7 +305,7 @@ fn changes(file: Option<&Path>, settings: &[(String, String)]) -> Result<Value, 
     for (name, value) in settings {
         // Parse a value such as `1.50` as a number. Its spelling does not matter, because settings have
         // declared types.
-        let value = serde_json::from_str(value).unwrap_or_else(|_| Value::from(value.as_str()));
+        let value = json_text::parse(value).unwrap_or_else(|_| Value::from(value.as_str()));
         match name.split_once('.') {
             Some((group, name)) if changes[group].is_object() => changes[group][name] = value,
             Some((group, name)) => changes[group] = json!({ name: value }),

@@ -14,6 +14,7 @@ use std::{
 };
 
 use orc_client::wire::Page;
+use orc_internal::json_text;
 use parking_lot::Mutex;
 use serde::Serialize;
 use serde_json::Value;
@@ -121,7 +122,7 @@ impl Out {
     /// every item is printed.
     fn should_print<T: Serialize>(&self, name: &str, item: &T) -> Result<bool, Failure> {
         let Sink::Changes(seen) = &self.sink else { return Ok(true) };
-        let mut value = serde_json::to_value(item).map_err(Failure::serialization)?;
+        let mut value = json_text::to_value(item).map_err(Failure::serialization)?;
         remove_elapsed_fields(&mut value);
         let before = seen.lock().insert(name.to_owned(), value.clone());
         Ok(before != Some(value))
@@ -248,7 +249,7 @@ impl Out {
             return self.json_line(value);
         }
         // Raw JSON values cannot be serialized to YAML directly.
-        self.indented(serde_json::to_value(value))
+        self.indented(json_text::to_value(value))
     }
 
     /// Not generic, so that it is compiled once for all kinds of documents.

@@ -1,8 +1,11 @@
 //! Finds and reads the workflow files given as arguments. A folder stands for all workflow files in it.
 
-use std::path::{Path, PathBuf};
+use std::{
+    collections::BTreeMap,
+    path::{Path, PathBuf},
+};
 
-use serde_json::Value;
+use serde::de::IgnoredAny;
 
 use crate::{Failure, args::values, output::note};
 use orc_workflow::{
@@ -95,11 +98,9 @@ fn is_other_document(bytes: &[u8]) -> bool {
 /// Counts how many of `name` and `steps` a document lacks.
 fn missing_fields(bytes: &[u8]) -> usize {
     let Ok(text) = text::decode(bytes) else { return 0 };
-    match serde_saphyr::from_str::<Value>(&text) {
-        Ok(Value::Object(map)) => {
-            ["name", "steps"].into_iter().filter(|field| !map.contains_key(*field)).count()
-        }
-        Ok(_) | Err(_) => 0,
+    match serde_saphyr::from_str::<Option<BTreeMap<String, IgnoredAny>>>(&text) {
+        Ok(Some(map)) => ["name", "steps"].into_iter().filter(|field| !map.contains_key(*field)).count(),
+        Ok(None) | Err(_) => 0,
     }
 }
 
@@ -131,5 +132,10 @@ mod tests {
             ["notes.txt"]
         );
         assert!(read_names(&[folder.path().join("more.yaml")]).is_err(), "an empty folder is a mistake");
+    }
+
+    #[test]
+    fn the_text_under_the_reserved_key_is_not_parsed() {
+        assert_eq!(missing_fields(br#"{"$serde_json::private::RawValue": "{\"name\": 1}"}"#), 2);
     }
 }

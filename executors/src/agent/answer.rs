@@ -25,6 +25,7 @@ impl OutputSchema {
         // Schemas come from users, so a pattern could be crafted to cause excessive backtracking. Use a regex
         // engine that runs in linear time.
         let options = jsonschema::options().with_pattern_options(PatternOptions::regex());
+        let options = options.with_content_media_type("application/json", json_text::is_json);
         let is_schema = |error| format!("outputSchema is not a valid JSON Schema: {error}");
         let validator = options.build(schema);
         validator.map(Self).map_err(|error| TaskError::permanent(codes::INVALID_PAYLOAD, is_schema(error)))
@@ -244,5 +245,14 @@ mod tests {
         assert!(text.ends_with("\"end") && text.len() > RESULT_BYTES_MAX / 8, "{}", text.len());
         assert_eq!((&output["truncated"], &output["agent"]), (&json!(true), &json!({ "turns": 2 })));
         assert_eq!(answer("short").to_text_output(), Ok(json!({ "text": "short", "agent": { "turns": 2 } })));
+    }
+
+    #[test]
+    fn json_inside_a_text_cannot_have_the_reserved_key() {
+        let draft = "http://json-schema.org/draft-07/schema#";
+        let schema = json!({ "$schema": draft, "contentMediaType": "application/json" });
+        let schema = OutputSchema::new(&schema).expect("a schema");
+        assert!(schema.check(&json!(r#"{"a": "1"}"#)).is_ok());
+        assert!(schema.check(&json!(r#"{"$serde_json::private::RawValue": "1"}"#)).is_err());
     }
 }

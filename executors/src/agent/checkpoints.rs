@@ -10,6 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use orc_client::wire::{Checkpoint, LogStream, codes};
 use orc_client::{TaskCtx, TaskError};
+use orc_internal::json_text;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use sha2::{Digest, Sha256};
@@ -194,7 +195,7 @@ impl Checkpoints {
         let found = checkpoint::find(&self.ctx, session).await?;
         let Some(file) = &found.conversation else { return Ok(false) };
         let mut data = checkpoint::download(&self.ctx, file, &self.private).await.map_err(afresh_if_lost)?;
-        let earlier = read_section(&mut data).and_then(|head| Ok(serde_json::from_slice::<Head>(&head)?));
+        let earlier = read_section(&mut data).and_then(|head| Ok(json_text::parse_as::<Head>(&head)?));
         let (earlier, mut head) = (earlier.map_err(files_failed)?, lock(&self.progress).head.clone());
 
         let is_unfinished = found.interrupted && earlier.prompt_hash == head.prompt_hash;

@@ -7,6 +7,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use orc_client::{TaskCtx, TaskError};
+use orc_internal::json_text;
 use serde_json::Value;
 use tokio::process::Command;
 use tokio::time::timeout;
@@ -188,7 +189,8 @@ impl<'a> Attempt<'a> {
 
     pub(super) async fn inspect(&self, arguments: &[&str]) -> Result<Value, TaskError> {
         let finished = self.call(arguments, "").await?;
-        serde_json::from_str(&finished.stdout.untrimmed(usize::MAX))
+        // The author of an image chooses the names of its labels.
+        json_text::parse(finished.stdout.untrimmed(usize::MAX).as_bytes())
             .map_err(|_| self.failed("inspect an image or container", &finished.stderr.quote(QUOTE_BYTES)))
     }
 

@@ -21,6 +21,7 @@ use std::sync::Arc;
 
 use orc_api::{ComponentView, ComponentsQuery, DrainComponent, Page, RegisterComponent as Body};
 use orc_domain::{ActionName, Command, Component, ComponentId, Labels, RegisterComponent, Text};
+use orc_internal::json_text::{RESERVED_KEY, reserved_key_message};
 
 use crate::{
     Gateway,
@@ -73,6 +74,10 @@ pub fn registration(id: ComponentId, body: Body) -> Result<RegisterComponent, Re
     let slots = body.slots.unwrap_or(u32::from(!capabilities.is_empty()));
     if slots > SLOTS_MAX {
         return Err(Refusal::invalid("/slots", format!("a component has at most {SLOTS_MAX} slots")));
+    }
+    // The `hello` of a session has not passed the checks of a request body.
+    if body.labels.contains_key(RESERVED_KEY) {
+        return Err(Refusal::invalid("/labels", reserved_key_message()));
     }
     let labels: Labels = body
         .labels
@@ -148,5 +153,18 @@ impl Gateway {
     async fn show_component(&self, row: &Component) -> Result<ComponentView, Refusal> {
         let census = self.cluster.census().await?;
         Ok(crate::components::view::view(row, census.running_on(&row.id)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_label_cannot_be_the_reserved_key() {
+        for (name, is_accepted) in [("os", true), (RESERVED_KEY, false)] {
+            let body = Body { labels: [(name.to_owned(), "1".to_owned())].into(), ..Body::default() };
+            assert_eq!(registration("worker".parse().unwrap(), body).is_ok(), is_accepted, "{name}");
+        }
     }
 }

@@ -4,7 +4,7 @@
 use std::borrow::Cow;
 
 use orc_api::{ProblemError, codes};
-use orc_internal::json_text::{RESERVED_KEY, has_reserved_key};
+use orc_internal::json_text::{has_reserved_key, reserved_key_message};
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::error::Category;
 use serde_path_to_error::{Path, Segment, Track};
@@ -35,7 +35,7 @@ fn checked_text(body: &[u8]) -> Result<Cow<'_, str>, Refusal> {
         return Err(Refusal::invalid("", detail.clone()).errors(vec![place("", (line, column), detail)]));
     }
     if has_reserved_key(&text) {
-        return Err(Refusal::invalid("", format!("the key `{RESERVED_KEY}` is reserved: rename it")));
+        return Err(Refusal::invalid("", reserved_key_message()));
     }
     Ok(text)
 }

@@ -3,6 +3,7 @@
 use jsonschema::PatternOptions;
 use orc_api::{ProblemError, Raw, codes};
 use orc_domain::Json;
+use orc_internal::json_text;
 use serde_json::Value;
 
 use crate::http::problem::Refusal;
@@ -18,6 +19,7 @@ pub fn check(request: &Json, data: Option<&Raw>) -> Result<(), Refusal> {
     // Users write these schemas, so use a linear-time regex engine. A backtracking engine could hang on a
     // badly written pattern.
     let options = jsonschema::options().with_pattern_options(PatternOptions::regex());
+    let options = options.with_content_media_type("application/json", json_text::is_json);
     let Ok(validator) = options.build(form) else { return Ok(()) };
     let data = data.map_or(Ok(Value::Null), |data| serde_json::from_str(data.get()));
     let data = data.map_err(|error| Refusal::bad_request(error.to_string()))?;
@@ -66,5 +68,15 @@ mod tests {
             [""; 0],
             "an invalid schema accepts any data"
         );
+    }
+
+    #[test]
+    fn json_inside_a_text_cannot_have_the_reserved_key() {
+        let request = Json::from(
+            r#"{"form":{"$schema":"http://json-schema.org/draft-07/schema#","contentMediaType":"application/json"}}"#,
+        );
+        let fits = |text: &str| check(&request, Some(&orc_api::raw(text).unwrap())).is_ok();
+        assert!(fits(r#"{"a": "1"}"#));
+        assert!(!fits(r#"{"$serde_json::private::RawValue": "1"}"#));
     }
 }

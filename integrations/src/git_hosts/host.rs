@@ -9,6 +9,7 @@ use std::{
 use orc_internal::{
     commit_status::{Shown, Status, one_line},
     git_host::HostError,
+    json_text,
     outside::Credential,
 };
 use parking_lot::Mutex;
@@ -232,7 +233,7 @@ pub(super) fn reread(credential: &Credential) -> Result<Credential, Failure> {
 }
 
 fn interpret(status: StatusCode, headers: &HeaderMap, body: &[u8]) -> Result<Value, Failure> {
-    let body = serde_json::from_slice::<Value>(body);
+    let body = json_text::parse(body);
     if status.is_success() {
         // A sign-in page of a proxy must not count as a delivered status.
         let message = "the response is not JSON".to_owned();
@@ -302,6 +303,12 @@ mod tests {
                 denied(StatusCode::FORBIDDEN, "No"),
             ),
             (200, "", "<html>", denied(StatusCode::OK, "the response is not JSON")),
+            (
+                200,
+                "",
+                r#"{"$serde_json::private::RawValue": "1"}"#,
+                denied(StatusCode::OK, "the response is not JSON"),
+            ),
             (400, "", r#"{"message": {"ref": 1}}"#, Failure::Refused(r#"{"ref":1}"#.to_owned())),
             (409, "", "", Failure::Outage("409 Conflict: no reason given".to_owned())),
         ];

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use orc_client::TaskCtx;
+use orc_internal::json_text;
 use orc_internal::outside::{Credential, Health};
 use reqwest::{
     StatusCode, Url,
@@ -154,7 +155,7 @@ struct GraphqlError {
 
 /// Linear reports most errors with the status 200 or 400, so the body decides before the status.
 fn read(status: StatusCode, body: &[u8]) -> Result<Reply, Failure> {
-    let Body { mut data, errors } = serde_json::from_slice(body).unwrap_or_default();
+    let Body { mut data, errors } = json_text::parse_as(body).unwrap_or_default();
     if let Some(error) = errors.iter().flatten().next() {
         return error.classify(status);
     }
@@ -234,6 +235,11 @@ mod tests {
             (503, error("no", Value::Null), "Err(Unavailable"),
             (502, "<html>".to_owned(), "Err(Unavailable"),
             (200, "<html>".to_owned(), "Err(Unavailable"),
+            (
+                200,
+                r#"{"data":{"result":{"$serde_json::private::RawValue":"1"}}}"#.to_owned(),
+                "Err(Unavailable",
+            ),
             (404, "<html>".to_owned(), "Err(Refused"),
             (301, String::new(), "Err(Refused"),
         ];

@@ -5,6 +5,7 @@ use base64::{Engine, engine::general_purpose::STANDARD_NO_PAD};
 use serde_json::Value;
 
 use super::{Cuts, End, Found, Part};
+use crate::json_text;
 
 /// Secrets shorter than this are not redacted, because they would match ordinary text.
 pub(super) const SECRET_BYTES_MIN: usize = 4;
@@ -162,7 +163,7 @@ fn slot(bytes: &[u8], slots: usize) -> usize {
 /// Returns the form that a value has after a worker has parsed it as an output, if that form differs. JSON is
 /// written again, and the padding of base64 is read as the `=` after a name.
 pub(super) fn as_parsed(value: &str) -> Option<String> {
-    let parsed = match serde_json::from_str::<Value>(value) {
+    let parsed = match json_text::parse(value) {
         Ok(document @ (Value::Object(_) | Value::Array(_))) => document.to_string(),
         Ok(Value::String(text)) => text,
         _ => value.trim_end_matches('=').to_owned(),
@@ -173,7 +174,7 @@ pub(super) fn as_parsed(value: &str) -> Option<String> {
 /// Returns the texts within a value that is a JSON object or array. Only credentials count as whole secrets,
 /// because other fields, such as the name of a project, also appear in ordinary results.
 pub(super) fn fields(value: &str) -> Vec<(String, Part)> {
-    let Ok(document @ (Value::Object(_) | Value::Array(_))) = serde_json::from_str(value) else {
+    let Ok(document @ (Value::Object(_) | Value::Array(_))) = json_text::parse(value) else {
         return Vec::new();
     };
     let part_of = |name: &str| {

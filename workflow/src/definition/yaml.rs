@@ -3,6 +3,7 @@
 
 use std::collections::{HashMap, HashSet};
 
+use orc_internal::json_text::{RESERVED_KEY, has_reserved_key, reserved_key_message};
 use serde::de::IgnoredAny;
 use serde_json::Number;
 use serde_saphyr::granit_parser::{Event, Parser, ScalarStyle, ScanError, Span, Tag};
@@ -31,9 +32,7 @@ pub(super) fn parse(text: &str, depth_max: usize, report: &mut Report) -> Option
     if is_syntax(&built.0) && serde_json::from_str::<IgnoredAny>(text).is_ok() {
         built = build(&without_tabs(text), depth_max);
         if is_syntax(&built.0) {
-            let json = serde_json::from_str(text).ok().map(|json| Node::of_json(&json));
-            let root = json.ok_or((None, code::LIMIT, too_deep(depth_max)));
-            built = (root.and_then(|root| not_too_deep(root, depth_max)), Report::default());
+            built = (build_from_json(text, depth_max), Report::default());
         }
     }
     let (root, found) = built;
@@ -89,8 +88,13 @@ fn without_tabs(json: &str) -> String {
     json.replace('\t', " ")
 }
 
-fn not_too_deep(root: Node, depth_max: usize) -> Result<Node, ParseError> {
-    if root.depth() > depth_max { Err((None, code::LIMIT, too_deep(depth_max))) } else { Ok(root) }
+/// Builds a tree without positions from valid JSON.
+fn build_from_json(text: &str, depth_max: usize) -> Result<Node, ParseError> {
+    if has_reserved_key(text) {
+        return Err((None, code::BAD_VALUE, reserved_key_message()));
+    }
+    let root = serde_json::from_str(text).ok().map(|json| Node::of_json(&json));
+    root.filter(|root| root.depth() <= depth_max).ok_or_else(|| (None, code::LIMIT, too_deep(depth_max)))
 }
 
 /// Sets the JSON pointers of all values, provided that the pointers fit within [`POINTERS_MAX`].
@@ -328,6 +332,9 @@ impl Builder<'_> {
                         format!("the name of a field must be a text, this is {}: a value in `{{{{ }}}}` needs quotes", node.kind()),
                     )
                 })?;
+                if key == RESERVED_KEY {
+                    return Err((node.at, code::BAD_VALUE, reserved_key_message()));
+                }
                 open.key = Some(Key::Named(key, node.at));
             }
             (Value::Null | Value::Bool(_) | Value::Number(_) | Value::Text(_), _) => {}

@@ -8,6 +8,7 @@ use cel::{
     Value as Cel,
     objects::{Key, Map},
 };
+use orc_internal::json_text::RESERVED_KEY;
 use serde_json::{Map as Object, Number, Value};
 
 /// The maximum nesting depth of a result.
@@ -60,6 +61,9 @@ fn json_at(value: &Cel, depth: usize) -> Result<Value, &'static str> {
         Cel::Map(map) => {
             let mut names: Vec<(String, &Cel)> =
                 map.map.iter().map(|(key, item)| (key.to_string(), item)).collect();
+            if names.iter().any(|(name, _)| name == RESERVED_KEY) {
+                return Err("an object with the reserved key `$serde_json::private::RawValue`");
+            }
             names.sort_by(|one, other| one.0.cmp(&other.0));
             let fields = names.into_iter().map(|(name, item)| Ok((name, json_at(item, depth + 1)?)));
             Value::Object(fields.collect::<Result<Object<_, _>, &'static str>>()?)

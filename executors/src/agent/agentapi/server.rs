@@ -6,11 +6,12 @@ use std::time::Duration;
 
 use orc_client::wire::Timestamp;
 use orc_client::{TaskError, tls};
+use orc_internal::json_text;
 use reqwest::redirect::Policy;
 use reqwest::{Client, RequestBuilder, Response, StatusCode, Url};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use serde_json::{Value, json};
+use serde_json::json;
 use tokio::sync::Mutex;
 
 use crate::cut;
@@ -193,7 +194,7 @@ impl Server {
     async fn reason(&self, response: Response) -> String {
         let status = response.status().as_u16();
         let body = self.body(response).await.unwrap_or_default();
-        let problem: Value = serde_json::from_slice(&body).unwrap_or_default();
+        let problem = json_text::parse(&body).unwrap_or_default();
         let text = String::from_utf8_lossy(&body);
         let text = problem["errors"][0]["message"].as_str().unwrap_or(text.trim());
         format!("status {status}: {}", cut::head(text, QUOTE_BYTES_MAX))

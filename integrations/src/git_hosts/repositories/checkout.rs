@@ -6,8 +6,9 @@ use std::{io, path::Path, process::Stdio, time::Duration};
 use bytes::{Bytes, BytesMut};
 use orc_client::wire::{LfsObject, ReadRepository};
 use orc_internal::git_host::{Answer, HostError, HostKind, Remote, Transfer};
+use orc_internal::json_text;
 use reqwest::{Client, RequestBuilder, Response, Url};
-use serde_json::{Value, json};
+use serde_json::json;
 use tokio::{
     io::{AsyncRead, AsyncReadExt, AsyncWriteExt},
     process::Child,
@@ -99,7 +100,7 @@ async fn lfs(client: &Client, remote: &Remote, object: &LfsObject) -> Result<Res
         .body(json!({"operation": "download", "transfers": ["basic"], "objects": [object]}).to_string());
     let answer = accepted(remote, batch.send().await.map_err(outage)?)?;
     let answer = http::body(answer, PIECE_BYTES).await.map_err(outage)?;
-    let answer: Value = serde_json::from_slice(&answer).unwrap_or_default();
+    let answer = json_text::parse(&answer).unwrap_or_default();
     let download = &answer["objects"][0]["actions"]["download"];
     let first = download["href"].as_str().and_then(|url| Url::parse(url).ok()).ok_or_else(|| {
         let reason =

@@ -1,6 +1,7 @@
 //! Translates a delivery into the common terms. The module of its host reads all but the fields of a push.
 
 use orc_internal::git_host::{Change, Delivery, HostKind, PullRequest};
+use orc_internal::json_text;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -17,7 +18,7 @@ pub(super) fn parse(kind: HostKind, header: &dyn Fn(&str) -> Option<String>, bod
     let event =
         first(&["x-forgejo-event", "x-gitea-event", "x-github-event", "x-gitlab-event"]).unwrap_or_default();
     let id = first(&["x-forgejo-delivery", "x-gitea-delivery", "x-github-delivery", "idempotency-key"]);
-    let body: Value = serde_json::from_slice(body).unwrap_or_default();
+    let body = json_text::parse(body).unwrap_or_default();
     // A maintainer who reopens or retargets a pull request does not vouch for its commits, and is no sender.
     let (change, sender, branch_field) = match kind {
         HostKind::GitLab => (gitlab::change(&body), gitlab::sender(&body), "project.default_branch"),
@@ -123,6 +124,11 @@ mod tests {
             ("push", json!({"ref": "refs/notes/a", "after": one}), "ignored"),
             ("push", json!({"ref": "refs/heads/a", "after": "main"}), "ignored"),
             ("push", json!([]), "ignored"),
+            (
+                "push",
+                json!({"ref": "refs/heads/a", "after": one, "a": {"$serde_json::private::RawValue": "1"}}),
+                "ignored",
+            ),
         ];
         for (event, body, expected) in table {
             assert_eq!(summary(HostKind::Gitea, event, &body), expected, "{body}");

@@ -1,8 +1,8 @@
 //! Finds the kind of host and its API from the address of a repository.
 
 use orc_internal::git_host::{HostError, HostKind, Remote};
+use orc_internal::json_text;
 use reqwest::Url;
-use serde_json::Value;
 
 use super::unavailable;
 use crate::http;
@@ -93,8 +93,7 @@ async fn answers(client: &reqwest::Client, remote: &Remote) -> reqwest::Result<b
     if remote.kind == HostKind::GitHub {
         return Ok(response.headers().contains_key("x-github-request-id"));
     }
-    let body: Value =
-        serde_json::from_slice(&http::body(response, PROBE_BYTES_MAX).await?).unwrap_or_default();
+    let body = json_text::parse(http::body(response, PROBE_BYTES_MAX).await?).unwrap_or_default();
     let refusal = if remote.kind == HostKind::Gitea { "Only signed in user" } else { "401 Unauthorized" };
     Ok(body["version"].is_string() || body["message"].as_str().is_some_and(|text| text.starts_with(refusal)))
 }

@@ -2,6 +2,7 @@
 
 use std::{collections::HashMap, time::Duration};
 
+use orc_internal::json_text;
 use parking_lot::Mutex;
 use reqwest::{
     Method, StatusCode, Url,
@@ -117,7 +118,7 @@ impl Repository<'_> {
         let request = self.account.request(Method::GET, url).headers(condition);
         let (_, headers, body) =
             self.account.api.download(&self.account.budget, request, BODY_BYTES_MAX).await?;
-        let items = serde_json::from_slice::<Option<Vec<Value>>>(&body);
+        let items = json_text::parse_as::<Option<Vec<Value>>>(&body);
         let items =
             items.map_err(|_| Failure::Refused("the response is not a list".to_owned()))?.unwrap_or_default();
         // A host may shorten its pages, so only the headers tell whether more follow.

@@ -185,8 +185,9 @@ fn plan(
 /// Converts the inputs of a manual run, unless the file declares a text.
 fn typed(compiled: &Compiled, texts: BTreeMap<String, String>) -> Value {
     let convert = |(name, text): (String, String)| {
-        let parsed =
-            serde_json::from_str(&text).ok().filter(|_| compiled.inputs.type_of(&name) != Some("string"));
+        let parsed = orc_internal::json_text::parse(&text)
+            .ok()
+            .filter(|_| compiled.inputs.type_of(&name) != Some("string"));
         (name, parsed.unwrap_or(Value::String(text)))
     };
     Value::Object(texts.into_iter().map(convert).collect())

@@ -293,3 +293,17 @@ fn a_secret_for_a_template_is_directed_to_env() {
     assert!(errors.contains("`env` of the `uses` step"), "{errors}");
     super::compiled(&text.replace("with:", "env:"));
 }
+
+#[test]
+fn a_document_cannot_have_the_reserved_key() {
+    // The YAML parser rejects a key of this length, so the JSON parser reads the document.
+    let long = "k".repeat(2_000);
+    for text in [
+        "name: W\nlabels: { '$serde_json::private::RawValue': '1' }\nsteps: [{ id: a }]".to_owned(),
+        "name: &k \"\\x24serde_json::private::RawValue\"\nenv: { *k : '1' }\nsteps: [{ id: a }]".to_owned(),
+        format!(r#"{{"{long}": 1, "env": {{"$serde_json::private::RawValue": "1"}}}}"#),
+    ] {
+        let errors = compile(&text).expect_err("the key is reserved").0;
+        assert!(errors[0].message.contains("is reserved"), "{text}: {errors:?}");
+    }
+}

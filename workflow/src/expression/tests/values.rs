@@ -293,3 +293,9 @@ fn cel_operators_macros_and_functions_work() {
         ("b'a'", "EXPRESSION_FAILED: `b'a'`: the result is bytes, which JSON cannot hold"),
     ]);
 }
+
+#[test]
+fn an_expression_cannot_compute_the_reserved_key() {
+    let found = value_of("[{'$serde_json::private::' + 'RawValue': '1'}]");
+    assert!(found.starts_with("EXPRESSION_FAILED") && found.contains("the reserved key"), "{found}");
+}
