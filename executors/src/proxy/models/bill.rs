@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use tokio::sync::OwnedSemaphorePermit;
 
+use super::cost::RunningCost;
 use super::endpoints::Call;
 use super::usage::Usage;
 use super::{Models, Server};
@@ -13,7 +14,7 @@ pub(super) struct Bill {
     models: Models,
     model: String,
     /// `None` if nothing more is to be charged.
-    usage: Option<Usage>,
+    cost: Option<RunningCost>,
     charged_micros: u64,
     _in_flight: OwnedSemaphorePermit,
 }
@@ -31,12 +32,12 @@ impl Bill {
                 "{model} is charged at the highest prices: add it to the worker's --model-prices"
             ));
         }
-        let usage = call.is_paid.then(|| Usage::new(call.api, call.body.len()));
+        let cost = call.is_paid.then(|| RunningCost::new(Usage::new(call.api, call.body.len())));
         Self {
             server: Arc::clone(server),
             models: models.clone(),
             model,
-            usage,
+            cost,
             charged_micros: 0,
             _in_flight: permit,
         }
@@ -44,35 +45,32 @@ impl Bill {
 
     /// The API has not accepted the request.
     pub(super) fn waive(&mut self) {
-        self.usage = None;
+        self.cost = None;
     }
 
     /// Charges as soon as the usage is known, because an agent may send its next request before the stream ends.
     pub(super) fn read(&mut self, chunk: &[u8]) {
-        let Some(usage) = &mut self.usage else { return };
-        usage.read(chunk);
-        if usage.is_final() {
-            self.charge();
-        }
+        let Some(cost) = &mut self.cost else { return };
+        cost.read(chunk, &self.models.prices, &self.model);
+        self.charge();
     }
 
     /// Charges the rest, with an estimate if the answer is incomplete.
     pub(super) fn settle(&mut self) {
-        let Some(usage) = &mut self.usage else { return };
-        usage.end();
-        if !usage.is_final() {
+        let Some(cost) = &mut self.cost else { return };
+        cost.end(&self.models.prices, &self.model);
+        if !cost.usage().is_final() {
             self.server.log(&format!(
                 "an answer of {} ended without its usage, so its cost is an estimate",
                 self.model
             ));
         }
         self.charge();
-        self.usage = None;
+        self.cost = None;
     }
 
     fn charge(&mut self) {
-        let Some(usage) = &self.usage else { return };
-        let micros = self.models.prices.micros(&self.model, usage.tokens());
+        let micros = self.cost.as_ref().map_or(0, RunningCost::micros);
         if micros > self.charged_micros {
             self.models.meter.charge(&self.model, micros - self.charged_micros);
             self.charged_micros = micros;

@@ -2,6 +2,7 @@
 
 use std::sync::LazyLock;
 
+use super::cost::RunningCost;
 use super::endpoints::Api;
 use super::prices::Prices;
 use super::usage::{Tokens, Usage};
@@ -17,8 +18,9 @@ static PRICES: LazyLock<Prices> = LazyLock::new(Prices::default);
 /// Reads the bytes as an answer of each API.
 pub(crate) fn metered_answer(bytes: &[u8]) {
     for api in [Api::Anthropic, Api::OpenAi, Api::Gemini] {
-        let (tokens, is_final) = count(api, bytes.chunks(usize::MAX));
-        assert_eq!(count(api, bytes.chunks(3)), (tokens, is_final), "the chunks have changed the count");
+        let whole @ (tokens, is_final, micros) = count(api, bytes.chunks(usize::MAX));
+        assert_eq!(count(api, bytes.chunks(3)), whole, "the chunks have changed the count or the charge");
+        assert!(micros >= PRICES.micros(MODELS[0], tokens), "{tokens:?} were charged {micros}");
         let Tokens { input, output, cache_read, cache_write, cache_write_hour } = tokens;
         let counts = [input, output, cache_read, cache_write, cache_write_hour];
         assert!(counts.into_iter().all(|count| count <= COUNT_MAX), "{tokens:?}");
@@ -30,11 +32,12 @@ pub(crate) fn metered_answer(bytes: &[u8]) {
     check_running_cost(bytes);
 }
 
-fn count<'a>(api: Api, chunks: impl Iterator<Item = &'a [u8]>) -> (Tokens, bool) {
-    let mut usage = Usage::new(api, REQUEST_BYTES);
-    chunks.for_each(|chunk| usage.read(chunk));
-    usage.end();
-    (usage.tokens(), usage.is_final())
+/// Returns the last numbers, whether they are final, and the charge.
+fn count<'a>(api: Api, chunks: impl Iterator<Item = &'a [u8]>) -> (Tokens, bool, u64) {
+    let mut cost = RunningCost::new(Usage::new(api, REQUEST_BYTES));
+    chunks.for_each(|chunk| cost.read(chunk, &PRICES, MODELS[0]));
+    cost.end(&PRICES, MODELS[0]);
+    (cost.usage().tokens(), cost.usage().is_final(), cost.micros())
 }
 
 /// A bill never gives money back, so Anthropic's cumulative numbers must not fall once they are charged.

@@ -2,6 +2,7 @@
 //! request, and charges the tokens of its answer.
 
 mod bill;
+mod cost;
 mod endpoints;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(super) mod fuzzing;
