@@ -84,6 +84,19 @@ test("a commit to the documentation does not turn a broken branch green", async 
   await shop.status(onRedMain, PULL, "failure");
 });
 
+test("a pull request is skipped only against a commit of its target that has passed", async () => {
+  const paths = { paths: ["**", "!docs"] };
+  const shop = await connected("bases", { [CI]: file({ push: { branches: ["main"], ...paths }, pullRequest: paths }, [TEST]) });
+  await shop.status(shop.head, PUSH, "success");
+  const early = await shop.push({ "docs/a": "" }, { branch: "early" });
+  await shop.status(await shop.push({ verdict: "good again" }), PUSH, "success");
+  await handled(shop, await shop.push({ verdict: "bad" }, { message: "Untested [skip ci]" }));
+  const late = await shop.push({ "docs/b": "" }, { branch: "late" });
+  for (const branch of ["early", "late"]) await shop.pullRequest(branch);
+  assert.equal((await shop.status(early, PULL, "success")).description, "Skipped");
+  await shop.status(late, PULL, "failure");
+});
+
 test("paths see a moved submodule, and steps see the changes since the last success", async () => {
   const steps = [{ id: "web", condition: "git.changed == null || !('web/broken' in git.changed)", onFalse: "fail" }];
   const files = { [CI]: file({ push: { paths: ["vendor/lib/**/*.c", "web"] } }, steps), ".gitmodules": "[submodule \"lib\"]\n\tpath = vendor/lib\n" };

@@ -81,7 +81,7 @@ impl Turn<'_> {
     }
 }
 
-pub(super) fn is_broken(run: &Run) -> bool {
+fn is_broken(run: &Run) -> bool {
     matches!(run.status, RunStatus::Failed | RunStatus::TimedOut)
         && run.error.as_ref().is_none_or(|error| !NO_VERDICT.contains(&&*error.code))
 }

@@ -7,7 +7,7 @@ use orc_domain::{GitOrigin, Text};
 use orc_internal::git_host::HostError;
 use orc_workflow::definition::{
     Compiled, Compiler, DefinitionErrors,
-    repository::{FOLDER, Files, is_workflow_path, missing_files, sources, without_pieces},
+    repository::{FOLDER, Files, Git, is_workflow_path, missing_files, sources, without_pieces},
 };
 
 use super::turn::Turn;
@@ -25,6 +25,20 @@ pub(super) struct WorkflowFile {
     /// Its own path, and those of the files that it uses.
     pub(super) sources: Vec<String>,
     pub(super) compiled: Result<Compiled, DefinitionErrors>,
+}
+
+impl WorkflowFile {
+    pub(super) fn reads_changes(&self) -> bool {
+        self.compiled
+            .as_ref()
+            .is_ok_and(|compiled| compiled.definition.source.as_str().contains("git.changed"))
+    }
+
+    /// Whether the pushes of a branch start the file.
+    pub(super) fn runs_on(&self, branch: &str) -> bool {
+        let push = Git { branch: Some(branch.to_owned()), ..Git::default() };
+        self.compiled.as_ref().is_ok_and(|compiled| compiled.triggers.of_change(&push).is_some())
+    }
 }
 
 impl Turn<'_> {

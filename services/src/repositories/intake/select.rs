@@ -58,7 +58,7 @@ impl Turn<'_> {
                         selection.reasons.push(format!("{}: no trigger matches", file.path));
                         continue;
                     };
-                    let reads_changes = compiled.definition.source.as_str().contains("git.changed");
+                    let reads_changes = file.reads_changes();
                     if (trigger.has_paths() || reads_changes)
                         && pending.change != RefChange::Requested
                         && queued.is_none()
@@ -126,7 +126,7 @@ impl Turn<'_> {
                 file.compiled.as_ref().is_ok_and(|compiled| compiled.triggers.of_change(&git).is_some());
             let is_deleted = changes.paths.iter().flatten().any(|path| *path == *file.path) && !is_approved;
             if applies && !is_deleted {
-                let is_due = self.since_success(commit, &changes, file).await?.starts(file);
+                let is_due = changes.starts(file);
                 marks.push((file.path.clone(), if is_due { Mark::MissingFile } else { Mark::Skipped }));
             }
         }

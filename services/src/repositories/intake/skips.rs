@@ -4,19 +4,18 @@
 use std::sync::Arc;
 
 use orc_domain::{
-    DeploymentOrder, Facet, GitOrigin, HostKind, IntakeCommand, Mark, RuleChange, Run, RunStatus, Text,
+    DeploymentOrder, Facet, GitOrigin, HostKind, IntakeCommand, Mark, RuleChange, Run, RunId, RunStatus, Text,
 };
 use orc_internal::git_host::{Diff, HostError};
-use orc_raft::{
-    error::ReadError,
-    store::{Group, Query},
-};
+use orc_raft::store::{Group, Query};
 use orc_workflow::definition::repository::Git;
 
-use super::{failures::is_broken, files::WorkflowFile, resolve::Commit, starts::visible, turn::Turn};
+use super::{files::WorkflowFile, resolve::Commit, starts::visible, turn::Turn};
 use crate::repositories::{RepositoryError, statuses};
 
 const SUBMODULES_FILE: &str = ".gitmodules";
+/// A pull request that branched off before so many successful runs of its target skips no file.
+const PASSED_RUNS_MAX: usize = 256;
 
 /// The facts about a change on which a skip depends.
 #[derive(Clone)]
@@ -92,7 +91,7 @@ impl Turn<'_> {
         Ok(changes)
     }
 
-    /// Adds the changes that the file has not passed yet. A pull request inherits them from a red target branch.
+    /// Adds the changes that the file has not passed yet. A pull request inherits them from its target branch.
     pub(super) async fn since_success(
         &self,
         commit: &Commit,
@@ -100,24 +99,29 @@ impl Turn<'_> {
         file: &WorkflowFile,
     ) -> Result<Changes, RepositoryError> {
         let (git, mut changes) = (&commit.git, changes.clone());
+        if changes.starts(file) && !file.reads_changes() {
+            return Ok(changes);
+        }
         let (Some(mut paths), Some(branch)) =
             (changes.paths.take(), git.base.as_ref().or(git.branch.as_ref()))
         else {
             return Ok(changes);
         };
-        let last = self.newest_run(&file.path, branch, git.pr.is_some()).await?;
-        let passed = last
-            .as_ref()
-            .filter(|run| run.status == RunStatus::Completed)
-            .and_then(|run| run.origin.git.as_ref());
-        changes.paths = match passed.map(|git| &git.sha) {
-            _ if git.pr.is_some() => Some(paths).filter(|_| !last.as_deref().is_some_and(is_broken)),
-            None => None,
+        let passed = if git.pr.is_none() {
+            let last = self.service.cluster.first_run(self.runs_of(file, branch, |_| true)).await?;
             // The run of a commit that a forced push has withdrawn may have skipped its deployment.
-            Some(passed) if !self.contains(Some(&git.sha), passed).await? => None,
-            Some(passed) if Some(passed) == commit.before.as_ref() || *passed == git.sha => Some(paths),
+            self.contained(&git.sha, last.as_deref().filter(|run| has_passed(run))).await?
+        } else if file.runs_on(branch) {
+            self.passed_ancestor(&git.sha, file, branch).await?
+        } else {
+            // Only pull requests test the target branch, and its commits are their merges.
+            return Ok(Changes { paths: Some(paths), ..changes });
+        };
+        changes.paths = match passed {
+            None => None,
+            Some(passed) if Some(&passed) == commit.before.as_ref() || passed == git.sha => Some(paths),
             Some(passed) => {
-                let diff = Diff::Push { before: passed, sha: &git.sha };
+                let diff = Diff::Push { before: &passed, sha: &git.sha };
                 let earlier = self.hosts.changed_paths(&self.remote, diff).await.or_else(unless_outage)?;
                 earlier.map(|earlier| {
                     paths.extend(earlier);
@@ -130,14 +134,39 @@ impl Turn<'_> {
         Ok(changes)
     }
 
-    async fn newest_run(
+    /// The newest commit of a branch on which the file has passed, and which `sha` contains.
+    async fn passed_ancestor(
         &self,
-        path: &Text,
+        sha: &Text,
+        file: &WorkflowFile,
         branch: &Text,
-        needs_verdict: bool,
-    ) -> Result<Option<Arc<Run>>, ReadError> {
+    ) -> Result<Option<Text>, RepositoryError> {
+        let (cluster, query) = (&self.service.cluster, || self.runs_of(file, branch, has_passed));
+        let mut found = self.contained(sha, cluster.first_run(query()).await?.as_deref()).await?;
+        if found.is_none() {
+            let (listed, _) = cluster.list_runs(Query { limit: PASSED_RUNS_MAX, ..query() }).await?;
+            let mut rest = listed.rows.get(1..).unwrap_or_default();
+            while !rest.is_empty() {
+                let middle = rest.len() / 2;
+                match self.contained(sha, Some(&rest[middle])).await? {
+                    Some(passed) => (found, rest) = (Some(passed), &rest[..middle]),
+                    None => rest = &rest[middle + 1..],
+                }
+            }
+        }
+        Ok(found)
+    }
+
+    /// The commit of the run, if `sha` contains it.
+    async fn contained(&self, sha: &Text, run: Option<&Run>) -> Result<Option<Text>, HostError> {
+        let Some(git) = run.and_then(|run| run.origin.git.as_ref()) else { return Ok(None) };
+        Ok(self.contains(Some(sha), &git.sha).await?.then(|| git.sha.clone()))
+    }
+
+    /// The runs of a file for the pushes of a branch, newest first.
+    fn runs_of(&self, file: &WorkflowFile, branch: &Text, counts: fn(&Run) -> bool) -> Query<RunId, Run> {
         let wanted =
-            GitOrigin { repo: self.repository.name.clone(), path: path.clone(), ..GitOrigin::default() };
+            GitOrigin { repo: self.repository.name.clone(), path: file.path.clone(), ..GitOrigin::default() };
         let (id, branch) = (self.repository.id, branch.clone());
         let counted = vec![Group::of(&Facet::Workflow(wanted.workflow_name()))];
         let label =
@@ -149,11 +178,10 @@ impl Turn<'_> {
             // Compared with the commit of a rollback, any push would deploy the replaced code again.
             run.parent.is_none()
                 && git.is_some_and(|git| git.order != DeploymentOrder::Forced)
-                && (!needs_verdict || run.status == RunStatus::Completed || is_broken(run))
+                && counts(run)
                 && git.is_some_and(|git| git.path == wanted.path && git.branch.as_ref() == Some(&branch))
         };
-        let query = Query { counted, labels, filter: Arc::new(is_wanted), is_plain: false, ..Query::new(1) };
-        self.service.cluster.first_run(query).await
+        Query { counted, labels, filter: Arc::new(is_wanted), is_plain: false, ..Query::new(1) }
     }
 
     /// Returns the reason for the delivery.
@@ -185,8 +213,12 @@ impl Turn<'_> {
     }
 }
 
+fn has_passed(run: &Run) -> bool {
+    run.status == RunStatus::Completed
+}
+
 /// A refused request for a detail must not keep the commit's files from running.
-fn unless_outage<T: Default>(error: HostError) -> Result<T, HostError> {
+pub(super) fn unless_outage<T: Default>(error: HostError) -> Result<T, HostError> {
     if matches!(error, HostError::Unavailable { .. }) {
         return Err(error);
     }
