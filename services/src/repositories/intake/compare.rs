@@ -185,7 +185,7 @@ fn differences(intake: &Intake, heads: &BTreeMap<&str, &Head>, listing: &Listing
     all.filter(|(name, _)| !pending.contains(name)).collect()
 }
 
-fn delivery_of(name: Text, sha: Option<Text>) -> PendingDelivery {
+pub(super) fn delivery_of(name: Text, sha: Option<Text>) -> PendingDelivery {
     let (event, change) = match reference::pull_request_number(&name) {
         Some(_) => (GitEvent::PullRequest, RefChange::Proposed { sender: None }),
         None => (GitEvent::Push, RefChange::Pushed { before: None, commit: None }),

@@ -7,6 +7,7 @@ use orc_domain::{Environment, GitOrigin, IntakeCommand, Lineage, Run, RunId, Sta
 use orc_internal::git_host::HostError;
 
 use super::{
+    compare::delivery_of,
     refs::just_delivered,
     turn::{Progress, Turn},
 };
@@ -65,6 +66,11 @@ impl Turn<'_> {
         let tip = self.current_sha(&reference).await?;
         let is_contained = match &tip {
             Some(tip) => self.hosts.contains(&self.remote, tip, sha).await?,
+            // A repository that is being restored is empty for a while.
+            None if self.newest_sha().await?.is_none() => {
+                let message = format!("{} has no default branch: its deployments wait", self.remote.path);
+                return Err(HostError::Unavailable { message, retry_after: None }.into());
+            }
             None => false,
         };
         let handled = self.head(&reference).await?.map(|head| head.sha);
@@ -73,6 +79,10 @@ impl Turn<'_> {
             && self.contains(handled.as_ref(), sha).await? != is_contained
         {
             return Ok(None);
+        }
+        // The ref may return to the commit before a delivery tells of its absence. It must then run again.
+        if !is_contained && handled != tip && !self.is_pending(&reference) {
+            self.send(IntakeCommand::Receive(Box::new(delivery_of(reference.clone(), tip.clone())))).await?;
         }
         let Some(latest) = environment.latest.as_ref().filter(|latest| is_contained && latest.sha != *sha)
         else {
