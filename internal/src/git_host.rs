@@ -372,8 +372,15 @@ pub enum MergeMethod {
 pub struct SentStatus {
     /// The run that its link names.
     pub run_id: Option<String>,
-    pub is_final: bool,
-    pub is_red: bool,
+    pub state: SentState,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SentState {
+    Pending,
+    Green,
+    Red,
+    Cancelled,
 }
 
 /// The place of a status within a repository.

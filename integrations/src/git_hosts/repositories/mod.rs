@@ -47,7 +47,7 @@ use crate::http;
 use github::apps;
 use pages::Polled;
 use plain::Mirrors;
-use rest::{Need, Repository};
+use rest::Repository;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) use {ancestry::fuzz_ancestry, refs::fuzz_refs};
 
@@ -255,7 +255,7 @@ impl GitHosts for Hosts {
     fn statuses<'a>(&'a self, remote: &'a Remote, place: &'a StatusPlace) -> Answer<'a, Vec<SentStatus>> {
         Box::pin(async move {
             let repository = self.hosted(remote).await?;
-            repository.statuses(place).await.map_err(|failure| repository.explain(Need::Statuses, failure))
+            repository.statuses(place).await.map_err(|failure| repository.unsent(failure))
         })
     }
 
@@ -268,10 +268,7 @@ impl GitHosts for Hosts {
     ) -> Answer<'a, Shown> {
         Box::pin(async move {
             let repository = self.hosted(remote).await?;
-            repository
-                .show(place, status, shown)
-                .await
-                .map_err(|failure| repository.explain(Need::Statuses, failure))
+            repository.show(place, status, shown).await.map_err(|failure| repository.unsent(failure))
         })
     }
 

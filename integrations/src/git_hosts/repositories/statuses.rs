@@ -2,14 +2,14 @@
 
 use orc_internal::{
     commit_status::{Shown, Status},
-    git_host::{SentStatus, StatusPlace},
+    git_host::{HostError, SentState, SentStatus, StatusPlace},
 };
 use serde::Deserialize;
 use serde_json::Value;
 
 use super::{
     answers::{field, read},
-    rest::{Repository, by_host},
+    rest::{Need, Repository, by_host},
 };
 use crate::git_hosts::{
     commit::Commit,
@@ -28,6 +28,14 @@ struct Listed {
 }
 
 impl Repository<'_> {
+    /// The kind of the error decides when the status is sent again.
+    pub(super) fn unsent(&self, failure: Failure) -> HostError {
+        match HostError::from(&failure) {
+            HostError::Permission(_) => self.explain(Need::Statuses, failure),
+            error => error,
+        }
+    }
+
     pub(super) async fn statuses(&self, place: &StatusPlace) -> Result<Vec<SentStatus>, Failure> {
         let (context, [context_field, state_field]) =
             (place.context(), by_host!(self.service, STATUS_FIELDS));
@@ -41,8 +49,12 @@ impl Repository<'_> {
             let run_id = target_url.as_deref().and_then(|url| url.rsplit('/').next());
             let sent = SentStatus {
                 run_id: run_id.filter(|id| !id.is_empty()).map(str::to_owned),
-                is_final: !matches!(state.as_str(), "pending" | "running"),
-                is_red: state == "failure",
+                state: match state.as_str() {
+                    "pending" | "running" => SentState::Pending,
+                    "success" => SentState::Green,
+                    "error" | "canceled" => SentState::Cancelled,
+                    _ => SentState::Red,
+                },
             };
             (is_of_ref && name == context).then_some((id, sent))
         };

@@ -1,16 +1,18 @@
 //! Starts the one run that stands for an unapproved commit of a fork. See decision 092.
 
 use orc_domain::{GitOrigin, Mark, PendingDelivery, Text};
+use orc_internal::git_host::{HostError, SentState, SentStatus};
 use orc_workflow::definition::{Compiler, repository::FOLDER};
 use serde_json::json;
 
 use super::{
     files::WorkflowFile,
     resolve::Commit,
+    skips::unless_outage,
     starts::{Details, visible},
     turn::Turn,
 };
-use crate::repositories::RepositoryError;
+use crate::repositories::{RepositoryError, statuses};
 
 /// No workflow file has this path. It gives the status its name.
 const PATH: &str = ".orc/approval";
@@ -23,9 +25,15 @@ impl Turn<'_> {
         commit: &Commit,
     ) -> Result<Option<Text>, RepositoryError> {
         let changes = self.changes(commit).await?;
+        let git = visible(&commit.git);
+        let applies = |file: &&WorkflowFile| {
+            file.compiled.as_ref().ok().is_none_or(|compiled| compiled.triggers.of_change(&git).is_some())
+        };
         let mut due = Vec::new();
-        for file in changes.target.iter() {
-            if self.since_success(commit, &changes, file).await?.starts(file) {
+        for file in changes.target.iter().filter(applies) {
+            if self.since_success(commit, &changes, file).await?.starts(file)
+                || due.is_empty() && self.is_held(&commit.git, file).await?
+            {
                 due.push(&file.path);
             }
         }
@@ -38,14 +46,19 @@ impl Turn<'_> {
             self.start(pending, &git, &self.approval_file(), &Details::default()).await?;
             return Ok(None);
         }
-        let (git, mut reasons) =
-            (visible(&commit.git), vec!["no file of the target branch runs for this change".to_owned()]);
-        for file in changes.target.iter() {
-            if file.compiled.as_ref().is_ok_and(|compiled| compiled.triggers.of_change(&git).is_some()) {
-                reasons.push(self.mark_skipped(&commit.git, &file.path, Mark::Skipped).await?);
-            }
+        let mut reasons = vec!["no file of the target branch runs for this change".to_owned()];
+        for file in changes.target.iter().filter(applies) {
+            reasons.push(self.mark_skipped(&commit.git, &file.path, Mark::Skipped).await?);
         }
         Ok(Some(reasons.join("; ").into()))
+    }
+
+    /// Whether an earlier request has left the file pending. Only an approval ends that, because the request may be
+    /// for another target branch.
+    async fn is_held(&self, git: &GitOrigin, file: &WorkflowFile) -> Result<bool, HostError> {
+        let place = statuses::place(&git.sha, &file.path, None, git.pr);
+        let sent = self.hosts.statuses(&self.remote, &place).await.or_else(unless_outage)?;
+        Ok(sent.first() == Some(&SentStatus { run_id: None, state: SentState::Pending }))
     }
 
     /// The timeout exceeds the time for which the leader retries a delivery.

@@ -79,7 +79,8 @@ impl Turn<'_> {
         marks.sort_by_key(|(_, mark)| *mark == Mark::Skipped);
         for (path, mark) in marks {
             if mark == Mark::Skipped {
-                let is_approved = matches!(pending.change, RefChange::Approved { .. });
+                // A fork may have proposed the same commit before.
+                let is_approved = commit.git.pr.is_some() && !commit.git.needs_approval;
                 let mark = if is_approved { Mark::SkippedAfterApproval } else { mark };
                 reasons.push(self.mark_skipped(&commit.git, &path, mark).await?);
             } else {

@@ -4,7 +4,7 @@
 use orc_domain::{CommitStatus, GitOrigin, StartedBy, StatusRun, Trust};
 use orc_internal::{
     commit_status::{Phase, Status},
-    git_host::SentStatus,
+    git_host::{SentState, SentStatus},
 };
 
 use super::{Reporter, Unsent};
@@ -29,8 +29,10 @@ impl Reporter {
                     || report.run.started_by == StartedBy::Api.name()
             })
         });
-        let mut earlier: Vec<_> =
-            history.iter().filter_map(|sent| Some((sent.run_id.as_deref()?, sent.is_red))).collect();
+        let mut earlier: Vec<_> = history
+            .iter()
+            .filter_map(|sent| Some((sent.run_id.as_deref()?, sent.state == SentState::Red)))
+            .collect();
         earlier.dedup_by_key(|(id, _)| *id);
         for (age, (id, is_red)) in earlier.into_iter().take(EARLIER_RUNS_MAX).enumerate() {
             let found = match id.parse() {

@@ -1,9 +1,9 @@
 //! Shows the statuses that stand for no run. A mark never replaces the result of a run.
 
-use orc_domain::{CommitStatus, Mark, State, Text};
+use orc_domain::{CommitStatus, Mark, RuleChange, State, Text};
 use orc_internal::{
     commit_status::{Phase, Status},
-    git_host::{HostError, Remote, SentStatus, StatusPlace},
+    git_host::{HostError, Remote, SentState, SentStatus, StatusPlace},
 };
 
 use super::place_of_run;
@@ -16,21 +16,8 @@ impl Repositories {
         place: &StatusPlace,
         mark: Mark,
     ) -> Result<(), HostError> {
-        let (phase, description) = match mark {
-            Mark::Skipped | Mark::SkippedAfterApproval => (Phase::Gated, "Skipped"),
-            Mark::AwaitingApproval => (Phase::AwaitingApproval, "Waiting for approval"),
-            Mark::MissingFile => (Phase::Failed, "The commit lacks this check: update this branch"),
-        };
-        let is_kept = |sent: &[SentStatus]| {
-            let has_run = sent.iter().any(|status| status.run_id.is_some());
-            match mark {
-                Mark::Skipped => !sent.is_empty(),
-                Mark::SkippedAfterApproval => has_run || is_final(sent),
-                // The commit may have been skipped for another target branch.
-                Mark::AwaitingApproval | Mark::MissingFile => has_run,
-            }
-        };
-        self.show_unless(remote, place, &Status::without_run(phase, description), is_kept).await
+        let waits_for_runs = self.cluster.rules().has(RuleChange::StatusesStandForPushes);
+        self.show_unless(remote, place, &status_of(mark), |sent| is_kept(mark, sent, waits_for_runs)).await
     }
 
     /// The statuses that are not final yet. The removal of their repository forgets them.
@@ -84,6 +71,71 @@ impl Repositories {
     }
 }
 
+/// Whether the newest status stays. If a skip waits for the runs of its place, a pending run is one that a restore
+/// has lost.
+fn is_kept(mark: Mark, sent: &[SentStatus], waits_for_runs: bool) -> bool {
+    let Some(SentStatus { run_id, state }) = sent.first() else { return false };
+    match (mark, state) {
+        (_, SentState::Cancelled) => false,
+        // The commit may have been skipped for another target branch.
+        (Mark::AwaitingApproval | Mark::MissingFile, _) => run_id.is_some(),
+        (_, SentState::Green | SentState::Red) => true,
+        (_, SentState::Pending) if run_id.is_some() => !waits_for_runs,
+        (_, SentState::Pending) => mark == Mark::Skipped,
+    }
+}
+
+pub(super) fn status_of(mark: Mark) -> Status {
+    let (phase, description) = match mark {
+        Mark::Skipped | Mark::SkippedAfterApproval => (Phase::Gated, "Skipped"),
+        Mark::AwaitingApproval => (Phase::AwaitingApproval, "Waiting for approval"),
+        Mark::MissingFile => (Phase::Failed, "The commit lacks this check: update this branch"),
+    };
+    Status::without_run(phase, description)
+}
+
+/// Whether the last mark among the statuses is "Skipped", and no run has failed since.
+pub(super) fn was_skipped(sent: &[SentStatus]) -> bool {
+    let decides = |status: &&SentStatus| status.run_id.is_none() || status.state == SentState::Red;
+    sent.iter().find(decides).is_some_and(|status| status.state == SentState::Green)
+}
+
 fn is_final(sent: &[SentStatus]) -> bool {
-    sent.first().is_some_and(|newest| newest.is_final)
+    sent.first().is_some_and(|newest| newest.state != SentState::Pending)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{SentState::*, *};
+
+    fn run(state: SentState) -> SentStatus {
+        SentStatus { run_id: Some("run".to_owned()), state }
+    }
+
+    fn mark(state: SentState) -> SentStatus {
+        SentStatus { run_id: None, state }
+    }
+
+    #[test]
+    fn a_mark_replaces_no_verdict_and_a_skip_ends_no_request() {
+        for (new, sent, expected) in [
+            (Mark::Skipped, vec![run(Red)], true),
+            (Mark::Skipped, vec![run(Cancelled)], false),
+            (Mark::Skipped, vec![run(Pending)], false),
+            (Mark::Skipped, vec![mark(Pending)], true),
+            (Mark::SkippedAfterApproval, vec![mark(Pending)], false),
+            (Mark::AwaitingApproval, vec![run(Green)], true),
+            (Mark::AwaitingApproval, vec![mark(Green), run(Cancelled)], false),
+        ] {
+            assert_eq!(is_kept(new, &sent, true), expected, "{new:?} {sent:?}");
+        }
+        assert!(is_kept(Mark::Skipped, &[run(Pending)], false));
+    }
+
+    #[test]
+    fn a_cancel_does_not_hide_a_failure_behind_an_earlier_skip() {
+        assert!(was_skipped(&[run(Pending), mark(Green)]));
+        assert!(!was_skipped(&[run(Pending), run(Red), mark(Green)]));
+        assert!(!was_skipped(&[run(Green)]));
+    }
 }

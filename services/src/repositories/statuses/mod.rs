@@ -73,7 +73,7 @@ struct Tracked {
     /// Until this time, an unanswered request may overwrite the status. It is then sent once more.
     unsure_until: Option<Instant>,
     refresh_at: Instant,
-    /// The repository's path, as the host has confirmed it since the last change of the status.
+    /// The repository's path, as the host has confirmed it since the last change or failure of the status.
     path: Option<String>,
 }
 
@@ -106,6 +106,7 @@ impl Reporter {
                 },
                 Some(sent) = sending.join_next() => {
                     let (result, key, sent) = sent.expect("sending a status does not panic");
+                    let path = sent.path.filter(|_| result.is_ok());
                     match result {
                         // A refusal says nothing about the repository. The next refresh tries again.
                         Ok(()) | Err(Unsent::Host(HostError::Invalid(_))) => queue.release(&key),
@@ -114,7 +115,7 @@ impl Reporter {
                     }
                     self.update_health(&mut failing, &queue, &key.repo);
                     if let Some(one) = tracked.get_mut(&key) {
-                        let path = sent.path.filter(|_| sent.open == one.open);
+                        let path = path.filter(|_| sent.open == one.open);
                         let is_marked = sent.is_marked && sent.open == one.open;
                         *one = Tracked { open: one.open.clone(), refresh_at: one.refresh_at, path, is_marked, ..sent };
                     }
@@ -159,22 +160,27 @@ impl Reporter {
     }
 }
 
-/// "Skipped" follows the other statuses of its commit. Alone, it would let the host merge the commit.
+/// "Skipped" follows the other statuses of its commit. Alone, it would let the host merge the commit. It also waits for
+/// the end of the runs in its own place, whose result takes precedence.
 fn is_early(one: &Tracked, tracked: &HashMap<Key, Tracked>) -> bool {
-    let is_skip = |one: &Tracked| {
-        matches!(
-            one.open.status.mark.as_ref().map(|marked| marked.mark),
-            Some(Mark::Skipped | Mark::SkippedAfterApproval)
-        )
+    let skip_of = |one: &Tracked| {
+        let status = &one.open.status;
+        let marked = status
+            .mark
+            .as_ref()
+            .filter(|marked| matches!(marked.mark, Mark::Skipped | Mark::SkippedAfterApproval))?;
+        Some(place(&status.sha, &status.path, marked.reference.as_deref(), marked.pr))
     };
-    let own = &one.open.status;
-    is_skip(one)
-        && tracked.values().any(|other| {
-            (&other.open.status.repo, &other.open.status.sha) == (&own.repo, &own.sha)
-                && !is_skip(other)
-                && !other.is_marked
-                && other.shown.is_empty()
-        })
+    let Some(skip) = skip_of(one) else { return false };
+    let (own, shared) = (&one.open.status, [None, Some(skip)]);
+    let of_commit =
+        |other: &&Tracked| (&other.open.status.repo, &other.open.status.sha) == (&own.repo, &own.sha);
+    tracked.values().filter(of_commit).filter(|other| skip_of(other).is_none()).any(|other| {
+        let status = &other.open.status;
+        !other.is_marked && other.shown.is_empty()
+            || (&status.path, status.is_of_pull_request) == (&own.path, own.is_of_pull_request)
+                && other.shown.keys().any(|place| own.is_of_pull_request || shared.contains(place))
+    })
 }
 
 /// Queues the statuses that may have changed. An earlier leader may have sent those up to `first_seq`.

@@ -1,7 +1,7 @@
 //! Sends one status. As in a bridge, its runs are read only now, so a late turn never carries an old state.
 
 use orc_api::Timestamp;
-use orc_domain::{Command, CommitStatus, DeliveryCommand, RunId, StatusRun, Trust};
+use orc_domain::{Command, CommitStatus, DeliveryCommand, Mark, RunId, StatusRun, Trust};
 use orc_internal::{
     commit_status::{Phase, Status},
     git_host::{GitHosts, HostError, HostKind, Remote, StatusPlace, Thread},
@@ -10,7 +10,7 @@ use orc_raft::error::ReadError;
 use tokio::time::Instant;
 use tracing::warn;
 
-use super::{Key, LATE_MAX, Reporter, Tracked, choice::decisive, place, place_of_run};
+use super::{Key, LATE_MAX, Reporter, Tracked, choice::decisive, marks, place, place_of_run};
 
 pub(super) enum Unsent {
     Host(HostError),
@@ -95,6 +95,12 @@ impl Reporter {
                 Some(index) == decisive(&ranks)
             };
             if is_due && !stays_red {
+                // A cancelled run says nothing about a commit that another branch has skipped. A pull request may
+                // have been skipped for another target.
+                let is_skipped = !open.is_of_pull_request
+                    && status.phase == Phase::Cancelled
+                    && one.history.as_deref().is_some_and(marks::was_skipped);
+                let status = if is_skipped { marks::status_of(Mark::Skipped) } else { status };
                 result = result.and(self.show(hosts, remote, one, place_of_run(&open, &run), &status).await);
                 result = result.and(comment_on_fork(hosts, remote, &open, &run, &status).await);
             }
@@ -144,7 +150,12 @@ async fn confirm_path(
     id_on_host: Option<u64>,
 ) -> Result<(), HostError> {
     if one.path.is_none() && id_on_host.is_some() {
-        one.path = Some(hosts.identify(remote, id_on_host).await?.path);
+        // Only a deleted repository is a reason to give up on a run that may still be active.
+        let found = hosts.identify(remote, id_on_host).await.map_err(|error| match error {
+            HostError::NotFound(_) | HostError::Unavailable { .. } => error,
+            other => HostError::Unavailable { message: other.to_string(), retry_after: None },
+        })?;
+        one.path = Some(found.path);
     }
     if let Some(path) = &one.path {
         remote.path.clone_from(path);

@@ -12,15 +12,15 @@ use orc_internal::{
     commit_status::{Phase, Shown, Status as RunStatus},
     git_host::{
         Answer, Change, Comment, CommitInfo, Delivery, Diff, Draft, GitHosts, Heads, HostError, HostKind,
-        Identity, Issue, Labeling, Merge, Proposal, PullRequest, Push, Remote, SentStatus, StatusPlace,
-        Thread, Transfer,
+        Identity, Issue, Labeling, Merge, Proposal, PullRequest, Push, Remote, SentState, SentStatus,
+        StatusPlace, Thread, Transfer,
     },
 };
 use tokio::time::sleep;
 
 use super::{
     git::{BRANCHES, FORKED, Id, MAIN, SKIP_MARK, of_sha, sha},
-    repository::{Event, Pull, Repository, State, Status},
+    repository::{Event, LATE_MAX, Pull, Repository, State, Status},
 };
 use crate::system::elapsed;
 
@@ -147,7 +147,7 @@ impl Request<'_> {
         let is_unanswered = self.repository.fails(30);
         let is_late = is_unanswered && self.repository.rng.bool();
         let at =
-            elapsed() + Duration::from_millis(if is_late { self.repository.rng.u64(..20_000) } else { 0 });
+            elapsed() + if is_late { LATE_MAX.mul_f64(self.repository.rng.f64()) } else { Duration::ZERO };
         let state = match status.phase {
             Phase::Queued | Phase::Running | Phase::AwaitingApproval => "pending",
             Phase::Completed | Phase::Gated => "success",
@@ -318,8 +318,12 @@ impl GitHosts for Host {
             let all = request.repository.statuses_of(commit, &place.file, place.pull_request.is_some());
             let sent = |status: &Status| SentStatus {
                 run_id: status.run.clone(),
-                is_final: status.state != "pending",
-                is_red: status.state == "failure",
+                state: match status.state {
+                    "pending" => SentState::Pending,
+                    "success" => SentState::Green,
+                    "failure" => SentState::Red,
+                    _ => SentState::Cancelled,
+                },
             };
             Ok(all.filter(|_| !request.is_foreign).map(sent).collect())
         })

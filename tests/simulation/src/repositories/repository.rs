@@ -13,6 +13,8 @@ use crate::system::elapsed;
 
 /// The longest time for which some servers of the host answer from an earlier state.
 pub const LAG_MAX: Duration = Duration::from_secs(4);
+/// The longest time after which the host executes a request whose answer was lost.
+pub const LATE_MAX: Duration = Duration::from_secs(20);
 
 #[derive(Clone, Default)]
 pub struct State {
