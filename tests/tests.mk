@@ -197,12 +197,20 @@ sim: simulator ## simulated clusters under faults, checked, about 7 s a seed: SE
 	timeout 7200 $(SIMULATOR) $(if $(SEED),--seed $(SEED) --keep,--seeds $(SEEDS) --from $(FROM)) \
 	  --out $(TARGET_DIR)/simulation $(ARGS)
 
+git-histories: simulator ## laws 9 to 11 over HISTORIES=5000 generated histories of repositories, about 10 minutes; SEED=7 for 50 of them
+	timeout 7200 $(SIMULATOR) --git $(if $(SEED),--seed $(SEED) --keep,--seeds $$(($(or $(HISTORIES),5000) / 50)) --from $(FROM)) \
+	  --out $(TARGET_DIR)/simulation
+
+git-record: simulator ## writes the twenty histories that `make interop` replays on Gitea
+	$(SIMULATOR) --git --calm --seed 1 --keep --out $(TARGET_DIR)/simulation
+	cp $(TARGET_DIR)/simulation/seed-1/histories.jsonl tests/interop/gitea
+
 # The patched source keeps its path between checkouts, so its incremental cache stays valid.
 sim-ci:
 	@CARGO_INCREMENTAL=1 $(MAKE) --no-print-directory simulator PATCHED=1
 	timeout --foreground 80m .ci/simulate
 
 # As a prerequisite, `simulator` would be built only once for `make sim mutants`, and without the planted bugs.
-mutants: ## whether the simulation finds sixteen planted bugs, each within SEEDS=64, about 15 minutes
+mutants: ## whether the simulation finds 21 planted bugs, each within SEEDS=64, about 15 minutes
 	@$(MAKE) --no-print-directory simulator PATCHED=1
 	timeout 7200 $(SIMULATOR) --mutants $(SEEDS) --from $(FROM) --out $(TARGET_DIR)/simulation $(ARGS)

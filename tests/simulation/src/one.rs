@@ -124,6 +124,8 @@ pub struct Disks(PathBuf);
 impl Disks {
     fn new() -> Result<Disks> {
         let disks = Disks::of(std::process::id());
+        // A killed process with the same id may have left its disks.
+        fs::remove_dir_all(&disks.0).ok();
         fs::create_dir_all(&disks.0).with_context(|| format!("cannot create {}", disks.0.display()))?;
         Ok(disks)
     }
@@ -200,6 +202,7 @@ fn simulate(folder: &Path, seed: u64, args: &Args) -> Result<Simulated> {
     let only = if args.git && args.faults.is_empty() { &repositories::FAULTS[..] } else { &args.faults };
     let (mut faults, mut steps) =
         (Faults::new(harness.clone(), nodes, rng.fork(), Duration::from_secs(args.lasts), only), 0);
+    let mut is_restored = false;
     loop {
         let over = sim.step();
         HAS_ADVANCED.store(true, Ordering::Relaxed);
@@ -209,7 +212,8 @@ fn simulate(folder: &Path, seed: u64, args: &Args) -> Result<Simulated> {
         if let Some(ended) = ended.take() {
             steps = ended?;
         }
-        if let Some(broken) = simulation::broken() {
+        // A restored cluster begins a new log.
+        if let Some(broken) = simulation::broken().filter(|_| !is_restored) {
             bail!(broken);
         }
         if over.map_err(|error| anyhow!("{error}"))? {
@@ -218,6 +222,7 @@ fn simulate(folder: &Path, seed: u64, args: &Args) -> Result<Simulated> {
         faults.advance(&mut sim)?;
         if harness.is_restore_due.take() {
             repositories::restore_disk(&mut sim)?;
+            is_restored = true;
         }
     }
     ensure!(faults.count > 0 || args.git, "no fault was injected");

@@ -12,9 +12,10 @@ use crate::system;
 use siphasher::sip::SipHasher13;
 use tracing_subscriber::{EnvFilter, fmt::MakeWriter, fmt::format::Writer, fmt::time::FormatTime};
 
-/// The default log filter; `ORC_SIM_LOG` overrides it.
-const LOG_FILTER: &str =
-    "info,orc_raft=debug,orc_actors=debug,orc_services=debug,orc_gateway=debug,orc_node=debug,openraft=info";
+/// The default log filter; `ORC_SIM_LOG` overrides it. The size of a backup is left out, because RocksDB
+/// writes ids of its own into the files.
+const LOG_FILTER: &str = "info,orc_raft=debug,orc_actors=debug,orc_services=debug,orc_gateway=debug,orc_node=debug,openraft=info,\
+     orc_gateway::cluster::backup=warn";
 
 /// The trace of this process.
 #[derive(Clone)]

@@ -11,7 +11,7 @@ use super::{
     files::{self, File, serves},
     git::{BRANCHES, Files, Id, MAIN, SKIP_MARK, sha},
     record::{Execution, Record},
-    repository::{LAG_MAX, Repository, Status},
+    repository::{LAG_MAX, LATE_MAX, Repository, Status},
 };
 
 pub struct Laws<'a> {
@@ -87,18 +87,24 @@ impl Laws<'_> {
     }
 
     fn has_true_status(&self, reference: &str, commit: Id, file: File) -> Result<()> {
-        let state = self.repository.now();
-        let Some(status) = self.repository.status(commit, file.path(), reference.starts_with("refs/pull/"))
-        else {
-            // An unapproved fork is judged by the files of the target branch.
-            let mut targets = self.repository.tips(MAIN, Duration::ZERO, Duration::MAX).into_iter().flatten();
-            if state.is_of_fork(reference)
-                && targets.any(|target| !self.files(target).contains_key(file.path()))
-            {
-                return Ok(());
-            }
-            bail!("law 9: {reference} at commit {commit} has no status for {}", file.path());
+        // An unapproved fork is judged by the files of the target branch.
+        let mut targets = self.repository.tips(MAIN, Duration::ZERO, Duration::MAX).into_iter().flatten();
+        let may_be_unread = self.repository.now().is_of_fork(reference)
+            && targets.any(|target| !self.files(target).contains_key(file.path()));
+        let status = self.repository.status(commit, file.path(), reference.starts_with("refs/pull/"));
+        if may_be_unread && status.is_none_or(|status| status.run.is_none()) {
+            return Ok(());
+        }
+        let Some(status) = status else {
+            bail!("law 9: {reference} at commit {commit} has no status for {}", file.path())
         };
+        // A restored cluster knows no run since its backup, and does not look at the heads that have stayed.
+        if let Some(restore) = self.record.restored
+            && (restore.backup_at..restore.at + LATE_MAX).contains(&status.at)
+            && self.repository.tips(reference, restore.backup_at, restore.backup_at).contains(&Some(commit))
+        {
+            return Ok(());
+        }
         let may_fail = !file.passes(self.files(commit))
             || file == File::Probe
             || status.description.contains("step deploy");
@@ -115,7 +121,7 @@ impl Laws<'_> {
     fn heads_run_once(&self) -> Result<()> {
         let mut runs = BTreeMap::<_, BTreeSet<_>>::new();
         for one in self.record.executions.iter().filter(|one| !self.record.forced.contains(&one.run)) {
-            let is_after_restore = self.record.restored.is_some_and(|(at, _)| at <= one.at);
+            let is_after_restore = self.record.restored.is_some_and(|restore| restore.at <= one.at);
             runs.entry((one.file, &one.reference, one.commit, is_after_restore))
                 .or_default()
                 .insert(&one.run);
@@ -135,10 +141,14 @@ impl Laws<'_> {
 
     /// The host cannot have been asked about a deployment before its test had ended and its approval was given.
     fn asked_after(&self, deployment: &Execution) -> Duration {
-        let test = self.record.executions.iter().find(|test| test.run == deployment.run && !test.deploys);
-        let approval = self.record.approvals.iter().find(|approval| approval.run == deployment.inner_run);
-        test.map(|test| test.ends_at)
-            .max(approval.map(|approval| approval.at))
+        let tests = self.record.executions.iter().filter(|test| test.run == deployment.run && !test.deploys);
+        let approvals = self.record.approvals.iter().filter(|approval| approval.run == deployment.inner_run);
+        let times = [tests.map(|test| test.ends_at).min(), approvals.map(|approval| approval.at).min()];
+        times
+            .into_iter()
+            .flatten()
+            .filter(|at| *at <= deployment.at)
+            .max()
             .unwrap_or_default()
             .saturating_sub(LAG_MAX)
     }
@@ -164,15 +174,15 @@ impl Laws<'_> {
     fn moves_forward(&self, earlier: &[&Execution], deployment: &Execution) -> Result<()> {
         let (Execution { reference, commit, at, .. }, commits) = (deployment, &self.repository.commits);
         let Some(last) = earlier.last() else { return Ok(()) };
-        if let Some((restored, released)) = self.record.restored.filter(|(restored, _)| restored <= at) {
+        if let Some(restore) = self.record.restored.filter(|restore| restore.at <= *at) {
             let is_approved =
                 self.record.approvals.iter().any(|approval| approval.run == deployment.inner_run);
             ensure!(
-                is_approved || released <= *at,
+                is_approved || restore.released_at <= *at,
                 "law 10: a restored cluster deployed commit {commit} at {at:?}"
             );
             // The cluster does not know the deployments since its backup.
-            if earlier.iter().rev().take(2).any(|one| one.at < restored) {
+            if earlier.iter().rev().take(2).any(|one| one.at < restore.at) {
                 return Ok(());
             }
         }
@@ -186,6 +196,7 @@ impl Laws<'_> {
         if let [.., replaced, rollback] = earlier
             && self.record.forced.contains(&rollback.run)
             && rollback.commit != *commit
+            && !is_taken_back
             && !self.record.requests.iter().any(|(_, requested)| requested == reference)
         {
             ensure!(
@@ -206,7 +217,9 @@ impl Laws<'_> {
         let all = self.record.deployments(environment);
         let is_by_hand =
             self.record.restored.is_some() || all.iter().any(|one| self.record.forced.contains(&one.run));
-        if is_by_hand || !serves(secret, reference) || !file.passes(self.files(commit)) {
+        let status = self.repository.status(commit, file.path(), false);
+        let is_interrupted = self.record.had_faults && status.is_some_and(|status| status.state == "failure");
+        if is_by_hand || is_interrupted || !serves(secret, reference) || !file.passes(self.files(commit)) {
             return Ok(());
         }
         let last = all.last().map(|last| last.commit);

@@ -96,6 +96,7 @@ async fn disturb(world: &World, rng: Option<Rng>) -> Result<()> {
         1 if harness.nodes == 1 => return Ok(()),
         _ => {}
     }
+    world.records.borrow_mut().iter_mut().for_each(|record| record.had_faults = true);
     spawn_local(script::track_leader(harness.clone()));
     harness.enter(Phase::Faults);
     harness.reached(Phase::Recovery).await;

@@ -12,8 +12,17 @@ pub struct Record {
     pub forced: BTreeSet<String>,
     /// The time and the ref of each `orc repo run`.
     pub requests: Vec<(Duration, String)>,
-    /// When the cluster was restored, and when its hold on deployments ended.
-    pub restored: Option<(Duration, Duration)>,
+    pub restored: Option<Restore>,
+    /// Whether the cluster had faults. These may interrupt a deployment, which is then not repeated.
+    pub had_faults: bool,
+}
+
+#[derive(Clone, Copy)]
+pub struct Restore {
+    pub backup_at: Duration,
+    pub at: Duration,
+    /// When the hold on deployments ended.
+    pub released_at: Duration,
 }
 
 /// One attempt of a script.

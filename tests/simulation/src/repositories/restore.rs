@@ -11,7 +11,7 @@ use orc_runtime::tls::{ClusterKey, KEY_FILE};
 use tokio::time::sleep;
 use turmoil::Sim;
 
-use super::{World, team::Team};
+use super::{World, record::Restore, team::Team};
 use crate::{
     harness::Harness,
     http::{ApiRequest, Http},
@@ -22,18 +22,15 @@ use crate::{
 const FILE: &str = "cluster.backup";
 
 pub(super) async fn restore(world: &World, rng: &mut Rng) -> Result<()> {
-    let mut http = Http::default();
+    let (mut http, backup_at) = (Http::default(), elapsed());
     let answer = http.send(&Harness::http(1), ApiRequest::new(Method::GET, "/cluster/backup")).await;
     fs::write(FILE, answer.map_err(|failed| anyhow!("no backup: {failed:?}"))?.collect().await?.to_bytes())?;
     sleep(Duration::from_secs(rng.u64(5..40))).await;
     world.harness.is_restore_due.set(true);
     // The workers may still receive what the old cluster has sent.
     sleep(Duration::from_millis(100)).await;
-    world
-        .records
-        .borrow_mut()
-        .iter_mut()
-        .for_each(|record| record.restored = Some((elapsed(), Duration::MAX)));
+    let restore = Restore { backup_at, at: elapsed(), released_at: Duration::MAX };
+    world.records.borrow_mut().iter_mut().for_each(|record| record.restored = Some(restore));
     Ok(())
 }
 
@@ -51,10 +48,8 @@ pub fn restore_disk(sim: &mut Sim<'_>) -> Result<()> {
 
 pub(super) async fn release(world: &World, teams: &mut [Team]) -> Result<()> {
     if world.records.borrow()[0].restored.is_some() {
-        for (_, released) in
-            world.records.borrow_mut().iter_mut().filter_map(|record| record.restored.as_mut())
-        {
-            *released = elapsed();
+        for restore in world.records.borrow_mut().iter_mut().filter_map(|record| record.restored.as_mut()) {
+            restore.released_at = elapsed();
         }
         try_join_all(teams.iter_mut().map(Team::release)).await?;
     }

@@ -199,7 +199,7 @@ impl Team {
             self.call(Method::POST, &format!("/runs/{}/rerun?force=true", earlier.run), json!({})).await?;
         self.world.records.borrow_mut()[self.history]
             .forced
-            .extend(reply.body["id"].as_str().map(str::to_owned));
+            .extend(reply.body["runId"].as_str().map(str::to_owned));
         Ok(json!({"commit": earlier.commit, "ref": earlier.reference}))
     }
 
