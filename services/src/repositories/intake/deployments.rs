@@ -74,10 +74,8 @@ impl Turn<'_> {
             None => false,
         };
         let handled = self.head(&reference).await?.map(|head| head.sha);
-        if handled != tip
-            && self.may_lag(&reference).await?
-            && self.contains(handled.as_ref(), sha).await? != is_contained
-        {
+        let is_unsettled = handled != tip && self.may_lag(&reference).await?;
+        if is_unsettled && self.known_to_contain(handled.as_ref(), sha).await? != Some(is_contained) {
             return Ok(None);
         }
         // The ref may return to the commit before a delivery tells of its absence. It must then run again.
@@ -88,11 +86,19 @@ impl Turn<'_> {
         else {
             return Ok(Some(if is_contained { Lineage::Unordered } else { Lineage::Withdrawn }));
         };
-        Ok(Some(if self.contains(Some(&latest.sha), sha).await? {
+        let is_behind = self.known_to_contain(Some(&latest.sha), sha).await?;
+        if is_behind.is_none() && self.may_lag(&latest.reference).await? {
+            return Ok(None);
+        }
+        Ok(Some(if is_behind == Some(true) {
             // A forced push that takes the deployed commit away from its ref is a person's request.
             let is_taken_back =
                 latest.reference == reference && !self.contains(tip.as_ref(), &latest.sha).await?;
-            if is_taken_back { Lineage::Unordered } else { Lineage::Behind }
+            match (is_taken_back, is_unsettled) {
+                (true, true) => return Ok(None),
+                (true, false) => Lineage::Unordered,
+                (false, _) => Lineage::Behind,
+            }
         } else if self.any_contains(&environment.rolled_back, sha).await? {
             Lineage::RolledBack
         } else if self.contains(Some(sha), &latest.sha).await? {
@@ -120,10 +126,15 @@ impl Turn<'_> {
 
     /// A commit that the host has deleted contains no other.
     pub(super) async fn contains(&self, sha: Option<&Text>, ancestor: &str) -> Result<bool, HostError> {
-        let Some(sha) = sha else { return Ok(false) };
+        Ok(self.known_to_contain(sha, ancestor).await? == Some(true))
+    }
+
+    /// `None` if the host lacks the commit, which a server that lags also says.
+    async fn known_to_contain(&self, sha: Option<&Text>, ancestor: &str) -> Result<Option<bool>, HostError> {
+        let Some(sha) = sha else { return Ok(Some(false)) };
         match self.hosts.contains(&self.remote, sha, ancestor).await {
-            Err(HostError::NotFound(_)) => Ok(false),
-            answer => answer,
+            Err(HostError::NotFound(_)) => Ok(None),
+            answer => answer.map(Some),
         }
     }
 }

@@ -81,7 +81,8 @@ impl Turn<'_> {
         let sha = pending.delivery.sha.clone().unwrap_or_default();
         let reference = &pending.delivery.reference.clone().unwrap_or_default();
         let handled = head.map(|head| head.sha);
-        let continues = before.is_some() && before == handled.as_ref() && !self.was_seen(pending).await?;
+        let continues =
+            before.is_some() && before == handled.as_ref() && !self.may_be_old(pending, before).await?;
         if !continues
             && pending.started.is_empty()
             && self.current_sha(reference).await?.as_ref() != Some(&sha)
@@ -99,16 +100,22 @@ impl Turn<'_> {
         })))
     }
 
-    /// After a forced push back to an earlier commit, an old delivery can seem to continue the head.
-    async fn was_seen(&self, pending: &PendingDelivery) -> Result<bool, RepositoryError> {
+    /// After a forced push back to `before`, an old delivery can seem to continue the head.
+    async fn may_be_old(
+        &self,
+        pending: &PendingDelivery,
+        before: Option<&Text>,
+    ) -> Result<bool, RepositoryError> {
         let (source, delivery) =
             (DeliverySource::Repository(self.repository.name.clone()), pending.delivery.clone());
+        let before = before.cloned();
         let search = move |state: &State| {
-            state.deliveries_of(&source).any(|known| {
-                known.result != DeliveryResult::Pending
-                    && known.reference == delivery.reference
-                    && known.sha == delivery.sha
-            })
+            let of_ref = state.deliveries_of(&source).filter(|known| {
+                known.result != DeliveryResult::Pending && known.reference == delivery.reference
+            });
+            let mut shas: Vec<_> = of_ref.map(|known| &known.sha).collect();
+            shas.dedup();
+            shas.contains(&&delivery.sha) || shas.iter().filter(|sha| ***sha == before).count() > 1
         };
         Ok(self.service.cluster.inspect(search).await?)
     }
