@@ -86,11 +86,17 @@ impl Generator<'_> {
 
     /// Returns `None` if the drawn kind of step is impossible now.
     fn draw(&mut self) -> Option<Step> {
+        match self.rng.u32(..130) {
+            kind @ ..88 => self.push(kind),
+            kind => self.other_step(kind),
+        }
+    }
+
+    fn push(&mut self, kind: u32) -> Option<Step> {
         let (state, commits) = (self.repository.now(), &self.repository.commits);
-        let (main, has_faults) = (state.refs[MAIN], !self.repository.is_calm);
+        let main = state.refs[MAIN];
         let is_ahead = |head: Id| !commits.contains(main, head);
-        let is_free = |source: &str| state.pulls.values().all(|pull| !pull.is_open || pull.source != source);
-        Some(match self.rng.u32(..130) {
+        Some(match kind {
             0..22 => self.commit(MAIN.to_owned(), main),
             22..48 => {
                 let prefix = if self.rng.u32(..4) == 0 { FORKED } else { BRANCHES };
@@ -123,7 +129,8 @@ impl Generator<'_> {
                 self.reference(|name| !name.starts_with(FORKED))?.1,
             ),
             70..73 => {
-                let (_, tip) = self.reference(|name| name.starts_with(BRANCHES) && is_free(name))?;
+                let (_, tip) =
+                    self.reference(|name| name.starts_with(BRANCHES) && !state.is_proposed(name))?;
                 moved(
                     MAIN.to_owned(),
                     Some(tip).filter(|tip| is_ahead(*tip) && commits.contains(*tip, main))?,
@@ -138,16 +145,26 @@ impl Generator<'_> {
                     vec![NewCommit { parents: vec![tip, main], changes, message: "Update".to_owned() }],
                 )
             }
-            76..88 => self.tags(main),
+            _ => self.tags(main),
+        })
+    }
+
+    fn other_step(&mut self, kind: u32) -> Option<Step> {
+        let (state, commits) = (self.repository.now(), &self.repository.commits);
+        let (main, has_faults) = (state.refs[MAIN], !self.repository.is_calm);
+        let is_ahead = |head: Id| !commits.contains(main, head);
+        Some(match kind {
             88..100 => Step::Open {
                 source: self
-                    .reference(|name| !name.starts_with(TAGS) && is_free(name) && is_ahead(state.refs[name]))?
+                    .reference(|name| {
+                        !name.starts_with(TAGS) && !state.is_proposed(name) && is_ahead(state.refs[name])
+                    })?
                     .0,
             },
             100..110 => {
                 let (&number, pull) = self.rng.choice(&state.pulls).filter(|(_, pull)| !pull.is_merged)?;
                 match self.rng.u32(..4) {
-                    _ if !pull.is_open => (is_free(&pull.source)
+                    _ if !pull.is_open => (!state.is_proposed(&pull.source)
                         && state.refs.get(&pull.source) == Some(&pull.head))
                     .then_some(Step::Reopen { number })?,
                     0 => Step::Close { number },

@@ -85,6 +85,11 @@ impl State {
             .collect()
     }
 
+    /// Whether a branch has an open pull request.
+    pub fn is_proposed(&self, branch: &str) -> bool {
+        self.pulls.values().any(|pull| pull.is_open && pull.source == branch)
+    }
+
     pub fn is_of_fork(&self, reference: &str) -> bool {
         self.pulls
             .iter()

@@ -119,8 +119,9 @@ impl Team {
     /// Returns the answer to a merge, or the commit of a rollback.
     async fn apply(&mut self, step: Step) -> Result<Value> {
         let set_open = |repository: &mut Repository, number, is_open| {
-            repository
-                .change(|state| drop(state.pulls.entry(number).and_modify(|pull| pull.is_open = is_open)));
+            repository.change(|state| {
+                state.pulls.get_mut(&number).expect("the step names a pull request").is_open = is_open
+            });
         };
         match step {
             Step::Push { commits, refs } => self.with(|repository| {
