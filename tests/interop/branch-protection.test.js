@@ -6,6 +6,7 @@ import { after, before, describe, test } from "node:test";
 import { eventually, scope, startCluster, startProgram } from "./cluster.js";
 import { runOf } from "./gitea/connect.js";
 import { PULL, PUSH, connectDouble } from "./github/connected.js";
+import { refusal } from "./github/server.js";
 import { DEVELOPER, MAINTAINER, NO_ONE } from "./gitlab/protection.js";
 
 const paths = ["**", "!docs/**"];
@@ -93,6 +94,11 @@ function testRefusedMerge(kind) {
     const site = await protect(t, kind, PULL, { pullRequest: {} }, FAIL);
     const [began, run] = [performance.now(), await approveChange(site)];
     await site.shows((await approveTests(site)).sha, PULL, /^fail/);
+    await waitsFor(run, `reports the state \`${STATES[kind].red}\``);
+    // A failed read leaves no doubt about the merge.
+    site.host.intercept = (request, handle) => (request.method === "GET" ? refusal(502, "Bad Gateway") : handle(request));
+    await waitsFor(run, "Bad Gateway");
+    site.host.intercept = undefined;
     const { error, output } = await mergeStep(run);
     assert.deepEqual([error?.code, output], ["MERGE_REFUSED", { merged: false }]);
     assert.match(error.message, new RegExp(`#1 cannot be merged .*\`${STATES[kind].red}\`.*check its reviews, statuses`));

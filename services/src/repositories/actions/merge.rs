@@ -43,8 +43,8 @@ impl Action<'_> {
     }
 
     async fn check_and_merge(&self, arguments: &Arguments, subject: &Subject) -> Result<Value, Failed> {
-        let heads = self.hosts.heads(&self.remote, &[reference::BRANCHES]).await?;
-        let proposal = self.hosts.proposal(&self.remote, subject.number).await?;
+        let heads = self.hosts.heads(&self.remote, &[reference::BRANCHES]).await.map_err(unread)?;
+        let proposal = self.hosts.proposal(&self.remote, subject.number).await.map_err(unread)?;
         // An earlier call may have merged it. After a push, a host needs a moment to mark the pull request.
         let (request, target) = (&proposal.request, self.target()?);
         if proposal.merged_as.is_some() && request.sha == subject.commit && request.base == target {
@@ -189,4 +189,9 @@ fn merged(subject: &Subject, commit: &str) -> Value {
 
 fn unmerged(failed: Failed) -> Failed {
     Failed { output: json!({"merged": false}), ..failed }
+}
+
+/// The result is unknown, but this call has sent no merge that the host could execute later.
+pub(super) fn unread(failed: impl Into<Failed>) -> Failed {
+    Failed { output: json!({"merged": null}), ..failed.into() }
 }

@@ -77,9 +77,12 @@ impl Repositories {
                 let (hosts, cluster) = (&**self.hosts()?, &self.cluster);
                 let began_confidential = is_of_confidential_issue(top);
                 let performed = async {
-                    let remote = self.confirmed_remote(&repository).await.map_err(|error| match error {
-                        RepositoryError::Host(error) => error.into(),
-                        other => Failed::new(HOST_REFUSED, other.to_string()),
+                    let remote = self.confirmed_remote(&repository).await.map_err(|error| {
+                        let failed = match error {
+                            RepositoryError::Host(error) => error.into(),
+                            other => Failed::new(HOST_REFUSED, other.to_string()),
+                        };
+                        if &*task.action == MERGE { merge::unread(failed) } else { failed }
                     })?;
                     Action { cluster, hosts, remote, task, git, original, roles, began_confidential }
                         .perform(commit)
