@@ -10,3 +10,4 @@ pub mod outside;
 pub mod redaction;
 pub mod submodules;
 pub mod transcript;
+pub mod wildcard;

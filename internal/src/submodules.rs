@@ -1,6 +1,8 @@
 //! Matches the paths of repositories with the patterns of `--grant-submodules`. A worker chooses the submodules that
 //! it asks a node for, and the node checks each path again.
 
+use crate::wildcard::matches;
+
 const PATH_BYTES_MAX: usize = 255;
 
 /// Whether the text is a path whose parts may have a `*`, except for the owner.
@@ -29,13 +31,6 @@ fn is_path(text: &str) -> bool {
             && !part.to_ascii_lowercase().ends_with(".git")
     };
     text.len() <= PATH_BYTES_MAX && text.split('/').all(is_part)
-}
-
-fn matches(pattern: &str, part: &str) -> bool {
-    let Some((head, last)) = pattern.rsplit_once('*') else { return pattern == part };
-    let (first, between) = head.split_once('*').unwrap_or((head, ""));
-    let Some(rest) = part.strip_prefix(first).and_then(|rest| rest.strip_suffix(last)) else { return false };
-    between.split('*').try_fold(rest, |rest, piece| Some(rest.split_once(piece)?.1)).is_some()
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use orc_client::wire::RunView;
 use orc_internal::commit_status::InRepository;
+use orc_internal::wildcard::matches;
 use serde::{Deserialize, Serialize};
 
 use super::commit::{Commit, Service};
@@ -118,15 +119,6 @@ fn parse_name(text: &str) -> Result<String, String> {
 
 fn allows(patterns: &[String], name: &str) -> bool {
     patterns.is_empty() || patterns.iter().any(|pattern| matches(&pattern.to_ascii_lowercase(), name))
-}
-
-fn matches(pattern: &str, name: &str) -> bool {
-    let Some((first, rest)) = pattern.split_once('*') else { return pattern == name };
-    let (middle, last) = rest.rsplit_once('*').unwrap_or(("", rest));
-    let inner = name.strip_prefix(first).and_then(|name| name.strip_suffix(last));
-    inner
-        .and_then(|inner| middle.split('*').try_fold(inner, |rest, part| Some(rest.split_once(part)?.1)))
-        .is_some()
 }
 
 #[cfg(test)]
