@@ -87,6 +87,13 @@ impl Cluster {
         self.replica.wait_applied(rev, APPLY_TIMEOUT).await
     }
 
+    /// Waits until this node has an event after `seq`, or stops.
+    pub async fn await_event_after(&self, seq: u64) {
+        // The events of a log entry are published before the entry counts as applied.
+        let mut applied = self.reader().applied();
+        while self.last_seq() <= seq && applied.changed().await.is_ok() {}
+    }
+
     /// The outcome of an earlier, identical call with one of these idempotency keys.
     pub async fn earlier_outcome(&self, keys: [Idempotency; 2]) -> Result<Option<Outcome>, ReadError> {
         self.reader().inspect(move |state| keys.iter().find_map(|key| state.earlier_outcome(key))).await

@@ -37,9 +37,7 @@ impl Source for NodeSource {
     }
 
     async fn await_event_after(&self, seq: u64) {
-        // The events of a log entry are published before the entry counts as applied.
-        let mut applied = self.0.cluster.replica().reader().applied();
-        while self.last_seq() <= seq && applied.changed().await.is_ok() {}
+        self.0.cluster.await_event_after(seq).await;
     }
 
     async fn events(&self, seq: u64, limit: usize) -> Result<Events, Stopped> {

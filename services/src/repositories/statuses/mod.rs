@@ -129,9 +129,7 @@ impl Reporter {
     async fn scan(&self, seq: u64) -> Option<(Option<Vec<(Key, Open)>>, u64)> {
         let cluster = &self.service.cluster;
         sleep(SCAN_PAUSE).await;
-        let mut applied = cluster.reader().applied();
-        let changed = async { while cluster.last_seq() <= seq && applied.changed().await.is_ok() {} };
-        timeout(REFRESH_INTERVAL, changed).await.ok();
+        timeout(REFRESH_INTERVAL, cluster.await_event_after(seq)).await.ok();
         let seq = cluster.last_seq();
         if cluster.access().repositories.is_empty() {
             return Some((Some(Vec::new()), seq));
