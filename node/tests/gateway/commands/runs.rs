@@ -51,7 +51,7 @@ async fn the_status_shows_if_a_run_is_gated_or_has_no_worker() {
     let steps = json!([{"id": "good_enough", "condition": "0.2 > 0.85"}, {"id": "publish", "delay": "1ms"}]);
     let gated = start_run(&node, &json!({"name": "cmd-says-why", "steps": steps})).await;
     crate::driver::ended(&node, &gated).await;
-    let each = json!([{"id": "train", "foreach": {"items": "[1, 2]"}, "action": "cmd-nobody-offers"}]);
+    let each = json!([{"id": "train", "foreach": {"items": "[1, 2]"}, "action": "cmd-without-worker"}]);
     let idle = start_run(&node, &json!({"name": "cmd-says-why", "steps": each})).await;
     let listed = async || orc(&node, &["runs", "ls", "--workflow", "cmd-says-why"]).await;
     crate::node::until(|| async { listed().await.contains("▲ no worker").then_some(()) }).await;
@@ -70,7 +70,7 @@ async fn a_run_that_has_given_up_its_slot_still_shows_that_it_has_no_worker() {
     let process = super::dedicated_node().await;
     let node = process.client();
     orc(&node, &["cluster", "config", "--set", "maxConcurrentWorkflows=1"]).await;
-    let step = json!({"id": "train", "action": "cmd-nobody-offers"});
+    let step = json!({"id": "train", "action": "cmd-without-worker"});
     let file = json!({"name": "cmd-stalled", "steps": [step]});
     for _ in 0..2 {
         start_run(&node, &file).await;

@@ -36,8 +36,12 @@ impl WorkflowFile {
 
     /// Whether the pushes of a branch start the file.
     pub(super) fn runs_on(&self, branch: &str) -> bool {
-        let push = Git { branch: Some(branch.to_owned()), ..Git::default() };
-        self.compiled.as_ref().is_ok_and(|compiled| compiled.triggers.of_change(&push).is_some())
+        self.has_trigger(&Git { branch: Some(branch.to_owned()), ..Git::default() })
+    }
+
+    /// Whether the file is valid, and has a trigger for this push or pull request. Ignores `paths`.
+    pub(super) fn has_trigger(&self, change: &Git) -> bool {
+        self.compiled.as_ref().is_ok_and(|compiled| compiled.triggers.of_change(change).is_some())
     }
 }
 

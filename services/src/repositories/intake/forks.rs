@@ -26,9 +26,7 @@ impl Turn<'_> {
     ) -> Result<Option<Text>, RepositoryError> {
         let changes = self.changes(commit).await?;
         let git = visible(&commit.git);
-        let applies = |file: &&WorkflowFile| {
-            file.compiled.as_ref().ok().is_none_or(|compiled| compiled.triggers.of_change(&git).is_some())
-        };
+        let applies = |file: &&WorkflowFile| file.compiled.is_err() || file.has_trigger(&git);
         let mut due = Vec::new();
         for file in changes.target.iter().filter(applies) {
             if self.since_success(commit, &changes, file).await?.starts(file)

@@ -106,9 +106,7 @@ impl Turn<'_> {
         let (git, is_approved) = (visible(&commit.git), matches!(pending.change, RefChange::Approved { .. }));
         let is_missing = |path: &str| {
             !own.iter().any(|file| match &file.compiled {
-                Ok(compiled) if is_approved => {
-                    *file.path == *path && compiled.triggers.of_change(&git).is_some()
-                }
+                Ok(_) if is_approved => *file.path == *path && file.has_trigger(&git),
                 Ok(_) | Err(_) => file.sources.iter().any(|source| source == path),
             })
         };
@@ -122,10 +120,8 @@ impl Turn<'_> {
         };
         let mut marks = Vec::new();
         for file in changes.target.iter().filter(|file| is_missing(&file.path)) {
-            let applies =
-                file.compiled.as_ref().is_ok_and(|compiled| compiled.triggers.of_change(&git).is_some());
             let is_deleted = changes.paths.iter().flatten().any(|path| *path == *file.path) && !is_approved;
-            if applies && !is_deleted {
+            if file.has_trigger(&git) && !is_deleted {
                 let is_due = changes.starts(file);
                 marks.push((file.path.clone(), if is_due { Mark::MissingFile } else { Mark::Skipped }));
             }
