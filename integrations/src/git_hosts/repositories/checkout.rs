@@ -58,9 +58,12 @@ pub(super) async fn read(
         }
         Some(object) => local_lfs(remote, object).await?,
         None if remote.kind == HostKind::Git => {
-            let mirror = match needs_refs(&request.upload_pack, sha) {
-                true => hosts.mirrors.with_refs(remote, sha).await?,
-                false => hosts.mirrors.with_commit(remote, sha).await?,
+            let mirror = match further_wants(&request.upload_pack, sha).as_slice() {
+                _ if request.upload_pack.contains("command=ls-refs") => {
+                    hosts.mirrors.with_refs(remote, sha).await?
+                }
+                [] => hosts.mirrors.with_commit(remote, sha).await?,
+                ids => hosts.mirrors.with_objects(remote, sha, ids).await?,
             };
             upload_pack(&mirror, &request.upload_pack).await.map_err(unreadable)?
         }
@@ -76,9 +79,9 @@ pub(super) async fn read(
 }
 
 /// A worker may want the ids that another node has listed. A search for an ancestor has a `have`, and needs no refs.
-fn needs_refs(request: &str, sha: &str) -> bool {
-    let wants_more = request.split("want ").skip(1).any(|rest| !rest.starts_with(sha));
-    request.contains("command=ls-refs") || (wants_more && !request.contains("have "))
+fn further_wants<'r>(request: &'r str, sha: &str) -> Vec<&'r str> {
+    let ids = request.split("want ").skip(1).filter_map(|rest| rest.lines().next());
+    ids.filter(|id| *id != sha && !request.contains("have ")).collect()
 }
 
 async fn upload_pack(mirror: &Path, request: &str) -> io::Result<Content> {
@@ -185,14 +188,11 @@ mod tests {
 
     #[test]
     fn only_a_request_beyond_the_commit_needs_refs() {
-        for (command, arguments, expected) in [
-            ("fetch", ["want aa", "deepen 1"], false),
-            ("fetch", ["want bb", "have aa"], false),
-            ("fetch", ["want aa", "want bb"], true),
-            ("ls-refs", ["peel", "ref-prefix refs/tags/v1"], true),
-        ] {
-            let text = request(command, false, &arguments.map(String::from));
-            assert_eq!(needs_refs(&text, "aa"), expected, "{text}");
+        for (arguments, expected) in
+            [(["want aa", "deepen 1"], ""), (["want bb", "have aa"], ""), (["want aa", "want bb"], "bb")]
+        {
+            let text = request("fetch", false, &arguments.map(String::from));
+            assert_eq!(further_wants(&text, "aa").concat(), expected, "{text}");
         }
     }
 }

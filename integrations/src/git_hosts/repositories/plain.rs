@@ -16,7 +16,7 @@ use orc_internal::{
     outside::times,
 };
 use tokio::{
-    io::{AsyncRead, AsyncReadExt},
+    io::{AsyncRead, AsyncReadExt, AsyncWriteExt},
     process::{Child, Command},
     time::timeout,
 };
@@ -128,6 +128,24 @@ impl Mirrors {
         let path = self.with_commit(remote, sha).await?;
         self.fetch(remote, sha, Missing::Refs).await?;
         Ok(path)
+    }
+
+    /// Like [`Mirrors::with_commit`], but fetches the branches and tags if one of these objects is missing.
+    pub(super) async fn with_objects(
+        &self,
+        remote: &Remote,
+        sha: &str,
+        ids: &[&str],
+    ) -> Result<PathBuf, HostError> {
+        let path = self.with_commit(remote, sha).await?;
+        let lines = ids.iter().map(|id| checked(id)).collect::<Result<Vec<_>, _>>()?.join("\n") + "\n";
+        let arguments = ["rev-list", "--quiet", "--no-walk", "--stdin"];
+        let mut child = spawn(git().env("GIT_DIR", &path).args(arguments).stdin(Stdio::piped()))?;
+        let mut input = child.stdin.take().expect("the stream is piped");
+        // Git stops reading at the first missing object.
+        let write = async move { input.write_all(lines.as_bytes()).await.ok() };
+        let (_, found) = tokio::join!(write, output(child, 0, times().answer));
+        if found.is_ok() { Ok(path) } else { self.with_refs(remote, sha).await }
     }
 
     async fn fetch(&self, remote: &Remote, sha: &str, missing: Missing) -> Result<(), HostError> {
