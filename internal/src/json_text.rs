@@ -9,7 +9,7 @@ use serde_json::Value;
 /// therefore overflow the stack, which aborts the process.
 ///
 /// This happens whenever a [`Value`] is deserialized, from any format, or is made from raw JSON. Code that parses
-/// outside text, or turns it into keys, must reject the key. Readers of stored JSON rely on that.
+/// outside text, or turns it into keys, must reject the key. Stored JSON goes through [`parse_stored`].
 pub const RESERVED_KEY: &str = "$serde_json::private::RawValue";
 
 /// Like `serde_json::from_slice`, but rejects [`RESERVED_KEY`].
@@ -29,6 +29,28 @@ pub fn parse(json: impl AsRef<[u8]>) -> serde_json::Result<Value> {
 pub fn parse_as<T: DeserializeOwned>(json: &[u8]) -> serde_json::Result<T> {
     check(&String::from_utf8_lossy(json))?;
     serde_json::from_slice(json)
+}
+
+/// Like `serde_json::from_str`, for JSON that an earlier release may have stored with [`RESERVED_KEY`]. That key is
+/// read with `_` at its end, so the rest of the text keeps its meaning.
+///
+/// # Errors
+/// Fails if the text is not the JSON of that type.
+pub fn parse_stored<T: DeserializeOwned>(text: &str) -> serde_json::Result<T> {
+    let (mut renamed, mut copied) = (String::new(), 0);
+    for end in reserved_key_ends(text) {
+        renamed.extend([&text[copied..end], "_"]);
+        copied = end;
+    }
+    if copied == 0 { serde_json::from_str(text) } else { serde_json::from_str(&(renamed + &text[copied..])) }
+}
+
+/// Like [`parse_stored`], for a type that contains stored JSON.
+///
+/// # Errors
+/// Fails if the value has no JSON form.
+pub fn stored_to_value<T: Serialize>(value: &T) -> serde_json::Result<Value> {
+    parse_stored(&serde_json::to_string(value)?)
 }
 
 /// Like `serde_json::to_value`, for a type that contains raw JSON.
@@ -62,21 +84,26 @@ pub fn reserved_key_message() -> String {
 
 /// Whether an object has [`RESERVED_KEY`], with or without escapes.
 #[must_use]
-pub fn has_reserved_key(mut text: &str) -> bool {
+pub fn has_reserved_key(text: &str) -> bool {
+    !reserved_key_ends(text).is_empty()
+}
+
+/// The place of the closing quote of each [`RESERVED_KEY`].
+fn reserved_key_ends(text: &str) -> Vec<usize> {
+    let (mut ends, mut at) = (Vec::new(), 0);
     if !text.contains(RESERVED_KEY) && !text.contains("\\u00") {
-        return false;
+        return ends;
     }
-    while let Some(start) = text.find('"') {
-        let (string, rest) = text[start..].split_at(token_length(&text[start..]));
-        if string.len() > RESERVED_KEY.len()
-            && rest.trim_ascii_start().starts_with(':')
-            && serde_json::from_str::<String>(string).is_ok_and(|key| key == RESERVED_KEY)
+    while let Some(start) = text[at..].find('"').map(|offset| at + offset) {
+        at = start + token_length(&text[start..]);
+        if at - start > RESERVED_KEY.len()
+            && text[at..].trim_ascii_start().starts_with(':')
+            && serde_json::from_str::<String>(&text[start..at]).is_ok_and(|key| key == RESERVED_KEY)
         {
-            return true;
+            ends.push(at - 1);
         }
-        text = rest;
     }
-    false
+    ends
 }
 
 /// The length of the string, number or other character at the start of `text`.
@@ -125,6 +152,8 @@ mod tests {
             let inner = inner.replace('\\', "\\u005c").replace('"', "\\u0022");
             format!(r#"{{"{RESERVED_KEY}":"{open}{inner}{close}"}}"#)
         });
-        assert!(parse(text).is_err());
+        assert!(parse(&text).is_err());
+        let stored: Value = parse_stored(&format!(r#"{{"a": {text}, "b": {text}, "c": 1}}"#)).unwrap();
+        assert!(stored["b"][format!("{RESERVED_KEY}_")].is_string() && stored["c"] == 1);
     }
 }

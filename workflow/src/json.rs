@@ -1,6 +1,7 @@
 //! Parses JSON without rounding long integers. Such integers are usually ids, so they become strings that
 //! keep every digit. Script outputs follow the same rule.
 
+pub use orc_internal::json_text::parse_stored;
 use orc_internal::json_text::{self, token_length};
 use serde::de::IgnoredAny;
 use serde_json::Value;

@@ -63,7 +63,8 @@ pub(crate) fn would_misplace_cache(state: &State, id: TaskId) -> bool {
 /// The `paths` of the step's first cache that is not relocatable. An isolated step always sees the same path.
 fn bound_paths(step: &StepDef) -> Option<Value> {
     let StepKind::Task { config, .. } = &step.kind else { return None };
-    let config: Value = step.options.has_setup.then(|| serde_json::from_str(config.as_str()).ok())??;
+    let config: Value =
+        step.options.has_setup.then(|| orc_internal::json_text::parse_stored(config.as_str()).ok())??;
     let setup = &config[SETUP_FIELD];
     let caches = setup.get("cache").filter(|_| setup.get("container").or(setup.get("sandbox")).is_none())?;
     let caches = caches.as_array().map_or(std::slice::from_ref(caches), Vec::as_slice);

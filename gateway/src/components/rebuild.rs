@@ -132,7 +132,7 @@ fn text_of(value: &Value) -> Option<String> {
 }
 
 fn parsed(json: &Json) -> Value {
-    serde_json::from_str(json.as_str()).unwrap_or_default()
+    orc_internal::json_text::parse_stored(json.as_str()).unwrap_or_default()
 }
 
 #[cfg(test)]

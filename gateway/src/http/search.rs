@@ -292,7 +292,7 @@ fn link(call: &Call, next: &str) -> String {
 
 fn only_fields<T: Serialize>(page: Page<T>, fields: &[&str]) -> Result<Page<Value>, Refusal> {
     let kept = |item: T| {
-        let mut value = serde_json::to_value(item).unwrap_or_default();
+        let mut value = orc_internal::json_text::stored_to_value(&item).unwrap_or_default();
         if let Value::Object(map) = &mut value {
             map.retain(|name, _| fields.contains(&name.as_str()));
         }

@@ -14,7 +14,7 @@ const ERRORS_MAX: usize = 20;
 /// Validates an approver's data against the JSON schema in the approval's `form`, if there is one. If the
 /// schema itself is invalid, any data is accepted, since the approver cannot fix the schema.
 pub fn check(request: &Json, data: Option<&Raw>) -> Result<(), Refusal> {
-    let request: Value = serde_json::from_str(request.as_str()).unwrap_or_default();
+    let request: Value = orc_internal::json_text::parse_stored(request.as_str()).unwrap_or_default();
     let Some(form) = request.get("form") else { return Ok(()) };
     // Users write these schemas, so use a linear-time regex engine. A backtracking engine could hang on a
     // badly written pattern.

@@ -85,7 +85,8 @@ pub fn approvers(run: &Run, definition: &Definition, step_index: StepIx) -> Vec<
     let work = run.steps.get(place).and_then(|step| step.work.as_deref());
     match (work, definition.block(run.block).get(place).map(|def| &def.kind)) {
         (Some(Work::Approval(request)), _) if run.held_step().is_some() => {
-            let request: serde_json::Value = serde_json::from_str(request.as_str()).unwrap_or_default();
+            let request: serde_json::Value =
+                orc_internal::json_text::parse_stored(request.as_str()).unwrap_or_default();
             serde_json::from_value(request["approvers"].clone()).unwrap_or_default()
         }
         (_, Some(StepKind::Approval { approvers, .. })) => {

@@ -132,7 +132,7 @@ fn add_setup(details: &mut StepDetails, config: &Json, step: &Step) {
 }
 
 fn parsed(json: Option<&Json>) -> Value {
-    json.and_then(|json| serde_json::from_str(json.as_str()).ok()).unwrap_or_default()
+    json.and_then(|json| orc_internal::json_text::parse_stored(json.as_str()).ok()).unwrap_or_default()
 }
 
 fn text(value: &Value) -> Option<String> {

@@ -68,8 +68,9 @@ pub(super) fn stands_for_commit(what: &str) -> Refusal {
 /// An ordinary approval can be reused with inputs that no step up to its question reads.
 fn refuse_reused_approval(earlier: &Run, create: &CreateRun, definition: &Definition) -> Result<(), Refusal> {
     let Some(binding) = &create.binding else { return Ok(()) };
-    let [old, new] = [&earlier.inputs, &create.inputs]
-        .map(|inputs| serde_json::from_str::<Map<String, Value>>(inputs.as_str()).unwrap_or_default());
+    let [old, new] = [&earlier.inputs, &create.inputs].map(|inputs| {
+        orc_internal::json_text::parse_stored::<Map<String, Value>>(inputs.as_str()).unwrap_or_default()
+    });
     let names = old.keys().chain(new.keys()).map(String::as_str);
     let changed: Vec<&str> = names.filter(|name| old.get(*name) != new.get(*name)).collect();
     let readers = readers::of(definition, "inputs", &changed);

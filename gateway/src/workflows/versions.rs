@@ -129,6 +129,7 @@ pub fn yaml_reply(definition: &Definition) -> Reply {
 
 /// Formats a definition as YAML, which has one line for each value.
 fn yaml(definition: &Definition) -> String {
-    let value: serde_json::Value = serde_json::from_str(definition.source.as_str()).unwrap_or_default();
+    let value: serde_json::Value =
+        orc_internal::json_text::parse_stored(definition.source.as_str()).unwrap_or_default();
     serde_saphyr::to_string(&value).unwrap_or_else(|_| definition.source.as_str().to_owned())
 }

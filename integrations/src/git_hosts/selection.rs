@@ -64,7 +64,10 @@ impl Selection {
         if run.parent.is_some() || !allows(&self.workflows, workflow) {
             return None;
         }
-        let trigger = run.trigger.as_ref().and_then(|trigger| serde_json::from_str(trigger.get()).ok());
+        let trigger = run
+            .trigger
+            .as_ref()
+            .and_then(|trigger| orc_internal::json_text::parse_stored(trigger.get()).ok());
         let delivered = trigger.and_then(|trigger| Commit::of_trigger(service, &trigger));
         let commit = delivered.or_else(|| self.labelled(service, run))?;
         let context = format!("{}/{workflow}", self.name);

@@ -45,7 +45,7 @@ pub(super) fn describe(run: RunId, event: &FlowEvent, names: &dyn Names) -> Even
             data.text("reason", &stopped.reason).carry("outputs", stopped.outputs.as_ref())
         }),
         FlowEvent::VarsSet(vars) => {
-            let parse = |text| serde_json::from_str::<Value>(text).unwrap_or_default();
+            let parse = |text| orc_internal::json_text::parse_stored::<Value>(text).unwrap_or_default();
             let vars: Map<_, _> =
                 vars.iter().map(|(name, value)| (name.to_string(), parse(value.as_str()))).collect();
             of_run(run, names).and(|data| data.with("vars", vars))

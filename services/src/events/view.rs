@@ -614,7 +614,8 @@ fn describe_trouble(event: &HealthEvent, names: &dyn Names) -> EventContent {
         }),
         HealthEvent::RecoveryFailed { task, original, failure, attempts } => {
             of_task(*task, names).and(|data| {
-                let error = |failure| serde_json::to_value(crate::render::error(failure)).ok();
+                let error =
+                    |failure| orc_internal::json_text::stored_to_value(&crate::render::error(failure)).ok();
                 let data =
                     data.maybe("originalError", error(original)).maybe("recoveryError", error(failure));
                 data.with("attempts", *attempts)

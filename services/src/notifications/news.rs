@@ -166,7 +166,8 @@ impl News {
                 && let Some(run) = cluster.run(&approval.top_level)
                 && announced.approvals.insert(key.clone())
             {
-                let request: Value = serde_json::from_str(approval.request.as_str()).unwrap_or_default();
+                let request: Value =
+                    orc_internal::json_text::parse_stored(approval.request.as_str()).unwrap_or_default();
                 let prompt = request["prompt"].as_str().map(str::to_owned);
                 return Ok(Some(notice(cluster, NoticeKind::Approval, &run, prompt)));
             }

@@ -40,7 +40,10 @@ impl Data {
 
     /// Adds a failure as `error`, if there is one.
     pub fn error(self, failure: Option<&Failure>) -> Data {
-        self.maybe("error", failure.map(error).and_then(|error| serde_json::to_value(error).ok()))
+        self.maybe(
+            "error",
+            failure.map(error).and_then(|error| orc_internal::json_text::stored_to_value(&error).ok()),
+        )
     }
 
     pub fn finish(self) -> Raw {

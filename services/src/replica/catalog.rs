@@ -97,7 +97,8 @@ impl Catalog {
         let refused = |error: &dyn std::fmt::Display| {
             Failure::new("INPUTS_INVALID", format!("workflow {name} does not take these inputs: {error}"))
         };
-        let given: Value = serde_json::from_str(inputs.as_str()).map_err(|error| refused(&error))?;
+        let given: Value =
+            orc_internal::json_text::parse_stored(inputs.as_str()).map_err(|error| refused(&error))?;
         let inputs = stored.compiled.inputs.resolve_passed(&given).map_err(|errors| refused(&errors))?;
         let mut labels = stored.compiled.labels_of_run(&inputs, None);
         stored.compiled.set_cache_scope(&mut labels, &inputs, None);

@@ -54,7 +54,7 @@ impl Budgets {
         if !source.contains(r#""budget""#) {
             return Ok(Budgets::default());
         }
-        let document: JsonValue = serde_json::from_str(source).unwrap_or_default();
+        let document: JsonValue = crate::json::parse_stored(source).unwrap_or_default();
         let budget = &document["budget"];
         let period = match &budget["per"] {
             JsonValue::Number(number) => duration_of_number(number).ok(),
@@ -63,7 +63,7 @@ impl Budgets {
         let limit = |field: &'static str, given: &JsonValue| -> Result<Option<f64>, BadAmount> {
             let Some(template) = given.as_str() else { return Ok(given.as_f64()) };
             let trigger =
-                trigger.and_then(|trigger| serde_json::from_str::<JsonValue>(trigger.as_str()).ok());
+                trigger.and_then(|trigger| crate::json::parse_stored::<JsonValue>(trigger.as_str()).ok());
             let text = text_before_run(template, definition, inputs, &trigger.unwrap_or_default())
                 .map_err(|error| BadAmount::Expression(field, Box::new(error)))?;
             computed(field, &text.into()).map(Some)
@@ -77,7 +77,7 @@ impl Budgets {
 
     /// Reads a step's own budget from the payload of its task.
     pub fn of_step(payload: &Json) -> Result<Option<f64>, BadAmount> {
-        let payload: JsonValue = serde_json::from_str(payload.as_str()).unwrap_or_default();
+        let payload: JsonValue = crate::json::parse_stored(payload.as_str()).unwrap_or_default();
         payload[BUDGET_FIELD].get("step").map(|given| computed("agent.budget", given)).transpose()
     }
 }

@@ -34,7 +34,7 @@ impl Compiled {
         let Some(template) = &self.definition.options.cache_scope else { return };
         let trigger = trigger.map_or("null", Json::as_str);
         let hash = |text: &str| format!("{:x}", Sha256::digest(text));
-        let parsed = serde_json::from_str(trigger).unwrap_or_default();
+        let parsed = crate::json::parse_stored(trigger).unwrap_or_default();
         let scope = match text_before_run(template, &self.definition, inputs, &parsed) {
             Ok(scope) if scope.is_empty() => return,
             Ok(scope) if scope.len() <= NAME_BYTES_MAX => scope,

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 /// The top-level steps that may read one of these names below `root`, which is `vars` or `inputs`.
 pub fn of(definition: &Definition, root: &str, names: &[&str]) -> Vec<StepIx> {
-    let source: Value = serde_json::from_str(definition.source.as_str()).unwrap_or_default();
+    let source: Value = crate::json::parse_stored(definition.source.as_str()).unwrap_or_default();
     let has_name = |field: &Value| mentions(&field.to_string(), root, names);
     let templates = source["templates"].as_object().into_iter().flat_map(serde_json::Map::values);
     let is_in_env = templates.chain([&source]).any(|scope| has_name(&scope["env"]));

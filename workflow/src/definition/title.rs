@@ -58,7 +58,7 @@ impl Compiled {
     pub fn computed_labels(&self, inputs: &Json, trigger: Option<&Json>) -> Labels {
         let trigger = trigger.filter(|_| !self.label_templates.is_empty());
         let trigger: Value =
-            trigger.and_then(|trigger| serde_json::from_str(trigger.as_str()).ok()).unwrap_or_default();
+            trigger.and_then(|trigger| crate::json::parse_stored(trigger.as_str()).ok()).unwrap_or_default();
         let mut labels = Labels::new();
         for (name, template) in &self.label_templates {
             match text_before_run(template, &self.definition, inputs, &trigger) {

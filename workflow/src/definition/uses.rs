@@ -77,7 +77,7 @@ impl TemplateScope {
 
 /// Checks the evaluated `with` of a template, converts the values to their types, and fills in defaults.
 pub fn template_inputs(used: &TemplateUse, given: &JsonValue) -> Result<Json, DefinitionErrors> {
-    let declared = serde_json::from_str(used.schema.as_str()).unwrap_or_default();
+    let declared = crate::json::parse_stored(used.schema.as_str()).unwrap_or_default();
     let config = ClusterConfig::default();
     InputSchema::read(&mut Compiler::new(&config).reader(), &Node::of_json(&declared)).resolve_passed(given)
 }

@@ -73,7 +73,7 @@ fn trigger_of(origin: &Origin) -> Value {
     origin
         .trigger
         .as_ref()
-        .and_then(|trigger| serde_json::from_str(trigger.as_str()).ok())
+        .and_then(|trigger| orc_workflow::json::parse_stored(trigger.as_str()).ok())
         .unwrap_or_default()
 }
 

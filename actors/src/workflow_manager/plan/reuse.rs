@@ -243,13 +243,13 @@ pub fn with_input(
     let StepKind::Task { config, templated, .. } = &mut step.kind else {
         return Err(PlanError::NoTask(step.id.clone()));
     };
-    let mut value: Value = serde_json::from_str(input)?;
+    let mut value: Value = orc_workflow::json::parse_stored(input)?;
     let keeps_fields = step.options.has_setup || step.labels.contains_key(BUDGET_FIELD);
     if keeps_fields {
         let detail =
             "`stepInput` must be an object, because the step has files, a cache, an image or a budget";
         let fields = value.as_object_mut().ok_or_else(|| PlanError::invalid("/stepInput", detail))?;
-        let written: Value = serde_json::from_str(config.as_str())?;
+        let written: Value = orc_workflow::json::parse_stored(config.as_str())?;
         let kept = |name: &str| Some((name.to_owned(), written.get(name)?.clone()));
         fields.extend([SETUP_FIELD, BUDGET_FIELD].into_iter().filter_map(kept));
     }

@@ -118,7 +118,8 @@ fn starter(run: &Run) -> Option<RunId> {
 /// Reads the chain from the `trigger` of a run. A run has a chain only if an event started the run.
 fn stored_chain(run: &Run) -> Vec<String> {
     let trigger = run.origin.trigger.as_ref();
-    let trigger: Option<Value> = trigger.and_then(|trigger| serde_json::from_str(trigger.as_str()).ok());
+    let trigger: Option<Value> =
+        trigger.and_then(|trigger| orc_workflow::json::parse_stored(trigger.as_str()).ok());
     let chain = trigger.as_ref().and_then(|trigger| trigger.get("chain")?.as_array());
     chain.into_iter().flatten().filter_map(|name| Some(name.as_str()?.to_owned())).collect()
 }

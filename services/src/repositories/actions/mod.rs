@@ -131,7 +131,7 @@ impl Action<'_> {
     /// A field that is null counts as absent.
     fn arguments<T: DeserializeOwned>(&self) -> Result<T, Failed> {
         let mut fields: serde_json::Map<String, Value> =
-            serde_json::from_str(self.task.payload.as_str()).unwrap_or_default();
+            orc_internal::json_text::parse_stored(self.task.payload.as_str()).unwrap_or_default();
         fields.retain(|name, value| !value.is_null() && name != "orc.setup");
         serde_json::from_value(fields.into())
             .map_err(|error| Failed::invalid(format!("`with` is not valid: {error}")))
@@ -167,8 +167,11 @@ impl Action<'_> {
 }
 
 fn is_of_confidential_issue(run: &Run) -> bool {
-    let trigger =
-        run.origin.trigger.as_ref().and_then(|text| serde_json::from_str::<Value>(text.as_str()).ok());
+    let trigger = run
+        .origin
+        .trigger
+        .as_ref()
+        .and_then(|text| orc_internal::json_text::parse_stored::<Value>(text.as_str()).ok());
     trigger.is_some_and(|trigger| trigger["issue"]["confidential"] == true)
 }
 

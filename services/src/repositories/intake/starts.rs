@@ -159,7 +159,8 @@ fn plan(
             "event": git.event.name(), "git": visible(git).to_value(),
         });
         let cron = compiled.triggers.cron.iter().find(|cron| *cron.id == *schedule.trigger);
-        request.inputs = cron.map_or(Ok(Value::Null), |cron| serde_json::from_str(cron.given.as_str()))?;
+        request.inputs =
+            cron.map_or(Ok(Value::Null), |cron| orc_internal::json_text::parse_stored(cron.given.as_str()))?;
         request.trigger = Some(Json::from(trigger.to_string()));
         request.by = schedule.trigger.parse().map(StartedBy::Schedule).unwrap_or_default();
     } else if *change != RefChange::Requested {

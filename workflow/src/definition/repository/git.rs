@@ -56,7 +56,7 @@ impl Git {
     }
 
     pub(in crate::definition) fn of_trigger(trigger: &Json) -> Option<Git> {
-        let trigger: Value = serde_json::from_str(trigger.as_str()).ok()?;
+        let trigger: Value = crate::json::parse_stored(trigger.as_str()).ok()?;
         Git::deserialize(trigger.get("git")?).ok()
     }
 
