@@ -74,6 +74,20 @@ function testStatuses(kind) {
 }
 
 function testMerge(kind) {
+  test("a file that runs only for pull requests is skipped only against a commit that has passed", async (t) => {
+    const { host, repository, push, shows } = await protect(t, kind, PULL, { pullRequest: { paths } }, TEST);
+    async function propose(branch, expected) {
+      repository.commit({ [`docs/${branch}.md`]: "" }, `refs/heads/${branch}`);
+      const pull = repository.addPull(branch, "");
+      await host.deliverPull(pull);
+      await shows(pull.sha, PULL, expected);
+    }
+    await propose("first", /^success: Completed/);
+    await propose("second", /^success: Skipped/);
+    await push({ verdict: "bad" });
+    await propose("third", /^fail/);
+  });
+
   test("repo.merge waits for the host's examination and for the required status", async (t) => {
     const site = await protect(t, kind, PULL, { pullRequest: {} }, PASS);
     site.host.lagMs = Infinity;

@@ -146,14 +146,15 @@ test("a host that does not answer delays no other", async (t) => {
 });
 
 test("a skipped pull request runs once it targets another branch", async () => {
-  await shop.push({ [CI]: WAITING.replace("push", "pullRequest"), "src/e": "1" }, { branch: "lower" });
+  const lower = await shop.push({ [CI]: instant("{ pullRequest: { paths: ['src/**'] } }"), "src/e": "1" }, { branch: "lower" });
+  await shop.pullRequest("lower");
+  await shop.status(lower, "orc/ci.yaml (pull request)", "success");
   await shop.git("branch", "upper");
   const sha = await shop.push({ "README.md": "upper" }, { branch: "upper" });
   const pr = await shop.pullRequest("upper", { base: "lower" });
-  await shop.status(sha, "orc/ci.yaml (pull request)", "success");
+  assert.equal((await shop.status(sha, "orc/ci.yaml (pull request)", "success")).description, "Skipped");
   await shop.call("PATCH", `/pulls/${pr}`, { base: "main" });
   await runOf(cluster, shop, sha, { pr, base: "main" });
-  await shop.status(sha, "orc/ci.yaml (pull request)", "pending");
 });
 
 test("the trust follows a change of the default branch", async () => {

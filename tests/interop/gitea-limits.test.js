@@ -158,6 +158,9 @@ test("a change of a workflow, or of a file that it uses, is not skipped", async 
 
 test("a stranger's change that no file watches is skipped without an approval, but only for that target", async () => {
   const repo = await connected("skipped", file({ triggers: { pullRequest: { paths: ["src/**"] } }, steps: [{ run: "true" }] }));
+  const tested = await repo.push({ "docs/first": "" }, { branch: "first" });
+  await repo.pullRequest("first");
+  assert.match((await repo.status(tested, PULL, "success")).description, /^Completed/, "no commit has passed before");
   const fork = await repo.fork(await gitea.user("writer-of-docs"));
   const sha = await fork.push({ "docs/a": "" });
   const number = await repo.pullRequest("main", { from: fork });

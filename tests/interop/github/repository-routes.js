@@ -33,7 +33,7 @@ export const REPOSITORY_ROUTES = Object.entries({
     repository.typeOf(sha) && { sha, tree: repository.tree(sha).map((entry) => ({ ...example.tree[0], ...entry })) },
   "GET /contents/{path}": contents,
   "GET /compare/{basehead}": ({ repository }, { basehead, example }) => ({
-    status: "ahead",
+    status: repository.contains(...basehead.split("...").reverse()) ? "ahead" : "diverged",
     files: repository
       .changed(basehead)
       .slice(0, COMPARED_FILES_MAX)

@@ -69,7 +69,7 @@ mod tests {
         let moved = json!({"new_path": "b", "old_path": "a"});
         let table = [
             (github::comparison(&json!({"status": "ahead", "files": [renamed]})), true),
-            (github::comparison(&json!({"status": "diverged", "files": [renamed]})), false),
+            (github::comparison(&json!({"status": "ahead"})), false),
             (github::comparison(&json!({"status": "ahead", "files": vec![&renamed; 300]})), false),
             (github::comparison(&json!({"status": "ahead", "files": [renamed, {"name": "c"}]})), false),
             (gitlab::comparison(&json!({"compare_timeout": false, "diffs": [moved]})), true),

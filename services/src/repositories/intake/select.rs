@@ -122,8 +122,7 @@ impl Turn<'_> {
         for file in changes.target.iter().filter(|file| is_missing(&file.path)) {
             let is_deleted = changes.paths.iter().flatten().any(|path| *path == *file.path) && !is_approved;
             if file.has_trigger(&git) && !is_deleted {
-                let is_due = changes.starts(file);
-                marks.push((file.path.clone(), if is_due { Mark::MissingFile } else { Mark::Skipped }));
+                marks.push((file.path.clone(), Mark::MissingFile));
             }
         }
         Ok(marks)

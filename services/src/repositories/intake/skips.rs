@@ -1,10 +1,11 @@
 //! Decides which files a change skips because of their `paths`. A skipped file gets a green status, so nothing that
 //! it watches may differ from a commit on which it has passed.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use orc_domain::{
-    DeploymentOrder, Facet, GitOrigin, HostKind, IntakeCommand, Mark, RuleChange, Run, RunId, RunStatus, Text,
+    DeploymentOrder, Facet, GitEvent, GitOrigin, HostKind, IntakeCommand, Mark, RuleChange, Run, RunId,
+    RunStatus, Text,
 };
 use orc_internal::git_host::{Diff, HostError};
 use orc_raft::store::{Group, Query};
@@ -16,6 +17,8 @@ use crate::repositories::{RepositoryError, statuses};
 const SUBMODULES_FILE: &str = ".gitmodules";
 /// A pull request that branched off before so many successful runs of its target skips no file.
 const PASSED_RUNS_MAX: usize = 256;
+/// Each of these runs costs a comparison on the host.
+const PASSED_REQUESTS_MAX: usize = 4;
 
 /// The facts about a change on which a skip depends.
 #[derive(Clone)]
@@ -102,36 +105,45 @@ impl Turn<'_> {
         if changes.starts(file) && !file.reads_changes() {
             return Ok(changes);
         }
-        let (Some(mut paths), Some(branch)) =
-            (changes.paths.take(), git.base.as_ref().or(git.branch.as_ref()))
+        let (Some(own), Some(branch)) = (changes.paths.take(), git.base.as_ref().or(git.branch.as_ref()))
         else {
             return Ok(changes);
         };
-        let passed = if git.pr.is_none() {
-            let last = self.service.cluster.first_run(self.runs_of(file, branch, |_| true)).await?;
-            // The run of a commit that a forced push has withdrawn may have skipped its deployment.
-            self.contained(&git.sha, last.as_deref().filter(|run| has_passed(run))).await?
-        } else if file.runs_on(branch) {
-            self.passed_ancestor(&git.sha, file, branch).await?
-        } else {
-            // Only pull requests test the target branch, and its commits are their merges.
-            return Ok(Changes { paths: Some(paths), ..changes });
-        };
-        changes.paths = match passed {
-            None => None,
-            Some(passed) if Some(&passed) == commit.before.as_ref() || passed == git.sha => Some(paths),
-            Some(passed) => {
+        for passed in self.passed_commits(git, file, branch).await? {
+            changes.paths = if Some(&passed) == commit.before.as_ref() || passed == git.sha {
+                Some(own.clone())
+            } else {
                 let diff = Diff::Push { before: &passed, sha: &git.sha };
                 let earlier = self.hosts.changed_paths(&self.remote, diff).await.or_else(unless_outage)?;
-                earlier.map(|earlier| {
-                    paths.extend(earlier);
-                    paths.sort();
-                    paths.dedup();
-                    paths
-                })
+                earlier.map(|earlier| Vec::from_iter(BTreeSet::from_iter([own.clone(), earlier].concat())))
+            };
+            if !changes.starts(file) {
+                break;
             }
-        };
+        }
         Ok(changes)
+    }
+
+    /// The commits on which the file has passed, and with which this one may be compared.
+    async fn passed_commits(
+        &self,
+        git: &GitOrigin,
+        file: &WorkflowFile,
+        branch: &Text,
+    ) -> Result<Vec<Text>, RepositoryError> {
+        let cluster = &self.service.cluster;
+        Ok(if git.pr.is_none() {
+            let last = cluster.first_run(self.runs_of(file, Some(branch), |_| true)).await?;
+            // The run of a commit that a forced push has withdrawn may have skipped its deployment.
+            Vec::from_iter(self.contained(&git.sha, last.as_deref().filter(|run| has_passed(run))).await?)
+        } else if file.runs_on(branch) {
+            Vec::from_iter(self.passed_ancestor(&git.sha, file, branch).await?)
+        } else {
+            // The target branch is never tested. After a squash, it does not even contain a commit that has passed.
+            let query = Query { limit: PASSED_REQUESTS_MAX, ..self.runs_of(file, None, has_passed) };
+            let (listed, _) = cluster.list_runs(query).await?;
+            listed.rows.iter().filter_map(|run| Some(run.origin.git.as_ref()?.sha.clone())).collect()
+        })
     }
 
     /// The newest commit of a branch on which the file has passed, and which `sha` contains.
@@ -141,7 +153,7 @@ impl Turn<'_> {
         file: &WorkflowFile,
         branch: &Text,
     ) -> Result<Option<Text>, RepositoryError> {
-        let (cluster, query) = (&self.service.cluster, || self.runs_of(file, branch, has_passed));
+        let (cluster, query) = (&self.service.cluster, || self.runs_of(file, Some(branch), has_passed));
         let mut found = self.contained(sha, cluster.first_run(query()).await?.as_deref()).await?;
         if found.is_none() {
             let (listed, _) = cluster.list_runs(Query { limit: PASSED_RUNS_MAX, ..query() }).await?;
@@ -163,14 +175,21 @@ impl Turn<'_> {
         Ok(self.contains(Some(sha), &git.sha).await?.then(|| git.sha.clone()))
     }
 
-    /// The runs of a file for the pushes of a branch, newest first.
-    fn runs_of(&self, file: &WorkflowFile, branch: &Text, counts: fn(&Run) -> bool) -> Query<RunId, Run> {
+    /// The runs of a file for the pushes of a branch, or else for pull requests, newest first.
+    fn runs_of(
+        &self,
+        file: &WorkflowFile,
+        branch: Option<&Text>,
+        counts: fn(&Run) -> bool,
+    ) -> Query<RunId, Run> {
         let wanted =
             GitOrigin { repo: self.repository.name.clone(), path: file.path.clone(), ..GitOrigin::default() };
-        let (id, branch) = (self.repository.id, branch.clone());
+        let (id, branch) = (self.repository.id, branch.cloned());
         let counted = vec![Group::of(&Facet::Workflow(wanted.workflow_name()))];
-        let label =
-            Git { branch: Some(branch.to_string()), ..Git::default() }.labels().remove_entry("branch");
+        let event = GitEvent::PullRequest.name().to_owned();
+        let label = Git { branch: branch.as_deref().map(str::to_owned), event, ..Git::default() }
+            .labels()
+            .remove_entry(if branch.is_some() { "branch" } else { "event" });
         let labels =
             label.map(|(name, value)| vec![Group::of(&Facet::Label(name, value))]).into_iter().collect();
         let is_wanted = move |run: &Run| {
@@ -179,7 +198,7 @@ impl Turn<'_> {
             run.parent.is_none()
                 && git.is_some_and(|git| git.order != DeploymentOrder::Forced)
                 && counts(run)
-                && git.is_some_and(|git| git.path == wanted.path && git.branch.as_ref() == Some(&branch))
+                && git.is_some_and(|git| git.path == wanted.path && git.branch == branch && git.tag.is_none())
         };
         Query { counted, labels, filter: Arc::new(is_wanted), is_plain: false, ..Query::new(1) }
     }

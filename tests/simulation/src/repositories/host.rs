@@ -125,8 +125,7 @@ impl Request<'_> {
     fn changed_paths(&self, diff: Diff<'_>) -> Option<Vec<String>> {
         let (commits, is_gitea) = (&self.repository.commits, self.repository.history.is_multiple_of(2));
         let (old, new) = match diff {
-            Diff::Push { before, sha } => Some((self.find(before).ok()?, self.find(sha).ok()?))
-                .filter(|(old, new)| is_gitea || commits.contains(*new, *old))?,
+            Diff::Push { before, sha } => (self.find(before).ok()?, self.find(sha).ok()?),
             Diff::PullRequest { number, sha } => {
                 let head = self
                     .find(sha)
@@ -135,7 +134,10 @@ impl Request<'_> {
                 (commits.merge_base(*self.state.refs.get(MAIN)?, head), head)
             }
         };
-        Some(commits.diff(old, new).into_keys().collect()).filter(|paths: &Vec<_>| !paths.is_empty())
+        // GitHub compares each side with the merge base.
+        let base = if is_gitea { old } else { commits.merge_base(old, new) };
+        Some([old, new].into_iter().flat_map(|side| commits.diff(base, side).into_keys()).collect())
+            .filter(|paths: &Vec<_>| !paths.is_empty())
     }
 
     /// The answer may get lost, and the host may then execute the request much later.

@@ -62,7 +62,7 @@ impl Laws<'_> {
 
     fn green_means_tested(&self, status: &Status) -> Result<()> {
         let Some(file) = File::at(&status.path).filter(|_| status.state == "success") else { return Ok(()) };
-        let (commit, commits) = (status.commit, &self.repository.commits);
+        let commit = status.commit;
         let has_passed = self.record.executions.iter().any(|test| {
             test.file == file
                 && !test.deploys
@@ -70,14 +70,8 @@ impl Laws<'_> {
                 && file.passes(self.files(test.commit))
                 && (test.commit == commit || status.run.is_none() && !self.differs(file, test.commit, commit))
         });
-        // Nothing tests the target branch with a file that it lacks, or that runs only for pull requests.
-        let mut targets = self.repository.tips(MAIN, Duration::ZERO, status.at).into_iter().flatten();
-        let is_untouched = status.is_of_pull_request
-            && status.run.is_none()
-            && !file.applies(self.files(commit), MAIN)
-            && targets.any(|target| !self.differs(file, commits.merge_base(target, commit), commit));
         ensure!(
-            has_passed || is_untouched,
+            has_passed,
             "law 9: commit {commit} is green for {} at {:?} ({}), but no commit with the same files has passed",
             status.path,
             status.at,

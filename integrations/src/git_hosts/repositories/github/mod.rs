@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 pub(super) use super::github_like::*;
 use super::{
-    answers::{Malformed, field, has, read},
+    answers::{Malformed, field, has},
     changes::{Paths, compared},
     contents::commit_at,
     issues::EventKind,
@@ -67,19 +67,19 @@ pub(super) async fn paths_of_push(
     before: &str,
     sha: &str,
 ) -> Result<Paths, Failure> {
-    Ok(comparison(&repository.get(&["compare", &format!("{before}...{sha}")], &[]).await?))
+    let answer = repository.get(&["compare", &format!("{before}...{sha}")], &[]).await?;
+    let Some(mut paths) = comparison(&answer) else { return Ok(None) };
+    // GitHub compares with the merge base, which misses the files that only `before` has changed.
+    if answer["status"] != "ahead" {
+        let reverse = repository.get(&["compare", &format!("{sha}...{before}")], &[]).await?;
+        let Some(others) = comparison(&reverse) else { return Ok(None) };
+        paths.extend(others);
+    }
+    Ok(Some(paths))
 }
 
-#[derive(Deserialize)]
-struct Comparison {
-    status: String,
-    files: Vec<Value>,
-}
-
-/// GitHub compares with the merge base, which misses the files that a force push takes back.
 pub(super) fn comparison(answer: &Value) -> Paths {
-    let Comparison { status, files } = read(answer).ok()?;
-    compared(&files, FILE_PATH_FIELDS).filter(|_| status == "ahead")
+    compared(answer["files"].as_array()?, FILE_PATH_FIELDS)
 }
 
 pub(super) fn merge_call(method: MergeMethod, sha: &str) -> Option<(Method, Value)> {
