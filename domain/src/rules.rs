@@ -49,6 +49,8 @@ pub enum RuleChange {
     DeploymentsFollowHistory,
     /// A restored cluster asks before each deployment, until an operator releases the environment.
     RestoresHoldDeployments,
+    /// A restored cluster ends the pending statuses of the runs that began after its backup.
+    RestoresEndLostStatuses,
     /// Deleting a branch or tag cancels its runs.
     DeletedRefsCancelRuns,
     /// A run that no worker can take leaves the queue of its branch.
@@ -71,6 +73,7 @@ impl RuleChange {
             | RuleChange::ForksAreReadAfterApproval
             | RuleChange::DeploymentsFollowHistory
             | RuleChange::RestoresHoldDeployments
+            | RuleChange::RestoresEndLostStatuses
             | RuleChange::DeletedRefsCancelRuns
             | RuleChange::BlockedRunsLeaveQueues
             | RuleChange::StatusesStandForPushes

@@ -619,7 +619,8 @@ impl DeliveryCommand {
                 command:
                     IntakeCommand::Mark { .. }
                     | IntakeCommand::ReportLineage { .. }
-                    | IntakeCommand::LeaveQueue { .. },
+                    | IntakeCommand::LeaveQueue { .. }
+                    | IntakeCommand::EndStatusCheck,
                 ..
             } => unaudited().since(Rules::V6, "this call"),
             DeliveryCommand::Intake { .. }

@@ -5,9 +5,9 @@ use alloc::{boxed::Box, vec, vec::Vec};
 
 use crate::{
     Conclusion, CreateRun, Delivery, DeliveryCommand, DeliveryEvent, DeliveryResult, DeliverySource, Event,
-    Failure, FileSchedule, GitEvent, GitOrigin, HeadChange, Intake, IntakeCommand, Json, Limited,
-    PendingDelivery, RefChange, Rejection, RepositoryRejection, RuleChange, Run, RunStatus, State, Step,
-    StepStatus, Text, USER_LABEL,
+    Failure, FileSchedule, GitEvent, GitOrigin, HeadChange, HostKind, Intake, IntakeCommand, Json, Limited,
+    PendingDelivery, RefChange, Rejection, Repository, RepositoryRejection, RuleChange, Run, RunStatus,
+    State, Step, StepStatus, Text, USER_LABEL,
     command::description::shortened,
     decide::{Decided, lineage, run, signal, workflow},
 };
@@ -68,7 +68,17 @@ pub(super) fn decide(state: &State, command: &DeliveryCommand, user: Option<&Tex
             let blocker = state.runs.get(run).filter(|run| state.blocks_queue(run, state.meta.now));
             Ok(Vec::from_iter(blocker.map(|run| event(DeliveryEvent::QueueLeft { repo, run: run.id }))))
         }
+        IntakeCommand::EndStatusCheck => Ok(vec![event(DeliveryEvent::StatusCheckEnded { repo })]),
     }
+}
+
+/// Follows a restore.
+pub(super) fn begin_status_checks(state: &State) -> Vec<Event> {
+    let is_due = |row: &&Repository| {
+        row.settings.host != HostKind::Git && state.has(RuleChange::RestoresEndLostStatuses)
+    };
+    let rows = state.repositories.iter().map(|(_, row)| row).filter(is_due);
+    rows.map(|row| event(DeliveryEvent::StatusCheckBegan { repo: row.name.clone() })).collect()
 }
 
 fn record(state: &State, source: &DeliverySource, delivery: &Delivery) -> Decided {

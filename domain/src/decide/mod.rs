@@ -116,9 +116,12 @@ pub(crate) fn decide(state: &State, command: &Command) -> Decided {
         Command::EndSession { component, session, end } => {
             Ok(component::end_session(state, component, *session, *end))
         }
-        Command::StartFromBackup { .. } => {
-            Ok([environment::hold_all(state), component::end_all_sessions(state)].concat())
-        }
+        Command::StartFromBackup { .. } => Ok([
+            environment::hold_all(state),
+            delivery::begin_status_checks(state),
+            component::end_all_sessions(state),
+        ]
+        .concat()),
         Command::EndNodeSessions { node, except } => Ok(component::end_node_sessions(state, *node, except)),
         Command::RenewGrace => Ok(component::renew_grace(state)),
         Command::DrainComponent { component, within } => component::drain(state, component, *within),

@@ -36,6 +36,12 @@ pub(super) fn changed(state: &mut State, event: &DeliveryEvent) {
         DeliveryEvent::StatusMarked { git, mark } => super::commit_status::marked(state, git, *mark),
         DeliveryEvent::LineageAwaited { run, .. } => state.change_run(*run, |run| run.awaits_lineage = true),
         DeliveryEvent::QueueLeft { run, .. } => state.change_run(*run, Run::leave_group),
+        DeliveryEvent::StatusCheckBegan { repo } => {
+            change_intake(state, repo, |intake| intake.may_have_lost_runs = true)
+        }
+        DeliveryEvent::StatusCheckEnded { repo } => {
+            change_intake(state, repo, |intake| intake.may_have_lost_runs = false)
+        }
         DeliveryEvent::Handled { source, delivery, head } => handled(state, source, delivery, head),
         DeliveryEvent::BaselineAdded { repo, heads, is_complete } => {
             change_intake(state, repo, |intake| intake.has_baseline = *is_complete);

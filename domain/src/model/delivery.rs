@@ -115,12 +115,15 @@ pub struct Intake {
     pub schedules_sha: Option<Text>,
     /// The number of the repository's rows in [`State::heads`].
     pub head_count: usize,
+    /// After a restore, the host may show pending statuses of runs that the cluster does not know.
+    pub may_have_lost_runs: bool,
 }
 
 layout! {
     Intake;
     fixed: pending heads [has_baseline] schedules schedules_sha;
     4 since V6: head_count;
+    5 since V6: may_have_lost_runs;
 }
 
 impl Intake {
@@ -324,6 +327,8 @@ pub enum IntakeCommand {
     LeaveQueue {
         run: RunId,
     },
+    /// Clears [`Intake::may_have_lost_runs`].
+    EndStatusCheck,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -344,6 +349,8 @@ pub enum DeliveryEvent {
     StatusMarked { git: Box<GitOrigin>, mark: Mark },
     LineageAwaited { repo: Text, run: RunId },
     QueueLeft { repo: Text, run: RunId },
+    StatusCheckBegan { repo: Text },
+    StatusCheckEnded { repo: Text },
 }
 
 impl DeliveryEvent {
@@ -357,6 +364,8 @@ impl DeliveryEvent {
             | DeliveryEvent::StatusMarked { .. }
             | DeliveryEvent::LineageAwaited { .. }
             | DeliveryEvent::QueueLeft { .. }
+            | DeliveryEvent::StatusCheckBegan { .. }
+            | DeliveryEvent::StatusCheckEnded { .. }
             | DeliveryEvent::Handled { .. } => 512,
         }
     }

@@ -16,6 +16,8 @@ pub(super) fn kind(event: &DeliveryEvent) -> &'static str {
         DeliveryEvent::StatusMarked { .. } => "repository.statusOpened",
         DeliveryEvent::LineageAwaited { .. } => "repository.historyAwaited",
         DeliveryEvent::QueueLeft { .. } => "repository.queueLeft",
+        DeliveryEvent::StatusCheckBegan { .. } => "repository.statusCheckBegan",
+        DeliveryEvent::StatusCheckEnded { .. } => "repository.statusCheckEnded",
     }
 }
 
@@ -40,6 +42,9 @@ pub(super) fn describe(event: &DeliveryEvent) -> EventContent {
         }
         DeliveryEvent::LineageAwaited { repo, run } | DeliveryEvent::QueueLeft { repo, run } => {
             of_repository(repo).and(|data| data.text("run", run))
+        }
+        DeliveryEvent::StatusCheckBegan { repo } | DeliveryEvent::StatusCheckEnded { repo } => {
+            of_repository(repo)
         }
         DeliveryEvent::BaselineAdded { repo, heads, .. } => {
             of_repository(repo).and(|data| data.with("count", heads.len()))

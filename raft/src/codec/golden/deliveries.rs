@@ -59,5 +59,6 @@ fn intake() -> Intake {
         schedules: vec![schedule],
         schedules_sha: Some("def".into()),
         head_count: 0,
+        may_have_lost_runs: false,
     }
 }

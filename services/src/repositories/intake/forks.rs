@@ -12,10 +12,7 @@ use super::{
     starts::{Details, visible},
     turn::Turn,
 };
-use crate::repositories::{RepositoryError, statuses};
-
-/// No workflow file has this path. It gives the status its name.
-const PATH: &str = ".orc/approval";
+use crate::repositories::{APPROVAL_PATH, RepositoryError, statuses};
 
 impl Turn<'_> {
     /// Reads only the files of the target branch. Returns the reason if none of them would run.
@@ -40,7 +37,7 @@ impl Turn<'_> {
             for path in due {
                 self.mark(&commit.git, path, Mark::AwaitingApproval).await?;
             }
-            let git = GitOrigin { path: PATH.into(), ..commit.git.clone() };
+            let git = GitOrigin { path: APPROVAL_PATH.into(), ..commit.git.clone() };
             self.start(pending, &git, &self.approval_file(), &Details::default()).await?;
             return Ok(None);
         }
@@ -65,6 +62,6 @@ impl Turn<'_> {
         let text = json!({"name": "Approval of a fork", "checkout": false, "timeout": "2h", "steps": steps});
         let (config, rules) = (self.service.cluster.config(), self.service.cluster.rules());
         let compiled = Compiler::new(&config).under(rules).text(&text.to_string());
-        WorkflowFile { path: PATH.into(), sources: Vec::new(), compiled }
+        WorkflowFile { path: APPROVAL_PATH.into(), sources: Vec::new(), compiled }
     }
 }

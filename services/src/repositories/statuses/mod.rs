@@ -2,12 +2,17 @@
 //! a new leader needs nothing from the old one. This file decides which status has its turn.
 
 mod choice;
+mod lost;
 mod marks;
 mod send;
 
 use std::{collections::HashMap, pin::pin, sync::Arc, time::Duration};
 
-use futures::{StreamExt, future::BoxFuture, stream};
+use futures::{
+    StreamExt,
+    future::{BoxFuture, join},
+    stream,
+};
 use orc_actors::while_leader;
 use orc_api::RunReport;
 use orc_domain::{CommitStatus, Mark, Run, State, StatusRun, Text};
@@ -79,7 +84,8 @@ struct Tracked {
 
 impl Reporter {
     pub async fn run(self) {
-        while_leader(self.service.cluster.replica().leadership(), |_| self.lead()).await;
+        let leadership = self.service.cluster.replica().leadership();
+        while_leader(leadership, |_| join(self.lead(), self.end_lost_statuses())).await;
     }
 
     async fn lead(&self) {

@@ -11,7 +11,7 @@ use super::{
     files::{self, File, serves},
     git::{BRANCHES, Files, Id, MAIN, SKIP_MARK, sha},
     record::{Execution, Record},
-    repository::{LAG_MAX, LATE_MAX, Repository, Status},
+    repository::{LAG_MAX, Repository, Status},
 };
 
 pub struct Laws<'a> {
@@ -92,13 +92,6 @@ impl Laws<'_> {
         let Some(status) = status else {
             bail!("law 9: {reference} at commit {commit} has no status for {}", file.path())
         };
-        // A restored cluster knows no run since its backup, and does not look at the heads that have stayed.
-        if let Some(restore) = self.record.restored
-            && (restore.backup_at..restore.at + LATE_MAX).contains(&status.at)
-            && self.repository.tips(reference, restore.backup_at, restore.backup_at).contains(&Some(commit))
-        {
-            return Ok(());
-        }
         let may_fail = !file.passes(self.files(commit))
             || file == File::Probe
             || status.description.contains("step deploy");

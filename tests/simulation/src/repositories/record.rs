@@ -19,7 +19,6 @@ pub struct Record {
 
 #[derive(Clone, Copy)]
 pub struct Restore {
-    pub backup_at: Duration,
     pub at: Duration,
     /// When the hold on deployments ended.
     pub released_at: Duration,
