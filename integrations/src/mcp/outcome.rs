@@ -63,3 +63,8 @@ fn describe(error: &ToolError) -> Value {
     });
     json!({ "code": code, "message": message + &cause, "hint": hint, "retryable": retryable })
 }
+
+/// Replaces `json!` for a value with raw JSON, which an earlier release may have stored.
+pub(super) fn stored(value: &impl serde::Serialize) -> Value {
+    orc_internal::json_text::stored_to_value(value).unwrap_or_default()
+}

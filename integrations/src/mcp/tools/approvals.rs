@@ -7,7 +7,7 @@ use serde_json::{Map, Value, json};
 
 use super::arguments::{Id, PageSize};
 use super::{Call, Outcome, Permission, Tool};
-use crate::mcp::outcome::without_empty_fields;
+use crate::mcp::outcome::{stored, without_empty_fields};
 
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -43,7 +43,7 @@ fn listed(linked: &LinkedApproval) -> Value {
         "runId": approval.run_id,
         "workflow": approval.workflow,
         "step": approval.step,
-        "request": approval.request,
+        "request": stored(&approval.request),
         "digest": linked.digest,
         "approvers": Some(&approval.approvers).filter(|names| !names.is_empty()),
         "since": approval.since,

@@ -11,6 +11,7 @@ use tokio::time::Instant;
 
 use super::arguments::{Count, Id, PageSize};
 use super::{Call, Outcome, Permission, Tool, summary};
+use crate::mcp::outcome::stored;
 
 /// How often a wait looks for an approval and reports progress. The end of a run is noticed at once.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
@@ -87,7 +88,7 @@ impl Tool for GetStep {
 
     async fn call(self, call: Call<'_>) -> Outcome {
         let step = call.client.runs().handle(&*self.run_id).step(&self.step).await?;
-        Ok(json!(step))
+        Ok(stored(&step))
     }
 }
 

@@ -6,7 +6,7 @@ use orc_client::StepStatus;
 use orc_client::wire::{RunReport, RunSummary, StepView};
 use serde_json::{Value, json};
 
-use crate::mcp::outcome::without_empty_fields;
+use crate::mcp::outcome::{stored, without_empty_fields};
 use crate::mcp::shorten::shorten;
 
 const STEPS_MAX: usize = 50;
@@ -46,8 +46,8 @@ pub(super) fn run(report: &RunReport) -> Value {
         "url": report.url,
         "error": run.error,
         "waitingFor": run.waiting_for,
-        "inputs": shorten(json!(run.inputs), INPUTS_BYTES_MAX),
-        "outputs": shorten(json!(run.outputs), OUTPUTS_BYTES_MAX),
+        "inputs": shorten(stored(&run.inputs), INPUTS_BYTES_MAX),
+        "outputs": shorten(stored(&run.outputs), OUTPUTS_BYTES_MAX),
         "labels": run.labels,
         "createdAt": run.created_at,
         "durationMs": run.duration_ms,
@@ -91,6 +91,6 @@ fn step(step: &StepView) -> Value {
         "items": step.items,
         "childRunId": step.child_run_id,
         "approvalId": approval.map(|step| &step.approval_id),
-        "request": approval.map(|step| &step.request),
+        "request": approval.map(|step| stored(&step.request)),
     }))
 }

@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 use super::arguments::{Id, PageSize};
 use super::{Call, Outcome, Permission, Tool};
+use crate::mcp::outcome::stored;
 
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -59,7 +60,7 @@ impl Tool for GetWorkflow {
             "name": workflow.name,
             "version": workflow.version,
             "paused": workflow.paused,
-            "definition": workflow.definition,
+            "definition": stored(&workflow.definition),
         }))
     }
 }
