@@ -146,9 +146,8 @@ test("a host that does not answer delays no other", async (t) => {
 });
 
 test("a skipped pull request runs once it targets another branch", async () => {
-  const lower = await shop.push({ [CI]: instant("{ pullRequest: { paths: ['src/**'] } }"), "src/e": "1" }, { branch: "lower" });
-  await shop.pullRequest("lower");
-  await shop.status(lower, "orc/ci.yaml (pull request)", "success");
+  const triggers = "{ push: {}, pullRequest: { paths: ['src/**'] } }";
+  await shop.status(await shop.push({ [CI]: instant(triggers), "src/e": "1" }, { branch: "lower" }), STATUS, "success");
   await shop.git("branch", "upper");
   const sha = await shop.push({ "README.md": "upper" }, { branch: "upper" });
   const pr = await shop.pullRequest("upper", { base: "lower" });

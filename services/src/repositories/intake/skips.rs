@@ -110,13 +110,18 @@ impl Turn<'_> {
             return Ok(changes);
         };
         for passed in self.passed_commits(git, file, branch).await? {
-            changes.paths = if Some(&passed) == commit.before.as_ref() || passed == git.sha {
+            let paths = if Some(&passed) == commit.before.as_ref() || passed == git.sha {
                 Some(own.clone())
             } else {
                 let diff = Diff::Push { before: &passed, sha: &git.sha };
                 let earlier = self.hosts.changed_paths(&self.remote, diff).await.or_else(unless_outage)?;
                 earlier.map(|earlier| Vec::from_iter(BTreeSet::from_iter([own.clone(), earlier].concat())))
             };
+            let compared = Changes { paths, ..changes.clone() };
+            let length = |changes: &Changes| changes.paths_for(file).map_or(usize::MAX, <[String]>::len);
+            if !compared.starts(file) || length(&compared) < length(&changes) {
+                changes = compared;
+            }
             if !changes.starts(file) {
                 break;
             }
@@ -142,7 +147,9 @@ impl Turn<'_> {
             // The target branch is never tested. After a squash, it does not even contain a commit that has passed.
             let query = Query { limit: PASSED_REQUESTS_MAX, ..self.runs_of(file, None, has_passed) };
             let (listed, _) = cluster.list_runs(query).await?;
-            listed.rows.iter().filter_map(|run| Some(run.origin.git.as_ref()?.sha.clone())).collect()
+            // A run may have tested the merge with its own target.
+            let passed = listed.rows.iter().filter_map(|run| run.origin.git.as_ref());
+            passed.filter(|passed| passed.base == git.base).map(|passed| passed.sha.clone()).collect()
         })
     }
 
