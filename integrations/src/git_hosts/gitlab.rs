@@ -137,6 +137,12 @@ async fn choose(account: &Account, target: &Target, run_id: &str) -> Result<Pipe
     Ok(open.and_then(pipeline_of_job).unwrap_or(pipeline))
 }
 
+/// The commit that has the statuses of a merge request with a pipeline for merged results.
+pub(super) async fn merged_sha(account: &Account, commit: &Commit) -> Result<Option<String>, Failure> {
+    let pipeline = pipeline_of_request(account, commit, &merge_request(account, commit).await?).await?;
+    Ok(pipeline.map(|pipeline| pipeline.sha).filter(|sha| *sha != commit.sha))
+}
+
 /// The merge request that the ref names, or the open one of the branch. Null if there is none.
 async fn merge_request(account: &Account, commit: &Commit) -> Result<Value, Failure> {
     let Some(reference) = commit.reference.as_deref() else { return Ok(Value::Null) };

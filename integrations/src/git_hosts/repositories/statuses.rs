@@ -12,8 +12,8 @@ use super::{
     rest::{Need, Repository, by_host},
 };
 use crate::git_hosts::{
-    commit::Commit,
-    gitlab::REQUEST_REFS,
+    commit::{Commit, Service},
+    gitlab::{REQUEST_REFS, merged_sha},
     host::{Failure, Host},
     selection::Target,
 };
@@ -58,8 +58,15 @@ impl Repository<'_> {
             };
             (is_of_ref && name == context).then_some((id, sent))
         };
-        let url = by_host!(self.service, statuses_url(self, &place.sha));
-        let mut all: Vec<_> = self.list(url, of_place).await?.into_iter().flatten().collect();
+        let merged = match (self.service, place.pull_request) {
+            (Service::GitLab, Some(_)) => merged_sha(&self.account, &self.commit_of(place)).await?,
+            _ => None,
+        };
+        let mut all = Vec::new();
+        for sha in merged.iter().chain([&place.sha]) {
+            let url = by_host!(self.service, statuses_url(self, sha));
+            all.extend(self.list(url, &of_place).await?.into_iter().flatten());
+        }
         all.sort_by_key(|(id, _)| std::cmp::Reverse(*id));
         Ok(all.into_iter().map(|(_, sent)| sent).collect())
     }
@@ -70,9 +77,13 @@ impl Repository<'_> {
         status: &Status,
         shown: Option<Shown>,
     ) -> Result<Shown, Failure> {
+        let target = Target { commit: self.commit_of(place), context: place.context() };
+        self.account.show(&target, status, shown).await
+    }
+
+    fn commit_of(&self, place: &StatusPlace) -> Commit {
         let of_request = place.pull_request.map(|number| format!("{REQUEST_REFS}{number}/head"));
         let reference = of_request.or_else(|| place.reference.clone());
-        let commit = Commit { repository: self.remote.path.clone(), sha: place.sha.clone(), reference };
-        self.account.show(&Target { commit, context: place.context() }, status, shown).await
+        Commit { repository: self.remote.path.clone(), sha: place.sha.clone(), reference }
     }
 }

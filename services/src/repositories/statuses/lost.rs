@@ -107,22 +107,26 @@ impl Reporter {
         if let Some(newest @ SentStatus { run_id: Some(_), state: SentState::Pending }) = sent.first()
             && self.known_run(newest).await?.is_none()
         {
-            hosts.show(remote, place, &self.earlier_result(&sent).await?, None).await?;
+            hosts.show(remote, place, &self.earlier_result(place, &sent).await?, None).await?;
         }
         Ok(())
     }
 
     /// The status that the commit would have without the lost runs that never ended.
-    async fn earlier_result(&self, sent: &[SentStatus]) -> Result<Status, Unsent> {
+    async fn earlier_result(&self, place: &StatusPlace, sent: &[SentStatus]) -> Result<Status, Unsent> {
         for status in sent {
             let earlier = match (self.known_run(status).await?, status.state) {
                 (Some(run), _) => self.status_of(run).await?,
                 (None, SentState::Green) if status.run_id.is_none() => marks::status_of(Mark::Skipped),
                 (None, SentState::Green) => Status::without_run(Phase::Completed, "Completed"),
                 (None, SentState::Red) => Status::without_run(Phase::Failed, "Failed"),
+                (None, SentState::Pending) if status.run_id.is_none() => {
+                    marks::status_of(Mark::AwaitingApproval)
+                }
                 (None, SentState::Pending | SentState::Cancelled) => continue,
             };
-            if earlier.phase != Phase::Cancelled {
+            // A pull request may have been skipped for another target.
+            if earlier.phase != Phase::Cancelled || place.pull_request.is_some() {
                 return Ok(earlier);
             }
         }
