@@ -43,6 +43,8 @@ abilities! {
     CHECKOUT "orc.checkout" = "1" ["checkout", "confined"] "checks out commits (a current `orc worker` with git does)";
     MERGE "orc.checkout.merge" = "1" [] "checks out merges (a current `orc worker` with git does)";
     REPORTS "orc.reports" = "1" ["reports"] "reads test reports (a current `orc worker` does)";
+    STRICT_REPORTS "orc.reports.strict" = "1" ["strictReports"]
+        "fails a step for its test report (a current `orc worker` does)";
     AGENT "orc.agent" = "2" [] "knows all fields of this agent (a current `orc worker` does)";
     BUDGET "orc.budget" = "1" [] "keeps to budgets (a current `orc worker --allow agent` does)";
     CHECKPOINT "orc.checkpoint" = "1" [] "restores checkpoints (a current `orc worker` does)";

@@ -55,6 +55,9 @@ pub struct ValidationReport {
     pub errors: Vec<ProblemError>,
     /// Hints about parts of the definition that are valid but may not do what the author wants.
     pub warnings: Vec<String>,
+    /// Those of the `warnings` that have a location in the definition.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub warning_details: Vec<ProblemError>,
     /// The declared secrets that no node has. Runs are refused until these secrets are set.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub missing_secrets: Vec<String>,

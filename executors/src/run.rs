@@ -60,6 +60,7 @@ impl TaskHandler for Scripts {
             abilities::SETUP,
             abilities::SCRIPT,
             abilities::REPORTS,
+            abilities::STRICT_REPORTS,
             abilities::CACHE,
             abilities::CHECKOUT,
             abilities::MERGE,
@@ -219,7 +220,7 @@ async fn conclude(
     let keep = |output: &Map<String, Value>| leave(ctx, Some(&finished), is_stopped, output);
     if let Some(reports) = reports {
         keep(&output);
-        prepared.add_reports(reports, &mut output, failure.as_mut()).await;
+        prepared.add_reports(reports, &mut output, &mut failure).await;
         if result(&finished, &output).is_err() {
             ctx.log_to(
                 &wire::LogStream::System,

@@ -60,6 +60,8 @@ pub(crate) struct StepSetup {
     pub(crate) has_own_home: bool,
     pub(crate) checkout: Option<Checkout>,
     reports: test_reports::ReportsSetup,
+    /// Whether a failed test fails the step, whatever the exit code.
+    strict_reports: bool,
 }
 
 #[derive(Debug, Default, Deserialize)]

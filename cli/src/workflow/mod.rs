@@ -188,7 +188,7 @@ fn validate(out: &Out, files: &[PathBuf]) -> Result<(), Failure> {
         }
         match result {
             Ok(compiled) => {
-                compiled.warnings.iter().for_each(|warning| note(&format!("{file}: warning: {warning}")));
+                compiled.located_warnings.iter().for_each(|warning| note(&warning.render_as_warning(&file)));
                 Failure::ignoring_closed_stdout(out.line(&format!("{file}: valid, {}", summary(&compiled))))?;
             }
             Err(errors) => note(&colored(&errors.render(&file))),
@@ -300,20 +300,21 @@ fn document(file: &str, result: &Result<Compiled, DefinitionErrors>) -> Value {
         Ok(compiled) => {
             let mut document = plan(compiled);
             document["file"] = json!(file);
+            document["warningDetails"] = located(file, &compiled.located_warnings);
             document
         }
-        Err(errors) => {
-            let errors: Vec<Value> = errors
-                .0
-                .iter()
-                .map(|error| {
-                    json!({"pointer": error.pointer, "line": error.line, "column": error.column, "code": error.code,
-                           "detail": error.message, "hint": error.hint, "file": error.file.as_deref().unwrap_or(file)})
-                })
-                .collect();
-            json!({"file": file, "valid": false, "errors": errors})
-        }
+        Err(errors) => json!({"file": file, "valid": false, "errors": located(file, &errors.0)}),
     }
+}
+
+fn located(file: &str, found: &[orc_workflow::definition::DefinitionError]) -> Value {
+    found
+        .iter()
+        .map(|one| {
+            json!({"pointer": one.pointer, "line": one.line, "column": one.column, "code": one.code,
+                   "detail": one.message, "hint": one.hint, "file": one.file.as_deref().unwrap_or(file)})
+        })
+        .collect()
 }
 
 /// The steps and their dependencies, in the format of the API.

@@ -38,7 +38,7 @@ impl Prepared<'_> {
         &self,
         ExpectedReports { old, redaction }: ExpectedReports,
         output: &mut Map<String, Value>,
-        failure: Option<&mut TaskError>,
+        failure: &mut Option<TaskError>,
     ) {
         let read = self
             .with_reports(move |files, is_cancelled| Summary::read(files, &old, &redaction, is_cancelled));
@@ -50,12 +50,8 @@ impl Prepared<'_> {
             let patterns = self.setup.reports.junit.join("`, `");
             warnings.push(format!("the script wrote no test report that matches `{patterns}`"));
         }
-        match (report.as_ref().and_then(TestReport::headline), failure) {
-            (Some(tests), Some(error)) => error.message = format!("test {tests} failed; {}", error.message),
-            (Some(tests), None) => {
-                warnings.push(format!("test {tests} failed, but the step passes because its exit code is 0"));
-            }
-            (None, _) => {}
+        if let Some(tests) = report.as_ref().and_then(TestReport::headline) {
+            warnings.extend(apply_failed_tests(&tests, self.setup.strict_reports, failure));
         }
         for warning in warnings {
             self.log(format!("Warning: {warning}"));
@@ -76,5 +72,39 @@ impl Prepared<'_> {
         };
         let work = until_dropped(move |is_cancelled| work(&selection, is_cancelled));
         self.ctx.alive_while(Box::pin(tokio::time::timeout(limit, work))).await?
+    }
+}
+
+/// Names the failed tests in the step's error. Returns a warning if the step passes all the same.
+fn apply_failed_tests(tests: &str, is_strict: bool, failure: &mut Option<TaskError>) -> Option<String> {
+    match failure {
+        Some(error) => error.message = format!("test {tests} failed; {}", error.message),
+        None if is_strict => {
+            let message = format!("test {tests} failed, although the script's exit code is 0");
+            *failure = Some(TaskError::new("TESTS_FAILED", message));
+        }
+        None => return Some(format!("test {tests} failed, but the step passes because its exit code is 0")),
+    }
+    None
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failed_test_fails_only_a_strict_step_and_keeps_the_error_of_the_script() {
+        for (is_strict, before, after) in [
+            (false, None, None),
+            (true, None, Some("TESTS_FAILED")),
+            (false, Some("EXIT_1"), Some("EXIT_1")),
+            (true, Some("EXIT_1"), Some("EXIT_1")),
+        ] {
+            let mut failure = before.map(|code: &str| TaskError::new(code, "exit code 1"));
+            let warning = apply_failed_tests("adds", is_strict, &mut failure);
+            assert_eq!(failure.as_ref().map(|error| error.code.as_str()), after);
+            assert_eq!(warning.is_some(), after.is_none());
+            assert!(failure.is_none_or(|error| error.message.starts_with("test adds failed")));
+        }
     }
 }

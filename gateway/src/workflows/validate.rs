@@ -16,7 +16,7 @@ use crate::{
     },
 };
 use orc_workflow::definition::{
-    Compiler,
+    Compiler, DefinitionErrors,
     outline::{self, StepOutline},
 };
 
@@ -43,6 +43,7 @@ pub async fn validate(gateway: Arc<Gateway>, call: Call) -> Answered {
     let lacking = gateway.secrets.lacking(&compiled.secrets, stored.as_ref()).await;
     let upgrade = gateway.rules_shortfall(Feature::of_workflow(&compiled.definition));
     report.valid = true;
+    report.warning_details = definition_errors(DefinitionErrors(compiled.located_warnings.clone()));
     report.warnings.extend(compiled.warnings.iter().cloned().chain(lacking.iter().map(ToString::to_string)));
     report.warnings.extend(upgrade.map(|detail| format!("{detail}: {UPGRADE_HINT}")));
     // `PUT` stores such a file, so it is valid. The caller may not be allowed to read the other name.

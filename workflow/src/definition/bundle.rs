@@ -11,7 +11,7 @@ use std::{
 };
 
 use super::{
-    DEPTH_MAX, DOCUMENT_MAX, DefinitionErrors,
+    DEPTH_MAX, DOCUMENT_MAX, DefinitionError,
     error::{Report, code},
     normalize::each_step,
     read::is_extension,
@@ -22,8 +22,9 @@ use super::{
 };
 
 /// The fields of a workflow file that describe its own runs. They are ignored when another file uses it.
-const IGNORED: [&str; 12] = [
+const IGNORED: [&str; 13] = [
     "name",
+    "strict",
     "id",
     "title",
     "version",
@@ -97,6 +98,12 @@ impl<'f> Bundler<'f> {
         }
         for secrets in self.files.values().filter_map(|file| file.as_ref()?.get("secrets")) {
             add_secrets(root, secrets);
+        }
+        let is_on = |strict: &&Node| strict.value == Value::Bool(true);
+        if root.get("strict").is_none() {
+            for strict in self.files.values().filter_map(|file| file.as_ref()?.get("strict")).filter(is_on) {
+                report.warn_once(strict, "only the main file decides about `strict`: set it there too");
+            }
         }
         is_complete
     }
@@ -182,15 +189,15 @@ impl<'f> Bundler<'f> {
     }
 
     /// Moves the names of the files out of the errors' pointers, and groups the errors by file.
-    pub(super) fn locate(&self, mut errors: DefinitionErrors) -> DefinitionErrors {
+    pub(super) fn locate(&self, mut errors: Vec<DefinitionError>) -> Vec<DefinitionError> {
         for file in self.paths().map(|path| path.display().to_string()) {
-            for error in &mut errors.0 {
+            for error in &mut errors {
                 if let Some(pointer) = error.pointer.strip_prefix(&format!("{file}#")) {
                     (error.pointer, error.file) = (pointer.to_owned(), Some(file.clone()));
                 }
             }
         }
-        errors.0.sort_by(|one, other| one.file.cmp(&other.file));
+        errors.sort_by(|one, other| one.file.cmp(&other.file));
         errors
     }
 }

@@ -79,7 +79,8 @@ impl Definitions {
 /// An estimate. The parts that it leaves out are no larger than the source text.
 fn memory_bytes(compiled: &Compiled) -> usize {
     let Compiled { definition, inputs, labels, secrets, triggers, warnings, .. } = compiled;
-    let texts = warnings.iter().chain(secrets).map(String::as_str);
+    // Each warning has a copy with its position.
+    let texts = warnings.iter().chain(warnings).chain(secrets).map(String::as_str);
     let texts = texts.chain(labels.iter().flat_map(|(name, value)| [&**name, &**value]));
     let texts = texts.chain(triggers.cron.iter().map(|cron| cron.inputs.as_str()));
     definition.memory_bytes() + inputs.memory_bytes() + texts.map(|text| 48 + text.len()).sum::<usize>()

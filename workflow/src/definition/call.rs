@@ -60,7 +60,7 @@ pub(super) fn workflow(reader: &mut Reader<'_>, node: &Node) -> StepKind {
     if reader.report.is_of_repository && !detach && node.get("secrets").is_none() {
         let warning = "the called workflow can use every secret of this run: list those that it needs in `secrets`, \
                        or write `secrets: []`";
-        reader.report.warn(format!("{}: {warning}", node.pointer));
+        reader.report.warn_once(node, warning);
     }
     let inputs = Json::from(JsonValue::Object(inputs).to_string());
     StepKind::Workflow { name: Text::from(name), version, inputs, detach }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use orc_domain::{Definition, DefinitionId, Json, Text};
+use orc_domain::{Definition, DefinitionId, Json, Rules, Text};
 use sha2::{Digest, Sha256};
 
 use super::{
@@ -24,8 +24,9 @@ use super::{
     triggers, uses, vars,
 };
 
-const FIELDS: [&str; 26] = [
+const FIELDS: [&str; 27] = [
     "name",
+    "strict",
     "title",
     "id",
     "description",
@@ -99,8 +100,8 @@ pub(super) fn compile(mut reader: Reader<'_>, root: &Node) -> Result<Compiled, D
     };
     (definition.options.vars, definition.options.permissions) = (vars, permissions);
     definition.options.cache_scope = cache_scope::read(&mut reader, root, definition.source.as_str());
-    if has_timeout {
-        limits::warn_of_waits(&mut reader, &definition);
+    if let Some(node) = root.get("timeout").filter(|_| has_timeout) {
+        limits::warn_of_waits(&mut reader, node, &definition);
     }
     NameScope { before: Vec::new(), outer: &ended }.check(&mut reader, &uses, &ids);
     // Unused templates are not stored, so they are counted separately.
@@ -123,7 +124,8 @@ pub(super) fn compile(mut reader: Reader<'_>, root: &Node) -> Result<Compiled, D
         labels,
         label_templates,
         inputs,
-        warnings,
+        warnings: warnings.iter().map(|one| format!("{}: {}", one.shown_pointer(), one.message)).collect(),
+        located_warnings: warnings,
         triggers,
         secrets,
         is_of_repository: root.get("checkout").is_some(),
@@ -139,10 +141,22 @@ fn check_fields(reader: &mut Reader<'_>, root: &Node) -> bool {
         return false;
     }
     reader.report.is_of_repository = root.get("checkout").is_some();
+    read_strict(reader, root);
     reader.uses_pipeline_forms |= PIPELINE_FIELDS.iter().any(|field| root.get(field).is_some());
     let mut known = [&FIELDS[..], &PIPELINE_FIELDS].concat();
     known.sort_unstable();
     reader.fields(root, "a workflow", &known, &[])
+}
+
+fn read_strict(reader: &mut Reader<'_>, root: &Node) {
+    let Some(node) = root.get("strict") else { return };
+    // Every node compiles a stored source again, and an older node would reject the field.
+    if reader.rules < Rules::V6 && !reader.report.is_stored {
+        let message = "`strict` needs version 6 of the rules: run `orc cluster upgrade`";
+        reader.report.at(node, code::NOT_SUPPORTED, message);
+    }
+    reader.is_strict = reader.boolean(root, "strict").unwrap_or(false);
+    reader.report.is_strict = reader.is_strict;
 }
 
 /// Returns the document as canonical JSON. That form is stored and later recompiled, so the size limit applies

@@ -6,6 +6,8 @@ use super::tree::{Entry, Node, Position};
 
 /// The maximum number of errors to report in detail. Further errors are only counted.
 const ERRORS_MAX: usize = 100;
+/// The maximum number of warnings to report in detail.
+const WARNINGS_MAX: usize = 100;
 /// The most text to collect for errors, and again for warnings. Each of them can repeat a long name.
 const TEXT_BYTES_MAX: usize = 4 << 20;
 
@@ -41,6 +43,8 @@ pub mod code {
     pub const LIMIT: &str = "limit";
     /// An input that the workflow does not declare.
     pub const UNKNOWN_INPUT: &str = "unknown-input";
+    /// A valid but probably unintended value. It is an error only in a file with `strict: true`.
+    pub const WARNING: &str = "warning";
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -61,16 +65,49 @@ pub struct DefinitionError {
     pub hint: Option<String>,
 }
 
+impl DefinitionError {
+    /// Formats one of [`super::Compiled::located_warnings`]. `file` is the name of the main file.
+    pub fn render_as_warning(&self, file: &str) -> String {
+        format!("{}{} warning: {}", self.file_prefix(file), self.place(), self.message)
+    }
+
+    fn file_prefix(&self, main: &str) -> String {
+        let separator = if self.line.is_some() { ":" } else { " " };
+        format!("{}{separator}", self.file.as_deref().unwrap_or(main))
+    }
+
+    fn place(&self) -> String {
+        match self.line.zip(self.column) {
+            Some((line, column)) => format!("{line}:{column}"),
+            None => self.shown_pointer().to_owned(),
+        }
+    }
+
+    pub(super) fn shown_pointer(&self) -> &str {
+        if self.pointer.is_empty() { "/" } else { &self.pointer }
+    }
+
+    fn new(pointer: &str, position: Option<Position>, code: &'static str, message: String) -> Self {
+        DefinitionError {
+            file: None,
+            pointer: pointer.to_owned(),
+            line: position.map(|position| position.line),
+            column: position.map(|position| position.column),
+            code,
+            message,
+            hint: None,
+        }
+    }
+}
+
 impl fmt::Display for DefinitionError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match (self.line, self.column) {
-            (Some(line), Some(column)) => write!(f, "{line}:{column} error: {}", self.message)?,
-            (Some(_), None) | (None, _) => {
-                let pointer = if self.pointer.is_empty() { "/" } else { &self.pointer };
-                write!(f, "{pointer} error: {}", self.message)?;
-            }
+        write!(f, "{} error: {}", self.place(), self.message)?;
+        match self.code {
+            code::RUN_INTERPOLATION => write!(f, " [{}]", self.code),
+            code::WARNING => f.write_str(" [strict]"),
+            _ => Ok(()),
         }
-        if self.code == code::RUN_INTERPOLATION { write!(f, " [{}]", self.code) } else { Ok(()) }
     }
 }
 
@@ -93,9 +130,7 @@ impl DefinitionErrors {
     pub fn render(&self, file: &str) -> String {
         let mut text = String::new();
         for error in &self.0 {
-            let file = error.file.as_deref().unwrap_or(file);
-            let separator = if error.line.is_some() { ":" } else { " " };
-            text.push_str(&format!("{file}{separator}{error}\n"));
+            text.push_str(&format!("{}{error}\n", error.file_prefix(file)));
             if let Some(hint) = &error.hint {
                 text.push_str(&format!("  hint: {hint}\n"));
             }
@@ -120,7 +155,7 @@ impl fmt::Display for DefinitionErrors {
 #[derive(Debug, Default)]
 pub(super) struct Report {
     errors: Vec<DefinitionError>,
-    warnings: Vec<String>,
+    warnings: Vec<DefinitionError>,
     error_bytes: usize,
     warning_bytes: usize,
     /// The number of errors beyond [`TEXT_BYTES_MAX`].
@@ -130,6 +165,8 @@ pub(super) struct Report {
     pub(super) is_stored: bool,
     /// Whether the document is the file of a repository, in which a risk is an error.
     pub(super) is_of_repository: bool,
+    /// Whether the document has `strict: true`.
+    pub(super) is_strict: bool,
 }
 
 impl Report {
@@ -137,7 +174,7 @@ impl Report {
     /// becomes a warning, so that the workflow stays usable.
     pub(super) fn at_unless_stored(&mut self, node: &Node, code: &'static str, message: impl Into<String>) {
         if self.is_stored {
-            self.warn(format!("{}: {}", node.pointer, message.into()));
+            self.advise(node, &message.into());
         } else {
             self.at(node, code, message);
         }
@@ -170,19 +207,28 @@ impl Report {
         }
     }
 
-    /// Reports something that is valid but probably unintended.
-    pub(super) fn warn(&mut self, warning: impl Into<String>) {
-        if self.warning_bytes < TEXT_BYTES_MAX {
-            let warning = warning.into();
-            self.warning_bytes += warning.len();
-            self.warnings.push(warning);
+    /// Reports a value that is valid but probably unintended, once for each position. In a strict file, this is an
+    /// error, so the warning must name a change that removes it.
+    ///
+    /// The checks that call this are frozen with the release of `strict`. A later check calls [`Report::advise`].
+    pub(super) fn warn_once(&mut self, node: &Node, warning: &str) {
+        if self.is_strict && !self.is_stored {
+            self.at(node, code::WARNING, warning);
+        } else {
+            self.advise(node, warning);
         }
     }
 
-    /// Reports a warning for a value, unless the same warning was reported for another value.
-    pub(super) fn warn_once(&mut self, node: &Node, warning: &str) {
-        if !self.warnings.iter().any(|existing| existing.ends_with(warning)) {
-            self.warn(format!("{}: {warning}", node.pointer));
+    /// Reports a warning that leaves even a strict file valid. See decision 094.
+    pub(super) fn advise(&mut self, node: &Node, warning: &str) {
+        if self.warning_bytes < TEXT_BYTES_MAX {
+            self.warning_bytes += node.pointer.len() + warning.len();
+            self.warnings.push(DefinitionError::new(
+                &node.pointer,
+                node.at,
+                code::WARNING,
+                warning.to_owned(),
+            ));
         }
     }
 
@@ -208,15 +254,21 @@ impl Report {
     }
 
     /// Returns the warnings, or the errors if there are any.
-    pub(super) fn finish(mut self) -> Result<Vec<String>, DefinitionErrors> {
+    pub(super) fn finish(mut self) -> Result<Vec<DefinitionError>, DefinitionErrors> {
         // A template is read once for each use, but its mistakes are shown only once.
-        let (mut warnings, mut errors) = (BTreeSet::new(), BTreeSet::new());
-        self.warnings.retain(|warning| warnings.insert(warning.clone()));
-        self.errors.retain(|error| errors.insert((error.pointer.clone(), error.to_string())));
+        for found in [&mut self.warnings, &mut self.errors] {
+            let mut seen = BTreeSet::new();
+            found.retain(|one| seen.insert((one.pointer.clone(), one.to_string())));
+            found.sort_by_key(|one| (one.line, one.column));
+        }
         if self.errors.is_empty() {
+            if self.warnings.len() > WARNINGS_MAX {
+                self.warnings.truncate(WARNINGS_MAX);
+                let message = "further warnings are not shown".to_owned();
+                self.warnings.push(DefinitionError::new("", None, code::LIMIT, message));
+            }
             return Ok(self.warnings);
         }
-        self.errors.sort_by_key(|error| (error.line, error.column));
         let more = self.errors.len().saturating_sub(ERRORS_MAX) + self.dropped;
         if more > 0 {
             self.errors.truncate(ERRORS_MAX);
@@ -232,14 +284,6 @@ impl Report {
             return;
         }
         self.error_bytes += pointer.len() + message.len();
-        self.errors.push(DefinitionError {
-            file: None,
-            pointer: pointer.to_owned(),
-            line: position.map(|position| position.line),
-            column: position.map(|position| position.column),
-            code,
-            message,
-            hint: None,
-        });
+        self.errors.push(DefinitionError::new(pointer, position, code, message));
     }
 }

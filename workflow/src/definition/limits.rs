@@ -19,15 +19,16 @@ pub(super) fn of_run(reader: &mut Reader<'_>, root: &Node) -> (Duration, bool) {
 }
 
 /// Warns about steps that may wait longer than the run's explicit time limit.
-pub(super) fn warn_of_waits(reader: &mut Reader<'_>, definition: &Definition) {
+pub(super) fn warn_of_waits(reader: &mut Reader<'_>, node: &Node, definition: &Definition) {
     let timeout = definition.timeout;
     for step in definition.all_steps() {
         let Some(wait) = longest_wait(step).filter(|wait| *wait >= timeout) else { continue };
         let (wait, limit) = (format_duration(wait), format_duration(timeout));
-        reader.report.warn(format!(
+        let warning = format!(
             "step `{}` may wait {wait}, but a run ends after {limit}: raise the workflow's `timeout`, or leave it out",
             step.id
-        ));
+        );
+        reader.report.warn_once(node, &warning);
     }
 }
 

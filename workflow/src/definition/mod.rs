@@ -115,8 +115,10 @@ pub struct Compiled {
     /// The title and the labels with expressions, which can use a run's inputs and trigger.
     pub label_templates: Labels,
     pub inputs: InputSchema,
-    /// Warnings about things that are valid but probably unintended.
+    /// Warnings about things that are valid but probably unintended. Each begins with a JSON pointer.
     pub warnings: Vec<String>,
+    /// The same warnings with their files, lines and columns.
+    pub located_warnings: Vec<DefinitionError>,
     pub triggers: Triggers,
     /// Names of the secrets that the workflow uses.
     pub secrets: Vec<String>,
@@ -189,7 +191,8 @@ impl<'c> Compiler<'c> {
             }
             None => Err(DefinitionErrors::of(reader.report)),
         };
-        compiled.map_err(|errors| bundler.locate(errors))
+        let compiled = compiled.map_err(|errors| DefinitionErrors(bundler.locate(errors.0)))?;
+        Ok(Compiled { located_warnings: bundler.locate(compiled.located_warnings), ..compiled })
     }
 
     /// Compiles YAML or JSON text. Errors include line and column.
@@ -236,6 +239,7 @@ impl<'c> Compiler<'c> {
             marks: 0,
             expansion: uses::Expansion::default(),
             growth: growth::Growth::default(),
+            is_strict: false,
         }
     }
 }

@@ -88,6 +88,8 @@ pub(super) struct Reader<'c> {
     pub(super) marks: Mark,
     pub(super) expansion: Expansion,
     pub(super) growth: Growth,
+    /// Whether the document has `strict: true`.
+    pub(super) is_strict: bool,
 }
 
 impl Reader<'_> {
@@ -337,11 +339,12 @@ impl Reader<'_> {
     /// Returns the `env` of a script or agent. Warns about variable names that shells do not accept.
     pub(super) fn environment(&mut self, parent: &Node) -> Vec<(String, String)> {
         let env = self.text_map(parent, "env");
-        for (name, _) in env.iter().filter(|(name, _)| !is_variable(name)) {
-            let pointer = &parent.pointer;
-            self.report.warn(format!(
-                "{pointer}/env: a shell drops `{name}`: name variables by letters, digits and `_`, no digit first"
-            ));
+        let entries = parent.get("env").and_then(Node::entries).unwrap_or_default();
+        for entry in entries.iter().filter(|entry| !is_variable(&entry.key)) {
+            let name = &entry.key;
+            let warning =
+                format!("a shell drops `{name}`: name variables by letters, digits and `_`, no digit first");
+            self.report.warn_once(&entry.place(), &warning);
         }
         env
     }

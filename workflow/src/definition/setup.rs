@@ -53,6 +53,7 @@ pub(super) fn read(
         ("cache", cache.map(|given| file_cache::read(reader, given, &own.matrices, &mut options.labels))),
         ("checkout", own.checkout.clone().filter(|_| has_folder)),
         ("reports", node.get("reports").and_then(|given| artifacts::reports(reader, given))),
+        ("strictReports", node.get("reports").filter(|_| reader.is_strict).map(|_| JsonValue::Bool(true))),
         ("container", own.container.clone().filter(|_| is_script || node.get("image").is_some())),
         ("sandbox", sandbox::of_task(reader, node, action, own)),
         ("mergeStreams", (is_script && own.merges_streams).then_some(JsonValue::Bool(true))),

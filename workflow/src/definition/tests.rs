@@ -28,6 +28,7 @@ mod scripts;
 mod services;
 mod sizes;
 mod spelling;
+mod strict;
 mod templates;
 mod triggers;
 mod warnings;
