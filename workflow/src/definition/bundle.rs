@@ -13,6 +13,7 @@ use std::{
 use super::{
     DEPTH_MAX, DOCUMENT_MAX, DefinitionError,
     error::{Report, code},
+    field_hints::is_github_action,
     normalize::each_step,
     read::is_extension,
     repository::Files,
@@ -89,7 +90,8 @@ impl<'f> Bundler<'f> {
                 return false;
             }
             let Some(value) = self.copy(report, &name, &target) else {
-                is_complete = false;
+                // The compiler reports an action together with the other errors of the file.
+                is_complete &= is_github_action(&name);
                 continue;
             };
             if let Some(Value::Map(templates)) = field(root, "templates", Value::Map(Vec::new())) {
@@ -162,6 +164,9 @@ impl<'f> Bundler<'f> {
             Some(files) => read_of_commit(files, &path.to_string_lossy()),
             None => read(&path),
         };
+        if read.is_err() && is_github_action(file) {
+            return None;
+        }
         let bytes = read.map_err(|error| {
             report.at(target, code::BAD_VALUE, format!("{} cannot be used: {error}", path.display()));
             report.hint("a path in `uses` begins at the folder of the file that contains it");

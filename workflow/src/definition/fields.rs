@@ -291,9 +291,10 @@ pub(super) fn check_fields(reader: &mut Reader<'_>, node: &Node, form: Form) {
                 reader.report.hint(hint);
             }
         } else {
-            let known = all.iter().copied().filter(|known| own(known));
-            let message = format!("unknown field `{key}`{}", did_you_mean(key, known));
-            reader.report.at_key(entry, code::UNKNOWN_FIELD, message);
+            // In a step without content, the unknown field is probably the one that should give it a form.
+            let kinds = KIND_KEYS.iter().map(|(key, _)| *key).filter(|_| !has_step_content(node));
+            let known: Vec<&str> = all.iter().copied().filter(|known| own(known)).chain(kinds).collect();
+            reader.unknown_field(entry, &known);
         }
     }
 }

@@ -17,6 +17,7 @@ mod env;
 mod environment;
 mod error;
 mod facts;
+mod field_hints;
 mod fields;
 mod file_cache;
 mod foreach;

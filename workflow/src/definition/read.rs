@@ -9,6 +9,7 @@ use super::{
     CheckExpression, InputSchema,
     duration::{duration_of_number, format_duration, parse_duration},
     error::{Report, code},
+    field_hints,
     graph::Mark,
     growth::Growth,
     names::Use,
@@ -110,14 +111,17 @@ impl Reader<'_> {
                 );
                 continue;
             }
-            let suggestion = did_you_mean(&entry.key, known.iter().copied());
-            self.report.at_key(
-                entry,
-                code::UNKNOWN_FIELD,
-                format!("unknown field `{}`{suggestion}", entry.key),
-            );
+            self.unknown_field(entry, known);
         }
         true
+    }
+
+    pub(super) fn unknown_field(&mut self, entry: &Entry, known: &[&str]) {
+        let (message, hint) = field_hints::unknown_field(&entry.key, known);
+        self.report.at_key(entry, code::UNKNOWN_FIELD, message);
+        if let Some(hint) = hint {
+            self.report.hint(hint);
+        }
     }
 
     pub(super) fn wrong_type(&mut self, node: &Node, what: &str, expected: &str) {

@@ -15,6 +15,7 @@ mod budgets;
 mod caches;
 mod examples;
 mod forms;
+mod hints;
 mod mistakes;
 mod names;
 mod pipelines;

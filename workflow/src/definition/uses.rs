@@ -13,6 +13,7 @@ use super::{
     call,
     document::read_mode,
     error::code,
+    field_hints::{is_github_action, replacement_of_action},
     form::{config_of, object},
     graph::{Linker, Mark, STEPS_MAX},
     handlers::read_handler,
@@ -114,6 +115,15 @@ fn stored_workflow(
     let name = target.text()?;
     let known =
         || own.templates.and_then(Node::entries).into_iter().flatten().map(|entry| entry.key.as_str());
+    if is_github_action(name) {
+        reader.report.at(
+            target,
+            code::NOT_SUPPORTED,
+            "this is an action of GitHub Actions, which orc cannot run",
+        );
+        reader.report.hint(replacement_of_action(name));
+        return None;
+    }
     if is_path(name) {
         reader.report.at(
             target,

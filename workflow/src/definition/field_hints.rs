@@ -1,0 +1,95 @@
+//! Names the right spelling of an unknown field, and the replacement of an action of GitHub Actions. The rows follow
+//! `docs/guides/github-actions.md`.
+
+use super::suggest::did_you_mean;
+
+/// The names that other tools use, a field that the same map must allow, and the hint. `""` fits any map.
+const FOREIGN: [(&[&str], &str, &str); 28] = [
+    (&["on"], "triggers", "write `triggers`, such as `triggers: { push: {}, pullRequest: {} }`"),
+    (&["jobs", "stages"], "steps", "write `steps`: a job is a step with `id` and its own `steps`"),
+    (&["run-name"], "title", "write `title`"),
+    (&["pull_request", "merge_request"], "", "write `pullRequest`"),
+    (&["schedule"], "cron", "write `cron: [{ schedule: \"0 3 * * *\" }]`"),
+    (&["cron"], "schedule", "write `schedule`"),
+    (
+        &["workflow_dispatch"],
+        "",
+        "remove it: any workflow can be started by hand, and `inputs` is at the top",
+    ),
+    (&["workflow_call"], "", "remove it: `uses` can name any file, and `inputs` is at the top"),
+    (&["release"], "cron", "write `push: { tags: [\"v*\"] }`"),
+    (&["paths-ignore"], "", "write `paths: [\"**\", \"!docs/**\"]`"),
+    (
+        &["branches-ignore", "tags-ignore"],
+        "",
+        "write `branches` or `tags` with a list such as `[\"**\", \"!wip/**\"]`",
+    ),
+    (&["runs-on"], "", "remove it, or choose a worker with `labels` or a container with `image`"),
+    (&["container"], "", "write `image` on a step, or in `defaults`"),
+    (&["ports"], "", "write `port`"),
+    (&["strategy"], "", "write `matrix` on the step, with `failFast` and `maxParallel` inside it"),
+    (&["timeout-minutes"], "", "write `timeout` with a unit, such as `timeout: 10m`"),
+    (&["continue-on-error", "allow_failure"], "", "write `continueOnError`"),
+    (&["working-directory", "cwd"], "", "write `workdir`"),
+    (&["run"], "workdir", "write `shell` and `workdir` directly in `defaults`"),
+    (
+        &["cancel-in-progress"],
+        "",
+        "write `onConflict: cancelRunning`, the default for pull requests and side branches",
+    ),
+    (&["retries"], "", "write `retry` with the number of attempts, such as `retry: 3`"),
+    (&["options"], "enum", "write `enum`"),
+    (&["script", "command", "commands"], "needs", "write `run`, with one text for all commands"),
+    (&["depends_on", "dependsOn", "requires"], "needs", "write `needs`"),
+    (&["fetch-depth"], "", "write `checkout: { depth: 0 }` at the top"),
+    (
+        &["disallowedTools"],
+        "",
+        "there is no list of forbidden tools: list the permitted ones in `allowedTools`",
+    ),
+    (&["json", "data"], "body", "write `body`: a map is sent as JSON"),
+    (&["expectStatus", "status"], "expect", "write `expect`, such as `expect: [200, 404]`"),
+];
+
+/// A part of an action's name, and its replacement.
+const ACTIONS: [(&str, &str); 7] = [
+    ("/checkout@", "remove the step: a file in `.orc/` gets its checkout automatically"),
+    ("/setup-", "write `tools` or `image` on the steps that need the toolchain"),
+    ("/cache", "write `cache: { keyFiles: [ … ], paths: [ … ] }` on the step that fills the folders"),
+    ("/upload-artifact@", "write `artifacts: { NAME: PATH }` on the step that makes the files"),
+    ("/download-artifact@", "write `files: [STEP.NAME]` on the step that needs the files"),
+    ("/workflows/", "copy the steps into a file of this repository, and name its path in `uses`"),
+    ("docker:", "write `image` and `run`"),
+];
+
+/// Returns the message and the hint for a field that is not among the `known` ones.
+pub(super) fn unknown_field(key: &str, known: &[&str]) -> (String, Option<String>) {
+    let message = format!("unknown field `{key}`");
+    let foreign = FOREIGN
+        .iter()
+        .find(|(names, beside, _)| names.contains(&key) && (beside.is_empty() || known.contains(beside)));
+    if let Some((_, _, hint)) = foreign {
+        return (message, Some((*hint).to_owned()));
+    }
+    let suggestion = did_you_mean(key, known.iter().copied());
+    if !suggestion.is_empty() {
+        return (format!("{message}{suggestion}"), None);
+    }
+    let mut allowed = known.to_vec();
+    allowed.sort_unstable();
+    allowed.dedup();
+    (message, Some(format!("allowed here: {}", allowed.join(", "))))
+}
+
+/// Whether a value of `uses` has the form of an action, such as `actions/checkout@v4`.
+pub(super) fn is_github_action(target: &str) -> bool {
+    let last = target.rsplit_once('/').map_or("", |(_, last)| last);
+    let is_file =
+        [".yaml", ".yml", ".json"].iter().any(|ending| last.ends_with(ending)) || last.contains('#');
+    target.contains("docker:") || (target.contains('/') && target.contains('@') && !is_file)
+}
+
+pub(super) fn replacement_of_action(target: &str) -> &'static str {
+    let found = ACTIONS.iter().find(|(part, _)| target.contains(part));
+    found.map_or("call the tool in a `run` script, see docs/guides/github-actions.md", |(_, hint)| hint)
+}

@@ -1,0 +1,44 @@
+//! Tests that the error for an unknown field or a foreign action names the right spelling.
+
+use super::repositories::file;
+
+#[test]
+fn an_unknown_field_is_answered_with_the_right_one() {
+    for (top, step, expected) in [
+        ("", "run: x, working-directory: a", "hint: write `workdir`"),
+        ("", "run: x, timeout-minutes: 5", "`timeout: 10m`"),
+        ("", "run: x, strategy: {}", "hint: write `matrix`"),
+        ("", "run: x, runs-on: a", "a worker with `labels`"),
+        ("", "run: x, retries: 2", "`retry: 3`"),
+        ("", "run: x, depends_on: b", "hint: write `needs`"),
+        ("", "script: x", "hint: write `run`"),
+        ("", "rnu: x", "did you mean `run`?"),
+        ("", "run: x, sandbox: { zebra: 1 }", "`zebra`\n  hint: allowed here: hosts\n"),
+        (
+            "",
+            "agent: { provider: a, prompt: b, disallowedTools: [Bash] }",
+            "`disallowedTools`\n  hint: there is no",
+        ),
+        ("triggers: { schedule: [] }", "run: x", "hint: write `cron: "),
+        ("concurrency: { group: a, cancel-in-progress: true }", "run: x", "`onConflict: cancelRunning`"),
+        ("inputs: { a: { options: [b] } }", "run: x", "hint: write `enum`"),
+        ("defaults: { run: { shell: bash } }", "run: x", "directly in `defaults`"),
+    ] {
+        let errors = file(top, step).expect_err(expected);
+        assert!(errors.contains(expected), "{expected}: {errors}");
+    }
+}
+
+#[test]
+fn an_action_of_github_names_its_replacement_and_hides_no_other_error() {
+    for (action, expected) in [
+        ("actions/checkout@v4", "remove the step"),
+        ("actions/setup-node@v4", "`image`"),
+        ("docker://alpine:3", "write `image` and `run`"),
+        ("acme/deploy@main", "call the tool"),
+    ] {
+        let errors = file("zebra: 1", &format!("uses: '{action}'")).expect_err(action);
+        assert!(errors.contains(expected) && errors.ends_with("2 errors\n"), "{errors}");
+    }
+    assert!(file("", "uses: ./@acme/a.yaml").unwrap_err().contains("the commit has no such file"));
+}
