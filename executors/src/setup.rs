@@ -519,43 +519,13 @@ fn size(bytes: u64) -> String {
 mod tests {
     use std::os::unix::fs::{MetadataExt, symlink};
 
-    use serde::de::Visitor;
-
     use super::*;
-
-    /// Fails with the names of a struct's fields.
-    struct FieldNames;
-
-    impl<'de> serde::Deserializer<'de> for FieldNames {
-        type Error = serde::de::value::Error;
-
-        fn deserialize_any<V: Visitor<'de>>(self, _: V) -> Result<V::Value, Self::Error> {
-            unreachable!("the setup is a struct")
-        }
-
-        fn deserialize_struct<V: Visitor<'de>>(
-            self,
-            _: &str,
-            fields: &[&str],
-            _: V,
-        ) -> Result<V::Value, Self::Error> {
-            Err(serde::de::Error::custom(fields.join(" ")))
-        }
-
-        serde::forward_to_deserialize_any! {
-            bool i8 i16 i32 i64 u8 u16 u32 u64 f32 f64 char str string bytes byte_buf option unit unit_struct
-            newtype_struct seq tuple tuple_struct map enum identifier ignored_any
-        }
-    }
 
     #[test]
     fn each_field_of_the_setup_has_one_row_in_the_table_of_abilities() {
-        let names = StepSetup::deserialize(FieldNames).unwrap_err().to_string();
-        let mut read = Vec::from_iter(names.split(' '));
         let mut listed = Vec::from_iter(orc_api::abilities::ALL.iter().flat_map(|row| row.fields).copied());
-        read.sort_unstable();
         listed.sort_unstable();
-        assert_eq!(read, listed);
+        assert_eq!(orc_internal::actions::names_of::<StepSetup>(), listed);
     }
 
     #[tokio::test]

@@ -187,3 +187,8 @@ async fn gzip_is_unpacked_within_the_size_limit() {
     assert_eq!(error.code, "RESPONSE_TOO_LARGE");
     assert_eq!(exchange(head, json!({ "method": "HEAD" })).await.0.expect("an answer")["body"], "");
 }
+
+#[test]
+fn a_request_has_the_arguments_that_the_compiler_checks() {
+    assert!(orc_internal::actions::is_read_by::<Request>("http"));
+}

@@ -242,6 +242,11 @@ impl Report {
         }
     }
 
+    /// Whether the forms that exist for programs, such as bare milliseconds, are probably mistakes here.
+    pub(super) fn is_written_by_hand(&self) -> bool {
+        self.is_of_repository || self.is_strict
+    }
+
     /// Prepends `prefix` to the JSON pointer of every error.
     pub(super) fn under(self, prefix: &str) -> Report {
         Report { errors: DefinitionErrors(self.errors).under(prefix).0, ..self }

@@ -7,7 +7,7 @@ use orc_domain::{ActionName, Cache, Json, OnFalse, StepKind, Text};
 use serde_json::{Map, Value as JsonValue};
 
 use super::{
-    block, budget, call,
+    action_warnings, block, budget, call,
     duration::format_duration,
     error::code,
     fields::Form,
@@ -66,6 +66,7 @@ pub(super) fn read_body<'n>(
         if &**action == "run" {
             script_warnings::check(reader, node, defaults);
         }
+        action_warnings::check(&mut reader.report, node, action);
         setup::read(reader, node, action, defaults, &mut draft.options);
         setup::check_workdir(reader, node, action, config);
     }

@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use super::{Compiled, Compiler, DefinitionErrors, Mode};
 
 mod access;
+mod actions;
 mod agents;
 mod blocks;
 mod budgets;

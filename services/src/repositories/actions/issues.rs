@@ -15,13 +15,13 @@ const COMMENTS_MAX: usize = 100;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Lookup {
+pub(super) struct Lookup {
     issue: Option<u64>,
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
-struct NewComment {
+pub(super) struct NewComment {
     body: String,
     issue: Option<u64>,
     pull_request: Option<u64>,

@@ -11,7 +11,7 @@ use crate::repositories::reference;
 
 #[derive(Clone, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
-struct Arguments {
+pub(super) struct Arguments {
     #[serde(default)]
     approval: Value,
     #[serde(default)]

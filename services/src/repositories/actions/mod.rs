@@ -203,3 +203,23 @@ impl From<HostError> for Failed {
         Failed::new(code, error.to_string())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use orc_internal::{
+        actions::{BuiltIn, Kind, is_read_by, names_of},
+        git_host::MergeMethod,
+    };
+
+    use super::*;
+
+    #[test]
+    fn the_actions_read_the_arguments_that_the_compiler_checks() {
+        assert!(is_read_by::<issues::Lookup>(GET_ISSUE));
+        assert!(is_read_by::<issues::NewComment>(COMMENT));
+        assert!(is_read_by::<pull_request::Arguments>(PULL_REQUEST));
+        assert!(is_read_by::<merge::Arguments>(MERGE));
+        let (_, method) = BuiltIn::named(MERGE).unwrap().arguments[1];
+        assert!(matches!(method, Kind::Choice(words) if names_of::<MergeMethod>() == words));
+    }
+}

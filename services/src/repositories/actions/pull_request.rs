@@ -18,7 +18,7 @@ pub struct BuiltCommit {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Arguments {
+pub(super) struct Arguments {
     change: Map<String, Value>,
     title: String,
     #[serde(default)]
