@@ -54,6 +54,7 @@ pub(super) fn read<'n>(reader: &mut Reader<'_>, node: &'n Node, own: &Defaults<'
     let inner = Defaults { block: Some(mark), ..own.clone() };
     let steps = reader.required(node, "steps", "a block");
     let steps = steps.map(|steps| read_steps(reader, steps, "`steps`", &inner)).unwrap_or_default();
+    super::order_warnings::check_inferred_graph(&mut reader.report, &steps);
     Body::Block(BlockDraft::new(steps, Some(mark)))
 }
 

@@ -15,7 +15,7 @@ use super::{
     inputs::InputSchema,
     limits,
     names::{Ids, NameScope},
-    permissions,
+    order_warnings, permissions,
     read::Reader,
     step::{Draft, read_steps},
     suggest::did_you_mean,
@@ -242,7 +242,10 @@ fn read_slug(reader: &mut Reader<'_>, root: &Node, name: &str) -> String {
 /// Reads `mode`. The default is `graph` if any step has `needs`, and `sequence` otherwise.
 pub(super) fn read_mode(reader: &mut Reader<'_>, root: &Node, drafts: &[Draft<'_>]) -> Mode {
     let implied = Mode::of(drafts);
-    let Some(node) = root.get("mode") else { return implied };
+    let Some(node) = root.get("mode") else {
+        order_warnings::check_inferred_graph(&mut reader.report, drafts);
+        return implied;
+    };
     match reader.text(node, "`mode`") {
         Some("graph") => Mode::Graph,
         Some("sequence") => {

@@ -14,6 +14,7 @@ use super::{
     file_cache,
     inherit::Defaults,
     read::{Reader, is_extension},
+    sandbox::Sandbox,
     script, script_warnings, setup,
     size::stored_bytes,
     step::{Body, Draft, Options, read_steps},
@@ -65,6 +66,8 @@ pub(super) fn read_body<'n>(
     if let Body::Single(StepKind::Task { action, config, .. }) = &draft.body {
         if &**action == "run" {
             script_warnings::check(reader, node, defaults);
+            draft.options.is_unconfined =
+                matches!(defaults.sandbox, Sandbox::Unset) && defaults.container.is_none();
         }
         action_warnings::check(&mut reader.report, node, action);
         setup::read(reader, node, action, defaults, &mut draft.options);

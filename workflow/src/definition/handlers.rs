@@ -60,11 +60,13 @@ pub(super) fn read_handler<'n>(
     let Some(node) = root.get(field) else { return Vec::new() };
     let defaults = &defaults.of_cleanup();
     let unnamed = |number: usize| GeneratedId { id: format!("{id}_{number}"), allowed: true };
-    reader.inside(Some(field), &[], |reader| {
+    let steps = reader.inside(Some(field), &[], |reader| {
         read_list(reader, node, &format!("`{field}`"), &mut |reader, step, number| {
             read_step(reader, step, &unnamed(number), defaults)
         })
-    })
+    });
+    super::order_warnings::check_inferred_graph(&mut reader.report, &steps);
+    steps
 }
 
 /// Reads the `concurrency` of a workflow or step. The two differ in the names that `group` can use.

@@ -32,6 +32,7 @@ mod limits;
 mod matrix;
 mod names;
 mod normalize;
+mod order_warnings;
 pub mod outline;
 mod permissions;
 mod read;

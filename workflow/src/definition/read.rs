@@ -305,7 +305,16 @@ impl Reader<'_> {
                 return None;
             }
         };
-        read.map_err(|message| self.report.at(node, code::BAD_DURATION, message)).ok()
+        let duration = read.map_err(|message| self.report.at(node, code::BAD_DURATION, message)).ok()?;
+        let has_unit = node.text().is_some_and(|text| text.contains(char::is_alphabetic));
+        if !has_unit && !duration.is_zero() && self.report.is_written_by_hand() {
+            let count = duration.as_millis();
+            let warning = format!(
+                "{what} is {count} milliseconds: write a unit, as in {count}ms, {count}s or {count}m"
+            );
+            self.report.warn_once(node, &warning);
+        }
+        Some(duration)
     }
 
     pub(super) fn labels(&mut self, parent: &Node, key: &str) -> Labels {

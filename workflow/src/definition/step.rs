@@ -132,6 +132,8 @@ pub(super) struct Options {
     pub(super) cache: Option<Cache>,
     pub(super) extra: StepOptions,
     pub(super) setup: Setup,
+    /// Whether the step is a script that runs on the worker's machine only because the file names no other place.
+    pub(super) is_unconfined: bool,
 }
 
 /// The generated id for a step that has neither `id` nor `name`.
@@ -195,7 +197,9 @@ pub(super) fn read_list<'n>(
     if items.is_empty() {
         reader.report.at(node, code::BAD_VALUE, format!("{what} is empty"));
     }
-    (1..).zip(items).filter_map(|(number, item)| read(reader, item, number)).collect()
+    let steps: Vec<_> = (1..).zip(items).filter_map(|(number, item)| read(reader, item, number)).collect();
+    super::order_warnings::check_skipped_needs(&mut reader.report, &steps);
+    steps
 }
 
 /// Reads a step and the steps inside it.
@@ -400,5 +404,6 @@ fn read_options(reader: &mut Reader<'_>, node: &Node, form: Form, defaults: &Def
         cache: None,
         extra: StepOptions { allows_repeat, ..read_plain(reader, node) },
         setup: Setup::default(),
+        is_unconfined: false,
     }
 }

@@ -47,6 +47,8 @@ pub(super) struct Workspaces(BTreeMap<(Mark, Text), Demands>);
 struct Demands {
     labels: Labels,
     keep: Option<Duration>,
+    /// The id of the latest agent that has edited the workspace from a sandbox.
+    sandboxed_agent: Option<String>,
 }
 
 impl Workspaces {
@@ -54,6 +56,16 @@ impl Workspaces {
         let Some(workspace) = &draft.options.extra.workspace else { return };
         let demands = self.0.entry((workspace.owner, workspace.name.clone())).or_default();
         demands.keep = demands.keep.max(workspace.keep);
+        if draft.node.get("agent").is_some() && draft.options.setup.has("sandbox") {
+            demands.sandboxed_agent = Some(draft.id.clone());
+        }
+        if let Some(agent) = demands.sandboxed_agent.as_ref().filter(|_| draft.options.is_unconfined) {
+            let warning = format!(
+                "this script can execute the edits of the agent `{agent}` outside a sandbox: write `sandbox: true`, \
+                 or `sandbox: false` to accept that"
+            );
+            report.warn_once(draft.node, &warning);
+        }
         let provider = draft.node.get("agent").and_then(|agent| agent.get("provider")?.text());
         if let Some(provider) = provider.filter(|provider| !template::has_any(provider)) {
             demands.labels.insert(provider_label(provider), Text::from("true"));

@@ -123,3 +123,70 @@ fn a_version_in_items_keeps_its_spelling_or_causes_a_warning() {
         ],
     );
 }
+
+#[test]
+fn a_step_that_one_needs_takes_out_of_its_sequence_gets_a_warning() {
+    let three = "{ id: build }, { id: test, needs: build }, { id: deploy }";
+    check(
+        "step `deploy` does not wait for `test`",
+        &[
+            (&format!("  [{three}]"), true),
+            (&format!("  [{three}]\nmode: graph"), false),
+            (&format!("- {{ steps: [{three}] }}"), true),
+            (&format!("- {{ parallel: [{three}] }}"), false),
+            (&format!("- {{ id: a }}\nfinally: [{three}]"), true),
+            (&format!("- {{ uses: t }}\ntemplates: {{ t: {{ steps: [{three}] }} }}"), true),
+            ("  [{ id: build }, { id: test, needs: build }, { id: deploy, needs: [] }]", false),
+            ("  [{ id: test }, { id: deploy }, { id: tell, needs: deploy }]", true),
+            ("  [{ id: test }, { id: deploy }, { id: tell, needs: [test, deploy] }]", false),
+        ],
+    );
+}
+
+#[test]
+fn a_step_that_runs_after_a_skipped_need_gets_a_warning() {
+    let of = |build: &str, publish: &str| {
+        format!(
+            "- {{ id: build, run: x, if: {build} }}\n- {{ run: x, needs: build, {publish} }}\ncheckout: true"
+        )
+    };
+    check(
+        "also runs if",
+        &[
+            (&of("git.tag != null", "id: b"), true),
+            (&of("git.tag != null", "if: steps.build.status == 'completed'"), false),
+            (&of("git.tag != null", "if: success()"), false),
+            (&of("always()", "id: b"), false),
+        ],
+    );
+}
+
+#[test]
+fn a_duration_without_a_unit_gets_a_warning_in_a_repository() {
+    check(
+        "`timeout` is 30 milliseconds",
+        &[
+            ("- { run: x, timeout: 30 }\ncheckout: true", true),
+            ("- { run: x, timeout: '30' }\ncheckout: true", true),
+            ("- { run: x, timeout: 30ms }\ncheckout: true", false),
+            ("- { run: x, timeout: 30 }", false),
+        ],
+    );
+}
+
+#[test]
+fn a_script_that_leaves_the_sandbox_of_an_agent_gets_a_warning() {
+    let after =
+        |step: &str| format!("- {{ agent: {{ provider: p, prompt: a }} }}\n- {{ {step} }}\ncheckout: true");
+    check(
+        "outside a sandbox",
+        &[
+            (&after("run: x"), true),
+            (&after("steps: [{ run: x }]"), true),
+            (&after("run: x, sandbox: true"), false),
+            (&after("run: x, sandbox: false"), false),
+            (&after("run: x, image: a"), false),
+            (&after("run: x, workspace: true"), false),
+        ],
+    );
+}
