@@ -48,6 +48,10 @@ pub struct RunReport {
     /// show the latest round.
     #[serde(default, rename = "stepCostsUsd", skip_serializing_if = "BTreeMap::is_empty")]
     pub step_costs_usd: BTreeMap<String, f64>,
+    /// Up to 20 probable mistakes in the run's workflow, and steps that its repository may not use. Only
+    /// `GET /runs/{id}` has them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// A failed step, which may be inside items, blocks and called workflows.
@@ -95,6 +99,7 @@ impl RunReport {
             git: None,
             cost_usd: None,
             step_costs_usd: BTreeMap::new(),
+            warnings: Vec::new(),
         }
     }
 
@@ -137,6 +142,8 @@ impl<'de> Deserialize<'de> for RunReport {
             cost_usd: Option<f64>,
             #[serde(default, rename = "stepCostsUsd")]
             step_costs_usd: BTreeMap<String, f64>,
+            #[serde(default)]
+            warnings: Vec<String>,
         }
         let text = Raw::deserialize(deserializer)?;
         let added: Added = serde_json::from_str(text.get()).map_err(Error::custom)?;
@@ -153,6 +160,7 @@ impl<'de> Deserialize<'de> for RunReport {
             git: added.git,
             cost_usd: added.cost_usd,
             step_costs_usd: added.step_costs_usd,
+            warnings: added.warnings,
         })
     }
 }

@@ -64,6 +64,7 @@ pub(super) fn run_text(out: &Out, report: &RunReport, items: &Items) -> String {
     relations.extend(report.git.iter().map(|git| format!("\n  {}", crate::repo::text::commit(git))));
     relations.extend(pipeline::run_lines(report).iter().map(|line| format!("\n  {line}")));
     relations.extend(super::highlights::retried_lines(report).map(|line| format!("\n  {line}")));
+    relations.extend(report.warnings.iter().map(|warning| format!("\n  warning: {warning}")));
     let items = items_text(out, items);
     format!(
         "{}  {}  started {started}\n{first}{relations}\n\n{table}{items}",

@@ -29,7 +29,7 @@ impl<'a> Rights<'a> {
             .ok_or_else(|| Failure::new(NOT_GRANTED, format!("the repository {} was removed", self.git.repo)))
     }
 
-    pub(crate) fn check_step(self, step: &StepDef, permissions: Option<&Permissions>) -> Result<(), Failure> {
+    pub fn check_step(self, step: &StepDef, permissions: Option<&Permissions>) -> Result<(), Failure> {
         match &step.kind {
             StepKind::Task { action, .. } => {
                 self.check_action(action, step)?;

@@ -61,7 +61,9 @@ pub async fn get(gateway: Arc<Gateway>, call: Call) -> Answered {
     let id = call.run_id()?;
     gateway.await_consistency(&call).await?;
     let run = gateway.run(id).await?;
-    Ok(Reply::json(&gateway.report(&run).await?))
+    let mut report = gateway.report(&run).await?;
+    report.warnings = gateway.cluster.run_warnings(&run, &gateway.catalog.definitions).await?;
+    Ok(Reply::json(&report))
 }
 
 /// `GET /runs/{id}/steps`

@@ -7,6 +7,7 @@ mod census;
 mod cluster;
 mod failed_tests;
 pub(crate) mod rules;
+mod run_warnings;
 mod scheduling;
 
 pub use catalog::{Catalog, CatalogError, Stored};

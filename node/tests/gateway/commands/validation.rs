@@ -65,3 +65,17 @@ async fn validation_warns_of_an_id_that_another_workflow_has() {
     let report = node.post("/workflows/validate", &named("Taken C++")).await.ok(200);
     assert_contains(&report["warnings"].to_string(), &["has the id `taken-c`"]);
 }
+
+#[tokio::test]
+async fn a_warning_has_a_position_and_shows_on_the_run() {
+    let node = shared().await;
+    let steps = json!([{"http": {"url": "http://chat.test/", "json": {}}, "if": false}]);
+    let document = json!({"name": "Warned", "steps": steps});
+    let report = node.post("/workflows/validate", &document.to_string()).await.ok(200);
+    let detail = &report["warningDetails"][0];
+    assert_eq!((&detail["pointer"], &detail["line"]), (&json!("/steps/0/http/json"), &json!(1)));
+    let started = node.post("/runs", &json!({"definition": document}).to_string()).await.ok(201);
+    let run = node.read(&format!("/runs/{}", started["runId"].as_str().expect("an id"))).await.ok(200);
+    assert_eq!(run["warnings"], report["warnings"]);
+    assert_contains(&run["warnings"].to_string(), &["write `body`"]);
+}
