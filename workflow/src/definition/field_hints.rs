@@ -31,7 +31,7 @@ const FOREIGN: [(&[&str], &str, &str); 28] = [
     (&["timeout-minutes"], "", "write `timeout` with a unit, such as `timeout: 10m`"),
     (&["continue-on-error", "allow_failure"], "", "write `continueOnError`"),
     (&["working-directory", "cwd"], "", "write `workdir`"),
-    (&["run"], "workdir", "write `shell` and `workdir` directly in `defaults`"),
+    (&["run"], "mergeStreams", "write `shell` and `workdir` directly in `defaults`"),
     (
         &["cancel-in-progress"],
         "",
@@ -47,7 +47,7 @@ const FOREIGN: [(&[&str], &str, &str); 28] = [
         "",
         "there is no list of forbidden tools: list the permitted ones in `allowedTools`",
     ),
-    (&["json", "data"], "body", "write `body`: a map is sent as JSON"),
+    (&["json", "data"], "expect", "write `body`: a map is sent as JSON"),
     (&["expectStatus", "status"], "expect", "write `expect`, such as `expect: [200, 404]`"),
 ];
 

@@ -17,6 +17,7 @@ mod caches;
 mod examples;
 mod forms;
 mod hints;
+mod misspellings;
 mod mistakes;
 mod names;
 mod pipelines;
