@@ -1,5 +1,6 @@
 # The CI of this repository. Each suite is a target of `make`, and `.ci/run` lists the tools that a worker needs.
 name: CI
+strict: true
 triggers:
   push: { branches: [main], tags: ["v*"] }
   pullRequest: {}

@@ -33,7 +33,7 @@ def test_a_green_run_fails_unless_each_suite_has_tested(tmp_path: Path) -> None:
     )
     assert errors_of(clone(tmp_path, rules, workflow)) == [
         "chaos-smoke did not run: check its step in .orc/ci.yaml",
-        "conformance exited with 0, but planted failed",
+        "conformance failed: test planted failed, although the script's exit code is 0",
         "contract reported no executed test",
         "interop reported no executed test",
         "lint did not run: check its step in .orc/ci.yaml",
