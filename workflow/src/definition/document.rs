@@ -100,16 +100,12 @@ pub(super) fn compile(mut reader: Reader<'_>, root: &Node) -> Result<Compiled, D
     };
     (definition.options.vars, definition.options.permissions) = (vars, permissions);
     definition.options.cache_scope = cache_scope::read(&mut reader, root, definition.source.as_str());
-    if let Some(node) = root.get("timeout").filter(|_| has_timeout) {
-        limits::warn_of_waits(&mut reader, node, &definition);
-    }
+    limits::warn_of_waits(&mut reader, root.get("timeout").filter(|_| has_timeout), &definition);
     NameScope { before: Vec::new(), outer: &ended }.check(&mut reader, &uses, &ids);
     // Unused templates are not stored, so they are counted separately.
     let growth = std::mem::take(&mut reader.growth);
     uses::check_unused(&mut reader, root);
     check_growth(&reader, root)?;
-    definition.options.uses_pipeline_forms = reader.uses_pipeline_forms;
-    definition.options.has_flexible_budget = reader.has_flexible_budget;
     facts::record(&mut reader, &label_templates, &mut definition, has_timeout);
     definition.id = digest(&reader, definition.source.as_str());
     let (is_stored, warnings) = (reader.report.is_stored, reader.report.finish()?);

@@ -15,6 +15,8 @@ pub(super) fn record(
     definition: &mut Definition,
     has_timeout: bool,
 ) {
+    definition.options.uses_pipeline_forms = reader.uses_pipeline_forms;
+    definition.options.has_flexible_budget = reader.has_flexible_budget;
     if reader.rules < Rules::V5 {
         if !has_timeout {
             definition.timeout = Definition::marked_as_default(definition.timeout);

@@ -19,7 +19,8 @@ pub(super) fn of_run(reader: &mut Reader<'_>, root: &Node) -> (Duration, bool) {
 }
 
 /// Warns about steps that may wait longer than the run's explicit time limit.
-pub(super) fn warn_of_waits(reader: &mut Reader<'_>, node: &Node, definition: &Definition) {
+pub(super) fn warn_of_waits(reader: &mut Reader<'_>, given: Option<&Node>, definition: &Definition) {
+    let Some(node) = given else { return };
     let timeout = definition.timeout;
     for step in definition.all_steps() {
         let Some(wait) = longest_wait(step).filter(|wait| *wait >= timeout) else { continue };
