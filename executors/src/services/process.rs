@@ -21,6 +21,7 @@ use crate::job::{self, TempFolder};
 use crate::place::{Place, no_folder};
 use crate::process::{Finished, Folder, OutputLog, Program, Stopped};
 use crate::setup::StepSetup;
+use crate::shell::Shell;
 use crate::workdir::AttemptDir;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -31,6 +32,8 @@ const LINES_MAX: usize = 100;
 #[serde(default, rename_all = "camelCase")]
 pub(super) struct ProcessSetup {
     run: String,
+    /// The shell of `run` and `ready`.
+    shell: Option<String>,
     #[serde(deserialize_with = "crate::texts")]
     env: BTreeMap<String, String>,
     pub(super) port: Option<u16>,
@@ -70,10 +73,10 @@ impl Process {
         let program =
             Program { output_log: keep_last(Arc::clone(&lines)), ..surroundings.program(service, &port) };
         let task = tokio::spawn({
-            let (surroundings, script, ctx) = (Arc::clone(surroundings), service.run.clone(), ctx.clone());
+            let (surroundings, service, ctx) = (Arc::clone(surroundings), service.clone(), ctx.clone());
             let (name, port, end) = (name.clone(), Arc::clone(&port), Arc::clone(&end));
             async move {
-                let ended = surroundings.run(&ctx, &script, program, Some(port.number)).await;
+                let ended = surroundings.run(&ctx, &service, &service.run, program, Some(port.number)).await;
                 end.get_or_init(|| {
                     ended.map_or_else(TaskError::from, |done| exited(&name, done.exit_code()))
                 });
@@ -114,7 +117,8 @@ impl Process {
         }
         let Some(ready) = &service.ready else { return Ok(None) };
         let (ctx, _stop) = TaskCtx::detached(surroundings.order.clone());
-        let checked = surroundings.run(&ctx, ready, surroundings.program(service, &self.port), None).await?;
+        let checked =
+            surroundings.run(&ctx, service, ready, surroundings.program(service, &self.port), None).await?;
         Ok(checked.failure().map(|error| format!("`ready` ended with {}", error.message)))
     }
 
@@ -197,6 +201,7 @@ impl Surroundings {
     async fn run(
         &self,
         ctx: &TaskCtx,
+        service: &ProcessSetup,
         script: &str,
         mut program: Program,
         own_port: Option<u16>,
@@ -204,7 +209,8 @@ impl Surroundings {
         let (folder, links) = (&Folder::new()?, Links { own_port, ..self.links.clone() });
         let file = folder.path().join("script");
         std::fs::write(&file, script).map_err(no_folder)?;
-        program.argv = vec!["sh".into(), "-e".into(), file.into()];
+        program.argv =
+            Shell::new(service.shell.as_deref().unwrap_or("sh"), true)?.argv(&file, std::iter::empty());
         let Self { workdir, setup, dir, path_front, .. } = self;
         let place = Place { ctx, workdir, setup, dir, folder, path_front };
         Box::pin(place.execute(program, None, &links, |_closed| std::future::ready(Ok(())), &|_| ())).await

@@ -85,7 +85,7 @@ fn service(reader: &mut Reader<'_>, node: &Node) -> JsonValue {
     let mut service = if node.get("run").is_some() {
         let known = ["run", "env", "port", "ready", "readyTimeout", "needs"];
         reader.fields(node, "a service with `run`", &known, &[]);
-        json!({})
+        super::script::launcher(reader, None).map_or_else(|| json!({}), |shell| json!({ "shell": shell }))
     } else {
         let known = [
             "image",

@@ -235,6 +235,7 @@ impl<'c> Compiler<'c> {
             revisions: BTreeSet::new(),
             uses_pipeline_forms: false,
             has_budget: false,
+            prefers_bash: false,
             has_flexible_budget: false,
             vars: Vec::new(),
             matrix: Vec::new(),

@@ -23,14 +23,15 @@ const PAYLOADS: [&str; 8] = ["inputs", "outputs", "with", "config", "body", "pay
 pub(super) fn normalize(root: &mut Node) {
     super::repository::normalize(root);
     let templates = root.get("templates").cloned();
-    normalize_piece(root, templates.as_ref());
+    let is_of_repository = root.get("checkout").is_some();
+    normalize_piece(root, templates.as_ref(), is_of_repository);
     for template in root.get_mut("templates").map(Node::entries_mut).unwrap_or_default() {
-        normalize_piece(&mut template.value, templates.as_ref());
+        normalize_piece(&mut template.value, templates.as_ref(), is_of_repository);
     }
 }
 
 /// Normalizes a workflow or a template.
-fn normalize_piece(root: &mut Node, templates: Option<&Node>) {
+fn normalize_piece(root: &mut Node, templates: Option<&Node>, is_of_repository: bool) {
     texts(root, &["env", "labels"]);
     if let Some(defaults) = root.get_mut("defaults") {
         texts(defaults, &["env", "labels"]);
@@ -54,7 +55,10 @@ fn normalize_piece(root: &mut Node, templates: Option<&Node>) {
             && step.get("name").is_none()
             && has_step_content(step)
         {
-            name_step(step, position, &mut taken);
+            // The names in a stored workflow are part of its version, so they keep their numbers.
+            let script = step.get("run").and_then(Node::text).filter(|_| is_of_repository);
+            let title = script.and_then(super::script::title);
+            name_step(step, position, title, &mut taken);
         }
     });
 }
@@ -289,8 +293,13 @@ fn chosen_id(step: &Node, position: &StepPosition<'_>) -> String {
 }
 
 /// Gives a step a generated id and name. For example, the second step gets the id `step_2` and the name
-/// `Step 2`. Its first child gets `step_2_1` and `Step 2.1`.
-fn name_step(step: &mut Node, position: &StepPosition<'_>, taken: &mut BTreeSet<String>) {
+/// `Step 2`. Its first child gets `step_2_1` and `Step 2.1`. A `title` replaces that name.
+fn name_step(
+    step: &mut Node,
+    position: &StepPosition<'_>,
+    title: Option<String>,
+    taken: &mut BTreeSet<String>,
+) {
     let mut id = position.path.to_owned();
     for further in 2.. {
         if taken.insert(id.clone()) {
@@ -299,7 +308,7 @@ fn name_step(step: &mut Node, position: &StepPosition<'_>, taken: &mut BTreeSet<
         id = format!("{}_{further}", position.path);
     }
     let numbers = position.path.split('_').filter(|part| part.bytes().all(|byte| byte.is_ascii_digit()));
-    let name = format!("Step {}", numbers.collect::<Vec<_>>().join("."));
+    let name = title.unwrap_or_else(|| format!("Step {}", numbers.collect::<Vec<_>>().join(".")));
     let (at, pointer) = (step.at, step.pointer.clone());
     let Value::Map(entries) = &mut step.value else { return };
     for (key, text) in [("id", id), ("name", name)] {

@@ -77,6 +77,8 @@ pub(super) struct Reader<'c> {
     pub(super) uses_pipeline_forms: bool,
     /// Whether the workflow has a `budget` at its top.
     pub(super) has_budget: bool,
+    /// Whether scripts without a `shell` run in Bash where there is one. A strict file implies this.
+    pub(super) prefers_bash: bool,
     /// Whether a budget has an expression or `onExceeded`.
     pub(super) has_flexible_budget: bool,
     /// The declared variables. Without any, `vars` is an ordinary name.

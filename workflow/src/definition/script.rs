@@ -10,6 +10,12 @@ use super::{inherit::Defaults, read::Reader, template};
 const KNOWN: [&str; 3] = ["sh", "bash", "python3"];
 /// The shell options that are valid both on the command line and in a `set` command.
 const SET: &str = "aefuvx";
+/// The shells that get `pipefail` only in a strict file.
+const PLAIN_SHELLS: [&str; 6] = ["sh", "dash", "ash", "ksh", "mksh", "zsh"];
+/// Bash, with the options under which a script for dash keeps its result.
+const BASH: &str = "bash -O xpg_echo -O expand_aliases";
+/// In characters. A title thus stays below the limit of a name.
+const TITLE_LENGTH_MAX: usize = 60;
 
 /// Adds the default `shell` and `workdir`, unless the script has its own. Returns whether they have expressions.
 pub(super) fn inherit(
@@ -40,6 +46,10 @@ pub(super) fn finish(reader: &mut Reader<'_>, config: &mut Map<String, JsonValue
     let text = |key: &str| config.get(key).and_then(JsonValue::as_str);
     let Some(script) = text("script") else { return };
     let program = text("shell").or_else(|| first_line(script)).map(str::trim);
+    if let Some(shell) = launcher(reader, program) {
+        config.insert("shell".to_owned(), shell.into());
+        return set_ci(reader, config);
+    }
     let known = program.map_or(Some(("sh", "")), known);
     let options = match known {
         Some(("sh", "")) => "set -e; ".to_owned(),
@@ -59,6 +69,42 @@ pub(super) fn finish(reader: &mut Reader<'_>, config: &mut Map<String, JsonValue
     }
     reader.revisions.insert("scripts stop at the first failure");
     set_ci(reader, config);
+}
+
+/// Returns the `shell` for a script whose interpreter depends on what is installed. `given` is the author's choice.
+///
+/// The command tries each candidate where the script runs, which may be a sandbox or a container. It needs
+/// nothing new from a worker, so a pool of mixed versions gives one result. See decision 096.
+pub(super) fn launcher(reader: &mut Reader<'_>, given: Option<&str>) -> Option<String> {
+    let given = given
+        .map(|given| known(given).filter(|(_, options)| options.is_empty()).map_or(given, |known| known.0));
+    let (mut candidates, fallback) = match given {
+        // Bash before 4.4 lacks `inherit_errexit`.
+        None if reader.prefers_bash || reader.is_strict => {
+            (vec![format!("{BASH} -O inherit_errexit"), BASH.to_owned()], "sh")
+        }
+        Some(shell) if reader.is_strict && PLAIN_SHELLS.contains(&shell) => (Vec::new(), shell),
+        _ => return None,
+    };
+    if reader.is_strict {
+        candidates.push(fallback.to_owned());
+        candidates.iter_mut().for_each(|candidate| candidate.push_str(" -o pipefail"));
+    }
+    reader.revisions.insert("scripts look for their shell");
+    let candidates = candidates.join("\" \"");
+    Some(format!(
+        r#"sh -c 'for ORC_SH in "{candidates}"; do $ORC_SH -n /dev/null 2>/dev/null && exec $ORC_SH -e "$0" "$@"; done; exec {fallback} -e "$0" "$@"'"#
+    ))
+}
+
+/// The first command of a script, shortened, as the name of its step.
+pub(super) fn title(script: &str) -> Option<String> {
+    let is_command = |line: &&str| !line.is_empty() && !line.starts_with('#') && !line.starts_with("set -");
+    let line = script.lines().map(str::trim).find(is_command).filter(|line| !template::has_any(line))?;
+    let line = line.replace(char::is_control, " ");
+    let kept: String = line.chars().take(TITLE_LENGTH_MAX).collect();
+    let mark = if kept.len() < line.len() { "…" } else { "" };
+    Some(format!("{}{mark}", kept.trim())).filter(|title| !title.is_empty())
 }
 
 /// Tools behave differently under `CI=true`. The compiler sets it, so stored versions keep their behaviour.

@@ -153,6 +153,7 @@ pub(super) fn normalize(root: &mut Node) {
 
 /// Applies the defaults of a repository's file. The file's own settings are read afterwards.
 pub(super) fn set_defaults(reader: &mut Reader<'_>, checkout: &Node, defaults: &mut Defaults<'_>) {
+    reader.prefers_bash = true;
     defaults.timeout = TIMEOUT;
     defaults.retry.limit = 1;
     defaults.merges_streams = true;

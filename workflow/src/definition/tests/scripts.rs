@@ -4,7 +4,7 @@ use orc_domain::DefinitionId;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use super::{compiled, steps, task};
+use super::{compiled, repositories::file, steps, task};
 
 /// Checks that a script compiles to the expected task config, ignoring the environment.
 fn check(fields: &Value, expected: &Value) {
@@ -96,4 +96,74 @@ fn scripts_inherit_shell_and_workdir_from_defaults() {
         assert_eq!([&config["shell"], &config["workdir"]], expected);
         assert_eq!(templated, expected[1] != "own");
     }
+}
+
+/// Runs a repository's script as a worker does, with only these programs. Returns its success and its output.
+fn outcome(top: &str, step: &Value, programs: &[&str]) -> (bool, String) {
+    let fields = step.to_string();
+    let compiled = file(top, &fields[1..fields.len() - 1]).unwrap();
+    let config = task(&compiled.definition.steps[0]).1;
+    let folder = std::env::temp_dir().join(format!("orc-shell-{}", uuid::Uuid::new_v4()));
+    std::fs::create_dir(&folder).unwrap();
+    std::fs::write(folder.join("script"), config["script"].as_str().unwrap()).unwrap();
+    for program in programs {
+        std::os::unix::fs::symlink(format!("/bin/{program}"), folder.join(program)).unwrap();
+    }
+    let mut command = std::process::Command::new("/bin/sh");
+    command.arg("-c").arg(format!("{} ./script 'an argument'", config["shell"].as_str().unwrap()));
+    let output = command.current_dir(&folder).env("PATH", &folder).output().unwrap();
+    std::fs::remove_dir_all(&folder).unwrap();
+    (output.status.success(), String::from_utf8(output.stdout).unwrap())
+}
+
+#[test]
+fn a_script_of_a_repository_runs_in_bash_and_keeps_the_result_of_dash() {
+    for (script, passes, printed) in [
+        ("if [[ -f script ]]; then exit 1; fi", false, ""),
+        ("false &> log", false, ""),
+        ("all=(a b); set -euo pipefail; echo ${all[1]} $LINENO \"$1\"", true, "b 1 an argument\n"),
+        (r"echo 'a\tb'; echo -n c", true, "a\tb\nc"),
+        ("alias say=echo\nsay a", true, "a\n"),
+        ("a=$(false; echo on); echo $a", false, ""),
+        ("false | true", true, ""),
+    ] {
+        let found = outcome("", &json!({ "run": script }), &["sh", "bash"]);
+        assert_eq!(found, (passes, printed.to_owned()), "{script}");
+    }
+}
+
+#[test]
+fn a_script_runs_in_sh_where_there_is_no_bash() {
+    for top in ["", "strict: true"] {
+        let step = json!({ "run": "echo \"$1\"; false; echo on" });
+        assert_eq!(outcome(top, &step, &["sh"]), (false, "an argument\n".to_owned()));
+    }
+}
+
+#[test]
+fn a_strict_file_gets_pipefail_where_the_shell_has_it() {
+    let outcome = |step: Value| outcome("strict: true", &step, &["sh", "bash"]);
+    assert_eq!(outcome(json!({ "run": "echo a; false | true" })), (false, "a\n".to_owned()));
+    assert_eq!(outcome(json!({ "run": "echo a", "shell": "sh" })), (true, "a\n".to_owned()));
+}
+
+#[test]
+fn checks_and_services_get_the_shell_of_scripts_unless_the_author_chooses() {
+    let config = |step: &str| task(&file("", step).unwrap().definition.steps[0]).1;
+    let script = config("run: x, services: { web: { run: y } }");
+    assert!(script["shell"].as_str().unwrap().contains("bash"));
+    assert_eq!(script["orc.setup"]["serviceGroups"][0]["processes"]["web"]["shell"], script["shell"]);
+    assert_eq!(config("agent: { provider: p, prompt: p, check: x }")["check"]["shell"], script["shell"]);
+    assert_eq!(config("run: x, shell: sh")["shell"], "sh");
+}
+
+#[test]
+fn an_unnamed_step_of_a_repository_is_named_after_its_first_command() {
+    let long = "é".repeat(61);
+    let steps = json!([{ "run": "#!/bin/sh\nset -u\n\n make test\nb" }, { "run": long }, { "run": "# a" }]);
+    let definition =
+        compiled(&json!({ "name": "W", "checkout": true, "steps": steps }).to_string()).definition;
+    let names: Vec<String> =
+        definition.steps.iter().map(|step| format!("{} {}", step.id, step.name)).collect();
+    assert_eq!(names, ["step_1 make test", &format!("step_2 {}…", "é".repeat(60)), "step_3 Step 3"]);
 }
