@@ -1,5 +1,5 @@
 //! Passes the variables in `$ORC_ENV` and the folders in `$ORC_PATH` to later steps. They are stored with the
-//! workspace, because they mostly name its files and may contain secrets.
+//! workspace, because they mostly name its files and may contain secrets. The same file holds the workspace's masks.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -25,6 +25,9 @@ pub(crate) const FILE: &str = "exports.json";
 /// Each variable names a file of the same name in the attempt's folder.
 pub(crate) const FILES: [&str; 2] = ["ORC_ENV", "ORC_PATH"];
 
+/// Parallel steps change [`FILE`] one after another.
+static TURN: Mutex<()> = Mutex::new(());
+
 /// The exports of a workspace, as one step sees them.
 pub(crate) struct Exports {
     file: PathBuf,
@@ -43,6 +46,24 @@ struct Stored {
     env: BTreeMap<String, Export>,
     /// The newest folder is the first.
     path: Vec<Export>,
+    /// See [`crate::masks`].
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    masks: Vec<String>,
+}
+
+impl Stored {
+    fn read(file: &Path) -> io::Result<Self> {
+        match fs::read(file) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Self::default()),
+            bytes => Ok(serde_json::from_slice(&bytes?)?),
+        }
+    }
+
+    fn write(&self, file: &Path) -> io::Result<()> {
+        let draft = file.with_extension("new");
+        fs::write(&draft, serde_json::to_vec(self)?)?;
+        fs::rename(&draft, file)
+    }
 }
 
 #[derive(PartialEq, Serialize, Deserialize)]
@@ -105,7 +126,6 @@ impl Exports {
 
     /// Stores what a script has written. After a mistake, nothing of it is stored.
     pub(crate) fn collect(&self, attempt: &Path) -> Result<(), TaskError> {
-        static TURN: Mutex<()> = Mutex::new(());
         let [env, path] = FILES.map(|name| match read_plain(&attempt.join(name)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(String::new()),
             Err(error) => Err(invalid(&format!("${name}"), &format!("cannot be read: {error}"))),
@@ -157,22 +177,32 @@ impl Exports {
     }
 
     fn load(&self) -> io::Result<Stored> {
-        match fs::read(&self.file) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Stored::default()),
-            bytes => Ok(serde_json::from_slice(&bytes?)?),
-        }
+        Stored::read(&self.file)
     }
 
     fn save(&self, stored: &Stored) -> Result<(), TaskError> {
-        let (bytes, draft) =
-            (serde_json::to_vec(stored).expect("texts serialize"), self.file.with_extension("new"));
-        if bytes.len() > BYTES_MAX {
+        if serde_json::to_vec(&(&stored.env, &stored.path)).expect("texts serialize").len() > BYTES_MAX {
             let limit =
                 format!("may have {} KiB in a workspace: put large values into files", BYTES_MAX / 1024);
             return Err(invalid("$ORC_ENV", &limit));
         }
-        fs::write(&draft, bytes).and_then(|()| fs::rename(&draft, &self.file)).map_err(unusable)
+        stored.write(&self.file).map_err(unusable)
     }
+}
+
+/// The masks in [`FILE`]. If that file is unreadable, [`Exports::apply`] fails the step.
+pub(crate) fn masks(file: &Path) -> Vec<String> {
+    Stored::read(file).unwrap_or_default().masks
+}
+
+pub(crate) fn add_mask(file: &Path, value: &str) -> io::Result<()> {
+    let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut stored = Stored::read(file)?;
+    if stored.masks.iter().any(|known| known == value) {
+        return Ok(());
+    }
+    stored.masks.push(value.to_owned());
+    stored.write(file)
 }
 
 /// Adapts the content of [`FILE`] to a workspace that has another path.

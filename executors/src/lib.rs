@@ -19,6 +19,7 @@ mod http;
 mod isolation;
 mod job;
 mod json;
+mod masks;
 mod output;
 mod place;
 mod process;
@@ -34,6 +35,7 @@ mod shell;
 mod simple;
 mod stable_folder;
 mod store_outage;
+mod summary;
 mod workdir;
 mod workspaces;
 

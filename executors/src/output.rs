@@ -48,13 +48,18 @@ pub(crate) fn read_so_far(path: &Path) -> Map<String, Value> {
 
 /// Reads a small regular file, and follows no link.
 pub(crate) fn read_plain(path: &Path) -> io::Result<String> {
-    let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
-    let (file, mut bytes) = (fs::File::from(rustix::fs::open(path, flags, Mode::empty())?), Vec::new());
+    let (file, mut bytes) = (open_plain(path)?, Vec::new());
     if !file.metadata().is_ok_and(|file| file.is_file() && file.len() <= RESULT_BYTES_MAX as u64) {
         return Err(io::Error::other(format!("it is not a file of at most {RESULT_BYTES_MAX} bytes")));
     }
     file.take(RESULT_BYTES_MAX as u64).read_to_end(&mut bytes)?;
     Ok(String::from_utf8_lossy(&bytes).into_owned())
+}
+
+/// Opens a file without following a link, or waiting for the writer of a pipe.
+pub(crate) fn open_plain(path: &Path) -> io::Result<fs::File> {
+    let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
+    Ok(fs::File::from(rustix::fs::open(path, flags, Mode::empty())?))
 }
 
 fn parse(name: &str, text: &str, output: &mut Map<String, Value>) -> Result<(), TaskError> {

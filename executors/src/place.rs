@@ -14,6 +14,7 @@ use tokio::process::ChildStdin;
 
 use crate::exports::extend_path;
 use crate::job::ConfinedFolders;
+use crate::masks::Masks;
 use crate::process::{self, Finished, Folder, Program, Stopped};
 use crate::proxy::{self, Exits, Models};
 use crate::run::MOUNT;
@@ -81,6 +82,7 @@ impl Place<'_> {
         };
         self.add_variables(&mut program)?;
         program.env.extend(links.variables());
+        program.masks.get_or_insert_with(|| Masks::of(dir));
         let ended = if let Some(container) = &setup.container {
             let job = container::Job {
                 engine: workdir.isolation.engine()?,

@@ -2,22 +2,43 @@
 //! worker's credentials, and recognizes only long pieces. See decision 050.
 
 use std::borrow::Cow;
-use std::sync::Arc;
+use std::fmt;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use orc_client::TaskCtx;
 use orc_client::wire::setup::TaskSecrets;
 use orc_internal::redaction::{Cuts, End, Part, Redacted, Redactor, ScreenRedactor, Wanted};
 use serde::de::IgnoredAny;
 
+use crate::masks::{self, Masks};
+
 /// Shorter values are left to the node. They could match the words of an agent's protocol.
 const VALUE_BYTES_MIN: usize = 8;
+/// Follows the words "the secret" in a notice.
+const MASK_NAME: &str = "of `add-mask`";
 
 /// Hides secrets, tokens and the worker's credentials in the texts of one attempt.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Redaction {
-    pub(crate) redactor: Arc<Redactor>,
+    pub(crate) known: Arc<Known>,
+    pub(crate) masked: Option<Arc<Masked>>,
     /// Whether the worker parses lines as JSON, so that they must stay valid.
     pub(crate) keeps_json: bool,
+}
+
+/// The values that are known before the program starts.
+#[derive(Default)]
+pub(crate) struct Known {
+    secrets: Vec<(String, String)>,
+    redactor: Arc<Redactor>,
+}
+
+/// The values that the program may add while it runs.
+pub(crate) struct Masked {
+    masks: Masks,
+    /// The number of masks that the redactor finds besides the known values. A second redactor would not do,
+    /// because hiding one value can split another.
+    built: Mutex<(usize, Arc<Redactor>)>,
 }
 
 impl Redaction {
@@ -28,8 +49,41 @@ impl Redaction {
     pub(crate) fn with_credentials(ctx: &TaskCtx, credentials: &[(String, String)]) -> Self {
         let credentials = credentials.iter().map(|(name, value)| (name.as_str(), value.as_str()));
         let secrets = ctx.secrets().into_iter().flat_map(TaskSecrets::iter).chain(credentials);
-        let redactor = Redactor::new(secrets.filter(|(_, value)| value.len() >= VALUE_BYTES_MIN));
-        Self { redactor: Arc::new(redactor), keeps_json: false }
+        let secrets: Vec<_> = secrets.filter(|(_, value)| value.len() >= VALUE_BYTES_MIN).collect();
+        let redactor = Arc::new(Redactor::new(secrets.iter().copied()));
+        let secrets = secrets.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+        Self { known: Arc::new(Known { secrets, redactor }), ..Self::default() }
+    }
+
+    /// Also hides the present and future values of `masks`.
+    pub(crate) fn with_masks(self, masks: Option<Masks>) -> Self {
+        let built = Mutex::new((0, Arc::clone(&self.known.redactor)));
+        Self { masked: masks.map(|masks| Arc::new(Masked { masks, built })), ..self }
+    }
+
+    pub(crate) fn masks(&self) -> Option<&Masks> {
+        self.masked.as_ref().map(|masked| &masked.masks)
+    }
+
+    pub(crate) fn redactor(&self) -> Arc<Redactor> {
+        let Some(masked) = &self.masked else { return Arc::clone(&self.known.redactor) };
+        let (values, mut built) =
+            (masked.masks.values(), masked.built.lock().unwrap_or_else(PoisonError::into_inner));
+        if built.0 != values.len() {
+            let known = self.known.secrets.iter().map(|(name, value)| (name.as_str(), value.as_str()));
+            let added = values.iter().filter(|value| !self.keeps_json || value.len() >= VALUE_BYTES_MIN);
+            let redactor = Redactor::new(known.chain(added.map(|value| (MASK_NAME, value.as_str()))));
+            *built = (values.len(), Arc::new(redactor));
+        }
+        Arc::clone(&built.1)
+    }
+
+    /// Removes the lines that have added masks.
+    pub(crate) fn without_commands<'t>(&self, text: &'t str) -> Cow<'t, str> {
+        if self.masked.is_none() || !text.contains(masks::COMMAND) {
+            return Cow::Borrowed(text);
+        }
+        Cow::Owned(text.split_inclusive('\n').filter(|line| masks::value_in(line).is_none()).collect())
     }
 
     /// Redacts a log line or an error message.
@@ -39,6 +93,8 @@ impl Redaction {
 
     /// Redacts a text that later steps can read. It keeps single lines of multi-line secrets.
     pub(crate) fn output(&self, text: &str, end: End) -> String {
+        let kept = self.without_commands(text);
+        let text: &str = &kept;
         let is_unfinished = end != End::Complete && !text.lines().next_back().is_some_and(is_json);
         match self.keeps_json && !is_unfinished {
             true => {
@@ -49,11 +105,18 @@ impl Redaction {
     }
 
     fn redact<'t>(&self, text: &'t str, end: End, wanted: Wanted<'_>) -> Cow<'t, str> {
-        let redacted = match self.redactor.redact_excerpt(text, Cuts { start: false, end }, wanted) {
-            Some(_) if self.keeps_json && is_json(text) => self.redactor.redact_json(text, wanted),
+        let redactor = self.redactor();
+        let redacted = match redactor.redact_excerpt(text, Cuts { start: false, end }, wanted) {
+            Some(_) if self.keeps_json && is_json(text) => redactor.redact_json(text, wanted),
             redacted => redacted,
         };
         redacted.map_or(Cow::Borrowed(text), |Redacted { text, .. }| Cow::Owned(text))
+    }
+}
+
+impl fmt::Debug for Redaction {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_struct("Redaction").finish_non_exhaustive()
     }
 }
 
@@ -84,6 +147,20 @@ mod tests {
             Redaction { keeps_json: true, ..Redaction::with_credentials(&context().0, &credentials) };
         let lines = |key| format!("{{\"type\":\"{key}\",\"usd\":0.30000000000000004}}\n{{ {key}\n");
         assert_eq!(redaction.output(&lines("00000000"), End::Complete), lines("***"));
+    }
+
+    #[test]
+    fn a_mask_inside_a_secret_or_around_it_reveals_no_rest() {
+        let (credentials, masks) = ([("KEY".to_owned(), "sk-0123456789".to_owned())], Masks::default());
+        let redaction =
+            Redaction::with_credentials(&context().0, &credentials).with_masks(Some(masks.clone()));
+        assert_eq!(redaction.line("2345", End::Complete), "2345");
+        masks.add("2345").unwrap();
+        masks.add("user:sk-0123456789@host").unwrap();
+        assert_eq!(
+            redaction.line("2345 sk-0123456789 user:sk-0123456789@host", End::Complete),
+            "*** *** ***"
+        );
     }
 
     #[test]

@@ -13,23 +13,29 @@ use futures::future::BoxFuture;
 use orc_api::abilities::{self, Ability};
 use orc_client::wire::{self, Millis, Raw, codes};
 use orc_client::{TaskCtx, TaskError, TaskHandler};
+use orc_internal::redaction::End;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
 use crate::checkpoint::effects::before_script;
 use crate::exports::Exports;
 use crate::faults::before_start;
+use crate::masks::Masks;
 use crate::place::Place;
 use crate::process::{Finished, Folder, OutputLog, Program, Stopped, TAIL_BYTES};
+use crate::redaction::Redaction;
 use crate::setup::{ExpectedReports, Prepared, unless_cancelled};
 use crate::shell::Shell;
-use crate::{RESULT_BYTES_MAX, Workdir, output, too_large};
+use crate::{RESULT_BYTES_MAX, Workdir, cut, output, summary, too_large};
 
 /// The path at which a container or a sandbox sees its workspace.
 pub(crate) const MOUNT: &str = "/workspace";
 
 /// How many bytes of stdout and of stderr are kept if the task's result would otherwise be too large.
 const SHORT_TAIL_BYTES: usize = 4 * 1024;
+/// How much of a script its log shows.
+const SHOWN_LINES_MAX: usize = 200;
+const SHOWN_LINE_BYTES_MAX: usize = 500;
 
 /// The handler of the `run` action.
 #[derive(Clone, Default)]
@@ -97,6 +103,25 @@ struct Run {
     input: Map<String, Value>,
 }
 
+impl Run {
+    /// The lines that show the script in its log.
+    fn shown(&self, redaction: &Redaction) -> Vec<String> {
+        // The compiler puts one `set` command before each script for these shells.
+        let has_prefix = !self.errexit && matches!(self.shell.as_deref(), None | Some("sh" | "bash"));
+        let parts =
+            self.script.split_once("; ").filter(|(first, _)| has_prefix && first.starts_with("set -"));
+        let script = redaction.line(parts.map_or(self.script.as_str(), |(_, own)| own), End::Complete);
+        let mut lines = vec!["::group::Script".to_owned()];
+        lines.extend(script.lines().take(SHOWN_LINES_MAX).map(|line| cut::head(line, SHOWN_LINE_BYTES_MAX)));
+        let count = script.lines().count();
+        lines.extend(
+            (count > SHOWN_LINES_MAX).then(|| format!("({SHOWN_LINES_MAX} of {count} lines are shown)")),
+        );
+        lines.push("::endgroup::".to_owned());
+        lines
+    }
+}
+
 /// The files for a script.
 struct Files {
     script: PathBuf,
@@ -106,19 +131,23 @@ struct Files {
     output: PathBuf,
     /// The path in `$ORC_VARS`.
     vars: PathBuf,
+    /// The path in `$ORC_SUMMARY`.
+    summary: PathBuf,
     /// The default working directory.
     work: PathBuf,
 }
 
 impl Files {
     fn write(folder: &Path, run: &Run, shell: &Shell) -> Result<Self, TaskError> {
-        let [input, output, vars, work] = ["input", "output", "vars", "work"].map(|name| folder.join(name));
-        let files = Self { script: folder.join(shell.file_name()), input, output, vars, work };
+        let [input, output, vars, summary, work] =
+            ["input", "output", "vars", "summary", "work"].map(|name| folder.join(name));
+        let files = Self { script: folder.join(shell.file_name()), input, output, vars, summary, work };
         let given = serde_json::to_vec(&run.input).expect("JSON values serialize");
         fs::write(&files.script, &run.script)
             .and_then(|()| fs::write(&files.input, given))
             .and_then(|()| fs::write(&files.output, ""))
             .and_then(|()| fs::write(&files.vars, ""))
+            .and_then(|()| fs::write(&files.summary, ""))
             .and_then(|()| fs::create_dir_all(&files.work))
             .map_err(|error| {
                 TaskError::new("NO_FOLDER", format!("the script's folder cannot be written: {error}"))
@@ -133,6 +162,7 @@ impl Files {
         env.push(("ORC_INPUT".into(), self.input.clone().into()));
         env.push(("ORC_OUTPUT".into(), self.output.clone().into()));
         env.push(("ORC_VARS".into(), self.vars.clone().into()));
+        env.push(("ORC_SUMMARY".into(), self.summary.clone().into()));
         env
     }
 }
@@ -144,27 +174,29 @@ async fn run(ctx: TaskCtx, mut run: Run, scripts: Scripts) -> Result<Value, Task
     let shell = Shell::new(run.shell.as_deref().unwrap_or("sh"), run.errexit)?;
     let folder = Folder::new().map_err(before_start)?;
     let files = Files::write(folder.path(), &run, &shell).map_err(before_start)?;
-    let dir = scripts.workdir.enter(&ctx, run.workdir, &files.work).await?;
+    let dir = scripts.workdir.enter(&ctx, run.workdir.take(), &files.work).await?;
     let (exports, mut path_front) = (Exports::of(&ctx, &dir, &setup), String::new());
     if let Some(exports) = &exports {
         path_front = exports.apply(&ctx, &mut run.env)?;
         Exports::offer(folder.path(), &mut run.env);
     }
     let credentials = if setup.confined { Vec::new() } else { scripts.workdir.pass_env(&mut run.env) };
+    let redaction = Redaction::with_credentials(&ctx, &credentials).with_masks(Some(Masks::of(&dir)));
+    show_script(&ctx, &run, &redaction);
     let _temp =
         crate::job::add_variables(&scripts.workdir, &setup, &dir, &mut run.env).map_err(before_start)?;
     let home = setup.home(&dir, folder.path(), &mut run.env);
     let prepared = setup.prepare(&ctx, &dir, home).await.map_err(before_start)?;
     let baseline =
         unless_cancelled(&ctx, before_script(&ctx, dir.workspace.as_ref(), folder.path())).await??;
-    let reports = prepared.expect_reports(&credentials).await;
+    let reports = prepared.expect_reports(&redaction).await;
     let program = Program {
         argv: shell.argv(&files.script, run.args.into_iter().map(crate::text)),
         dir: Some(dir.path.clone()),
         scrubbed: true,
         env: files.added_to(run.env),
         credentials,
-        input: Vec::new(),
+        masks: redaction.masks().cloned(),
         timeout: run.timeout.map(Duration::from),
         output_bytes: TAIL_BYTES,
         output_log: OutputLog::Lines,
@@ -179,8 +211,11 @@ async fn run(ctx: TaskCtx, mut run: Run, scripts: Scripts) -> Result<Value, Task
         folder: &folder,
         path_front: &path_front,
     };
-    let on_stop =
-        |partial: Option<&Finished>| leave(&ctx, partial, true, &output::read_so_far(&files.output));
+    let on_stop = |partial: Option<&Finished>| {
+        let mut output = output::read_so_far(&files.output);
+        summary::add(&files.summary, &redaction, &mut output).ok();
+        leave(&ctx, partial, true, &output);
+    };
     let ended =
         Box::pin(place.run_reporting_stop(program, None, |_closed| std::future::ready(Ok(())), &on_stop))
             .await;
@@ -188,7 +223,15 @@ async fn run(ctx: TaskCtx, mut run: Run, scripts: Scripts) -> Result<Value, Task
         Box::pin(baseline.store_changes(&ctx, folder.path())).await;
     }
     let export_error = exports.and_then(|exports| exports.collect(folder.path()).err());
-    conclude(&ctx, ended, &files, &prepared, reports, export_error).await
+    conclude(&ctx, ended, &files, &prepared, reports, export_error, &redaction).await
+}
+
+/// Begins the log with the script, if the step has a checkout. Programs read the logs of other steps as they are.
+fn show_script(ctx: &TaskCtx, run: &Run, redaction: &Redaction) {
+    // The node puts `:` in place of a script whose effects it only restores.
+    if ctx.setup().is_some_and(|setup| setup.step.contains_key("checkout")) && run.script != ":" {
+        run.shown(redaction).iter().for_each(|line| ctx.log_to(&wire::LogStream::System, line));
+    }
 }
 
 /// Reads what the script has written, and stores its files.
@@ -199,6 +242,7 @@ async fn conclude(
     prepared: &Prepared<'_>,
     reports: Option<ExpectedReports>,
     export_error: Option<TaskError>,
+    redaction: &Redaction,
 ) -> Result<Value, TaskError> {
     let (finished, failure) = match ended {
         Ok(finished) => {
@@ -217,6 +261,10 @@ async fn conclude(
         .or_else(|| output.as_ref().err().cloned())
         .or_else(|| output::set_vars(ctx, &files.vars).err());
     let mut output = output.unwrap_or_else(|_| output::read_so_far(&files.output));
+    check_masks(ctx, redaction, &output, failure.as_mut());
+    if let Err(why) = summary::add(&files.summary, redaction, &mut output) {
+        ctx.log_to(&wire::LogStream::System, format!("Warning: {why}"));
+    }
     let keep = |output: &Map<String, Value>| leave(ctx, Some(&finished), is_stopped, output);
     if let Some(reports) = reports {
         keep(&output);
@@ -231,6 +279,29 @@ async fn conclude(
     }
     let failure = prepared.finish(&mut output, failure, &keep).await;
     failure.map_or_else(|| result(&finished, &output), Err).inspect_err(|_| keep(&output))
+}
+
+/// Hides masks in an error, which may quote a file. Outputs keep them, so that a printed line cannot change a result.
+fn check_masks(
+    ctx: &TaskCtx,
+    redaction: &Redaction,
+    output: &Map<String, Value>,
+    failure: Option<&mut TaskError>,
+) {
+    let values = redaction.masks().map(|masks| masks.values().clone()).unwrap_or_default();
+    if values.is_empty() {
+        return;
+    }
+    if let Some(error) = failure {
+        error.message = redaction.line(&error.message, End::Complete).into_owned();
+    }
+    let vars = ctx.vars().map(|vars| vars.get().to_owned()).unwrap_or_default();
+    let written = format!("{}{vars}", json!(output));
+    if values.iter().any(|value| written.contains(value.as_str())) {
+        let warning = "Warning: an output or a variable has a masked value, which every reader of the run can see \
+                       there: pass it through $ORC_ENV instead";
+        ctx.log_to(&wire::LogStream::System, warning);
+    }
 }
 
 fn is_stop(error: &TaskError) -> bool {
@@ -413,6 +484,42 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn a_masked_value_is_in_no_log_error_stream_or_summary() {
+        let (ctx, _stop) = context();
+        let script = "echo ::add-mask::t0ken; echo got t0ken; echo '# t0ken' >>$ORC_SUMMARY; exit 1";
+        let failure = outcome_of(ctx.clone(), json!({ "run": script })).await.unwrap_err();
+        assert_eq!(failure.message, "exit code 1: got ***");
+        let left: Value = serde_json::from_str(ctx.left().unwrap().get()).unwrap();
+        assert_eq!(left, json!({ "exitCode": 1, "stdout": "got ***\n", "stderr": "", "summary": "# ***\n" }));
+        assert_eq!(ctx.logged()[0].text, "got ***");
+
+        let script = "echo ::add-mask::t0ken >&2; echo t0ken >$ORC_OUTPUT";
+        let failure = outcome(json!({ "run": script })).await.unwrap_err();
+        assert_eq!(failure.message, "$ORC_OUTPUT has a line without `=`: ***");
+    }
+
+    #[tokio::test]
+    async fn a_mask_changes_no_written_output_and_warns_of_it() {
+        let (ctx, _stop) = context();
+        let script = "echo ::add-mask::rejected; echo verdict=rejected >$ORC_OUTPUT";
+        assert_eq!(outcome_of(ctx.clone(), json!({ "run": script })).await.unwrap()["verdict"], "rejected");
+        assert!(ctx.logged()[0].text.contains("pass it through $ORC_ENV"));
+    }
+
+    #[test]
+    fn the_log_shows_a_script_as_its_author_wrote_it() {
+        let key = [("KEY".to_owned(), "sk-0123456789".to_owned())];
+        let redaction = Redaction::with_credentials(&context().0, &key);
+        let shown = |payload: Value| serde_json::from_value::<Run>(payload).unwrap().shown(&redaction);
+        let of_bash =
+            shown(json!({ "script": "set -eo pipefail; set -x; a\r\nb sk-0123456789\n", "shell": "bash" }));
+        assert_eq!(of_bash, ["::group::Script", "set -x; a", "b ***", "::endgroup::"]);
+        assert_eq!(shown(json!({ "script": "set -x; a", "shell": "sh -c x" }))[1], "set -x; a");
+        let long = shown(json!({ "script": "a\n".repeat(300) }));
+        assert_eq!(long[SHOWN_LINES_MAX + 1..], ["(200 of 300 lines are shown)", "::endgroup::"]);
+    }
+
+    #[tokio::test]
     async fn the_environment_is_scrubbed() {
         assert!(std::env::var_os("CARGO_MANIFEST_DIR").is_some());
         let output = outcome(json!({ "run": "env", "env": { "MINE": "1" } })).await.expect("a result");
@@ -429,6 +536,7 @@ mod tests {
                 "ORC_INPUT",
                 "ORC_OUTPUT",
                 "ORC_RUN_ID",
+                "ORC_SUMMARY",
                 "ORC_TASK_ID",
                 "ORC_TASK_TOKEN",
                 "ORC_VARS",

@@ -2,20 +2,25 @@
 
 use std::borrow::Cow;
 use std::sync::Arc;
+use std::time::Duration;
 
 use orc_client::TaskCtx;
 use orc_client::wire::{LOG_LINE_BYTES_MAX, LogStream, cut_log_line};
 use orc_internal::redaction::{CUT_MARK, End};
 use tokio::sync::mpsc;
+use tokio::time::Instant;
 
 use super::streams::Exit;
 use super::tail::Tail;
+use crate::masks::{self, NotMasked};
 use crate::redaction::Redaction;
 
 /// Lines are truncated to about this many bytes before they are passed to a [`LineFormatter`].
 const FORMATTER_INPUT_BYTES_MAX: usize = 1024 * 1024;
 /// How much of the end of a cut line is logged on a line of its own.
 const END_BYTES: usize = 2048;
+/// How often the state of a progress bar is logged while it runs.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Converts a machine-readable line to human-readable text. `None` leaves the line out of the log.
 pub(crate) type LineFormatter = Arc<dyn Fn(&str) -> Option<String> + Send + Sync>;
@@ -45,6 +50,10 @@ pub(super) struct Lines {
     tail: Option<Tail>,
     /// Whether a carriage return has ended the last line, so that a line feed adds no empty one.
     is_after_return: bool,
+    /// Whether `line` has ended with a carriage return and is not logged yet. Further text replaces it.
+    is_held: bool,
+    /// When the first line was held since a line was logged.
+    held_since: Option<Instant>,
 }
 
 impl Lines {
@@ -59,6 +68,8 @@ impl Lines {
             is_cut: false,
             tail: None,
             is_after_return: false,
+            is_held: false,
+            held_since: None,
         }
     }
 
@@ -78,6 +89,10 @@ impl Lines {
         for piece in chunk.split_inclusive(|byte| matches!(byte, b'\n' | b'\r')) {
             let [text @ .., last @ (b'\n' | b'\r')] = piece else { return self.append(piece) };
             self.append(text);
+            if *last == b'\r' && self.may_be_replaced() {
+                self.is_held = true;
+                continue;
+            }
             if !self.line.is_empty() || (*last == b'\n' && !self.is_after_return) {
                 self.log(Exit::Success).await;
                 self.is_after_return = true;
@@ -86,29 +101,71 @@ impl Lines {
         }
     }
 
+    /// Whether a line that ends with a carriage return can wait, because it may be a state of a progress bar.
+    fn may_be_replaced(&mut self) -> bool {
+        !self.is_parsed()
+            && !self.line.is_empty()
+            && masks::value_in(&String::from_utf8_lossy(&self.line)).is_none()
+            && self.held_since.get_or_insert_with(Instant::now).elapsed() < PROGRESS_INTERVAL
+    }
+
+    fn is_parsed(&self) -> bool {
+        self.formatter.is_some() || self.dialogue.is_some()
+    }
+
     fn append(&mut self, piece: &[u8]) {
-        let is_parsed = self.formatter.is_some() || self.dialogue.is_some();
-        let max = if is_parsed { FORMATTER_INPUT_BYTES_MAX } else { LOG_LINE_BYTES_MAX };
+        if !piece.is_empty() && std::mem::take(&mut self.is_held) {
+            self.clear();
+        }
+        let max = if self.is_parsed() { FORMATTER_INPUT_BYTES_MAX } else { LOG_LINE_BYTES_MAX };
         if self.tail.is_none() && self.line.len() + piece.len() > max {
             self.tail.insert(Tail::new(END_BYTES, self.redaction.clone())).push(&self.line);
         }
         if let Some(tail) = &mut self.tail {
             tail.push(piece);
         }
-        let room = (max + self.redaction.redactor.margin_bytes()).saturating_sub(self.line.len());
+        let room = (max + self.redaction.redactor().margin_bytes()).saturating_sub(self.line.len());
         self.is_cut |= piece.len() > room;
         self.line.extend(&piece[..piece.len().min(room)]);
+    }
+
+    fn clear(&mut self) {
+        self.line.clear();
+        (self.tail, self.is_cut) = (None, false);
     }
 
     /// Logs the last line if the stream ended without a line break.
     pub(super) async fn end(mut self, exit: Exit) {
         if !self.line.is_empty() {
+            let exit = if self.is_held { Exit::Success } else { exit };
             self.log(exit).await;
         }
     }
 
+    /// Returns whether the line is the command that adds a mask.
+    fn add_mask(&self) -> bool {
+        let line = String::from_utf8_lossy(&self.line);
+        let Some((masks, value)) = self.redaction.masks().zip(masks::value_in(&line)) else { return false };
+        let added = if self.is_cut { Err(NotMasked::Long) } else { masks.add(value) };
+        if let Err(why) = added {
+            self.ctx.log_to(&LogStream::System, format!("Warning: {why}"));
+        }
+        true
+    }
+
     async fn log(&mut self, exit: Exit) {
-        let raw = String::from_utf8_lossy(&self.line);
+        (self.is_held, self.held_since) = (false, None);
+        if self.add_mask() {
+            return self.clear();
+        }
+        let mut raw = String::from_utf8_lossy(&self.line);
+        // With `set -x`, a shell prints the command before the worker knows its value.
+        if let Some(at) =
+            raw.find(masks::COMMAND).filter(|_| self.redaction.masks().is_some() && !self.is_parsed())
+        {
+            raw.to_mut().replace_range(at + masks::COMMAND.len().., "***");
+            (self.tail, self.is_cut) = (None, false);
+        }
         // Redaction shortens a cut line, which can bring the end of the margin into the log.
         let end = if std::mem::take(&mut self.is_cut) { End::Cut } else { exit.end() };
         let mut line = self.redaction.line(&raw, end);
@@ -155,7 +212,12 @@ pub(crate) async fn dialogue_lines(ctx: &TaskCtx, output: &[u8], chunk_bytes: us
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::masks::Masks;
     use crate::tests::context;
+
+    fn texts(ctx: &TaskCtx) -> Vec<String> {
+        ctx.logged().into_iter().map(|line| line.text).collect()
+    }
 
     #[tokio::test]
     async fn lines_are_logged_as_they_end() {
@@ -177,7 +239,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_carriage_return_ends_a_line_and_reveals_no_secret() {
+    async fn a_progress_bar_leaves_its_last_state_and_reveals_no_secret() {
         for size in [1, 2, 100] {
             let (ctx, _stop) = context();
             let key = [("KEY".to_owned(), "first-half\rsecond-half".to_owned())];
@@ -186,8 +248,35 @@ mod tests {
             for chunk in b"\r1/2\r2/2 ERROR\r\r\n\r\nfirst-half\rsecond-half\r".chunks(size) {
                 lines.push(chunk).await;
             }
-            let texts: Vec<String> = ctx.logged().into_iter().map(|line| line.text).collect();
-            assert_eq!(texts, ["1/2", "2/2 ERROR", "", "***", "***"]);
+            lines.end(Exit::Killed).await;
+            assert_eq!(texts(&ctx), ["2/2 ERROR", "", "***"]);
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_slow_progress_bar_is_logged_while_it_runs() {
+        let (ctx, _stop) = context();
+        let mut lines = Lines::new(ctx.clone(), LogStream::Stdout, Redaction::default());
+        for state in 0..6 {
+            lines.push(format!("{state}\r").as_bytes()).await;
+            tokio::time::advance(PROGRESS_INTERVAL / 3).await;
+        }
+        lines.push(b"\n").await;
+        assert_eq!(texts(&ctx), ["3", "5"]);
+    }
+
+    #[tokio::test]
+    async fn a_masked_value_is_hidden_from_its_command_on() {
+        for size in [1, 100] {
+            let (ctx, _stop) = context();
+            let redaction = Redaction::default().with_masks(Some(Masks::default()));
+            let mut lines = Lines::new(ctx.clone(), LogStream::Stderr, redaction);
+            let printed =
+                b"+ echo '::add-mask::t0ken'\n::add-mask::t0ken\r\n ::add-mask:: other\ra t0ken other\n";
+            for chunk in printed.chunks(size) {
+                lines.push(chunk).await;
+            }
+            assert_eq!(texts(&ctx), ["+ echo '::add-mask::***", "a *** ***"]);
         }
     }
 }

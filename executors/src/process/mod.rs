@@ -36,6 +36,7 @@ use streams::Exit;
 use tail::{Reader, Tail};
 use tree::Tree;
 
+use crate::masks::Masks;
 use crate::redaction::Redaction;
 use crate::sandbox;
 
@@ -58,6 +59,8 @@ pub(crate) struct Program {
     pub(crate) env: Vec<(OsString, OsString)>,
     /// Values to hide in the output, besides secrets and the credentials that the program inherits.
     pub(crate) credentials: Vec<(String, String)>,
+    /// Further values to hide. With `None`, the program cannot add any.
+    pub(crate) masks: Option<Masks>,
     pub(crate) input: Vec<u8>,
     pub(crate) timeout: Option<Duration>,
     /// How many bytes of standard output are kept. The limit for standard error is always [`TAIL_BYTES`].

@@ -61,6 +61,7 @@ pub(super) fn read(child: &mut Child, program: &Program, ctx: &TaskCtx) -> (Read
         keeps_json: matches!(program.output_log, OutputLog::Formatted(_) | OutputLog::Sent(_)),
         ..of_stderr.clone()
     };
+    let [of_stdout, of_stderr] = [of_stdout, of_stderr].map(|known| known.with_masks(program.masks.clone()));
     let stdout = Reader::start(
         child.stdout.take().expect("stdout is piped"),
         Tail::new(program.output_bytes, of_stdout.clone()),

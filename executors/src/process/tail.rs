@@ -52,7 +52,7 @@ impl Tail {
         if !self.is_longer_than(count) {
             return self.redaction.output(&text, self.exit.end());
         }
-        let redactor = &self.redaction.redactor;
+        let redactor = self.redaction.redactor();
         let with_margin = self.end(count.min(self.max) + redactor.margin_bytes());
         let start = with_margin.len() - text.trim_start_matches(char::REPLACEMENT_CHARACTER).len();
         cut::from_boundary(&self.redaction.output(redactor.tail(&with_margin, start), self.exit.end()))
@@ -74,7 +74,9 @@ impl Tail {
     /// The log line that names the secrets that [`Tail::text`] hides, if there are any.
     pub(super) fn notice(&self, place: &str) -> Option<String> {
         let cuts = Cuts { start: false, end: self.exit.end() };
-        Some(self.redaction.redactor.redact_excerpt(&self.end(self.max), cuts, &in_outputs)?.notice(place))
+        let text = self.end(self.max);
+        let text = self.redaction.without_commands(&text);
+        Some(self.redaction.redactor().redact_excerpt(&text, cuts, &in_outputs)?.notice(place))
     }
 
     /// The whole stream, unless its beginning was dropped. It may contain secrets.
@@ -90,7 +92,7 @@ impl Tail {
 
     pub(super) fn push(&mut self, chunk: &[u8]) {
         self.bytes.extend(chunk);
-        let excess = self.bytes.len().saturating_sub(self.max + self.redaction.redactor.margin_bytes());
+        let excess = self.bytes.len().saturating_sub(self.max + self.redaction.redactor().margin_bytes());
         self.bytes.drain(..excess);
     }
 }

@@ -27,11 +27,11 @@ pub(crate) struct ExpectedReports {
 
 impl Prepared<'_> {
     /// Returns `None` if the step has no reports.
-    pub(crate) async fn expect_reports(&self, credentials: &[(String, String)]) -> Option<ExpectedReports> {
+    pub(crate) async fn expect_reports(&self, redaction: &Redaction) -> Option<ExpectedReports> {
         self.setup.reports.junit.first()?;
         // A mistake in a pattern is reported after the script.
         let old = self.with_reports(OldReports::find).await.unwrap_or_default();
-        Some(ExpectedReports { old, redaction: Redaction::with_credentials(self.ctx, credentials) })
+        Some(ExpectedReports { old, redaction: redaction.clone() })
     }
 
     pub(crate) async fn add_reports(

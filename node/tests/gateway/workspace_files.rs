@@ -103,6 +103,19 @@ async fn merged_streams_keep_the_order_of_their_lines() {
 }
 
 #[tokio::test]
+async fn a_masked_value_stays_hidden_in_the_later_steps_of_its_workspace() {
+    let (fixture, temp) = (Fixture::new().await, tempfile::tempdir().unwrap());
+    let _worker = worker(&fixture.client, temp.path(), &[]);
+    let steps = json!([
+        {"run": "T=t0ken; echo ::add-mask::$T; echo T=$T >>$ORC_ENV; echo first"},
+        {"run": "echo $T ${#T}"},
+    ]);
+    let view =
+        run(&fixture.client, &json!({"name": "w", "workspace": true, "steps": steps}), "completed").await;
+    assert_eq!([stdout(&view, 0), stdout(&view, 1)], ["first", "*** 5"]);
+}
+
+#[tokio::test]
 async fn a_missing_folder_is_a_lost_workspace() {
     let (fixture, temp) = (Fixture::new().await, tempfile::tempdir().unwrap());
     let _worker = worker(&fixture.client, temp.path(), &[]);

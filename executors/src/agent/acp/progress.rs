@@ -13,6 +13,7 @@ use crate::agent::answer::Answer;
 use crate::agent::attempt::Attempt;
 use crate::agent::request::Setting;
 use crate::cut;
+use crate::masks::Masks;
 use crate::redaction::Redaction;
 
 /// A longer message keeps its end.
@@ -149,7 +150,8 @@ impl<'a> Progress<'a> {
         }
         self.end_message();
         // A secret can be spread over several pieces.
-        let redaction = Redaction::with_credentials(self.attempt.ctx, &self.attempt.environment.credentials);
+        let redaction = Redaction::with_credentials(self.attempt.ctx, &self.attempt.environment.credentials)
+            .with_masks(Some(Masks::of(self.attempt.place.dir)));
         let mut answer = Answer::from_text(redaction.output(self.last_message.trim(), End::Complete));
         answer.metadata.extend(self.session.map(|id| ("sessionId".to_owned(), id.into())));
         answer.metadata.extend(self.usage.map(|usage| ("usage".to_owned(), usage)));
