@@ -176,9 +176,19 @@ fn text(line: &LogLine) -> String {
         (Some(step), attempt) => format!("[{step} attempt {attempt}]"),
         (None, attempt) => format!("[attempt {attempt}]"),
     };
+    let text = readable(&line.text);
     let message = match line.stream {
-        LogStream::System => paint(Color::Yellow, &line.text),
-        LogStream::Stdout | LogStream::Stderr | LogStream::Unknown(_) => keep_colors(&line.text),
+        LogStream::System => paint(Color::Yellow, &text),
+        LogStream::Stdout | LogStream::Stderr | LogStream::Unknown(_) => keep_colors(&text),
     };
     format!("{} {}  {message}", paint(Color::Blue, &of), paint(Color::Grey, &at))
+}
+
+/// Draws the markers of a group, which the dashboard folds, as rules.
+pub(crate) fn readable(text: &str) -> String {
+    match text.strip_prefix("::group::") {
+        Some(title) => format!("--- {title} ---"),
+        None if text.trim_end() == "::endgroup::" => "---".to_owned(),
+        None => text.to_owned(),
+    }
 }

@@ -65,7 +65,8 @@ pub(super) fn run_text(out: &Out, report: &RunReport, items: &Items) -> String {
     relations.extend(pipeline::run_lines(report).iter().map(|line| format!("\n  {line}")));
     relations.extend(super::highlights::retried_lines(report).map(|line| format!("\n  {line}")));
     relations.extend(report.warnings.iter().map(|warning| format!("\n  warning: {warning}")));
-    let items = items_text(out, items);
+    let mut items = items_text(out, items);
+    items.extend(report.steps().filter_map(super::highlights::summary).map(|text| format!("\n{text}")));
     format!(
         "{}  {}  started {started}\n{first}{relations}\n\n{table}{items}",
         style::bold(&view.id),

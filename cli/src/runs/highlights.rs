@@ -1,9 +1,10 @@
-//! Shows the step that made a run fail, and the steps that passed only on a later attempt.
+//! Shows the step that made a run fail, the summaries of steps, and the steps that passed only on a later attempt.
 
 use orc_client::{
     Client,
-    wire::{LogsQuery, RunReport},
+    wire::{LogsQuery, RunReport, StepView},
 };
+use serde::Deserialize;
 
 use crate::{
     Failure, Out,
@@ -16,10 +17,27 @@ use crate::{
 
 const LAST_LINES: u32 = 25;
 const MESSAGE_LINES: usize = 4;
+const SUMMARY_LINES: usize = 20;
 
 pub(super) fn retried_lines(report: &RunReport) -> impl Iterator<Item = String> {
     let steps = report.retried_steps.iter();
     steps.map(|(path, attempt)| paint(Color::Yellow, &format!("{path} passed only on attempt {attempt}")))
+}
+
+/// The beginning of a step's output `summary`, after an empty line.
+pub(super) fn summary(step: &StepView) -> Option<String> {
+    #[derive(Deserialize)]
+    struct Output {
+        summary: String,
+    }
+    // A list would be read as the fields of the struct.
+    let output = step.output.as_ref().map(|output| output.get()).filter(|output| output.starts_with('{'))?;
+    let Output { summary } = serde_json::from_str(output).ok()?;
+    let mut all = summary.trim().lines();
+    let mut lines: Vec<String> =
+        all.by_ref().take(SUMMARY_LINES).map(|line| format!("  {}", visible(line))).collect();
+    lines.extend(all.next().map(|_| "  … `orc runs get RUN -o json` shows the rest".to_owned()));
+    (!lines.is_empty()).then(|| format!("\nSummary of {}:\n{}", step.id, lines.join("\n")))
 }
 
 /// `orc runs explain`
@@ -29,6 +47,7 @@ pub(super) async fn explain(out: &Out, client: &Client, id: &str) -> Result<(), 
     if !out.is_structured() {
         let report = client.runs().report(id).await?;
         lines.extend(retried_lines(&report).map(|line| format!("  {line}")));
+        lines.extend(report.steps().filter(|step| step.error.is_some()).filter_map(summary));
         lines.extend(failed_tests(&report));
         lines.extend(last_lines(client, &report).await);
     }
@@ -57,7 +76,29 @@ async fn last_lines(client: &Client, report: &RunReport) -> Option<String> {
     };
     let last = page.items.iter().map(|line| line.attempt).max();
     let shown = page.items.iter().filter(|line| line.attempt == 0 || Some(line.attempt) == last);
-    let mut lines: Vec<String> = shown.map(|line| format!("  {}", visible(&line.text))).collect();
+    let mut lines: Vec<String> =
+        shown.map(|line| format!("  {}", visible(&crate::logs::readable(&line.text)))).collect();
     lines.extend(page.missing.iter().map(|node| format!("  ({node} does not answer: lines may be missing)")));
     (!lines.is_empty()).then(|| format!("\nLast lines of {}:\n{}", failed.path, lines.join("\n")))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn shown(output: &Value) -> Option<String> {
+        let step = json!({ "id": "a", "name": "a", "type": "task", "status": "completed", "attempts": 1, "output": output });
+        summary(&serde_json::from_str(&step.to_string()).unwrap())
+    }
+
+    #[test]
+    fn only_the_beginning_of_a_text_is_shown_as_a_summary() {
+        assert_eq!(shown(&json!({ "summary": "# A\r\nb\n" })).unwrap(), "\nSummary of a:\n  # A\n  b");
+        assert!(shown(&json!({ "summary": "a\n".repeat(21) })).unwrap().ends_with("shows the rest"));
+        for output in [json!({ "summary": 1 }), json!({ "summary": " " }), json!(["a"])] {
+            assert_eq!(shown(&output), None);
+        }
+    }
 }

@@ -99,6 +99,7 @@ impl Progress {
         if report.run.status.is_terminal() {
             self.finish();
             super::highlights::retried_lines(report).for_each(|line| note(&line));
+            report.steps().filter_map(super::highlights::summary).for_each(|text| note(&text));
         }
     }
 
