@@ -2,7 +2,9 @@
 
 import asyncio
 import json
+import logging
 import queue
+import sys
 import threading
 import time
 
@@ -321,3 +323,51 @@ def test_a_coroutine_that_blocks_its_heartbeats_causes_a_warning(cluster, caplog
 
     cluster.start(block).welcome().send("task", **ATTEMPT, action="block", heartbeatTimeout=400)
     until(lambda: "the event loop was blocked" in caplog.text)
+
+
+def logs_until_results(session, count):
+    logs = {}
+    while count:
+        received = session.receive()
+        count -= received["type"] == "complete"
+        for line in received.get("lines", ()):
+            logs.setdefault(received["taskId"], []).append(f"{line['stream']} {line['text']}")
+    return logs
+
+
+def test_concurrent_handlers_print_and_log_into_their_own_tasks(cluster, capsys):
+    logger, both = logging.getLogger("printing"), threading.Barrier(2)
+    original, handler = sys.stderr, logging.StreamHandler(sys.stderr)
+    logger.addHandler(handler)
+
+    def work(name):
+        print(name, end=" ")
+        both.wait(PATIENCE)
+        print("began")
+        logger.warning("%s warns", name)
+        print("1/2\r2/2", end="\r")
+
+    @task("blocking")
+    def blocking(name):
+        work(name)
+
+    @task("awaiting")
+    async def awaiting(name):
+        await asyncio.to_thread(work, name)
+
+    session, names = cluster.start(blocking, awaiting).welcome(), ("blocking", "awaiting")
+    for name in names:
+        session.send("task", taskId=name, token=1, action=name, payload=name)
+    print("of no task")
+    logs = logs_until_results(session, 2)
+    cluster.close()
+    logger.removeHandler(handler)
+    assert logs == {name: [f"stdout {name} began", f"stderr {name} warns", "stdout 2/2"] for name in names}
+    assert capsys.readouterr().out.count("began") == 2
+    assert handler.stream is sys.stderr is original
+
+
+def test_output_stays_out_of_the_log_on_request(cluster):
+    session = cluster.start(task("print")(lambda text: print(text)), capture_output=False).welcome()
+    session.send("task", **ATTEMPT, action="print", payload="private")
+    assert logs_until_results(session, 1) == {}

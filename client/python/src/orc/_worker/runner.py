@@ -16,6 +16,7 @@ from .._core.nodes import logger
 from .._errors import UsageError
 from .._values import Encoder, json_bytes
 from .blocking import Turns
+from .capture import captured
 from .context import Context
 from .failures import TaskError, crashed
 from .handlers import Handler
@@ -30,7 +31,8 @@ class Runner:
     The threads are daemons, unlike those of a `ThreadPoolExecutor`, so a stuck handler cannot keep the process alive.
     """
 
-    def __init__(self, encoder: Encoder) -> None:
+    def __init__(self, encoder: Encoder, captures_output: bool) -> None:
+        self._captures_output = captures_output
         self._encoder = encoder
         self._loop = asyncio.get_running_loop()
         self._running: set[asyncio.Future[Outcome]] = set()
@@ -73,13 +75,15 @@ class Runner:
     async def _await(self, handler: Handler[..., Any], payload: Any, context: Context | None) -> Outcome:
         await self._turns.take()
         try:
-            return self.encode(await handler.apply(payload, context))
+            with captured(context if self._captures_output else None):
+                return self.encode(await handler.apply(payload, context))
         except (Exception, SystemExit) as error:
             return _failure(handler, context, error)
 
     def _call(self, handler: Handler[..., Any], payload: Any, context: Context | None) -> Outcome:
         try:
-            return self.encode(handler.apply(payload, context))
+            with captured(context if self._captures_output else None):
+                return self.encode(handler.apply(payload, context))
         except BaseException as error:
             return _failure(handler, context, error)
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import math
 import time
 from collections.abc import Mapping
@@ -13,6 +14,7 @@ from .._core.nodes import logger
 from .._errors import OrcError, from_problem
 from .attempts import Attempts
 from .blocking import warn_of_blocks
+from .capture import standard_streams
 from .leader_watch import LeaderWatch, WatchedSession, find_leader
 from .link import Link, broken
 from .messages import DurableMessages, Messages
@@ -41,7 +43,7 @@ class Runtime:
         self.last_failure = broken("no node has answered")
         self._settings = settings
         self._outbox = Outbox()
-        self._runner = Runner(settings.encoder)
+        self._runner = Runner(settings.encoder, settings.captures_output)
         self._attempts = Attempts(settings, self._runner, self._outbox, self.stop_requested.set)
         self._messages = Messages(settings.messages, self._runner, self._outbox)
         self._durable = DurableMessages(self._messages, self._outbox)
@@ -56,6 +58,10 @@ class Runtime:
 
     async def run(self) -> None:
         """Returns when the worker is drained."""
+        with standard_streams.replaced() if self._settings.captures_output else contextlib.nullcontext():
+            await self._run()
+
+    async def _run(self) -> None:
         watch = warn_of_blocks(lambda: min(self._session_timeout, self._attempts.heartbeat_timeout()))
         parts = [asyncio.create_task(part) for part in (self._hold_sessions(), self._drain(), watch)]
         try:

@@ -24,3 +24,4 @@ class Settings:
     cancel_grace: float
     drain_timeout: float
     encoder: Encoder
+    captures_output: bool

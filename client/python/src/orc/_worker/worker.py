@@ -57,6 +57,7 @@ class Worker:
         drain_timeout: Duration = 30,
         encoder: Encoder = encode_json,
         follow_leader: bool = True,
+        capture_output: bool = True,
     ) -> None:
         """Checks the arguments, without connecting.
 
@@ -75,6 +76,7 @@ class Worker:
             drain_timeout: How long attempts may continue after `stop()` or a signal.
             encoder: Writes outputs and replies as JSON.
             follow_leader: With several addresses, the worker connects to the leader, and moves to the next one.
+            capture_output: Copies what a task's handler prints or logs to the standard streams into the task's log.
         """
         actions, types = _by_name(tasks, Task, "task"), _by_name(messages, MessageHandler, "message")
         slots = (os.cpu_count() or 1) if slots is None else slots
@@ -105,6 +107,7 @@ class Worker:
             cancel_grace=seconds(cancel_grace),
             drain_timeout=seconds(drain_timeout),
             encoder=encoder,
+            captures_output=capture_output,
         )
         self._is_stopped = False
         self._started: tuple[asyncio.AbstractEventLoop, Runtime] | None = None
