@@ -14,9 +14,9 @@ use crate::{Failure, Global, args::values, stop_requested};
     after_help = "Examples:\n  orc dev\n  orc dev --nodes 3 --workdir .\n  orc dev --nodes 3 --ephemeral --port 8420"
 )]
 pub struct DevArgs {
-    /// Number of nodes
-    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=9))]
-    nodes: u16,
+    /// Number of nodes [default: 1, or the number in the existing data]
+    #[arg(long, value_parser = clap::value_parser!(u16).range(1..=9))]
+    nodes: Option<u16>,
     /// HTTP port of the first node; each node's peer port is its HTTP port plus 100
     #[arg(long, default_value_t = 7420, value_parser = clap::value_parser!(u16).range(1..=65_000))]
     port: u16,
@@ -75,14 +75,11 @@ pub(crate) async fn run(global: &Global, args: DevArgs) -> Result<(), Failure> {
     for pair in args.set {
         server_flags.extend(["--set".to_owned(), pair]);
     }
+    let data_dir = (!args.ephemeral).then(|| args.data_dir.unwrap_or_else(super::default_data_dir));
     let options = DevOptions {
-        nodes: args.nodes,
+        nodes: args.nodes.or_else(|| super::plan::stored_node_count(data_dir.as_deref()?)).unwrap_or(1),
         port: args.port,
-        data_dir: if args.ephemeral {
-            None
-        } else {
-            Some(args.data_dir.unwrap_or_else(super::default_data_dir))
-        },
+        data_dir,
         workdir: args.workdir,
         worker_slots: if args.no_worker { 0 } else { args.worker_slots },
         server_flags,

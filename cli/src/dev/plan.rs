@@ -56,6 +56,12 @@ pub fn default_data_dir() -> PathBuf {
     data.or_else(home).unwrap_or_else(std::env::temp_dir).join("orc/dev")
 }
 
+/// The number of nodes of the cluster in a data folder. [`Plan::make`] reports a folder that cannot be read.
+pub(super) fn stored_node_count(folder: &Path) -> Option<u16> {
+    let stored = read_ports(folder).ok().flatten()?;
+    u16::try_from(stored.ports.len()).ok().filter(|count| *count > 0)
+}
+
 impl NodePlan {
     /// The URL of the node, such as `http://127.0.0.1:7420`.
     pub(crate) fn http_url(&self) -> String {
@@ -275,6 +281,7 @@ mod tests {
 
         let again = Plan::make(&options(3, port, folder.clone())).expect("a cluster can grow by one node");
         assert_eq!(again.nodes[..2], plan.nodes[..2]);
+        assert_eq!([stored_node_count(&folder), stored_node_count(&folder.join("new"))], [Some(3), None]);
         let fewer = Plan::make(&options(1, port, folder.clone())).expect_err("two nodes would be missing");
         assert!(fewer.to_string().contains("--nodes 3"), "{fewer}");
         std::fs::remove_dir_all(folder).expect("the folder existed");
