@@ -66,7 +66,7 @@ impl SessionRegistry {
         let limit = match session.kind {
             // If heartbeats are disabled, a streaming session ends only when its connection closes.
             Kind::Stream if !config.switches.heartbeats => return false,
-            Kind::Stream => lost_after(config),
+            Kind::Stream => lost_after(config).min(session.stream_silence_max),
             Kind::Poll => config.component_timeout,
         };
         let silent_for = session.silent_for(awake_for);

@@ -228,7 +228,8 @@ impl SessionRegistry {
         if !is_ready.is_ok_and(|ready| ready.is_ok()) {
             return Err(Unavailable::NoLeader.into());
         }
-        let (session, orders) = Session::new(SessionId(Uuid::new_v4()), component, kind, orders_max);
+        let (mut session, orders) = Session::new(SessionId(Uuid::new_v4()), component, kind, orders_max);
+        session.stream_silence_max = self.state.config().stream_silence_max();
         let session = Arc::new(session);
         let mut sessions = self.sessions.lock();
         if sessions.len() >= self.options.sessions_max {

@@ -57,6 +57,8 @@ pub(super) struct Session {
     pub(super) id: SessionId,
     pub(super) component: ComponentId,
     pub(super) kind: Kind,
+    /// The limit from `componentTimeout` when the session began, because the component keeps the pace of its welcome.
+    pub(super) stream_silence_max: Duration,
     orders: Mutex<Option<mpsc::Sender<Order>>>,
     delivered: Mutex<BTreeMap<TaskId, Delivered>>,
     /// The attempts that the component claimed to be executing when it connected. They stay in this list
@@ -91,6 +93,7 @@ impl Session {
             id,
             component,
             kind,
+            stream_silence_max: Duration::MAX,
             orders: Mutex::new(Some(sender)),
             delivered: Mutex::default(),
             claimed: Mutex::default(),

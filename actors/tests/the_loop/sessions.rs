@@ -291,6 +291,19 @@ async fn a_silent_component_loses_its_session() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_short_component_timeout_ends_a_silent_session_that_began_under_it() {
+    let cluster = Cluster::of(1);
+    let _earlier = cluster.connect(1, "bob", Vec::new()).await;
+    let config = ClusterConfig { component_timeout: Duration::from_secs(1), ..Default::default() };
+    cluster.accept(Command::Configure(Box::new(config))).await;
+    let _session = cluster.connect(1, "ann", Vec::new()).await;
+    cluster.world.until(|state| ann(state).status() == ComponentStatus::Lost).await;
+    let bob = cluster.world.read(|state| state.components.get(&component_id("bob")).map(Component::status));
+    assert_eq!(bob, Some(ComponentStatus::Connected));
+    cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_suspended_node_ends_no_live_session() {
     let cluster = Cluster::of(1);
     let config = ClusterConfig { heartbeat_interval: Duration::from_millis(100), ..Default::default() };

@@ -31,7 +31,7 @@ pub struct ClusterConfig {
     pub keys_deleted_max: u32,
     /// Time between heartbeats of a component (`components.heartbeatInterval`).
     pub heartbeat_interval: Duration,
-    /// How long a polling component may stay silent (`componentTimeout`).
+    /// How long a component may stay silent (`componentTimeout`). See [`ClusterConfig::stream_silence_max`].
     pub component_timeout: Duration,
     /// Time to wait for the reply to a message, or for its acknowledgement (`components.messageTimeout`).
     pub message_timeout: Duration,
@@ -174,6 +174,13 @@ pub struct ConfigError {
 }
 
 impl ClusterConfig {
+    /// The longest silence that `componentTimeout` allows a streaming session. The default sets no limit, so a long
+    /// `components.heartbeatInterval` works on its own.
+    pub fn stream_silence_max(&self) -> Duration {
+        let is_lowered = self.component_timeout < ClusterConfig::default().component_timeout;
+        if is_lowered { self.component_timeout } else { Duration::MAX }
+    }
+
     /// Rejects settings outside their bounds.
     pub fn validate(&self) -> Result<(), ConfigError> {
         let counts = [

@@ -255,7 +255,8 @@ fn registration_from_hello(id: ComponentId, hello: Hello) -> Result<RegisterComp
 }
 
 fn welcome(gateway: &Gateway, id: &ComponentId, link: &SessionLink) -> NodeMessage {
-    let interval = gateway.cluster.config().heartbeat_interval.as_millis();
+    let config = gateway.cluster.config();
+    let interval = config.heartbeat_interval.min(config.stream_silence_max() / 2).as_millis();
     NodeMessage::Welcome(Welcome {
         component_id: id.to_string(),
         session: link.id().0.to_string(),
