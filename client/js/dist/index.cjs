@@ -4088,6 +4088,14 @@ var PER_ORCHESTRATOR = [
   "components.messageTimeout",
   "tasks.taskTimeout"
 ];
+var UNNEEDED = /* @__PURE__ */ new Map([
+  ["components.maxRetryAttempts", "messages are not repeated"],
+  ["components.retryDelay", "messages are not repeated"],
+  ["tasks.schedulingInterval", "tasks are assigned at once"],
+  ["state.persistenceInterval", "every acknowledged write is on disk already"],
+  ["state.storageType", "the nodes use RocksDB, and their setting postgres.url adds a copy in PostgreSQL"],
+  ["state.compressionEnabled", "the nodes decide how they store their data"]
+]);
 function validateConfig(config) {
   const defaults = flatten(DEFAULTS);
   const errors = [];
@@ -4133,6 +4141,14 @@ function overruledSettings(config, clusterConfig) {
   return [...flatten(config)].filter(([name, value]) => CLUSTER_WIDE.includes(name) || RETRY_SWITCHES.includes(name) && value).filter(([name, value]) => actual.has(name) && actual.get(name) !== value).map(([name, value]) => `${name} is ${actual.get(name)}, not ${value}`);
 }
 __name(overruledSettings, "overruledSettings");
+function unneededSettings(config, isJoined) {
+  return [...flatten(withInherited(config))].flatMap(([name, value]) => {
+    const choosesStorage = name === "state.enablePersistence" && !value || name === "state.storagePath";
+    const reason = isJoined && choosesStorage ? "a running cluster keeps its data on its nodes" : UNNEEDED.get(name);
+    return reason ? [`${name}, because ${reason}`] : [];
+  });
+}
+__name(unneededSettings, "unneededSettings");
 function expectation(name, value, example) {
   if (name === "state.storageType")
     return STORAGE_TYPES.includes(`${value}`) ? "" : "memory, file or database";
@@ -4485,8 +4501,9 @@ var Connection = class {
   /** Joins the given cluster, or starts one. */
   async open() {
     this.#life = new AbortController();
-    if ((this.given.url ?? environment("ORC_ADDR")) === void 0) await this.#startCluster();
-    else this.#client = new Client(this.given);
+    const isJoined = (this.given.url ?? environment("ORC_ADDR")) !== void 0;
+    if (isJoined) this.#client = new Client(this.given);
+    else await this.#startCluster();
     const reader = {
       load: /* @__PURE__ */ __name(() => this.#load(), "load"),
       apply: this.#apply.bind(this),
@@ -4496,10 +4513,12 @@ var Connection = class {
     await this.#feed.start();
     await Promise.all(this.#parts.map((part) => part.start?.()));
     const overruled = overruledSettings(this.given, this.clusterConfig);
-    if (overruled.length === 0) return;
-    this.warn(
-      `the cluster keeps its settings: ${overruled.join("; ")}. configureCluster() changes them for all its users`
-    );
+    if (overruled.length > 0)
+      this.warn(
+        `the cluster keeps its settings: ${overruled.join("; ")}. configureCluster() changes them for all its users`
+      );
+    const unneeded = unneededSettings(this.given, isJoined);
+    if (unneeded.length > 0) this.warn(`these settings have no effect: ${unneeded.join("; ")}`);
   }
   /** Handlers can use the client until their workers have drained. */
   async close() {
@@ -5764,7 +5783,12 @@ var OrchestratorUtils = Object.freeze({
 function preset(settings) {
   return (config = {}) => {
     const state = { enablePersistence: config.enablePersistence };
-    return new SystemOrchestrator(mergeConfig(settings, { state }, config));
+    const { storageType, ...presetState } = settings.state ?? {};
+    const orchestrator = new SystemOrchestrator(
+      mergeConfig({ ...settings, state: presetState }, { state }, config)
+    );
+    if (storageType && !config.state?.storageType) orchestrator.config.state.storageType = storageType;
+    return orchestrator;
   };
 }
 __name(preset, "preset");

@@ -360,6 +360,40 @@ mod tests {
     }
 
     #[test]
+    fn each_setting_changes_the_configuration_or_says_once_why_not() {
+        let default = ClusterConfig::default();
+        let shown = cluster_config_to_json(&default);
+        let mut unchanged = Vec::new();
+        for setting in SETTINGS {
+            let Setting { group, name, kind } = setting;
+            let known = if group.is_empty() { &shown[*name] } else { &shown[*group][*name] };
+            let other = match (kind, known.as_bool()) {
+                (Kind::IgnoredChoice(words, _), _) => json!(words[0]),
+                (_, Some(position)) => json!(!position),
+                (_, None) => {
+                    json!(known.as_u64().filter(|number| *number > 0).map_or(1000, |number| number + 1))
+                }
+            };
+            let mut changes = json!({});
+            let place = if group.is_empty() { &mut changes } else { &mut changes[*group] };
+            place[*name] = other;
+            let (config, reasons) = match merge(changes) {
+                Ok(merged) => (merged.config, merged.notes),
+                Err(errors) => (default.clone(), errors),
+            };
+            assert_eq!(reasons.len(), usize::from(config == default), "{}: {reasons:?}", setting.path());
+            unchanged.extend((config == default).then(|| setting.path()));
+        }
+        let expected = [
+            "tasks.schedulingInterval",
+            "state.enablePersistence",
+            "state.persistenceInterval",
+            "state.storageType",
+        ];
+        assert_eq!(unchanged, expected);
+    }
+
+    #[test]
     fn a_switch_that_is_off_overrides_related_numbers() {
         let off = merge(json!({"enableErrorRecovery": false, "state": {"enableVersioning": false}}));
         let names =

@@ -107,6 +107,16 @@ const PER_ORCHESTRATOR = [
   'tasks.taskTimeout',
 ];
 
+/** Settings that are accepted but change nothing, each with the reason. */
+const UNNEEDED = new Map([
+  ['components.maxRetryAttempts', 'messages are not repeated'],
+  ['components.retryDelay', 'messages are not repeated'],
+  ['tasks.schedulingInterval', 'tasks are assigned at once'],
+  ['state.persistenceInterval', 'every acknowledged write is on disk already'],
+  ['state.storageType', 'the nodes use RocksDB, and their setting postgres.url adds a copy in PostgreSQL'],
+  ['state.compressionEnabled', 'the nodes decide how they store their data'],
+]);
+
 /**
  * @param {OrchestratorConfig} config
  * @returns {{ valid: boolean, errors: string[], warnings: string[] }}
@@ -181,6 +191,20 @@ export function overruledSettings(config, clusterConfig) {
     .filter(([name, value]) => CLUSTER_WIDE.includes(name) || (RETRY_SWITCHES.includes(name) && value))
     .filter(([name, value]) => actual.has(name) && actual.get(name) !== value)
     .map(([name, value]) => `${name} is ${actual.get(name)}, not ${value}`);
+}
+
+/**
+ * Describes the given settings that need no effect.
+ * @param {OrchestratorConfig} config
+ * @param {boolean} isJoined Whether the cluster was running already.
+ */
+export function unneededSettings(config, isJoined) {
+  return [...flatten(withInherited(config))].flatMap(([name, value]) => {
+    const choosesStorage = (name === 'state.enablePersistence' && !value) || name === 'state.storagePath';
+    const reason =
+      isJoined && choosesStorage ? 'a running cluster keeps its data on its nodes' : UNNEEDED.get(name);
+    return reason ? [`${name}, because ${reason}`] : [];
+  });
 }
 
 /**

@@ -4,7 +4,14 @@ import { Client } from '../client/client.js';
 import { messageOf, OrcError, printWarning } from '../errors.js';
 import { environment, loadPlatform } from '../platform/index.js';
 import { settleAll, TimeLimit } from '../time.js';
-import { clusterSettings, mergeConfig, overruledSettings, withDefaults, withInherited } from './config.js';
+import {
+  clusterSettings,
+  mergeConfig,
+  overruledSettings,
+  unneededSettings,
+  withDefaults,
+  withInherited,
+} from './config.js';
 import { Feed } from './feed.js';
 import { MissingWorkers } from './missing-workers.js';
 
@@ -78,8 +85,9 @@ export class Connection {
   /** Joins the given cluster, or starts one. */
   async open() {
     this.#life = new AbortController();
-    if ((this.given.url ?? environment('ORC_ADDR')) === undefined) await this.#startCluster();
-    else this.#client = new Client(this.given);
+    const isJoined = (this.given.url ?? environment('ORC_ADDR')) !== undefined;
+    if (isJoined) this.#client = new Client(this.given);
+    else await this.#startCluster();
 
     const reader = {
       load: () => this.#load(),
@@ -91,10 +99,12 @@ export class Connection {
     await Promise.all(this.#parts.map((part) => part.start?.()));
 
     const overruled = overruledSettings(this.given, this.clusterConfig);
-    if (overruled.length === 0) return;
-    this.warn(
-      `the cluster keeps its settings: ${overruled.join('; ')}. configureCluster() changes them for all its users`,
-    );
+    if (overruled.length > 0)
+      this.warn(
+        `the cluster keeps its settings: ${overruled.join('; ')}. configureCluster() changes them for all its users`,
+      );
+    const unneeded = unneededSettings(this.given, isJoined);
+    if (unneeded.length > 0) this.warn(`these settings have no effect: ${unneeded.join('; ')}`);
   }
 
   /** Handlers can use the client until their workers have drained. */

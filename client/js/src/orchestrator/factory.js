@@ -54,6 +54,12 @@ function preset(settings) {
   return (config = {}) => {
     // Otherwise the preset's `state.enablePersistence` would win over the caller's general setting.
     const state = { enablePersistence: config.enablePersistence };
-    return new SystemOrchestrator(mergeConfig(settings, { state }, config));
+    // Only a `storageType` that the caller has chosen deserves a warning.
+    const { storageType, ...presetState } = settings.state ?? {};
+    const orchestrator = new SystemOrchestrator(
+      mergeConfig({ ...settings, state: presetState }, { state }, config),
+    );
+    if (storageType && !config.state?.storageType) orchestrator.config.state.storageType = storageType;
+    return orchestrator;
   };
 }

@@ -293,6 +293,10 @@ describe('listings', BOUNDED, () => {
       stage.warnings.join(),
       /^orc: the cluster keeps its settings: state.enableBackup is false, not true\./,
     );
+    assert.equal(
+      stage.warnings.filter((text) => text.includes('no effect: tasks.schedulingInterval')).length,
+      1,
+    );
   });
 
   listing('examples.sh', async (stage) => {

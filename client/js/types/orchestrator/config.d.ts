@@ -98,3 +98,9 @@ export declare function clusterSettings(config: OrchestratorConfig): any;
  * @param {object} clusterConfig
  */
 export declare function overruledSettings(config: OrchestratorConfig, clusterConfig: object): string[];
+/**
+ * Describes the given settings that need no effect.
+ * @param {OrchestratorConfig} config
+ * @param {boolean} isJoined Whether the cluster was running already.
+ */
+export declare function unneededSettings(config: OrchestratorConfig, isJoined: boolean): string[];

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
 import { describe, it } from 'node:test';
 import { inspect } from 'node:util';
-import { clusterSettings, overruledSettings } from '../../../src/orchestrator/config.js';
+import { clusterSettings, overruledSettings, unneededSettings } from '../../../src/orchestrator/config.js';
 import {
   OrchestratorFactory,
   OrchestratorUtils,
@@ -60,6 +61,41 @@ describe('settings', () => {
     const config = { token: 't', retryDelay: 5, state: { enablePersistence: false, maxVersions: 2 } };
     assert.deepEqual(clusterSettings(config), { retryDelay: 5, state: { maxVersions: 2 } });
     assert.deepEqual(clusterSettings({}), {});
+  });
+
+  it('each documented setting reaches the cluster, or says once why it needs no effect', () => {
+    const others = {};
+    for (const [file, variable] of [
+      ['basic', 'config'],
+      ['advanced', 'advancedConfig'],
+    ]) {
+      const listing = readFileSync(
+        new URL(`../../listings/${file}-configuration.js`, import.meta.url),
+        'utf8',
+      );
+      const single = Object.entries(new Function(`${listing}\nreturn ${variable}`)()).flatMap(
+        ([name, value]) =>
+          typeof value === 'object'
+            ? Object.entries(value).map(([inner, one]) => [`${name}.${inner}`, { [name]: { [inner]: one } }])
+            : [[name, { [name]: value }]],
+      );
+      for (const [name, config] of single) {
+        const reasons = unneededSettings(config, false);
+        if (Object.keys(clusterSettings(config)).length === 0) others[name] = reasons.length;
+        else assert.deepEqual([clusterSettings(config), reasons], [config, []]);
+      }
+    }
+    assert.deepEqual(others, {
+      'tasks.schedulingInterval': 1,
+      'state.enablePersistence': 0, // It chooses the folder of the orchestrator's own cluster.
+      'state.persistenceInterval': 1,
+      'state.storageType': 1,
+    });
+    assert.match(
+      `${unneededSettings({ enablePersistence: false }, true)}`,
+      /^state.enablePersistence, because/,
+    );
+    assert.equal(OrchestratorFactory.production().config.state.storageType, 'database');
   });
 
   it('a switch for retries is overruled only if the cluster has it off', () => {
