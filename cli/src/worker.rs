@@ -242,9 +242,8 @@ async fn add_workspaces(
         };
         return Ok(workdir.with_workspaces(opened.map_err(unusable)?));
     }
-    let variable = |name| std::env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
-    if let Some(state) = variable("XDG_STATE_HOME").or_else(|| Some(variable("HOME")?.join(".local/state"))) {
-        match Workspaces::open(&state.join("orc/workspaces"), name, client.clone()).await {
+    if let Some(base) = default_workspaces() {
+        match Workspaces::open(&base, name, client.clone()).await {
             Ok(workspaces) => return Ok(workdir.with_workspaces(workspaces)),
             Err(error) => tracing::info!(%error, "workspaces go to the temporary folder"),
         }
@@ -257,6 +256,12 @@ async fn add_workspaces(
             workdir
         }
     })
+}
+
+pub(crate) fn default_workspaces() -> Option<PathBuf> {
+    let variable = |name| std::env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
+    let state = variable("XDG_STATE_HOME").or_else(|| Some(variable("HOME")?.join(".local/state")))?;
+    Some(state.join("orc/workspaces"))
 }
 
 /// Returns a temporary folder with a stable name. Another user could have created that name first.

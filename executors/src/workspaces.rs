@@ -98,6 +98,13 @@ impl Workspace {
 }
 
 impl Workspaces {
+    /// Searches the roots in `base` for the files of a workspace.
+    #[must_use]
+    pub fn find(base: &Path, id: &str) -> Option<PathBuf> {
+        let roots = fs::read_dir(base).ok()?.flatten().take(ROOTS_MAX);
+        roots.map(|root| stable_paths::holder(&root.path(), id).join("work")).find(|work| work.is_dir())
+    }
+
     pub(crate) fn base(&self) -> &Path {
         &self.0.base
     }
@@ -436,6 +443,7 @@ mod tests {
         let workspaces = open(base.path(), None, "a");
         let enter = |id, create| workspaces.enter(&WorkspaceOrder::new(id, create));
         let workspace = enter("w", true).unwrap();
+        assert_eq!(Workspaces::find(workspaces.base(), "w").as_deref(), Some(workspace.path()));
         let folder = workspace.path().parent().unwrap();
         remove_unless_used(folder).unwrap();
         assert_eq!(fs::read_dir(workspace.path()).unwrap().count(), 0);
@@ -458,6 +466,8 @@ mod tests {
         drop(old);
         let new = enter("new", true).unwrap();
         assert!(file.starts_with(new.path()) && !file.exists());
+        assert_eq!(Workspaces::find(workspaces.base(), "new").as_deref(), Some(new.path()));
+        assert!(Workspaces::find(workspaces.base(), "old").unwrap().join("f").exists());
         fs::write(&file, "new").unwrap();
         assert_eq!(enter("old", false).unwrap_err().kind(), io::ErrorKind::WouldBlock);
         drop(new);

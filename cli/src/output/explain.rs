@@ -6,14 +6,24 @@ use orc_client::wire::{AttemptView, ErrorBody, Explanation};
 use super::{hints::translated, style};
 use crate::{Out, args::values};
 
+/// How many of its last lines a long error shows after its first one.
+const ERROR_TAIL_LINES: usize = 6;
+
 /// Formats an explanation, with its causes indented below it.
 pub(crate) fn text(out: &Out, explanation: &Explanation) -> String {
     let mut lines = Vec::new();
-    write(out, explanation, 0, &mut lines);
+    write(out, explanation, 0, &mut lines, &mut Vec::new());
     lines.join("\n")
 }
 
-fn write(out: &Out, explanation: &Explanation, depth: usize, lines: &mut Vec<String>) {
+/// `shown` has the explanations whose errors are in `lines`.
+fn write<'e>(
+    out: &Out,
+    explanation: &'e Explanation,
+    depth: usize,
+    lines: &mut Vec<String>,
+    shown: &mut Vec<&'e Explanation>,
+) {
     let indent = "  ".repeat(depth);
     let name =
         if explanation.name == explanation.id { String::new() } else { format!("  {}", explanation.name) };
@@ -22,8 +32,8 @@ fn write(out: &Out, explanation: &Explanation, depth: usize, lines: &mut Vec<Str
         style::bold(&explanation.id),
         style::status(&explanation.status)
     ));
-    let summary = summary(explanation);
-    let summary = summary.lines().enumerate().map(|(number, line)| match number {
+    let summary = summary(explanation, shown);
+    let summary = summary.iter().enumerate().map(|(number, line)| match number {
         0 => format!("{indent}  {line}"),
         _ => format!("{indent}    {line}").trim_end().to_owned(),
     });
@@ -44,22 +54,45 @@ fn write(out: &Out, explanation: &Explanation, depth: usize, lines: &mut Vec<Str
             .map(|advice| format!("{indent}  → {}", translated(advice))),
     );
     for cause in &explanation.because {
-        write(out, cause, depth + 1, lines);
+        write(out, cause, depth + 1, lines, shown);
     }
 }
 
-/// Returns the summary of an explanation. The error is left out if one of the causes already shows it.
-fn summary(explanation: &Explanation) -> &str {
-    let Some(error) = &explanation.error else { return &explanation.summary };
-    let shows_error =
-        |cause: &Explanation| cause.error.as_ref().is_some_and(|cause_error| is_from(error, cause_error));
-    if !explanation.because.iter().any(shows_error) {
-        return &explanation.summary;
+/// Returns the lines of a summary. The output in an error appears once, under the innermost cause that has it.
+fn summary<'e>(explanation: &'e Explanation, shown: &mut Vec<&'e Explanation>) -> Vec<String> {
+    let mut lines: Vec<String> = explanation.summary.lines().map(str::to_owned).collect();
+    let Some(error) = &explanation.error else { return lines };
+    let bare = explanation.summary.strip_suffix(&format!(": {}: {}", error.code, error.message));
+    if let Some(bare) = bare.filter(|_| has_cause(explanation, &|cause| is_from(error, cause))) {
+        return bare.lines().map(str::to_owned).collect();
     }
-    explanation
-        .summary
-        .strip_suffix(&format!(": {}: {}", error.code, error.message))
-        .unwrap_or(&explanation.summary)
+    if lines.len() < 2 {
+        return lines;
+    }
+    let is_quoted =
+        |cause: &ErrorBody| cause.message.lines().next().is_some_and(|first| error.message.contains(first));
+    let same =
+        shown.iter().find(|other| other.error.as_ref().is_some_and(|other| other.message == error.message));
+    if let Some(id) = same.map(|other| other.id.clone()) {
+        lines.truncate(1);
+        lines.push(format!("(as in {id})"));
+    } else if has_cause(explanation, &is_quoted) {
+        lines.truncate(1);
+    } else {
+        shown.push(explanation);
+        if lines.len() > ERROR_TAIL_LINES + 2 {
+            let tail = lines.split_off(lines.len() - ERROR_TAIL_LINES);
+            lines.truncate(1);
+            lines.push("…".to_owned());
+            lines.extend(tail);
+        }
+    }
+    lines
+}
+
+fn has_cause(explanation: &Explanation, is_wanted: &dyn Fn(&ErrorBody) -> bool) -> bool {
+    let mut causes = explanation.because.iter();
+    causes.any(|cause| cause.error.as_ref().is_some_and(is_wanted) || has_cause(cause, is_wanted))
 }
 
 /// Whether `error` merely repeats `cause_error`, possibly with a prefix.
@@ -106,6 +139,20 @@ mod tests {
             history: Vec::new(),
             because,
         }
+    }
+
+    #[test]
+    fn two_items_with_one_long_error_show_its_end_once() {
+        let output: Vec<String> = (1..=30).map(|number| format!("line {number}.")).collect();
+        let error = ErrorBody::new("EXIT_1", format!("the script ended with 1:\n{}", output.join("\n")));
+        let cut = ErrorBody::new("ITEM_FAILED", "item 0: the script ended with 1:\nline 30.\n(1 more)");
+        let items = ["test[0]", "test[1]"].map(|id| failed(id, &error, Vec::new()));
+        let shown = text(&Out::plain(), &failed("run_1", &cut, vec![failed("test", &cut, items.into())]));
+        assert_eq!(
+            ["line 30.", "line 2.", "(as in test[0])"].map(|part| shown.matches(part).count()),
+            [1, 0, 1],
+            "{shown}"
+        );
     }
 
     #[test]

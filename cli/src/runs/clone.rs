@@ -31,6 +31,11 @@ pub(super) fn describe(file: &Path, trigger: &mut Map<String, Value>) -> Result<
     Ok(format!("Using commit {head:.7} of {}{changes}", clone.root.display()))
 }
 
+/// The commit that the clone around `file` has checked out.
+pub(super) fn head_of(file: &Path) -> Option<String> {
+    LocalClone::around(file).and_then(|clone| clone.read(&["rev-parse", "HEAD"])).ok()
+}
+
 struct LocalClone {
     root: PathBuf,
 }

@@ -50,6 +50,10 @@ pub(super) async fn explain(out: &Out, client: &Client, id: &str) -> Result<(), 
         lines.extend(report.steps().filter(|step| step.error.is_some()).filter_map(summary));
         lines.extend(failed_tests(&report));
         lines.extend(last_lines(client, &report).await);
+        lines.extend(super::folders::of_failed_step(client, &report).await);
+        if report.failed_step.is_some() && report.git.is_some() && report.run.parent.is_none() {
+            lines.push(format!("\nRepeat it in your clone: orc runs reproduce {id}"));
+        }
     }
     out.item(&explanation, &explanation.id, || lines.join("\n"))
 }

@@ -2,11 +2,13 @@
 
 mod clone;
 mod details;
+mod folders;
 mod follow;
 mod highlights;
 mod manual;
 mod pipeline;
 mod progress;
+mod reproduce;
 mod retry;
 pub(crate) mod start;
 mod transcript;
@@ -126,7 +128,7 @@ pub enum RunsCommand {
     Reject(RunDecisionArgs),
     /// Retries a run, or all matching runs. Each retry is a new run that continues from the failed steps
     #[command(
-        after_help = "Examples:\n  orc runs retry @last\n  orc runs retry run_01JD2 --all\n  orc runs retry --status failed --since 1h --all-matching"
+        after_help = "Examples:\n  orc runs retry @last --watch\n  orc runs retry run_01JD2 --all\n  orc runs retry --status failed --since 1h --all-matching"
     )]
     Retry(RetryArgs),
     /// Starts a new run that repeats an earlier one, from its start or from a step
@@ -134,6 +136,11 @@ pub enum RunsCommand {
         after_help = "Examples:\n  orc runs rerun @last -i epochs=5\n  orc runs rerun @last --from-step 'evaluate[7]'"
     )]
     Rerun(RerunArgs),
+    /// Repeats the failed job of a repository's run in your clone, with your uncommitted changes
+    #[command(
+        after_help = "Examples:\n  orc runs reproduce run_01JD2\n  orc runs reproduce @last --step 'test[3.12]'"
+    )]
+    Reproduce(reproduce::ReproduceArgs),
     /// Starts a manual step. If the run has ended, a new run reuses its results and executes the step
     #[command(after_help = "Example:\n  orc runs play @last deploy")]
     Play(manual::PlayArgs),
@@ -302,7 +309,8 @@ pub(crate) async fn run(global: &Global, out: &Out, command: RunsCommand) -> Res
             Some(id) => {
                 args.of.note_unused_reason(out);
                 let run = with_timeout(global, handle(global, &client, id)).await?;
-                with_timeout(global, retry::retry(out, &client, &run, &args)).await
+                let started = with_timeout(global, retry::retry(&client, &run, &args)).await?;
+                retry::show(global, out, &client, &started, args.watch).await
             }
             None => bulk(global, out, &client, BatchAction::Retry, args.of).await,
         },
@@ -311,8 +319,11 @@ pub(crate) async fn run(global: &Global, out: &Out, command: RunsCommand) -> Res
         RunsCommand::Artifacts(args) => crate::artifacts::run(args, &client, out).await,
         RunsCommand::Rerun(args) => {
             let run = with_timeout(global, handle(global, &client, &args.id)).await?;
-            with_timeout(global, retry::rerun(out, &client, &run, args)).await
+            let watch = args.watch;
+            let started = with_timeout(global, retry::rerun(out, &client, &run, args)).await?;
+            retry::show(global, out, &client, &started, watch).await
         }
+        RunsCommand::Reproduce(args) => reproduce::run(global, out, &client, args).await,
     }
 }
 
@@ -336,7 +347,15 @@ async fn list(out: &Out, client: &Client, args: &ListArgs) -> Result<(), Failure
 async fn get(out: &Out, client: &Client, id: &str) -> Result<(), Failure> {
     let report = client.runs().report(id).await?;
     let items = if out.is_human_readable() { items_of(client, &report).await? } else { Items::default() };
-    out.item(&report, &report.run.id, || run_text(out, &report, &items))
+    let is_inner = report.failed_step.as_ref().is_some_and(|failed| failed.run_id != report.run.id);
+    let folders = match is_inner && out.is_human_readable() {
+        true => folders::of_failed_step(client, &report).await,
+        false => None,
+    };
+    out.item(&report, &report.run.id, || {
+        let text = run_text(out, &report, &items);
+        folders.map(|folders| format!("{text}\n{folders}")).unwrap_or(text)
+    })
 }
 
 /// Fetches the items of a run's `foreach` steps. If there are too many to show, it prefers items that are

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use indicatif::HumanBytes;
-use orc_client::wire::{RunReport, StepDetails, WorkspaceView};
+use orc_client::wire::{RunReport, StepDetails};
 use orc_workflow::definition::duration::format_duration;
 
 use crate::{args::values, budget::dollars};
@@ -19,7 +19,7 @@ pub(super) fn run_lines(report: &RunReport) -> Vec<String> {
     lines.extend(report.cost_usd.map(|usd| format!("cost: {}", dollars(usd))));
     let Some(pipeline) = &report.pipeline else { return lines };
     lines.extend(pipeline.stopped_by.iter().map(|step| format!("stopped by {step}")));
-    lines.extend(pipeline.workspaces.iter().map(workspace));
+    lines.extend(pipeline.workspaces.iter().map(super::folders::line));
     lines.extend(
         pipeline.vars.iter().map(|(name, value)| format!("vars.{name} = {}", values::cut(value.get(), 80))),
     );
@@ -27,18 +27,6 @@ pub(super) fn run_lines(report: &RunReport) -> Vec<String> {
         lines.push("some inner steps are left out: -o json shows the childRunId of each block".to_owned());
     }
     lines
-}
-
-fn workspace(workspace: &WorkspaceView) -> String {
-    let place = match (&workspace.worker, workspace.status.as_str(), workspace.expires_at) {
-        (Some(worker), "lost", _) => format!("was lost on {worker}"),
-        (None, "lost", _) => "was lost".to_owned(),
-        (Some(worker), "away", _) => format!("is on {worker}, which is not connected"),
-        (Some(worker), _, Some(until)) => format!("is on {worker} until {until}"),
-        (Some(worker), _, None) => format!("is on {worker}"),
-        (None, ..) => "has no worker yet".to_owned(),
-    };
-    format!("workspace {} {place}", workspace.name)
 }
 
 /// One line for each step that has details.

@@ -7,9 +7,9 @@ use orc_client::{
 };
 use serde_json::{Map, Value};
 
-use super::RunActionArgs;
+use super::{RunActionArgs, start::watch_run};
 use crate::{
-    Failure, Out,
+    Failure, Global, Out,
     args::{ids, inputs::Types, values},
     output::style,
 };
@@ -27,6 +27,9 @@ pub struct RetryArgs {
     /// Lets the new run replace newer runs of its concurrency groups, and deploy any commit
     #[arg(long, conflicts_with = "all_matching")]
     force: bool,
+    /// Watches the new run until it ends
+    #[arg(short, long, conflicts_with = "all_matching")]
+    pub(super) watch: bool,
 }
 
 #[derive(Debug, Args)]
@@ -45,18 +48,16 @@ pub struct RerunArgs {
     /// Lets the new run replace newer runs of its concurrency groups, and deploy any commit
     #[arg(long)]
     force: bool,
+    /// Watches the new run until it ends
+    #[arg(short, long)]
+    pub(super) watch: bool,
 }
 
 /// Starts a run that continues from the failed steps.
-pub(super) async fn retry(
-    out: &Out,
-    client: &Client,
-    run: &RunHandle,
-    args: &RetryArgs,
-) -> Result<(), Failure> {
+pub(super) async fn retry(client: &Client, run: &RunHandle, args: &RetryArgs) -> Result<RunStarted, Failure> {
     let started = run.force(args.force).retry(&RetryRun { failed_only: Some(!args.all) }).await?;
     ids::remember(client, &started.run_id);
-    print_started(out, &started)
+    Ok(started)
 }
 
 /// Starts a run that repeats an earlier one.
@@ -65,7 +66,7 @@ pub(super) async fn rerun(
     client: &Client,
     run: &RunHandle,
     args: RerunArgs,
-) -> Result<(), Failure> {
+) -> Result<RunStarted, Failure> {
     let raw = |value: &Value| orc_client::wire::raw(value).map_err(Failure::serialization);
     let inputs = match args.input_value.is_empty() {
         true => Map::new(),
@@ -86,7 +87,7 @@ pub(super) async fn rerun(
     {
         out.hint(&format!("note: these completed steps run again too: {steps}"));
     }
-    print_started(out, &started)
+    Ok(started)
 }
 
 /// Lists the completed steps above `from` that a rerun does not reuse, usually because their files are gone.
@@ -100,13 +101,23 @@ async fn repeated_before(client: &Client, earlier: &RunHandle, rerun: &str, from
     (!ids.is_empty()).then(|| ids.join(", "))
 }
 
-fn print_started(out: &Out, started: &RunStarted) -> Result<(), Failure> {
-    out.item(started, &started.run_id, || {
-        let of = started.origin.as_ref().map(|origin| format!(", a {} of {}", origin.how, origin.run_id));
-        let duplicate_note = if started.deduplicated { ", which was active already" } else { "" };
-        let status = style::status(started.status.as_str());
-        format!("Run {} is {status}{}{duplicate_note}", started.run_id, of.unwrap_or_default())
-    })?;
+/// Prints the new run, or watches it until it ends.
+pub(super) async fn show(
+    global: &Global,
+    out: &Out,
+    client: &Client,
+    started: &RunStarted,
+    watch: bool,
+) -> Result<(), Failure> {
+    let of = started.origin.as_ref().map(|origin| format!(", a {} of {}", origin.how, origin.run_id));
+    let duplicate_note = if started.deduplicated { ", which was active already" } else { "" };
+    let status = style::status(started.status.as_str());
+    let line = format!("Run {} is {status}{}{duplicate_note}", started.run_id, of.unwrap_or_default());
+    if watch {
+        out.hint(&line);
+        return watch_run(global, out, client, &started.run_id, true).await;
+    }
+    out.item(started, &started.run_id, || line)?;
     out.hint(&format!("watch it: orc runs watch {}", started.run_id));
     Ok(())
 }

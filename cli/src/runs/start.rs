@@ -8,7 +8,7 @@ use orc_client::{
     Client, RunStatus, Workflow,
     wire::{LinkedRun, Priority, RunStarted, RunView, codes, trace::TraceContext},
 };
-use orc_domain::Labels;
+use orc_domain::{ClusterConfig, Labels};
 use serde_json::{Map, Value, json};
 
 use super::{
@@ -35,12 +35,12 @@ use crate::{
         stored::{is_file, name_and_version},
     },
 };
-use orc_workflow::definition::{Compiled, duration::format_duration};
+use orc_workflow::definition::{Compiled, Compiler, duration::format_duration};
 
 /// Starts a run from a workflow file or a stored workflow.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Examples:\n  orc run examples/ml-training.yaml -i epochs=3 --watch\n  orc run pipeline.yaml --input-file inputs.json --label team=ml --priority high\n  cat pipeline.yaml | orc run - --dry-run\n  orc run nightly-eval@3 -i depth=2\n  orc run pr-pipeline --trigger-event push --trigger-file push.json"
+    after_help = "Examples:\n  orc run examples/ml-training.yaml -i epochs=3 --watch\n  orc run pipeline.yaml --input-file inputs.json --label team=ml --priority high\n  cat pipeline.yaml | orc run - --dry-run\n  orc run .orc/ci.yaml --step test --watch\n  orc run nightly-eval@3 -i depth=2\n  orc run pr-pipeline --trigger-event push --trigger-file push.json"
 )]
 pub struct RunArgs {
     /// YAML or JSON file (- for stdin), or a stored workflow as NAME or NAME@VERSION
@@ -49,6 +49,9 @@ pub struct RunArgs {
     inputs: InputArgs,
     #[command(flatten)]
     trigger: TriggerArgs,
+    /// Runs only this step of a file, such as `test` or `test[3.12]`, after the steps that it needs
+    #[arg(long, value_name = "STEP")]
+    step: Option<String>,
     /// Watches the run until it ends
     #[arg(short, long, conflicts_with = "detach")]
     watch: bool,
@@ -82,6 +85,9 @@ pub struct RunArgs {
 pub(crate) async fn run(global: &Global, out: &Out, args: RunArgs) -> Result<(), Failure> {
     let mut trigger = args.trigger.read()?;
     let client = client(global)?;
+    if args.step.is_some() && !is_file(&args.workflow) {
+        return Err(Failure::Usage("--step is for files, and not for stored workflows".to_owned()));
+    }
     let (title, workflow, inputs, file_labels) = match is_file(&args.workflow) {
         true => {
             let (compiled, inputs) = compile_with_inputs(&args)?;
@@ -91,8 +97,7 @@ pub(crate) async fn run(global: &Global, out: &Out, args: RunArgs) -> Result<(),
             if compiled.is_of_repository {
                 out.hint(&super::clone::describe(Path::new(&args.workflow), &mut trigger)?);
             }
-            let source: Value =
-                serde_json::from_str(compiled.definition.source.as_str()).map_err(Failure::serialization)?;
+            let source = source_of(&compiled)?;
             (compiled.definition.name.to_string(), Workflow::definition(source), inputs, compiled.labels)
         }
         false => {
@@ -165,7 +170,7 @@ async fn dry_run(
 }
 
 /// Prints the run with its link. For a watched run, the line is only a heading.
-async fn show_started(
+pub(super) async fn show_started(
     out: &Out,
     client: &Client,
     title: &str,
@@ -201,10 +206,21 @@ fn suggest_runs_command(failure: Failure, word: &str) -> Failure {
     }
 }
 
+/// Compiles a workflow file, or only the part that one of its steps needs.
+pub(super) fn compile(file: &str, step: Option<&str>) -> Result<Compiled, Failure> {
+    let compiled = workflow::compile_or_print_errors(file, values::read_bytes(Path::new(file))?)?;
+    let Some(step) = step else { return Ok(compiled) };
+    let selected = Compiler::new(&ClusterConfig::default()).select(&compiled, step);
+    selected.map_err(|error| Failure::Usage(format!("{file}: {error}")))
+}
+
+pub(super) fn source_of(compiled: &Compiled) -> Result<Value, Failure> {
+    serde_json::from_str(compiled.definition.source.as_str()).map_err(Failure::serialization)
+}
+
 /// Compiles the workflow file and validates the inputs.
 fn compile_with_inputs(args: &RunArgs) -> Result<(Compiled, Inputs), Failure> {
-    let text = values::read_bytes(Path::new(&args.workflow))?;
-    let compiled = workflow::compile_or_print_errors(&args.workflow, text)?;
+    let compiled = compile(&args.workflow, args.step.as_deref())?;
     let inputs = args.inputs.read(&Types::Declared(compiled.inputs.clone()))?;
     if let Err(errors) = compiled.inputs.resolve(&Value::Object(inputs.clone())) {
         errors.0.iter().for_each(|error| headline("INPUT", &error.message));

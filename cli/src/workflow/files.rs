@@ -18,6 +18,29 @@ pub(super) struct WorkflowFile {
     pub(super) text: Vec<u8>,
 }
 
+/// The `.orc` folder of the repository that contains the current folder, as a relative path.
+pub(crate) fn repository_folder() -> Result<PathBuf, Failure> {
+    let here = std::env::current_dir().map_err(|error| Failure::file(Path::new("."), &error))?;
+    folder_around(&here).ok_or_else(|| {
+        let text = "found no folder `.orc` here or above: go to a repository that has one, or create it with `orc init`";
+        Failure::Usage(text.to_owned())
+    })
+}
+
+fn folder_around(here: &Path) -> Option<PathBuf> {
+    let mut up = PathBuf::new();
+    for folder in here.ancestors() {
+        if folder.join(repository::FOLDER).is_dir() {
+            return Some(up.join(repository::FOLDER));
+        }
+        if folder.join(".git").exists() {
+            break;
+        }
+        up.push("..");
+    }
+    None
+}
+
 /// Reads all given files and folders. The files of a folder are sorted by name.
 /// With `is_for_commits`, each file in `.orc/` counts as the file of a repository.
 pub(super) fn read(paths: &[PathBuf], is_for_commits: bool) -> Result<Vec<WorkflowFile>, Failure> {
@@ -132,6 +155,16 @@ mod tests {
             ["notes.txt"]
         );
         assert!(read_names(&[folder.path().join("more.yaml")]).is_err(), "an empty folder is a mistake");
+    }
+
+    #[test]
+    fn the_folder_of_workflows_is_searched_up_to_the_root_of_the_repository() {
+        let root = tempfile::tempdir().expect("a folder");
+        for path in [".orc", "src/deep", "vendor/.git"] {
+            std::fs::create_dir_all(root.path().join(path)).expect("a folder");
+        }
+        let found = ["", "src/deep", "vendor"].map(|path| folder_around(&root.path().join(path)));
+        assert_eq!(found, [Some(PathBuf::from(".orc")), Some(PathBuf::from("../../.orc")), None]);
     }
 
     #[test]

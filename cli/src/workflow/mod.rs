@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use clap::Subcommand;
+use clap::{Args, Subcommand};
 use orc_client::Client;
 use orc_domain::{ClusterConfig, StepKind, StopAs};
 use serde_json::{Value, json};
@@ -25,6 +25,7 @@ use crate::{
     },
 };
 use files::WorkflowFile;
+pub(crate) use files::repository_folder;
 use orc_workflow::definition::{
     Compiled, Compiler, DefinitionErrors, SCHEMA,
     drawing::Drawing,
@@ -53,17 +54,19 @@ impl From<GraphFormat> for Drawing {
     }
 }
 
+#[derive(Debug, Args)]
+pub struct ValidateArgs {
+    /// Workflow files (YAML or JSON) or folders; - is stdin [default: the .orc of this repository]
+    files: Vec<PathBuf>,
+}
+
 #[derive(Debug, Subcommand)]
 pub enum WorkflowCommand {
     /// Reports all errors in workflow files, with line and column
     #[command(
         after_help = "Examples:\n  orc workflow validate examples/*.yaml\n  orc workflow validate pipeline.yaml -o json"
     )]
-    Validate {
-        /// Workflow files (YAML or JSON) or folders; - is stdin
-        #[arg(required = true)]
-        files: Vec<PathBuf>,
-    },
+    Validate(ValidateArgs),
     /// Stores workflows by name; a changed workflow becomes a new version
     #[command(
         after_help = "Examples:\n  orc workflow apply workflows/\n  orc workflow apply workflows/ --dry-run\n  orc workflow apply pipeline.yaml --if-version 3"
@@ -169,17 +172,18 @@ pub enum WorkflowCommand {
 
 pub(crate) async fn run(global: &Global, out: &Out, command: WorkflowCommand) -> Result<(), Failure> {
     match command {
-        WorkflowCommand::Validate { files } => validate(out, &files),
+        WorkflowCommand::Validate(args) => validate(out, args),
         WorkflowCommand::Schema => Out::raw(SCHEMA.as_bytes()),
         WorkflowCommand::Hooks(args) => hooks::run(global, out, args).await,
         command => stored::run(global, out, command).await,
     }
 }
 
-fn validate(out: &Out, files: &[PathBuf]) -> Result<(), Failure> {
+pub(crate) fn validate(out: &Out, args: ValidateArgs) -> Result<(), Failure> {
+    let paths = if args.files.is_empty() { vec![repository_folder()?] } else { args.files };
     let mut documents = Vec::new();
     let mut valid = true;
-    for WorkflowFile { name: file, text } in files::read(files, true)? {
+    for WorkflowFile { name: file, text } in files::read(&paths, true)? {
         let result = compile(&file, &text).and_then(check_storable);
         valid &= result.is_ok();
         if out.is_structured() {

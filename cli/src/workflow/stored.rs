@@ -135,7 +135,7 @@ async fn execute(out: &Out, client: &Client, command: WorkflowCommand) -> Result
             let gone = serde_json::json!({ "name": name, "deleted": true });
             out.item(&gone, &name, || format!("Workflow {name} is deleted"))
         }
-        WorkflowCommand::Validate { .. }
+        WorkflowCommand::Validate(_)
         | WorkflowCommand::Hooks(_)
         | WorkflowCommand::Schema
         | WorkflowCommand::List { .. }

@@ -83,6 +83,15 @@ pub(super) fn path_of(root: &Path, id: &str) -> Option<PathBuf> {
     Some(root.with_file_name(PATHS).join(fs::read_link(root.join(id).join(LINK)).ok()?.file_name()?))
 }
 
+/// The folder that has the workspace's `work` at the moment.
+pub(super) fn holder(root: &Path, id: &str) -> PathBuf {
+    match path_of(root, id) {
+        Some(path) if occupant(&path).as_deref() == Some(id) => path,
+        Some(_) => root.join(id).join(ASIDE),
+        None => root.join(id),
+    }
+}
+
 /// The workspaces at the paths of this name, up to the first free path.
 pub(super) fn occupants(root: &Path, name: &str) -> BTreeSet<String> {
     candidates(root, name).map_while(|path| occupant(&path)).collect()
