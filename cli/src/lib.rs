@@ -12,6 +12,7 @@ mod bench;
 mod bridge;
 mod budget;
 mod cluster;
+mod completions;
 mod component;
 mod confirm;
 mod connect;
@@ -21,6 +22,7 @@ mod doctor;
 mod event;
 mod failure;
 mod healthcheck;
+mod init;
 pub mod logging;
 mod login;
 mod logs;
@@ -43,7 +45,7 @@ mod worker;
 mod workflow;
 
 use clap::{
-    Args, CommandFactory, Parser, Subcommand,
+    Args, Parser, Subcommand,
     builder::{FalseyValueParser, Resettable},
 };
 use futures::future::LocalBoxFuture;
@@ -69,7 +71,7 @@ const DEFAULT_ADDRESS: &str = "http://127.0.0.1:7420";
     infer_subcommands = true,
     subcommand_required = true,
     arg_required_else_help = true,
-    after_help = "Examples:\n  orc dev --nodes 3\n  orc run examples/ml-training.yaml -i epochs=3 --watch\n  orc runs ls --status failed\n  orc cluster status -w"
+    after_help = "Examples:\n  orc init\n  orc dev --nodes 3\n  orc run examples/ml-training.yaml -i epochs=3 --watch\n  orc runs ls --status failed\n  orc cluster status -w"
 )]
 pub struct Cli {
     #[command(flatten)]
@@ -143,6 +145,11 @@ pub struct Global {
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
+    /// Writes a first .orc/ci.yaml for a Node, Python, Rust or Go project
+    Init(init::InitArgs),
+    /// Checks workflow files, by default those in .orc
+    #[command(after_help = "Examples:\n  orc validate\n  orc validate pipeline.yaml -o json")]
+    Validate(workflow::ValidateArgs),
     /// Starts a cluster on this machine, in the foreground
     #[command(alias = "d")]
     Dev(dev::command::DevArgs),
@@ -258,6 +265,7 @@ pub enum Command {
     #[command(after_help = "Example:\n  orc options")]
     Options,
     /// Shows the version
+    #[command(alias = "v")]
     Version,
 }
 
@@ -284,6 +292,8 @@ async fn execute(
         logging::start(level, global.verbose, LogFormat::Text);
     }
     let done = match command {
+        Command::Init(args) => init::run(&out, args),
+        Command::Validate(args) => workflow::validate(&out, args),
         Command::Run(args) => runs::start::run(&global, &out, *args).await,
         Command::Runs(command) => runs::run(&global, &out, command).await,
         Command::Repo(command) => repo::run(&global, &out, command).await,
@@ -316,7 +326,7 @@ async fn execute(
         Command::Dev(args) => dev::command::run(&global, args).await,
         Command::Server(args) => node.serve(global.verbose, &args).await,
         Command::Bench(args) => bench::command::run(&global, &out, *args).await,
-        Command::Completions { shell } => completions(shell),
+        Command::Completions { shell } => completions::run(shell),
         Command::Man { folder } => man::run(&folder),
         Command::Login(args) => login::login(&global, &out, args).await,
         Command::Logout => login::logout(&global, &out),
@@ -329,14 +339,10 @@ async fn execute(
     done.map_err(|failure| failure.after_write(global.writes.outcome()))
 }
 
-fn completions(shell: clap_complete::Shell) -> Result<(), Failure> {
-    let mut script = Vec::new();
-    clap_complete::generate(shell, &mut Cli::command(), "orc", &mut script);
-    Out::raw(&script)
-}
-
 #[cfg(test)]
 mod tests {
+    use clap::CommandFactory;
+
     use super::*;
 
     #[test]

@@ -64,7 +64,8 @@ def command_lines(ask: Ask, command: str) -> Iterator[str]:
     usage = text.partition("Usage: ")[2].partition("\n")[0]
     yield from (command + REQUIRES + flag for flag in re.findall(r" (--[\w-]+)", usage))
     names: dict[str, str] = {}
-    for row in text.partition("\nCommands:\n")[2].partition("\n\n")[0].splitlines():
+    # `orc` itself lists its commands under several headings.
+    for row in re.findall(r"^  [a-z].*", text.partition("Usage: ")[2].partition("\nOptions:")[0], re.MULTILINE):
         name = row.split()[0]
         if name != "help":
             names |= dict.fromkeys([name, *listed("alias(?:es)?", row)], name)

@@ -73,6 +73,9 @@ def artifacts(session: Session) -> None:
 
 @page("docs/start.md")
 def start(session: Session) -> None:
+    session.sandbox.save("package.json", json.dumps({"scripts": {"test": "node --test"}}))
+    session.sandbox.save("package-lock.json", "{}")
+    session.run("git init --quiet")
     session.follow(before="--name shell-1")
     session.background[-1].stop()
     session.run("orc run count.yaml -i text=again")

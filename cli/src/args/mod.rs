@@ -1,8 +1,10 @@
 //! Parses the command line. Empty environment variables are ignored, and `--help` omits the global options.
 //! For some mistakes, the error suggests the intended command.
 
+mod groups;
 pub(crate) mod ids;
 pub(crate) mod inputs;
+mod near_miss;
 #[cfg(test)]
 mod reference;
 pub(crate) mod values;
@@ -45,7 +47,8 @@ pub fn parse() -> Cli {
 
 fn read(words: &[OsString]) -> Result<Cli, clap::Error> {
     let mut command = command();
-    let mut matches = command.try_get_matches_from_mut(words)?;
+    let mut matches =
+        command.try_get_matches_from_mut(words).map_err(|error| near_miss::improve(error, words))?;
     if let Some(text) = misplaced_dash(&command, &matches) {
         return Err(command.error(ErrorKind::InvalidValue, text));
     }
@@ -103,7 +106,8 @@ fn misplaced_dash(command: &Command, matches: &ArgMatches) -> Option<String> {
 /// Builds the command tree and hides the global options from the help.
 fn command() -> Command {
     let output = std::env::var("ORC_OUTPUT").ok();
-    with_shared_help(hide_global_options(with_variables(Cli::command(), output.as_deref())))
+    let command = with_variables(Cli::command(), output.as_deref());
+    groups::with_grouped_help(with_shared_help(hide_global_options(command)))
 }
 
 pub(crate) fn hide_global_options(command: Command) -> Command {
@@ -207,9 +211,35 @@ mod tests {
             ("lo", "logs"),
             ("d", "dev"),
             ("m", "mcp"),
+            ("v", "version"),
         ] {
             assert_eq!(help(&format!("orc {short} -h")), help(&format!("orc {full} -h")));
         }
+    }
+
+    #[test]
+    fn the_help_lists_each_command_once_in_a_group() {
+        let shown = help("orc --help");
+        for command in Cli::command().get_subcommands() {
+            assert_eq!(
+                shown.matches(&format!("\n  {} ", command.get_name())).count(),
+                1,
+                "{}",
+                command.get_name()
+            );
+        }
+        assert!(shown.contains("Start:\n  init ") && shown.contains("--version"), "{shown}");
+    }
+
+    #[test]
+    fn a_command_of_another_tool_suggests_ours() {
+        for (word, meant) in
+            [("lint", "validate"), ("new", "init"), ("retry", "runs retry"), ("rnus", "runs")]
+        {
+            let shown = help(&format!("orc {word}"));
+            assert!(shown.contains(&format!("'{meant}'")), "{shown}");
+        }
+        assert!(!help("orc lamp").contains("'l'"), "an abbreviation is no useful suggestion");
     }
 
     #[test]

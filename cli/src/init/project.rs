@@ -1,0 +1,60 @@
+//! The files of the project that `orc init` reads, and the commands that it derives from them.
+
+use std::{fmt::Display, fs::File, io::Read, path::Path};
+
+use crate::{Failure, args::values};
+
+/// The format of a lock file is stated within this many bytes.
+const HEAD_BYTES: u64 = 4096;
+
+pub(super) struct Project<'p> {
+    pub(super) root: &'p Path,
+}
+
+impl Project<'_> {
+    pub(super) fn has(&self, name: &str) -> bool {
+        self.root.join(name).is_file()
+    }
+
+    /// Parses a manifest. Returns `None` if the project has no such file.
+    pub(super) fn manifest<T, E: Display>(
+        &self,
+        name: &str,
+        parse: impl FnOnce(&str) -> Result<T, E>,
+    ) -> Result<Option<T>, Failure> {
+        if !self.has(name) {
+            return Ok(None);
+        }
+        let path = self.root.join(name);
+        let parsed = parse(&values::read_text(&path)?);
+        parsed.map(Some).map_err(|error| Failure::Usage(format!("{}: {error}", path.display())))
+    }
+
+    /// The beginning of a file, if it can be read.
+    pub(super) fn head(&self, name: &str) -> Option<String> {
+        let mut bytes = Vec::new();
+        File::open(self.root.join(name)).ok()?.take(HEAD_BYTES).read_to_end(&mut bytes).ok()?;
+        Some(String::from_utf8_lossy(&bytes).into_owned())
+    }
+}
+
+/// How one language of a project is installed and tested. A command that stands alone must be plain YAML text.
+#[derive(Debug, Default)]
+pub(super) struct Recipe {
+    pub(super) language: &'static str,
+    pub(super) install: Vec<String>,
+    pub(super) test: String,
+    /// The report that `test` writes.
+    pub(super) junit: Option<&'static str>,
+    /// An example of an entry in `tools`.
+    pub(super) tool: Option<&'static str>,
+    pub(super) needs_tags: bool,
+    /// Why `test` cannot pass yet.
+    pub(super) warning: Option<&'static str>,
+}
+
+impl Recipe {
+    pub(super) fn new(language: &'static str, test: String) -> Recipe {
+        Recipe { language, test, ..Recipe::default() }
+    }
+}

@@ -1,0 +1,114 @@
+//! The commands of a Python project. They use a virtual environment, because Debian's Python refuses `pip install`.
+
+use serde_json::Value;
+
+use super::project::{Project, Recipe};
+use crate::Failure;
+
+/// The usual names of the extra or dependency group that tests need, the narrowest first.
+const TEST_NAMES: [&str; 4] = ["test", "tests", "testing", "dev"];
+/// The usual lists of the packages that tests need, the narrowest first.
+const TEST_LISTS: [&str; 8] = [
+    "requirements-test.txt",
+    "requirements_test.txt",
+    "test-requirements.txt",
+    "requirements/test.txt",
+    "requirements-dev.txt",
+    "requirements_dev.txt",
+    "dev-requirements.txt",
+    "requirements/dev.txt",
+];
+
+#[derive(Clone, Copy)]
+enum TestPackages {
+    Extra(&'static str),
+    Group(&'static str),
+}
+
+pub(super) fn recipe(project: &Project<'_>) -> Result<Option<Recipe>, Failure> {
+    let manifest =
+        project.manifest("pyproject.toml", |text| toml::from_str::<Value>(text))?.unwrap_or_default();
+    let is_package =
+        manifest["project"].is_object() || manifest["build-system"].is_object() || project.has("setup.py");
+    let uses_poetry = manifest["tool"]["poetry"].is_object() || project.has("poetry.lock");
+    if !is_package && !uses_poetry && !project.has("requirements.txt") {
+        return Ok(None);
+    }
+    let packages = test_packages(&manifest);
+    let mut install = if project.has("uv.lock") {
+        with_uv(packages)
+    } else if uses_poetry {
+        with_poetry(packages)
+    } else {
+        with_pip(project, is_package, packages)
+    };
+    install.push("echo .venv/bin >> \"$ORC_PATH\"".to_owned());
+    let has_pytest_settings =
+        manifest["tool"]["pytest"].is_object() || project.has("pytest.ini") || project.has("conftest.py");
+    let (test, junit) = match project.has("manage.py") && !has_pytest_settings {
+        true => ("python manage.py test", None),
+        false => ("python -m pytest --junitxml=junit.xml", Some("junit.xml")),
+    };
+    let builders = manifest["build-system"]["requires"].to_string();
+    let needs_tags = ["-vcs", "-scm", "_scm", "versioning"].iter().any(|part| builders.contains(part));
+    let tool = Some("python: \"3.12\"");
+    Ok(Some(Recipe { install, junit, tool, needs_tags, ..Recipe::new("Python", test.to_owned()) }))
+}
+
+fn test_packages(manifest: &Value) -> Option<TestPackages> {
+    TEST_NAMES.into_iter().find_map(|name| {
+        let group = manifest["dependency-groups"].get(name).map(|_| TestPackages::Group(name));
+        manifest["project"]["optional-dependencies"].get(name).map(|_| TestPackages::Extra(name)).or(group)
+    })
+}
+
+fn with_uv(packages: Option<TestPackages>) -> Vec<String> {
+    let option = match packages {
+        Some(TestPackages::Extra(name)) => format!(" --extra {name}"),
+        Some(TestPackages::Group(name)) => format!(" --group {name}"),
+        None => String::new(),
+    };
+    vec![
+        "python3 -m venv .uv".to_owned(),
+        ".uv/bin/pip install uv".to_owned(),
+        format!(".uv/bin/uv sync --frozen{option}"),
+        ".uv/bin/uv pip install pytest".to_owned(),
+    ]
+}
+
+/// Poetry installs its groups by default, and uses a `.venv` that exists.
+fn with_poetry(packages: Option<TestPackages>) -> Vec<String> {
+    let option = match packages {
+        Some(TestPackages::Extra(name)) => format!(" --extras {name}"),
+        Some(TestPackages::Group(_)) | None => String::new(),
+    };
+    vec![
+        "python3 -m venv .poetry .venv".to_owned(),
+        ".poetry/bin/pip install poetry".to_owned(),
+        ".venv/bin/pip install pytest".to_owned(),
+        format!(".poetry/bin/poetry install{option}"),
+    ]
+}
+
+fn with_pip(project: &Project<'_>, is_package: bool, packages: Option<TestPackages>) -> Vec<String> {
+    let mut lines = vec!["python3 -m venv .venv".to_owned()];
+    let mut words: Vec<String> = is_package.then(|| "-e .".to_owned()).into_iter().collect();
+    match packages {
+        Some(TestPackages::Extra(name)) => words = vec![format!("-e '.[{name}]'")],
+        Some(TestPackages::Group(name)) => {
+            // `--group` needs pip 25.1.
+            lines.push(".venv/bin/pip install --upgrade pip".to_owned());
+            words.push(format!("--group {name}"));
+        }
+        None => {}
+    }
+    if packages.is_none() || !is_package {
+        let lists = [
+            Some("requirements.txt").filter(|name| project.has(name)),
+            TEST_LISTS.into_iter().find(|name| project.has(name)),
+        ];
+        words.extend(lists.into_iter().flatten().map(|name| format!("-r {name}")));
+    }
+    lines.push(format!(".venv/bin/pip install {} pytest", words.join(" ")));
+    lines
+}
