@@ -1,7 +1,7 @@
 //! Reads the inputs of a run from a file, a JSON object, or individual `-i` flags. A value given with `-i` is
 //! converted to the type that the workflow declares.
 
-use std::path::PathBuf;
+use std::{collections::BTreeMap, path::PathBuf};
 
 use clap::Args;
 use orc_client::{Client, wire::RunView};
@@ -53,6 +53,16 @@ impl InputArgs {
         Ok(inputs)
     }
 
+    /// The inputs for a repository's file, whose types only the cluster knows. A null counts as absent.
+    pub(crate) fn texts(&self) -> Result<BTreeMap<String, String>, Failure> {
+        let text = |(name, value): (String, Value)| match value {
+            Value::Null => None,
+            Value::String(text) => Some((name, text)),
+            other => Some((name, other.to_string())),
+        };
+        Ok(self.read(&Types::Texts)?.into_iter().filter_map(text).collect())
+    }
+
     /// Fetches the input types of a stored workflow. The request is skipped unless the user passed an input
     /// as `-i KEY=VALUE` or in a file.
     pub(crate) async fn types_of_stored(&self, client: &Client, workflow: &str) -> Result<Types, Failure> {
@@ -72,6 +82,8 @@ pub(crate) enum Types {
     Declared(InputSchema),
     /// The inputs of an earlier run. A new value is converted to the type of the value that it replaces.
     Earlier(Inputs),
+    /// Every value stays as it was written.
+    Texts,
 }
 
 impl Types {
@@ -127,6 +139,7 @@ impl Types {
     fn of(&self, name: &str) -> &'static str {
         match self {
             Types::Unknown => "any",
+            Types::Texts => "string",
             Types::Declared(schema) => schema.type_of(name).unwrap_or("any"),
             Types::Earlier(inputs) => match inputs.get(name) {
                 Some(Value::String(_)) => "string",
@@ -220,6 +233,19 @@ steps: [{ id: a }]
         let expected = json!({"version": "3.10", "rate": 0.1, "list": ["a"], "count": null});
         assert_eq!(read("version: 3.10\nrate: 0.10\nlist: [a]\ncount: null"), Some(expected));
         assert_eq!(["a: [", "words", "{\"a\": tru}"].map(read), [None, None, None]);
+    }
+
+    #[test]
+    fn the_inputs_of_a_repository_keep_their_spelling() {
+        let file = tempfile::NamedTempFile::new().expect("a file");
+        std::fs::write(file.path(), "version: 3.10\nlist: [a]\ncount: null").expect("the file is writable");
+        let args = InputArgs {
+            input_value: vec![("rate".to_owned(), "0.90".to_owned())],
+            input: Some("{\"on\": true}".to_owned()),
+            input_file: Some(file.path().into()),
+        };
+        let expected = json!({"version": "3.10", "list": "[\"a\"]", "rate": "0.90", "on": "true"});
+        assert_eq!(json!(args.texts().expect("the inputs are valid")), expected);
     }
 
     #[test]

@@ -10,7 +10,7 @@ use orc_client::{Client, wire::PageQuery};
 
 use crate::{
     Failure, Global, Out,
-    args::{ids, values},
+    args::{ids, inputs::InputArgs},
     connect::{client, with_timeout},
     output::watch::{WatchArg, show_or_watch},
     runs::start::watch_run,
@@ -46,7 +46,9 @@ pub enum RepoCommand {
     #[command(subcommand)]
     Env(env::EnvCommand),
     /// Runs the workflow files of a branch or tag
-    #[command(after_help = "Example:\n  orc repo run acme/shop --ref main --watch")]
+    #[command(
+        after_help = "Examples:\n  orc repo run acme/shop --ref main --watch\n  orc repo run acme/shop --file .orc/release.yaml -i version=1.4"
+    )]
     Run {
         /// The repository's name
         name: String,
@@ -59,9 +61,8 @@ pub enum RepoCommand {
         /// Runs this earlier commit of the branch or tag, given by its full id
         #[arg(long, value_name = "SHA")]
         commit: Option<String>,
-        /// Sets an input of the file; the value is converted to its declared type
-        #[arg(short = 'i', value_name = "KEY=VALUE", value_parser = values::pair, requires = "file")]
-        input_value: Vec<(String, String)>,
+        #[command(flatten)]
+        inputs: InputArgs,
         /// Watches the runs until they end, and fails if one of them does
         #[arg(short, long)]
         watch: bool,
@@ -108,10 +109,10 @@ pub(crate) async fn run(global: &Global, out: &Out, command: RepoCommand) -> Res
             out.item(&repo, &name, || text::details(&repo, out))
         }
         RepoCommand::Env(command) => env::run(global, out, &repos, command).await,
-        RepoCommand::Run { name, reference, file, commit, input_value, watch } => {
+        RepoCommand::Run { name, reference, file, commit, inputs, watch } => {
             let mut request = orc_client::wire::RunRepo::default();
             (request.reference, request.file) = (reference, file);
-            (request.commit, request.inputs) = (commit, input_value.into_iter().collect());
+            (request.commit, request.inputs) = (commit, inputs.texts()?);
             let started = async { Ok(repos.run(&name, &request).await?) };
             let delivery = with_timeout(global, started).await?;
             let Some(first) = delivery.runs.first() else {

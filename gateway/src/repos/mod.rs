@@ -113,6 +113,7 @@ impl From<RepositoryError> for Refusal {
                 Refusal::new(codes::VALIDATION_FAILED, text)
             }
             RepositoryError::UnknownRef(..) => Refusal::not_found(error.to_string()),
+            RepositoryError::Inputs(error) => error.into(),
             RepositoryError::Rejected(rejection) => rejection.into(),
             RepositoryError::Unavailable(unavailable) => unavailable.into(),
             RepositoryError::Read(unread) => unread.into(),

@@ -1,20 +1,24 @@
 //! Builds the commands that store a delivery or a manual run, and reads their results.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use orc_api::RunRepo;
 use orc_domain::{
     Command, Delivery, DeliveryCommand, DeliveryLog, DeliveryResult, DeliverySource, DeliveryVia, GitEvent,
     IntakeCommand, Json, PendingDelivery, RefChange, Rejection, Repository, State, Text,
 };
-use orc_internal::git_host::Change;
+use orc_internal::git_host::{Change, HostError, Remote};
 use orc_raft::error::ReadError;
 use orc_workflow::definition::repository::is_workflow_path;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 use uuid::Uuid;
 
-use super::{Repositories, RepositoryError, client_kind, intake_command, reference};
+use super::{
+    Repositories, RepositoryError, client_kind, inputs,
+    intake::files::{Source, WorkflowFile},
+    intake_command, reference,
+};
 
 const HANDLED_WITHIN: Duration = Duration::from_secs(20);
 const WAIT_INTERVAL: Duration = Duration::from_millis(25);
@@ -101,12 +105,24 @@ impl Repositories {
         }
         let sha = request.commit.as_deref().map(|sha| Text::from(sha.to_ascii_lowercase()));
         let (wanted, file) = (request.reference.as_deref(), request.file.as_deref().map(Text::from));
-        let reference = match wanted.and_then(reference::pull_request_number) {
+        let (reference, files) = match wanted.and_then(reference::pull_request_number) {
             Some(_) if sha.is_some() => {
                 return Err(invalid("a pull request runs only with its newest commit"));
             }
-            Some(number) => reference::of_pull_request(number),
-            None => self.find_ref(repository, wanted, sha.as_deref()).await?,
+            Some(number) if file.is_none() => (reference::of_pull_request(number), None),
+            Some(number) => {
+                let remote = self.confirmed_remote(repository).await?;
+                let files = match self.hosts()?.pull_request(&remote, number).await? {
+                    Some(pull) => self.readable_files(&remote, &pull.sha).await?,
+                    None => None,
+                };
+                (reference::of_pull_request(number), files)
+            }
+            None => {
+                let remote = self.confirmed_remote(repository).await?;
+                let (name, commit) = self.find_ref(repository, &remote, wanted, sha.as_deref()).await?;
+                (name, if file.is_some() { self.readable_files(&remote, &commit).await? } else { None })
+            }
         };
         let inputs = (!request.inputs.is_empty()).then(|| Json::from(json!(request.inputs).to_string()));
         let is_pinned = sha.is_some();
@@ -118,21 +134,37 @@ impl Repositories {
             is_pinned,
             ..PendingDelivery::new(delivery, RefChange::Requested)
         };
+        inputs::check(files.as_deref().unwrap_or_default(), &pending).map_err(RepositoryError::Inputs)?;
         Ok(intake_command(repository, IntakeCommand::Receive(Box::new(pending))))
     }
 
-    /// Returns the full name of a branch or tag. A commit gets the trust of that ref, so the ref must contain it.
-    async fn find_ref(
+    /// `None` if the files exceed a limit, or if the host does not serve the commit yet. The leader handles both.
+    async fn readable_files(
+        &self,
+        remote: &Remote,
+        sha: &str,
+    ) -> Result<Option<Arc<[WorkflowFile]>>, RepositoryError> {
+        let source = Source { cluster: &self.cluster, hosts: &**self.hosts()?, remote };
+        match source.read(sha).await {
+            Err(HostError::Invalid(_) | HostError::NotFound(_)) => Ok(None),
+            files => Ok(Some(files?)),
+        }
+    }
+
+    /// Returns the full name of a branch or tag, and `sha` or else its newest commit. A commit gets the trust of
+    /// that ref, so the ref must contain it.
+    pub(super) async fn find_ref(
         &self,
         repository: &Repository,
+        remote: &Remote,
         wanted: Option<&str>,
         sha: Option<&str>,
-    ) -> Result<Text, RepositoryError> {
-        let (hosts, remote) = (self.hosts()?, self.confirmed_remote(repository).await?);
+    ) -> Result<(Text, Text), RepositoryError> {
+        let hosts = self.hosts()?;
         let name = match wanted {
             Some(name) => name.to_owned(),
             None => hosts
-                .heads(&remote, &[])
+                .heads(remote, &[])
                 .await?
                 .default_branch
                 .unwrap_or_else(|| repository.settings.default_branch.to_string()),
@@ -142,13 +174,13 @@ impl Repositories {
             return Err(unknown());
         }
         let candidates = ["", reference::BRANCHES, reference::TAGS].map(|prefix| format!("{prefix}{name}"));
-        let refs = hosts.heads(&remote, &candidates.each_ref().map(String::as_str)).await?.refs;
+        let refs = hosts.heads(remote, &candidates.each_ref().map(String::as_str)).await?.refs;
         let (full, tip) = candidates.iter().find_map(|full| refs.get_key_value(full)).ok_or_else(unknown)?;
         match sha {
-            Some(sha) if !hosts.contains(&remote, tip, sha).await? => Err(invalid(&format!(
+            Some(sha) if !hosts.contains(remote, tip, sha).await? => Err(invalid(&format!(
                 "{full} does not contain the commit {sha}: name its branch with `--ref`"
             ))),
-            Some(_) | None => Ok(full.as_str().into()),
+            Some(_) | None => Ok((full.as_str().into(), sha.unwrap_or(tip.as_str()).into())),
         }
     }
 

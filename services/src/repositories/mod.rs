@@ -5,6 +5,7 @@ mod actions;
 mod address;
 mod connect;
 mod deliveries;
+mod inputs;
 pub mod intake;
 mod reference;
 mod statuses;
@@ -12,6 +13,7 @@ mod submodules;
 
 use std::sync::Arc;
 
+use orc_actors::plan::PlanError;
 use orc_domain::{
     Command, DeliveryCommand, HostKind, IntakeCommand, Rejection, Repository, RepositorySettings, Text,
     Unavailable,
@@ -54,6 +56,9 @@ pub enum RepositoryError {
     Unavailable(#[from] Unavailable),
     #[error(transparent)]
     Read(#[from] ReadError),
+    /// The inputs of a manual run do not fit its file.
+    #[error(transparent)]
+    Inputs(PlanError),
     #[error(
         "the cluster's key does not decrypt the token of {0}: run `orc repo repair {0}` with a new token"
     )]

@@ -38,6 +38,7 @@ fn connections() -> Vec<Operation> {
             .optional_body::<RepairRepo>("")
             .ok::<RepoReport>("The repository."),
         post(REPO_RUNS, "runRepo", "Run a branch or tag")
+            .about("The status is 422 if the inputs do not fit `file`. No run starts then.")
             .writes()
             .optional_body::<RunRepo>(r#"{"ref": "main"}"#)
             .ok::<DeliveryView>("The delivery with its runs. It is still `pending` if the host is slow."),

@@ -4,14 +4,17 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use futures::future::try_join_all;
 use orc_domain::{GitOrigin, Text};
-use orc_internal::git_host::HostError;
+use orc_internal::git_host::{GitHosts, HostError, Remote};
 use orc_workflow::definition::{
     Compiled, Compiler, DefinitionErrors,
     repository::{FOLDER, Files, Git, is_workflow_path, missing_files, sources, without_pieces},
 };
 
 use super::turn::Turn;
-use crate::repositories::{RepositoryError, reference};
+use crate::{
+    replica::Cluster,
+    repositories::{RepositoryError, reference},
+};
 
 /// The limits for one commit, including the files that `uses` names.
 const FILES_MAX: usize = 200;
@@ -20,11 +23,11 @@ const BYTES_MAX: usize = 8 << 20;
 const COMPILED_BYTES_MAX: usize = 64 << 20;
 const REQUESTS_MAX: usize = 4;
 
-pub(super) struct WorkflowFile {
-    pub(super) path: Text,
+pub(in crate::repositories) struct WorkflowFile {
+    pub(in crate::repositories) path: Text,
     /// Its own path, and those of the files that it uses.
     pub(super) sources: Vec<String>,
-    pub(super) compiled: Result<Compiled, DefinitionErrors>,
+    pub(in crate::repositories) compiled: Result<Compiled, DefinitionErrors>,
 }
 
 impl WorkflowFile {
@@ -50,22 +53,9 @@ impl Turn<'_> {
         if let Some((_, files)) = self.files.iter().find(|(read, _)| read == sha) {
             return Ok(files.clone());
         }
-        let mut paths = self.hosts.files(&self.remote, sha, FOLDER).await?;
-        paths.retain(|path| is_workflow_path(path));
-        let (mut files, mut missing) = (Files::new(), paths.clone());
-        while !missing.is_empty() {
-            self.fetch(sha, &missing, &mut files).await?;
-            let paths = paths.clone();
-            (missing, files) = off_thread(move || {
-                let missing: BTreeSet<String> =
-                    paths.iter().flat_map(|path| missing_files(path, &files)).collect();
-                (Vec::from_iter(missing), files)
-            })
+        let compiled = Source { cluster: &self.service.cluster, hosts: self.hosts, remote: &self.remote }
+            .read(sha)
             .await?;
-        }
-        let (config, rules) = (self.service.cluster.config(), self.service.cluster.reader().rules());
-        let compiled =
-            off_thread(move || compile(&Compiler::new(&config).under(rules), &paths, &files)).await??;
         self.files.truncate(1);
         self.files.insert(0, (sha.clone(), compiled.clone()));
         Ok(compiled)
@@ -83,12 +73,38 @@ impl Turn<'_> {
             files => Ok(Some(files?)),
         }
     }
+}
+
+/// The host from which the files of a repository are read.
+pub(in crate::repositories) struct Source<'a> {
+    pub(in crate::repositories) cluster: &'a Cluster,
+    pub(in crate::repositories) hosts: &'a dyn GitHosts,
+    pub(in crate::repositories) remote: &'a Remote,
+}
+
+impl Source<'_> {
+    pub(in crate::repositories) async fn read(&self, sha: &str) -> Result<Arc<[WorkflowFile]>, HostError> {
+        let mut paths = self.hosts.files(self.remote, sha, FOLDER).await?;
+        paths.retain(|path| is_workflow_path(path));
+        let (mut files, mut missing) = (Files::new(), paths.clone());
+        while !missing.is_empty() {
+            self.fetch(sha, &missing, &mut files).await?;
+            let paths = paths.clone();
+            (missing, files) = off_thread(move || {
+                let missing: BTreeSet<String> =
+                    paths.iter().flat_map(|path| missing_files(path, &files)).collect();
+                (Vec::from_iter(missing), files)
+            })
+            .await?;
+        }
+        let (config, rules) = (self.cluster.config(), self.cluster.reader().rules());
+        off_thread(move || compile(&Compiler::new(&config).under(rules), &paths, &files)).await?
+    }
 
     async fn fetch(&self, sha: &str, paths: &[String], files: &mut Files) -> Result<(), HostError> {
         let count = files.len() + paths.len();
         for paths in paths.chunks(REQUESTS_MAX) {
-            let requests: Vec<_> =
-                paths.iter().map(|path| self.hosts.file(&self.remote, sha, path)).collect();
+            let requests: Vec<_> = paths.iter().map(|path| self.hosts.file(self.remote, sha, path)).collect();
             let contents = try_join_all(requests).await?;
             files.extend(paths.iter().cloned().zip(contents));
             if count > FILES_MAX || files.values().flatten().map(Vec::len).sum::<usize>() > BYTES_MAX {

@@ -4,7 +4,7 @@
 mod compare;
 mod deployments;
 mod failures;
-mod files;
+pub(super) mod files;
 mod forks;
 mod issues;
 mod pace;

@@ -124,9 +124,10 @@ impl RepositoryError {
     pub(super) fn needs_repair(&self) -> bool {
         match self {
             RepositoryError::Host(error) => !matches!(error, HostError::Unavailable { .. }),
-            RepositoryError::Credentials(_) | RepositoryError::UnknownRef(_) | RepositoryError::NoHosts => {
-                true
-            }
+            RepositoryError::Credentials(_)
+            | RepositoryError::Inputs(_)
+            | RepositoryError::UnknownRef(_)
+            | RepositoryError::NoHosts => true,
             RepositoryError::Rejected(rejection) => matches!(rejection, orc_domain::Rejection::Invalid(_)),
             RepositoryError::Unavailable(_) | RepositoryError::Read(_) | RepositoryError::Moved => false,
         }

@@ -1,6 +1,6 @@
 //! Starts a run for each workflow file that matches a delivery.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::sync::Arc;
 
 use orc_actors::plan::{PlanError, request::RunRequest};
 use orc_domain::{
@@ -20,7 +20,7 @@ use super::{
     select::{Selection, queued_pull_request},
     turn::Turn,
 };
-use crate::repositories::RepositoryError;
+use crate::repositories::{RepositoryError, inputs};
 
 /// The definition of a run whose file cannot start. A retry of that run fails, too.
 const UNUSABLE: &str = "
@@ -65,6 +65,10 @@ impl Turn<'_> {
             }
             files => files?,
         };
+        // The ref may have moved since the request was checked.
+        if let Err(error) = inputs::check(&files, pending) {
+            return Ok(Some(error.to_string().into()));
+        }
         let Selection { starts, mut marks, mut reasons, changes } =
             self.select(pending, commit, &files).await?;
         marks.extend(self.missing_files(pending, commit, &files, changes).await?);
@@ -149,10 +153,8 @@ fn plan(
 ) -> Result<Box<CreateRun>, PlanError> {
     let (change, Details { cause, head, before, changed }) = (&pending.change, details.clone());
     let trigger = Some(Git { head, before, changed, ..visible(git) }.trigger());
-    let mut request = RunRequest { trigger, ..RunRequest::default() };
-    if let Some(inputs) = &pending.inputs {
-        request.inputs = typed(compiled, serde_json::from_str(inputs.as_str())?);
-    }
+    let inputs = inputs::typed(compiled, pending.inputs.as_ref())?;
+    let mut request = RunRequest { inputs, trigger, ..RunRequest::default() };
     if let RefChange::Due { schedule, occurrence, .. } = change {
         let trigger = json!({
             "type": "cron", "schedule": &*schedule.trigger, "scheduledAt": occurrence.instant.0, "manual": false,
@@ -182,17 +184,6 @@ fn plan(
     }
     (create.body, create.origin.git) = (Some(compiled.definition.clone()), Some(Arc::new(git.clone())));
     Ok(Box::new(create))
-}
-
-/// Converts the inputs of a manual run, unless the file declares a text.
-fn typed(compiled: &Compiled, texts: BTreeMap<String, String>) -> Value {
-    let convert = |(name, text): (String, String)| {
-        let parsed = orc_internal::json_text::parse(&text)
-            .ok()
-            .filter(|_| compiled.inputs.type_of(&name) != Some("string"));
-        (name, parsed.unwrap_or(Value::String(text)))
-    };
-    Value::Object(texts.into_iter().map(convert).collect())
 }
 
 /// The commit as expressions see it.
