@@ -161,6 +161,12 @@ routes! {
     REPO_RUNS = "/api/v1/repos/{repo}/runs": POST [Write] @adds;
     /// `GET` lists the last deliveries of a repository.
     REPO_DELIVERIES = "/api/v1/repos/{repo}/deliveries": GET [Read];
+    /// `GET` lists the workflow files of a branch or tag.
+    REPO_FILES = "/api/v1/repos/{repo}/files": GET [Read];
+    /// `GET` lists the verdicts of a repository's pull requests and branches.
+    REPO_VERDICTS = "/api/v1/repos/{repo}/verdicts": GET [Read];
+    /// `GET` the verdict of the default branch as an image, if an operator has made it public.
+    REPO_BADGE = "/api/v1/repos/{repo}/badge.svg": GET [Open];
     /// The environments of a repository, with their last deployments.
     REPO_ENVIRONMENTS = "/api/v1/repos/{repo}/environments": GET [Read];
     /// One environment of a repository.

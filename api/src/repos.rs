@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, fmt};
 
 use serde::{Deserialize, Serialize};
 
-use super::{DeliveryView, Millis, RunSummary, Timestamp};
+use super::{DeliveryView, Millis, RepoScheduleView, RunSummary, Timestamp, VerdictView};
 
 /// The body of `POST /repos`.
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -97,6 +97,9 @@ pub struct RepoSettings {
     /// The repositories of the same host that a checkout may read as submodules, such as `acme/lib` or `acme/*`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub grant_submodules: Option<Vec<String>>,
+    /// Whether `GET /repos/{repo}/badge.svg` shows the verdict of the default branch, without a token.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub public_badge: Option<bool>,
 }
 
 macro_rules! debug_without_fields {
@@ -166,6 +169,15 @@ pub struct RepoView {
     /// The newest delivery.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_delivery: Option<DeliveryView>,
+    /// The verdict of the default branch. Absent until the cluster knows a commit of it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub verdict: Option<VerdictView>,
+    /// The schedules of the default branch's files.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub schedules: Vec<RepoScheduleView>,
+    /// The address of the badge, if it is public.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub badge_url: Option<String>,
 }
 
 /// What the runs of a repository may use, unless they come from a fork.

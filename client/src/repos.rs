@@ -6,7 +6,8 @@ use reqwest::Method;
 
 use crate::http::Call;
 use crate::wire::{
-    AddRepo, DeliveryView, Page, PageQuery, RepairRepo, RepoReport, RepoSettings, RepoView, RunRepo, paths,
+    AddRepo, DeliveryView, Page, PageQuery, RepairRepo, RepoFileView, RepoFilesQuery, RepoReport,
+    RepoSettings, RepoView, RunRepo, VerdictView, paths,
 };
 use crate::{Client, Error};
 
@@ -77,6 +78,23 @@ impl Repos {
         self.client
             .call(Call::post(paths::fill(paths::REPO_RUNS, name), request)?.server_wait(HOST_WAIT))
             .await
+    }
+
+    /// Lists the workflow files of a branch or tag, or else of the default branch.
+    ///
+    /// # Errors
+    /// Returns an [`Error`] if the call fails, or if the node cannot read the files from the host.
+    pub async fn files(&self, name: &str, query: &RepoFilesQuery) -> Result<Page<RepoFileView>, Error> {
+        let call = Call::get(paths::fill(paths::REPO_FILES, name)).query(query);
+        self.client.call(call.server_wait(HOST_WAIT)).await
+    }
+
+    /// Lists the verdicts of the open pull requests, and then those of the branches.
+    ///
+    /// # Errors
+    /// Returns an [`Error`] if the call fails.
+    pub async fn verdicts(&self, name: &str, query: &PageQuery) -> Result<Page<VerdictView>, Error> {
+        self.client.call(Call::get(paths::fill(paths::REPO_VERDICTS, name)).query(query)).await
     }
 
     /// Lists the last 50 deliveries, newest first.

@@ -129,7 +129,8 @@ class Resources:
 
     def _connected_repository(self) -> Variables:
         name = f"shop-{next(self._numbers)}"
-        self.call("POST", "/repos", {"url": self.new_repository(), "name": name, "settings": {"poll": "1d"}})
+        settings = {"poll": "1d", "publicBadge": True}
+        self.call("POST", "/repos", {"url": self.new_repository(), "name": name, "settings": settings})
         self.call("PUT", f"/repos/{name}/environments/production", {})
         return {"REPO": name}
 

@@ -589,6 +589,7 @@ impl RepositoryCommand {
         match self {
             RepositoryCommand::Put { name, settings, .. } => Operation::SetRepository
                 .on(name)
+                .using(settings.has_public_badge.then_some(Feature::PUBLIC_BADGE))
                 .since(settings.fields_rules_min(), "the id of a repository")
                 .since(settings.grants.fields_rules_min(), Feature::SUBMODULE_GRANTS.name),
             RepositoryCommand::Remove { name } => Operation::RemoveRepository.on(name),

@@ -59,6 +59,8 @@ pub struct RepositorySettings {
     pub grants: Grants,
     /// The host's id of the repository. Unlike the path, it never passes to another repository.
     pub id_on_host: Option<u64>,
+    /// Whether a caller without a token may see the verdict of the default branch.
+    pub has_public_badge: bool,
 }
 
 layout! {
@@ -66,6 +68,7 @@ layout! {
     fixed: host url clone_url api_url path default_branch [hook_id] hook_url hook_base poll notifies trusted_tags
         grants;
     4 since V6: id_on_host;
+    5 since V6: has_public_badge;
 }
 
 impl RepositorySettings {

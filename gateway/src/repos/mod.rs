@@ -6,11 +6,12 @@ pub mod settings;
 
 use std::sync::Arc;
 
-use orc_api::{DeliveryView, Page, PageQuery, RepoView, RunRepo, codes};
+use orc_api::{DeliveryView, Page, PageQuery, RepoFilesQuery, RepoView, RunRepo, codes, paths};
 use orc_domain::{DeliverySource, Idempotency, Rejection, Repository, RepositoryRejection, State, Text};
 use orc_internal::git_host::HostError;
 use orc_services::{render::repository as render, repositories::RepositoryError};
 use uuid::Uuid;
+use warp::http::header;
 
 use crate::{
     Gateway,
@@ -27,14 +28,16 @@ pub async fn list(gateway: Arc<Gateway>, call: Call) -> Answered {
     let query: PageQuery = call.query()?;
     let (limit, after) = (paging::limit(query.limit)?, query.cursor.unwrap_or_default());
     gateway.await_consistency(&call).await?;
-    let read = move |state: &State| -> Vec<RepoView> {
+    let read = move |state: &State| -> Vec<Arc<Repository>> {
         let rows = state.repositories.iter().filter(|(_, row)| *row.name > *after);
-        rows.take(limit + 1).map(|(_, row)| view(state, row)).collect()
+        rows.take(limit + 1).filter_map(|(name, _)| state.repositories.share(name)).collect()
     };
-    let mut items = gateway.cluster.inspect(read).await?;
-    let next_cursor = (items.len() > limit).then(|| items[limit - 1].name.clone());
-    items.truncate(limit);
-    let items = items.into_iter().map(|view| gateway.mark_unreadable(view)).collect();
+    let rows = gateway.cluster.inspect(read).await?;
+    let next_cursor = (rows.len() > limit).then(|| rows[limit - 1].name.to_string());
+    let mut items = Vec::new();
+    for row in rows.into_iter().take(limit) {
+        items.push(gateway.show_repository(row).await?);
+    }
     Ok(Reply::json(&Page { items, next_cursor, total: None, total_is_exact: None }))
 }
 
@@ -48,6 +51,39 @@ pub async fn get(gateway: Arc<Gateway>, call: Call) -> Answered {
 pub async fn deliveries(gateway: Arc<Gateway>, call: Call) -> Answered {
     let row = gateway.repository(&call).await?;
     gateway.list_deliveries(DeliverySource::Repository(row.name.clone())).await
+}
+
+/// `GET /repos/{repo}/files`
+pub async fn files(gateway: Arc<Gateway>, call: Call) -> Answered {
+    let query: RepoFilesQuery = call.query()?;
+    let row = gateway.repository(&call).await?;
+    let items = gateway.repositories.list_files(&row, query.reference.as_deref()).await?;
+    Ok(Reply::json(&Page { items, next_cursor: None, total: None, total_is_exact: None }))
+}
+
+/// `GET /repos/{repo}/verdicts`
+pub async fn verdicts(gateway: Arc<Gateway>, call: Call) -> Answered {
+    let query: PageQuery = call.query()?;
+    let limit = paging::limit(query.limit)?;
+    let row = gateway.repository(&call).await?;
+    Ok(Reply::json(&gateway.repositories.verdicts(&row, query.cursor, limit).await?))
+}
+
+/// `GET /repos/{repo}/badge.svg`: a private repository gets the same answer as an unknown one.
+pub async fn badge(gateway: Arc<Gateway>, call: Call) -> Answered {
+    let name = call.param("repo")?;
+    let public = || {
+        gateway.cluster.repository(&name).filter(|row| row.settings.has_public_badge).ok_or_else(|| {
+            Refusal::not_found("there is no public badge at this address")
+                .hint("an operator publishes it with `orc repo set NAME --public-badge`")
+        })
+    };
+    // Only a public badge is worth a question to the leader.
+    public()?;
+    gateway.cluster.read_barrier().await?;
+    let row = public()?;
+    let image = gateway.repositories.badge(&row).await?;
+    Ok(Reply::bytes("image/svg+xml", image.into()).header(header::CACHE_CONTROL, "no-cache"))
 }
 
 /// `POST /repos/{repo}/runs`
@@ -68,10 +104,6 @@ pub async fn run(gateway: Arc<Gateway>, call: Call) -> Answered {
     Ok(Reply::json(&delivery).rev(gateway.cluster.applied()).replayed(accepted.replayed))
 }
 
-fn view(state: &State, row: &Repository) -> RepoView {
-    render::view(row, state.deliveries_of(&DeliverySource::Repository(row.name.clone())).next())
-}
-
 impl Gateway {
     /// The repository that the path names.
     pub(crate) async fn repository(&self, call: &Call) -> Result<Arc<Repository>, Refusal> {
@@ -86,13 +118,10 @@ impl Gateway {
     }
 
     async fn show_repository(&self, row: Arc<Repository>) -> Result<RepoView, Refusal> {
-        Ok(self.mark_unreadable(self.cluster.inspect(move |state| view(state, &row)).await?))
-    }
-
-    fn mark_unreadable(&self, mut view: RepoView) -> RepoView {
-        let row = self.cluster.repository(&view.name);
-        view.unreadable = row.is_some_and(|row| self.repositories.credentials(&row).is_err());
-        view
+        let mut view = self.repositories.view(&row).await?;
+        let badge = paths::fill(paths::REPO_BADGE, &row.name);
+        view.badge_url = row.settings.has_public_badge.then(|| self.links.to(&badge));
+        Ok(view)
     }
 
     async fn handled_delivery(&self, row: &Repository, id: &Text, rev: u64) -> Result<DeliveryView, Refusal> {

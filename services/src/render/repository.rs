@@ -1,7 +1,10 @@
-//! Converts repositories, deliveries and the commits of runs to the bodies of the API.
+//! Converts repositories, their files and deliveries, and the commits of runs to the bodies of the API.
 
-use orc_api::{DeliveryView, GitView, Millis, RepoView};
-use orc_domain::{Delivery, HostKind, Repository, Run};
+use std::collections::BTreeMap;
+
+use orc_api::{DeliveryView, GitView, Millis, Raw, RepoFileView, RepoScheduleView, RepoView};
+use orc_domain::{Delivery, FileSchedule, GitOrigin, HostKind, Repository, Run, Text};
+use orc_workflow::definition::{Compiled, DefinitionErrors};
 
 use super::{texts, time};
 use crate::replica::Cluster;
@@ -27,6 +30,40 @@ pub fn view(row: &Repository, last: Option<&Delivery>) -> RepoView {
     view.created_at = time(row.created_at);
     view.last_delivery = last.map(delivery);
     view
+}
+
+pub fn file(row: &Repository, path: &Text, compiled: &Result<Compiled, DefinitionErrors>) -> RepoFileView {
+    let mut view = RepoFileView::default();
+    (view.file, view.workflow) = (path.to_string(), workflow_name(row, path));
+    match compiled {
+        Ok(Compiled { definition, .. }) => {
+            let mut fields: BTreeMap<String, Raw> =
+                serde_json::from_str(definition.source.as_str()).unwrap_or_default();
+            view.title = Some(definition.name.to_string());
+            view.inputs = fields.remove("inputs");
+        }
+        Err(errors) => view.error = Some(errors.to_string()),
+    }
+    view
+}
+
+pub fn schedule(row: &Repository, schedule: &FileSchedule) -> RepoScheduleView {
+    let mut view = RepoScheduleView::default();
+    view.file = schedule.key.path.to_string();
+    view.workflow = workflow_name(row, &schedule.key.path);
+    view.id = schedule.key.trigger.to_string();
+    view.cron = schedule.cron.to_string();
+    view.timezone = schedule.timezone.to_string();
+    view.overlap = schedule.overlap.name().into();
+    view.next = Some(schedule.next.instant).filter(|instant| instant.0 != u64::MAX).map(time);
+    view.last_run_id = schedule.last_run.map(|run| run.to_string());
+    view
+}
+
+fn workflow_name(row: &Repository, path: &Text) -> String {
+    GitOrigin { repo: row.name.clone(), path: path.clone(), ..GitOrigin::default() }
+        .workflow_name()
+        .to_string()
 }
 
 pub fn delivery(row: &Delivery) -> DeliveryView {

@@ -3,6 +3,7 @@
 
 mod actions;
 mod address;
+mod badge;
 mod connect;
 mod deliveries;
 mod inputs;
@@ -10,6 +11,8 @@ pub mod intake;
 mod reference;
 mod statuses;
 mod submodules;
+mod verdicts;
+mod views;
 
 use std::sync::Arc;
 
@@ -44,6 +47,7 @@ pub struct Repositories {
     /// `None` in a build without integrations.
     hosts: Option<Arc<dyn GitHosts>>,
     status_locks: Locks,
+    listed_files: views::ListedFiles,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -74,7 +78,12 @@ pub enum RepositoryError {
 
 impl Repositories {
     pub fn new(cluster: Cluster, hosts: Option<Arc<dyn GitHosts>>) -> Arc<Repositories> {
-        Arc::new(Repositories { cluster, hosts, status_locks: Locks::default() })
+        Arc::new(Repositories {
+            cluster,
+            hosts,
+            status_locks: Locks::default(),
+            listed_files: views::ListedFiles::default(),
+        })
     }
 
     pub fn hosts(&self) -> Result<&Arc<dyn GitHosts>, RepositoryError> {

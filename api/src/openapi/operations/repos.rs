@@ -9,7 +9,7 @@ pub fn repos() -> Area {
         title: "Repositories",
         description: "A [connected repository](/docs/guides/repositories) runs the workflow files of its commits. \
                       In the examples, `$REPO` is its percent-encoded name, such as `acme%2Fshop`.",
-        operations: connections(),
+        operations: connections().into_iter().chain(files()).collect(),
     }
 }
 
@@ -60,5 +60,24 @@ fn connections() -> Vec<Operation> {
             .about("Cancels its runs, and deletes its hook, secrets and environments.")
             .writes()
             .ok::<RepoReport>("The removed repository."),
+    ]
+}
+
+fn files() -> Vec<Operation> {
+    vec![
+        get(REPO_FILES, "listRepoFiles", "List the workflow files")
+            .about("The node may have to ask the host. The status is 422 if the host refuses, and 409 if it cannot be reached.")
+            .query::<RepoFilesQuery>()
+            .reads()
+            .fails(&[409, 422])
+            .ok::<Page<RepoFileView>>("All files that can start a run, by path."),
+        get(REPO_VERDICTS, "listRepoVerdicts", "List the verdicts")
+            .about("A [verdict](/docs/guides/repositories#verdicts) is the result of the newest commit of a ref.")
+            .query::<PageQuery>()
+            .reads()
+            .ok::<Page<VerdictView>>("One page of open pull requests and then branches, by name."),
+        get(REPO_BADGE, "getRepoBadge", "Get the badge")
+            .about("The status is 404 unless the repository has the setting `publicBadge`.")
+            .text("image/svg+xml", "The verdict of the default branch."),
     ]
 }

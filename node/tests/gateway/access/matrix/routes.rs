@@ -16,6 +16,7 @@ use std::collections::BTreeSet;
 /// The last two lines must stay last, because their calls end credentials.
 const TABLE: &str = "
 open         -   GET        /healthz /readyz /docs/ /docs/:none /docs/problems/:none access/ca.pem openapi.json
+open         -   GET        repos/:none/badge.svg
 open         -   POST       hooks/:workflow/:none
 any          -   GET        info calls schemas/workflow.json
 metrics      -   GET        /metrics
@@ -41,7 +42,7 @@ read         -   GET        cluster cluster/nodes cluster/nodes/:node cluster/co
 read         -   GET        cluster/artifacts
 read         -   GET        actions/limits caches secrets workspaces budgets tasks/:task/spending
 read         -   GET        hooks hooks/:workflow/:none/deliveries repos repos/:none repos/:none/deliveries
-read         -   GET        repos/:none/environments
+read         -   GET        repos/:none/environments repos/:none/files repos/:none/verdicts
 read         -   POST       workflows/validate
 read         wtp POST       wait?timeout=1
 read|work    -   GET        workspaces?disk=:none
