@@ -18,6 +18,7 @@ use crate::{
         watch::{WatchArg, show_or_watch},
         wide,
     },
+    repo::files::append_schedules,
 };
 
 #[derive(Debug, Subcommand)]
@@ -137,9 +138,15 @@ pub(super) async fn run(global: &Global, out: &Out, command: ScheduleCommand) ->
     let schedules = client.schedules();
     match command {
         ScheduleCommand::List { workflow, limit, cursor, watch } => {
+            let has_files = out.is_human_readable() && cursor.is_none() && !watch.is_on();
             let query = SchedulesQuery { workflow, limit: Some(limit), cursor };
             show_or_watch(global, out, watch, async |out| {
-                out.page(&schedules.list(&query).await?, &COLUMNS, |schedule| schedule.id.clone())
+                out.page(&schedules.list(&query).await?, &COLUMNS, |schedule| schedule.id.clone())?;
+                if has_files {
+                    append_schedules(out, &client, query.workflow.as_deref()).await
+                } else {
+                    Ok(())
+                }
             })
             .await
         }

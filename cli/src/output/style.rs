@@ -47,7 +47,7 @@ pub(crate) struct StatusStyle {
 /// Returns the symbol and color for the status of a run, step, task, component or node.
 pub(crate) fn status_style(status: &str) -> StatusStyle {
     let (glyph, color) = match status {
-        "completed" | "connected" | "leader" | "follower" | "ok" => (("✓", "+"), Color::Green),
+        "completed" | "passed" | "connected" | "leader" | "follower" | "ok" => (("✓", "+"), Color::Green),
         "failed" | "timed_out" | "down" | "error" => (("✕", "x"), Color::Red),
         "running" | "evaluating" => (("◔", "*"), Color::Blue),
         "retrying" | "draining" | "cancelling" | "lost" | "candidate" | "degraded" | "no worker"

@@ -17,6 +17,12 @@ pub struct WatchArg {
     watch: bool,
 }
 
+impl WatchArg {
+    pub(crate) fn is_on(self) -> bool {
+        self.watch
+    }
+}
+
 /// The state of a watched object at one moment, in each output format.
 pub(crate) struct Frame {
     /// The complete text, for a terminal.

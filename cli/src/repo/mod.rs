@@ -2,15 +2,19 @@
 
 mod connection;
 mod env;
+pub(crate) mod files;
 mod settings;
 pub(crate) mod text;
 
 use clap::Subcommand;
-use orc_client::{Client, wire::PageQuery};
+use orc_client::{
+    Client, Error,
+    wire::{PageQuery, RepoFilesQuery, RepoView},
+};
 
 use crate::{
     Failure, Global, Out,
-    args::{ids, inputs::InputArgs},
+    args::{PageArgs, ids, inputs::InputArgs},
     connect::{client, with_timeout},
     output::watch::{WatchArg, show_or_watch},
     runs::start::watch_run,
@@ -23,14 +27,33 @@ pub enum RepoCommand {
         after_help = "Examples:\n  orc repo add https://git.example.test/acme/shop\n  orc repo add . --poll 5s"
     )]
     Add(Box<connection::AddArgs>),
-    /// Lists the connected repositories
+    /// Lists the connected repositories, with the verdicts of their default branches
     #[command(visible_alias = "ls", after_help = "Example:\n  orc repo list")]
     List,
-    /// Shows a repository with its hook and grants
+    /// Shows a repository with its verdict, schedules, hook and grants
     #[command(after_help = "Example:\n  orc repo get acme/shop")]
     Get {
         /// The repository's name
         name: String,
+    },
+    /// Lists the verdicts of a repository's open pull requests and branches
+    #[command(after_help = "Example:\n  orc repo verdicts acme/shop")]
+    Verdicts {
+        /// The repository's name
+        name: String,
+        #[command(flatten)]
+        page: PageArgs,
+        #[command(flatten)]
+        watch: WatchArg,
+    },
+    /// Lists the workflow files of a branch or tag
+    #[command(after_help = "Example:\n  orc repo files acme/shop -o json")]
+    Files {
+        /// The repository's name
+        name: String,
+        /// The branch or tag [default: the default branch]
+        #[arg(long = "ref", value_name = "REF")]
+        reference: Option<String>,
     },
     /// Changes settings and grants; an empty value clears one
     #[command(
@@ -98,7 +121,25 @@ pub(crate) async fn run(global: &Global, out: &Out, command: RepoCommand) -> Res
     let repos = client.repos();
     match command {
         RepoCommand::Add(args) => connection::add(global, out, &client, *args).await,
-        RepoCommand::List => with_timeout(global, list(out, &client)).await,
+        RepoCommand::List => {
+            let listed = with_timeout(global, async { Ok(all(&client).await?) }).await?;
+            out.all(listed, &text::COLUMNS, |repo| repo.name.clone())
+        }
+        RepoCommand::Verdicts { name, page: PageArgs { limit, cursor }, watch } => {
+            let query = PageQuery { limit: Some(limit), cursor };
+            show_or_watch(global, out, watch, async |out| {
+                out.page(&repos.verdicts(&name, &query).await?, &text::VERDICT_COLUMNS, |verdict| {
+                    verdict.reference.clone()
+                })
+            })
+            .await
+        }
+        RepoCommand::Files { name, reference } => {
+            let mut query = RepoFilesQuery::default();
+            query.reference = reference;
+            let page = with_timeout(global, async { Ok(repos.files(&name, &query).await?) }).await?;
+            out.page(&page, &files::COLUMNS, |file| file.file.clone())
+        }
         RepoCommand::Get { name } => {
             let repo = with_timeout(global, async { Ok(repos.get(&name).await?) }).await?;
             out.item(&repo, &name, || text::details(&repo, out))
@@ -133,14 +174,14 @@ pub(crate) async fn run(global: &Global, out: &Out, command: RepoCommand) -> Res
     }
 }
 
-async fn list(out: &Out, client: &Client) -> Result<(), Failure> {
+async fn all(client: &Client) -> Result<Vec<RepoView>, Error> {
     let (mut all, mut query) = (Vec::new(), PageQuery { limit: Some(500), cursor: None });
     loop {
         let page = client.repos().list(&query).await?;
         all.extend(page.items);
         query.cursor = page.next_cursor;
         if query.cursor.is_none() {
-            return out.all(all, &text::COLUMNS, |repo| repo.name.clone());
+            return Ok(all);
         }
     }
 }

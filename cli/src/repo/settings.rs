@@ -39,6 +39,9 @@ pub struct SettingsArgs {
     /// Lets checkouts read these repositories of the same host as submodules, such as acme/lib
     #[arg(long, value_name = "PATTERN", value_delimiter = ',')]
     grant_submodules: Option<Vec<String>>,
+    /// Shows the verdict of the default branch as an image that needs no token
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    public_badge: Option<bool>,
 }
 
 impl SettingsArgs {
@@ -53,6 +56,7 @@ impl SettingsArgs {
         settings.grant_actions = self.grant_actions.map(without_empty);
         settings.grant_messages = self.grant_messages;
         settings.grant_submodules = self.grant_submodules.map(without_empty);
+        settings.public_badge = self.public_badge;
         if let Some(labels) = self.grant_workers.map(without_empty) {
             let labels: Result<_, String> = labels.iter().map(|label| values::label(label)).collect();
             settings.grant_workers =

@@ -1,6 +1,6 @@
 //! Formats repositories, deliveries and commits for people.
 
-use orc_client::wire::{DeliveryView, GitView, Page, RepoView};
+use orc_client::wire::{DeliveryView, GitView, Page, RepoView, VerdictView};
 
 use crate::{
     Failure, Out,
@@ -8,13 +8,25 @@ use crate::{
     output::{Column, column, optional_column, style, text_column, wide},
 };
 
-pub(super) const COLUMNS: [Column<RepoView>; 6] = [
+pub(super) const COLUMNS: [Column<RepoView>; 7] = [
     column("REPOSITORY", |repo, _| repo.name.clone()),
     column("HOST", |repo, _| repo.host.clone()),
     text_column("BRANCH", |repo, _| repo.default_branch.clone()),
+    column("VERDICT", |repo, _| values::or_dash(repo.verdict.as_ref().map(|of| style::status(&of.status)))),
     optional_column("POLL", |repo, _| interval(repo)),
     column("LAST DELIVERY", |repo, out| last_delivery(repo.last_delivery.as_ref(), out)),
     wide("URL", |repo, _| repo.url.clone()),
+];
+
+pub(super) const VERDICT_COLUMNS: [Column<VerdictView>; 5] = [
+    text_column("REF", |verdict, _| short_name(&verdict.reference).to_owned()),
+    column("VERDICT", |verdict, _| style::status(&verdict.status)),
+    column("COMMIT", |verdict, _| short_sha(&verdict.sha)),
+    optional_column("TESTED", |verdict, _| short_sha(verdict.tested_sha.as_deref().unwrap_or_default())),
+    text_column("FILES", |verdict, _| {
+        let files = verdict.files.iter().map(|file| format!("{} {}", file.file, file.status));
+        files.collect::<Vec<_>>().join(", ")
+    }),
 ];
 
 const DELIVERY_COLUMNS: [Column<DeliveryView>; 8] = [
@@ -47,6 +59,8 @@ pub(super) fn details(repo: &RepoView, out: &Out) -> String {
     let rows = [
         ("host", repo.host.clone()),
         ("default branch", repo.default_branch.clone()),
+        ("verdict", repo.verdict.as_ref().map(verdict_line).unwrap_or_default()),
+        ("badge", repo.badge_url.clone().unwrap_or_default()),
         ("trusted tags", repo.tags.join(", ")),
         ("hook", repo.hook_url.clone().unwrap_or_default()),
         ("poll", interval(repo)),
@@ -61,9 +75,20 @@ pub(super) fn details(repo: &RepoView, out: &Out) -> String {
         ("last delivery", last_delivery(repo.last_delivery.as_ref(), out)),
     ];
     let mut text = format!("{}  {}", style::bold(&repo.name), repo.url);
-    let given = rows.into_iter().filter(|(_, value)| !value.is_empty());
+    let schedules = repo.schedules.iter().map(|one| {
+        (
+            "schedule",
+            format!("{}: {} {}, next {}", one.file, one.cron, one.timezone, values::or_dash(one.next)),
+        )
+    });
+    let given = rows.into_iter().chain(schedules).filter(|(_, value)| !value.is_empty());
     text.extend(given.map(|(name, value)| format!("\n  {name:<16}{value}")));
     text
+}
+
+fn verdict_line(verdict: &VerdictView) -> String {
+    let tested = verdict.tested_sha.as_deref().map(|sha| format!(", last tested at {}", short_sha(sha)));
+    format!("{} at {}{}", style::status(&verdict.status), short_sha(&verdict.sha), tested.unwrap_or_default())
 }
 
 /// Says what a manual start has done.
@@ -95,7 +120,10 @@ fn interval(repo: &RepoView) -> String {
 }
 
 fn short_reference(delivery: &DeliveryView) -> &str {
-    let full = delivery.reference.as_deref().unwrap_or_default();
+    short_name(delivery.reference.as_deref().unwrap_or_default())
+}
+
+fn short_name(full: &str) -> &str {
     full.strip_prefix("refs/heads/").or_else(|| full.strip_prefix("refs/")).unwrap_or(full)
 }
 

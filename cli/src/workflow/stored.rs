@@ -18,6 +18,7 @@ use crate::{
     confirm::confirm,
     connect::{client, with_timeout},
     output::{Column, column, note, text_column, watch::show_or_watch, wide},
+    repo::files::append_files,
 };
 use orc_workflow::definition::{
     Compiled, Compiler,
@@ -57,9 +58,11 @@ pub(crate) async fn run(global: &Global, out: &Out, command: WorkflowCommand) ->
     let workflows = client.workflows();
     match command {
         WorkflowCommand::List { limit, cursor, watch } => {
+            let has_files = out.is_human_readable() && cursor.is_none() && !watch.is_on();
             let query = WorkflowsQuery { limit: Some(limit), cursor };
             show_or_watch(global, out, watch, async |out| {
-                out.page(&workflows.list(&query).await?, &COLUMNS, |workflow| workflow.name.clone())
+                out.page(&workflows.list(&query).await?, &COLUMNS, |workflow| workflow.name.clone())?;
+                if has_files { append_files(out, &client).await } else { Ok(()) }
             })
             .await
         }
