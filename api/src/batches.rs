@@ -82,6 +82,10 @@ pub struct BatchFilter {
     /// `workflow`, `event` or `after`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub started_by: Option<String>,
+    /// Selects the runs whose trigger is in this comma-separated list. The trigger is `startedBy`, except that a
+    /// repository's runs have `push`, `pull_request`, `cron`, `manual`, `issue` or `failure`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub trigger: Option<String>,
 }
 
 /// The answer to `POST /batches`. The HTTP status is 202, or 200 for a dry run.
@@ -147,12 +151,15 @@ pub struct BatchReport {
     /// The `startedBy` of the request's filter. Older clients would refuse it inside `filter`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub runs_started_by: Option<String>,
+    /// The `trigger` of the request's filter.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub runs_trigger: Option<String>,
 }
 
 impl BatchReport {
     /// Combines a batch with the `startedBy` of its filter.
     #[must_use]
     pub fn new(batch: BatchView, runs_started_by: Option<String>) -> Self {
-        Self { batch, runs_started_by }
+        Self { batch, runs_started_by, runs_trigger: None }
     }
 }

@@ -28,9 +28,10 @@ pub fn parse_query<Q: DeserializeOwned>(text: &str) -> Result<Q, String> {
 /// The filters that may be repeated in a query string. Each entry holds a filter's name and the separator
 /// used to join its values. Repeated `label` filters must all match. For the other filters, one matching
 /// value is enough.
-const REPEATABLE: [(&str, char); 6] = [
+const REPEATABLE: [(&str, char); 7] = [
     ("status", ','),
     ("startedBy", ','),
+    ("trigger", ','),
     ("workflow", ','),
     ("action", ','),
     ("fields", ','),
@@ -123,10 +124,14 @@ pub struct RunCauseQuery {
     /// Selects the runs of this branch of connected repositories, without those of pull requests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub branch: Option<String>,
+    /// Selects the runs whose trigger is in this comma-separated list. The trigger is `startedBy`, except that a
+    /// repository's runs have `push`, `pull_request`, `cron`, `manual`, `issue` or `failure`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub trigger: Option<String>,
 }
 
 impl AddedQuery for RunCauseQuery {
-    const NAMES: &[&str] = &["startedBy", "origin", "repo", "branch"];
+    const NAMES: &[&str] = &["startedBy", "origin", "repo", "branch", "trigger"];
 }
 
 /// The query parameters of the calls that repeat an ended run: retry, rerun and play.

@@ -283,4 +283,20 @@ impl ListedRun {
     pub fn new(run: RunSummary, git: Option<GitView>) -> Self {
         Self { run, git, cost_usd: None }
     }
+
+    /// The value by which the filter `trigger` finds this run.
+    #[must_use]
+    pub fn trigger(&self) -> &str {
+        Self::trigger_of(&self.run.started_by, self.git.as_ref().map(|git| git.event.as_str()))
+    }
+
+    /// Like [`ListedRun::trigger`], for a run's `startedBy` and the event of its commit.
+    #[must_use]
+    pub fn trigger_of<'a>(started_by: &'a str, git_event: Option<&'a str>) -> &'a str {
+        match (started_by, git_event) {
+            ("workflow" | "event" | "after", _) | (_, None) => started_by,
+            (_, Some("schedule")) => "cron",
+            (_, Some(event)) => event,
+        }
+    }
 }

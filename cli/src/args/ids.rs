@@ -1,5 +1,5 @@
-//! Resolves the ids given on the command line: full ids, unique prefixes, and `@last`. `@last` is the newest
-//! run that this user started from this machine. Its id is stored in a small file.
+//! Resolves the ids given on the command line: full ids, unique prefixes and endings, and `@last`. `@last` is the
+//! newest run that this user started from this machine. Its id is stored in a small file.
 
 use std::path::{Path, PathBuf};
 
@@ -22,6 +22,10 @@ const LAST: &str = "@last";
 const ID_LENGTH: usize = 26;
 /// The maximum number of runs to search when resolving an id prefix.
 const SEARCHED_IDS_MAX: u32 = 500;
+/// The dashboard shows this many letters of the end of an id.
+const ENDING_LENGTH_MIN: usize = 8;
+/// No index has the endings of ids. A node examines up to 5,000 rows for each page.
+const SEARCHED_PAGES_MAX: usize = 20;
 /// The last millisecond of the year 9999, counted from 1970. Later years need more than four digits.
 const TIME_MAX: u64 = 253_402_300_799_999;
 /// The maximum number of clusters whose last run is remembered.
@@ -42,10 +46,7 @@ pub(crate) async fn run(client: &Client, word: &str, access: Access<'_>) -> Resu
     if word == LAST {
         return last(client, access).await;
     }
-    let Some((since, until)) = time_range(word, "run_") else { return Ok(word.to_owned()) };
-    let query = RunsQuery { limit: Some(SEARCHED_IDS_MAX), since, until, ..RunsQuery::default() };
-    let page = client.runs().list(&query).await.map_err(suggest_full_id)?;
-    unique_match(word, "run_", page.items.into_iter().map(|run| run.id))
+    resolve(client, word, "run_").await
 }
 
 fn suggest_full_id(mut error: Error) -> Error {
@@ -59,10 +60,55 @@ fn suggest_full_id(mut error: Error) -> Error {
 
 /// Returns the full id of a task.
 pub(crate) async fn task(client: &Client, word: &str) -> Result<String, Failure> {
-    let Some((since, until)) = time_range(word, "task_") else { return Ok(word.to_owned()) };
-    let query = TasksQuery { limit: Some(SEARCHED_IDS_MAX), since, until, ..TasksQuery::default() };
-    let page = client.tasks().list(&query).await?;
-    unique_match(word, "task_", page.items.into_iter().map(|task| task.id))
+    resolve(client, word, "task_").await
+}
+
+/// Returns an unknown word unchanged, so that the server reports it.
+async fn resolve(client: &Client, word: &str, kind: &str) -> Result<String, Failure> {
+    let ending = word.trim_start_matches(['…', '.']);
+    if ending == word {
+        let Some((since, until)) = time_range(word, kind) else { return Ok(word.to_owned()) };
+        let (ids, _) = list_ids(client, kind, RunsQuery { since, until, ..RunsQuery::default() }).await?;
+        let id = unique_match(word, kind, ids.into_iter())?;
+        if id != word || word.contains('_') {
+            return Ok(id);
+        }
+    }
+    if ending.len() < ENDING_LENGTH_MIN {
+        return Ok(word.to_owned());
+    }
+    let (ending, mut cursor) = (ending.to_ascii_uppercase(), None);
+    for _ in 0..SEARCHED_PAGES_MAX {
+        let query = RunsQuery { q: Some(ending.clone()), cursor, ..RunsQuery::default() };
+        let (mut ids, next) = list_ids(client, kind, query).await?;
+        ids.retain(|id| id.to_ascii_uppercase().ends_with(&ending));
+        match ids.as_slice() {
+            [] if next.is_none() => return Ok(word.to_owned()),
+            [] => cursor = next,
+            [id] => return Ok(id.clone()),
+            [one, other, ..] => {
+                return Err(Failure::Usage(format!("several ids end with {ending}: {one}, {other}")));
+            }
+        }
+    }
+    Err(Failure::NotFound(format!("no recent id ends with {ending}: give the full id")))
+}
+
+/// One page of the ids of runs or tasks, and the cursor of the next page.
+async fn list_ids(
+    client: &Client,
+    kind: &str,
+    query: RunsQuery,
+) -> Result<(Vec<String>, Option<String>), Error> {
+    let limit = Some(SEARCHED_IDS_MAX);
+    if kind == "run_" {
+        let page = client.runs().list(&RunsQuery { limit, ..query }).await.map_err(suggest_full_id)?;
+        return Ok((page.items.into_iter().map(|run| run.id).collect(), page.next_cursor));
+    }
+    let RunsQuery { since, until, q, cursor, .. } = query;
+    let page =
+        client.tasks().list(&TasksQuery { limit, since, until, q, cursor, ..TasksQuery::default() }).await?;
+    Ok((page.items.into_iter().map(|task| task.id).collect(), page.next_cursor))
 }
 
 /// Returns the only id with this prefix, or an error if there are several.

@@ -31,7 +31,7 @@ pub struct SearchArgs {
     /// Only results created before this time; 24h means 24 hours ago
     #[arg(long, value_name = "WHEN")]
     pub until: Option<String>,
-    /// Only results with this text in their id, title, workflow, name or action
+    /// Only results with this text in their id, title, workflow, name or action, or runs of this short commit
     #[arg(long, value_name = "TEXT")]
     pub search: Option<String>,
 }

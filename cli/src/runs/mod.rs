@@ -190,6 +190,9 @@ pub struct ListArgs {
     /// Only runs of this branch, without pull requests
     #[arg(long)]
     branch: Option<String>,
+    /// Only runs with these triggers, such as push, pull_request, manual or cron, separated by commas
+    #[arg(long)]
+    trigger: Option<String>,
     /// Maximum number of results per page
     #[arg(long, default_value_t = 50, value_parser = clap::value_parser!(u32).range(1..=500))]
     limit: u32,
@@ -256,7 +259,7 @@ const COLUMNS: [Column<ListedRun>; 12] = [
     optional_column("COMMIT", |listed, _| {
         listed.git.as_ref().map(|git| short_sha(&git.sha)).unwrap_or_default()
     }),
-    spare_column("TRIGGER", |ListedRun { run, .. }, _| run.started_by.clone()),
+    spare_column("TRIGGER", |listed, _| listed.trigger().to_owned()),
     column("STEPS", |ListedRun { run, .. }, _| format!("{}/{}", run.steps_done, run.steps_total)),
     column("STARTED", |ListedRun { run, .. }, out| {
         values::time(run.started_at.or(Some(run.created_at)), out)
@@ -334,6 +337,7 @@ async fn list(out: &Out, client: &Client, args: &ListArgs) -> Result<(), Failure
     let mut query = RunsQuery { status, workflow, limit, cursor, label, since, until, q, sort, fields: None };
     let mut cause = RunCauseQuery::default();
     (cause.repo, cause.branch) = (args.repo.clone(), args.branch.clone());
+    cause.trigger.clone_from(&args.trigger);
     let mut page = client.runs().search(&query, &cause).await?;
     while args.all && page.next_cursor.is_some() {
         query.cursor = page.next_cursor.take();

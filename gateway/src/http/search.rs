@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeSet, str::FromStr, sync::Arc};
 
-use orc_api::{self, BatchFilter, Page, RunCauseQuery, RunsQuery, TaskComponentQuery, TasksQuery};
+use orc_api::{self, BatchFilter, ListedRun, Page, RunCauseQuery, RunsQuery, TaskComponentQuery, TasksQuery};
 use orc_domain::{BadId, ComponentId, Facet, Run, RunId, Task, TaskId, Text, Timestamp};
 use orc_raft::store::{Found, Group, Order, Place, Query};
 use serde::Serialize;
@@ -22,6 +22,8 @@ const LABELS_MAX: usize = 5;
 const CLOCK_SKEW_MS: u64 = 2_000;
 /// The values of the filter `startedBy`.
 const STARTERS: [&str; 7] = ["api", "cli", "cron", "webhook", "workflow", "event", "after"];
+/// The further values of the filter `trigger`.
+const GIT_TRIGGERS: [&str; 5] = ["push", "pull_request", "manual", "issue", "failure"];
 /// The sort orders, with the letter that represents each in a cursor.
 const SORTS: [(&str, char, Order); 4] = [
     ("-createdAt", 'n', Order::Newest),
@@ -42,6 +44,7 @@ pub struct Parameters<'a> {
     q: Option<&'a str>,
     run: Option<&'a str>,
     started_by: Option<&'a str>,
+    trigger: Option<&'a str>,
     origin: Option<&'a str>,
     repo: Option<&'a str>,
     branch: Option<&'a str>,
@@ -62,6 +65,7 @@ impl<'a> From<&'a (RunsQuery, RunCauseQuery)> for Parameters<'a> {
             until: query.until.as_deref(),
             q: query.q.as_deref(),
             started_by: cause.started_by.as_deref(),
+            trigger: cause.trigger.as_deref(),
             origin: cause.origin.as_deref(),
             repo: cause.repo.as_deref(),
             branch: cause.branch.as_deref(),
@@ -104,6 +108,7 @@ impl<'a> From<&'a BatchFilter> for Parameters<'a> {
             until: filter.until.as_deref(),
             q: filter.q.as_deref(),
             started_by: filter.started_by.as_deref(),
+            trigger: filter.trigger.as_deref(),
             ..Parameters::default()
         }
     }
@@ -118,6 +123,16 @@ impl Parameters<'_> {
         let starters = starters.collect::<Result<Vec<_>, _>>()?;
         if !starters.is_empty() {
             query = narrowed(query, move |run| starters.contains(&run.origin.by.name()));
+        }
+        let known = [&STARTERS[..], &GIT_TRIGGERS[..]].concat();
+        let triggers = words("trigger", self.trigger)?.into_iter();
+        let triggers = triggers.map(|word| place_of(word, &known, "trigger").map(|place| known[place]));
+        let triggers = triggers.collect::<Result<Vec<_>, _>>()?;
+        if !triggers.is_empty() {
+            query = narrowed(query, move |run| {
+                let event = run.origin.git.as_ref().map(|git| git.event.name());
+                triggers.contains(&ListedRun::trigger_of(run.origin.by.name(), event))
+            });
         }
         if let Some(origin) = id::<RunId>(self.origin)? {
             // Ids grow with time, so older runs need not be read.
@@ -182,8 +197,9 @@ impl Parameters<'_> {
                 Facet::Label(name, value) => row.labels().get(name) == Some(value),
                 Facet::Workflow(_) | Facet::Action(_) => false,
             };
-            let mentions =
-                |text: &String| row.texts().iter().any(|of| of.to_ascii_lowercase().contains(text));
+            let mentions = |text: &String| {
+                row.has_commit(text) || row.texts().iter().any(|of| of.to_ascii_lowercase().contains(text))
+            };
             (counted.is_empty() || counted.contains(&row.counted_by()))
                 && labels.iter().all(|list| list.iter().any(has_label))
                 && text.as_ref().is_none_or(mentions)
@@ -195,7 +211,7 @@ impl Parameters<'_> {
     pub fn is_everything(&self) -> bool {
         let given = [self.status, self.counted, self.label, self.since, self.until, self.q, self.run];
         let is_blank = |list: &str| list.split([',', ';']).all(|word| word.trim().is_empty());
-        given.into_iter().chain([self.started_by]).flatten().all(is_blank)
+        given.into_iter().chain([self.started_by, self.trigger]).flatten().all(is_blank)
     }
 
     fn order(&self) -> Result<(&'static str, char, Order), Refusal> {
@@ -217,7 +233,7 @@ impl Parameters<'_> {
             hash.update([0]);
         }
         // These filters count only if they are set, so that cursors stay valid on nodes without them.
-        let added = [self.started_by, self.origin, self.component, self.repo, self.branch];
+        let added = [self.started_by, self.origin, self.component, self.repo, self.branch, self.trigger];
         added.into_iter().flatten().for_each(|text| hash.update(text));
         let hash = hash.finalize();
         Ok(format!("{}{}", self.order()?.1, hex::encode(&hash[..4])))

@@ -7,6 +7,9 @@ use uuid::Uuid;
 
 use orc_workflow::definition::TITLE_LABEL;
 
+/// A shorter word would match commits by chance. Lists show this many digits.
+const COMMIT_DIGITS_MIN: usize = 7;
+
 pub trait Searched: Listed + Send + Sync + 'static {
     type Key: FromStr + Display + Clone + Ord + Send + 'static;
     /// The field names that the `fields` parameter accepts.
@@ -17,6 +20,10 @@ pub trait Searched: Listed + Send + Sync + 'static {
     fn counted(word: &str) -> Facet;
     /// The texts that the parameter `q` searches.
     fn texts(&self) -> [String; 3];
+    /// Whether the id of the row's commit begins with the text of `q`.
+    fn has_commit(&self, _beginning: &str) -> bool {
+        false
+    }
 }
 
 fn uuid_at(at: Timestamp) -> Uuid {
@@ -58,6 +65,11 @@ impl Searched for Run {
     fn texts(&self) -> [String; 3] {
         let title = self.labels.get(TITLE_LABEL).map(ToString::to_string);
         [self.id.to_string(), self.workflow.to_string(), title.unwrap_or_default()]
+    }
+
+    fn has_commit(&self, beginning: &str) -> bool {
+        beginning.len() >= COMMIT_DIGITS_MIN
+            && self.origin.git.as_ref().is_some_and(|git| git.sha.starts_with(beginning))
     }
 }
 

@@ -116,7 +116,7 @@ impl Batches {
 
 impl Batch {
     pub fn report(&self) -> BatchReport {
-        let BatchFilter { status, workflow, label, since, until, q, started_by, .. } =
+        let BatchFilter { status, workflow, label, since, until, q, started_by, trigger, .. } =
             self.wanted.filter.clone();
         let progress = self.progress.lock();
         let view = BatchView {
@@ -133,7 +133,9 @@ impl Batch {
             created_at: time(self.created_at),
             ended_at: progress.end.as_ref().map(|(_, at)| time(*at)),
         };
-        BatchReport::new(view, started_by)
+        let mut report = BatchReport::new(view, started_by);
+        report.runs_trigger = trigger;
+        report
     }
 
     /// Stops the batch. Commands that were already proposed still take effect.

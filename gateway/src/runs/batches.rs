@@ -125,7 +125,7 @@ fn query(gateway: &Gateway, body: &StartBatch) -> Result<Query<RunId, Run>, Refu
     let parameters = Parameters::from(&body.filter);
     if parameters.is_everything() {
         return Err(Refusal::invalid("/filter", "an empty filter would mean every run")
-            .hint("name at least one of status, workflow, label, since, until, q, startedBy"));
+            .hint("name at least one of status, workflow, label, since, until, q, startedBy, trigger"));
     }
     let mut query = parameters.runs(gateway.cluster.now())?;
     query.statuses = match query.statuses.is_empty() {

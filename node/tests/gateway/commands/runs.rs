@@ -186,6 +186,10 @@ async fn a_run_is_found_by_id_prefix_and_by_last() {
     let differ = older.chars().zip(newer.chars()).position(|(a, b)| a != b).expect("two ids") + 1;
     let beginning = older[4..differ].to_ascii_lowercase();
     assert_eq!(orc(&node, &["runs", "get", &beginning, "-q"]).await, older);
+    let ending = &older[older.len() - 8..];
+    for shown in [ending.to_owned(), format!("…{ending}")] {
+        assert_eq!(orc(&node, &["runs", "get", &shown, "-q"]).await, older);
+    }
     let many = refused(&node, 2, &["runs", "get", &older[..differ - 1]]).await;
     assert_contains(&many, &["2 runs begin with", &older, &newer]);
     assert_contains(
