@@ -114,7 +114,7 @@ test('a failed matrix shows the commit, the failed test and 25 lines of its log 
 
 test('a repository shows its deployment, its runs by branch, and why a commit started none', async () => {
   const page = await dashboard.open('repositories');
-  await rowOf(page, 'acme/shop').waitFor();
+  await rowOf(page, 'acme/shop').getByText('Passed').waitFor();
   await expectAccessible(page, 'repositories');
   await page.getByRole('link', { name: 'acme/shop' }).click();
   await rowOf(page, 'production')
@@ -123,8 +123,9 @@ test('a repository shows its deployment, its runs by branch, and why a commit st
   expect(await rowOf(page, MESSAGE).textContent()).toContain(
     `${broken.sha.slice(0, 7)} acme/shop round-totals Ann Lee`,
   );
+  await page.getByRole('table', { name: 'Verdicts' }).getByText('ci.yaml failed').waitFor();
   await expectAccessible(page, 'repository');
-  await page.getByLabel('Branch').fill('main');
+  await page.getByLabel('Branch', { exact: true }).fill('main');
   await rowOf(page, MESSAGE).waitFor({ state: 'detached' });
   await page.getByRole('link', { name: 'All runs' }).click();
   await page.getByTestId('run-count').getByText('1 run').waitFor();
@@ -184,4 +185,31 @@ test('an older commit is deployed again only after a question', async () => {
   const forced = await shownRunId(page, runId);
   await page.getByRole('link', { name: 'acme/shop' }).click();
   await rowOf(page, 'production').getByRole('cell').nth(1).getByTitle(forced).waitFor();
+});
+
+test('a file is started with its inputs, and found by its trigger, file and short commit', async () => {
+  const release = {
+    name: 'Release',
+    inputs: { version: { type: 'string', required: true }, count: { type: 'integer', default: 1 } },
+    triggers: { cron: [{ schedule: '0 3 1 1 *', inputs: { version: 'yearly' } }] },
+    steps: [{ id: 'pause', delay: '1ms' }],
+  };
+  const { sha } = await push('main', 'Add a release', { '.orc/release.yaml': JSON.stringify(release) });
+  const page = await dashboard.open(PAGE);
+  await rowOf(page, '0 3 1 1 * UTC').waitFor();
+  await page.getByTestId('run-repository').click();
+  const dialog = page.getByRole('dialog');
+  await dialog.getByLabel('Workflow file').selectOption('.orc/release.yaml');
+  await dialog.getByLabel('version').fill('3.10');
+  await dialog.getByLabel('count').fill('2');
+  await expectAccessible(page, 'repository-run');
+  await page.getByTestId('submit').click();
+  const { inputs } = await dashboard.call('GET', `/runs/${await shownRunId(page)}`);
+  expect(inputs).toEqual({ version: '3.10', count: 2 });
+
+  const runs = await dashboard.open(`runs?q=${sha.slice(0, 7)}`);
+  await runs.getByTestId('run-count').getByText('2 runs').waitFor();
+  await runs.getByLabel('Trigger').selectOption('Manual');
+  await runs.getByLabel('Workflow', { exact: true }).selectOption('acme/shop/.orc/release.yaml');
+  await runs.getByTestId('run-count').getByText('1 run').waitFor();
 });

@@ -68,7 +68,7 @@ test('filters and the order are kept in the address and in saved views', async (
   await page.getByLabel('Status').selectOption('failed');
   await expect.poll(() => shownIds(page)).toEqual(failed);
   await page.getByRole('link', { name: 'Reset' }).click();
-  await page.getByLabel('Id, name or title').fill('login');
+  await page.getByLabel('Id, name, title or commit').fill('login');
   await expect.poll(() => shownIds(page)).toEqual(failed);
   await page.getByRole('link', { name: 'Reset' }).click();
   await page.getByLabel('Label (name').fill('team');

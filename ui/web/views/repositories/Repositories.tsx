@@ -11,8 +11,11 @@ import { Card, PageHeader } from '../../kit/Layout';
 import { Loaded } from '../../kit/Notice';
 import { type Column, Table } from '../../kit/Table';
 import { LastDelivery } from '../hooks/Deliveries';
+import { Verdict } from './Verdicts';
 
 const SHOWN_MAX = 100;
+const EVENTS =
+  'repository.*,delivery.handled,workflow.completed,workflow.failed,workflow.cancelled,workflow.timedOut';
 
 export const HOSTS: Record<string, string> = {
   gitea: 'Gitea or Forgejo',
@@ -23,17 +26,18 @@ export const HOSTS: Record<string, string> = {
 
 const COLUMNS: Column<Api<'RepoView'>>[] = [
   { title: 'Repository', cell: ({ name }) => <a href={link(['repositories', name])}>{name}</a> },
+  { title: 'Verdict', cell: ({ verdict }) => <Verdict verdict={verdict} /> },
   { title: 'Host', class: 'wide-only', cell: ({ host }) => HOSTS[host] ?? host },
   { title: 'Default branch', cell: ({ defaultBranch }) => defaultBranch },
   {
     title: 'Last delivery',
-    class: 'rest',
+    class: 'rest wide-only',
     cell: ({ lastDelivery }) => <LastDelivery delivery={lastDelivery} />,
   },
 ];
 
 export function Repositories() {
-  useLive({ types: 'repository.*,delivery.handled' });
+  useLive({ types: EVENTS });
   const query = useLoad([], (signal) => allPages((query) => api.get('/repos', { query, signal })));
   const matching =
     query.data?.filter(({ name }) => name.toLowerCase().includes(param('q').toLowerCase())) ?? [];

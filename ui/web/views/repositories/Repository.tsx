@@ -1,15 +1,14 @@
-// One connected repository: its deployments, runs, deliveries, secrets and settings.
+// One connected repository: its verdicts, deployments, runs, files, deliveries, secrets and settings.
 
-import { api } from '../../api/client';
 import { useLive } from '../../api/live';
 import { useQuery } from '../../api/query';
 import type { Api } from '../../api/types';
-import { link, linkHere, navigate, param } from '../../app/location';
+import { link, linkHere, param } from '../../app/location';
 import { duration } from '../../format/text';
 import { Button } from '../../kit/Button';
 import { CopyId } from '../../kit/Copy';
-import { FormDialog, openDialog } from '../../kit/Dialog';
-import { Field, TextFilter } from '../../kit/Field';
+import { openDialog } from '../../kit/Dialog';
+import { TextFilter } from '../../kit/Field';
 import { Card, currentTab, Facts, Labels, PageHeader, Tabs } from '../../kit/Layout';
 import { Loaded } from '../../kit/Notice';
 import { Time } from '../../kit/Time';
@@ -18,10 +17,19 @@ import { RunsTable } from '../runs/RunsTable';
 import { SecretsTable } from '../secrets/Secrets';
 import { HostLink } from './change';
 import { Environments } from './Environments';
+import { Files, Schedules } from './Files';
 import { HOSTS } from './Repositories';
+import { RunDialog } from './RunDialog';
+import { Verdict, Verdicts } from './Verdicts';
 
 const RUNS_SHOWN = 50;
-const TABS = { summary: 'Summary', deliveries: 'Deliveries', secrets: 'Secrets', settings: 'Settings' };
+const TABS = {
+  summary: 'Summary',
+  files: 'Files',
+  deliveries: 'Deliveries',
+  secrets: 'Secrets',
+  settings: 'Settings',
+};
 
 type Props = { repo: Api<'RepoView'> };
 
@@ -57,6 +65,7 @@ function Details({ repo }: Props) {
   const facts = {
     Address: <HostLink url={repo.url}>{repo.url}</HostLink>,
     'Default branch': repo.defaultBranch,
+    Verdict: <Verdict verdict={repo.verdict} />,
     'Last delivery': <LastDelivery delivery={repo.lastDelivery} />,
   };
   return (
@@ -64,6 +73,7 @@ function Details({ repo }: Props) {
       <Facts inline facts={facts} />
       <Tabs label="Parts of the repository" tabs={TABS} />
       {tab === 'summary' && <Summary repo={repo} />}
+      {tab === 'files' && <Files repo={repo} />}
       {tab === 'deliveries' && (
         <Card flush>
           <Deliveries query={deliveries} />
@@ -90,7 +100,9 @@ function Summary({ repo }: Props) {
   );
   return (
     <>
+      <Verdicts repo={repo.name} />
       <Environments repo={repo} />
+      <Schedules repo={repo} />
       <Card title="Latest runs" actions={actions} flush>
         <RunsTable label="Latest runs" filter={filter} limit={RUNS_SHOWN} empty={empty} />
       </Card>
@@ -107,6 +119,7 @@ function Settings({ repo }: Props) {
     Hook: repo.hookUrl ? <CopyId id={repo.hookUrl} /> : 'None',
     Polling: repo.pollMs ? `Every ${duration(repo.pollMs)}` : 'Off',
     Notifications: repo.notifies ? 'On' : 'Off',
+    Badge: repo.badgeUrl ? <CopyId id={repo.badgeUrl} /> : 'Off',
     'Trusted tags': listed(repo.tags),
   };
   const grants = {
@@ -132,20 +145,5 @@ function Settings({ repo }: Props) {
         <code>orc repo set</code> changes these settings.
       </p>
     </>
-  );
-}
-
-function RunDialog({ repo }: Props) {
-  const start = async (value: (name: string) => string) => {
-    const body = { ref: value('ref').trim() };
-    const { runs } = await api.post('/repos/{repo}/runs', { path: { repo: repo.name }, body });
-    navigate(runs.length === 1 ? link(['runs', ...runs]) : linkHere({ tab: 'deliveries' }));
-  };
-  return (
-    <FormDialog title={`Run ${repo.name}`} submit="Start" onSubmit={start}>
-      <Field label="Branch or tag" hint="Starts the workflow files that a push to it would start.">
-        <input name="ref" defaultValue={repo.defaultBranch} autocomplete="off" required />
-      </Field>
-    </FormDialog>
   );
 }

@@ -67,6 +67,11 @@ export function shortRef(ref: string): string {
   return kind === 'tags' ? `tag ${name}` : name;
 }
 
+/** `ci.yaml` for `.orc/ci.yaml`. */
+export function fileName(path: string): string {
+  return path.replace(/^\.orc\//, '');
+}
+
 /** Leaves out the labels that only repeat the commit. */
 export function withoutGitLabels(labels: Record<string, unknown>): Record<string, unknown> {
   return Object.fromEntries(Object.entries(labels).filter(([name]) => !GIT_LABELS.includes(name)));

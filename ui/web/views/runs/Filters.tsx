@@ -12,6 +12,7 @@ const FILTERS = [
   'workflow',
   'label',
   'startedBy',
+  'trigger',
   'since',
   'until',
   'origin',
@@ -36,7 +37,7 @@ export function isFiltered(): boolean {
 export function Filters({ workflows }: { workflows: string[] }) {
   return (
     <div class="runs-filters row">
-      <TextFilter name="q" label="Id, name or title" />
+      <TextFilter name="q" label="Id, name, title or commit" />
       <SelectFilter
         name="status"
         label="Status"
@@ -54,7 +55,7 @@ export function Filters({ workflows }: { workflows: string[] }) {
         <TextFilter name="workflow" label="Workflow" />
       )}
       <TextFilter name="label" label="Label (name:value)" />
-      <SelectFilter name="startedBy" label="Trigger" any="Any trigger" options={Object.entries(TRIGGERS)} />
+      <SelectFilter name="trigger" label="Trigger" any="Any trigger" options={Object.entries(TRIGGERS)} />
       <SelectFilter
         name="since"
         label="Newer than"
@@ -68,6 +69,7 @@ export function Filters({ workflows }: { workflows: string[] }) {
         options={AGES.map(([age, text]) => [age, `Over ${text.replace(/^h/, '1 h')} old`])}
       />
       <SelectFilter name="sort" label="Order" any="Newest first" options={ORDERS} />
+      {param('startedBy') && <span class="label">Started by {param('startedBy')}</span>}
       {param('origin') && <span class="label">Retries and reruns of {param('origin')}</span>}
       {param('repo') && <span class="label clip">{param('repo')}</span>}
       {(param('repo') || param('branch')) && <TextFilter name="branch" label="Branch" />}

@@ -5,9 +5,11 @@ import { useMemo } from 'preact/hooks';
 import { useLive } from '../../api/live';
 import { useLoad } from '../../api/query';
 import { identity, may } from '../../api/session';
+import { param } from '../../app/location';
 import { Button } from '../../kit/Button';
 import { Command } from '../../kit/Copy';
 import { Card, PageHeader } from '../../kit/Layout';
+import { loadFileNames } from '../repositories/file-names';
 import { openStartRun } from '../workflows/StartRun';
 import { loadWorkflows, unlistedPatterns } from '../workflows/stored';
 import { COLUMNS } from './columns';
@@ -22,6 +24,11 @@ export function Runs() {
   useLive(may('read') ? { types: 'workflow.*,step.completed' } : undefined);
   const stored = useLoad([], loadWorkflows, { everyMs: 60_000, live: false });
   const workflows = unlistedPatterns().length > 0 ? [] : (stored.data ?? []).map(({ name }) => name);
+  const repo = param('repo');
+  const files = useLoad(may('read') && [repo], (signal) => loadFileNames(repo, signal), {
+    everyMs: 300_000,
+    live: false,
+  });
   const filter = filterInAddress();
   // A limited token must name the workflows whose runs it lists.
   if (!may('read')) filter.workflow ??= stored.data?.map(({ name }) => name).join();
@@ -48,7 +55,7 @@ export function Runs() {
           </Button>
         )}
       </PageHeader>
-      <Filters workflows={workflows} />
+      <Filters workflows={[...workflows, ...(files.data ?? [])]} />
       <SelectionBar list={list} selection={selection} />
       <Card flush>
         {canList ? (

@@ -19,6 +19,11 @@ export const TRIGGERS: Record<string, string> = {
   workflow: 'Workflow',
   event: 'Event',
   after: 'After a run',
+  push: 'Push',
+  pull_request: 'Pull request',
+  manual: 'Manual',
+  issue: 'Issue',
+  failure: 'Failure',
 };
 
 export const COLUMNS: Column<Run>[] = [

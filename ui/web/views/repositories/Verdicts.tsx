@@ -1,0 +1,67 @@
+// The results of the newest commits of a repository's branches and pull requests.
+
+import { useQuery } from '../../api/query';
+import type { Api } from '../../api/types';
+import { link, param } from '../../app/location';
+import { words } from '../../format/text';
+import { Card } from '../../kit/Layout';
+import { Status } from '../../kit/Status';
+import { type Column, PagedTable } from '../../kit/Table';
+import { fileName, Sha, shortRef } from './change';
+
+const PAGE_SIZE = 10;
+
+type View = Api<'VerdictView'>;
+
+const COLUMNS: Column<View>[] = [
+  { title: 'Name', class: 'name', cell: ({ ref }) => <bdi title={ref}>{shortRef(ref)}</bdi> },
+  { title: 'Verdict', cell: (verdict) => <Verdict verdict={verdict} /> },
+  { title: 'Commit', cell: ({ sha }) => <Sha sha={sha} /> },
+  { title: 'Files', class: 'wrap wide-only', cell: (verdict) => <Files verdict={verdict} /> },
+];
+
+export function Verdicts({ repo }: { repo: string }) {
+  const page = { limit: PAGE_SIZE, cursor: param('refs') || undefined };
+  const query = useQuery('/repos/{repo}/verdicts', { path: { repo }, query: page });
+  return (
+    <Card title="Pull requests and branches" flush>
+      <PagedTable
+        label="Verdicts"
+        query={query}
+        cursorName="refs"
+        columns={COLUMNS}
+        rowKey={({ ref }) => ref}
+        empty="The cluster has not seen a branch yet."
+      />
+    </Card>
+  );
+}
+
+/** Links to the run with the worst result. */
+export function Verdict({ verdict }: { verdict?: View | null }) {
+  const [worst] = verdict?.files ?? [];
+  if (!verdict || !worst) return <Status status="none" label="No runs" />;
+  const status = <Status status={lookName(verdict.status)} label={words(verdict.status)} />;
+  return <a href={link(['runs', worst.runId])}>{status}</a>;
+}
+
+function Files({ verdict: { files, testedSha } }: { verdict: View }) {
+  return (
+    <span class="row">
+      {files.map(({ file, runId, status }) => (
+        <a key={file} href={link(['runs', runId])}>
+          <Status status={lookName(status)} label={`${fileName(file)} ${status}`} />
+        </a>
+      ))}
+      {testedSha && (
+        <span class="muted">
+          at <Sha sha={testedSha} />
+        </span>
+      )}
+    </span>
+  );
+}
+
+function lookName(status: string): string {
+  return status === 'passed' ? 'completed' : status;
+}
