@@ -1864,6 +1864,116 @@ var Events = class {
   }
 };
 
+// src/client/repos.js
+var HOST_WAIT = 12e4;
+var Repos = class {
+  static {
+    __name(this, "Repos");
+  }
+  #transport;
+  /** @param {Transport} transport */
+  constructor(transport) {
+    this.#transport = transport;
+  }
+  /**
+   * Connects a repository, and runs its default branch.
+   * @param {string} url
+   * @param {NewRepository & HostAccess & CallOptions} [options]
+   * @returns {Promise<RepositoryReport>}
+   */
+  async add(url, { signal, idempotencyKey, ...fields } = {}) {
+    return this.#askHost("POST", "/repos", { signal, idempotencyKey, body: { url, ...fields } });
+  }
+  /**
+   * @param {ReadOptions} [options]
+   * @returns {AsyncGenerator<Repository, void, void>}
+   */
+  list(options = {}) {
+    return listItems(this.#transport, "/repos", options);
+  }
+  /**
+   * @param {string} name
+   * @param {ReadOptions} [options]
+   * @returns {Promise<Repository>}
+   */
+  async get(name, options) {
+    return this.#transport.call("GET", path`/repos/${name}`, options);
+  }
+  /**
+   * Changes the given settings, and keeps the others.
+   * @param {string} name
+   * @param {RepositorySettings & CallOptions} settings
+   * @returns {Promise<Repository>}
+   */
+  async set(name, { signal, idempotencyKey, ...body }) {
+    return this.#transport.call("PATCH", path`/repos/${name}`, { signal, idempotencyKey, body });
+  }
+  /**
+   * Runs the files that a push would start, or one file. Inputs that do not fit it are refused.
+   * @param {string} name
+   * @param {ManualRun & CallOptions} [options]
+   * @returns {Promise<Delivery>}
+   */
+  async run(name, { signal, idempotencyKey, inputs, ...fields } = {}) {
+    const texts = Object.entries(inputs ?? {}).filter(([, value]) => value != null).map(([key, value]) => [key, typeof value === "string" ? value : JSON.stringify(value)]);
+    const body = { ...fields, inputs: texts.length > 0 ? Object.fromEntries(texts) : void 0 };
+    return this.#askHost("POST", path`/repos/${name}/runs`, { signal, idempotencyKey, body });
+  }
+  /**
+   * The workflow files of a branch or tag, or else of the default branch.
+   * @param {string} name
+   * @param {ReadOptions & { ref?: string }} [options]
+   * @returns {Promise<RepositoryFile[]>}
+   */
+  async files(name, { signal, ...query } = {}) {
+    return (await this.#askHost("GET", path`/repos/${name}/files`, { signal, query })).items;
+  }
+  /**
+   * The verdicts of the open pull requests, and then those of the branches.
+   * @param {string} name
+   * @param {ReadOptions} [options]
+   * @returns {AsyncGenerator<Verdict, void, void>}
+   */
+  verdicts(name, options = {}) {
+    return listItems(this.#transport, path`/repos/${name}/verdicts`, options);
+  }
+  /**
+   * The last 50 deliveries, newest first.
+   * @param {string} name
+   * @param {ReadOptions} [options]
+   * @returns {Promise<Delivery[]>}
+   */
+  async deliveries(name, options) {
+    return (await this.#transport.call("GET", path`/repos/${name}/deliveries`, options)).items;
+  }
+  /**
+   * Checks or replaces the token, and creates and tests the hook again.
+   * @param {string} name
+   * @param {HostAccess & CallOptions} [options]
+   * @returns {Promise<RepositoryReport>}
+   */
+  async repair(name, { signal, idempotencyKey, ...body } = {}) {
+    return this.#askHost("POST", path`/repos/${name}/repair`, { signal, idempotencyKey, body });
+  }
+  /**
+   * Cancels the repository's runs, and deletes its hook, secrets and environments.
+   * @param {string} name
+   * @param {CallOptions} [options]
+   * @returns {Promise<RepositoryReport>}
+   */
+  async remove(name, options) {
+    return this.#askHost("DELETE", path`/repos/${name}`, options);
+  }
+  /**
+   * @param {string} method
+   * @param {string} route
+   * @param {RequestOptions} [options]
+   */
+  #askHost(method, route, options) {
+    return this.#transport.call(method, route, { ...options, wait: HOST_WAIT });
+  }
+};
+
 // src/client/runs.js
 var Runs = class {
   static {
@@ -2228,6 +2338,7 @@ var Client = class _Client {
     this.tasks = new Tasks(transport);
     this.approvals = new Approvals(transport);
     this.workflows = new Workflows(transport);
+    this.repos = new Repos(transport);
     this.state = new State(transport);
     this.events = new Events(transport);
     this.components = new Components(transport);

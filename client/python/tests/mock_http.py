@@ -69,7 +69,7 @@ class MockNode:
                 with contextlib.suppress(ConnectionError):
                     answers[min(len(requests), len(answers)) - 1](self)
 
-            do_GET = do_POST = do_PUT = respond  # noqa: N815
+            do_GET = do_POST = do_PUT = do_PATCH = do_DELETE = respond  # noqa: N815
 
             def log_message(self, *_):
                 pass

@@ -2,6 +2,7 @@ import { usage } from '../errors.js';
 import { Approvals } from './approvals.js';
 import { Components } from './components.js';
 import { Events } from './events.js';
+import { Repos } from './repos.js';
 import { Runs } from './runs.js';
 import { State } from './state.js';
 import { Tasks } from './tasks.js';
@@ -27,6 +28,7 @@ export class Client {
     this.tasks = new Tasks(transport);
     this.approvals = new Approvals(transport);
     this.workflows = new Workflows(transport);
+    this.repos = new Repos(transport);
     this.state = new State(transport);
     this.events = new Events(transport);
     this.components = new Components(transport);

@@ -1,6 +1,7 @@
 import { Approvals } from './approvals.js';
 import { Components } from './components.js';
 import { Events } from './events.js';
+import { Repos } from './repos.js';
 import { Runs } from './runs.js';
 import { State } from './state.js';
 import { Tasks } from './tasks.js';
@@ -15,6 +16,7 @@ export declare class Client {
     tasks: Tasks;
     approvals: Approvals;
     workflows: Workflows;
+    repos: Repos;
     state: State;
     events: Events;
     components: Components;

@@ -261,6 +261,62 @@ class QuestionAnswer(View):
     data: Any
 
 
+@dataclass(frozen=True)
+class Delivery(View):
+    """A change of a repository or a manual run. `reason` says why it, or one of the files, started no run."""
+
+    id: str
+    result: str
+    ref: str | None
+    sha: str | None
+    reason: str | None
+    runs: list[str]
+
+
+@dataclass(frozen=True)
+class Verdict(View):
+    """The result of the newest commit of a branch or pull request. Each of `files` has `file`, `runId` and `status`."""
+
+    ref: str
+    sha: str
+    status: str
+    tested_sha: str | None
+    files: list[dict[str, str]]
+
+
+@dataclass(frozen=True)
+class RepoView(View):
+    """A connected repository. `verdict` and `schedules` are those of its default branch."""
+
+    name: str
+    url: str
+    host: str
+    default_branch: str
+    verdict: Verdict | None
+    schedules: list[dict[str, str]]
+    badge_url: str | None
+
+
+@dataclass(frozen=True)
+class RepoReport(View):
+    """The result of adding, repairing or removing a repository."""
+
+    repo: RepoView
+    delivery: Delivery | None
+    warnings: list[str]
+
+
+@dataclass(frozen=True)
+class RepoFile(View):
+    """A workflow file of a commit, with the inputs that it declares. `error` says why it is invalid."""
+
+    file: str
+    workflow: str
+    title: str | None
+    inputs: dict[str, Any]
+    error: str | None
+
+
 @cache
 def _readers(view: type[View]) -> list[tuple[str, Callable[[Any], Any]]]:
     """Returns the JSON name of each attribute after `raw`, and the function that converts its value."""
@@ -274,8 +330,9 @@ def _reader(annotation: str) -> Callable[[Any], Any]:
     """The API leaves out empty lists, empty objects and false flags, so the reader fills them in."""
     if annotation.startswith("datetime"):
         return lambda text: text and datetime.fromisoformat(text.replace("Z", "+00:00"))
-    if annotation.startswith("Failure"):
-        return lambda raw: raw and Failure.parse(raw)
+    views: tuple[type[View], ...] = (Failure, Delivery, Verdict, RepoView)
+    if nested := {view.__name__: view for view in views}.get(annotation.removesuffix(" | None")):
+        return lambda raw: raw and nested.parse(raw)
     if annotation == "list[StepView]":
         return lambda steps: [StepView.parse(step) for step in steps or ()]
     if annotation.startswith("list"):

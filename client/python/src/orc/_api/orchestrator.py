@@ -16,6 +16,7 @@ from .._values import Duration, Encoder, encode_json, seconds
 from .approvals import Approvals
 from .events import Events
 from .messages import Messages
+from .repos import Repos
 from .runs import RunHandle, Runs, start_body
 from .state import State
 from .tasks import Tasks
@@ -64,6 +65,7 @@ class Client(Api[Mode]):
         super().__init__(Connection(cluster, driver, encoder, seconds(timeout), seconds(attempt_timeout)))
         self.runs: Runs[Mode] = Runs(self._connection)
         self.workflows: Workflows[Mode] = Workflows(self._connection)
+        self.repos: Repos[Mode] = Repos(self._connection)
         self.tasks: Tasks[Mode] = Tasks(self._connection)
         self.state: State[Mode] = State(self._connection)
         self.events: Events[Mode] = Events(self._connection)

@@ -1,0 +1,189 @@
+import { path } from './address.js';
+import { listItems } from './polling.js';
+
+/** @import { ReadOptions } from './polling.js' */
+/** @import { CallOptions, RequestOptions, Transport } from './transport.js' */
+
+/**
+ * @typedef {object} Repository
+ * @property {string} name
+ * @property {string} url
+ * @property {string} host
+ * @property {string} defaultBranch
+ * @property {string[]} tags
+ * @property {Record<string, any>} grants
+ * @property {Verdict} [verdict] Of the default branch.
+ * @property {{ file: string, id: string, cron: string, timezone: string, next?: string }[]} [schedules]
+ * @property {string} [badgeUrl]
+ * @property {Delivery} [lastDelivery]
+ */
+
+/**
+ * @typedef {object} Verdict
+ * @property {string} ref
+ * @property {string} sha
+ * @property {string} status `passed`, `failed`, `running`, `waiting`, `cancelled`, `skipped` or `none`.
+ * @property {string} [testedSha] The earlier commit that `files` describes, if `sha` has no run.
+ * @property {{ file: string, runId: string, status: string }[]} files
+ */
+
+/**
+ * @typedef {object} Delivery
+ * @property {string} id
+ * @property {string} result
+ * @property {string} [ref]
+ * @property {string} [sha]
+ * @property {string} [reason] Why the delivery or one of the files started no run.
+ * @property {string[]} runs
+ */
+
+/**
+ * @typedef {object} RepositorySettings A list replaces the earlier one.
+ * @property {number | string} [poll] In ms, or a text such as `1m`. 0 turns polling off.
+ * @property {string} [notify]
+ * @property {string[]} [tags]
+ * @property {boolean} [publicBadge]
+ * @property {Record<string, string>} [grantWorkers]
+ * @property {string[]} [grantState]
+ * @property {string[]} [grantEvents]
+ * @property {string[]} [grantWorkflows]
+ * @property {string[]} [grantActions]
+ * @property {string[]} [grantSubmodules]
+ * @property {boolean} [grantMessages]
+ */
+
+/** @typedef {{ token?: string, appId?: number, hookBase?: string }} HostAccess */
+/** @typedef {{ name?: string, host?: string, apiUrl?: string, settings?: RepositorySettings }} NewRepository */
+/** @typedef {{ repo: Repository, delivery?: Delivery, warnings: string[] }} RepositoryReport */
+/** @typedef {{ file: string, workflow: string, title?: string, inputs?: any, error?: string }} RepositoryFile */
+
+/**
+ * @typedef {object} ManualRun
+ * @property {string} [ref] A branch or tag. Default: the default branch.
+ * @property {string} [file] Starts only this file, whatever its triggers are.
+ * @property {string} [commit] The full id of an earlier commit of the ref.
+ * @property {Record<string, unknown>} [inputs] For `file`. A string is converted to the declared type.
+ */
+
+/** How long a node may wait for the repository's host, in ms. */
+const HOST_WAIT = 120_000;
+
+/** Connected repositories, whose commits run their own workflow files. */
+export class Repos {
+  #transport;
+
+  /** @param {Transport} transport */
+  constructor(transport) {
+    this.#transport = transport;
+  }
+
+  /**
+   * Connects a repository, and runs its default branch.
+   * @param {string} url
+   * @param {NewRepository & HostAccess & CallOptions} [options]
+   * @returns {Promise<RepositoryReport>}
+   */
+  async add(url, { signal, idempotencyKey, ...fields } = {}) {
+    return this.#askHost('POST', '/repos', { signal, idempotencyKey, body: { url, ...fields } });
+  }
+
+  /**
+   * @param {ReadOptions} [options]
+   * @returns {AsyncGenerator<Repository, void, void>}
+   */
+  list(options = {}) {
+    return listItems(this.#transport, '/repos', options);
+  }
+
+  /**
+   * @param {string} name
+   * @param {ReadOptions} [options]
+   * @returns {Promise<Repository>}
+   */
+  async get(name, options) {
+    return this.#transport.call('GET', path`/repos/${name}`, options);
+  }
+
+  /**
+   * Changes the given settings, and keeps the others.
+   * @param {string} name
+   * @param {RepositorySettings & CallOptions} settings
+   * @returns {Promise<Repository>}
+   */
+  async set(name, { signal, idempotencyKey, ...body }) {
+    return this.#transport.call('PATCH', path`/repos/${name}`, { signal, idempotencyKey, body });
+  }
+
+  /**
+   * Runs the files that a push would start, or one file. Inputs that do not fit it are refused.
+   * @param {string} name
+   * @param {ManualRun & CallOptions} [options]
+   * @returns {Promise<Delivery>}
+   */
+  async run(name, { signal, idempotencyKey, inputs, ...fields } = {}) {
+    const texts = Object.entries(inputs ?? {})
+      .filter(([, value]) => value != null)
+      .map(([key, value]) => [key, typeof value === 'string' ? value : JSON.stringify(value)]);
+    const body = { ...fields, inputs: texts.length > 0 ? Object.fromEntries(texts) : undefined };
+    return this.#askHost('POST', path`/repos/${name}/runs`, { signal, idempotencyKey, body });
+  }
+
+  /**
+   * The workflow files of a branch or tag, or else of the default branch.
+   * @param {string} name
+   * @param {ReadOptions & { ref?: string }} [options]
+   * @returns {Promise<RepositoryFile[]>}
+   */
+  async files(name, { signal, ...query } = {}) {
+    return (await this.#askHost('GET', path`/repos/${name}/files`, { signal, query })).items;
+  }
+
+  /**
+   * The verdicts of the open pull requests, and then those of the branches.
+   * @param {string} name
+   * @param {ReadOptions} [options]
+   * @returns {AsyncGenerator<Verdict, void, void>}
+   */
+  verdicts(name, options = {}) {
+    return listItems(this.#transport, path`/repos/${name}/verdicts`, options);
+  }
+
+  /**
+   * The last 50 deliveries, newest first.
+   * @param {string} name
+   * @param {ReadOptions} [options]
+   * @returns {Promise<Delivery[]>}
+   */
+  async deliveries(name, options) {
+    return (await this.#transport.call('GET', path`/repos/${name}/deliveries`, options)).items;
+  }
+
+  /**
+   * Checks or replaces the token, and creates and tests the hook again.
+   * @param {string} name
+   * @param {HostAccess & CallOptions} [options]
+   * @returns {Promise<RepositoryReport>}
+   */
+  async repair(name, { signal, idempotencyKey, ...body } = {}) {
+    return this.#askHost('POST', path`/repos/${name}/repair`, { signal, idempotencyKey, body });
+  }
+
+  /**
+   * Cancels the repository's runs, and deletes its hook, secrets and environments.
+   * @param {string} name
+   * @param {CallOptions} [options]
+   * @returns {Promise<RepositoryReport>}
+   */
+  async remove(name, options) {
+    return this.#askHost('DELETE', path`/repos/${name}`, options);
+  }
+
+  /**
+   * @param {string} method
+   * @param {string} route
+   * @param {RequestOptions} [options]
+   */
+  #askHost(method, route, options) {
+    return this.#transport.call(method, route, { ...options, wait: HOST_WAIT });
+  }
+}

@@ -1,0 +1,183 @@
+import type { ReadOptions } from './polling.js';
+import type { CallOptions, Transport } from './transport.js';
+export type Repository = {
+    name: string;
+    url: string;
+    host: string;
+    defaultBranch: string;
+    tags: string[];
+    grants: Record<string, any>;
+    /**
+     * Of the default branch.
+     */
+    verdict?: Verdict;
+    schedules?: {
+        file: string;
+        id: string;
+        cron: string;
+        timezone: string;
+        next?: string;
+    }[];
+    badgeUrl?: string;
+    lastDelivery?: Delivery;
+};
+export type Verdict = {
+    ref: string;
+    sha: string;
+    /**
+     * `passed`, `failed`, `running`, `waiting`, `cancelled`, `skipped` or `none`.
+     */
+    status: string;
+    /**
+     * The earlier commit that `files` describes, if `sha` has no run.
+     */
+    testedSha?: string;
+    files: {
+        file: string;
+        runId: string;
+        status: string;
+    }[];
+};
+export type Delivery = {
+    id: string;
+    result: string;
+    ref?: string;
+    sha?: string;
+    /**
+     * Why the delivery or one of the files started no run.
+     */
+    reason?: string;
+    runs: string[];
+};
+export type RepositorySettings = {
+    /**
+     * In ms, or a text such as `1m`. 0 turns polling off.
+     */
+    poll?: number | string;
+    notify?: string;
+    tags?: string[];
+    publicBadge?: boolean;
+    grantWorkers?: Record<string, string>;
+    grantState?: string[];
+    grantEvents?: string[];
+    grantWorkflows?: string[];
+    grantActions?: string[];
+    grantSubmodules?: string[];
+    grantMessages?: boolean;
+};
+export type HostAccess = {
+    token?: string;
+    appId?: number;
+    hookBase?: string;
+};
+export type NewRepository = {
+    name?: string;
+    host?: string;
+    apiUrl?: string;
+    settings?: RepositorySettings;
+};
+export type RepositoryReport = {
+    repo: Repository;
+    delivery?: Delivery;
+    warnings: string[];
+};
+export type RepositoryFile = {
+    file: string;
+    workflow: string;
+    title?: string;
+    inputs?: any;
+    error?: string;
+};
+export type ManualRun = {
+    /**
+     * A branch or tag. Default: the default branch.
+     */
+    ref?: string;
+    /**
+     * Starts only this file, whatever its triggers are.
+     */
+    file?: string;
+    /**
+     * The full id of an earlier commit of the ref.
+     */
+    commit?: string;
+    /**
+     * For `file`. A string is converted to the declared type.
+     */
+    inputs?: Record<string, unknown>;
+};
+/** Connected repositories, whose commits run their own workflow files. */
+export declare class Repos {
+    #private;
+    /** @param {Transport} transport */
+    constructor(transport: Transport);
+    /**
+     * Connects a repository, and runs its default branch.
+     * @param {string} url
+     * @param {NewRepository & HostAccess & CallOptions} [options]
+     * @returns {Promise<RepositoryReport>}
+     */
+    add(url: string, { signal, idempotencyKey, ...fields }?: NewRepository & HostAccess & CallOptions): Promise<RepositoryReport>;
+    /**
+     * @param {ReadOptions} [options]
+     * @returns {AsyncGenerator<Repository, void, void>}
+     */
+    list(options?: ReadOptions): AsyncGenerator<Repository, void, void>;
+    /**
+     * @param {string} name
+     * @param {ReadOptions} [options]
+     * @returns {Promise<Repository>}
+     */
+    get(name: string, options?: ReadOptions): Promise<Repository>;
+    /**
+     * Changes the given settings, and keeps the others.
+     * @param {string} name
+     * @param {RepositorySettings & CallOptions} settings
+     * @returns {Promise<Repository>}
+     */
+    set(name: string, { signal, idempotencyKey, ...body }: RepositorySettings & CallOptions): Promise<Repository>;
+    /**
+     * Runs the files that a push would start, or one file. Inputs that do not fit it are refused.
+     * @param {string} name
+     * @param {ManualRun & CallOptions} [options]
+     * @returns {Promise<Delivery>}
+     */
+    run(name: string, { signal, idempotencyKey, inputs, ...fields }?: ManualRun & CallOptions): Promise<Delivery>;
+    /**
+     * The workflow files of a branch or tag, or else of the default branch.
+     * @param {string} name
+     * @param {ReadOptions & { ref?: string }} [options]
+     * @returns {Promise<RepositoryFile[]>}
+     */
+    files(name: string, { signal, ...query }?: ReadOptions & {
+        ref?: string;
+    }): Promise<RepositoryFile[]>;
+    /**
+     * The verdicts of the open pull requests, and then those of the branches.
+     * @param {string} name
+     * @param {ReadOptions} [options]
+     * @returns {AsyncGenerator<Verdict, void, void>}
+     */
+    verdicts(name: string, options?: ReadOptions): AsyncGenerator<Verdict, void, void>;
+    /**
+     * The last 50 deliveries, newest first.
+     * @param {string} name
+     * @param {ReadOptions} [options]
+     * @returns {Promise<Delivery[]>}
+     */
+    deliveries(name: string, options?: ReadOptions): Promise<Delivery[]>;
+    /**
+     * Checks or replaces the token, and creates and tests the hook again.
+     * @param {string} name
+     * @param {HostAccess & CallOptions} [options]
+     * @returns {Promise<RepositoryReport>}
+     */
+    repair(name: string, { signal, idempotencyKey, ...body }?: HostAccess & CallOptions): Promise<RepositoryReport>;
+    /**
+     * Cancels the repository's runs, and deletes its hook, secrets and environments.
+     * @param {string} name
+     * @param {CallOptions} [options]
+     * @returns {Promise<RepositoryReport>}
+     */
+    remove(name: string, options?: CallOptions): Promise<RepositoryReport>;
+}

@@ -1,0 +1,40 @@
+"""The requests and views of repositories."""
+
+import json
+
+from mock_http import answer
+
+VERDICT = {"ref": "refs/heads/main", "sha": "f91c737", "status": "passed", "files": []}
+REPO = {"name": "acme/shop", "defaultBranch": "main", "verdict": VERDICT}
+
+
+def test_inputs_are_sent_as_texts(connect, mock):
+    node = mock(answer({"id": "1", "result": "started", "runs": ["run_1"]}))
+    inputs = {"version": "3.10", "quick": True, "list": [1], "absent": None}
+    assert connect(node.url).repos.run("acme/shop", file=".orc/ci.yaml", inputs=inputs).runs == ["run_1"]
+    [request] = node.requests
+    assert request.target == "/api/v1/repos/acme%2Fshop/runs"
+    texts = {"version": "3.10", "quick": "true", "list": "[1]"}
+    assert json.loads(request.body) == {"file": ".orc/ci.yaml", "inputs": texts}
+
+
+def test_each_method_calls_its_route_and_parses_nested_views(connect, mock):
+    report, files = answer({"repo": REPO, "warnings": []}), answer({"items": [{"file": ".orc/ci.yaml"}]})
+    node = mock(report, answer(REPO), files, answer({"items": [VERDICT]}), answer({"items": []}), report)
+    repos = connect(node.url).repos
+    assert repos.add("/srv/shop", name="shop", settings={"poll": "1m"}).repo.verdict.status == "passed"
+    assert repos.set("shop", {"publicBadge": True}).schedules == []
+    assert [file.inputs for file in repos.files("shop")] == [{}]
+    assert [verdict.tested_sha for verdict in repos.verdicts("shop")] == [None]
+    assert repos.deliveries("shop") == []
+    assert repos.repair("shop").delivery is None
+    assert repos.remove("shop").repo.default_branch == "main"
+    assert [f"{request.method} {request.target.removeprefix('/api/v1')}" for request in node.requests] == [
+        "POST /repos",
+        "PATCH /repos/shop",
+        "GET /repos/shop/files",
+        "GET /repos/shop/verdicts?limit=200",
+        "GET /repos/shop/deliveries",
+        "POST /repos/shop/repair",
+        "DELETE /repos/shop",
+    ]
