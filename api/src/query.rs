@@ -92,7 +92,8 @@ pub struct RunsQuery {
     /// Selects the runs created before this time. The value is a timestamp or an age such as `24h`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until: Option<String>,
-    /// Selects the runs whose id or workflow contains this text, ignoring case.
+    /// Selects the runs whose id, workflow or title contains this text, ignoring case. Seven or more digits also
+    /// select the runs whose commit begins with them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub q: Option<String>,
     /// The order: `-createdAt` (newest first, the default), `createdAt`, `-endedAt` or `endedAt`.
