@@ -1,9 +1,13 @@
-//! Checks the references between entries of the workflow's `env`. A step can override these entries with its
-//! own `env`, but that field is parsed elsewhere.
+//! Checks the values in each `env`, and the references between the entries of the workflow's `env`.
 
 use std::collections::BTreeMap;
 
-use super::{error::code, read::Reader, template, tree::Node};
+use super::{
+    error::{Report, code},
+    read::Reader,
+    shell_text, template,
+    tree::Node,
+};
 
 /// The dependency graph of the `env` entries.
 struct Entries<'n> {
@@ -27,6 +31,38 @@ pub(super) fn read(reader: &mut Reader<'_>, env: &Node) {
             };
             reader.report.at_unless_stored(entries.nodes[name], code::CYCLE, message);
         }
+    }
+}
+
+/// Warns about values such as `$PATH:./bin`, which reach a script as they are written.
+pub(super) fn check_values(report: &mut Report, parent: &Node) {
+    for entry in parent.get("env").and_then(Node::entries).unwrap_or_default() {
+        let (key, text) = (entry.key.as_str(), entry.value.text().unwrap_or_default());
+        let is_path = text.starts_with('$') && text.contains('/');
+        let is_meant = |name: &&str| {
+            *name == key || (is_path && ["HOME", "PWD", "ORC_WORKSPACE", "GITHUB_WORKSPACE"].contains(name))
+        };
+        if let Some(name) = shell_text::variables(text).find(is_meant) {
+            let file = if key == "PATH" { "the folder to `$ORC_PATH`" } else { "it to `$ORC_ENV`" };
+            let warning = format!(
+                "`${name}` stays text in `env`: export `{key}` in the script, or write {file} for later steps"
+            );
+            report.warn_once(&entry.value, &warning);
+        }
+    }
+}
+
+/// Warns about a secret that makes every script of a pull request fail.
+pub(super) fn check_secrets(report: &mut Report, root: &Node) {
+    let env = root.get("triggers").and_then(|triggers| triggers.get("pullRequest")).and(root.get("env"));
+    let entries = env.and_then(Node::entries).unwrap_or_default();
+    if let Some(entry) = entries.iter().find(|entry| holds_secret(&entry.value)) {
+        let warning = format!(
+            "every script fails in a pull request that does not get this secret: move `{}` to the `env` of the \
+             steps that need it",
+            entry.key
+        );
+        report.warn_once(&entry.value, &warning);
     }
 }
 

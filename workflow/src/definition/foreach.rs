@@ -5,15 +5,15 @@ use std::time::Duration;
 use orc_domain::{Join, Rules, StepKind, Text};
 
 use super::{
-    error::code,
+    error::{Report, code},
     matrix,
-    names::ROOTS,
+    names::{ROOTS, inner_steps, workspace_of_script},
     read::Reader,
-    step::is_name,
+    step::{Body, Draft, is_name},
     template,
     tree::{Node, Value},
 };
-use crate::expression::{ITEMS_MAX, respell_status, template::outside_literals, uses_status_function};
+use crate::expression::{ITEMS_MAX, lint, respell_status, template::outside_literals, uses_status_function};
 
 /// The maximum depth of nested `foreach`.
 const DEPTH_MAX: usize = 8;
@@ -33,7 +33,7 @@ pub(super) struct ForEachDraft {
 /// Reads the `foreach` or `matrix` of a step.
 pub(super) fn of_step(reader: &mut Reader<'_>, step: &Node) -> Option<ForEachDraft> {
     let (list, combinations) = (step.get("foreach"), step.get(matrix::NAME));
-    let (node, is_in_matrix) = (combinations.or(list)?, !reader.matrix.is_empty());
+    let (node, is_in_matrix) = (combinations.or(list)?, reader.matrix.is_some());
     if reader.bound.len() >= 2 * DEPTH_MAX {
         reader.report.at(node, code::LIMIT, format!("`foreach` nests more than {DEPTH_MAX} deep"));
     }
@@ -86,6 +86,24 @@ fn read(reader: &mut Reader<'_>, node: &Node) -> ForEachDraft {
     ForEachDraft { kind, names, limit: reader.time_limit(node, "timeout") }
 }
 
+/// Warns about parallel items with several scripts in one workspace. An item may read the files of another.
+pub(super) fn check_workspace(report: &mut Report, step: &Draft<'_>) {
+    let (Some(node), Some(each), Body::Single(StepKind::ForEach { parallel_max: 2.., .. })) =
+        (step.node.get("foreach"), &step.each, &step.body)
+    else {
+        return;
+    };
+    let inner = inner_steps(step);
+    // Marks grow in the order of reading, so a smaller one stands for a block around the item.
+    let shared = inner.iter().filter_map(|inner| workspace_of_script(inner));
+    let shared = shared.filter(|workspace| Some(workspace.owner) < each.mark);
+    if shared.count() > 1 && inner.iter().all(|inner| inner.node.get("workspace").is_none()) {
+        let warning = "these items run at once in one workspace, so one may read the files of another: set \
+                       `workspace: true` for a folder each, or name the workspace that they share";
+        report.warn_once(node, warning);
+    }
+}
+
 /// Reads the `join` beside a `foreach`. A skipped item completes, so it would count without doing its work.
 pub(super) fn read_join(reader: &mut Reader<'_>, step: &Node, skips_items: bool) -> Option<Join> {
     let node = step.get("join")?;
@@ -127,6 +145,9 @@ pub(super) fn read_if(reader: &mut Reader<'_>, node: &Node, names: &[Text]) -> S
 fn split_if(reader: &mut Reader<'_>, node: &Node, names: &[Text]) -> SplitCondition {
     let whole = reader.inside(reader.within, names, |reader| reader.expression(node, "`if`"));
     let Some(whole) = whole else { return SplitCondition::default() };
+    if let Some(warning) = lint::condition_warning(&whole, reader.report.is_of_repository) {
+        reader.report.warn_once(node, &warning);
+    }
     let paths = |text: &str| (reader.check)(text);
     let names_item = |text: &str| {
         paths(text).is_ok_and(|paths| paths.iter().any(|path| names.iter().any(|name| **name == *path[0])))

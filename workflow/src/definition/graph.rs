@@ -151,6 +151,8 @@ impl<'r, 'c> Linker<'r, 'c> {
     fn step(&mut self, draft: &mut Draft<'_>, scope: &NameScope<'_>, ended: &VisibleNames) {
         scope.check(self.reader, &draft.uses, &self.ids);
         scope.check_matrix(&mut self.reader.report, draft);
+        ended.check_needs(&mut self.reader.report, draft);
+        super::foreach::check_workspace(&mut self.reader.report, draft);
         self.workspaces.add(&mut self.reader.report, draft);
         let visible = || scope.outer.with(&scope.before);
         draft.body = match mem::replace(&mut draft.body, Body::Group(Vec::new())) {

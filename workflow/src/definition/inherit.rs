@@ -99,6 +99,7 @@ impl<'n> Defaults<'n> {
         };
         if let Some(checkout) = root.get("checkout") {
             repository::set_defaults(reader, checkout, &mut defaults);
+            super::env::check_secrets(&mut reader.report, root);
         }
         defaults.read_header(reader, root, 0, workspace::DEFAULT);
         defaults
@@ -141,9 +142,9 @@ impl<'n> Defaults<'n> {
     /// Returns the settings of a step, which the steps inside it inherit.
     pub(super) fn of_step(&self, reader: &mut Reader<'_>, step: &Node, id: &str, mark: Mark) -> Self {
         let mut own = Defaults { depth: self.depth + 1, ..self.clone() };
-        if step.get(matrix::NAME).is_some() {
+        if let Some(node) = step.get(matrix::NAME) {
             own.matrices.push(Text::from("${{ matrix }}"));
-            own.literal_items.push(matrix::NAME.to_owned());
+            own.literal_items.extend((!matrix::is_computed(node)).then(|| matrix::NAME.to_owned()));
             // Only in a repository does a new workspace get the files that the item needs.
             if let Some(workspace) = own.workspace.as_mut().filter(|_| reader.report.is_of_repository) {
                 (workspace.owner, workspace.name) = (mark, format!("step.{id}").into());

@@ -121,6 +121,13 @@ impl InputSchema {
         Some(self.inputs.as_ref()?.iter().map(|input| input.name.as_str()).collect())
     }
 
+    /// The `enum` of an input, if all its values are texts.
+    pub(super) fn text_choices(&self, name: &str) -> Option<Vec<String>> {
+        let input =
+            self.inputs.iter().flatten().find(|input| input.name == name && !input.choices.is_empty())?;
+        input.choices.iter().map(|choice| choice.as_str().map(str::to_owned)).collect()
+    }
+
     /// Whether an input has an `enum`.
     pub(super) fn has_choices(&self, name: &str) -> bool {
         self.inputs.iter().flatten().any(|input| input.name == name && !input.choices.is_empty())

@@ -15,7 +15,7 @@ use super::{
     template,
     tree::{Entry, Node, Value},
 };
-use crate::expression::{EXPRESSION_BYTES_MAX, text_of};
+use crate::expression::{self, EXPRESSION_BYTES_MAX, text_of};
 
 /// The field of a step, and the name of the item in expressions.
 pub(super) const NAME: &str = "matrix";
@@ -26,6 +26,14 @@ const NAMES_MAX: usize = 32;
 const COMBINATIONS_MAX: usize = 256;
 /// The most characters of an item's key, apart from a number that makes it unique.
 const KEY_MAX: usize = 60;
+
+/// A name in a matrix.
+#[derive(Clone)]
+pub(super) struct Axis {
+    pub(super) name: String,
+    /// All values, if they are fixed texts.
+    pub(super) texts: Option<Vec<String>>,
+}
 
 /// Sorted by name, like the stored document.
 type Values<'n> = BTreeMap<&'n str, &'n Node>;
@@ -52,10 +60,105 @@ pub(super) fn normalize(node: &mut Node) {
 
 /// Also records the names of the values in [`Reader::matrix`].
 pub(super) fn read(reader: &mut Reader<'_>, node: &Node) -> ForEachDraft {
+    let (list, key) = if is_computed(node) {
+        (computed(reader, node), None)
+    } else {
+        let (list, keys) = fixed(reader, node);
+        (list, Some(Text::from(keys)))
+    };
+    let kind = StepKind::ForEach {
+        items: list.into(),
+        block: 0,
+        item: NAME.into(),
+        index: INDEX.into(),
+        key,
+        parallel_max: reader.integer(node, "maxParallel", 1..=1_000).unwrap_or(PARALLEL),
+        fail_fast: reader.boolean(node, "failFast").unwrap_or(false),
+    };
+    ForEachDraft { kind, names: [NAME, INDEX].map(Text::from), limit: None }
+}
+
+/// Whether an expression stands for one of the lists.
+pub(super) fn is_computed(node: &Node) -> bool {
+    node.entries()
+        .unwrap_or_default()
+        .iter()
+        .any(|entry| !is_extension(&entry.key) && is_expression(&entry.value))
+}
+
+fn is_expression(node: &Node) -> bool {
+    node.text().and_then(|text| template::unwrap_whole(text.trim())).is_some()
+}
+
+/// Returns the expression for the items of a matrix with a computed list.
+fn computed(reader: &mut Reader<'_>, node: &Node) -> String {
+    let mut axes = values(reader, node, "`matrix`");
+    axes.retain(|name, _| !SETTINGS.contains(name));
+    let whole = node.get("include").filter(|include| axes.is_empty() && is_expression(include));
+    for other in [node.get("exclude"), node.get("include").filter(|_| whole.is_none())].into_iter().flatten()
+    {
+        reader.report.at(other, code::CONFLICT, "a computed `matrix` has either lists or `include` alone");
+        reader.report.hint("compute the wanted combinations as a list of maps: `include: ${{ LIST }}`");
+    }
+    let lists: Vec<String> =
+        whole.into_iter().chain(axes.values().copied()).map(|axis| list_of(reader, axis)).collect();
+    reader.matrix = Some(axes.keys().map(|name| Axis { name: (*name).to_owned(), texts: None }).collect());
+    if axes.is_empty() {
+        return lists.concat();
+    }
+    let fields: Vec<String> =
+        axes.keys().enumerate().map(|(at, name)| format!("'{name}': {NAME}Value{at}")).collect();
+    let mut items = format!("{{{}}}", fields.join(", "));
+    for (at, list) in lists.iter().enumerate().rev() {
+        let flatten = if at + 1 < lists.len() { ".flatten()" } else { "" };
+        // The line break keeps a trailing comment from swallowing the closing parenthesis.
+        items = format!("({list}\n).map({NAME}Value{at}, {items}){flatten}");
+    }
+    if let Err(error) = expression::check(&items) {
+        reader.report.at(
+            node,
+            code::LIMIT,
+            format!("the lists of this `matrix` are too large together: {error}"),
+        );
+    }
+    items
+}
+
+/// Returns a list of a computed matrix as an expression.
+fn list_of(reader: &mut Reader<'_>, axis: &Node) -> String {
+    if is_expression(axis) {
+        return reader.expression(axis, "the list").as_deref().unwrap_or("[]").to_owned();
+    }
+    refuse_templates(reader, axis);
+    if !matches!(&axis.value, Value::List(choices) if !choices.is_empty()) {
+        reader.wrong_type(axis, "each entry of `matrix`", "a list with values");
+    }
+    axis.to_json().to_string()
+}
+
+fn refuse_templates(reader: &mut Reader<'_>, node: &Node) {
+    node.texts(&mut |node, text| {
+        if template::has_any(text) {
+            reader.report.at(node, code::BAD_VALUE, "only a whole list of a `matrix` can be computed");
+            reader.report.hint("write `matrix: { NAME: \"${{ LIST }}\" }`, or `include` for a list of maps");
+        }
+    });
+}
+
+/// Returns the expressions for the items and their keys.
+fn fixed(reader: &mut Reader<'_>, node: &Node) -> (String, String) {
     let combinations = combinations(reader, node);
     let names: BTreeSet<&str> =
         combinations.iter().flat_map(|one| one.own.keys().chain(one.added.keys())).copied().collect();
-    reader.matrix = names.iter().map(|name| (*name).to_owned()).collect();
+    let axis = |name: &str| {
+        let given = combinations.iter().filter_map(|one| one.own.get(name).or(one.added.get(name)));
+        let texts: Option<BTreeSet<&str>> = given.map(|value| value.text()).collect();
+        Axis {
+            name: name.to_owned(),
+            texts: texts.map(|texts| texts.into_iter().map(str::to_owned).collect()),
+        }
+    };
+    reader.matrix = (!names.is_empty()).then(|| names.iter().copied().map(axis).collect());
     let (list, keys) = expressions(&combinations, &names).unwrap_or_else(|| {
         let message =
             format!("as JSON, the combinations have more than the {EXPRESSION_BYTES_MAX} bytes allowed");
@@ -64,28 +167,11 @@ pub(super) fn read(reader: &mut Reader<'_>, node: &Node) -> ForEachDraft {
         ("[]".to_owned(), INDEX.to_owned())
     });
     reader.check_expression(node, "`matrix`", &list);
-    let kind = StepKind::ForEach {
-        items: list.into(),
-        block: 0,
-        item: NAME.into(),
-        index: INDEX.into(),
-        key: Some(keys.into()),
-        parallel_max: reader.integer(node, "maxParallel", 1..=1_000).unwrap_or(PARALLEL),
-        fail_fast: reader.boolean(node, "failFast").unwrap_or(false),
-    };
-    ForEachDraft { kind, names: [NAME, INDEX].map(Text::from), limit: None }
+    (list, keys)
 }
 
 fn combinations<'n>(reader: &mut Reader<'_>, node: &'n Node) -> Vec<Combination<'n>> {
-    node.texts(&mut |node, text| {
-        if template::has_any(text) {
-            reader.report.at(
-                node,
-                code::BAD_VALUE,
-                "a `matrix` has fixed values: for a computed list, use `foreach`",
-            );
-        }
-    });
+    refuse_templates(reader, node);
     let mut axes = values(reader, node, "`matrix`");
     axes.retain(|name, _| !SETTINGS.contains(name));
     let Some(mut all) = product(reader, &axes) else { return Vec::new() };

@@ -30,6 +30,7 @@ mod inherit;
 mod inputs;
 mod limits;
 mod matrix;
+mod name_warnings;
 mod names;
 mod normalize;
 mod order_warnings;
@@ -40,10 +41,12 @@ pub mod readers;
 pub mod repository;
 mod sandbox;
 mod script;
+mod script_habits;
 mod script_warnings;
 mod selection;
 mod services;
 mod setup;
+mod shell_text;
 mod size;
 mod step;
 mod storable;
@@ -240,7 +243,7 @@ impl<'c> Compiler<'c> {
             prefers_bash: false,
             has_flexible_budget: false,
             vars: Vec::new(),
-            matrix: Vec::new(),
+            matrix: None,
             is_in_loop: false,
             marks: 0,
             expansion: uses::Expansion::default(),

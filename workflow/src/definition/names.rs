@@ -7,18 +7,22 @@ use std::{
     rc::Rc,
 };
 
-use crate::expression::TRIGGER_FIELDS;
-use orc_domain::{StepKind, Text};
+use crate::expression::{
+    TRIGGER_FIELDS, github, uses_status_function,
+    vocabulary::{STEP, names_of},
+};
+use orc_domain::{StepKind, Text, WorkspaceUse};
 
 use super::{
     artifacts::{Makers, Wanted},
     block::BlockDraft,
     error::{Report, code},
+    name_warnings::{self, Writes},
     read::Reader,
     repository::{Git, MARKERS},
     step::{Body, Draft},
     suggest::did_you_mean,
-    tree::{Node, Position},
+    tree::{Node, Position, Value},
     workspace,
 };
 
@@ -31,14 +35,19 @@ pub(super) struct Use {
     pub(super) path: Vec<String>,
     /// The node that contains the expression, for error messages.
     pub(super) node: Node,
+    /// The name in scope that the first part resembles.
+    pub(super) meant: Option<String>,
 }
 
 impl Use {
     /// The `ID` of `steps.ID`, unless it occurs in an `outputs` field, which inner steps never evaluate.
     fn step(&self) -> Option<String> {
-        let is_output = self.node.pointer.rsplit('/').nth(1) == Some("outputs");
-        self.path.get(1).filter(|_| self.path[0] == "steps" && !is_output).cloned()
+        self.path.get(1).filter(|_| self.path[0] == "steps" && !is_output(&self.node)).cloned()
     }
+}
+
+fn is_output(node: &Node) -> bool {
+    node.pointer.rsplit('/').nth(1) == Some("outputs")
 }
 
 /// The step ids of a workflow or template. An id is unique among the steps of one block and its handlers.
@@ -168,7 +177,7 @@ impl Ids {
 }
 
 /// The fields of `steps.ID`.
-const STEP_FIELDS: [&str; 5] = ["outputs", "status", "conclusion", "error", "attempts"];
+const STEP_FIELDS: [&str; 5] = names_of(&STEP);
 
 /// The names that nested steps inherit from the enclosing lists of steps.
 #[derive(Clone, Default)]
@@ -186,6 +195,25 @@ impl VisibleNames {
     pub(super) fn with<'s>(&self, steps: impl IntoIterator<Item = &'s Rc<StepNames>>) -> VisibleNames {
         VisibleNames { steps: steps.into_iter().cloned().chain(self.steps.iter().cloned()).collect() }
     }
+
+    /// Warns about a step that runs although the `if` of a step in its `needs` was false. GitHub Actions skips both.
+    pub(super) fn check_needs(&self, report: &mut Report, step: &Draft<'_>) {
+        let has_if = step.only_if.is_some() || step.node.get("if").is_some();
+        let applies = report.is_of_repository && step.has_needs && !has_if;
+        let Some(needs) = step.node.get("needs").filter(|_| applies) else { return };
+        let named =
+            if let Value::List(items) = &needs.value { &items[..] } else { std::slice::from_ref(needs) };
+        for id in named.iter().filter_map(Node::text) {
+            if self.steps.iter().find(|needed| needed.id == id).is_some_and(|needed| needed.is_conditional) {
+                let warning = format!(
+                    "`{}` also runs when `{id}` is skipped: add `if: steps.{id}.conclusion == 'success'`, or \
+                     `if: success()` to run it in both cases",
+                    step.id
+                );
+                report.warn_once(needs, &warning);
+            }
+        }
+    }
 }
 
 /// The names that one step offers to later steps.
@@ -200,6 +228,9 @@ pub(super) struct StepNames {
     inner: Vec<String>,
     /// Whether this step, or one inside it, is a script in the run's workspace.
     writes_workspace: bool,
+    /// Whether the step's `if` may skip it although nothing has failed.
+    is_conditional: bool,
+    writes: Writes,
 }
 
 impl StepNames {
@@ -208,7 +239,12 @@ impl StepNames {
             OutputNames::Anything => None,
             OutputNames::Names(names) => Some(names.into_iter().map(str::to_owned).collect()),
         };
+        let mut writes = Writes::of(step.node);
+        writes.variables.extend(inner_steps(step).iter().flat_map(|inner| Writes::of(inner.node).variables));
         StepNames {
+            is_conditional: step.node.get("if").is_some()
+                && step.only_if.as_deref().is_some_and(|text| text != "true" && !uses_status_function(text)),
+            writes,
             id: step.id.clone(),
             declared: declared_outputs(step),
             outputs,
@@ -221,12 +257,16 @@ impl StepNames {
 }
 
 fn is_script_in(step: &Draft<'_>, workspace: &str) -> bool {
-    matches!(&step.body, Body::Single(StepKind::Task { action, .. }) if &**action == "run")
-        && step.options.extra.workspace.as_ref().is_some_and(|own| &*own.name == workspace)
+    workspace_of_script(step).is_some_and(|own| &*own.name == workspace)
+}
+
+pub(super) fn workspace_of_script<'d>(step: &'d Draft<'_>) -> Option<&'d WorkspaceUse> {
+    let is_script = matches!(&step.body, Body::Single(StepKind::Task { action, .. }) if &**action == "run");
+    step.options.extra.workspace.as_ref().filter(|_| is_script)
 }
 
 /// Returns all steps inside a step, at any depth.
-fn inner_steps<'d, 'n>(step: &'d Draft<'n>) -> Vec<&'d Draft<'n>> {
+pub(super) fn inner_steps<'d, 'n>(step: &'d Draft<'n>) -> Vec<&'d Draft<'n>> {
     let direct = match &step.body {
         Body::Single(_) => &[][..],
         Body::Group(members) => members,
@@ -303,12 +343,14 @@ pub(super) struct NameScope<'v> {
 impl NameScope<'_> {
     /// Reports names that cannot be resolved.
     pub(super) fn check(&self, reader: &mut Reader<'_>, uses: &[Use], ids: &Ids) {
-        for Use { path, node } in uses {
+        for used in uses {
+            let Use { path, node, .. } = used;
             match (path[0].as_str(), path.get(1)) {
                 ("inputs", Some(name)) => check_input(reader, node, name),
                 ("steps", Some(id)) => {
                     if self.check_step(&mut reader.report, node, "the expression", id, ids) {
                         self.check_field(&mut reader.report, node, path);
+                        self.check_written(&mut reader.report, used, uses);
                     }
                 }
                 ("vars", name) if !reader.vars.is_empty() => {
@@ -319,16 +361,23 @@ impl NameScope<'_> {
                         let message = format!("`git` has no `{field}`{}", did_you_mean(field, Git::NAMES));
                         reader.report.at(node, code::UNKNOWN_NAME, message);
                         reader.report.hint(format!("it has {}", Git::NAMES.join(", ")));
+                    } else {
+                        name_warnings::check_fields(&mut reader.report, node, path);
                     }
                 }
-                ("env", Some(name)) => check_env(reader, node, name),
+                ("env", Some(name)) => {
+                    check_env(reader, node, name);
+                    self.check_exported(&mut reader.report, node, name);
+                }
                 ("trigger", Some(field)) if !TRIGGER_FIELDS.contains(&field.as_str()) => {
                     let suggestion = did_you_mean(field, TRIGGER_FIELDS);
                     let message = format!("no `trigger` has `{field}`{suggestion}");
                     reader.report.at_unless_stored(node, code::UNKNOWN_NAME, message);
                 }
-                (root, _) if ROOTS.contains(&root) => {}
-                (name, _) => self.check_bare(reader, node, name),
+                (root, _) if ROOTS.contains(&root) => {
+                    name_warnings::check_fields(&mut reader.report, node, path)
+                }
+                _ => self.check_bare(reader, used, ids),
             }
         }
     }
@@ -344,7 +393,12 @@ impl NameScope<'_> {
         if chooses("files") || chooses("workspace") || !inner.iter().any(|inner| is_script_in(inner, &own)) {
             return;
         }
-        if let Some(StepNames { id, .. }) = self.steps().find(|earlier| earlier.writes_workspace) {
+        // A script that computes the items is there for its output.
+        let lists = step.uses.iter().filter(|used| used.node.pointer.starts_with(&*matrix.pointer));
+        let sources: Vec<String> = lists.filter_map(Use::step).collect();
+        if let Some(StepNames { id, .. }) =
+            self.steps().find(|earlier| earlier.writes_workspace && !sources.contains(&earlier.id))
+        {
             let warning = format!(
                 "each item gets a new workspace, without the files that `{id}` wrote: pass them in `files`, share \
                  them with `workspace: default`, or write `workspace: true` if the items need none"
@@ -389,7 +443,11 @@ impl NameScope<'_> {
                 code::NOT_BEFORE,
                 format!("{user} names step `{id}`, which is not before this step"),
             );
-            let usual = "a step is before another that `needs` it, directly or through others";
+            let usual = if is_output(node) {
+                "in `outputs`, the step's own output is `output.NAME`, and that of a step inside it `output.ID.NAME`"
+            } else {
+                "a step is before another that `needs` it, directly or through others"
+            };
             report.hint(ids.hints.get(id).copied().unwrap_or(usual));
         } else {
             let suggestion = did_you_mean(id, ids.all.iter().map(String::as_str));
@@ -415,6 +473,7 @@ impl NameScope<'_> {
             let message = format!("a step has no `{field}`{suggestion}");
             return report.at_unless_stored(node, code::UNKNOWN_NAME, message);
         }
+        name_warnings::check_fields(report, node, path);
         let Some(StepNames { declared, .. }) = self.step(id) else { return };
         let Some(name) = path.get(3).filter(|_| field == "outputs" && !declared.is_empty()) else { return };
         if !declared.contains(name) {
@@ -424,26 +483,58 @@ impl NameScope<'_> {
         }
     }
 
-    /// Checks an unqualified name. Such a name refers to an input or to an earlier step's output.
-    fn check_bare(&self, reader: &mut Reader<'_>, node: &Node, name: &str) {
-        let Some(inputs) = reader.inputs.names() else { return };
-        let mut known: BTreeSet<&str> = inputs.into_iter().collect();
-        for step in self.steps() {
-            let Some(outputs) = &step.outputs else { return };
-            known.extend(outputs.iter().map(String::as_str));
+    /// Warns about an `if` that fails when a script has not written an output. `uses` are those of the same step.
+    fn check_written(&self, report: &mut Report, used: &Use, uses: &[Use]) {
+        let [_, id, field, name] = used.path.as_slice() else { return };
+        let is_optional =
+            |step: &StepNames| step.declared.is_empty() && step.writes.optional_outputs.contains(name);
+        // The path of `has(steps.a.outputs.b)` lacks its last segment.
+        let is_tested = || uses.iter().any(|other| other.path[..] == used.path[..3]);
+        if field == "outputs"
+            && used.node.pointer.ends_with("/if")
+            && self.step(id).is_some_and(is_optional)
+            && !is_tested()
+        {
+            let warning = format!(
+                "`{id}` does not always write `{name}`, and a missing output fails the run: begin with \
+                 `has(steps.{id}.outputs.{name}) &&`"
+            );
+            report.warn_once(&used.node, &warning);
         }
+    }
+
+    fn check_exported(&self, report: &mut Report, node: &Node, name: &String) {
+        if let Some(StepNames { id, .. }) = self.steps().find(|step| step.writes.variables.contains(name)) {
+            let warning = format!(
+                "`env.{name}` is the value in this file, and not the one that `{id}` writes to `$ORC_ENV`: write \
+                 it to `$ORC_OUTPUT`, and read it from `steps.{id}.outputs`"
+            );
+            report.warn_once(node, &warning);
+        }
+    }
+
+    /// Checks an unqualified name. Such a name refers to an input or to an earlier step's output.
+    fn check_bare(&self, reader: &mut Reader<'_>, used: &Use, ids: &Ids) {
+        let (node, name) = (&used.node, used.path[0].as_str());
+        let inputs = reader.inputs.names();
+        let is_open = inputs.is_none() || self.steps().any(|step| step.outputs.is_none());
+        let outputs = self.steps().flat_map(|step| step.outputs.iter().flatten()).map(String::as_str);
+        let known: BTreeSet<&str> = inputs.into_iter().flatten().chain(outputs).collect();
         if known.contains(name) {
             return;
+        }
+        if is_open {
+            return name_warnings::check_undeclared(reader, used, ids);
         }
         let suggestion = did_you_mean(name, known.into_iter().chain(ROOTS));
         let message = format!("the expression names unknown `{name}`{suggestion}");
         reader.report.at(node, code::UNKNOWN_NAME, message);
-        reader.report.hint(match name {
+        reader.report.hint(github::name_advice(&used.path).unwrap_or(match name {
             "git" => MARKERS,
             "vars" => "declare the variables at the top: `vars: { NAME: VALUE }`",
             "repeat" => "only `until` and the body of a loop can use `repeat`",
             _ => "a name alone is an output of a step before, or an input",
-        });
+        }));
     }
 }
 
@@ -464,6 +555,11 @@ fn check_env(reader: &mut Reader<'_>, node: &Node, name: &str) {
     let message =
         format!("the expression names `env.{name}`, which the workflow's `env` does not have{suggestion}");
     reader.report.at_unless_stored(node, code::UNKNOWN_NAME, message);
+    if suggestion.is_empty() && !reader.report.is_stored {
+        reader
+            .report
+            .hint("expressions see neither the `env` of a step nor `$ORC_ENV`: pass the value as an output");
+    }
 }
 
 fn check_input(reader: &mut Reader<'_>, node: &Node, name: &str) {

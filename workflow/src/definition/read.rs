@@ -12,11 +12,17 @@ use super::{
     field_hints,
     graph::Mark,
     growth::Growth,
+    matrix::Axis,
+    name_warnings,
     names::Use,
     suggest::did_you_mean,
     template,
     tree::{Entry, Node, Value},
     uses::Expansion,
+};
+use crate::expression::{
+    lint::{self, Surroundings},
+    vocabulary::{REPEAT, names_of},
 };
 
 /// The maximum length of an action, signal or event name, in bytes.
@@ -85,8 +91,8 @@ pub(super) struct Reader<'c> {
     pub(super) vars: Vec<String>,
     /// Whether expressions can use `repeat`. Outside a loop, it is an ordinary name.
     pub(super) is_in_loop: bool,
-    /// The names in the enclosing `matrix`. Empty outside a matrix, and at the top of a template.
-    pub(super) matrix: Vec<String>,
+    /// The enclosing `matrix`, which a template does not see. It has no axes if its names are computed.
+    pub(super) matrix: Option<Vec<Axis>>,
     /// The last mark that was handed out.
     pub(super) marks: Mark,
     pub(super) expansion: Expansion,
@@ -354,6 +360,7 @@ impl Reader<'_> {
     /// Returns the `env` of a script or agent. Warns about variable names that shells do not accept.
     pub(super) fn environment(&mut self, parent: &Node) -> Vec<(String, String)> {
         let env = self.text_map(parent, "env");
+        super::env::check_values(&mut self.report, parent);
         let entries = parent.get("env").and_then(Node::entries).unwrap_or_default();
         for entry in entries.iter().filter(|entry| !is_variable(&entry.key)) {
             let name = &entry.key;
@@ -579,9 +586,7 @@ impl Reader<'_> {
                 if let Some(path) = paths.iter().find(|path| path[0] == "secrets") {
                     self.check_secret(node, text, path.get(1), secrets);
                 }
-                if self.report.is_of_repository && paths.iter().any(|path| *path == ["git", "event"]) {
-                    super::repository::events::check(&mut self.report, node, text);
-                }
+                self.lint(node, text);
                 for path in paths {
                     self.add_use(node, path);
                 }
@@ -595,25 +600,43 @@ impl Reader<'_> {
                     code::BAD_EXPRESSION,
                     format!("{what} `{shown}` is not a valid expression: {message}"),
                 );
+                if let Some(hint) = lint::function_hint(text) {
+                    self.report.hint(hint);
+                }
                 false
             }
         }
     }
 
+    fn lint(&mut self, node: &Node, text: &str) {
+        let choices = |path: &[String]| match path {
+            [root, name] if root == "inputs" => self.inputs.text_choices(name),
+            [root, name] if root == super::matrix::NAME => {
+                self.matrix.iter().flatten().find(|axis| axis.name == *name)?.texts.clone()
+            }
+            _ => None,
+        };
+        let warnings =
+            lint::warnings(text, &Surroundings { has_git: self.report.is_of_repository, choices: &choices });
+        for warning in warnings {
+            self.report.warn_once(node, &warning);
+        }
+    }
+
     fn add_use(&mut self, node: &Node, path: Vec<String>) {
         if self.bound.iter().any(|name| **name == *path[0]) {
-            let is_matrix = path[0] == super::matrix::NAME && !self.matrix.is_empty();
-            if let Some(name) = path.get(1).filter(|name| is_matrix && !self.matrix.contains(name)) {
-                let suggestion = did_you_mean(name, self.matrix.iter().map(String::as_str));
+            let names: Vec<&str> = self.matrix.iter().flatten().map(|axis| axis.name.as_str()).collect();
+            let is_matrix = path[0] == super::matrix::NAME && !names.is_empty();
+            if let Some(name) = path.get(1).filter(|name| is_matrix && !names.contains(&name.as_str())) {
+                let suggestion = did_you_mean(name, names);
                 self.report.at(node, code::UNKNOWN_NAME, format!("the matrix has no `{name}`{suggestion}"));
             }
             return;
         }
         if !self.is_in_loop || path[0] != "repeat" {
-            self.uses.push(Use { path, node: node.place() });
-        } else if let Some(field) =
-            path.get(1).filter(|field| !["index", "previous"].contains(&field.as_str()))
-        {
+            let meant = name_warnings::meant_name(self, &path[0]);
+            self.uses.push(Use { path, node: node.place(), meant });
+        } else if let Some(field) = path.get(1).filter(|field| !names_of(&REPEAT).contains(&field.as_str())) {
             let message = format!("`repeat` has `index` and `previous`, but no `{field}`");
             self.report.at(node, code::UNKNOWN_NAME, message);
         }

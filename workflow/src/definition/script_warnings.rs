@@ -6,6 +6,7 @@ use crate::expression::result_names;
 pub(super) fn check(reader: &mut Reader<'_>, step: &Node, own: &Defaults<'_>) {
     check_retry(reader, step, own);
     check_loop(reader, step);
+    super::script_habits::check(reader, step, own);
     for parent in [Some(step), step.get("with"), step.get("config")].into_iter().flatten() {
         check_shell(reader, parent, &own.literal_items);
     }

@@ -396,6 +396,9 @@ fn filter(reader: &mut Reader<'_>, node: &Node) -> Option<Text> {
         reader.report.at(node, code::UNKNOWN_NAME, message);
         return None;
     }
+    for used in &named {
+        super::name_warnings::check_fields(&mut reader.report, node, &used.path);
+    }
     filter
 }
 

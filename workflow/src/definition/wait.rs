@@ -77,7 +77,11 @@ fn event(reader: &mut Reader<'_>, wait: &Node, kind: &Node) -> StepKind {
     let pattern = event_pattern(reader, kind, "`event`");
     let filter = wait.get("filter").and_then(|filter| {
         let bound = [Text::from("event")];
-        reader.inside(reader.within, &bound, |reader| reader.expression(filter, "`filter`"))
+        let text = reader.inside(reader.within, &bound, |reader| reader.expression(filter, "`filter`"))?;
+        for path in (reader.check)(&text).unwrap_or_default().iter().filter(|path| path[0] == "event") {
+            super::name_warnings::check_fields(&mut reader.report, filter, path);
+        }
+        Some(text)
     });
     StepKind::Event { kind: pattern.map_or_else(|| Text::from("**"), |(kind, _)| kind), filter }
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use cel::common::ast::{CallExpr, EntryExpr, Expr, IdedEntryExpr, IdedExpr, LiteralValue};
 
-use super::{extensions::Extension, functions::KNOWN};
+use super::{extensions::Extension, vocabulary::forms_of};
 
 /// The functions that test the status of earlier steps. Each is paired with the variable that holds its
 /// result.
@@ -173,7 +173,7 @@ impl Names {
         }
         let is_word = call.func_name.starts_with(|first: char| first.is_ascii_alphabetic());
         let extension = Extension::of(call);
-        if is_word && extension.is_none() && !KNOWN.contains(&call.func_name.as_str()) {
+        if is_word && extension.is_none() && forms_of(&call.func_name).is_none() {
             return Err(AnalysisError::UnknownFunction { name: call.func_name.clone(), id });
         }
         let depth = if extension.is_some() || is_time_getter(call) { depth + WRAPPED_DEPTH } else { depth };

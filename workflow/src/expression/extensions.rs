@@ -120,6 +120,10 @@ impl Extension {
         })
     }
 
+    pub(super) fn names() -> impl Iterator<Item = &'static str> {
+        FUNCTIONS.iter().flat_map(|(names, _)| names.iter().copied()).filter(|name| !name.contains('@'))
+    }
+
     fn named(wanted: &str) -> Option<Extension> {
         FUNCTIONS.iter().find_map(|(names, parameters)| {
             Some(Extension { name: names.iter().find(|name| **name == wanted)?, parameters })

@@ -60,44 +60,6 @@ pub(super) const ARGUMENT_CONVERSIONS: [(&str, &str); 10] = [
     ("bool", AS_BOOLEAN),
 ];
 
-/// The standard functions that are allowed. The macros `has`, `all`, `exists`, `exists_one`, `map` and
-/// `filter` are not listed, because they are expanded before function names are checked.
-pub(super) const KNOWN: [&str; 33] = [
-    artifacts::FIND,
-    "size",
-    "contains",
-    "startsWith",
-    "endsWith",
-    "matches",
-    "string",
-    "bytes",
-    "double",
-    "int",
-    "uint",
-    "bool",
-    "dyn",
-    "type",
-    "duration",
-    "timestamp",
-    "getFullYear",
-    "getMonth",
-    "getDate",
-    "getDayOfMonth",
-    "getDayOfWeek",
-    "getDayOfYear",
-    "getHours",
-    "getMinutes",
-    "getSeconds",
-    "getMilliseconds",
-    "of",
-    "none",
-    "ofNonZeroValue",
-    "hasValue",
-    "value",
-    "or",
-    "orValue",
-];
-
 /// All functions defined here, with the number of their arguments.
 const FUNCTIONS: [(&str, usize, Function); 26] = [
     (artifacts::FIND, 2, artifacts::find),

@@ -14,7 +14,9 @@ mod extensions;
 mod filter;
 mod frame;
 mod functions;
+pub(crate) mod github;
 mod items;
+pub(crate) mod lint;
 mod operators;
 mod output_key;
 mod partial;
@@ -33,6 +35,7 @@ mod text;
 mod time;
 mod trigger;
 mod value;
+pub(crate) mod vocabulary;
 
 use serde_json::Value;
 

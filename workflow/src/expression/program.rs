@@ -38,6 +38,12 @@ impl Program {
     }
 
     pub(super) fn parse(source: &str) -> Result<(IdedExpr, Names), ExpressionError> {
+        let (expression, info) = Program::parse_syntax(source)?;
+        let names = Names::of(&expression).map_err(|fault| fault_error(fault, source, &info))?;
+        Ok((expression, names))
+    }
+
+    pub(super) fn parse_syntax(source: &str) -> Result<(IdedExpr, SourceInfo), ExpressionError> {
         if source.len() > EXPRESSION_BYTES_MAX {
             return Err(ExpressionError::Long { bytes: source.len() });
         }
@@ -46,9 +52,7 @@ impl Program {
             return Err(ExpressionError::Complex);
         }
         let parser = ENVIRONMENT.parser().max_recursion_depth(NESTING_MAX);
-        let (expression, info) = parser.parse_with_source_info(source).map_err(syntax_error)?;
-        let names = Names::of(&expression).map_err(|fault| fault_error(fault, source, &info))?;
-        Ok((expression, names))
+        parser.parse_with_source_info(source).map_err(syntax_error)
     }
 
     /// The paths that the expression uses.

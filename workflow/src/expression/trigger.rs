@@ -2,36 +2,14 @@
 
 use serde_json::{Value, json};
 
-use super::{analysis::Path, binding::MissingSegment};
+use super::{
+    analysis::Path,
+    binding::MissingSegment,
+    vocabulary::{TRIGGER, names_of},
+};
 
 /// All possible fields of `trigger`. The fields that are actually present depend on how the run was started.
-pub const TRIGGER_FIELDS: [&str; 25] = [
-    "type",
-    "hook",
-    "event",
-    "deliveryId",
-    "headers",
-    "body",
-    "omitted",
-    "schedule",
-    "scheduledAt",
-    "manual",
-    "id",
-    "workflow",
-    "version",
-    "run",
-    "edited",
-    "status",
-    "conclusion",
-    "outputs",
-    "error",
-    "chain",
-    "debounced",
-    "git",
-    "clone",
-    "issue",
-    "failure",
-];
+pub const TRIGGER_FIELDS: [&str; 25] = names_of(&TRIGGER);
 
 /// The value of `trigger` for a run that was started manually.
 pub(super) fn manual_trigger() -> Value {

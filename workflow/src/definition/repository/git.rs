@@ -4,7 +4,10 @@ use orc_domain::{Json, Labels, TITLE_LABEL};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::definition::title::shortened;
+use crate::{
+    definition::title::shortened,
+    expression::vocabulary::{GIT, names_of},
+};
 
 /// The most characters of a message or an author. Each task carries a copy.
 const TEXT_MAX: usize = 1_000;
@@ -34,10 +37,7 @@ pub struct Git {
 }
 
 impl Git {
-    pub const NAMES: [&'static str; 13] = [
-        "repo", "event", "sha", "branch", "tag", "pr", "base", "author", "message", "fork", "head", "before",
-        "changed",
-    ];
+    pub const NAMES: [&'static str; 13] = names_of(&GIT);
 
     /// The names that scripts get as variables. A further one would change the definitions of stored files.
     pub const FIELDS: [&'static str; 10] =

@@ -2,7 +2,6 @@
 //! to the same definition wherever it is read again. See decision 071.
 
 mod changes;
-pub(super) mod events;
 mod git;
 
 use std::{collections::BTreeMap, path::Path, time::Duration};

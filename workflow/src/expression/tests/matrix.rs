@@ -37,6 +37,32 @@ fn a_matrix_has_one_item_for_each_combination() {
 }
 
 #[test]
+fn a_list_or_all_combinations_may_be_computed() {
+    for (matrix, expected) in [
+        ("v: '${{ [steps.a.outputs.vm, 18] }}', w: [a, b]", json!(["17a", "17b", "18a", "18b"])),
+        (r#"include: "${{ [{'v': steps.a.outputs.vm, 'w': 'c'}] }}""#, json!(["17c"])),
+        ("v: '${{ [] }}', w: [a]", json!([])),
+    ] {
+        let note = "action: note, with: { v: '${{ matrix.v }}${{ matrix.w }}' }";
+        let text = format!(
+            "steps: [{{ id: a, action: pass }}, {{ id: b, matrix: {{ {matrix}, maxParallel: 1 }}, {note} }}]"
+        );
+        assert_eq!(execute(&text, ""), ("completed", expected), "{matrix}");
+    }
+}
+
+#[test]
+fn a_computed_item_has_its_own_workspace_but_cannot_choose_the_shell() {
+    let text = "checkout: true\nsteps: [{ id: a, matrix: { v: '${{ git.changed }}' }, run: x }]";
+    let definition = compiled(text);
+    let StepKind::ForEach { block, .. } = definition.steps[0].kind else { panic!("a matrix is a foreach") };
+    assert_eq!(definition.block(block)[0].options.workspace.as_ref().unwrap().owner, block);
+    let text = format!("name: W\n{}", text.replace("run: x", "run: x, shell: '${{ matrix.v }}'"));
+    let errors = Compiler::new(&Default::default()).text(&text).expect_err("data chooses the program");
+    assert!(errors.to_string().contains("as a command"), "{errors}");
+}
+
+#[test]
 fn a_failed_item_does_not_stop_the_others() {
     let text = "steps:
       - matrix: { v: [3.9, 3.10, 3.12], maxParallel: 1 }
@@ -67,7 +93,10 @@ fn a_matrix_that_would_test_the_wrong_items_is_refused() {
         (&format!("matrix: {{ a: {twenty}, b: {twenty} }}"), "1 to 256"),
         (&format!("matrix: {{ a: {twenty}, b: [{}] }}", "x".repeat(300)), "4096 bytes"),
         ("matrix: { v: 1 }", "a list of values"),
-        ("matrix: { v: ['${{ 1 }}'] }", "use `foreach`"),
+        ("matrix: { v: ['${{ 1 }}'] }", "only a whole list"),
+        ("matrix: { v: '${{ [1] }}', exclude: [{ v: 1 }] }", "either lists or `include`"),
+        ("matrix: { v: '${{ [1] }}', w: 1 }", "a list with values"),
+        ("matrix: { v: '${{ [1] }}' }, if: matrix.w == 1", "has no `w`"),
         ("matrix: { node-version: [1] }", "cannot be a name"),
         ("matrix: { v: [3.10, 1], exclude: [{ v: 3.1 }] }", "matches no combination"),
         ("matrix: { node: [1] }, if: matrix.nod == 1", "has no `nod`"),

@@ -25,6 +25,7 @@ mod random;
 mod slots;
 mod steps;
 mod values;
+mod vocabulary;
 
 use super::*;
 

@@ -1,0 +1,96 @@
+//! Warns about names in expressions that are valid, but probably do not have the value that their author expects.
+
+use super::{
+    error::Report,
+    names::{Ids, ROOTS, Use},
+    read::Reader,
+    shell_text::ShellText,
+    suggest::did_you_mean,
+    tree::Node,
+};
+use crate::expression::{github, vocabulary::shape_of};
+
+/// The most outputs of a script that are examined. Each of them takes a search through the script.
+const OUTPUTS_MAX: usize = 100;
+
+/// Warns about a field that the vocabulary does not have, such as `run.number`.
+pub(super) fn check_fields(report: &mut Report, node: &Node, path: &[String]) {
+    if let Err(unknown) = shape_of(path) {
+        report.warn_once(node, &unknown.message);
+    }
+}
+
+/// The built-in name or loop variable that differs from `name` by one slip of the keyboard. A plural is no slip.
+pub(super) fn meant_name(reader: &Reader<'_>, name: &str) -> Option<String> {
+    let local = [("repeat", reader.is_in_loop), ("vars", !reader.vars.is_empty())];
+    let local = local.into_iter().filter(|(_, is_defined)| *is_defined).map(|(known, _)| known);
+    let mut known = reader.bound.iter().map(|known| &**known).chain(local).chain(ROOTS);
+    let is_slip = |known: &&str| {
+        known.len() > 1
+            && known.len().abs_diff(name.len()) <= 1
+            && known.chars().next() == name.chars().next()
+            && name.strip_suffix('s') != Some(*known)
+            && strsim::damerau_levenshtein(known, name) == 1
+    };
+    known.find(is_slip).map(str::to_owned)
+}
+
+/// Checks a name that only an undeclared output or input can provide.
+pub(super) fn check_undeclared(reader: &mut Reader<'_>, used: &Use, ids: &Ids) {
+    let Use { path, node, meant } = used;
+    let name = &path[0];
+    let meant = meant.as_deref().filter(|meant| has_field(reader, meant, path.get(1), ids));
+    let warning = if let Some(advice) = github::name_advice(path) {
+        format!("`{}` exists only in GitHub Actions: {advice}", path.join("."))
+    } else if meant.is_some() || reader.report.is_of_repository {
+        let suggestion = match meant {
+            Some(meant) => format!(", did you mean `{meant}`?"),
+            None => did_you_mean(name, ROOTS.into_iter().chain(["git"])),
+        };
+        let end = if suggestion.is_empty() { "." } else { "" };
+        format!(
+            "the file does not define `{name}`{suggestion}{end} For an output, write `steps.ID.outputs.{name}`"
+        )
+    } else {
+        return;
+    };
+    reader.report.warn_once(node, &warning);
+}
+
+/// Whether `field` makes sense after the name `root`.
+fn has_field(reader: &Reader<'_>, root: &str, field: Option<&String>, ids: &Ids) -> bool {
+    let Some(field) = field else { return !ROOTS.contains(&root) };
+    match root {
+        "steps" => ids.contains(field),
+        "inputs" => reader.inputs.names().is_some_and(|names| names.contains(&field.as_str())),
+        "vars" => reader.vars.contains(field),
+        "env" | "secrets" => !field.contains(char::is_lowercase),
+        _ => shape_of(&[root.to_owned(), field.clone()]).is_ok(),
+    }
+}
+
+/// What the text of a step's script shows about its effects.
+#[derive(Default)]
+pub(super) struct Writes {
+    /// The variables that the script writes to `$ORC_ENV`.
+    pub(super) variables: Vec<String>,
+    /// The outputs that the script writes only in some cases.
+    pub(super) optional_outputs: Vec<String>,
+}
+
+impl Writes {
+    pub(super) fn of(step: &Node) -> Writes {
+        let script = step.get("run").and_then(Node::text).filter(|script| script.contains("ORC_"));
+        let Some(script) = script else { return Writes::default() };
+        let text = ShellText::of(script);
+        let outputs = text.written_to("ORC_OUTPUT");
+        // A second mention of the name may write it in the other cases.
+        let optional = outputs.iter().take(OUTPUTS_MAX).filter(|(name, command)| {
+            text.is_whole && command.is_optional && script.matches(&format!("{name}=")).count() == 1
+        });
+        Writes {
+            variables: text.written_to("ORC_ENV").iter().map(|(name, _)| (*name).to_owned()).collect(),
+            optional_outputs: optional.map(|(name, _)| (*name).to_owned()).collect(),
+        }
+    }
+}

@@ -1,0 +1,127 @@
+//! Warns about text in a shell script that works in GitHub Actions, but not here.
+
+use super::{
+    inherit::Defaults,
+    read::Reader,
+    shell_text::{Command, ShellText},
+    tree::Node,
+};
+
+/// The variables that GitHub Actions sets, and what to use instead.
+const VARIABLES: [(&str, &str); 19] = [
+    ("GITHUB_OUTPUT", "`$ORC_OUTPUT`"),
+    ("GITHUB_ENV", "`$ORC_ENV`"),
+    ("GITHUB_PATH", "`$ORC_PATH`"),
+    ("GITHUB_STEP_SUMMARY", "`$ORC_SUMMARY`"),
+    ("GITHUB_WORKSPACE", "`$ORC_WORKSPACE`"),
+    ("GITHUB_SHA", "`$ORC_GIT_SHA`"),
+    ("GITHUB_REF", "`$ORC_GIT_BRANCH` or `$ORC_GIT_TAG`"),
+    ("GITHUB_REF_NAME", "`$ORC_GIT_BRANCH` or `$ORC_GIT_TAG`"),
+    ("GITHUB_REF_TYPE", "`$ORC_GIT_TAG`, which is empty for a branch"),
+    ("GITHUB_BASE_REF", "`$ORC_GIT_BASE`"),
+    ("GITHUB_HEAD_REF", "`git.head` in `env`"),
+    ("GITHUB_REPOSITORY", "`$ORC_GIT_REPO`"),
+    ("GITHUB_EVENT_NAME", "`$ORC_GIT_EVENT`"),
+    ("GITHUB_EVENT_PATH", "the fields of `git` in `env`"),
+    ("GITHUB_ACTOR", "`$ORC_GIT_AUTHOR`"),
+    ("GITHUB_RUN_ID", "`$ORC_RUN_ID`"),
+    ("GITHUB_RUN_NUMBER", "`$ORC_RUN_ID`"),
+    ("RUNNER_TEMP", "`$TMPDIR`"),
+    ("RUNNER_OS", "`uname`"),
+];
+
+/// The workflow commands that have no effect, and what to do instead.
+const WORKFLOW_COMMANDS: [(&str, &str); 6] = [
+    ("::set-output", "write `NAME=VALUE` to `$ORC_OUTPUT`"),
+    ("::set-env", "write `NAME=VALUE` to `$ORC_ENV`"),
+    ("::add-path", "write the folder to `$ORC_PATH`"),
+    ("::error", "print the message alone, or write it to `$ORC_SUMMARY`"),
+    ("::warning", "print the message alone, or write it to `$ORC_SUMMARY`"),
+    ("::notice", "print the message alone, or write it to `$ORC_SUMMARY`"),
+];
+
+const BASH_PROGRAMS: [&str; 9] =
+    ["[[", "source", "function", "declare", "shopt", "pushd", "popd", "mapfile", "readarray"];
+
+pub(super) fn check(reader: &mut Reader<'_>, step: &Node, own: &Defaults<'_>) {
+    let config = step.get("with").or(step.get("config"));
+    let Some(node) = step.get("run").or(config.and_then(|config| config.get("script"))) else { return };
+    let script = node.text().unwrap_or_default();
+    let parents = [Some(step), config];
+    let chosen = parents.iter().flatten().find_map(|parent| parent.get("shell")?.text());
+    let chosen = chosen.or_else(|| script.lines().next()?.strip_prefix("#!"));
+    // The caller of an unused template may choose a shell and set variables.
+    let knows_caller = !reader.expansion.is_trial;
+    let usual = if reader.report.is_of_repository || !knows_caller { "bash" } else { "sh" };
+    let shell = chosen.or(own.script.get("shell").map(|shell| &**shell)).map_or(usual, program_of);
+    if !matches!(shell, "sh" | "dash" | "bash") {
+        return;
+    }
+    let is_set = |name: &str| {
+        !knows_caller
+            || script.contains(&format!("{name}="))
+            || parents
+                .iter()
+                .flatten()
+                .any(|parent| parent.get("env").and_then(|env| env.get(name)).is_some())
+            || own.env.iter().flat_map(|env| env.iter()).any(|(known, _)| known == name)
+    };
+    let text = ShellText::of(script);
+    let is_read =
+        |name: &str| text.commands.iter().any(|command| command.variables().any(|read| read == name));
+    for (name, other) in VARIABLES.iter().filter(|(name, _)| script.contains(name)) {
+        if is_read(name) && !is_set(name) {
+            reader.report.warn_once(node, &format!("`${name}` is empty here: use {other}"));
+        }
+    }
+    for (name, advice) in WORKFLOW_COMMANDS {
+        if text.commands.iter().any(|command| prints(command, name)) {
+            reader.report.warn_once(node, &format!("`{name}` is only text in the log: {advice}"));
+        }
+    }
+    if let Some(syntax) = text.commands.iter().find_map(bash_syntax).filter(|_| shell != "bash") {
+        let warning = format!("`{syntax}` needs Bash, and `sh` may skip a check with it: set `shell: bash`");
+        reader.report.warn_once(node, &warning);
+    }
+    if ends_in_background(&text) {
+        let warning = "a program that is started with `&` ends with its step: declare it in `services`, or use \
+                       it in the same script";
+        reader.report.warn_once(node, warning);
+    }
+}
+
+/// The file name in a command line such as `/usr/bin/env bash -e`.
+fn program_of(line: &str) -> &str {
+    line.split_whitespace()
+        .filter_map(|word| word.rsplit('/').next())
+        .find(|name| *name != "env")
+        .unwrap_or("")
+}
+
+fn prints(command: &Command, start: &str) -> bool {
+    let text = command.written.split_once("echo ").map_or("", |(_, text)| text);
+    let rest = text.trim_start_matches([' ', '"', '\'']).strip_prefix(start);
+    command.words().first() == Some(&"echo") && rest.is_some_and(|rest| rest.starts_with([' ', ':']))
+}
+
+fn bash_syntax(command: &Command) -> Option<&'static str> {
+    let words = command.words();
+    let program = *words.first()?;
+    let is_test = matches!(program, "[" | "test");
+    let others = [
+        (is_test && words.contains(&"=="), "=="),
+        (program == "set" && words.contains(&"pipefail"), "pipefail"),
+        (program.contains("=(") && !program.starts_with('('), "NAME=(…)"),
+        (command.code.contains("&>"), "&>"),
+        (command.code.contains("<<<"), "<<<"),
+        (command.code.contains(" <("), "<(…)"),
+    ];
+    let other = others.into_iter().find(|(is_used, _)| *is_used).map(|(_, syntax)| syntax);
+    BASH_PROGRAMS.into_iter().find(|known| *known == program).or(other)
+}
+
+/// Whether the script only waits after it has started a program in the background.
+fn ends_in_background(text: &ShellText) -> bool {
+    let last = text.commands.iter().rfind(|command| command.words().first() != Some(&"sleep"));
+    text.is_whole && last.is_some_and(|command| command.code.trim_end().ends_with('&'))
+}

@@ -1,0 +1,182 @@
+//! Warnings about expressions and scripts that are valid, but do not do what they do in GitHub Actions.
+
+use super::*;
+
+/// Each case has the steps after a script `a`, and a part of the only warning. An empty part means no warning.
+#[track_caller]
+fn check(top: &str, cases: &[(&str, &str)]) {
+    let mut wrong = Vec::new();
+    for (steps, part) in cases {
+        let warnings = compiled(&format!("name: W\n{top}\nsteps:\n- {{ id: a, run: x }}\n{steps}")).warnings;
+        if warnings.len() != usize::from(!part.is_empty()) || !warnings.concat().contains(part) {
+            wrong.push(format!("{steps}\n  expected `{part}`, found {warnings:?}"));
+        }
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+/// Like [`check`] for the text of one field of a script.
+#[track_caller]
+fn check_field(top: &str, field: &str, cases: &[(&str, &str)]) {
+    for (text, part) in cases {
+        let mut step = json!({ "id": "b", "run": "x" });
+        step[field] = json!(text);
+        check(top, &[(&format!("- {step}"), part)]);
+    }
+}
+
+const REPOSITORY: &str = "checkout: true";
+
+#[test]
+fn an_expression_that_fails_or_never_holds_names_the_right_form() {
+    check_field(
+        "checkout: true\ninputs: { stage: { enum: [test, live] } }",
+        "if",
+        &[
+            ("steps.a.status == 'failure'", "completed, failed"),
+            ("steps.a.conclusion in ['success', 'failed']", "is never `failed`"),
+            ("trigger.type != 'schedule'", "manual, cron"),
+            ("inputs.stage == 'prod'", "test, live"),
+            ("git.branch == 'refs/heads/main'", "with `main`"),
+            ("git.tag.startsWith('refs/tags/v')", "without `refs/tags/`"),
+            ("git.branch == 'release/*'", "startsWith"),
+            ("github.ref == 'x'", "`git.branch` or `git.tag`"),
+            ("needs.a.outputs.v == 1", "`steps.ID.outputs`"),
+            ("version == 1", "`steps.ID.outputs.version`"),
+            ("contains(git.message, 'x')", "`a.contains(b)`"),
+            ("run.number == 1", "`run` has no `number`"),
+            ("has(git.tga)", "did you mean `tag`?"),
+            ("git.branch.name == 'x'", "a single value"),
+            ("(git.tag || 'latest') == 'x'", "`CONDITION ? a : b`"),
+            ("git.tag", "`git.tag != null`"),
+            ("!git.pr", "`git.pr != null`"),
+            ("git.fork || git.tag != '' && !has(git.tag) || inputs.stage == 'live'", ""),
+            ("steps.a.outputs.status == 'failure' || steps.a.outputs.ok", ""),
+            ("steps.a.outputs.all.exists(run, run.status == 'odd' || run.number)", ""),
+            ("size(git.message) > git.message.size() && git.message.matches('a')", ""),
+        ],
+    );
+}
+
+#[test]
+fn outside_a_repository_a_name_alone_may_be_an_output() {
+    check_field(
+        "",
+        "if",
+        &[
+            ("version == 1 && git.event == 'odd' && step.size > 1 && runs.id == 1", ""),
+            ("step.a.outputs.v", "did you mean `steps`?"),
+            ("github.sha == 'x'", "`git.sha`"),
+        ],
+    );
+}
+
+#[test]
+fn an_unknown_function_names_its_counterpart() {
+    for (call, part) in [
+        ("hashFiles('a')", "`keyFiles`"),
+        ("toJSON(inputs)", "becomes JSON"),
+        ("!cancelled()", "`always()`"),
+        ("'a'.startswith('b')", "`startsWith`"),
+    ] {
+        let errors = compile(&workflow(&format!("- {{ id: a, if: \"{call}\" }}"))).expect_err(call);
+        assert!(errors.render("file").contains(part), "{errors:?}");
+    }
+}
+
+#[test]
+fn a_script_that_expects_github_names_the_counterpart() {
+    check_field(
+        REPOSITORY,
+        "run",
+        &[
+            ("echo \"image:$GITHUB_SHA\"", "`$ORC_GIT_SHA`"),
+            ("echo a=1 >> ${GITHUB_OUTPUT}", "`$ORC_OUTPUT`"),
+            ("cat a >> \"$GITHUB_STEP_SUMMARY\"", "`$ORC_SUMMARY`"),
+            ("x || echo '::error::no'", "`::error` is only text"),
+            ("./server &\nsleep 2", "`services`"),
+            ("./server &\ncurl localhost", ""),
+            ("# $GITHUB_SHA\necho '$GITHUB_SHA' \\$GITHUB_SHA ${GITHUB_SHA:-none} $GITHUB_TOKEN", ""),
+            ("GITHUB_SHA=1; echo $GITHUB_SHA", ""),
+            ("cat <<'END'\n$GITHUB_SHA &\nEND", ""),
+            ("echo ::group::a; [[ -f a ]]", ""),
+        ],
+    );
+    check("checkout: true\nenv: { GITHUB_SHA: a }", &[("- { id: b, run: echo $GITHUB_SHA }", "")]);
+}
+
+#[test]
+fn bash_syntax_gets_a_warning_where_sh_runs_it() {
+    let cases = [
+        ("if [[ -f a.txt ]]; then exit 1; fi", "`[[`"),
+        ("if [ \"$CI\" == true ]; then exit 1; fi", "`==`"),
+        ("false &> log", "`&>`"),
+        ("set -euo pipefail", "`pipefail`"),
+        ("x && source env", "`source`"),
+        ("diff <(a) b", "`<(…)`"),
+        ("read a <<< b", "`<<<`"),
+        ("all=(a b)", "`NAME=(…)`"),
+        ("echo \"$(grep \"a &> b\" c)\" '[[' source 2>&1 | tr -d [[:space:]] # &>", ""),
+        ("a=$(x); [ \"$a\" = '==' ]", ""),
+        ("#!/usr/bin/env bash\n[[ -f a ]]", ""),
+    ];
+    check_field("", "run", &cases);
+    check_field("checkout: true\ndefaults: { shell: sh }", "run", &cases);
+    check_field("defaults: { shell: bash }", "run", &[("[[ -f a ]]", "")]);
+}
+
+#[test]
+fn values_that_do_not_reach_their_reader_get_a_warning() {
+    let writes = "- id: b\n  run: if x; then echo \"changed=true\" >> \"$ORC_OUTPUT\"; fi\n";
+    let reads = "- { id: c, run: x, if: steps.b.outputs.changed == 'true' }";
+    check(
+        "checkout: true\nenv: { MODE: quick }",
+        &[
+            ("- { id: b, run: x, env: { PATH: '$PATH:./bin' } }", "`$ORC_PATH`"),
+            ("- { id: b, run: x, env: { CACHE: $HOME/cache } }", "`$HOME` stays text"),
+            ("- { id: b, run: x, env: { PRICE: $5, TEXT: 'echo $HOME' } }", ""),
+            (
+                "- { id: b, run: echo MODE=full >> $ORC_ENV }\n- { id: c, run: x, if: env.MODE == 'full' }",
+                "`$ORC_OUTPUT`",
+            ),
+            ("- { id: b, run: echo OTHER=1 >> $ORC_ENV }\n- { id: c, run: x, if: env.MODE == 'full' }", ""),
+            (&format!("{writes}{reads}"), "`has(steps.b.outputs.changed) &&`"),
+            (&format!("{writes}{}", reads.replace("if: ", "if: has(steps.b.outputs.changed) && ")), ""),
+            (&format!("{}{reads}", writes.replace("; fi", "; else exit 1; fi")), ""),
+        ],
+    );
+    check("triggers: { pullRequest: {} }\nenv: { KEY: '${{ secrets.KEY }}' }", &[("", "move `KEY`")]);
+    check("triggers: { push: {} }\nenv: { KEY: '${{ secrets.KEY }}' }", &[("", "")]);
+}
+
+#[test]
+fn a_step_that_needs_a_skipped_step_is_asked_for_its_if() {
+    let build = "- { id: b, run: x, needs: a, if: git.tag != null }\n";
+    check(
+        REPOSITORY,
+        &[
+            (&format!("{build}- {{ id: c, run: x, needs: [b] }}"), "steps.b.conclusion == 'success'"),
+            (&format!("{build}- {{ id: c, run: x, needs: b, if: success() }}"), ""),
+            ("- { id: b, run: x, needs: a, if: always() }\n- { id: c, run: x, needs: b }", ""),
+        ],
+    );
+}
+
+#[test]
+fn parallel_items_are_asked_for_their_workspace() {
+    let job = "steps: [{ id: c, run: x }, { id: d, run: x }]";
+    check(
+        REPOSITORY,
+        &[
+            (&format!("- {{ id: b, foreach: {{ items: [1, 2] }}, {job} }}"), "`workspace: true`"),
+            (&format!("- {{ id: b, foreach: {{ items: [1, 2] }}, workspace: default, {job} }}"), ""),
+            (&format!("- {{ id: b, foreach: {{ items: [1, 2], maxParallel: 1 }}, {job} }}"), ""),
+            ("- { id: b, foreach: { items: [1, 2] }, run: x }", ""),
+            (&format!("- {{ id: b, matrix: {{ v: '${{{{ steps.a.outputs.all }}}}' }}, {job} }}"), ""),
+            (
+                "- { id: b, matrix: { os: [linux] }, workspace: true, if: matrix.os == 'linx', run: x }",
+                "`linx`",
+            ),
+        ],
+    );
+}

@@ -1,0 +1,47 @@
+//! Names the counterparts of the functions and contexts of GitHub Actions.
+
+/// GitHub Actions ignores the case of a function's name.
+pub(super) fn function_advice(name: &str) -> Option<&'static str> {
+    Some(match name.to_ascii_lowercase().as_str() {
+        "hashfiles" => "list the files in `keyFiles` of the `cache`, which adds their hash to the key",
+        "tojson" => "leave it out: a list or map becomes JSON wherever text is needed",
+        "fromjson" => "leave it out: an output that a script writes as JSON is a list or map already",
+        "cancelled" => {
+            "no step starts after a cancel: write `always()` for `!cancelled()`, and put cleanup into `onCancel`"
+        }
+        "format" => "join texts with `+`, or write `'%s-%s'.format([a, b])`",
+        "join" => "write `list.join(', ')`",
+        "case" => "write `CONDITION ? a : b`",
+        _ => return None,
+    })
+}
+
+/// Says what to write for a path such as `github.ref`.
+pub(crate) fn name_advice(path: &[String]) -> Option<&'static str> {
+    let path: Vec<&str> = path.iter().map(String::as_str).collect();
+    Some(match path.as_slice() {
+        ["github", "ref" | "ref_name" | "ref_type"] => {
+            "write `git.branch` or `git.tag`, which have no `refs/`"
+        }
+        ["github", "sha"] => "write `git.sha`",
+        ["github", "repository"] => "write `git.repo`",
+        ["github", "event_name"] => "write `git.event`",
+        ["github", "base_ref"] => "write `git.base`",
+        ["github", "head_ref"] => "write `git.head`",
+        ["github", "actor"] => "write `git.author`",
+        ["github", "run_id" | "run_number"] => "write `run.id`",
+        ["github", "workflow"] => "write `run.workflow`",
+        ["github", "workspace"] => "read `$ORC_WORKSPACE` in the script",
+        ["github", "token"] => "store a token with `orc secret set`, and write `secrets.NAME`",
+        ["github", "event", "inputs", ..] => "write `inputs.NAME`",
+        ["github", "event", .., "number"] => "write `git.pr`",
+        ["github", "event", "head_commit", "message"] => "write `git.message`",
+        ["github", _, ..] => "`git` describes the commit, and `run` the run",
+        ["needs", _, "result"] => "write `steps.ID.conclusion`",
+        ["needs", _, "outputs", ..] => "write `steps.ID.outputs`",
+        ["runner", "os" | "arch"] => "call `uname` in the script, or choose the worker with `labels`",
+        ["runner", "temp"] => "read `$TMPDIR` in the script",
+        ["job", "status"] => "write `success()` or `failure()`",
+        _ => return None,
+    })
+}
