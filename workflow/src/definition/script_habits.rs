@@ -52,7 +52,11 @@ pub(super) fn check(reader: &mut Reader<'_>, step: &Node, own: &Defaults<'_>) {
     let chosen = chosen.or_else(|| script.lines().next()?.strip_prefix("#!"));
     // The caller of an unused template may choose a shell and set variables.
     let knows_caller = !reader.expansion.is_trial;
-    let usual = if reader.report.is_of_repository || !knows_caller { "bash" } else { "sh" };
+    let usual = if reader.report.is_of_repository || reader.report.is_strict || !knows_caller {
+        "bash"
+    } else {
+        "sh"
+    };
     let shell = chosen.or(own.script.get("shell").map(|shell| &**shell)).map_or(usual, program_of);
     if !matches!(shell, "sh" | "dash" | "bash") {
         return;

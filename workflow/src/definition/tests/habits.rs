@@ -122,6 +122,7 @@ fn bash_syntax_gets_a_warning_where_sh_runs_it() {
     ];
     check_field("", "run", &cases);
     check_field("checkout: true\ndefaults: { shell: sh }", "run", &cases);
+    check_field("strict: true", "run", &[("[[ -f a ]]", "")]);
     check_field("defaults: { shell: bash }", "run", &[("[[ -f a ]]", "")]);
 }
 
