@@ -58,6 +58,8 @@ abilities! {
     SERVICES "orc.services" = "1" ["serviceGroups"] "supports this form of `services` (a current `orc worker` does)";
     SERVICE_CONTAINERS "orc.services.containers" = "true" []
         "can start services with an `image` (a current `orc worker --allow run,container`)";
+    TOOLS "orc.tools" = "true" ["tools"]
+        "can install `tools` (put micromamba 2.9 or newer on its PATH, and start `orc worker` again)";
     FORKS "orc.forks" = "true" [] "accepts forks (`orc worker --allow-forks` sets orc.forks=true)";
     // A worker has these two unless it sets them to `false`.
     HOST "orc.host" = "true" [] "runs scripts without an `image` (`orc worker --allow run`)";
@@ -80,7 +82,8 @@ impl Ability {
     /// Whether a pool of current workers needs a setting or a program for this label.
     #[must_use]
     pub fn selects_pool(label: &str) -> bool {
-        Ability::of_label(label).is_none_or(|ability| [CONTAINER, GPU, SANDBOX, FORKS].contains(&ability))
+        Ability::of_label(label)
+            .is_none_or(|ability| [CONTAINER, GPU, SANDBOX, TOOLS, FORKS].contains(&ability))
     }
 
     /// The name and the value of the label.

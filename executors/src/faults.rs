@@ -117,6 +117,9 @@ impl TaskHandler for Guarded {
     fn worker_labels(&self) -> Vec<(String, String)> {
         let mut labels = self.inner.worker_labels();
         labels.retain(|(name, _)| name != abilities::CHECKOUT.label || *HAS_GIT);
+        if self.workspaces.is_some() && crate::toolchains::MICROMAMBA.is_some() {
+            labels.push(abilities::TOOLS.pair());
+        }
         labels
     }
 }

@@ -36,6 +36,7 @@ mod simple;
 mod stable_folder;
 mod store_outage;
 mod summary;
+mod toolchains;
 mod workdir;
 mod workspaces;
 

@@ -217,7 +217,8 @@ impl Place<'_> {
         // A container's `PATH` comes from its image.
         if self.setup.container.is_none() {
             let (path, mut extended) = (search_path(program), BTreeMap::new());
-            extend_path(&mut extended, self.path_front, path.as_ref().and_then(|path| path.to_str()));
+            let front = self.path_front.to_owned() + &crate::toolchains::path_front(&self.setup.toolchains);
+            extend_path(&mut extended, &front, path.as_ref().and_then(|path| path.to_str()));
             program.env.extend(extended.into_iter().map(|(name, value)| (name.into(), value.into())));
         }
         if self.has_access() { program.add_access(self.ctx, self.folder) } else { Ok(()) }

@@ -168,7 +168,7 @@ impl Files {
 }
 
 async fn run(ctx: TaskCtx, mut run: Run, scripts: Scripts) -> Result<Value, TaskError> {
-    let setup = scripts.workdir.setup_of(&ctx)?;
+    let mut setup = scripts.workdir.setup_of(&ctx)?;
     let _services = scripts.workdir.services.hold(&ctx).await;
     run.input.remove("action");
     let shell = Shell::new(run.shell.as_deref().unwrap_or("sh"), run.errexit)?;
@@ -180,6 +180,10 @@ async fn run(ctx: TaskCtx, mut run: Run, scripts: Scripts) -> Result<Value, Task
         path_front = exports.apply(&ctx, &mut run.env)?;
         Exports::offer(folder.path(), &mut run.env);
     }
+    let _tools = Box::pin(crate::toolchains::install(&ctx, &scripts.workdir, &mut setup, &dir))
+        .await
+        .map_err(before_start)?;
+    crate::toolchains::add_variables(&setup.toolchains, &mut run.env);
     let credentials = if setup.confined { Vec::new() } else { scripts.workdir.pass_env(&mut run.env) };
     let redaction = Redaction::with_credentials(&ctx, &credentials).with_masks(Some(Masks::of(&dir)));
     show_script(&ctx, &run, &redaction);

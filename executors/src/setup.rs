@@ -30,6 +30,7 @@ use crate::files::{self, Restoring, Selection, Sources, UnpackError, Unpacked};
 use crate::job::ConfinedFolders;
 use crate::sandbox::SandboxSetup;
 use crate::store_outage::{Work, wait_out};
+use crate::toolchains::Toolchain;
 use crate::workdir::AttemptDir;
 
 pub(crate) const FILES_FAILED: &str = "FILES_FAILED";
@@ -47,6 +48,10 @@ pub(crate) struct StepSetup {
     cache: Vec<CacheSetup>,
     pub(crate) container: Option<Container>,
     pub(crate) sandbox: Option<SandboxSetup>,
+    pub(crate) tools: BTreeMap<String, Value>,
+    /// The installed `tools`.
+    #[serde(skip)]
+    pub(crate) toolchains: Vec<Toolchain>,
     pub(crate) services: BTreeMap<String, Service>,
     pub(crate) service_groups: Vec<crate::services::GroupSetup>,
     pub(crate) merge_streams: bool,
@@ -137,7 +142,7 @@ impl StepSetup {
     /// The setup of a service that runs as a process beside this step. It has a sandbox if the step is isolated.
     pub(crate) fn of_service(&self, hosts: &[String]) -> Self {
         let sandbox = self.is_isolated().then(|| SandboxSetup { hosts: hosts.to_vec(), access: false });
-        Self { sandbox, confined: self.confined, ..Self::default() }
+        Self { sandbox, confined: self.confined, toolchains: self.toolchains.clone(), ..Self::default() }
     }
 
     /// The folder whose `home` is the home of an isolated step.

@@ -64,6 +64,12 @@ impl AttemptDir {
         let path = step_dir.map_or_else(|| root.clone(), |step_dir| root.join(step_dir));
         Self { path, root, workspace: None, is_temporary: false, _run: None, _stable: None }
     }
+
+    /// The worker's own folder around the working directory, if there is one. Its path repeats for caches.
+    pub(crate) fn parent_of_work(&self) -> Option<PathBuf> {
+        let has_parent = self.workspace.is_some() || self._stable.is_some();
+        self.root.parent().filter(|_| has_parent).map(Path::to_owned)
+    }
 }
 
 /// A lock that is held on a run's folder while an attempt uses the folder.

@@ -4,6 +4,7 @@
 //! root as a disk. A workspace is the folder `BASE/ROOT/ID/work`, and its attempts lock `BASE/ROOT/ID`.
 //! If it has caches, `stable_paths` keeps its folder `work` in another place.
 
+pub(crate) mod packages;
 pub(crate) mod space;
 mod stable_paths;
 pub(crate) mod usage;

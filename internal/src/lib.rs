@@ -10,5 +10,6 @@ pub mod locks;
 pub mod outside;
 pub mod redaction;
 pub mod submodules;
+pub mod toolchains;
 pub mod transcript;
 pub mod wildcard;

@@ -144,6 +144,7 @@ NOT_RUN = {
         NotRun("name: Release", "needs a project that publishes", check_workflow),
     ],
     "docs/guides/services.md": [NotRun("name: Served", "opens a port of its own; see tests/interop", check_workflow)],
+    "docs/guides/tools.md": [NotRun("name: Versions", "downloads toolchains; see tests/interop", check_workflow)],
     "docs/guides/environments.md": [
         NotRun("orc .*acme/shop", "needs a host; tests/interop runs such commands against Gitea"),
         NotRun("name: Deploy", "needs a project that deploys", check_workflow),

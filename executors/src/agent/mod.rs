@@ -145,6 +145,8 @@ fn check_support(
     let protocol = if is_server { Protocol::Plain } else { agents.find(name)?.protocol };
     let (code, why) = if is_server && is_sandboxed {
         (codes::INVALID_PAYLOAD, "is a server, which no sandbox can confine: set `sandbox: false`")
+    } else if is_server && !setup.tools.is_empty() {
+        (codes::INVALID_PAYLOAD, "is a server, which has its own programs: set `tools: false`")
     } else if is_server && account.left_usd().is_some() {
         (BUDGET_UNSUPPORTED, "does not tell its cost, but the step has a budget: remove the budget")
     } else if account.left_usd().is_some() && protocol != Protocol::ClaudeCode && !is_sandboxed {
@@ -178,6 +180,8 @@ async fn run_program(
     std::fs::create_dir(&work).map_err(no_folder)?;
     let dir = Box::pin(workdir.enter(ctx, request.workdir.clone(), &work)).await?;
     let path_front = apply_exports(ctx, &dir, &setup, &mut request)?;
+    let _tools = Box::pin(crate::toolchains::install(ctx, workdir, &mut setup, &dir)).await?;
+    crate::toolchains::add_variables(&setup.toolchains, &mut request.env);
     let credentials = workdir.pass_env(&mut request.env);
     let _temp = crate::job::add_variables(workdir, &setup, &dir, &mut request.env)?;
     setup.has_own_home = provider.protocol == Protocol::Acp;

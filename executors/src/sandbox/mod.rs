@@ -228,7 +228,7 @@ async fn output_of(argv: &[OsString]) -> Result<String, NoSandbox> {
     Err(NoSandbox::Failed(reason))
 }
 
-fn on_path(name: &str) -> Option<PathBuf> {
+pub(crate) fn on_path(name: &str) -> Option<PathBuf> {
     let is_program = |file: fs::Metadata| file.is_file() && file.permissions().mode() & 0o111 != 0;
     let mut paths = tools::search_path().into_iter().map(|folder| folder.join(name));
     paths.find(|path| path.metadata().is_ok_and(is_program))

@@ -79,6 +79,9 @@ impl Mounts {
             self.add("--symlink", Path::new(MOUNT), root);
         }
         self.add("--bind", &place.home(), Path::new(HOME));
+        for toolchain in &place.setup.toolchains {
+            self.add("--bind", &toolchain.folder, &toolchain.seen);
+        }
         for (source, target) in links.mounts() {
             self.add("--bind", source, &target);
         }

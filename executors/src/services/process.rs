@@ -171,6 +171,7 @@ impl Surroundings {
         dir.workspace = workdir.workspace(ctx)?;
         let path_front = Exports::of(ctx, &dir, &setup).map(|exports| exports.apply(ctx, &mut env));
         let path_front = path_front.transpose()?.unwrap_or_default();
+        crate::toolchains::add_variables(&setup.toolchains, &mut env);
         let mut hidden = if setup.confined { Vec::new() } else { workdir.pass_env(&mut env) };
         let secrets = ctx.secrets().into_iter().flat_map(|secrets| secrets.iter());
         hidden.extend(secrets.map(|(name, value)| (name.to_owned(), value.to_owned())));

@@ -84,7 +84,8 @@ pub(super) struct CachePart {
     key: String,
     /// The absolute paths that the files may contain. Empty for a relocatable cache.
     location: Vec<String>,
-    matrix: Vec<Value>,
+    /// The items of the matrices around the step, and its tools.
+    variant: Vec<Value>,
     saves_after_failure: bool,
 }
 
@@ -92,8 +93,8 @@ impl CachePart {
     /// The name of a key in the store. It begins with a hash, so other patterns, locations or items never match.
     fn stored_name(&self, key: &str) -> String {
         let mut identity = json!([self.base.prefix(), BTreeSet::from_iter(&self.patterns), self.location]);
-        if !self.matrix.is_empty() {
-            identity = json!([identity, self.matrix]);
+        if !self.variant.is_empty() {
+            identity = json!([identity, self.variant]);
         }
         let digits = format!("{:x}", Sha256::digest(identity.to_string()));
         format!("{digits:.8}:{key}")
@@ -116,8 +117,9 @@ impl Prepared<'_> {
         for (base, patterns) in parts {
             let location = if cache.relocatable { Vec::new() } else { self.location() };
             let saves_after_failure = cache.when == When::Always;
-            let matrix = cache.matrix.clone();
-            let part = CachePart { base, patterns, key: key.clone(), location, matrix, saves_after_failure };
+            let tools = self.setup.toolchains.iter().map(|toolchain| Value::from(toolchain.title()));
+            let variant = cache.matrix.iter().cloned().chain(tools).collect();
+            let part = CachePart { base, patterns, key: key.clone(), location, variant, saves_after_failure };
             let restored = self.restore_part(&part, &cache.restore_keys).await;
             let is_hit = matches!(&restored, Ok(Some(found)) if *found == key);
             self.cache_hit &= is_hit;

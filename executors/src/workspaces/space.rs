@@ -9,6 +9,7 @@ use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
+use super::packages::PackageCache;
 use super::{Claim, remove_unless_used};
 
 /// This file beside `work` marks the workspace of a fork.
@@ -152,6 +153,7 @@ pub(super) async fn watch(claim: Weak<Claim>, client: Client) {
 }
 
 /// Removes ended workspaces while room is needed: those of forks first, and then in the order of their expiry.
+/// The packages of `tools` go last.
 async fn evict(claim: Arc<Claim>, client: &Client) {
     if !claim.space.needs_room() {
         return;
@@ -170,6 +172,9 @@ async fn evict(claim: Arc<Claim>, client: &Client) {
         for (.., folder) in ended.iter().take_while(|_| claim.space.needs_room()) {
             let removed = remove_unless_used(folder);
             tracing::info!(folder = %folder.display(), ?removed, "an ended workspace makes room");
+        }
+        if claim.space.needs_room() {
+            PackageCache::in_base(&claim.base).clear_unless_used().ok();
         }
     };
     spawn_blocking(remove).await.ok();

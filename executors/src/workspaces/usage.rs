@@ -24,19 +24,24 @@ impl Room {
         Room { bytes: bytes.unwrap_or(u64::MAX), inodes: inodes.unwrap_or(u64::MAX) }
     }
 
-    /// Whether the files in these folders take a quarter of the room. Links inside them are not followed.
-    pub(super) fn is_taken_by(self, mut folders: Vec<PathBuf>) -> bool {
-        let (mut bytes, mut inodes) = (0, 0);
-        while let Some(folder) = folders.pop() {
-            for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
-                let Ok(found) = entry.metadata() else { continue };
-                (bytes, inodes) = (bytes + found.blocks() * BLOCK_BYTES, inodes + 1);
-                if bytes >= self.bytes / 4 || inodes >= self.inodes / 4 {
-                    return true;
-                }
-                folders.extend(found.is_dir().then(|| entry.path()));
-            }
-        }
-        false
+    /// Whether the files in these folders take a quarter of the room.
+    pub(super) fn is_taken_by(self, folders: Vec<PathBuf>) -> bool {
+        reaches(folders, self.bytes / 4, self.inodes / 4)
     }
+}
+
+/// Whether the files in these folders reach one of the limits. Links inside them are not followed.
+pub(super) fn reaches(mut folders: Vec<PathBuf>, bytes_max: u64, inodes_max: u64) -> bool {
+    let (mut bytes, mut inodes) = (0, 0);
+    while let Some(folder) = folders.pop() {
+        for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
+            let Ok(found) = entry.metadata() else { continue };
+            (bytes, inodes) = (bytes + found.blocks() * BLOCK_BYTES, inodes + 1);
+            if bytes >= bytes_max || inodes >= inodes_max {
+                return true;
+            }
+            folders.extend(found.is_dir().then(|| entry.path()));
+        }
+    }
+    false
 }

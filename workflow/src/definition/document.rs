@@ -24,7 +24,7 @@ use super::{
     triggers, uses, vars,
 };
 
-const FIELDS: [&str; 27] = [
+const FIELDS: [&str; 28] = [
     "name",
     "strict",
     "title",
@@ -52,6 +52,7 @@ const FIELDS: [&str; 27] = [
     "cache",
     "checkout",
     "sandbox",
+    "tools",
 ];
 
 /// The fields that came with versions 3 and 4 of the rules.

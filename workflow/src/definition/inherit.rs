@@ -14,6 +14,7 @@ use super::{
     repository,
     sandbox::{self, Sandbox},
     script_warnings, template,
+    tools::{self, Tools},
     tree::Node,
     workspace,
 };
@@ -41,6 +42,7 @@ pub(super) struct Defaults<'n> {
     /// The `container` field of a script's setup.
     pub(super) container: Option<JsonValue>,
     pub(super) sandbox: Sandbox,
+    pub(super) tools: Tools,
     /// The services of each enclosing block.
     pub(super) services: Vec<super::services::Group>,
     /// Whether the workflow has `permissions`.
@@ -82,6 +84,7 @@ impl<'n> Defaults<'n> {
             workspace: None,
             container: None,
             sandbox: Sandbox::Unset,
+            tools: Tools::new(),
             services: Vec::new(),
             has_permissions: root.get("permissions").is_some(),
             checkout: None,
@@ -115,6 +118,7 @@ impl<'n> Defaults<'n> {
             self.workspace = workspace::read(reader, node, owner, name);
         }
         self.read_sandbox(reader, header);
+        tools::read(reader, header, &mut self.tools);
         self.read_scheduling(reader, header, &self.namespace.clone());
         let Some(node) = header.get("defaults") else { return };
         if !reader.fields(
@@ -155,6 +159,7 @@ impl<'n> Defaults<'n> {
         }
         own.read_scheduling(reader, step, &format!("{}/{id}", self.namespace));
         own.read_sandbox(reader, step);
+        tools::read(reader, step, &mut own.tools);
         own.read_placement(reader, step);
         if let Some(foreach) = step.get("foreach") {
             let name = foreach.get("as").and_then(Node::text).unwrap_or("item");
@@ -199,6 +204,7 @@ impl<'n> Defaults<'n> {
         inner.namespace = format!("{workflow}/{}", name.trim_start_matches("./"));
         let keys = inner.rate_limits.iter_mut().map(|limit| &mut limit.key);
         let keys = keys.chain(inner.fairness.iter_mut().map(|fairness| &mut fairness.key));
+        let keys = keys.chain(inner.tools.values_mut());
         for text in
             keys.chain(inner.labels.values_mut()).chain(inner.script.values_mut()).chain(&mut inner.matrices)
         {
@@ -259,7 +265,7 @@ impl<'n> Defaults<'n> {
 /// Returns the names in the expressions that a step passes on to the steps inside it.
 pub(super) fn passed_names(reader: &Reader<'_>, step: &Node) -> Vec<String> {
     let mut names = Vec::new();
-    for node in ["with", "env", "labels", "image", "services", "rateLimit", "fairness"]
+    for node in ["with", "env", "labels", "image", "tools", "services", "rateLimit", "fairness"]
         .iter()
         .filter_map(|field| step.get(field))
     {

@@ -55,6 +55,7 @@ mod template;
 #[cfg(test)]
 mod tests;
 mod title;
+mod tools;
 mod tree;
 pub mod triggers;
 mod uses;

@@ -32,7 +32,7 @@ pub(super) fn normalize(root: &mut Node) {
 
 /// Normalizes a workflow or a template.
 fn normalize_piece(root: &mut Node, templates: Option<&Node>, is_of_repository: bool) {
-    texts(root, &["env", "labels"]);
+    texts(root, &["env", "labels", "tools"]);
     if let Some(defaults) = root.get_mut("defaults") {
         texts(defaults, &["env", "labels"]);
     }
@@ -195,7 +195,7 @@ fn normalize_step_texts(step: &mut Node) {
             }
         }
     }
-    texts(step, &["env", "labels"]);
+    texts(step, &["env", "labels", "tools"]);
     normalize_line_endings(step, "run");
     if let Some(request) = step.get_mut("http") {
         texts(request, &["headers"]);

@@ -16,7 +16,7 @@ use super::{
     sandbox, services,
     size::stored_bytes,
     step::Options,
-    template,
+    template, tools,
     tree::Node,
 };
 
@@ -60,6 +60,8 @@ pub(super) fn read(
     ];
     fields.extend(parts.into_iter().filter_map(|(name, part)| Some((name.to_owned(), part?))));
     if has_folder {
+        let tools = tools::of_task(reader, node, own, fields.contains_key("container"));
+        fields.extend(tools.map(|tools| ("tools".to_owned(), tools)));
         services::add(reader, node, own, fields);
     }
     options.extra.has_setup = !fields.is_empty();

@@ -35,6 +35,7 @@ mod sizes;
 mod spelling;
 mod strict;
 mod templates;
+mod tools;
 mod triggers;
 mod warnings;
 

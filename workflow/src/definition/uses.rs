@@ -25,7 +25,7 @@ use super::{
     tree::Node,
 };
 
-pub(super) const FIELDS: [&str; 12] = [
+pub(super) const FIELDS: [&str; 13] = [
     "description",
     "inputs",
     "env",
@@ -36,6 +36,7 @@ pub(super) const FIELDS: [&str; 12] = [
     "mode",
     "workspace",
     "sandbox",
+    "tools",
     "rateLimit",
     "fairness",
 ];
@@ -145,7 +146,9 @@ fn stored_workflow(
             format!("`{name}` is no template, so it names a stored workflow: did you mean `{near}`?");
         reader.report.warn_once(target, &warning);
     }
-    for field in ["workspace", "image", "sandbox", "mergeStreams", "rateLimit", "fairness", "env", "labels"] {
+    for field in
+        ["workspace", "image", "sandbox", "tools", "mergeStreams", "rateLimit", "fairness", "env", "labels"]
+    {
         if let Some(node) = step.get(field) {
             let message =
                 format!("`{name}` is no template, and a stored workflow does not inherit `{field}`");

@@ -1,0 +1,156 @@
+//! Gives a step the toolchains that its `tools` name. Each job has its own copies. See decision 097.
+
+mod micromamba;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use orc_client::{TaskCtx, TaskError};
+use orc_internal::toolchains::{Tool, VERSION_RULE, version};
+use serde_json::Value;
+
+use self::micromamba::Installer;
+pub(crate) use self::micromamba::PROGRAM as MICROMAMBA;
+use crate::Workdir;
+use crate::job::ConfinedFolders;
+use crate::process::Folder;
+use crate::sandbox::on_path;
+use crate::setup::StepSetup;
+use crate::workdir::AttemptDir;
+use crate::workspaces::packages::PackageCache;
+
+const TOOL_UNAVAILABLE: &str = "TOOL_UNAVAILABLE";
+/// The folder in which a sandbox sees its toolchains.
+const MOUNT: &str = "/run/orc/tools";
+
+/// The copy of one version of a tool.
+#[derive(Clone, Debug)]
+pub(crate) struct Toolchain {
+    tool: Tool,
+    version: String,
+    pub(crate) folder: PathBuf,
+    /// The path at which the step sees `folder`.
+    pub(crate) seen: PathBuf,
+}
+
+/// Installs the toolchains that the step's job lacks, and lists all of the step in [`StepSetup::toolchains`].
+/// Keep the result while the step runs: it holds the copies of a step without a workspace.
+pub(crate) async fn install(
+    ctx: &TaskCtx,
+    workdir: &Workdir,
+    setup: &mut StepSetup,
+    dir: &AttemptDir,
+) -> Result<Option<Folder>, TaskError> {
+    if setup.tools.is_empty() {
+        return Ok(None);
+    }
+    let wanted = wanted(&setup.tools)?;
+    let Some((program, workspaces)) = MICROMAMBA.as_deref().zip(workdir.workspaces.as_ref()) else {
+        let message = "the step has `tools`, but this worker lacks micromamba 2.9 or a folder for workspaces";
+        return Err(TaskError::permanent(TOOL_UNAVAILABLE, message));
+    };
+    let is_confined = setup.is_isolated();
+    // A sandbox may change its copy, so a step on the machine must never run that one.
+    let of_job =
+        if is_confined { ConfinedFolders::of(dir).map(|shared| shared.parent) } else { dir.parent_of_work() };
+    let (parent, temporary) = match of_job {
+        Some(parent) => (parent, None),
+        // A sandbox could plant a link at the source of a mount that is in the attempt's own folder.
+        None => Folder::new().map(|folder| (folder.path().to_owned(), Some(folder)))?,
+    };
+    let installer = Installer { ctx, program, cache: PackageCache::in_base(workspaces.base()) };
+    for (tool, version) in wanted {
+        let toolchain = Toolchain::new(tool, version, &parent.join("tools"), is_confined);
+        installer.ensure(&toolchain).await?;
+        setup.toolchains.push(toolchain);
+    }
+    Ok(temporary)
+}
+
+/// An expression may have produced any value, also from the text of a pull request.
+fn wanted(tools: &BTreeMap<String, Value>) -> Result<Vec<(Tool, String)>, TaskError> {
+    let refused = |message: String| TaskError::permanent(TOOL_UNAVAILABLE, message);
+    if let Some(name) = tools.keys().find(|name| Tool::of_name(name).is_none()) {
+        return Err(refused(format!("this worker does not know the tool {name:.40}: upgrade it")));
+    }
+    let mut wanted = Vec::new();
+    for tool in Tool::ALL {
+        let name = tool.name();
+        let Some(value) = tools.get(name) else { continue };
+        let text = crate::text(value.clone());
+        if value.is_f64() && text.split_once('.').is_some_and(|(_, fraction)| fraction.len() == 1) {
+            return Err(refused(format!(
+                "the version of {name} is the number {text}, which may have been {text}0: put it in quotes \
+                 where it is defined"
+            )));
+        }
+        let Some(version) = version(&text) else {
+            let given = value.to_string();
+            return Err(refused(format!("{given:.40} is not a version of {name}: {VERSION_RULE}")));
+        };
+        wanted.push((tool, version.to_owned()));
+    }
+    Ok(wanted)
+}
+
+/// Adds the variables that a step has not set. They replace the packages' activation scripts.
+pub(crate) fn add_variables(toolchains: &[Toolchain], env: &mut BTreeMap<String, String>) {
+    for (name, value) in toolchains.iter().flat_map(Toolchain::variables) {
+        env.entry(name.to_owned()).or_insert(value);
+    }
+}
+
+/// The text to put in front of `PATH`.
+pub(crate) fn path_front(toolchains: &[Toolchain]) -> String {
+    let mut front = String::new();
+    for toolchain in toolchains {
+        let folders: &[&str] = match toolchain.tool {
+            Tool::Python => &["user/bin", "bin"],
+            Tool::Ruby => &["bin", "share/rubygems/bin"],
+            Tool::Node | Tool::Go | Tool::Java | Tool::Rust => &["bin"],
+        };
+        front.extend(folders.iter().map(|folder| toolchain.inside(folder) + ":"));
+    }
+    front
+}
+
+impl Toolchain {
+    fn new(tool: Tool, version: String, parent: &Path, is_confined: bool) -> Self {
+        let name = format!("{}-{version}", tool.name());
+        let seen = if is_confined { Path::new(MOUNT) } else { parent };
+        Self { tool, version, folder: parent.join(&name), seen: seen.join(&name) }
+    }
+
+    /// The tool and its version as the step has written them, such as `python 3.12`.
+    pub(crate) fn title(&self) -> String {
+        format!("{} {}", self.tool.name(), self.version)
+    }
+
+    /// Most of these keep global installations inside the copy, and out of a home that jobs may share.
+    fn variables(&self) -> Vec<(&'static str, String)> {
+        let root = self.seen.display().to_string();
+        match self.tool {
+            Tool::Python => vec![("PYTHONUSERBASE", self.inside("user"))],
+            Tool::Node => vec![("NPM_CONFIG_PREFIX", root)],
+            Tool::Go => {
+                let mut variables = vec![("GOBIN", self.inside("bin")), ("GOTOOLCHAIN", "local".to_owned())];
+                // By default, this Go calls a C compiler that is not part of its package.
+                match on_path("cc") {
+                    Some(_) => variables.extend([("CC", "cc".to_owned()), ("CXX", "c++".to_owned())]),
+                    None => variables.push(("CGO_ENABLED", "0".to_owned())),
+                }
+                variables
+            }
+            Tool::Java if self.folder.join("lib/jvm").is_dir() => vec![("JAVA_HOME", self.inside("lib/jvm"))],
+            Tool::Java => vec![("JAVA_HOME", root)],
+            Tool::Ruby => vec![("GEM_HOME", self.inside("share/rubygems"))],
+            Tool::Rust => vec![("CARGO_INSTALL_ROOT", root)],
+        }
+    }
+
+    fn inside(&self, path: &str) -> String {
+        self.seen.join(path).display().to_string()
+    }
+}
