@@ -1,0 +1,76 @@
+// `tools`, with the real micromamba and packages of conda-forge.
+
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { mkdirSync, symlinkSync } from "node:fs";
+import { homedir } from "node:os";
+import { join } from "node:path";
+import { test } from "node:test";
+
+import { cluster, shareCluster, startRun, startWorker } from "./claude/harness.js";
+import { eventually, temporaryFolder } from "./cluster.js";
+import { job } from "./sandbox/steps.js";
+
+shareCluster();
+
+const withMicromamba = { skip: spawnSync("micromamba", ["--version"]).status !== 0 && process.env.CI !== "true" && "needs micromamba" };
+
+/** Starts a worker whose downloads are kept for the next run of the tests. */
+function startInstaller(t) {
+  const packages = join(process.env.XDG_CACHE_HOME ?? join(homedir(), ".cache"), "orc", "test-packages");
+  const base = temporaryFolder();
+  mkdirSync(packages, { recursive: true });
+  symlinkSync(packages, join(base, "packages"));
+  const network = Object.entries(process.env).filter(([name]) => /^(CONDARC|MAMBARC|SSL_CERT_.*|.*_CA_BUNDLE|.*_PROXY)$/i.test(name));
+  startWorker(t, Object.fromEntries(network), ["--allow=run", `--workspaces=${base}`]);
+}
+
+/** Runs a job to its end. The first downloads can take longer than the usual limit of a test. */
+async function runJob(steps, fields) {
+  const id = await startRun(job(steps, fields));
+  return eventually(`${id} ends`, () => cluster.ended(id), 300_000);
+}
+
+async function passes(steps, fields) {
+  const run = await runJob(steps, fields);
+  assert.equal(run.status, "completed", JSON.stringify(run.steps.map(({ error }) => error)));
+  return run.steps.at(-1).output?.stdout?.trim();
+}
+
+/** Fails if another job's package or edit has arrived, and then installs and edits. */
+const INSTALL = `if python -c 'import greet' 2>/dev/null; then exit 1; fi
+  library=$(python -c 'import this; print(this.__file__)' | tail -1)
+  if grep -q edited $library; then exit 1; fi
+  echo '# edited' >>$library
+  mkdir -p wheel/greet-1.dist-info; cd wheel/greet-1.dist-info; touch RECORD
+  printf 'Metadata-Version: 2.1\\nName: greet\\nVersion: 1\\n' >METADATA; printf 'Wheel-Version: 1.0\\nRoot-Is-Purelib: true\\n' >WHEEL
+  printf '[console_scripts]\\ngreet = greet:main\\n' >entry_points.txt; cd ..
+  echo 'def main(): print("hello")' >greet.py; python -m zipfile -c greet-1-py3-none-any.whl greet.py greet-1.dist-info
+  pip install --quiet --no-index *.whl`;
+
+test("a matrix of Python and Node runs in sandboxes, and a job's pip install reaches no other job", withMicromamba, async (t) => {
+  startInstaller(t);
+  const check = `greet; npm --version; python -V | grep -F "Python $PYTHON."; node -v | grep -F "v$NODE."`;
+  // One job at a time, so that the second job of each Python begins after the first has installed its package.
+  const matrix = { python: ["3.11", "3.12"], node: [20, 22], maxParallel: 1 };
+  const item = {
+    matrix,
+    workspace: { keep: "0s" },
+    tools: { python: "${{ matrix.python }}", node: "${{ matrix.node }}" },
+    env: { PYTHON: "${{ matrix.python }}", NODE: "${{ matrix.node }}" },
+    steps: [{ run: INSTALL }, { run: check }],
+  };
+  await passes([item], { workspace: false, sandbox: true });
+});
+
+test("a step on the machine shares its copy with its job, but not with a sandbox", withMicromamba, async (t) => {
+  startInstaller(t);
+  assert.equal(await passes([{ sandbox: true, run: INSTALL }, `rm -r wheel; ${INSTALL}`, "greet"], { tools: { python: "3.12" } }), "hello");
+});
+
+test("an unknown version names the command that lists the versions", withMicromamba, async (t) => {
+  startInstaller(t);
+  const { steps } = await runJob(["true"], { tools: { python: "3.1" } });
+  assert.equal(steps[0].error.code, "TOOL_UNAVAILABLE");
+  assert.match(steps[0].error.message, /conda-forge has no python 3\.1 .*micromamba search/);
+});
