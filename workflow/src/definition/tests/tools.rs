@@ -58,3 +58,11 @@ fn tools_that_cannot_be_installed_are_refused() {
         assert!(errors.contains(expected), "{step}: {errors}");
     }
 }
+
+#[test]
+fn tools_wait_until_every_node_can_read_them() {
+    let text = file("tools: { node: 22 }", "run: x");
+    let errors =
+        Compiler::new(&ClusterConfig::default()).under(orc_domain::Rules::V5).text(&text).unwrap_err();
+    assert!(errors.to_string().contains("orc cluster upgrade"), "{errors}");
+}
