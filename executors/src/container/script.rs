@@ -60,9 +60,11 @@ pub(super) async fn create(
     options.push(format!("--user={user}"));
     if job.container.user.is_some() {
         options.push(format!("--group-add={gid}"));
+        // The step's own image gives the files back, so it must not get the parent of a mount's source.
+        let shared = job.shared.as_ref().map(|shared| [shared.parent.join("home"), shared.tmp()]);
         let mut folders = vec![folder];
         folders.extend((!root.starts_with(folder)).then_some(root.as_path()));
-        folders.extend(job.shared.as_ref().map(|shared| shared.parent.as_path()));
+        folders.extend(shared.iter().flatten().map(PathBuf::as_path));
         lend(attempt, job, &user, &folders).await?;
     } else if uid != 0 {
         // The image has no home folder for the worker's user.

@@ -14,7 +14,7 @@ use serde_json::Value;
 use self::micromamba::Installer;
 pub(crate) use self::micromamba::PROGRAM as MICROMAMBA;
 use crate::Workdir;
-use crate::job::ConfinedFolders;
+use crate::files::open_inside;
 use crate::process::Folder;
 use crate::sandbox::on_path;
 use crate::setup::StepSetup;
@@ -52,10 +52,7 @@ pub(crate) async fn install(
         return Err(TaskError::permanent(TOOL_UNAVAILABLE, message));
     };
     let is_confined = setup.is_isolated();
-    // A sandbox may change its copy, so a step on the machine must never run that one.
-    let of_job =
-        if is_confined { ConfinedFolders::of(dir).map(|shared| shared.parent) } else { dir.parent_of_work() };
-    let (parent, temporary) = match of_job {
+    let (parent, temporary) = match folder_of_job(dir, is_confined) {
         Some(parent) => (parent, None),
         // A sandbox could plant a link at the source of a mount that is in the attempt's own folder.
         None => Folder::new().map(|folder| (folder.path().to_owned(), Some(folder)))?,
@@ -67,6 +64,12 @@ pub(crate) async fn install(
         setup.toolchains.push(toolchain);
     }
     Ok(temporary)
+}
+
+/// A sandbox may change its copies, so a step on the machine must never run those. They are also apart from the
+/// folders that containers share, because a link in place of a copy would choose what a sandbox mounts.
+fn folder_of_job(dir: &AttemptDir, is_confined: bool) -> Option<PathBuf> {
+    if is_confined { Some(dir.workspace.as_ref()?.private.join("sandboxed")) } else { dir.parent_of_work() }
 }
 
 /// An expression may have produced any value, also from the text of a pull request.
@@ -143,7 +146,10 @@ impl Toolchain {
                 }
                 variables
             }
-            Tool::Java if self.folder.join("lib/jvm").is_dir() => vec![("JAVA_HOME", self.inside("lib/jvm"))],
+            // Following a link here would tell a sandbox which folders the machine has.
+            Tool::Java if open_inside(&self.folder, Path::new("lib/jvm"), false).is_ok() => {
+                vec![("JAVA_HOME", self.inside("lib/jvm"))]
+            }
             Tool::Java => vec![("JAVA_HOME", root)],
             Tool::Ruby => vec![("GEM_HOME", self.inside("share/rubygems"))],
             Tool::Rust => vec![("CARGO_INSTALL_ROOT", root)],

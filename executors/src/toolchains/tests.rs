@@ -119,3 +119,12 @@ fn a_step_sees_its_tools_and_keeps_its_own_variables() {
     assert!(env.contains_key("CC") != env.contains_key("CGO_ENABLED"));
     assert_eq!(path_front(&toolchains), "/run/orc/tools/go-1/bin:/run/orc/tools/java-1/bin:");
 }
+
+#[test]
+fn the_worker_follows_no_link_in_a_copy() {
+    let parent = tempfile::tempdir().unwrap();
+    let java = Toolchain::new(Tool::Java, "8".to_owned(), parent.path(), true);
+    fs::create_dir_all(java.folder.join("lib")).unwrap();
+    std::os::unix::fs::symlink(parent.path(), java.folder.join("lib/jvm")).unwrap();
+    assert_eq!(java.variables(), [("JAVA_HOME", "/run/orc/tools/java-8".to_owned())]);
+}
