@@ -140,7 +140,7 @@ fn fault_in(ctx: &TaskCtx, space: &Space, began: Instant, error: Option<&TaskErr
         }
         "WORKSPACE_LOST" => false,
         _ if lowest == Level::Full => true,
-        "CHECKOUT_FAILED" | "FILES_FAILED" | "NO_FOLDER" => lacks_space(&error.message),
+        "CHECKOUT_FAILED" | "FILES_FAILED" | "NO_FOLDER" | "TOOL_UNAVAILABLE" => lacks_space(&error.message),
         // A step can print anything, so its words alone prove nothing.
         _ => lowest == Level::Low && ctx.left().is_some_and(|output| lacks_space(output.get())),
     };

@@ -117,7 +117,7 @@ impl Prepared<'_> {
         for (base, patterns) in parts {
             let location = if cache.relocatable { Vec::new() } else { self.location() };
             let saves_after_failure = cache.when == When::Always;
-            let tools = self.setup.toolchains.iter().map(|toolchain| Value::from(toolchain.title()));
+            let tools = self.setup.toolchains.iter().map(|toolchain| Value::from(toolchain.identity()));
             let variant = cache.matrix.iter().cloned().chain(tools).collect();
             let part = CachePart { base, patterns, key: key.clone(), location, variant, saves_after_failure };
             let restored = self.restore_part(&part, &cache.restore_keys).await;

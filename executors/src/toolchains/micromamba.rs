@@ -15,8 +15,9 @@ use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 
 use super::{TOOL_UNAVAILABLE, Toolchain};
+use crate::checkpoint::write_whole;
 use crate::files::remove_tree;
-use crate::process::{self, Folder, Program, TAIL_BYTES};
+use crate::process::{self, Finished, Folder, Program, TAIL_BYTES};
 use crate::sandbox::on_path;
 use crate::setup::unless_cancelled;
 use crate::workspaces::packages::{PackageCache, Turn};
@@ -54,20 +55,20 @@ pub(super) struct Installer<'a> {
 }
 
 impl Installer<'_> {
-    /// Installs a toolchain, unless an earlier step of the job has done so.
-    pub(super) async fn ensure(&self, toolchain: &Toolchain) -> Result<(), TaskError> {
+    /// Installs a toolchain, unless an earlier step of the job has done so. Returns the exact version.
+    pub(super) async fn ensure(&self, toolchain: &Toolchain) -> Result<String, TaskError> {
         // The mark is beside the copy, where a sandbox cannot reach it.
         let mark = toolchain.folder.with_added_extension("complete");
-        if mark.exists() {
-            return Ok(());
+        if let Ok(exact) = fs::read_to_string(&mark) {
+            return Ok(exact);
         }
         let (title, began) = (toolchain.title(), Instant::now());
         let failed =
             |error: io::Error| TaskError::new(TOOL_UNAVAILABLE, format!("cannot install {title}: {error}"));
         let turn = unless_cancelled(self.ctx, self.await_turn(&title)).await?.map_err(failed)?;
         // A parallel step of the job may have had the turn.
-        if mark.exists() {
-            return Ok(());
+        if let Ok(exact) = fs::read_to_string(&mark) {
+            return Ok(exact);
         }
         self.log(format!("Installing {title}"));
         let partial = toolchain.folder.clone();
@@ -79,13 +80,15 @@ impl Installer<'_> {
             link_compilers(&toolchain.folder);
         }
         let exact = exact_version(toolchain).unwrap_or_else(|| toolchain.version.clone());
-        fs::write(&mark, "").map_err(failed)?;
+        // The records name the operator's mirror, whose path may hold a token.
+        remove_tree(&toolchain.folder.join("conda-meta")).map_err(failed)?;
+        write_whole(&mark, exact.as_bytes()).map_err(failed)?;
         self.log(format!(
             "Installed {} {exact} in {:.1} s",
             toolchain.tool.name(),
             began.elapsed().as_secs_f64()
         ));
-        Ok(())
+        Ok(exact)
     }
 
     async fn await_turn(&self, title: &str) -> io::Result<Turn> {
@@ -114,9 +117,13 @@ impl Installer<'_> {
             message: format!("cannot install {title}: {}", error.message),
             ..error
         };
-        let Some(failure) = ended.map_err(|stopped| described(stopped.error))?.failure() else {
-            return Ok(());
-        };
+        let finished = ended.map_err(|stopped| described(stopped.error))?;
+        let Some(failure) = finished.failure() else { return Ok(()) };
+        if failure.message.contains("Could not solve") && lacks_index(&finished) {
+            let message =
+                "the list of packages could not be downloaded: check the worker's way to conda-forge";
+            return Err(described(TaskError::new(TOOL_UNAVAILABLE, message)));
+        }
         if failure.message.contains("Could not solve") {
             let message = format!(
                 "conda-forge has no {title} for this worker: `micromamba search -c conda-forge {}` lists the versions",
@@ -157,6 +164,12 @@ impl Installer<'_> {
     fn log(&self, line: String) {
         self.ctx.log_to(&LogStream::System, line);
     }
+}
+
+/// If the platform's list of packages fails to load, micromamba silently goes on with the list `noarch` alone.
+fn lacks_index(finished: &Finished) -> bool {
+    let printed = finished.stdout.last(TAIL_BYTES);
+    printed.contains("/noarch") && !printed.contains("/linux-") && !printed.contains("/osx-")
 }
 
 fn package(tool: Tool) -> &'static str {

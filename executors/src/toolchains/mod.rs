@@ -30,6 +30,8 @@ const MOUNT: &str = "/run/orc/tools";
 pub(crate) struct Toolchain {
     tool: Tool,
     version: String,
+    /// The version that was installed.
+    exact: String,
     pub(crate) folder: PathBuf,
     /// The path at which the step sees `folder`.
     pub(crate) seen: PathBuf,
@@ -60,8 +62,8 @@ pub(crate) async fn install(
     let installer = Installer { ctx, program, cache: PackageCache::in_base(workspaces.base()) };
     for (tool, version) in wanted {
         let toolchain = Toolchain::new(tool, version, &parent.join("tools"), is_confined);
-        installer.ensure(&toolchain).await?;
-        setup.toolchains.push(toolchain);
+        let exact = installer.ensure(&toolchain).await?;
+        setup.toolchains.push(Toolchain { exact, ..toolchain });
     }
     Ok(temporary)
 }
@@ -123,12 +125,17 @@ impl Toolchain {
     fn new(tool: Tool, version: String, parent: &Path, is_confined: bool) -> Self {
         let name = format!("{}-{version}", tool.name());
         let seen = if is_confined { Path::new(MOUNT) } else { parent };
-        Self { tool, version, folder: parent.join(&name), seen: seen.join(&name) }
+        Self { tool, version, exact: String::new(), folder: parent.join(&name), seen: seen.join(&name) }
     }
 
     /// The tool and its version as the step has written them, such as `python 3.12`.
-    pub(crate) fn title(&self) -> String {
+    fn title(&self) -> String {
         format!("{} {}", self.tool.name(), self.version)
+    }
+
+    /// What cached files may depend on. `python: 3` stands for another Python each year.
+    pub(crate) fn identity(&self) -> String {
+        format!("{} {}", self.title(), self.exact)
     }
 
     /// Most of these keep global installations inside the copy, and out of a home that jobs may share.

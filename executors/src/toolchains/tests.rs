@@ -8,14 +8,15 @@ use tempfile::TempDir;
 use super::*;
 use crate::tests::context;
 
-/// Records its call beside the copy. Version 0 does not exist, and version 1 stalls once.
+/// Records its call beside the copy. Version 0 does not exist, 1 stalls once, and 2 meets an outage.
 const FAKE: &str = r#"#!/bin/sh
 words="$*"
 while [ "$1" != --prefix ]; do shift; done
 mkdir -p "${2%/*}"; mkdir "$2" "$2/conda-meta" || exit 2
 echo "$words" >>"$2.calls"
 case "$5" in
-  *=0) echo 'critical libmamba Could not solve for environment specs' >&2; exit 1 ;;
+  *=2) echo conda-forge/noarch; echo 'Could not solve' >&2; exit 1 ;;
+  *=0) echo conda-forge/linux-64 conda-forge/noarch; echo 'critical libmamba Could not solve for environment specs' >&2; exit 1 ;;
   *=1) mkdir "$2.stalled" 2>/dev/null && echo stalled >&2 && exec sleep 600 ;;
 esac
 touch "$2/conda-meta/${5%=*}-${5#*=}.7-h1_0.json"
@@ -39,7 +40,7 @@ impl Machine {
         Toolchain::new(Tool::Node, version.to_owned(), &self.0.path().join(job), true)
     }
 
-    async fn ensure(&self, ctx: &TaskCtx, toolchain: &Toolchain) -> Result<(), TaskError> {
+    async fn ensure(&self, ctx: &TaskCtx, toolchain: &Toolchain) -> Result<String, TaskError> {
         let program = self.0.path().join("micromamba");
         let installer = Installer { ctx, program: &program, cache: PackageCache::in_base(self.0.path()) };
         installer.ensure(toolchain).await
@@ -56,7 +57,8 @@ async fn parallel_steps_install_one_copy_for_each_job() {
     let (one, other) = (machine.node("one", "22"), machine.node("other", "22"));
     let ended =
         tokio::join!(machine.ensure(&ctx, &one), machine.ensure(&ctx, &one), machine.ensure(&ctx, &other));
-    assert_eq!(ended, (Ok(()), Ok(()), Ok(())));
+    assert_eq!([ended.0, ended.1, ended.2].map(Result::unwrap), ["22.7"; 3]);
+    assert!(!one.folder.join("conda-meta").exists(), "the job could read the mirror's address");
     assert_eq!([&one, &other].map(|toolchain| calls(toolchain).lines().count()), [1, 1]);
     for words in
         ["--always-copy", "--skip-run-link-scripts", "--no-pyc", "/run/orc/tools/node-22 nodejs=22\n"]
@@ -72,6 +74,13 @@ async fn a_missing_version_is_not_retried() {
     let error = machine.ensure(&ctx, &machine.node("job", "0")).await.unwrap_err();
     assert_eq!((error.code.as_str(), error.retryable), (TOOL_UNAVAILABLE, false));
     assert!(error.message.starts_with("conda-forge has no node 0 "), "{error}");
+}
+
+#[tokio::test]
+async fn an_outage_of_the_mirror_is_retried() {
+    let (machine, (ctx, _stop)) = (Machine::new(), context());
+    let error = machine.ensure(&ctx, &machine.node("job", "2")).await.unwrap_err();
+    assert!(error.retryable && error.message.contains("could not be downloaded"), "{error}");
 }
 
 #[tokio::test]
