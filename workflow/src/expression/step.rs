@@ -18,6 +18,7 @@ use super::{
     scope::{RunAncestry, Scope, parsed},
     template,
 };
+use crate::definition::SETUP_FIELD;
 
 /// A step's call to another workflow.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -137,6 +138,11 @@ fn of_task(
     }
     let found = match key {
         Some(key) => {
+            // An expression in `tools` changes the programs, although the config as written is the same.
+            let tools = config
+                .as_ref()
+                .and_then(|filled| parsed(filled)[SETUP_FIELD].get("tools").map(Value::to_string));
+            let key = format!("{}{}", key.as_str(), tools.unwrap_or_default());
             let key = output_key::of(family, [&step.id, action, written.as_str(), key.as_str()]);
             Evaluation::Cacheable { key, config }
         }

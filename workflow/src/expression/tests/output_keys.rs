@@ -41,3 +41,19 @@ fn items_rounds_blocks_and_files_have_their_own_cached_outputs() {
 fn the_attempts_of_a_round_share_a_cached_output() {
     assert_eq!(key(&[round(0, 1, 0), run()], &[]), key(&[round(0, 1, 2), run()], &[]));
 }
+
+#[test]
+fn each_computed_version_of_a_tool_has_its_own_cached_output() {
+    let text = "name: W\nsteps: [{ run: x, cache: { key: k }, tools: { node: '${{ inputs.v }}' } }]";
+    let compiled = crate::definition::Compiler::new(&Default::default()).text(text).expect(text);
+    let key_of = |version: &str| {
+        let inputs = Json::from(json!({ "v": version }).to_string());
+        let create = CreateRun { inputs, ..CreateRun::new(run().id, compiled.definition.id) };
+        let run = Run::created(&create, &compiled.definition, Timestamp(1), 1);
+        let found = at_step(&run, &compiled.definition, 0);
+        let Evaluation::Cacheable { key, .. } = found else { panic!("{found:?}") };
+        key
+    };
+    assert_eq!(key_of("20"), key_of("20"));
+    assert_ne!(key_of("20"), key_of("22"));
+}
