@@ -85,7 +85,7 @@ fn wanted(tools: &BTreeMap<String, Value>) -> Result<Vec<(Tool, String)>, TaskEr
         let name = tool.name();
         let Some(value) = tools.get(name) else { continue };
         let text = crate::text(value.clone());
-        if value.is_f64() && text.split_once('.').is_some_and(|(_, fraction)| fraction.len() == 1) {
+        if value.is_f64() && may_have_lost_a_zero(tool, &text) {
             return Err(refused(format!(
                 "the version of {name} is the number {text}, which may have been {text}0: put it in quotes \
                  where it is defined"
@@ -98,6 +98,16 @@ fn wanted(tools: &BTreeMap<String, Value>) -> Result<Vec<(Tool, String)>, TaskEr
         wanted.push((tool, version.to_owned()));
     }
     Ok(wanted)
+}
+
+/// Whether the number may stand for another release. There is a Python 3.10 and a Rust 1.90, but no Python 3.90.
+fn may_have_lost_a_zero(tool: Tool, number: &str) -> bool {
+    let Some((_, minor)) = number.split_once('.') else { return false };
+    match tool {
+        Tool::Python => matches!(minor, "1" | "2" | "3"),
+        Tool::Ruby => false,
+        Tool::Node | Tool::Go | Tool::Java | Tool::Rust => minor.len() == 1 && minor != "0",
+    }
 }
 
 /// Adds the variables that a step has not set. They replace the packages' activation scripts.

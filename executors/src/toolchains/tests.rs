@@ -103,10 +103,12 @@ async fn a_cancelled_installation_begins_again() {
 #[test]
 fn computed_values_are_checked_again() {
     let check = |tools: Value| wanted(&serde_json::from_value(tools).unwrap());
-    let expected = vec![(Tool::Python, "3.12".to_owned()), (Tool::Node, "22".to_owned())];
-    assert_eq!(check(json!({ "node": 22, "python": 3.12 })), Ok(expected));
+    let expected = [(Tool::Python, "3.9"), (Tool::Node, "22"), (Tool::Go, "1.24"), (Tool::Ruby, "3.1")];
+    let expected: Vec<_> = expected.into_iter().map(|(tool, version)| (tool, version.to_owned())).collect();
+    assert_eq!(check(json!({ "node": 22, "python": 3.9, "go": 1.24, "ruby": 3.1 })), Ok(expected));
     for (tools, expected) in [
         (json!({ "python": 3.1 }), "may have been 3.10"),
+        (json!({ "rust": 1.9 }), "may have been 1.90"),
         (json!({ "python": null }), "null is not a version"),
         (json!({ "python": "3 --channel other" }), "is not a version"),
         (json!({ "python": "../3" }), "is not a version"),

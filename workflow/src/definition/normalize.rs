@@ -123,10 +123,22 @@ fn normalize_items(step: &mut Node, templates: Option<&Node>) {
     let Some(foreach) = step.get("foreach") else { return };
     let name = foreach.get("as").and_then(Node::text).unwrap_or("item");
     let needs_number = ItemUses { name, templates }.need_number(step, "");
-    if !needs_number && let Some(items) = step.get_mut("foreach").and_then(|foreach| foreach.get_mut("items"))
-    {
+    let are_versions = is_version_of_tool(step, name);
+    let Some(items) = step.get_mut("foreach").and_then(|foreach| foreach.get_mut("items")) else { return };
+    if are_versions {
+        matrix::normalize(items);
+    } else if !needs_number {
         all_as_written(items);
     }
+}
+
+/// Whether the step, or a step inside it, gives the item to `tools`.
+fn is_version_of_tool(step: &Node, item: &str) -> bool {
+    let versions = step.get("tools").and_then(Node::entries).unwrap_or_default();
+    versions.iter().any(|version| version.value.text().and_then(template::unwrap_whole) == Some(item))
+        || ["steps", "parallel"].into_iter().filter_map(|field| step.get(field)).any(|list| {
+            matches!(&list.value, Value::List(steps) if steps.iter().any(|inner| is_version_of_tool(inner, item)))
+        })
 }
 
 struct ItemUses<'n> {

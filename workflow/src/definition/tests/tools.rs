@@ -66,3 +66,23 @@ fn tools_wait_until_every_node_can_read_them() {
         Compiler::new(&ClusterConfig::default()).under(orc_domain::Rules::V5).text(&text).unwrap_err();
     assert!(errors.to_string().contains("orc cluster upgrade"), "{errors}");
 }
+
+#[test]
+fn the_versions_in_a_list_reach_the_worker_as_written() {
+    for (step, expected) in [
+        (
+            "run: x, matrix: { v: [3.9, '3.10'] }, tools: { python: '${{ matrix.v }}' }",
+            r#"[{"v":"3.9"},{"v":"3.10"}]"#,
+        ),
+        ("run: x, matrix: { v: [1.24] }, tools: { go: '${{ matrix.v }}' }", r#"[{"v":"1.24"}]"#),
+        (
+            "foreach: { items: [22.1, 22.10] }, steps: [{ run: x, tools: { node: '${{ item }}' } }]",
+            r#"["22.1","22.10"]"#,
+        ),
+        ("run: x, foreach: { items: [0.5] }, tools: { node: 22 }", "[0.5]"),
+    ] {
+        let definition = compiled(&file("", step)).definition;
+        let StepKind::ForEach { items, .. } = &definition.steps[0].kind else { panic!("no loop: {step}") };
+        assert_eq!(&**items, expected);
+    }
+}
