@@ -51,10 +51,19 @@ const FOREIGN: [(&[&str], &str, &str); 28] = [
     (&["expectStatus", "status"], "expect", "write `expect`, such as `expect: [200, 404]`"),
 ];
 
+const RUST: &str = "remove the step, and write `tools: { rust: 1.85 }` on its job or at the top";
+
 /// A part of an action's name, and its replacement.
-const ACTIONS: [(&str, &str); 7] = [
+const ACTIONS: [(&str, &str); 14] = [
     ("/checkout@", "remove the step: a file in `.orc/` gets its checkout automatically"),
-    ("/setup-", "write `tools` or `image` on the steps that need the toolchain"),
+    ("/setup-node@", "remove the step, and write `tools: { node: 22 }` on its job or at the top"),
+    ("/setup-python@", "remove the step, and write `tools: { python: 3.12 }` on its job or at the top"),
+    ("/setup-go@", "remove the step, and write `tools: { go: 1.24 }` on its job or at the top"),
+    ("/setup-java@", "remove the step, and write `tools: { java: 21 }` on its job or at the top"),
+    ("/setup-ruby@", "remove the step, and write `tools: { ruby: 3.3 }` on its job or at the top"),
+    ("rust-toolchain@", RUST),
+    ("actions-rs/toolchain@", RUST),
+    ("/setup-", "install the program in a `run` script, or choose an `image` that has it"),
     ("/cache", "write `cache: { keyFiles: [ … ], paths: [ … ] }` on the step that fills the folders"),
     ("/upload-artifact@", "write `artifacts: { NAME: PATH }` on the step that makes the files"),
     ("/download-artifact@", "write `files: [STEP.NAME]` on the step that needs the files"),

@@ -33,7 +33,9 @@ fn an_unknown_field_is_answered_with_the_right_one() {
 fn an_action_of_github_names_its_replacement_and_hides_no_other_error() {
     for (action, expected) in [
         ("actions/checkout@v4", "remove the step"),
-        ("actions/setup-node@v4", "`image`"),
+        ("actions/setup-node@v4", "`tools: { node: 22 }`"),
+        ("dtolnay/rust-toolchain@stable", "`tools: { rust: "),
+        ("hashicorp/setup-terraform@v3", "install the program"),
         ("docker://alpine:3", "write `image` and `run`"),
         ("acme/deploy@main", "call the tool"),
     ] {
