@@ -142,7 +142,7 @@ impl Place<'_> {
     /// Whether the program is known to be no script. The files of an isolated program are unknown.
     pub(crate) fn is_binary(self, program: &Program) -> bool {
         let Some(name) = program.argv.first().filter(|_| !self.setup.is_isolated()) else { return false };
-        let mut path = OsString::from(self.path_front);
+        let mut path = OsString::from(self.front_with_tools());
         path.push(search_path(program).unwrap_or_default());
         let mut files = std::env::split_paths(&path).map(|folder| self.dir.path.join(folder).join(name));
         let Some(file) = files.find(|file| file.is_file()) else { return false };
@@ -217,11 +217,15 @@ impl Place<'_> {
         // A container's `PATH` comes from its image.
         if self.setup.container.is_none() {
             let (path, mut extended) = (search_path(program), BTreeMap::new());
-            let front = self.path_front.to_owned() + &crate::toolchains::path_front(&self.setup.toolchains);
+            let front = self.front_with_tools();
             extend_path(&mut extended, &front, path.as_ref().and_then(|path| path.to_str()));
             program.env.extend(extended.into_iter().map(|(name, value)| (name.into(), value.into())));
         }
         if self.has_access() { program.add_access(self.ctx, self.folder) } else { Ok(()) }
+    }
+
+    fn front_with_tools(self) -> String {
+        self.path_front.to_owned() + &crate::toolchains::path_front(&self.setup.toolchains)
     }
 
     /// An image may set its own `ORC_ADDR`, which stays in effect while access is open.

@@ -163,7 +163,14 @@ pub(crate) async fn enter(
                 format!("the workspace is not on this worker, and cannot be restored: {}", error.message);
             Err(TaskError::permanent(WORKSPACE_LOST, message))
         }
-        restored => restored.map(|()| workspace),
+        restored => {
+            if restored.is_ok() && ctx.setup().is_some_and(|setup| setup.step.contains_key("tools")) {
+                let warning = "Warning: the checkpoint lacks the packages that earlier steps have installed into \
+                               `tools`: install them again, or into the workspace";
+                ctx.log_to(&LogStream::System, warning);
+            }
+            restored.map(|()| workspace)
+        }
     }
 }
 
