@@ -37,8 +37,9 @@ async function passes(steps, fields) {
   return run.steps.at(-1).output?.stdout?.trim();
 }
 
-/** Fails if another job's package or edit has arrived, and then installs and edits. */
+/** Fails if another job's package or edit has arrived or the mirror is named, and then installs and edits. */
 const INSTALL = `if python -c 'import greet' 2>/dev/null; then exit 1; fi
+  if [ -e "$(python -c 'import sys; print(sys.prefix)')/conda-meta" ]; then exit 1; fi
   library=$(python -c 'import this; print(this.__file__)' | tail -1)
   if grep -q edited $library; then exit 1; fi
   echo '# edited' >>$library
@@ -51,8 +52,8 @@ const INSTALL = `if python -c 'import greet' 2>/dev/null; then exit 1; fi
 test("a matrix of Python and Node runs in sandboxes, and a job's pip install reaches no other job", withMicromamba, async (t) => {
   startInstaller(t);
   const check = `greet; npm --version; python -V | grep -F "Python $PYTHON."; node -v | grep -F "v$NODE."`;
-  // One job at a time, so that the second job of each Python begins after the first has installed its package.
-  const matrix = { python: ["3.11", "3.12"], node: [20, 22], maxParallel: 1 };
+  // One job at a time, so that the second job of Python 3.9 begins after the first has installed its package.
+  const matrix = { python: [3.9, "3.10"], node: [20, 22], exclude: [{ python: "3.10", node: 20 }], maxParallel: 1 };
   const item = {
     matrix,
     workspace: { keep: "0s" },
@@ -65,12 +66,12 @@ test("a matrix of Python and Node runs in sandboxes, and a job's pip install rea
 
 test("a step on the machine shares its copy with its job, but not with a sandbox", withMicromamba, async (t) => {
   startInstaller(t);
-  assert.equal(await passes([{ sandbox: true, run: INSTALL }, `rm -r wheel; ${INSTALL}`, "greet"], { tools: { python: "3.12" } }), "hello");
+  assert.equal(await passes([{ sandbox: true, run: INSTALL }, `rm -r wheel; ${INSTALL}`, "greet"], { tools: { python: "3.10" } }), "hello");
 });
 
 test("an unknown version names the command that lists the versions", withMicromamba, async (t) => {
   startInstaller(t);
-  const { steps } = await runJob(["true"], { tools: { python: "3.1" } });
+  const { steps } = await runJob(["true"], { tools: { node: 999 } });
   assert.equal(steps[0].error.code, "TOOL_UNAVAILABLE");
-  assert.match(steps[0].error.message, /conda-forge has no python 3\.1 .*micromamba search/);
+  assert.match(steps[0].error.message, /conda-forge has no node 999 .*micromamba search/);
 });
