@@ -1,6 +1,6 @@
-//! Warns about `needs` that let a step run earlier or more often than its author probably expects.
+//! Warns about `needs` that let a step run earlier than its author probably expects.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use super::{error::Report, step::Draft};
 
@@ -17,27 +17,6 @@ pub(super) fn check_inferred_graph(report: &mut Report, steps: &[Draft<'_>]) {
                  graph: write `needs: [{previous}]`, or `needs: []` to start at once"
             );
             report.warn_once(step.node, &warning);
-        }
-    }
-}
-
-/// GitHub Actions skips a job if a job that it needs was skipped. Here, that job runs.
-pub(super) fn check_skipped_needs(report: &mut Report, steps: &[Draft<'_>]) {
-    if !report.is_of_repository {
-        return;
-    }
-    let conditions: BTreeMap<&str, &str> =
-        steps.iter().filter_map(|step| Some((step.id.as_str(), step.only_if.as_deref()?))).collect();
-    for step in steps.iter().filter(|step| step.node.get("if").is_none()) {
-        for (node, name) in &step.needs {
-            if conditions.get(name).is_some_and(|condition| *condition != "always()") {
-                let warning = format!(
-                    "step `{}` also runs if the `if` of `{name}` skips that step: write \
-                     `if: steps.{name}.status == 'completed'`, or `if: success()` to run in both cases",
-                    step.id
-                );
-                report.warn_once(node, &warning);
-            }
         }
     }
 }

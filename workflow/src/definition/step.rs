@@ -197,9 +197,7 @@ pub(super) fn read_list<'n>(
     if items.is_empty() {
         reader.report.at(node, code::BAD_VALUE, format!("{what} is empty"));
     }
-    let steps: Vec<_> = (1..).zip(items).filter_map(|(number, item)| read(reader, item, number)).collect();
-    super::order_warnings::check_skipped_needs(&mut reader.report, &steps);
-    steps
+    (1..).zip(items).filter_map(|(number, item)| read(reader, item, number)).collect()
 }
 
 /// Reads a step and the steps inside it.

@@ -158,6 +158,8 @@ fn a_step_that_needs_a_skipped_step_is_asked_for_its_if() {
         &[
             (&format!("{build}- {{ id: c, run: x, needs: [b] }}"), "steps.b.conclusion == 'success'"),
             (&format!("{build}- {{ id: c, run: x, needs: b, if: success() }}"), ""),
+            (&format!("{build}- {{ id: c, run: x, needs: b, if: steps.b.conclusion == 'success' }}"), ""),
+            ("- { id: b, run: x, needs: a, if: success() }\n- { id: c, run: x, needs: b }", ""),
             ("- { id: b, run: x, needs: a, if: always() }\n- { id: c, run: x, needs: b }", ""),
         ],
     );

@@ -144,24 +144,6 @@ fn a_step_that_one_needs_takes_out_of_its_sequence_gets_a_warning() {
 }
 
 #[test]
-fn a_step_that_runs_after_a_skipped_need_gets_a_warning() {
-    let of = |build: &str, publish: &str| {
-        format!(
-            "- {{ id: build, run: x, if: {build} }}\n- {{ run: x, needs: build, {publish} }}\ncheckout: true"
-        )
-    };
-    check(
-        "also runs if",
-        &[
-            (&of("git.tag != null", "id: b"), true),
-            (&of("git.tag != null", "if: steps.build.status == 'completed'"), false),
-            (&of("git.tag != null", "if: success()"), false),
-            (&of("always()", "id: b"), false),
-        ],
-    );
-}
-
-#[test]
 fn a_duration_without_a_unit_gets_a_warning_in_a_repository() {
     check(
         "`timeout` is 30 milliseconds",
