@@ -18,6 +18,7 @@ mod examples;
 mod forms;
 mod habits;
 mod hints;
+mod manual;
 mod misspelled_expressions;
 mod misspellings;
 mod mistakes;

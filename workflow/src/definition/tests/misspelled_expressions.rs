@@ -1,10 +1,8 @@
 //! Misspells each name, function and closed value in the expressions of the manual's examples.
 
-use std::path::{Path, PathBuf};
-
 use serde_json::Value;
 
-use super::{compile, compiled};
+use super::{compile, compiled, manual};
 use crate::{
     definition::template,
     expression::{self, template::outside_literals},
@@ -28,17 +26,6 @@ const ROOTS: [&str; 13] = [
 ];
 /// The keys inside these values are free.
 const FREE: [&str; 8] = ["outputs", "output", "item", "body", "data", "previous", "labels", "headers"];
-
-fn pages(folder: &Path, found: &mut Vec<PathBuf>) {
-    for entry in std::fs::read_dir(folder).expect("the manual is there") {
-        let path = entry.expect("the folder can be read").path();
-        if path.is_dir() {
-            pages(&path, found);
-        } else if path.extension().is_some_and(|ending| ending == "md") {
-            found.push(path);
-        }
-    }
-}
 
 /// Collects each expression with the pointer to its text.
 fn expressions(value: &Value, pointer: &str, found: &mut Vec<(String, String)>) {
@@ -127,20 +114,11 @@ fn misspellings(source: &str) -> Vec<(String, bool)> {
 
 #[test]
 fn each_misspelled_word_in_an_expression_of_the_manual_is_reported() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    let mut paths = vec![root.join("README.md")];
-    pages(&root.join("docs"), &mut paths);
-    let mut examples = vec![("closed sets".to_owned(), compiled(CLOSED_SETS))];
-    for path in paths {
-        let text = std::fs::read_to_string(&path).expect("the page is text");
-        let blocks = text.split("```yaml\n").skip(1).filter_map(|rest| rest.split("```").next());
-        let page = path.file_name().expect("a file").to_string_lossy().into_owned();
-        // Some blocks are not workflows, or need other files.
-        examples.extend(blocks.filter_map(|block| Some((page.clone(), compile(block).ok()?))));
-    }
+    let mut examples = manual::examples();
+    examples.push(("closed sets".to_owned(), CLOSED_SETS.to_owned()));
     let (mut count, mut misses) = (0, Vec::new());
-    for (page, example) in examples {
-        for (change, is_reported) in misspellings(example.definition.source.as_str()) {
+    for (page, text) in examples {
+        for (change, is_reported) in misspellings(compiled(&text).definition.source.as_str()) {
             count += 1;
             misses.extend((!is_reported).then(|| format!("{page} {change}")));
         }

@@ -1,10 +1,11 @@
 //! Misspells each key and each closed value in the examples of the manual. Every change must be reported at its
 //! position.
 
-use std::{cell::RefCell, collections::BTreeMap, path::Path};
+use std::{cell::RefCell, collections::BTreeMap};
 
 use orc_domain::ClusterConfig;
 
+use super::manual::examples;
 use crate::definition::{
     Compiler, DEPTH_MAX, check_expression,
     error::Report,
@@ -55,30 +56,6 @@ const CLOSED: [&str; 15] = [
 
 /// The words to misspell, by line and column.
 type Words = BTreeMap<(u32, u32), String>;
-
-/// The workflow files of the manual, each with the name of its page.
-fn examples() -> Vec<(String, String)> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    let mut pages = vec!["README.md".to_owned(), "docs/start.md".to_owned()];
-    for folder in ["guides", "reference", "agents", "integrations"] {
-        let entries = std::fs::read_dir(root.join("docs").join(folder)).unwrap().map(Result::unwrap);
-        pages.extend(entries.map(|entry| format!("docs/{folder}/{}", entry.file_name().to_string_lossy())));
-    }
-    let mut found = Vec::new();
-    for page in pages.iter().filter(|page| page.ends_with(".md")) {
-        let text = std::fs::read_to_string(root.join(page)).unwrap();
-        for block in text.split("```yaml\n").skip(1).filter_map(|rest| rest.split("```").next()) {
-            let indent = block.len() - block.trim_start_matches(' ').len();
-            let lines: Vec<&str> = block.lines().map(|line| line.get(indent..).unwrap_or_default()).collect();
-            // An example with other files needs its folder.
-            if lines.iter().any(|line| line.starts_with("steps:")) && !block.contains("uses: ./") {
-                found.push((page.clone(), lines.join("\n") + "\n"));
-            }
-        }
-    }
-    assert!(found.len() >= 80, "only {} examples", found.len());
-    found
-}
 
 fn add(words: &mut Words, at: Option<Position>, word: &str) {
     words.extend(at.map(|at| ((at.line, at.column), word.to_owned())));
