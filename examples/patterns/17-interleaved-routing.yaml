@@ -3,4 +3,4 @@ x-alone: &alone { action: work, concurrency: { group: "${{ run.id }}", limit: 1 
 steps:
   - { <<: *alone, id: migrate }
   - { <<: *alone, id: seed, needs: [migrate] }
-  - { <<: *alone, id: vacuum }
+  - { <<: *alone, id: vacuum, needs: [] }

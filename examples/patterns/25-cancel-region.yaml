@@ -5,6 +5,6 @@ steps:
       - steps:
           - { id: fuzz, action: work }
           - { id: soak, action: work, needs: [fuzz] }
-          - { id: triage, action: work }
+          - { id: triage, action: work, needs: [] }
           - { stop: { as: completed }, needs: [triage], if: steps.triage.outputs.harmless }
   - { id: ship, action: work }

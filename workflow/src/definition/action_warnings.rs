@@ -36,16 +36,13 @@ fn check_name(report: &mut Report, node: &Node, action: &str) {
     let is_reserved = action.starts_with(REPO_PREFIX);
     // The action of another service may differ only in its prefix, as `jira.comment` does.
     let has_near_prefix = action.split('.').next().is_some_and(|prefix| nearest(prefix, ["repo"]).is_some());
-    match nearest(action, known.iter().copied()).filter(|_| has_near_prefix) {
-        Some(near) => {
-            report.warn_once(node, &format!("`{action}` is no built-in action, did you mean `{near}`?"))
-        }
-        // A worker of the user may offer it.
-        None if is_reserved => {
-            report.advise(node, &format!("`{action}` is none of the built-in actions {}", known.join(", ")));
-        }
-        None => {}
-    }
+    let warning = match nearest(action, known.iter().copied()).filter(|_| has_near_prefix) {
+        Some(near) => format!("`{action}` is no built-in action, did you mean `{near}`?"),
+        None if is_reserved => format!("`{action}` is none of the built-in actions {}", known.join(", ")),
+        None => return,
+    };
+    // A worker of the user may offer it.
+    report.advise(node, &warning);
 }
 
 fn check_arguments(report: &mut Report, action: &BuiltIn, given: &Node) {

@@ -107,7 +107,7 @@ fn needs_wrapper(reader: &mut Reader<'_>, draft: &Draft<'_>, form: Form) -> bool
             if is_wrapped && draft.options.extra.join.is_some_and(|join| !join.cancel) {
                 let warning =
                     "this group runs as a block, so with `cancel: false` the next step waits for all members";
-                reader.report.warn_once(draft.node, warning);
+                reader.report.advise(draft.node, warning);
             }
             is_wrapped
         }
@@ -232,7 +232,7 @@ fn warn_of_bare_expressions(reader: &mut Reader<'_>, outputs: &Node) {
         if ["steps.", "inputs.", "vars.", "repeat."].iter().any(|root| text.starts_with(root)) {
             reader
                 .report
-                .warn_once(node, &format!("this is plain text: for its value, write ${{{{ {text} }}}}"));
+                .advise(node, &format!("this is plain text: for its value, write ${{{{ {text} }}}}"));
         }
     });
 }

@@ -48,8 +48,10 @@ pub(super) fn check_undeclared(reader: &mut Reader<'_>, used: &Use, ids: &Ids) {
             None => did_you_mean(name, ROOTS.into_iter().chain(["git"])),
         };
         let end = if suggestion.is_empty() { "." } else { "" };
+        let is_own = node.pointer.ends_with("/repeat/until");
+        let outputs = if is_own { "output" } else { "steps.ID.outputs" };
         format!(
-            "the file does not define `{name}`{suggestion}{end} For an output, write `steps.ID.outputs.{name}`"
+            "the file does not define `{name}`{suggestion}{end} Write `{outputs}.{name}` for an output, or declare an input"
         )
     } else {
         return;

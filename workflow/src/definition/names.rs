@@ -509,7 +509,8 @@ impl NameScope<'_> {
                 "`env.{name}` is the value in this file, and not the one that `{id}` writes to `$ORC_ENV`: write \
                  it to `$ORC_OUTPUT`, and read it from `steps.{id}.outputs`"
             );
-            report.warn_once(node, &warning);
+            // The file's value may be the wanted one.
+            report.advise(node, &warning);
         }
     }
 
@@ -564,7 +565,8 @@ fn check_env(reader: &mut Reader<'_>, node: &Node, name: &str) {
 
 fn check_input(reader: &mut Reader<'_>, node: &Node, name: &str) {
     let Some(inputs) = reader.inputs.names() else {
-        let message = format!("the file declares no `inputs`: a run that is not given `{name}` fails");
+        let message =
+            format!("the file declares no `inputs`, and a run that is not given `{name}` fails: declare it");
         return reader.report.warn_once(node, &message);
     };
     if !inputs.contains(&name) {

@@ -85,12 +85,17 @@ pub(super) fn check(reader: &mut Reader<'_>, step: &Node, own: &Defaults<'_>) {
     }
     if let Some(syntax) = text.commands.iter().find_map(bash_syntax).filter(|_| shell != "bash") {
         let warning = format!("`{syntax}` needs Bash, and `sh` may skip a check with it: set `shell: bash`");
-        reader.report.warn_once(node, &warning);
+        // The `sh` of an image may be Bash or BusyBox, and such an image may have no `bash`.
+        if own.container.is_some() {
+            reader.report.advise(node, &warning);
+        } else {
+            reader.report.warn_once(node, &warning);
+        }
     }
     if ends_in_background(&text) {
         let warning = "a program that is started with `&` ends with its step: declare it in `services`, or use \
                        it in the same script";
-        reader.report.warn_once(node, warning);
+        reader.report.advise(node, warning);
     }
 }
 

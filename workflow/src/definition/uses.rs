@@ -144,7 +144,7 @@ fn stored_workflow(
     if let Some(near) = nearest(name, known()).filter(|_| !name.contains('@')) {
         let warning =
             format!("`{name}` is no template, so it names a stored workflow: did you mean `{near}`?");
-        reader.report.warn_once(target, &warning);
+        reader.report.advise(target, &warning);
     }
     for field in
         ["workspace", "image", "sandbox", "tools", "mergeStreams", "rateLimit", "fairness", "env", "labels"]

@@ -88,6 +88,20 @@ fn no_check_joins_those_that_make_a_strict_file_invalid() {
     );
 }
 
+#[test]
+fn a_guess_about_the_intention_is_no_error_in_a_strict_file() {
+    for steps in [
+        "- { action: repo.commit }",
+        "- { run: \"./load &\\nsleep 60\" }",
+        "- { run: set -o pipefail, shell: sh, image: alpine }",
+        "- { run: echo A=2 >> $ORC_ENV }\n- { run: x, if: env.A == '1' }\nenv: { A: '1' }",
+        "- { stop: { as: completed, outputs: { file: inputs.txt } } }",
+    ] {
+        let warnings = compiled(&format!("{}\nstrict: true\ncheckout: true", workflow(steps))).warnings;
+        assert_eq!(warnings.len(), 1, "{steps}: {warnings:?}");
+    }
+}
+
 /// Never edit these files to make the test pass.
 #[test]
 fn strict_files_of_the_first_release_stay_valid() {
