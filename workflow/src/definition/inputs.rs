@@ -121,10 +121,11 @@ impl InputSchema {
         Some(self.inputs.as_ref()?.iter().map(|input| input.name.as_str()).collect())
     }
 
-    /// The `enum` of an input, if all its values are texts.
+    /// The `enum` of an input, if all its values are texts. A long one is left out, because each comparison copies it.
     pub(super) fn text_choices(&self, name: &str) -> Option<Vec<String>> {
-        let input =
-            self.inputs.iter().flatten().find(|input| input.name == name && !input.choices.is_empty())?;
+        const CHOICES_MAX: usize = 256;
+        let input = self.inputs.iter().flatten().find(|input| input.name == name);
+        let input = input.filter(|input| (1..=CHOICES_MAX).contains(&input.choices.len()))?;
         input.choices.iter().map(|choice| choice.as_str().map(str::to_owned)).collect()
     }
 

@@ -1,10 +1,13 @@
 //! Warns about names in expressions that are valid, but probably do not have the value that their author expects.
 
+use std::collections::BTreeSet;
+
 use super::{
     error::Report,
-    names::{Ids, ROOTS, Use},
+    names::{Ids, ROOTS, Use, inner_steps},
     read::Reader,
     shell_text::ShellText,
+    step::Draft,
     suggest::did_you_mean,
     tree::Node,
 };
@@ -72,27 +75,36 @@ fn has_field(reader: &Reader<'_>, root: &str, field: Option<&String>, ids: &Ids)
 }
 
 /// What the text of a step's script shows about its effects.
-#[derive(Default)]
 pub(super) struct Writes {
-    /// The variables that the script writes to `$ORC_ENV`.
-    pub(super) variables: Vec<String>,
+    /// The variables that the script, or one inside the step, writes to `$ORC_ENV`.
+    pub(super) variables: BTreeSet<String>,
     /// The outputs that the script writes only in some cases.
     pub(super) optional_outputs: Vec<String>,
 }
 
 impl Writes {
-    pub(super) fn of(step: &Node) -> Writes {
-        let script = step.get("run").and_then(Node::text).filter(|script| script.contains("ORC_"));
-        let Some(script) = script else { return Writes::default() };
-        let text = ShellText::of(script);
-        let outputs = text.written_to("ORC_OUTPUT");
-        // A second mention of the name may write it in the other cases.
-        let optional = outputs.iter().take(OUTPUTS_MAX).filter(|(name, command)| {
-            text.is_whole && command.is_optional && script.matches(&format!("{name}=")).count() == 1
-        });
-        Writes {
-            variables: text.written_to("ORC_ENV").iter().map(|(name, _)| (*name).to_owned()).collect(),
-            optional_outputs: optional.map(|(name, _)| (*name).to_owned()).collect(),
+    pub(super) fn of(step: &Draft<'_>) -> Writes {
+        let mut variables = BTreeSet::new();
+        let scripts =
+            inner_steps(step).into_iter().chain([step]).filter_map(|one| script_with(one, "ORC_ENV"));
+        for text in scripts.map(ShellText::of) {
+            variables.extend(text.written_to("ORC_ENV").into_iter().map(|(name, _)| name.to_owned()));
         }
+        let optional_outputs = script_with(step, "ORC_OUTPUT").map(optional_outputs).unwrap_or_default();
+        Writes { variables, optional_outputs }
     }
+}
+
+fn script_with<'d>(step: &'d Draft<'_>, word: &str) -> Option<&'d str> {
+    step.node.get("run").and_then(Node::text).filter(|script| script.contains(word))
+}
+
+fn optional_outputs(script: &str) -> Vec<String> {
+    let text = ShellText::of(script);
+    let outputs = text.written_to("ORC_OUTPUT");
+    // A second mention of the name may write it in the other cases.
+    let optional = outputs.iter().take(OUTPUTS_MAX).filter(|(name, command)| {
+        text.is_whole && command.is_optional && script.matches(&format!("{name}=")).count() == 1
+    });
+    optional.map(|(name, _)| (*name).to_owned()).collect()
 }

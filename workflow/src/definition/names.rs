@@ -239,12 +239,10 @@ impl StepNames {
             OutputNames::Anything => None,
             OutputNames::Names(names) => Some(names.into_iter().map(str::to_owned).collect()),
         };
-        let mut writes = Writes::of(step.node);
-        writes.variables.extend(inner_steps(step).iter().flat_map(|inner| Writes::of(inner.node).variables));
         StepNames {
             is_conditional: step.node.get("if").is_some()
                 && step.only_if.as_deref().is_some_and(|text| text != "true" && !uses_status_function(text)),
-            writes,
+            writes: Writes::of(step),
             id: step.id.clone(),
             declared: declared_outputs(step),
             outputs,
@@ -519,15 +517,17 @@ impl NameScope<'_> {
         let (node, name) = (&used.node, used.path[0].as_str());
         let inputs = reader.inputs.names();
         let is_open = inputs.is_none() || self.steps().any(|step| step.outputs.is_none());
-        let outputs = self.steps().flat_map(|step| step.outputs.iter().flatten()).map(String::as_str);
-        let known: BTreeSet<&str> = inputs.into_iter().flatten().chain(outputs).collect();
-        if known.contains(name) {
+        let known = || {
+            let outputs = self.steps().flat_map(|step| step.outputs.iter().flatten()).map(String::as_str);
+            inputs.iter().flatten().copied().chain(outputs)
+        };
+        if known().any(|known| known == name) {
             return;
         }
         if is_open {
             return name_warnings::check_undeclared(reader, used, ids);
         }
-        let suggestion = did_you_mean(name, known.into_iter().chain(ROOTS));
+        let suggestion = did_you_mean(name, known().collect::<BTreeSet<_>>().into_iter().chain(ROOTS));
         let message = format!("the expression names unknown `{name}`{suggestion}");
         reader.report.at(node, code::UNKNOWN_NAME, message);
         reader.report.hint(github::name_advice(&used.path).unwrap_or(match name {

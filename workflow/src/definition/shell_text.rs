@@ -98,8 +98,12 @@ impl ShellText {
     }
 
     fn end(&mut self, command: &mut Command) {
-        if !command.code.trim().is_empty() {
-            self.commands.push(std::mem::take(command));
+        let ended = std::mem::take(command);
+        if ended.code.trim().is_empty() {
+            // A line break may follow `||`.
+            command.is_optional = ended.is_optional;
+        } else {
+            self.commands.push(ended);
         }
     }
 

@@ -106,6 +106,12 @@ fn a_script_that_expects_github_names_the_counterpart() {
 }
 
 #[test]
+fn a_script_of_many_blank_lines_is_checked_to_its_end() {
+    let script = format!("x\n{}echo $GITHUB_SHA", " \n".repeat(60_000));
+    check_field(REPOSITORY, "run", &[(&script, "`$ORC_GIT_SHA`")]);
+}
+
+#[test]
 fn bash_syntax_gets_a_warning_where_sh_runs_it() {
     let cases = [
         ("if [[ -f a.txt ]]; then exit 1; fi", "`[[`"),
