@@ -49,7 +49,7 @@ pub struct RunReport {
     #[serde(default, rename = "stepCostsUsd", skip_serializing_if = "BTreeMap::is_empty")]
     pub step_costs_usd: BTreeMap<String, f64>,
     /// Up to 20 probable mistakes in the run's workflow, and steps that its repository may not use. Only
-    /// `GET /runs/{id}` has them.
+    /// `GET /runs/{id}` has them, and a busy node may leave them out of its first answers.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
 }

@@ -9,7 +9,7 @@ use std::{
 /// The maximum number of entries, however small they are.
 const ENTRIES_MAX: usize = 1_024;
 
-pub(crate) struct BoundedCache<K, V, const BYTES_MAX: usize> {
+pub struct BoundedCache<K, V, const BYTES_MAX: usize> {
     values: HashMap<K, V>,
     /// Each key with the size of its entry, the oldest first.
     by_age: VecDeque<(K, usize)>,
@@ -23,7 +23,7 @@ impl<K, V, const BYTES_MAX: usize> Default for BoundedCache<K, V, BYTES_MAX> {
 }
 
 impl<K: Clone + Eq + Hash, V: Clone, const BYTES_MAX: usize> BoundedCache<K, V, BYTES_MAX> {
-    pub(crate) fn get<Q: Eq + Hash + ?Sized>(&self, key: &Q) -> Option<V>
+    pub fn get<Q: Eq + Hash + ?Sized>(&self, key: &Q) -> Option<V>
     where
         K: Borrow<Q>,
     {
@@ -31,7 +31,7 @@ impl<K: Clone + Eq + Hash, V: Clone, const BYTES_MAX: usize> BoundedCache<K, V, 
     }
 
     /// Does nothing if the key is known, or if the entry alone exceeds the limit.
-    pub(crate) fn insert(&mut self, key: K, value: V, bytes: usize) {
+    pub fn insert(&mut self, key: K, value: V, bytes: usize) {
         if bytes > BYTES_MAX || self.values.contains_key(&key) {
             return;
         }

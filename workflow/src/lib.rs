@@ -10,4 +10,5 @@ pub mod surrogates;
 pub mod text;
 mod zones;
 
+pub use cache::BoundedCache;
 pub use orc_domain::pattern;

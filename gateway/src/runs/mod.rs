@@ -62,7 +62,7 @@ pub async fn get(gateway: Arc<Gateway>, call: Call) -> Answered {
     gateway.await_consistency(&call).await?;
     let run = gateway.run(id).await?;
     let mut report = gateway.report(&run).await?;
-    report.warnings = gateway.cluster.run_warnings(&run, &gateway.catalog.definitions).await?;
+    report.warnings = gateway.cluster.run_warnings(&run).await?;
     Ok(Reply::json(&report))
 }
 

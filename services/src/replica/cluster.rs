@@ -16,7 +16,10 @@ use orc_raft::{
 };
 use tokio::sync::watch;
 
-use crate::{peers::PeerRequest, replica::census::CensusCache};
+use crate::{
+    peers::PeerRequest,
+    replica::{census::CensusCache, run_warnings::WarningCache},
+};
 
 /// How long a caller may wait for a log index to be applied on this node.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(5);
@@ -30,6 +33,7 @@ pub struct Cluster {
     leadership: watch::Receiver<Leadership>,
     applied: watch::Receiver<Option<LogId>>,
     pub(super) census_cache: Arc<CensusCache>,
+    pub(super) warning_cache: Arc<WarningCache>,
 }
 
 impl Deref for Cluster {
@@ -43,7 +47,7 @@ impl Deref for Cluster {
 impl Cluster {
     pub fn new(replica: Replica) -> Cluster {
         let (leadership, applied) = (replica.leadership(), replica.reader().applied());
-        Cluster { replica, leadership, applied, census_cache: Arc::default() }
+        Cluster { replica, leadership, applied, census_cache: Arc::default(), warning_cache: Arc::default() }
     }
 
     pub fn replica(&self) -> &Replica {

@@ -5,7 +5,7 @@ use orc_workflow::definition::{Compiler, STORED_MAX, stored_bytes};
 use serde_json::{Value, json};
 
 use super::{assert_contains, file, orc, refused};
-use crate::node::{NodeClient, server, shared, start};
+use crate::node::{NodeClient, server, shared, start, until};
 
 async fn assert_refused_everywhere(node: &NodeClient, document: &Value, words: &str) {
     let (text, folder) = (document.to_string(), tempfile::tempdir().expect("a folder"));
@@ -75,7 +75,10 @@ async fn a_warning_has_a_position_and_shows_on_the_run() {
     let detail = &report["warningDetails"][0];
     assert_eq!((&detail["pointer"], &detail["line"]), (&json!("/steps/0/http/json"), &json!(1)));
     let started = node.post("/runs", &json!({"definition": document}).to_string()).await.ok(201);
-    let run = node.read(&format!("/runs/{}", started["runId"].as_str().expect("an id"))).await.ok(200);
+    let path = format!("/runs/{}", started["runId"].as_str().expect("an id"));
+    let run =
+        until(|| async { Some(node.read(&path).await.ok(200)).filter(|run| run["warnings"].is_array()) })
+            .await;
     assert_eq!(run["warnings"], report["warnings"]);
     assert_contains(&run["warnings"].to_string(), &["write `body`"]);
 }
