@@ -147,11 +147,7 @@ fn check_fields(reader: &mut Reader<'_>, root: &Node) -> bool {
 
 fn read_strict(reader: &mut Reader<'_>, root: &Node) {
     let Some(node) = root.get("strict") else { return };
-    // Every node compiles a stored source again, and an older node would reject the field.
-    if reader.rules < Rules::V6 && !reader.report.is_stored {
-        let message = "`strict` needs version 6 of the rules: run `orc cluster upgrade`";
-        reader.report.at(node, code::NOT_SUPPORTED, message);
-    }
+    reader.require_rules(node, "`strict`", Rules::V6);
     reader.is_strict = reader.boolean(root, "strict").unwrap_or(false);
     reader.report.is_strict = reader.is_strict;
 }

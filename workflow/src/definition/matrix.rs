@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use orc_domain::{StepKind, Text};
+use orc_domain::{Rules, StepKind, Text};
 use serde_json::{Value as JsonValue, json};
 
 use super::{
@@ -92,6 +92,7 @@ fn is_expression(node: &Node) -> bool {
 
 /// Returns the expression for the items of a matrix with a computed list.
 fn computed(reader: &mut Reader<'_>, node: &Node) -> String {
+    reader.require_rules(node, "a computed `matrix`", Rules::V6);
     let mut axes = values(reader, node, "`matrix`");
     axes.retain(|name, _| !SETTINGS.contains(name));
     let whole = node.get("include").filter(|include| axes.is_empty() && is_expression(include));

@@ -132,6 +132,15 @@ impl Reader<'_> {
         }
     }
 
+    /// Refuses a form that an older node would reject. Every node compiles a stored source again.
+    pub(super) fn require_rules(&mut self, node: &Node, what: &str, rules: Rules) {
+        if self.rules < rules && !self.report.is_stored {
+            let number = rules.number();
+            let message = format!("{what} needs version {number} of the rules: run `orc cluster upgrade`");
+            self.report.at(node, code::NOT_SUPPORTED, message);
+        }
+    }
+
     pub(super) fn wrong_type(&mut self, node: &Node, what: &str, expected: &str) {
         self.report.at(node, code::WRONG_TYPE, format!("{what} must be {expected}, this is {}", node.kind()));
     }

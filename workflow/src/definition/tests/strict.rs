@@ -35,10 +35,12 @@ fn warnings_are_errors_in_a_strict_file_until_it_is_stored() {
 }
 
 #[test]
-fn strict_waits_until_every_node_can_read_it() {
-    let text = workflow("- { run: x }\nstrict: true");
-    let errors = Compiler::new(&ClusterConfig::default()).under(Rules::V5).text(&text).unwrap_err();
-    assert!(errors.to_string().contains("orc cluster upgrade"), "{errors}");
+fn strict_and_a_computed_matrix_wait_until_every_node_can_read_them() {
+    for steps in ["- { run: x }\nstrict: true", "- { run: x, matrix: { v: '${{ [1] }}' } }"] {
+        let text = workflow(steps);
+        let errors = Compiler::new(&ClusterConfig::default()).under(Rules::V5).text(&text).unwrap_err();
+        assert!(errors.to_string().contains("orc cluster upgrade"), "{errors}");
+    }
 }
 
 #[test]
