@@ -248,11 +248,14 @@ impl Writer<'_> {
     }
 }
 
-/// Replaces the step's `foreach` with a matrix that has the same items and settings.
+/// Replaces the step's `foreach` with a matrix that has the same items and settings. Every second one is computed.
 fn as_matrix(step: &mut Value, node: &Node) {
     step.as_object_mut().expect("an object").remove("foreach");
-    step["matrix"] =
-        json!({ "letter": ["a", "c"], "exclude": [{ "letter": "c" }], "include": [{ "letter": "b" }] });
+    step["matrix"] = match node.number % 4 {
+        1 => json!({ "letter": "${{ ['a', 'b'] }}", "fixed": [1] }),
+        3 => json!({ "include": "${{ [{'letter': 'a'}, {'letter': 'b'}] }}" }),
+        _ => json!({ "letter": ["a", "c"], "exclude": [{ "letter": "c" }], "include": [{ "letter": "b" }] }),
+    };
     if node.has(Field::Serial) {
         step["matrix"]["maxParallel"] = json!(1);
     }
