@@ -210,8 +210,12 @@ fn suggest_runs_command(failure: Failure, word: &str) -> Failure {
 pub(super) fn compile(file: &str, step: Option<&str>) -> Result<Compiled, Failure> {
     let compiled = workflow::compile_or_print_errors(file, values::read_bytes(Path::new(file))?)?;
     let Some(step) = step else { return Ok(compiled) };
-    let selected = Compiler::new(&ClusterConfig::default()).select(&compiled, step);
-    selected.map_err(|error| Failure::Usage(format!("{file}: {error}")))
+    let selection = Compiler::new(&ClusterConfig::default()).select(&compiled, step);
+    let selection = selection.map_err(|error| Failure::Usage(format!("{file}: {error}")))?;
+    if selection.runs_all_items {
+        note(&format!("warning: `{step}` is not an item of a fixed list, so the whole step runs"));
+    }
+    Ok(selection.compiled)
 }
 
 pub(super) fn source_of(compiled: &Compiled) -> Result<Value, Failure> {

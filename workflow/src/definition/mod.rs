@@ -84,7 +84,7 @@ pub use error::{DefinitionError, DefinitionErrors, code};
 pub use inputs::InputSchema;
 pub use orc_domain::TITLE_LABEL;
 use read::Reader;
-pub use selection::BadSelection;
+pub use selection::{BadSelection, Selection};
 pub use setup::SETUP as SETUP_FIELD;
 pub use size::{STORED_MAX, stored_bytes};
 pub use storable::Storable;

@@ -5,8 +5,15 @@ use std::collections::BTreeSet;
 use orc_domain::{StepDef, StepKind};
 use serde_json::Value;
 
-use super::{Compiled, Compiler, DefinitionErrors, step::slug, template};
+use super::{Compiled, Compiler, DefinitionErrors, template};
 use crate::{expression::text_of, json};
+
+#[derive(Debug)]
+pub struct Selection {
+    pub compiled: Compiled,
+    /// Whether the path names an item that is not known before the run, so that all items run.
+    pub runs_all_items: bool,
+}
 
 #[derive(Debug, thiserror::Error)]
 pub enum BadSelection {
@@ -14,52 +21,71 @@ pub enum BadSelection {
     UnknownStep(String, String),
     #[error("there is no item `{0}`; the items are: {1}")]
     UnknownItem(String, String),
-    #[error("the step cannot run without the later ones: {0}")]
+    #[error("the step cannot run without the later ones: {}", first_message(.0))]
     Entangled(DefinitionErrors),
+}
+
+/// The position is left out, because it is one in the reduced document, which the user never sees.
+fn first_message(errors: &DefinitionErrors) -> &str {
+    errors.0.first().map_or("", |error| error.message.as_str())
 }
 
 impl Compiler<'_> {
     /// `path` is a step, an item such as `test[3.12]`, or a step inside these, which selects what encloses it.
-    /// The items of a computed list are not known yet, so all of them run.
-    pub fn select(&self, compiled: &Compiled, path: &str) -> Result<Compiled, BadSelection> {
+    pub fn select(&self, compiled: &Compiled, path: &str) -> Result<Selection, BadSelection> {
         let steps = &compiled.definition.steps;
         let (id, rest) = path.split_at(path.find(['.', '[']).unwrap_or(path.len()));
         let Some(target) = steps.iter().position(|step| &*step.id == id) else {
             let ids: Vec<&str> = steps.iter().map(|step| &*step.id).collect();
             return Err(BadSelection::UnknownStep(id.to_owned(), ids.join(", ")));
         };
-        let outer = outer_steps(steps);
-        let place_of = |step: usize| outer.partition_point(|last| *last < step);
         let mut document = json::parse(compiled.definition.source.as_str()).unwrap_or_default();
         let mut written = document["steps"].as_array().cloned().unwrap_or_default();
-        // An id that is derived from a position must survive the removal of other steps.
-        for (step, position) in written.iter_mut().zip(&outer) {
-            step["id"] = Value::from(&*steps[*position].id);
-        }
+        let outer = fix_ids(&mut written, steps, &mut steps.len());
+        let place_of = |step: usize| outer.partition_point(|last| *last < step);
+        let place = place_of(target);
         let label = rest.strip_prefix('[').and_then(|rest| rest.split(']').next());
         let condition = label.map(|label| item_condition(&steps[target], label)).transpose()?.flatten();
-        if let Some(step) = find(&mut written, id) {
+        let runs_all_items = label.is_some() && condition.is_none();
+        if let Some(step) = written.get_mut(place..=place).and_then(|outer| find(outer, id)) {
             remove(step, &["manual"]);
             if let Some(condition) = condition {
                 add_condition(step, condition);
+                // Such a `join` would count the skipped items as successes.
+                if steps[target].options.join.is_some() {
+                    remove(step, &["join"]);
+                }
             }
         }
         remove(&mut document, &["outputs", "onFailure", "onCancel"]);
         document["mode"] = Value::from(compiled.mode.name());
 
-        let place = place_of(target);
-        let has_own_job = |step: &&Value| step.get("matrix").is_some() && step.get("workspace").is_none();
-        let is_isolated = compiled.is_of_repository && document.get("vars").is_none();
-        if let Some(mut step) = written.get(place).filter(has_own_job).filter(|_| is_isolated).cloned() {
-            remove(&mut step, &["needs"]);
-            // This fails if the step uses the outputs or artifacts of another one.
-            if let Ok(alone) = self.with_steps(document.clone(), vec![step]) {
-                return Ok(alone);
+        let job = written.get(place).filter(|_| compiled.is_of_repository);
+        let kept = match job.and_then(|step| self.independent_matrix(&document, step)) {
+            Some(step) => vec![step],
+            None => {
+                let needed = needed_places(steps, place, &place_of);
+                needed.into_iter().filter_map(|place| written.get(place).cloned()).collect()
             }
+        };
+        let compiled = self.with_steps(document, kept).map_err(BadSelection::Entangled)?;
+        Ok(Selection { compiled, runs_all_items })
+    }
+
+    /// Returns a matrix without its `needs`, if it uses neither the results nor the files of another step.
+    fn independent_matrix(&self, document: &Value, step: &Value) -> Option<Value> {
+        if step.get("matrix").is_none() || document.get("vars").is_some() {
+            return None;
         }
-        let needed = needed_places(steps, place, &place_of);
-        let kept = needed.into_iter().filter_map(|place| written.get(place).cloned()).collect();
-        self.with_steps(document, kept).map_err(BadSelection::Entangled)
+        let (mut document, mut step) = (document.clone(), step.clone());
+        remove(&mut document, &["finally"]);
+        remove(&mut step, &["needs"]);
+        let alone = self.with_steps(document, vec![step.clone()]).ok()?;
+        let mut workspaces =
+            alone.definition.all_steps().filter_map(|inner| inner.options.workspace.as_ref());
+        let shares_files = workspaces.any(|workspace| workspace.owner == 0);
+        // The bare name of another step's output is only a warning.
+        (!shares_files && alone.warnings.is_empty()).then_some(step)
     }
 
     /// Keeps `finally`, unless it refers to a step that is gone.
@@ -72,15 +98,28 @@ impl Compiler<'_> {
     }
 }
 
-/// The positions of the steps that the file lists in `steps`. The members of a group come right before it.
-fn outer_steps(steps: &[StepDef]) -> Vec<usize> {
-    let mut members = BTreeSet::new();
-    for step in steps {
-        if let StepKind::Parallel { children } = &step.kind {
-            members.extend(children.iter().copied().map(usize::from));
+/// Writes the id into each step, because one that is derived from a position must survive the removal of other
+/// steps. Returns their positions in `steps`, where they end before `end`. A group comes right after its members.
+fn fix_ids(written: &mut [Value], steps: &[StepDef], end: &mut usize) -> Vec<usize> {
+    let mut positions = Vec::new();
+    for step in written.iter_mut().rev() {
+        *end = end.saturating_sub(1);
+        positions.push(*end);
+        let linked = &steps[*end];
+        step["id"] = Value::from(&*linked.id);
+        if matches!(linked.kind, StepKind::Parallel { .. }) {
+            fix_ids(members(step), steps, end);
         }
     }
-    (0..steps.len()).filter(|position| !members.contains(position)).collect()
+    positions.reverse();
+    positions
+}
+
+/// A group may also have `type: parallel` and `steps`.
+fn members(step: &mut Value) -> &mut [Value] {
+    let field =
+        if step["type"] == "parallel" && step.get("parallel").is_none() { "steps" } else { "parallel" };
+    step.get_mut(field).and_then(Value::as_array_mut).map(Vec::as_mut_slice).unwrap_or_default()
 }
 
 /// The places in the file's list that the step at `target` needs, directly or not, including `target`.
@@ -112,12 +151,10 @@ fn item_condition(step: &StepDef, label: &str) -> Result<Option<String>, BadSele
 
 fn find<'v>(steps: &'v mut [Value], id: &str) -> Option<&'v mut Value> {
     for step in steps {
-        let own = step["id"].as_str().map(str::to_owned).or_else(|| slug(step["name"].as_str()?));
-        if own.as_deref() == Some(id) {
+        if step["id"] == id {
             return Some(step);
         }
-        let members = step.get_mut("parallel").and_then(Value::as_array_mut);
-        if let Some(found) = members.and_then(|members| find(members, id)) {
+        if let Some(found) = find(members(step), id) {
             return Some(found);
         }
     }
@@ -129,7 +166,7 @@ fn add_condition(step: &mut Value, condition: String) {
     let mut parts = Vec::new();
     if let Some(own) = step.get("if").filter(|own| !own.is_null()).map(text_of) {
         let own = own.trim();
-        let own = own.strip_prefix("${{").and_then(|inner| inner.strip_suffix("}}")).unwrap_or(own);
+        let own = template::unwrap_whole(own).unwrap_or(own);
         parts.extend(template::conjuncts(own).into_iter().map(|part| format!("({part}\n)")));
     }
     parts.push(condition);
@@ -164,13 +201,34 @@ steps:
   - { id: docs, run: make docs }
   - { id: test, needs: [build], run: make test }
 ";
+    const GROUPS: &str = "name: CI
+steps:
+  - { id: first, parallel: [{ id: extra, manual: true, run: x }, { id: lint, run: x }] }
+  - { id: second, type: parallel, steps: [{ id: each, matrix: { part: [a, b] }, join: first, run: x }] }
+  - { id: pack, run: x }
+";
+    const STRICT: &str = "name: CI
+strict: true
+checkout: true
+steps:
+  - { id: plan, run: make plan }
+  - { id: own, matrix: { part: [a, b] }, workspace: true, run: make own }
+  - { id: inside, matrix: { part: [a, b] }, steps: [{ id: make, workspace: default, run: make }] }
+  - { id: computed, matrix: { part: '${{ steps.plan.outputs.parts }}' }, workspace: true, run: make }
+";
+    const BARE_NAME: &str = "name: CI
+checkout: true
+steps:
+  - { id: plan, run: make plan, outputs: { target: output.stdout } }
+  - { id: unit, matrix: { part: [a, b] }, env: { TARGET: '${{ target }}' }, run: make }
+";
 
     /// The ids of the selected steps, and the `if` of the last one.
     fn select(text: &str, path: &str) -> Result<(String, Value), String> {
         let config = ClusterConfig::default();
         let compiler = Compiler::new(&config);
-        let selected =
-            compiler.select(&compiler.text(text).unwrap(), path).map_err(|error| error.to_string())?;
+        let selection = compiler.select(&compiler.text(text).unwrap(), path);
+        let selected = selection.map_err(|error| error.to_string())?.compiled;
         let ids: Vec<&str> = selected.definition.steps.iter().map(|step| &*step.id).collect();
         let source = json::parse(selected.definition.source.as_str()).unwrap();
         Ok((ids.join(" "), source["steps"].as_array().unwrap().last().unwrap()["if"].clone()))
@@ -185,6 +243,12 @@ steps:
             (SEQUENCE, "shared", "step_1 lint types checks unit shared"),
             (GRAPH, "test", "build test"),
             (GRAPH, "docs", "docs"),
+            (GROUPS, "extra", "extra lint first"),
+            (GROUPS, "each[b]", "extra lint first each second"),
+            (STRICT, "own[b]", "own"),
+            (STRICT, "inside[a].make", "plan own inside"),
+            (STRICT, "computed[0]", "plan own inside computed"),
+            (BARE_NAME, "unit", "plan unit"),
         ] {
             assert_eq!(select(text, path).unwrap().0, ids, "{path}");
         }
@@ -196,6 +260,17 @@ steps:
         assert_eq!(condition("unit[3.12].inner"), "(git.tag == null || git.fork\n) && matrixIndex == 1");
         assert_eq!(condition("shared[1]"), "matrixIndex == 1");
         assert_eq!(condition("shared[=1]"), "matrixIndex == 0");
+    }
+
+    #[test]
+    fn only_an_item_of_a_computed_list_is_not_selected() {
+        let config = ClusterConfig::default();
+        let compiler = Compiler::new(&config);
+        let runs_all = |(text, path): (&str, &str)| {
+            compiler.select(&compiler.text(text).unwrap(), path).unwrap().runs_all_items
+        };
+        let cases = [(STRICT, "computed[0]"), (STRICT, "computed"), (GROUPS, "each[b]")];
+        assert_eq!(cases.map(runs_all), [true, false, false]);
     }
 
     #[test]
