@@ -37,4 +37,9 @@ test("a failed item shows its folder, and runs alone in the clone with uncommitt
 
   const retried = await orc("runs", "retry", id, "--watch");
   assert.equal(retried.code, 3, retried.output);
+
+  team.commit([{ id: "test", if: "git.tag != null", run: "true" }]);
+  const skipped = await orc("runs", "reproduce", id, "--step=test");
+  assert.equal(skipped.code, 6, skipped.output);
+  assert.match(skipped.output, /`test` was skipped/);
 });

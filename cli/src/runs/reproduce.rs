@@ -5,8 +5,9 @@ use std::{net::SocketAddr, path::Path};
 use clap::Args;
 use orc_client::{
     Client, Workflow,
-    wire::{GitView, Raw},
+    wire::{GitView, Raw, StepStatus},
 };
+use orc_domain::{Definition, StepDef, StepKind};
 use orc_workflow::definition::repository::{FOLDER, is_workflow_path};
 use serde_json::{Map, Value};
 
@@ -56,14 +57,19 @@ pub(super) async fn run(
 
     let file = repository_folder()?.join(git.file.trim_start_matches(FOLDER).trim_start_matches('/'));
     let compiled = start::compile(&file.to_string_lossy(), Some(&step))?;
-    let source = start::source_of(&compiled)?;
-    if has_effects(&source) {
-        confirm(global, &format!("`{step}` or a step that it needs has `effects: true`. Run it?"))?;
+    if let Some(deployment) = deployment_around(&compiled.definition, &step) {
+        return Err(Failure::Conflict(format!(
+            "`{deployment}` has an `environment`, so a clone would skip it: use `orc runs retry {id}`"
+        )));
+    }
+    if let Some(question) = question(&compiled.definition, git.fork) {
+        confirm(global, &question)?;
     }
     let mut trigger = object_of(report.run.trigger.as_ref());
     out.hint(&use_clone(&file, git, &mut trigger)?);
 
     let local = local_cluster(global, client, args.on)?;
+    let source = start::source_of(&compiled)?;
     let mut request = local.runs().start(Workflow::definition(source)).started_by("cli");
     for (name, value) in object_of(report.run.inputs.as_ref()) {
         request = request.input(name, value);
@@ -72,23 +78,60 @@ pub(super) async fn run(
     let (handle, started) = with_timeout(global, async { Ok(request.send_told().await?) }).await?;
     ids::remember(&local, handle.id());
     start::show_started(out, &local, &compiled.definition.name, started, true).await?;
-    start::watch_run(global, out, &local, handle.id(), true).await
+    start::watch_run(global, out, &local, handle.id(), true).await?;
+    with_timeout(global, require_executed(&local, handle.id(), &step)).await
+}
+
+/// The ids in a path such as `tests[3.11].pytest`.
+fn ids_in(path: &str) -> impl Iterator<Item = &str> {
+    let outside = path.split('[').map(|part| part.split_once(']').map_or(part, |(_, rest)| rest));
+    outside.flat_map(|part| part.split('.')).filter(|id| !id.is_empty())
+}
+
+fn deployment_around<'p>(definition: &Definition, path: &'p str) -> Option<&'p str> {
+    let deploys = |step: &StepDef| step.as_block().is_some_and(|block| block.is_deployment);
+    ids_in(path).find(|id| definition.all_steps().any(|step| &*step.id == *id && deploys(step)))
+}
+
+/// The new run has the rights of the user, and not the trust and grants of the failed one.
+fn question(definition: &Definition, is_of_fork: bool) -> Option<String> {
+    let fork = is_of_fork.then(|| {
+        "The run came from a fork, but the files of your clone run without a fork's limits, and can use the \
+         cluster's secrets. "
+            .to_owned()
+    });
+    let outside = definition.all_steps().find(|step| acts_outside(step));
+    let outside = outside.map(|step| format!("Step `{}` can change something outside the run. ", step.id));
+    let reasons: String = fork.into_iter().chain(outside).collect();
+    (!reasons.is_empty()).then(|| format!("{reasons}Run it?"))
+}
+
+/// A script counts only with `effects: true`.
+fn acts_outside(step: &StepDef) -> bool {
+    step.options.has_effects
+        || match &step.kind {
+            StepKind::Task { action, .. } => !matches!(&**action, "run" | "echo" | "sleep"),
+            StepKind::State { writes, deletes, .. } => !writes.is_empty() || !deletes.is_empty(),
+            StepKind::Workflow { .. } | StepKind::Message { .. } | StepKind::Emit { .. } => true,
+            _ => false,
+        }
+}
+
+/// A run whose step was skipped completes, which would look like a repair.
+async fn require_executed(client: &Client, run: &str, path: &str) -> Result<(), Failure> {
+    let report = client.runs().report(run).await?;
+    let id = ids_in(path).next().unwrap_or(path);
+    if report.run.steps.iter().any(|step| step.id == id && step.status == StepStatus::Skipped) {
+        let text = format!("`{id}` was skipped, so nothing was repeated: `orc runs get {run}` shows why");
+        return Err(Failure::Conflict(text));
+    }
+    Ok(())
 }
 
 fn object_of(raw: Option<&Raw>) -> Map<String, Value> {
     match raw.map(|raw| orc_workflow::json::parse(raw.get())) {
         Some(Ok(Value::Object(fields))) => fields,
         _ => Map::new(),
-    }
-}
-
-fn has_effects(value: &Value) -> bool {
-    match value {
-        Value::Object(fields) => {
-            fields.get("effects") == Some(&Value::Bool(true)) || fields.values().any(has_effects)
-        }
-        Value::Array(items) => items.iter().any(has_effects),
-        _ => false,
     }
 }
 
@@ -101,6 +144,7 @@ fn use_clone(file: &Path, git: &GitView, trigger: &mut Map<String, Value>) -> Re
         for field in CAUSE_FIELDS {
             local[field] = original[field].clone();
         }
+        local["fork"] = Value::from(git.fork);
     }
     if clone::head_of(file).as_ref() != Some(&git.sha) {
         note(&format!("warning: the run tested another commit. To get it: git checkout {}", git.sha));
@@ -123,4 +167,37 @@ fn is_loopback(address: &str) -> bool {
     let authority = rest.split('/').next().unwrap_or(rest);
     authority.starts_with("localhost:")
         || authority.parse::<SocketAddr>().is_ok_and(|socket| socket.ip().is_loopback())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use orc_domain::ClusterConfig;
+    use orc_workflow::definition::Compiler;
+
+    use super::*;
+
+    fn with_step(step: &str) -> Arc<Definition> {
+        let text =
+            format!("name: CI\ncheckout: true\nsteps: [{{ id: job, steps: [{{ id: inner, {step} }}] }}]");
+        Compiler::new(&ClusterConfig::default()).text(&text).unwrap().definition
+    }
+
+    #[test]
+    fn a_fork_or_a_step_that_acts_outside_needs_a_confirmation() {
+        for step in ["run: x, effects: true", "http: 'http://chat.test/'", "workflow: release"] {
+            let asked = question(&with_step(step), false).unwrap_or_default();
+            assert!(asked.starts_with("Step `inner` can change"), "{step}: {asked}");
+        }
+        assert_eq!(question(&with_step("run: x"), false), None);
+        assert!(question(&with_step("run: x"), true).unwrap().contains("came from a fork"));
+    }
+
+    #[test]
+    fn a_deployment_is_found_by_its_id_and_not_by_the_name_of_an_item() {
+        let definition = with_step("run: x, environment: production");
+        let found = ["job[3.12].inner", "job[inner]"].map(|path| deployment_around(&definition, path));
+        assert_eq!(found, [Some("inner"), None]);
+    }
 }
