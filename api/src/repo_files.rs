@@ -76,10 +76,10 @@ pub struct VerdictView {
     pub sha: String,
     /// `passed`, `failed`, `running`, `waiting`, `cancelled`, `skipped` or `none`.
     pub status: String,
-    /// The earlier commit that `files` describes, if `sha` has no run.
+    /// The earlier commit that `files` describes, if no file applies to `sha`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tested_sha: Option<String>,
-    /// The newest run of each file, the worst result first.
+    /// The result of each file, the worst first.
     pub files: Vec<FileVerdictView>,
 }
 
@@ -91,8 +91,10 @@ pub struct VerdictView {
 pub struct FileVerdictView {
     /// The path, such as `.orc/ci.yaml`.
     pub file: String,
-    /// The id of the run.
-    pub run_id: String,
-    /// `passed`, `failed`, `running`, `waiting` or `cancelled`.
+    /// The id of the file's newest run, which may be deleted by now. Absent if the file has no run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub run_id: Option<String>,
+    /// `passed`, `failed`, `running`, `waiting`, `cancelled`, `skipped`, or `missing` if only the target branch of a
+    /// pull request has the file.
     pub status: String,
 }

@@ -56,6 +56,7 @@ pub use crate::model::budget::{
     MicroUsd,
 };
 pub use crate::model::cache::{CACHE_SCOPE_LABEL, CacheEvent, CacheKey, CacheScope, CachedOutput};
+pub use crate::model::check::{Check, Checks};
 pub use crate::model::checkpoint::{
     Checkpoint, CheckpointCommand, CheckpointOwner, CheckpointPart, WorkspaceCheckpoint,
 };

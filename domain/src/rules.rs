@@ -59,6 +59,8 @@ pub enum RuleChange {
     StatusesStandForPushes,
     /// Each ref has a row of its own.
     HeadsHaveRows,
+    /// A branch or pull request keeps the results of its newest commit.
+    HeadsHaveChecks,
 }
 
 impl RuleChange {
@@ -77,7 +79,8 @@ impl RuleChange {
             | RuleChange::DeletedRefsCancelRuns
             | RuleChange::BlockedRunsLeaveQueues
             | RuleChange::StatusesStandForPushes
-            | RuleChange::HeadsHaveRows => Rules::V6,
+            | RuleChange::HeadsHaveRows
+            | RuleChange::HeadsHaveChecks => Rules::V6,
         }
     }
 }

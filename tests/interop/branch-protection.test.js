@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 
 import { eventually, scope, startCluster, startProgram } from "./cluster.js";
-import { runOf } from "./gitea/connect.js";
+import { pathOf, runOf } from "./gitea/connect.js";
 import { PULL, PUSH, connectDouble } from "./github/connected.js";
 import { refusal } from "./github/server.js";
 import { DEVELOPER, MAINTAINER, NO_ONE } from "./gitlab/protection.js";
@@ -32,8 +32,8 @@ describe("branch protection", { concurrency: true }, () => {
   before(() => eventually("the cluster runs", () => cluster));
   for (const kind of Object.keys(STATES)) testRefusedMerge(kind);
   describe("quick cases", { concurrency: 1 }, () => {
-    describe("github", () => [testStatuses, testMerge, testGitHub].forEach((define) => define("github")));
-    describe("gitlab", () => [testStatuses, testMerge, testGitLab].forEach((define) => define("gitlab")));
+    describe("github", () => [testStatuses, testVerdicts, testMerge, testGitHub].forEach((define) => define("github")));
+    describe("gitlab", () => [testStatuses, testVerdicts, testMerge, testGitLab].forEach((define) => define("gitlab")));
   });
 });
 
@@ -70,6 +70,31 @@ function testStatuses(kind) {
     await host.deliverPull(next);
     await shows(next.sha, PULL, /^(fail|success)/);
     assert.deepEqual(await merge(next), [STATES[kind].red, 405]);
+  });
+}
+
+function testVerdicts(kind) {
+  test("a pull request is passed if skipped, failed without a check, and waiting as a fork", async (t) => {
+    const triggers = { push: { branches: ["main"] }, pullRequest: { paths } };
+    const { host, repository, first, push, shows } = await protect(t, kind, PULL, triggers, PASS);
+    async function propose(branch, fields, expected) {
+      const pull = Object.assign(repository.addPull(branch, ""), fields);
+      await host.deliverPull(pull);
+      await eventually(`${branch} has its verdict`, async () => {
+        const { items } = await cluster.call("GET", `${pathOf(repository)}/verdicts`);
+        const verdict = items.find(({ ref }) => ref === `refs/pull/${pull.number}/head`);
+        const files = verdict?.files.filter(({ file }) => file.endsWith(".yaml")) ?? [];
+        assert.deepEqual([verdict?.status, ...files.map(({ file, status }) => `${file} ${status}`)], expected);
+        return true;
+      });
+    }
+    await shows(first, PUSH, /^success/);
+    const changes = { docs: "docs/a.md", fork: "theirs", old: "ours" };
+    for (const [branch, path] of Object.entries(changes)) repository.commit({ [path]: "" }, `refs/heads/${branch}`);
+    await propose("docs", {}, ["passed", ".orc/ci.yaml skipped"]);
+    await propose("fork", { author: "de", isFork: true }, ["waiting", ".orc/ci.yaml waiting"]);
+    await push({ ".orc/new.yaml": JSON.stringify({ name: "New", triggers: { pullRequest: {} }, steps: [PASS] }) });
+    await propose("old", {}, ["failed", ".orc/new.yaml missing", ".orc/ci.yaml passed"]);
   });
 }
 

@@ -60,13 +60,18 @@ test("a verdict belongs to the head, and neither a skip nor a manual run hides a
   const skipped = await verdictOf(commitWithoutRun());
   assert.deepEqual([skipped.status, skipped.testedSha], ["skipped", green]);
 
-  const labels = { sha: "short", event: "own" };
+  const labels = { sha: "short", event: "own", branch: "other" };
   const red = team.commit(PASS, { ".orc/lint.yaml": file({ push: {} }, FAIL, { labels }) });
-  for (const { runId } of (await verdictOf(red)).files) await cluster.ended(runId);
-  const { status, files } = await verdictOf(red);
-  assert.deepEqual([status, files.map((one) => one.file)], ["failed", [".orc/lint.yaml", ".orc/ci.yaml"]]);
+  const started = (await verdictOf(red)).files.filter(({ runId }) => runId);
+  const [lint] = await Promise.all(started.map(({ runId }) => cluster.ended(runId)));
+  assert.deepEqual([lint.labels.sha, lint.labels.event], [labels.sha, labels.event]);
   await team.orc("repo", "run", "app", "--file=.orc/web.yaml", "--watch");
-  assert.equal((await verdictOf(red)).files.length, 2);
+  await cluster.call("DELETE", `/runs/${lint.id}`);
+  const { status, files } = await verdictOf(red);
+  assert.deepEqual(
+    [status, ...files.map((one) => `${one.file} ${one.status}`)],
+    ["failed", ".orc/lint.yaml failed", ".orc/ci.yaml passed", ".orc/web.yaml skipped"],
+  );
   assert.equal((await verdictOf(commitWithoutRun())).status, "failed");
   assert.match(await team.orc("repo", "list"), /app .* failed/);
 

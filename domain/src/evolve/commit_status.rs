@@ -46,6 +46,9 @@ pub(super) fn run_created(state: &mut State, create: &CreateRun) {
 }
 
 pub(super) fn marked(state: &mut State, git: &GitOrigin, mark: Mark) {
+    if state.repositories.get(&git.repo).is_some_and(|row| row.settings.host == HostKind::Git) {
+        return;
+    }
     let mark =
         Some(StatusMark { mark, reference: git.branch.clone().or_else(|| git.tag.clone()), pr: git.pr });
     open(state, CommitStatus { mark, ..without_runs(state, git) });

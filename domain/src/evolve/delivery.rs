@@ -3,7 +3,7 @@
 use alloc::{string::ToString, vec::Vec};
 
 use crate::{
-    Delivery, DeliveryEvent, DeliveryLog, DeliverySource, DeliveryVia, Head, HeadChange, Intake,
+    Checks, Delivery, DeliveryEvent, DeliveryLog, DeliverySource, DeliveryVia, Head, HeadChange, Intake,
     PendingDelivery, RefChange, RuleChange, Run, RunId, State, Text, WorkflowName,
 };
 
@@ -33,7 +33,10 @@ pub(super) fn changed(state: &mut State, event: &DeliveryEvent) {
             })
         }
         DeliveryEvent::StatusClosed { key, .. } => super::commit_status::reported(state, key),
-        DeliveryEvent::StatusMarked { git, mark } => super::commit_status::marked(state, git, *mark),
+        DeliveryEvent::StatusMarked { git, mark } => {
+            super::commit_status::marked(state, git, *mark);
+            super::check::marked(state, git, *mark);
+        }
         DeliveryEvent::LineageAwaited { run, .. } => state.change_run(*run, |run| run.awaits_lineage = true),
         DeliveryEvent::QueueLeft { run, .. } => state.change_run(*run, Run::leave_group),
         DeliveryEvent::StatusCheckBegan { repo } => {
@@ -83,6 +86,10 @@ fn change_intake(state: &mut State, repo: &Text, change: impl FnOnce(&mut Intake
 
 fn handled(state: &mut State, source: &DeliverySource, delivery: &Delivery, head: &HeadChange) {
     if let (DeliverySource::Repository(repo), Some(reference)) = (source, &delivery.reference) {
+        let checks = match head {
+            HeadChange::Set { sha, .. } => super::check::of_new_head(state, repo, delivery, sha),
+            HeadChange::Keep | HeadChange::Remove => Checks::default(),
+        };
         change_intake(state, repo, |intake| {
             intake.pending.retain(|pending| pending.delivery.id != delivery.id);
             intake.pending.shrink_to_fit();
@@ -90,7 +97,7 @@ fn handled(state: &mut State, source: &DeliverySource, delivery: &Delivery, head
         match head {
             HeadChange::Keep => {}
             HeadChange::Set { sha, base } => {
-                let head = Head { sha: sha.clone(), is_handled: true, base: base.clone() };
+                let head = Head { sha: sha.clone(), is_handled: true, base: base.clone(), checks };
                 set_head(state, repo, reference, Some(head));
             }
             HeadChange::Remove => set_head(state, repo, reference, None),

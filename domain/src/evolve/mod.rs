@@ -7,6 +7,7 @@ pub(crate) mod access;
 mod approval;
 mod artifact;
 mod budget;
+mod check;
 mod checkpoint;
 mod child;
 mod commit_status;
@@ -261,6 +262,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event) {
     if let Event::RunCreated(create) = event {
         artifact::run_created(state, create);
         commit_status::run_created(state, create);
+        check::run_created(state, create);
     }
     if let Some(run) = event.wakes_run() {
         idle::wake_with_ancestors(state, run);

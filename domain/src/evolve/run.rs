@@ -174,6 +174,7 @@ pub(super) fn ended(state: &mut State, event: &Event) {
         crate::evolve::highlights::child_ended(state, *id, parent);
         crate::evolve::environment::ended(state, *id, *conclusion);
     }
+    crate::evolve::check::run_ended(state, *id);
     crate::evolve::schedule::run_ended(state, *id);
     state.archive_run(*id);
 }

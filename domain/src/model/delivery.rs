@@ -6,8 +6,8 @@ use core::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    Command, CreateRun, Failure, GitOrigin, Json, Lineage, Mark, Overlap, RunId, State, Text, Timestamp,
-    WorkflowName, stored::layout,
+    Checks, Command, CreateRun, Failure, GitOrigin, Json, Lineage, Mark, Overlap, RunId, State, Text,
+    Timestamp, WorkflowName, stored::layout,
 };
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -145,7 +145,7 @@ impl Intake {
 
 /// The last known commit of a branch, tag or open pull request. Issues and failures that have started a run have
 /// a head, too.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Head {
     pub sha: Text,
     /// False for a commit of the baseline, whose delivery may still arrive.
@@ -153,6 +153,14 @@ pub struct Head {
     /// The branch that a pull request targets. Its triggers and changed files depend on it. For an issue, the
     /// host's id of the last event that added a label and was handled.
     pub base: Option<Text>,
+    /// Only branches and pull requests have them.
+    pub checks: Checks,
+}
+
+layout! {
+    Head;
+    fixed: sha is_handled [base];
+    4 since V6: checks;
 }
 
 impl Head {
@@ -178,6 +186,8 @@ pub struct PendingDelivery {
     pub inputs: Option<Json>,
     /// A manual run names its commit, which need not be the newest one of its ref.
     pub is_pinned: bool,
+    /// The checks so far, for [`Head::checks`]. Filled in by the rules.
+    pub checks: Checks,
 }
 
 layout! {
@@ -185,6 +195,7 @@ layout! {
     fixed: delivery change [default_branch] user file started;
     4 since V6: inputs;
     5 since V6: is_pinned;
+    6 since V6: checks;
 }
 
 impl PendingDelivery {
@@ -205,6 +216,7 @@ impl PendingDelivery {
             started: Vec::new(),
             inputs: None,
             is_pinned: false,
+            checks: Checks::default(),
         }
     }
 }

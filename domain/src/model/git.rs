@@ -48,6 +48,9 @@ impl GitOrigin {
     /// The beginning of the branches that `repo.pull_request` pushes. No person has reviewed their code.
     pub const AGENT_BRANCHES: &'static str = "orc-agent/";
 
+    /// The beginning of the branches that GitHub's merge queue pushes.
+    pub const QUEUE_BRANCHES: &'static str = "gh-readonly-queue/";
+
     /// The signal that tells an approval run that the commit's files have started.
     pub const FILES_STARTED: &'static str = "started";
 

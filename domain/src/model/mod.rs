@@ -6,6 +6,7 @@ pub mod artifact;
 pub mod audit;
 pub mod budget;
 pub mod cache;
+pub mod check;
 pub mod checkpoint;
 pub mod child;
 pub mod commit_status;

@@ -100,6 +100,79 @@ fn an_invalid_file_cancels_the_run_of_the_commit_before_it() {
     assert_eq!([1, 2].map(|run| cluster.run(run).status), [RunStatus::Cancelled, RunStatus::Failed]);
 }
 
+fn set(sha: &str) -> HeadChange {
+    HeadChange::Set { sha: sha.into(), base: None }
+}
+
+fn checks(cluster: &Cluster, reference: &str) -> Checks {
+    cluster.state.head(&REPO.into(), reference).expect("the ref has a head").checks.clone()
+}
+
+fn ended(run: u128, status: RunStatus, code: Option<&str>) -> Check {
+    Check::Ended { run: run_id(run), status, error_code: code.map(Text::from) }
+}
+
+#[test]
+fn a_head_keeps_the_marks_and_results_of_its_files() {
+    let mut cluster = with_delivery();
+    start(&mut cluster, "first", 1, "a", Some(Failure::new("INVALID_DEFINITION", "a:1:2 error")));
+    start(&mut cluster, "first", 2, "b", None);
+    for path in ["a", "c"] {
+        let git =
+            GitOrigin { repo: REPO.into(), repo_id: repo_id(&cluster), ..commits::fork(7, "abc", path) };
+        send(&mut cluster, IntakeCommand::Mark { git: Box::new(git), mark: Mark::Skipped });
+    }
+    send(&mut cluster, finish("first", set("abc")));
+    let files = |cluster: &Cluster| Vec::from_iter(checks(cluster, PULL).files.into_values());
+    let (invalid, skipped) =
+        (ended(1, RunStatus::Failed, Some("INVALID_DEFINITION")), Check::Marked(Mark::Skipped));
+    assert_eq!(files(&cluster), [invalid.clone(), Check::Live(run_id(2)), skipped.clone()]);
+    assert!(cluster.state.open_statuses().is_empty(), "a plain git host has no statuses");
+
+    // A retry of an older commit does not count, and the end of a replaced run does not either.
+    for (run, sha) in [(3, "abc"), (4, "old")] {
+        let git = GitOrigin { trust: Trust::Branch, needs_approval: false, ..commits::fork(7, sha, "b") };
+        let file = definition(1, vec![step("test", &[], does("run"))]);
+        cluster.ok(commits::request(&cluster, run, git, (*file).clone()));
+    }
+    for run in [3, 2] {
+        // A newer run of the file may have cancelled it already.
+        cluster.propose(Command::CancelRun { run: run_id(run), reason: "enough".into() });
+    }
+    let after = files(&cluster);
+    assert_eq!((&after[0], &after[2]), (&invalid, &skipped));
+    assert!(matches!(after[1], Check::Ended { run, status: RunStatus::Cancelled, .. } if run == run_id(3)));
+}
+
+#[test]
+fn a_branch_keeps_its_last_results_while_no_file_applies() {
+    const MAIN: &str = "refs/heads/main";
+    let mut cluster = Cluster::new();
+    connect(&mut cluster);
+    let push = |cluster: &mut Cluster, id: &str| {
+        let delivery = Delivery { id: id.into(), reference: Some(MAIN.into()), ..Delivery::default() };
+        send(cluster, IntakeCommand::Receive(Box::new(PendingDelivery::new(delivery, RefChange::Requested))));
+    };
+    push(&mut cluster, "tested");
+    let git = GitOrigin { path: "a".into(), branch: Some("main".into()), ..GitOrigin::default() };
+    start_for(&mut cluster, "tested", 1, git, None);
+    send(&mut cluster, finish("tested", set("abc")));
+    for sha in ["second", "third"] {
+        push(&mut cluster, sha);
+        send(&mut cluster, finish(sha, set(sha)));
+    }
+    cluster.ok(Command::CancelRun { run: run_id(1), reason: "enough".into() });
+    let Checks { files, tested_sha, is_partial } = checks(&cluster, MAIN);
+    assert_eq!((tested_sha.as_deref(), is_partial), (Some("abc"), false));
+    assert!(matches!(files["a"], Check::Ended { status: RunStatus::Cancelled, .. }));
+
+    push(&mut cluster, "unread");
+    let failed =
+        IntakeCommand::Finish { delivery: "unread".into(), is_failed: true, reason: None, head: set("last") };
+    send(&mut cluster, failed);
+    assert_eq!(checks(&cluster, MAIN), Checks { is_partial: true, ..Checks::default() });
+}
+
 #[test]
 fn closing_a_pull_request_cancels_its_runs() {
     let mut cluster = with_delivery();

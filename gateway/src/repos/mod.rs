@@ -81,8 +81,7 @@ pub async fn badge(gateway: Arc<Gateway>, call: Call) -> Answered {
     // Only a public badge is worth a question to the leader.
     public()?;
     gateway.cluster.read_barrier().await?;
-    let row = public()?;
-    let image = gateway.repositories.badge(&row).await?;
+    let image = gateway.repositories.badge(public()?).await?;
     Ok(Reply::bytes("image/svg+xml", image.into()).header(header::CACHE_CONTROL, "no-cache"))
 }
 

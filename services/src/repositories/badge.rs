@@ -1,9 +1,14 @@
 //! Draws the verdict of the default branch. The image is public, so it has only fixed words.
 
-use orc_domain::Repository;
+use std::sync::Arc;
+
+use orc_domain::{Repository, State};
 use orc_raft::error::ReadError;
 
-use super::{Repositories, verdicts::Verdict};
+use super::{
+    Repositories,
+    verdicts::{self, Verdict},
+};
 
 /// In pixels.
 const LABEL_WIDTH: usize = 26;
@@ -12,8 +17,10 @@ const PADDING: usize = 12;
 
 impl Repositories {
     /// Returns an SVG document.
-    pub async fn badge(&self, repository: &Repository) -> Result<String, ReadError> {
-        Ok(draw(self.default_verdict(repository).await?.map_or(Verdict::Unknown, |(verdict, _)| verdict)))
+    pub async fn badge(&self, repository: Arc<Repository>) -> Result<String, ReadError> {
+        let read =
+            move |state: &State| verdicts::of_default_branch(state, &repository).map(|(verdict, _)| verdict);
+        Ok(draw(self.cluster.inspect(read).await?.unwrap_or(Verdict::Unknown)))
     }
 }
 
@@ -24,7 +31,7 @@ fn draw(verdict: Verdict) -> String {
         Verdict::Running | Verdict::Waiting => "#0969da",
         Verdict::Cancelled | Verdict::Unknown | Verdict::Skipped => "#6e7781",
     };
-    let word = if verdict == Verdict::Unknown { "no runs" } else { verdict.name() };
+    let word = if verdict == Verdict::Unknown { "unknown" } else { verdict.name() };
     let word_width = word.len() * LETTER_WIDTH + PADDING;
     let (width, label_x, word_x) = (LABEL_WIDTH + word_width, LABEL_WIDTH / 2, LABEL_WIDTH + word_width / 2);
     format!(

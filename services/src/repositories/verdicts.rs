@@ -1,21 +1,11 @@
-//! The verdict of a branch or pull request: the worst result among the newest runs of its head commit.
-
-use std::{collections::BTreeMap, sync::Arc};
+//! The verdict of a branch or pull request: the worst result among the checks of its head.
 
 use orc_api::{FileVerdictView, Page, VerdictView};
-use orc_domain::{Facet, GitEvent, GitOrigin, Head, Repository, Run, RunId, RunStatus, State, Text};
-use orc_raft::{
-    error::ReadError,
-    store::{Group, Query},
-};
-use orc_workflow::definition::repository::Git;
+use orc_domain::{Check, Head, Mark, Repository, RunStatus, State};
+use orc_raft::error::ReadError;
 
 use super::{Repositories, reference};
 use crate::notifications::news::NO_VERDICT;
-
-/// The limits for the runs of one commit.
-const PAGE_ROWS: usize = 250;
-const PAGES_MAX: usize = 4;
 
 /// Worst first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -24,10 +14,9 @@ pub(super) enum Verdict {
     Running,
     Waiting,
     Cancelled,
-    /// The commit has no run, or too many to read.
+    /// The commit has no checks, or only some of them.
     Unknown,
-    /// The commit has no run, and the last tested one has passed. The cluster does not store why, so this is not
-    /// green: the message of the commit may have asked for no run.
+    /// No file applies to the commit, and the last tested one has passed.
     Skipped,
     Passed,
 }
@@ -62,34 +51,6 @@ impl Verdict {
     }
 }
 
-/// The newest run of each file of a commit.
-#[derive(Default)]
-struct Results {
-    files: BTreeMap<Text, (Verdict, RunId)>,
-    is_complete: bool,
-}
-
-impl Results {
-    /// An unread run may have failed, so incomplete results never pass.
-    fn verdict(&self) -> Verdict {
-        let unread = (!self.is_complete).then_some(Verdict::Unknown);
-        self.files.values().map(|(verdict, _)| *verdict).chain(unread).min().unwrap_or(Verdict::Unknown)
-    }
-
-    fn views(&self) -> Vec<FileVerdictView> {
-        let mut files: Vec<_> = self.files.iter().collect();
-        files.sort_by_key(|(_, (verdict, _))| *verdict);
-        let mut views = Vec::new();
-        for (path, (verdict, run)) in files {
-            let mut view = FileVerdictView::default();
-            (view.file, view.run_id) = (path.to_string(), run.to_string());
-            view.status = verdict.name().into();
-            views.push(view);
-        }
-        views
-    }
-}
-
 impl Repositories {
     /// One page of the open pull requests and then the branches. The cursor is the last ref of a page.
     pub async fn verdicts(
@@ -99,101 +60,17 @@ impl Repositories {
         limit: usize,
     ) -> Result<Page<VerdictView>, ReadError> {
         let repo = repository.name.clone();
-        let read = move |state: &State| -> Vec<(String, Head)> {
+        let read = move |state: &State| -> Vec<VerdictView> {
             let all = state
                 .heads_of(&repo, reference::PULL_REQUESTS)
                 .chain(state.heads_of(&repo, reference::BRANCHES));
             let rest = all.filter(|(name, _)| cursor.as_deref().is_none_or(|last| place(name) > place(last)));
-            rest.take(limit + 1).map(|(name, head)| (name.to_owned(), head.clone())).collect()
+            rest.take(limit + 1).map(|(name, head)| judge(state, name, head).1).collect()
         };
-        let heads = self.cluster.inspect(read).await?;
-        let next_cursor = (heads.len() > limit).then(|| heads[limit - 1].0.clone());
-        let mut items = Vec::new();
-        for (name, head) in heads.into_iter().take(limit) {
-            items.push(self.judge(repository, &name, &head).await?.1);
-        }
+        let mut items = self.cluster.inspect(read).await?;
+        let next_cursor = (items.len() > limit).then(|| items[limit - 1].reference.clone());
+        items.truncate(limit);
         Ok(Page { items, next_cursor, total: None, total_is_exact: None })
-    }
-
-    pub(super) async fn default_head(&self, repository: &Repository) -> Result<Option<Head>, ReadError> {
-        let (repo, name) =
-            (repository.name.clone(), reference::of_branch(&repository.settings.default_branch));
-        self.cluster.inspect(move |state: &State| state.head(&repo, &name).cloned()).await
-    }
-
-    pub(super) async fn default_verdict(
-        &self,
-        repository: &Repository,
-    ) -> Result<Option<(Verdict, VerdictView)>, ReadError> {
-        let Some(head) = self.default_head(repository).await? else { return Ok(None) };
-        let name = reference::of_branch(&repository.settings.default_branch);
-        Ok(Some(self.judge(repository, &name, &head).await?))
-    }
-
-    async fn judge(
-        &self,
-        repository: &Repository,
-        name: &str,
-        head: &Head,
-    ) -> Result<(Verdict, VerdictView), ReadError> {
-        let mut view = VerdictView::default();
-        (view.reference, view.sha) = (name.to_owned(), head.sha.to_string());
-        // Until a commit is handled, some of its files may lack their runs.
-        let mut results =
-            if head.is_handled { self.results(repository, name, head).await? } else { Results::default() };
-        let mut verdict = results.verdict();
-        if results.is_complete
-            && results.files.is_empty()
-            && let Some(branch) = name.strip_prefix(reference::BRANCHES)
-            && let Some(sha) = self.last_tested(repository, branch).await?
-        {
-            view.tested_sha = Some(sha.to_string());
-            results = self.results(repository, name, &Head { sha, ..head.clone() }).await?;
-            verdict = results.verdict().min(Verdict::Skipped);
-        }
-        (view.status, view.files) = (verdict.name().into(), results.views());
-        Ok((verdict, view))
-    }
-
-    /// A skipped file has no run. It has passed on a commit with the same watched files, so it changes no verdict.
-    async fn results(&self, repository: &Repository, name: &str, head: &Head) -> Result<Results, ReadError> {
-        let event =
-            if name.starts_with(reference::BRANCHES) { GitEvent::Push } else { GitEvent::PullRequest };
-        let labelled = Git { sha: head.sha.to_string(), event: event.name().into(), ..Git::default() };
-        let (name, head) = (Text::from(name), head.clone());
-        let mut query = runs_of(repository, &labelled, PAGE_ROWS, move |_, git| {
-            git.sha == head.sha && git.base == head.base && git.reference() == name
-        });
-        let mut results = Results::default();
-        for _ in 0..PAGES_MAX {
-            let (found, _) = self.cluster.list_runs(query.clone()).await?;
-            for run in &found.rows {
-                let Some(git) = run.origin.repository_file() else { continue };
-                let verdict = Verdict::of(run.status, run.error.as_ref().map(|error| &*error.code));
-                results.files.entry(git.path.clone()).or_insert((verdict, run.id));
-            }
-            results.is_complete = found.next.is_none();
-            if results.is_complete {
-                break;
-            }
-            query.after = found.next;
-        }
-        Ok(results)
-    }
-
-    /// The commit of the newest push that has started a run. A retry may belong to any older commit.
-    async fn last_tested(&self, repository: &Repository, branch: &str) -> Result<Option<Text>, ReadError> {
-        let labelled = Git {
-            repo: repository.name.to_string(),
-            event: GitEvent::Push.name().into(),
-            branch: Some(branch.to_owned()),
-            ..Git::default()
-        };
-        let branch = Some(Text::from(branch));
-        let query =
-            runs_of(repository, &labelled, 1, move |run, git| run.earlier.is_none() && git.branch == branch);
-        let (found, _) = self.cluster.list_runs(query).await?;
-        Ok(found.rows.first().and_then(|run| run.origin.repository_file()).map(|git| git.sha.clone()))
     }
 }
 
@@ -202,56 +79,88 @@ fn place(name: &str) -> (bool, &str) {
     (name.starts_with(reference::BRANCHES), name)
 }
 
-/// The runs for pushes and pull requests, newest first. The index finds them by the labels of `labelled`. Any caller
-/// can set these labels, so the origin of a run decides.
-fn runs_of(
-    repository: &Repository,
-    labelled: &Git,
-    limit: usize,
-    is_wanted: impl Fn(&Run, &GitOrigin) -> bool + Send + Sync + 'static,
-) -> Query<RunId, Run> {
-    let id = repository.id;
-    let labels = labelled
-        .labels()
-        .into_iter()
-        .map(|(name, value)| vec![Group::of(&Facet::Label(name, value))])
-        .collect();
-    let filter = move |run: &Run| {
-        let git = run.origin.repository_file().filter(|git| git.repo_id == id && git.event.is_change());
-        run.parent.is_none() && git.is_some_and(|git| is_wanted(run, git))
+pub(super) fn of_default_branch(state: &State, repository: &Repository) -> Option<(Verdict, VerdictView)> {
+    let name = reference::of_branch(&repository.settings.default_branch);
+    state.head(&repository.name, &name).map(|head| judge(state, &name, head))
+}
+
+fn judge(state: &State, name: &str, head: &Head) -> (Verdict, VerdictView) {
+    let checks = &head.checks;
+    let mut files: Vec<_> = checks.files.iter().map(|(path, check)| judge_file(state, path, check)).collect();
+    files.sort_by_key(|(verdict, _)| *verdict);
+    let best = match (checks.is_partial, &checks.tested_sha) {
+        (true, _) => Verdict::Unknown,
+        (false, Some(_)) => Verdict::Skipped,
+        (false, None) => Verdict::Passed,
     };
-    Query { labels, filter: Arc::new(filter), is_plain: false, ..Query::new(limit) }
+    let verdict = files.first().map_or(Verdict::Unknown, |(worst, _)| best.min(*worst));
+    let mut view = VerdictView::default();
+    (view.reference, view.sha, view.status) = (name.to_owned(), head.sha.to_string(), verdict.name().into());
+    view.tested_sha = checks.tested_sha.as_deref().map(str::to_owned);
+    view.files = files.into_iter().map(|(_, file)| file).collect();
+    (verdict, view)
+}
+
+fn judge_file(state: &State, path: &str, check: &Check) -> (Verdict, FileVerdictView) {
+    let (verdict, word) = match check {
+        // The file has passed on a commit with the same watched files.
+        Check::Marked(Mark::Skipped | Mark::SkippedAfterApproval) => (Verdict::Passed, Some("skipped")),
+        Check::Marked(Mark::MissingFile) => (Verdict::Failed, Some("missing")),
+        Check::Marked(Mark::AwaitingApproval) => (Verdict::Waiting, None),
+        Check::Live(id) => match state.runs.get(id) {
+            Some(run) if run.shown_status() == RunStatus::Waiting.name() => (Verdict::Waiting, None),
+            run => (run.map_or(Verdict::Unknown, |run| Verdict::of(run.status, None)), None),
+        },
+        Check::Ended { status, error_code, .. } => (Verdict::of(*status, error_code.as_deref()), None),
+    };
+    let mut view = FileVerdictView::default();
+    (view.file, view.run_id) = (path.to_owned(), check.run().map(|run| run.to_string()));
+    view.status = word.unwrap_or_else(|| verdict.name()).into();
+    (verdict, view)
 }
 
 #[cfg(test)]
 mod tests {
+    use orc_domain::{Checks, RunId, Text};
     use uuid::Uuid;
 
-    use super::{Verdict::*, *};
+    use super::*;
+
+    fn ended(status: RunStatus, code: Option<&str>) -> Check {
+        Check::Ended { run: RunId(Uuid::nil()), status, error_code: code.map(Text::from) }
+    }
+
+    fn verdict_of(files: &[Check], rest: Checks) -> Verdict {
+        let files =
+            files.iter().enumerate().map(|(place, check)| (Text::from(place.to_string()), check.clone()));
+        let head = Head { checks: Checks { files: files.collect(), ..rest }, ..Head::default() };
+        judge(&State::default(), "refs/heads/main", &head).0
+    }
 
     #[test]
-    fn a_commit_passes_only_if_all_its_files_are_known_to_have_passed() {
-        for (verdicts, is_complete, expected) in [
-            (vec![Passed, Passed], true, Passed),
-            (vec![Passed, Running, Failed], true, Failed),
-            (vec![Passed, Waiting, Running], true, Running),
-            (vec![Passed, Cancelled], true, Cancelled),
-            (vec![], true, Unknown),
-            (vec![Passed], false, Unknown),
-            (vec![Failed], false, Failed),
+    fn the_worst_check_decides() {
+        let passed = || ended(RunStatus::Completed, None);
+        for (files, expected) in [
+            (vec![], Verdict::Unknown),
+            (vec![passed(), passed()], Verdict::Passed),
+            (vec![Check::Marked(Mark::Skipped)], Verdict::Passed),
+            (vec![passed(), Check::Marked(Mark::MissingFile)], Verdict::Failed),
+            (vec![passed(), Check::Marked(Mark::AwaitingApproval)], Verdict::Waiting),
+            (vec![passed(), ended(RunStatus::TimedOut, None)], Verdict::Failed),
+            (vec![passed(), ended(RunStatus::Failed, Some("STEP_FAILED"))], Verdict::Failed),
+            (vec![passed(), ended(RunStatus::Failed, Some("APPROVAL_REJECTED"))], Verdict::Cancelled),
         ] {
-            let file = |(place, verdict): (usize, &Verdict)| {
-                (Text::from(place.to_string()), (*verdict, RunId(Uuid::nil())))
-            };
-            let results = Results { files: verdicts.iter().enumerate().map(file).collect(), is_complete };
-            assert_eq!(results.verdict(), expected, "{verdicts:?}");
+            assert_eq!(verdict_of(&files, Checks::default()), expected, "{files:?}");
         }
     }
 
     #[test]
-    fn a_rejected_deployment_is_neither_green_nor_red() {
-        assert_eq!(Verdict::of(RunStatus::Failed, Some("APPROVAL_REJECTED")), Cancelled);
-        assert_eq!(Verdict::of(RunStatus::Failed, Some("STEP_FAILED")), Failed);
-        assert_eq!(Verdict::of(RunStatus::TimedOut, None), Failed);
+    fn an_untested_or_partly_started_commit_never_passes() {
+        let untested = Checks { tested_sha: Some("abc".into()), ..Checks::default() };
+        let partial = Checks { is_partial: true, ..Checks::default() };
+        for (rest, best) in [(untested, Verdict::Skipped), (partial, Verdict::Unknown)] {
+            assert_eq!(verdict_of(&[ended(RunStatus::Completed, None)], rest.clone()), best);
+            assert_eq!(verdict_of(&[ended(RunStatus::Failed, None)], rest), Verdict::Failed);
+        }
     }
 }

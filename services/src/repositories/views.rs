@@ -8,7 +8,7 @@ use orc_internal::git_host::Remote;
 use orc_raft::error::ReadError;
 use parking_lot::Mutex;
 
-use super::{Repositories, RepositoryError, intake::files::Source, reference};
+use super::{Repositories, RepositoryError, intake::files::Source, reference, verdicts};
 use crate::render::repository as render;
 
 const KEPT_LISTS_MAX: usize = 256;
@@ -41,6 +41,7 @@ impl Repositories {
         let read = move |state: &State| {
             let source = DeliverySource::Repository(row.name.clone());
             let mut view = render::view(&row, state.deliveries_of(&source).next());
+            view.verdict = verdicts::of_default_branch(state, &row).map(|(_, verdict)| verdict);
             if let Some(intake) = state.intakes.get(&row.name) {
                 view.schedules =
                     intake.schedules.iter().map(|schedule| render::schedule(&row, schedule)).collect();
@@ -49,7 +50,6 @@ impl Repositories {
         };
         let mut view = self.cluster.inspect(read).await?;
         view.unreadable = self.credentials(repository).is_err();
-        view.verdict = self.default_verdict(repository).await?.map(|(_, verdict)| verdict);
         Ok(view)
     }
 
@@ -71,13 +71,16 @@ impl Repositories {
             let (_, sha) = self.find_ref(repository, &remote, wanted, None).await?;
             return self.file_views(repository, &remote, &sha).await;
         }
-        let Some(head) = self.default_head(repository).await? else { return Ok(Vec::new()) };
-        if let Some(files) = self.listed_files.get(repository.id, &head.sha) {
+        let (repo, name) =
+            (repository.name.clone(), reference::of_branch(&repository.settings.default_branch));
+        let read = move |state: &State| state.head(&repo, &name).map(|head| head.sha.clone());
+        let Some(sha) = self.cluster.inspect(read).await? else { return Ok(Vec::new()) };
+        if let Some(files) = self.listed_files.get(repository.id, &sha) {
             return Ok(files);
         }
         let remote = self.confirmed_remote(repository).await?;
-        let files = self.file_views(repository, &remote, &head.sha).await?;
-        self.listed_files.keep(repository.id, head.sha, &files);
+        let files = self.file_views(repository, &remote, &sha).await?;
+        self.listed_files.keep(repository.id, sha, &files);
         Ok(files)
     }
 

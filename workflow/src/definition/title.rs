@@ -49,8 +49,8 @@ impl Compiled {
             .flat_map(Git::labels)
             .chain(self.labels.clone())
             .chain(self.computed_labels(inputs, trigger))
-            // Lists and verdicts find a repository's runs through these labels, so the file cannot replace them.
-            .chain(git.iter().flat_map(Git::labels).filter(|(name, _)| matches!(&**name, "repo" | "sha" | "event")))
+            // Lists find a repository's runs through this label, so the file cannot replace it.
+            .chain(git.iter().filter_map(|git| Some((Text::from("repo"), shortened(&git.repo)?))))
             .collect()
     }
 

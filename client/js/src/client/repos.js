@@ -23,8 +23,8 @@ import { listItems } from './polling.js';
  * @property {string} ref
  * @property {string} sha
  * @property {string} status `passed`, `failed`, `running`, `waiting`, `cancelled`, `skipped` or `none`.
- * @property {string} [testedSha] The earlier commit that `files` describes, if `sha` has no run.
- * @property {{ file: string, runId: string, status: string }[]} files
+ * @property {string} [testedSha] The earlier commit that `files` describes, if no file applies to `sha`.
+ * @property {{ file: string, runId?: string, status: string }[]} files
  */
 
 /**

@@ -29,12 +29,12 @@ export type Verdict = {
      */
     status: string;
     /**
-     * The earlier commit that `files` describes, if `sha` has no run.
+     * The earlier commit that `files` describes, if no file applies to `sha`.
      */
     testedSha?: string;
     files: {
         file: string;
-        runId: string;
+        runId?: string;
         status: string;
     }[];
 };

@@ -275,7 +275,7 @@ class Delivery(View):
 
 @dataclass(frozen=True)
 class Verdict(View):
-    """The result of the newest commit of a branch or pull request. Each of `files` has `file`, `runId` and `status`."""
+    """The result of the newest commit of a branch or pull request. `files` have `file`, `status` and maybe `runId`."""
 
     ref: str
     sha: str

@@ -1,7 +1,7 @@
 //! Samples of the rows about deliveries, which need version 5 of the rules.
 
 use orc_domain::{
-    Delivery, DeliveryResult, DeliveryVia, FileSchedule, FileScheduleKey, Head, Occurrence, Overlap,
+    Checks, Delivery, DeliveryResult, DeliveryVia, FileSchedule, FileScheduleKey, Head, Occurrence, Overlap,
     PendingDelivery, RefChange,
 };
 
@@ -38,6 +38,7 @@ fn intake() -> Intake {
         started: vec!["a".into()],
         inputs: None,
         is_pinned: false,
+        checks: Checks::default(),
     };
     let schedule = FileSchedule {
         key,
@@ -53,7 +54,7 @@ fn intake() -> Intake {
         pending: vec![pending],
         heads: BTreeMap::from([(
             "ref".into(),
-            Head { sha: "abc".into(), is_handled: false, base: Some("m".into()) },
+            Head { sha: "abc".into(), is_handled: false, base: Some("m".into()), checks: Checks::default() },
         )]),
         has_baseline: true,
         schedules: vec![schedule],

@@ -40,7 +40,7 @@ impl Turn<'_> {
         let Listing { shas, bases, .. } = self.list(true, true).await?;
         let head = |(name, sha): (Text, Text)| {
             let base = bases.get(&name).cloned();
-            (name, Head { sha, is_handled: false, base })
+            (name, Head { sha, base, ..Head::default() })
         };
         let mut rest: Vec<_> = shas.into_iter().take(Intake::HEADS_MAX).map(head).collect();
         while !self.intake.has_baseline {
@@ -206,7 +206,7 @@ mod tests {
     fn only_a_complete_list_shows_that_a_ref_is_gone() {
         let [main, pull, tag] = ["refs/heads/main", "refs/pull/1/head", "refs/tags/v1"];
         let heads = [main, pull, tag]
-            .map(|name| (Text::from(name), Head { sha: "old".into(), is_handled: true, base: None }));
+            .map(|name| (Text::from(name), Head { sha: "old".into(), is_handled: true, ..Head::default() }));
         let intake = Intake { heads: heads.into(), ..Intake::default() };
         for (shas, has_all_pull_requests, expected) in [
             (vec![(main, "new"), (tag, "old")], true, vec![(main, Some("new")), (pull, None)]),
@@ -228,7 +228,8 @@ mod tests {
     #[test]
     fn a_pull_request_with_another_base_has_changed() {
         let name = Text::from("refs/pull/1/head");
-        let head = Head { sha: "abc".into(), is_handled: true, base: Some("stack".into()) };
+        let head =
+            Head { sha: "abc".into(), is_handled: true, base: Some("stack".into()), ..Head::default() };
         let intake = Intake { heads: BTreeMap::from([(name.clone(), head)]), ..Intake::default() };
         for (base, count) in [("stack", 0), ("main", 1)] {
             let [shas, bases] = ["abc", base].map(|text| BTreeMap::from([(name.clone(), Text::from(text))]));

@@ -136,7 +136,7 @@ pub(super) fn queued_pull_request(repository: &Repository, git: &GitOrigin) -> O
         .branch
         .as_deref()
         .filter(|_| repository.settings.host == HostKind::GitHub && git.event == GitEvent::Push)?;
-    let (base, entry) = branch.strip_prefix("gh-readonly-queue/")?.rsplit_once("/pr-")?;
+    let (base, entry) = branch.strip_prefix(GitOrigin::QUEUE_BRANCHES)?.rsplit_once("/pr-")?;
     let (pr, base) = (Some(entry.split_once('-')?.0.parse().ok()?), Some(base.into()));
     Some(GitOrigin {
         event: GitEvent::PullRequest,

@@ -227,12 +227,12 @@ impl Turn<'_> {
         path: &Text,
         mark: Mark,
     ) -> Result<(), RepositoryError> {
-        if self.repository.settings.host == HostKind::Git {
-            return Ok(());
-        }
         if self.service.cluster.rules().has(RuleChange::StatusesStandForPushes) {
             let git = Box::new(GitOrigin { path: path.clone(), ..git.clone() });
             return self.send(IntakeCommand::Mark { git, mark }).await;
+        }
+        if self.repository.settings.host == HostKind::Git {
+            return Ok(());
         }
         let place = statuses::place(&git.sha, path, git.branch.as_deref().or(git.tag.as_deref()), git.pr);
         Ok(self.service.mark(&self.remote, &place, mark).await.or_else(unless_outage)?)

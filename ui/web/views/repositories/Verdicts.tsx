@@ -10,6 +10,7 @@ import { type Column, PagedTable } from '../../kit/Table';
 import { fileName, Sha, shortRef } from './change';
 
 const PAGE_SIZE = 10;
+const LOOKS: Record<string, string> = { passed: 'completed', missing: 'failed' };
 
 type View = Api<'VerdictView'>;
 
@@ -37,21 +38,21 @@ export function Verdicts({ repo }: { repo: string }) {
   );
 }
 
-/** Links to the run with the worst result. */
+/** Links to a run that has caused the verdict. */
 export function Verdict({ verdict }: { verdict?: View | null }) {
-  const [worst] = verdict?.files ?? [];
-  if (!verdict || !worst) return <Status status="none" label="No runs" />;
-  const status = <Status status={lookName(verdict.status)} label={words(verdict.status)} />;
-  return <a href={link(['runs', worst.runId])}>{status}</a>;
+  if (!verdict?.files.length) return <Status status="none" label="No runs" />;
+  const { status, files } = verdict;
+  const cause = files.find((file) => file.runId && file.status === status);
+  return (
+    <Result status={status} label={status === 'none' ? 'Unknown' : words(status)} runId={cause?.runId} />
+  );
 }
 
 function Files({ verdict: { files, testedSha } }: { verdict: View }) {
   return (
     <span class="row">
       {files.map(({ file, runId, status }) => (
-        <a key={file} href={link(['runs', runId])}>
-          <Status status={lookName(status)} label={`${fileName(file)} ${status}`} />
-        </a>
+        <Result key={file} status={status} label={`${fileName(file)} ${status}`} runId={runId} />
       ))}
       {testedSha && (
         <span class="muted">
@@ -62,6 +63,7 @@ function Files({ verdict: { files, testedSha } }: { verdict: View }) {
   );
 }
 
-function lookName(status: string): string {
-  return status === 'passed' ? 'completed' : status;
+function Result({ status, label, runId }: { status: string; label: string; runId?: string | null }) {
+  const shown = <Status status={LOOKS[status] ?? status} label={label} />;
+  return runId ? <a href={link(['runs', runId])}>{shown}</a> : shown;
 }
