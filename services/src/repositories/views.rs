@@ -60,8 +60,10 @@ impl Repositories {
         wanted: Option<&str>,
     ) -> Result<Vec<RepoFileView>, RepositoryError> {
         if let Some(name) = wanted {
-            // The files of a fork stay unread until its approval.
-            if name.starts_with(reference::PULL_REQUESTS) {
+            // The files of a fork stay unread until its approval. Hosts differ in their names for its ref.
+            let is_own =
+                [reference::BRANCHES, reference::TAGS].iter().any(|prefix| name.starts_with(*prefix));
+            if reference::is_of_git(name) && !is_own {
                 return Err(Rejection::Invalid(
                     "`ref` must be a branch or tag, not a pull request".to_owned(),
                 )
