@@ -35,6 +35,8 @@ test("a file takes inputs, and is listed with its schedule", async (t) => {
 
   const found = async (query) => (await cluster.call("GET", `/runs?${query}`)).items.map(({ id }) => id);
   assert.deepEqual(await found(`q=${sha.slice(0, 7)}`), [manual, pushed]);
+  const listed = await team.orc("runs", "list", `--label=sha=${sha.slice(0, 7)}`, "--quiet");
+  assert.deepEqual(listed.trim().split("\n"), [manual, pushed]);
   assert.deepEqual(await found("trigger=manual"), [manual]);
   assert.deepEqual(await found("trigger=push,cron"), [pushed]);
   assert.deepEqual(await found("trigger=webhook,api"), []);

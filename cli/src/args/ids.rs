@@ -1,11 +1,15 @@
 //! Resolves the ids given on the command line: full ids, unique prefixes and endings, and `@last`. `@last` is the
 //! newest run that this user started from this machine. Its id is stored in a small file.
 
-use std::path::{Path, PathBuf};
+use std::{
+    collections::BTreeSet,
+    ops::Range,
+    path::{Path, PathBuf},
+};
 
 use orc_client::{
     Client, Error,
-    wire::{RunSummary, RunsQuery, TasksQuery, Timestamp, codes},
+    wire::{RunCauseQuery, RunSummary, RunsQuery, TasksQuery, Timestamp, codes},
 };
 use orc_domain::RunId;
 use serde::{Deserialize, Serialize};
@@ -26,6 +30,7 @@ const SEARCHED_IDS_MAX: u32 = 500;
 const ENDING_LENGTH_MIN: usize = 8;
 /// No index has the endings of ids. A node examines up to 5,000 rows for each page.
 const SEARCHED_PAGES_MAX: usize = 20;
+const SHORT_COMMIT_DIGITS: Range<usize> = 7..40;
 /// The last millisecond of the year 9999, counted from 1970. Later years need more than four digits.
 const TIME_MAX: u64 = 253_402_300_799_999;
 /// The maximum number of clusters whose last run is remembered.
@@ -47,6 +52,35 @@ pub(crate) async fn run(client: &Client, word: &str, access: Access<'_>) -> Resu
         return last(client, access).await;
     }
     resolve(client, word, "run_").await
+}
+
+/// Adds the full id to each short `sha` in the query parameter `label`, because a label must match whole. The short
+/// value stays, since a workflow may have set it.
+pub(crate) async fn with_full_commits(
+    client: &Client,
+    labels: &str,
+    cause: &RunCauseQuery,
+) -> Result<String, Error> {
+    let mut lists = Vec::new();
+    for list in labels.split(';') {
+        let mut full = BTreeSet::new();
+        for short in list.split(',').filter_map(short_commit) {
+            let query =
+                RunsQuery { q: Some(short.clone()), limit: Some(SEARCHED_IDS_MAX), ..RunsQuery::default() };
+            let page = client.runs().search(&query, cause).await?;
+            let commits = page.items.into_iter().filter_map(|listed| listed.git).map(|git| git.sha);
+            full.extend(commits.filter(|sha| sha.starts_with(&short)));
+        }
+        lists.push(full.iter().fold(list.to_owned(), |list, sha| format!("{list},sha:{sha}")));
+    }
+    Ok(lists.join(";"))
+}
+
+fn short_commit(label: &str) -> Option<String> {
+    let digits = label.trim().strip_prefix("sha:")?;
+    let is_short =
+        SHORT_COMMIT_DIGITS.contains(&digits.len()) && digits.bytes().all(|byte| byte.is_ascii_hexdigit());
+    is_short.then(|| digits.to_ascii_lowercase())
 }
 
 fn suggest_full_id(mut error: Error) -> Error {

@@ -338,6 +338,9 @@ async fn list(out: &Out, client: &Client, args: &ListArgs) -> Result<(), Failure
     let mut cause = RunCauseQuery::default();
     (cause.repo, cause.branch) = (args.repo.clone(), args.branch.clone());
     cause.trigger.clone_from(&args.trigger);
+    if let Some(labels) = query.label.take() {
+        query.label = Some(ids::with_full_commits(client, &labels, &cause).await?);
+    }
     let mut page = client.runs().search(&query, &cause).await?;
     while args.all && page.next_cursor.is_some() {
         query.cursor = page.next_cursor.take();
