@@ -56,7 +56,9 @@ pub(crate) async fn append_files(out: &Out, client: &Client) -> Result<(), Failu
     }
     append(out, &files, &COLUMNS)?;
     if page.next_cursor.is_some() {
-        out.hint("note: `orc repo files NAME` shows the files of further repositories");
+        out.hint(&format!(
+            "note: only the first {REPOSITORIES_MAX} repositories are listed: see `orc repo files NAME`"
+        ));
     }
     Ok(())
 }

@@ -29,6 +29,8 @@ export function Runs() {
     everyMs: 300_000,
     live: false,
   });
+  // Without choices, the filter takes any name as text.
+  const choices = files.data?.isComplete === false ? [] : [...workflows, ...(files.data?.names ?? [])];
   const filter = filterInAddress();
   // A limited token must name the workflows whose runs it lists.
   if (!may('read')) filter.workflow ??= stored.data?.map(({ name }) => name).join();
@@ -55,7 +57,7 @@ export function Runs() {
           </Button>
         )}
       </PageHeader>
-      <Filters workflows={[...workflows, ...(files.data ?? [])]} />
+      <Filters workflows={choices} />
       <SelectionBar list={list} selection={selection} />
       <Card flush>
         {canList ? (
