@@ -144,6 +144,15 @@ test('a repository shows its deployment, its runs by branch, and why a commit st
   expect(git).toMatchObject({ event: 'push', sha: broken.sha });
 });
 
+test('the list of repositories and a repository show their verdicts on a phone', async () => {
+  const page = await dashboard.open('repositories', PHONE);
+  await rowOf(page, 'acme/shop').getByText('Passed').waitFor();
+  await expectAccessible(page, 'repositories-phone');
+  await page.getByRole('link', { name: 'acme/shop' }).click();
+  await page.getByRole('table', { name: 'Verdicts' }).getByText('Passed', { exact: true }).waitFor();
+  await expectAccessible(page, 'repository-phone');
+});
+
 test('secrets are listed with the runs that get them', async () => {
   for (const name of ['CHAT_URL', 'acme%2Fshop:production:DEPLOY_TOKEN']) {
     await dashboard.call('PUT', `/secrets/${name}`, { value: 'a value of the test' });
