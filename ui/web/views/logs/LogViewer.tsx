@@ -9,7 +9,7 @@ import { download } from '../../kit/Copy';
 import { TextFilter } from '../../kit/Field';
 import { ErrorNotice, Notice } from '../../kit/Notice';
 import { LogLines } from './LogLines';
-import { type LogSource, LogWindow, readLog } from './log-window';
+import { type LogSource, LogWindow, READ_LINES_MAX, readLog } from './log-window';
 import './logs.css';
 
 /** With `attempt`, earlier attempts appear only on request and in a search. */
@@ -63,6 +63,29 @@ export function LogViewer({ source, attempt = 1 }: { source: LogSource; attempt?
         <Notice tone="warn">Lines may be missing, because {missing.join(' and ')} did not answer.</Notice>
       )}
       <LogLines key={key} log={log} />
+      {log.isFull && <Paging log={log} />}
+    </div>
+  );
+}
+
+function Paging({ log }: { log: LogWindow }) {
+  const read = (end: 'start' | 'end') => () => {
+    log.follows.value = false;
+    return log.advance({ [end]: true });
+  };
+  return (
+    <div class="row">
+      <span class="grow muted">The folds hold too many lines to load more while you scroll.</span>
+      <Button
+        id="log-earlier"
+        unavailable={!log.contents.value?.pages[0]?.start && 'the log starts here'}
+        onClick={read('start')}
+      >
+        Earlier lines
+      </Button>
+      <Button id="log-later" onClick={read('end')}>
+        Later lines
+      </Button>
     </div>
   );
 }
@@ -82,7 +105,7 @@ async function downloadLog(source: LogSource): Promise<void> {
   const parts: Blob[] = [];
   const missing = new Set<string>();
   for (let from: string | undefined, hasMore = true; hasMore; ) {
-    const page = await readLog(source, { from, limit: 5000 });
+    const page = await readLog(source, { from, limit: READ_LINES_MAX });
     parts.push(new Blob(page.items.map((line) => `${line.text}\n`)));
     for (const node of page.missing ?? []) missing.add(node);
     from = page.next;

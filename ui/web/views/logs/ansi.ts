@@ -31,6 +31,13 @@ export function pieces(line: string): Piece[] {
   return found;
 }
 
+/** The last state of a line, without its colours. */
+export function plain(line: string): string {
+  return pieces(line)
+    .map(({ text }) => text)
+    .join('');
+}
+
 function applyCodes(style: { tone: string; weight: string }, codes: number[]): void {
   for (let index = 0; index < codes.length; index++) {
     const code = codes[index] ?? 0;
