@@ -55,3 +55,19 @@ test('an unknown address leads to the start page', async () => {
   await page.getByRole('link', { name: 'Go to the start page' }).click();
   await page.getByRole('heading', { level: 1, name: 'Overview' }).waitFor();
 });
+
+test('the sections are in groups, which a phone shows on request', async () => {
+  const page = await dashboard.open('', PHONE);
+  const views = page.getByRole('navigation', { name: 'Views' });
+  await expect.poll(() => views.getByRole('link').count()).toBe(4);
+  await views.getByRole('button', { name: 'More' }).tap();
+  await expect.poll(() => views.getByRole('link').count()).toBe(14);
+  await expectAccessible(page, 'sections-phone');
+  await views.getByRole('group', { name: 'Storage' }).getByRole('link', { name: 'Caches' }).tap();
+  await page.getByRole('heading', { level: 1, name: 'Caches' }).waitFor();
+  await expect.poll(() => views.getByRole('link').count()).toBe(4);
+  await page.setViewportSize({ width: 1440, height: 900 });
+  await expect
+    .poll(() => views.locator('legend').allTextContents())
+    .toEqual(['Execution', 'Storage', 'System']);
+});

@@ -1,9 +1,11 @@
+import { useEffect, useState } from 'preact/hooks';
 import { isLive } from '../api/live';
 import { useQuery } from '../api/query';
 import { identity, may } from '../api/session';
 import type { Api } from '../api/types';
 import { count } from '../format/text';
 import { openDialog } from '../kit/Dialog';
+import { isNarrow } from '../kit/media';
 import { isUp } from '../views/cluster/agreement';
 import { link, segments } from './location';
 import { Palette } from './Palette';
@@ -15,7 +17,6 @@ export function Navigation({ onSkip }: { onSkip: () => void }) {
     everyMs: 5000,
   }).data;
   const counts = status ? countsOf(status) : {};
-  const [current = ''] = segments();
   const caller = identity.value;
   return (
     <header class="sidebar">
@@ -29,19 +30,54 @@ export function Navigation({ onSkip }: { onSkip: () => void }) {
       <button type="button" class="search" data-testid="palette" onClick={() => openDialog(<Palette />)}>
         Go to… <kbd class="wide-only">Ctrl K</kbd>
       </button>
-      <nav aria-label="Views">
-        {allowedSections().map(({ path, title }) => (
-          <a key={path} href={link([path])} aria-current={path === current ? 'page' : undefined}>
-            {title} <span class="number">{counts[path]}</span>
-          </a>
-        ))}
-      </nav>
+      <Sections counts={counts} />
       <div class="connection wide-only" data-testid="connection" data-live={isLive.value}>
         {status && <p>{`${isLive.value ? 'Live from' : 'Connected to'} ${status.cluster.seenBy}`}</p>}
         {caller && caller.kind !== 'anonymous' && <p>Signed in as {caller.name}</p>}
         {caller && caller.mode !== 'on' && <p>Access is open</p>}
       </div>
     </header>
+  );
+}
+
+/** A phone shows the groups only on request. */
+function Sections({ counts }: { counts: Record<string, string> }) {
+  const [current = ''] = segments();
+  const [isExpanded, setExpanded] = useState(false);
+  useEffect(() => setExpanded(false), [current]);
+  const sections = allowedSections();
+  const groups = [...new Set(sections.flatMap(({ group }) => group ?? []))];
+  const linksOf = (name?: string) =>
+    sections
+      .filter(({ group }) => group === name)
+      .map(({ path, title }) => (
+        <a key={path} href={link([path])} aria-current={path === current ? 'page' : undefined}>
+          {title} <span class="number">{counts[path]}</span>
+        </a>
+      ));
+  return (
+    <nav aria-label="Views">
+      <div class="sections-main">
+        {linksOf()}
+        {isNarrow.value && (
+          <button
+            type="button"
+            class="opener"
+            aria-expanded={isExpanded}
+            onClick={() => setExpanded(!isExpanded)}
+          >
+            More
+          </button>
+        )}
+      </div>
+      {(isExpanded || !isNarrow.value) &&
+        groups.map((name) => (
+          <fieldset key={name}>
+            <legend>{name}</legend>
+            {linksOf(name)}
+          </fieldset>
+        ))}
+    </nav>
   );
 }
 

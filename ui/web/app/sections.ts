@@ -6,6 +6,8 @@ interface Section {
   /** The first segment of the path. */
   path: string;
   title: string;
+  /** The heading in the navigation. The sections for daily work have none, and come first. */
+  group?: 'Execution' | 'Storage' | 'System';
   /** The key that opens the section after `g`. */
   key: string;
   /** Whether a token that cannot read everything may still use the section. */
@@ -20,16 +22,16 @@ export const SECTIONS: Section[] = [
   { path: 'runs', title: 'Runs', key: 'r', allowsLimited: hasWorkflows },
   { path: 'repositories', title: 'Repositories', key: 'p' },
   { path: 'workflows', title: 'Workflows', key: 'w', allowsLimited: hasWorkflows },
-  { path: 'tasks', title: 'Tasks', key: 't' },
-  { path: 'workers', title: 'Workers', key: 'k' },
-  { path: 'components', title: 'Components', key: 'm' },
-  { path: 'state', title: 'State', key: 's', allowsLimited: hasKeys },
-  { path: 'hooks', title: 'Hooks', key: 'h' },
-  { path: 'secrets', title: 'Secrets', key: 'x' },
-  { path: 'caches', title: 'Caches', key: 'a' },
-  { path: 'events', title: 'Events', key: 'e' },
-  { path: 'cluster', title: 'Cluster', key: 'c' },
-  { path: 'settings', title: 'Settings', key: ',', allowsLimited: () => true },
+  { path: 'tasks', title: 'Tasks', group: 'Execution', key: 't' },
+  { path: 'workers', title: 'Workers', group: 'Execution', key: 'k' },
+  { path: 'components', title: 'Components', group: 'Execution', key: 'm' },
+  { path: 'state', title: 'State', group: 'Storage', key: 's', allowsLimited: hasKeys },
+  { path: 'secrets', title: 'Secrets', group: 'Storage', key: 'x' },
+  { path: 'caches', title: 'Caches', group: 'Storage', key: 'a' },
+  { path: 'hooks', title: 'Hooks', group: 'System', key: 'h' },
+  { path: 'events', title: 'Events', group: 'System', key: 'e' },
+  { path: 'cluster', title: 'Cluster', group: 'System', key: 'c' },
+  { path: 'settings', title: 'Settings', group: 'System', key: ',', allowsLimited: () => true },
 ];
 
 export function allowedSections(): Section[] {
