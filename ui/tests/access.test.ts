@@ -64,15 +64,11 @@ test('a viewer gets no button that changes anything, and no call of a view is re
 
 test.each([
   ['approver', ['approve', 'reject'], []],
-  [
-    'developer',
-    ['cancel', 'pause', 'rerun-from-step', 'signal', 'terminate'],
-    ['rerun', 'rerun-from-step', 'retry'],
-  ],
+  ['developer', ['cancel', 'pause', 'signal', 'terminate'], ['rerun', 'rerun-from-step', 'run-again']],
   [
     'operator',
-    ['cancel', 'pause', 'rerun-from-step', 'signal', 'terminate'],
-    ['delete', 'rerun', 'rerun-from-step', 'retry'],
+    ['cancel', 'pause', 'signal', 'terminate'],
+    ['delete', 'rerun', 'rerun-from-step', 'run-again'],
   ],
 ])('the role %s gets exactly its buttons', async (role, onWaiting, onEnded) => {
   const { page } = await signIn({ name: role, roles: [role] });

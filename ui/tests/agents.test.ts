@@ -48,6 +48,10 @@ test('a transcript shows each call with its result, and grows while the agent wo
   await page.getByText('$1.50').waitFor();
   expect(await entry('long.txt').innerText()).toContain('the end');
   await expectAccessible(page, 'transcript');
+  const tabs = page.getByRole('navigation', { name: 'Parts of the run' });
+  await tabs.getByRole('link', { name: 'Steps' }).click();
+  await page.getByRole('list', { name: 'Steps' }).waitFor();
+  await tabs.getByRole('link', { name: 'Transcript' }).waitFor();
 });
 
 test('an approval shows all 2,000 lines of its change, and its decision carries the digest', async () => {

@@ -2,6 +2,7 @@ import type { Page } from 'playwright-core';
 import { expect, onTestFinished, test } from 'vitest';
 import { Dashboard } from './support/dashboard';
 import { SeparateHosts } from './support/separate-hosts';
+import { runAgain } from './support/steps';
 
 const TWO_GATES = {
   name: 'Two gates',
@@ -97,7 +98,7 @@ async function checkRunContinues(dashboard: Dashboard, token?: string): Promise<
   await expect.poll(() => page.title(), BY_EVENT).toMatch(/^Completed/);
 
   // Writes and other views work too, although the page's own node is still down.
-  await page.getByTestId('rerun').click();
+  await runAgain(page, 'rerun');
   await page.getByTestId('submit').click();
   await expect.poll(() => page.title()).toMatch(/^Waiting/);
   await page.keyboard.type('gc');

@@ -22,6 +22,12 @@ function visibleLines(page: Page): Promise<string[]> {
 const firstLine = async (page: Page) => (await visibleLines(page))[0];
 const lastLine = async (page: Page) => (await visibleLines(page)).at(-1);
 
+const numberOf = (page: Page, text: string) =>
+  page
+    .locator('.logs-line', { has: page.getByText(text, { exact: true }) })
+    .locator('.logs-number')
+    .textContent();
+
 /** Scrolls by a number of lines, in steps that the loaded lines allow. */
 async function scrollLines(page: Page, lines: number): Promise<void> {
   await page.getByRole('log').evaluate(async (box, pixels) => {
@@ -44,8 +50,11 @@ test('a log of three nodes opens at its end, and pages both ways without losing 
   const page = await dashboard.open(`runs/${log.run}?tab=logs`);
   await expect.poll(() => lastLine(page)).toBe('line 6000');
 
+  await expect.poll(() => numberOf(page, 'line 6000')).toBe('6000');
+
   await scrollLines(page, -5000);
   await expect.poll(() => lastLine(page)).toBe('line 1000');
+  expect(await numberOf(page, 'line 1000')).toBe('1000');
   expect(await page.getByTestId('log-follow').isChecked()).toBe(false);
   expect(await page.getByRole('log').evaluate((box) => box.scrollHeight / 20)).toBeLessThanOrEqual(3000);
   expect(await page.locator('.logs-line').count()).toBeLessThan(100);
@@ -56,6 +65,7 @@ test('a log of three nodes opens at its end, and pages both ways without losing 
   await expect.poll(() => firstLine(page)).toBe('line 1');
   await scrollLines(page, 4500);
   await expect.poll(() => firstLine(page)).toBe('line 4501');
+  expect(await numberOf(page, 'line 4501')).toBe('4501');
   await scrollLines(page, -4400);
   await expect.poll(() => firstLine(page)).toBe('line 101');
   await page.getByTestId('log-end').click();
@@ -136,6 +146,70 @@ test('colours, errors, markup and long lines are all readable', async () => {
   await expectAccessible(phone, 'logs-phone');
 });
 
+test('folds open with a key, keep the line numbers, and hide no hit of a search', async () => {
+  const log = await startLoggingRun(dashboard);
+  await log.write([
+    ...['::group::Script', 'make', '::endgroup::'].map((text) => ({ stream: 'system', text })),
+    `::group::${MARKUP}`,
+    'added 12 packages',
+    { stream: 'stderr', text: '##[endgroup]' },
+    '10%\r50%\r100%',
+    '##[group]Test',
+    '::warning file=a.py,line=3::slow',
+  ]);
+  const page = await dashboard.open(`runs/${log.run}?step=train`);
+  const [before, after] = [
+    ['Script', 'make', MARKUP],
+    ['100%', 'Test', 'Warning: a.py:3: slow'],
+  ];
+  await expect.poll(() => visibleLines(page)).toEqual([...before, ...after]);
+  await expectMarkupAsText(page);
+  expect(await numberOf(page, '100%')).toBe('7');
+  const fold = page.getByRole('button', { name: MARKUP });
+  await fold.press('Enter');
+  await expect.poll(() => visibleLines(page)).toEqual([...before, 'added 12 packages', ...after]);
+  await fold.press('Enter');
+  await expect.poll(() => visibleLines(page)).toEqual([...before, ...after]);
+
+  await log.write(['::endgroup::', 'done']);
+  await expect.poll(() => visibleLines(page)).toEqual([...before, ...after, 'done']);
+  await page.getByTestId('log-end').click();
+  await expect.poll(() => visibleLines(page)).toEqual([...before, '100%', 'Test', 'done']);
+  await page.getByLabel('Search the log').fill('packages');
+  await expect.poll(() => visibleLines(page)).toEqual(['added 12 packages']);
+});
+
+test('a log that is nearly all folds stops loading at a limit, and continues on request', async () => {
+  const log = await startLoggingRun(dashboard);
+  for (let part = 1; part <= 55; part++) {
+    await log.write([`::group::part ${part}`, ...Array(398).fill('hidden'), '::endgroup::']);
+  }
+  await log.complete();
+  const page = await dashboard.open(`runs/${log.run}?tab=logs`);
+  await page.getByTestId('log-earlier').waitFor();
+  await expect.poll(() => lastLine(page)).toBe('part 55');
+  expect(await page.getByRole('log').evaluate((box) => box.scrollHeight / 20)).toBe(50);
+  await expect.poll(() => numberOf(page, 'part 55')).toBe('21601');
+  await page.getByTestId('log-earlier').click();
+  await page.getByRole('button', { name: 'part 55' }).waitFor({ state: 'detached' });
+  await page.getByRole('log').evaluate((box) => box.scrollTo(0, 99 * 20));
+  await expect.poll(() => firstLine(page)).toBe('part 5');
+});
+
+test('only web addresses become links', async () => {
+  const log = await startLoggingRun(dashboard);
+  await log.write([
+    'Local: (\x1b[36mhttp://localhost:\x1b[1m5173\x1b[0m/).',
+    'javascript:alert(1) \x1b]8;;javascript:alert(2)\x07click\x1b]8;;\x07 https://bank.test@a.test',
+  ]);
+  const page = await dashboard.open(`runs/${log.run}?tab=logs`);
+  await expect.poll(() => lastLine(page)).toBe('javascript:alert(1) click https://bank.test@a.test');
+  expect(await firstLine(page)).toBe('Local: (http://localhost:5173/).');
+  const link = page.getByRole('log').getByRole('link');
+  expect(await link.getAttribute('href')).toBe('http://localhost:5173/');
+  expect(await link.getAttribute('rel')).toBe('noopener noreferrer');
+});
+
 test('a node that does not answer is named, and its lines appear when it is back', async () => {
   const log = await startLoggingRun(dashboard);
   const { url } = await dashboard.cluster.leader();
@@ -163,13 +237,16 @@ test('a failed run names the innermost step with its last lines, and a step that
     definition: { name: 'Checks', steps: [{ id: 'tests', foreach: { items: ['3.11'] }, steps }] },
   });
   await dashboard.call('PUT', '/components/checker', { capabilities: ['check'], slots: 1, ttl: '10m' });
+  const note = { stream: 'system', text: 'Stored an artifact' };
   for (const [index, result] of ['fail', 'complete', 'fail'].entries()) {
     const { tasks } = await dashboard.poll('checker');
     const [{ taskId, token }] = tasks;
     await fetch(`${dashboard.urls[0]}/api/v1/tasks/${taskId}/logs?token=${token}`, {
       method: 'POST',
       headers: { 'content-type': 'application/x-ndjson' },
-      body: JSON.stringify({ text: `${index} ${MARKUP}` }),
+      body: [{ text: `${index} ${MARKUP}` }, { text: '::endgroup::' }, ...Array(30).fill(note)]
+        .map((line) => JSON.stringify(line))
+        .join('\n'),
     });
     const error = result === 'fail' ? { code: 'EXIT_1', message: 'exit code 1', retryable: true } : undefined;
     await dashboard.call('POST', `/tasks/${taskId}/${result}`, { token, error });

@@ -6,7 +6,7 @@ import { eventually } from '../../client/js/tests/support/waiting.js';
 import { expectAccessible, expectMarkupAsText, MARKUP } from './support/checks';
 import { PHONE, useDashboard } from './support/dashboard';
 import { Repository } from './support/repository';
-import { rowOf, shownRunId, submit } from './support/steps';
+import { rowOf, runAgain, shownRunId, submit } from './support/steps';
 
 const dashboard = useDashboard(1);
 const repository = new Repository();
@@ -189,7 +189,7 @@ test('an older commit is deployed again only after a question', async () => {
   await push('main', 'Change nothing');
   const { runId } = await dashboard.call('POST', `/runs/${deployed.id}/rerun`, { fromStep: 'deploy' });
   const page = await dashboard.open(`runs/${runId}`);
-  await page.getByTestId('retry').click();
+  await runAgain(page, 'retry');
   await page.getByRole('button', { name: 'Start it anyway' }).click();
   const forced = await shownRunId(page, runId);
   await page.getByRole('link', { name: 'acme/shop' }).click();

@@ -6,7 +6,7 @@ import type { Page } from 'playwright-core';
 import { beforeAll, expect, test } from 'vitest';
 import { expectAccessible } from './support/checks';
 import { PHONE, useDashboard } from './support/dashboard';
-import { rowOf, shownRunId } from './support/steps';
+import { rowOf, runAgain, shownRunId } from './support/steps';
 
 const dashboard = useDashboard();
 
@@ -56,7 +56,7 @@ async function open(workflow: string, status: string, query = ''): Promise<[Page
 test('a run is paused, resumed, played and signalled', async () => {
   const [page, id] = await open('release', 'waiting');
   expect(await page.getByTestId('explanation').textContent()).toContain('tested');
-  expect(await page.getByTestId('rerun-from-step').getAttribute('title')).toContain('Only an ended run');
+  expect(await page.getByTestId('run-again').count()).toBe(0);
   await expectAccessible(page, 'run-waiting');
   await page.getByTestId('pause').click();
   await shows(page, 'Paused');
@@ -77,7 +77,9 @@ test('a run is paused, resumed, played and signalled', async () => {
   await submit(page);
   await shows(page, 'Completed');
   expect((await step(id, 'tests')).output).toEqual({ passed: 41 });
-  expect(await page.getByTestId('retry').getAttribute('title')).toContain('Nothing failed');
+  await page.getByTestId('run-again').click();
+  await page.getByTestId('rerun').waitFor();
+  expect(await page.getByTestId('retry').count()).toBe(0);
 });
 
 test('a manual step of an ended run is played in a new run', async () => {
@@ -108,7 +110,7 @@ test.each([
 
 test('a retry reuses results, and the two runs link to each other', async () => {
   const [page, id] = await open('import', 'failed');
-  await page.getByTestId('retry').click();
+  await runAgain(page, 'retry');
   const retry = await shownRunId(page, id);
   await shows(page, 'Failed');
   expect((await report(retry)).origin).toEqual({ runId: id, how: 'retry' });
@@ -117,9 +119,44 @@ test('a retry reuses results, and the two runs link to each other', async () => 
   await page.getByTitle(retry).waitFor();
 });
 
+test('the menu for running again works with keys, in the palette and on a phone', async () => {
+  const [page, id] = await open('import', 'failed');
+  const hasFocus = (name: string) => page.locator(`[data-testid=${name}]:focus`).waitFor();
+  await page.getByTestId('step-panel').waitFor();
+  await page.getByTestId('run-again').press('Enter');
+  await hasFocus('retry');
+  await expectAccessible(page, 'run-again');
+  await page.keyboard.press('ArrowUp');
+  await hasFocus('rerun-from-step');
+  await page.keyboard.press('Escape');
+  await hasFocus('run-again');
+  await page.getByTestId('retry').waitFor({ state: 'hidden' });
+  expect(await page.getByTestId('step-panel').count()).toBe(1);
+
+  await page.keyboard.press('Enter');
+  await hasFocus('retry');
+  await page.keyboard.press('ArrowDown');
+  await page.keyboard.press('Enter');
+  await page.getByRole('dialog', { name: 'Rerun' }).waitFor();
+  await page.keyboard.press('Escape');
+  await hasFocus('run-again');
+
+  await page.keyboard.press('Control+k');
+  await page.getByRole('combobox', { name: 'A view' }).fill('rerun from');
+  await page.getByRole('option', { name: 'Rerun from a step' }).click();
+  expect(await page.getByLabel('Start from').inputValue()).toBe('load');
+
+  const phone = await dashboard.open(`runs/${id}`, PHONE);
+  await phone.getByTestId('run-again').tap();
+  await phone.getByTestId('retry').waitFor();
+  await expectAccessible(phone, 'run-again-phone');
+  await phone.getByRole('heading', { level: 1 }).tap();
+  await phone.getByTestId('retry').waitFor({ state: 'hidden' });
+});
+
 test('a rerun starts from the beginning with other inputs', async () => {
   const [page, id] = await open('import', 'failed');
-  await page.getByTestId('rerun').click();
+  await runAgain(page, 'rerun');
   await page.getByRole('dialog').getByLabel('limit').fill('many');
   await submit(page);
   await page.getByRole('dialog').getByRole('alert').waitFor();
@@ -133,7 +170,7 @@ test('a rerun starts from the beginning with other inputs', async () => {
 
 test('a rerun starts from the failed step with other inputs, or from any step with another input', async () => {
   const [page, id] = await open('import', 'failed');
-  await page.getByTestId('rerun-from-step').click();
+  await runAgain(page, 'rerun-from-step');
   expect(await page.getByLabel('Start from').inputValue()).toBe('load');
   await page.getByRole('dialog').getByLabel('limit').first().fill('500');
   await page.getByText('Change the input of this step').waitFor();
@@ -264,7 +301,7 @@ test('a write that fails after its dialog was closed is reported', async () => {
     await page.getByRole('button', { name: 'Back' }).click();
     await route.continue();
   });
-  await page.getByTestId('rerun').click();
+  await runAgain(page, 'rerun');
   await page.getByRole('dialog').getByLabel('limit').fill('many');
   await submit(page);
   await page.getByTestId('toasts').getByText('limit').first().waitFor();

@@ -4,7 +4,7 @@ import type { Page } from 'playwright-core';
 import { expect, test } from 'vitest';
 import { expectAccessible } from './support/checks';
 import { useDashboard } from './support/dashboard';
-import { rowOf, shownRunId } from './support/steps';
+import { rowOf, runAgain, shownRunId } from './support/steps';
 
 const dashboard = useDashboard(1);
 
@@ -19,7 +19,8 @@ const REGIONS = { items: ['eu', 'us'], failFast: false };
 
 const list = (page: Page) => page.getByRole('list', { name: 'Steps' });
 const titles = (page: Page) => list(page).getByRole('link').allTextContents();
-const lines = (page: Page) => page.getByTestId('step-panel').locator('.logs-text').allTextContents();
+const output = (page: Page) => page.getByTestId('step-panel').locator('.logs-line:not([data-kind=script])');
+const lines = (page: Page) => output(page).locator('.logs-text').allTextContents();
 
 async function open(steps: object[], status?: string): Promise<Page> {
   const definition = { name: 'Checks', title: 'Check the regions', steps };
@@ -36,7 +37,7 @@ test.each([
   expect(await page.getByTestId('explanation').textContent()).toMatch(
     /^regions\[us\]\S* failed: exit code 1/,
   );
-  expect(await page.getByRole('log').textContent()).toBe('checking us');
+  expect(await output(page).textContent()).toMatch(/^\d+checking us$/);
   expect(await titles(page)).toEqual(['regions ×2', 'eu', 'us', ...inner]);
   await list(page).getByRole('link', { name: 'eu' }).click();
   await expect.poll(() => lines(page)).toEqual(['checking eu']);
@@ -65,8 +66,12 @@ test('the log shows only the last attempt until a person asks for more', async (
   const run = '[ $ORC_ATTEMPT = 2 ] || seq 1200; echo "end of $ORC_ATTEMPT"; exit 1';
   const page = await open([{ id: 'flaky', retry: { limit: 2, delay: '10ms' }, run }], 'failed');
   await expect.poll(() => lines(page)).toEqual(['end of 2']);
+  const number = () => output(page).last().locator('.logs-number').textContent();
+  await expect.poll(async () => Number(await number())).toBeGreaterThan(1201);
+  const inLastAttempt = await number();
   await page.getByLabel('Earlier attempts').check();
   await expect.poll(async () => (await lines(page)).slice(-2)).toEqual(['end of 1', 'end of 2']);
+  await expect.poll(number).toBe(inLastAttempt);
 });
 
 test('a group is not a second failed step, and no edge bypasses its members', async () => {
@@ -100,7 +105,7 @@ steps: [{ id: go, wait: { signal: go } }]`);
   const older = await dashboard.run({ workflow: 'latest' }, 'waiting');
   const newer = await dashboard.run({ workflow: 'latest' }, 'waiting');
   const page = await dashboard.open(`runs/${older}`);
-  await page.getByTestId('retry').click();
+  await runAgain(page, 'retry');
   await page.getByRole('dialog').getByRole('link', { name: newer }).waitFor();
   expect(await dashboard.statusOf(newer)).toBe('waiting');
   await page.getByTestId('submit').click();

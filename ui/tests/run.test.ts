@@ -63,7 +63,7 @@ const focused = (page: Page) => page.locator(':focus').getAttribute('aria-label'
 test('a failed run explains itself, and opens the step that failed inside a block', async () => {
   const page = await dashboard.open(`runs/${failed}`);
   await panel(page).getByRole('heading', { name: 'Check accuracy' }).waitFor();
-  await panel(page).getByText('checking 3 test sets').first().waitFor();
+  await panel(page).getByText('checking 3 test sets', { exact: true }).first().waitFor();
   expect(await page.getByTestId('explanation').textContent()).toMatch(
     /verify\.accuracy failed.*below 0\.85/s,
   );
@@ -112,7 +112,7 @@ test('items and cleanup steps lead to their runs, and these lead back', async ()
   await expectAccessible(page, 'run-items');
   await panel(page).getByRole('link', { name: 'night' }).click();
   await page.getByRole('heading', { name: 'night · Train on street-signs' }).waitFor();
-  expect(await page.getByTestId('rerun').getAttribute('title')).toContain('repeat its parent');
+  expect(await page.getByTestId('run-again').getAttribute('title')).toContain('repeat its parent');
   await page.getByTitle(failed).click();
   await panel(page).getByRole('heading', { name: 'Evaluate ×3' }).waitFor();
   await tab(page, 'Children');
@@ -146,7 +146,7 @@ test('a phone shows the error and a list of steps', async () => {
   await page.getByRole('list', { name: 'Steps' }).getByRole('link', { name: 'Check accuracy' }).tap();
   const heading = panel(page).getByRole('heading', { name: 'Check accuracy' });
   await expect.poll(async () => (await heading.boundingBox())?.y).toSatisfy((y: number) => y >= 0 && y < 800);
-  await panel(page).getByText('checking 3 test sets').first().waitFor();
+  await panel(page).getByText('checking 3 test sets', { exact: true }).first().waitFor();
   await expectAccessible(page, 'run-step-phone');
 });
 
@@ -244,6 +244,43 @@ test('markup in names, inputs, errors and logs stays text', async () => {
     await page.locator('.tabs ~ *').getByText(MARKUP).filter({ visible: true }).first().waitFor();
     await expectMarkupAsText(page);
   }
+});
+
+test('a run has only the tabs that show something', async () => {
+  const tabs = (page: Page) =>
+    page.getByRole('navigation', { name: 'Parts of the run' }).getByRole('link').allTextContents();
+  const steps = [
+    { id: 'go', wait: { signal: 'go' } },
+    { id: 'greet', run: 'echo hello' },
+  ];
+  const id = await dashboard.run({ definition: { name: 'Greet', steps } }, 'waiting');
+  const page = await dashboard.open(`runs/${id}`);
+  await expect.poll(() => tabs(page)).toEqual(['Steps', 'Graph and time line', 'Events', 'Definition']);
+  await dashboard.call('POST', `/runs/${id}/signals/go`, {});
+  await expect.poll(() => tabs(page)).toContain('Logs');
+
+  const full = await dashboard.open(`runs/${failed}`, PHONE);
+  await expect
+    .poll(() => tabs(full))
+    .toEqual(['Steps', 'Logs', 'Events', 'Input and output', 'Definition', 'Children']);
+});
+
+test('the warnings of a run are shown as text', async () => {
+  const page = await dashboard.open('nothing');
+  await page.route(
+    ({ pathname }) => pathname === `/api/v1/runs/${failed}`,
+    async (route) => {
+      const response = await route.fetch();
+      const warnings = [`\`${MARKUP}\` is never set`, 'the second warning'];
+      await route.fulfill({ response, json: { ...(await response.json()), warnings } });
+    },
+  );
+  await page.goto(`${dashboard.urls[0]}/ui/runs/${failed}`);
+  await expectMarkupAsText(page);
+  await page.getByTestId('warnings').getByText('1 more warning').click();
+  await page.getByText('the second warning').waitFor();
+  await expectAccessible(page, 'run-warnings');
+  await page.unrouteAll({ behavior: 'ignoreErrors' });
 });
 
 test('an unknown run or step says so', async () => {

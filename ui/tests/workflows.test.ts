@@ -132,7 +132,8 @@ test('the editor keeps a draft, and does not overwrite a change of another perso
   const editor = page.getByLabel('Definition', { exact: true });
   const mine = (await editor.inputValue()).replace('text: one', 'text: mine');
   await editor.fill(mine);
-  await page.getByRole('link', { name: 'Schedules' }).click();
+  await page.getByRole('link', { name: 'Summary' }).click();
+  expect(await page.getByRole('link', { name: 'Schedules' }).count()).toBe(0);
   await page.getByRole('link', { name: 'Edit' }).click();
   expect(await editor.inputValue()).toBe(mine);
   // The other change arrives between the click and its request, so only the cluster can notice it.

@@ -23,3 +23,9 @@ export async function shownRunId(page: Page, old?: string): Promise<string> {
   await page.waitForURL((url) => ![undefined, old].includes(idIn(url)));
   return idIn(new URL(page.url())) as string;
 }
+
+/** Picks an entry of the menu "Run again". */
+export async function runAgain(page: Page, how: 'retry' | 'rerun' | 'rerun-from-step'): Promise<void> {
+  await page.getByTestId('run-again').click();
+  await page.getByTestId(how).click();
+}

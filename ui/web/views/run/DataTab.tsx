@@ -1,13 +1,13 @@
 // What went into a run and what came out of it.
 
 import { apiUrl } from '../../api/client';
+import { isObject } from '../../api/json';
 import { useQuery } from '../../api/query';
 import type { Api } from '../../api/types';
 import { param } from '../../app/location';
 import { bytes } from '../../format/text';
 import { Json } from '../../kit/Code';
 import { Card } from '../../kit/Layout';
-import { Prose } from '../../kit/Notice';
 import { type Column, PagedTable } from '../../kit/Table';
 import { Time } from '../../kit/Time';
 import type { Report } from './steps';
@@ -29,38 +29,48 @@ const COLUMNS: Column<Api<'Artifact'>>[] = [
 export function DataTab({ run }: { run: Report }) {
   const query = { cursor: param('artifacts') };
   const artifacts = useQuery('/runs/{id}/artifacts', { path: { id: run.id }, query });
-  const optional = Object.entries({ Error: run.error, Trigger: run.trigger, Variables: run.pipeline?.vars });
+  const values = valuesOf(run);
+  const hasArtifacts = artifacts.data?.items.length !== 0 || query.cursor;
   return (
     <>
-      <div class="columns">
-        <Card title="Inputs">
-          <Json label="Inputs" value={run.inputs} />
-        </Card>
-        <Card title="Outputs">
-          {run.outputs === null ? (
-            <p class="muted">{run.endedAt ? 'The run has no outputs.' : 'They appear when the run ends.'}</p>
-          ) : (
-            <Json label="Outputs" value={run.outputs} />
-          )}
-        </Card>
-        {optional.map(([name, value]) =>
-          value ? (
+      {values.length > 0 && (
+        <div class="columns">
+          {values.map(([name, value]) => (
             <Card key={name} title={name}>
               <Json label={name} value={value} />
             </Card>
-          ) : null,
-        )}
-      </div>
-      <Card title="Artifacts" flush>
-        <PagedTable
-          label="Artifacts"
-          query={artifacts}
-          cursorName="artifacts"
-          columns={COLUMNS}
-          rowKey={({ id }) => id}
-          empty={<Prose text="No artifacts. A step keeps files with its field `artifacts`." />}
-        />
-      </Card>
+          ))}
+        </div>
+      )}
+      {hasArtifacts && (
+        <Card title="Artifacts" flush>
+          <PagedTable
+            label="Artifacts"
+            query={artifacts}
+            cursorName="artifacts"
+            columns={COLUMNS}
+            rowKey={({ id }) => id}
+            empty="No further artifacts."
+          />
+        </Card>
+      )}
+      {values.length === 0 && !hasArtifacts && (
+        <p class="empty">The run has no inputs, outputs or artifacts.</p>
+      )}
     </>
+  );
+}
+
+/** The values of a run that are not empty, with their names. */
+export function valuesOf({ inputs, outputs, error, trigger, pipeline }: Report): [string, unknown][] {
+  const values = {
+    Inputs: inputs,
+    Outputs: outputs,
+    Error: error,
+    Trigger: trigger,
+    Variables: pipeline?.vars,
+  };
+  return Object.entries(values).filter(([, value]) =>
+    isObject(value) ? Object.keys(value).length > 0 : value !== null && value !== undefined,
   );
 }

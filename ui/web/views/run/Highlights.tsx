@@ -1,16 +1,19 @@
-// The step that made a run fail, and the steps that passed only on a later attempt.
+// The step that made a run fail, the steps that passed only on a later attempt, and the warnings of its file.
 
 import { useQuery } from '../../api/query';
 import type { Api } from '../../api/types';
-import { capitalized } from '../../format/text';
+import { capitalized, counted } from '../../format/text';
 import { isNarrow } from '../../kit/media';
 import { Notice, Prose } from '../../kit/Notice';
-import { pieces } from '../logs/ansi';
+import { plain } from '../logs/ansi';
+import { read } from '../logs/folds';
 import { FailedTests, testCounts } from './FailedTests';
 import { RunLink } from './RunLink';
 import type { Report } from './steps';
 
 const LAST_LINES = 25;
+/** The worker's own notes, such as those on uploads, follow the output of a script. */
+const NOTES_MAX = 200;
 
 /** Stays short, because the log of the step is right below it. A phone shows the last lines instead. */
 export function FailureBanner(props: {
@@ -28,7 +31,7 @@ export function FailureBanner(props: {
             <a href={href}>{step.path}</a>
             {step.tests ? `: ${testCounts(step.tests)}` : ' failed:'}
           </strong>{' '}
-          {!step.tests && <Prose text={withoutPath(run.error?.message ?? '', step.path)} />}
+          {!step.tests && <Prose text={withoutFolds(withoutPath(run.error?.message ?? '', step.path))} />}
         </p>
         {step.tests && <FailedTests tests={step.tests} />}
         {hints?.map((hint) => (
@@ -48,11 +51,21 @@ function withoutPath(message: string, path: string): string {
   return after.at(-1)?.replace(/^( failed)?: /, '') ?? message;
 }
 
+/** The error of a script quotes its last lines, in which the marks of folds mean nothing. */
+function withoutFolds(message: string): string {
+  return message.replace(/(?<=^|: )(?:::(?:end)?group::|##\[(?:end)?group\]).*\n?/gm, '');
+}
+
 export function LastLines({ path, runId, stepId }: Api<'FailedStep'>) {
-  const query = { step: stepId, tail: LAST_LINES };
+  const query = { step: stepId, tail: LAST_LINES + NOTES_MAX };
   const items = useQuery('/runs/{id}/logs', { path: { id: runId }, query }).data?.items ?? [];
   const last = Math.max(...items.map(({ attempt = 0 }) => attempt));
-  const lines = items.filter(({ attempt }) => !attempt || attempt === last).map(({ text }) => plain(text));
+  const lines = items
+    .filter(({ attempt, stream }) => attempt === last && stream !== 'system')
+    .map(read)
+    .filter(({ command }) => command !== 'endgroup')
+    .slice(-LAST_LINES)
+    .map(({ text }) => plain(text));
   if (lines.length === 0) return null;
   return (
     <div data-testid="last-lines">
@@ -70,18 +83,34 @@ export function LastLines({ path, runId, stepId }: Api<'FailedStep'>) {
   );
 }
 
-function plain(line: string): string {
-  return pieces(line)
-    .map(({ text }) => text)
-    .join('');
-}
-
 export function RetriedSteps({ run }: { run: Report }) {
   const steps = Object.entries(run.retriedSteps ?? {});
   if (steps.length === 0) return null;
   return (
     <Notice tone="warn">
       {steps.map(([path, attempt]) => `${path} passed only on attempt ${attempt}.`).join(' ')}
+    </Notice>
+  );
+}
+
+export function Warnings({ run: { warnings = [] } }: { run: Report & { warnings?: string[] } }) {
+  const [first, ...others] = warnings.map((warning, index) => (
+    <p key={index}>
+      <Prose text={warning} />
+    </p>
+  ));
+  if (!first) return null;
+  return (
+    <Notice tone="warn">
+      <div data-testid="warnings">
+        {first}
+        {others.length > 0 && (
+          <details>
+            <summary>{counted(others.length, 'more warning')}</summary>
+            {others}
+          </details>
+        )}
+      </div>
     </Notice>
   );
 }

@@ -1,5 +1,6 @@
 // The view of one run: what it is, what it needs from a person, and its tabs.
 
+import type { ComponentChildren } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { useLive } from '../../api/live';
 import { useLoad } from '../../api/query';
@@ -18,12 +19,13 @@ import { ChildrenTab } from './ChildrenTab';
 import { DataTab } from './DataTab';
 import { DefinitionTab } from './DefinitionTab';
 import { EventsTab } from './EventsTab';
-import { FailureBanner, LastLines, RetriedSteps } from './Highlights';
+import { FailureBanner, LastLines, RetriedSteps, Warnings } from './Highlights';
 import { type LoadedRun, loadRun } from './load';
 import { RunActions } from './RunActions';
 import { RunFacts } from './RunFacts';
 import { GraphTab, StepsTab } from './StepsTab';
 import { itemLabel } from './steps';
+import { useTabs } from './tabs';
 import './run.css';
 
 /** The events of blocks and items belong to child runs, so they are not on the stream of this run. */
@@ -57,17 +59,8 @@ function Body({ run, steps, failed, explanation, approvals }: LoadedRun) {
     // On a phone, the panel would push the list of steps off the screen.
     if (failed && !param('step') && !isNarrow.value) setParams({ step: failed });
   }, [failed]);
-  const tabs = {
-    steps: 'Steps',
-    ...(!isNarrow.value && { graph: 'Graph and time line' }),
-    logs: 'Logs',
-    transcript: 'Transcript',
-    events: 'Events',
-    data: 'Input and output',
-    definition: 'Definition',
-    children: 'Children',
-  };
-  const content = {
+  const tabs = useTabs(run);
+  const content: Record<string, ComponentChildren> = {
     steps: <StepsTab run={run} steps={steps} failed={failed} />,
     graph: <GraphTab run={run} steps={steps} failed={failed} />,
     logs: (
@@ -96,6 +89,7 @@ function Body({ run, steps, failed, explanation, approvals }: LoadedRun) {
         )
       )}
       <RetriedSteps run={run} />
+      <Warnings run={run} />
       {approvals.map((approval) => (
         <Card key={approval.id}>
           <Approval approval={approval} isBrief={currentTab(tabs) !== 'steps'} />

@@ -1,10 +1,12 @@
 // The actions in the header of a run.
 
 import { api } from '../../api/client';
+import { may } from '../../api/session';
 import { link, navigate } from '../../app/location';
 import { Button } from '../../kit/Button';
 import { FormDialog, openDialog } from '../../kit/Dialog';
 import { ReasonField } from '../../kit/Field';
+import { Menu } from '../../kit/Menu';
 import { isNarrow } from '../../kit/media';
 import { toast } from '../../kit/Toasts';
 import { scopeOf } from '../runs/permissions';
@@ -77,9 +79,6 @@ function ActiveActions({ run, steps }: Props) {
         {isPaused ? 'Resume' : 'Pause'}
       </Button>
       <SignalButton id="signal" run={run} steps={steps} />
-      <RerunButton id="rerun-from-step" run={run} steps={steps}>
-        Rerun from step
-      </RerunButton>
       <CommandsButton run={run} />
       <Button id="cancel" {...write} kind="danger" unavailable={cancelling} onClick={stop('cancel')}>
         Cancel
@@ -92,33 +91,9 @@ function ActiveActions({ run, steps }: Props) {
 }
 
 function EndedActions({ run, steps }: Props) {
-  const write = { need: 'write', scope: scopeOf(run) } as const;
-  const unrepeatable = whyNotRepeatable(run);
-  const noRetry = unrepeatable || (run.status === 'completed' && 'nothing failed: rerun the run instead');
-  const start = async (query: { force?: boolean }) =>
-    showStarted(await api.post('/runs/{id}/retry', { path: { id: run.id }, query }));
-  const retry = async () => {
-    const reason = await whyOutdated(run);
-    return reason ? confirmForce(reason, start) : offeringForce(start);
-  };
-  const rerun = () => openDialog(<RerunDialog run={run} steps={steps} />);
   return (
     <>
-      <Button
-        id="retry"
-        {...write}
-        kind={noRetry ? undefined : 'primary'}
-        unavailable={noRetry}
-        onClick={retry}
-      >
-        Retry
-      </Button>
-      <Button id="rerun" {...write} unavailable={unrepeatable} onClick={rerun}>
-        Rerun
-      </Button>
-      <RerunButton id="rerun-from-step" run={run} steps={steps}>
-        Rerun from step
-      </RerunButton>
+      {may('write', scopeOf(run)) && <RunAgain run={run} steps={steps} />}
       <CommandsButton run={run} />
       <Button
         id="delete"
@@ -130,6 +105,39 @@ function EndedActions({ run, steps }: Props) {
         Delete
       </Button>
     </>
+  );
+}
+
+function RunAgain({ run, steps }: Props) {
+  const unrepeatable = whyNotRepeatable(run);
+  if (unrepeatable) {
+    return (
+      <Button id="run-again" unavailable={unrepeatable} onClick={() => {}}>
+        Run again
+      </Button>
+    );
+  }
+  const canRetry = run.status !== 'completed';
+  const start = async (query: { force?: boolean }) =>
+    showStarted(await api.post('/runs/{id}/retry', { path: { id: run.id }, query }));
+  const retry = async () => {
+    const reason = await whyOutdated(run);
+    return reason ? confirmForce(reason, start) : offeringForce(start);
+  };
+  return (
+    <Menu id="run-again" label="Run again" isPrimary={canRetry}>
+      {canRetry && (
+        <Button id="retry" onClick={retry}>
+          Retry failed steps
+        </Button>
+      )}
+      <Button id="rerun" onClick={() => openDialog(<RerunDialog run={run} steps={steps} />)}>
+        Rerun all steps
+      </Button>
+      <RerunButton id="rerun-from-step" run={run} steps={steps}>
+        Rerun from a step
+      </RerunButton>
+    </Menu>
   );
 }
 

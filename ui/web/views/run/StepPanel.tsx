@@ -1,4 +1,4 @@
-// Everything about one step: its error, attempts, items, log, input and output.
+// Everything about one step: its error, summary, attempts, items, log, input and output.
 
 import { useQuery } from '../../api/query';
 import { may } from '../../api/session';
@@ -22,6 +22,7 @@ import { PlayButton } from './RunActions';
 import { RunLink } from './RunLink';
 import type { Row } from './rows';
 import { SignalButton } from './Signal';
+import { Summary } from './Summary';
 import { spansOf, timeIn } from './spans';
 import { hasFailed, outermost, type Report, type Step } from './steps';
 
@@ -60,6 +61,7 @@ export function StepPanel({ run, steps, rows, isLoading, path, failed }: PanelPr
       ) : row?.item ? (
         <>
           <Obstacle step={row.item} />
+          <Summary row={row} />
           <Value name="Item" value={row.item.value} />
           <Value name="Output" value={row.item.output} />
         </>
@@ -99,6 +101,7 @@ function StepBody({ owner: run, step, item, isInBanner }: Row & { step: Step; is
   return (
     <>
       {!isInBanner && (failures ?? <Obstacle step={step} />)}
+      <Summary row={{ step, item }} />
       {step.items && <Items run={run} step={step} counts={step.items} />}
       {log && <LogViewer source={{ ...log, isOneTask }} attempt={(isOneTask && step.attempts) || 1} />}
       <Facts

@@ -10,6 +10,7 @@ import { LogViewer } from '../logs/LogViewer';
 import { useRows } from './rows';
 import { StepList } from './StepList';
 import { StepPanel } from './StepPanel';
+import { Summaries } from './Summary';
 import { noteOf, onlyGroups, outermost, type Report, type Step, titleOf } from './steps';
 import { Timeline } from './Timeline';
 
@@ -26,6 +27,8 @@ const EDGES_EVERY_MS = 60_000;
 export function StepsTab(props: Props) {
   const selected = param('step');
   const { rows, query } = useRows(props.run, selected);
+  const summaries = <Summaries rows={rows} selected={selected} />;
+  const hasOverview = !selected && !isNarrow.value;
   return (
     <>
       {query.error !== undefined && <ErrorNotice error={query.error} />}
@@ -34,13 +37,15 @@ export function StepsTab(props: Props) {
         {selected && (
           <StepPanel key={selected} {...props} rows={rows} isLoading={!query.data} path={selected} />
         )}
-        {!selected && !isNarrow.value && (
+        {hasOverview && (
           <div class="stack">
+            {summaries}
             <RunGraph {...props} />
             <LogViewer source={{ run: props.run.id }} />
           </div>
         )}
       </div>
+      {!hasOverview && summaries}
     </>
   );
 }

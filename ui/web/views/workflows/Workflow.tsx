@@ -5,7 +5,7 @@ import { useLive } from '../../api/live';
 import { useLoad, useQuery } from '../../api/query';
 import { may } from '../../api/session';
 import type { Api } from '../../api/types';
-import { link } from '../../app/location';
+import { link, param } from '../../app/location';
 import { CopyId } from '../../kit/Copy';
 import { Card, currentTab, Facts, PageHeader, Tabs } from '../../kit/Layout';
 import { ErrorNotice, Loaded, Notice } from '../../kit/Notice';
@@ -60,9 +60,10 @@ function Details({ workflow }: Props) {
   const schedules = useLoad([name], (signal) => loadSchedules([workflow], signal));
   const outcomes = useOutcomes([name]).data?.outcomes.get(name);
   const next = nextStart(workflow, schedules.data);
+  const hasSchedules = Boolean(schedules.data?.length || schedules.error) || param('tab') === 'schedules';
   const tabs = {
     summary: 'Summary',
-    schedules: 'Schedules',
+    ...(hasSchedules && { schedules: 'Schedules' }),
     versions: 'Versions',
     definition: 'Definition',
     ...(may('write') && { edit: 'Edit' }),
