@@ -69,7 +69,7 @@ fn check(reader: &mut Reader<'_>, node: &Node) -> Option<JsonValue> {
         reader.report.hint("put the value into the step's `env`, and write \"$NAME\" in the script");
     }
     let shell = node.get("shell").and_then(|shell| reader.text(shell, "`shell`"));
-    let shell = super::script::launcher(reader, shell).or_else(|| shell.map(str::to_owned));
+    let shell = super::script::launcher(reader, shell, run).or_else(|| shell.map(str::to_owned));
     let (max, timeout) = (reader.integer(node, "max", 1..=CHECKS_MAX), milliseconds(reader, node, "timeout"));
     Some(without_nulls(json!({ "run": run, "max": max, "shell": shell, "timeout": timeout })))
 }

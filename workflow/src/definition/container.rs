@@ -82,10 +82,11 @@ fn check_needs(reader: &mut Reader<'_>, node: &Node, services: &Map<String, Json
 }
 
 fn service(reader: &mut Reader<'_>, node: &Node) -> JsonValue {
-    let mut service = if node.get("run").is_some() {
+    let mut service = if let Some(run) = node.get("run") {
         let known = ["run", "env", "port", "ready", "readyTimeout", "needs"];
         reader.fields(node, "a service with `run`", &known, &[]);
-        super::script::launcher(reader, None).map_or_else(|| json!({}), |shell| json!({ "shell": shell }))
+        let shell = super::script::launcher(reader, None, run.text().unwrap_or_default());
+        shell.map_or_else(|| json!({}), |shell| json!({ "shell": shell }))
     } else {
         let known = [
             "image",

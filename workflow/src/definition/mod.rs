@@ -11,6 +11,7 @@ mod cache;
 mod cache_scope;
 mod call;
 mod container;
+mod dash_habits;
 mod document;
 pub mod drawing;
 pub mod duration;

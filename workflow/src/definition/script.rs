@@ -4,7 +4,7 @@
 use orc_domain::Rules;
 use serde_json::{Map, Value as JsonValue};
 
-use super::{inherit::Defaults, read::Reader, template};
+use super::{dash_habits, inherit::Defaults, read::Reader, template};
 
 /// The programs that all worker versions recognize by name.
 const KNOWN: [&str; 3] = ["sh", "bash", "python3"];
@@ -46,7 +46,7 @@ pub(super) fn finish(reader: &mut Reader<'_>, config: &mut Map<String, JsonValue
     let text = |key: &str| config.get(key).and_then(JsonValue::as_str);
     let Some(script) = text("script") else { return };
     let program = text("shell").or_else(|| first_line(script)).map(str::trim);
-    if let Some(shell) = launcher(reader, program) {
+    if let Some(shell) = launcher(reader, program, script) {
         config.insert("shell".to_owned(), shell.into());
         return set_ci(reader, config);
     }
@@ -75,16 +75,18 @@ pub(super) fn finish(reader: &mut Reader<'_>, config: &mut Map<String, JsonValue
 ///
 /// The command tries each candidate where the script runs, which may be a sandbox or a container. It needs
 /// nothing new from a worker, so a pool of mixed versions gives one result. See decision 096.
-pub(super) fn launcher(reader: &mut Reader<'_>, given: Option<&str>) -> Option<String> {
+pub(super) fn launcher(reader: &mut Reader<'_>, given: Option<&str>, script: &str) -> Option<String> {
+    if !reader.prefers_bash && !reader.is_strict {
+        return None;
+    }
+    let given = given.or_else(|| dash_habits::needs_sh(script).then_some("sh"));
     let given = given
         .map(|given| known(given).filter(|(_, options)| options.is_empty()).map_or(given, |known| known.0));
     let (mut candidates, fallback) = match given {
         // Bash before 4.4 lacks `inherit_errexit`.
-        None if reader.prefers_bash || reader.is_strict => {
-            (vec![format!("{BASH} -O inherit_errexit"), BASH.to_owned()], "sh")
-        }
+        None => (vec![format!("{BASH} -O inherit_errexit"), BASH.to_owned()], "sh"),
         Some(shell) if reader.is_strict && PLAIN_SHELLS.contains(&shell) => (Vec::new(), shell),
-        _ => return None,
+        Some(_) => return None,
     };
     if reader.is_strict {
         candidates.push(fallback.to_owned());

@@ -92,6 +92,13 @@ pub(super) fn check(reader: &mut Reader<'_>, step: &Node, own: &Defaults<'_>) {
             reader.report.warn_once(node, &warning);
         }
     }
+    let is_default = chosen.is_none() && !own.script.contains_key("shell") && knows_caller;
+    if is_default
+        && (reader.prefers_bash || reader.is_strict)
+        && let Some(warning) = super::dash_habits::warning(script, reader.is_strict)
+    {
+        reader.report.advise(node, &warning);
+    }
     if ends_in_background(&text) {
         let warning = "a program that is started with `&` ends with its step: declare it in `services`, or use \
                        it in the same script";
@@ -113,7 +120,7 @@ fn prints(command: &Command, start: &str) -> bool {
     command.words().first() == Some(&"echo") && rest.is_some_and(|rest| rest.starts_with([' ', ':']))
 }
 
-fn bash_syntax(command: &Command) -> Option<&'static str> {
+pub(super) fn bash_syntax(command: &Command) -> Option<&'static str> {
     let words = command.words();
     let program = *words.first()?;
     let is_test = matches!(program, "[" | "test");

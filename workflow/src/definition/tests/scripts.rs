@@ -133,6 +133,33 @@ fn a_script_of_a_repository_runs_in_bash_and_keeps_the_result_of_dash() {
 }
 
 #[test]
+fn a_script_for_dash_stays_in_sh_or_gets_a_warning() {
+    for (script, is_in_bash, warning) in [
+        ("UID=$(id -u) docker compose up", false, ""),
+        ("export A=$(id -g) GROUPS=a", false, ""),
+        ("while read -r NAME UID; do :; done", false, ""),
+        (r#"echo "\33[1m" '\u00e9'"#, false, ""),
+        ("aws --query [].{a:a,b:b} | grep -E [0-9]{1,3}", false, ""),
+        ("A=1 docker build --build-arg UID=$(id -u) .; export UID", true, ""),
+        (r"echo $A | sed 's/(a)/\1/'; echo -e '\x41' '{a,b}' ${A:-a,b}", true, ""),
+        ("[[ -f a ]]; mkdir {a,b}", true, ""),
+        ("mkdir {a,b}", true, "Bash expands `{a,b}`"),
+        ("UID=1; [[ -f a ]]", true, "set `UID`"),
+        ("UID=1; echo ${A:0:7}", true, "set `UID`"),
+        ("UID=1; cat <<END\nEND\n[[ -f a ]]", true, "set `UID`"),
+    ] {
+        let compiled = file("", &format!("run: {}", json!(script))).unwrap();
+        assert_eq!(task(&compiled.definition.steps[0]).1["shell"].is_string(), is_in_bash, "{script}");
+        let warnings = compiled.warnings.concat();
+        assert!(
+            warnings.contains(warning) && warnings.is_empty() == warning.is_empty(),
+            "{script}: {warnings}"
+        );
+    }
+    assert!(file("strict: true", "run: 'mkdir {a,b}'").unwrap().warnings.is_empty());
+}
+
+#[test]
 fn a_script_runs_in_sh_where_there_is_no_bash() {
     for top in ["", "strict: true"] {
         let step = json!({ "run": "echo \"$1\"; false; echo on" });
