@@ -195,14 +195,16 @@ pub(crate) fn masks(file: &Path) -> Vec<String> {
     Stored::read(file).unwrap_or_default().masks
 }
 
-pub(crate) fn add_mask(file: &Path, value: &str) -> io::Result<()> {
+pub(crate) fn add_masks(file: &Path, values: &[String]) -> io::Result<()> {
     let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
     let mut stored = Stored::read(file)?;
-    if stored.masks.iter().any(|known| known == value) {
-        return Ok(());
+    let count = stored.masks.len();
+    for value in values {
+        if !stored.masks.contains(value) {
+            stored.masks.push(value.clone());
+        }
     }
-    stored.masks.push(value.to_owned());
-    stored.write(file)
+    if stored.masks.len() == count { Ok(()) } else { stored.write(file) }
 }
 
 /// Adapts the content of [`FILE`] to a workspace that has another path.

@@ -1,7 +1,10 @@
-//! The values that programs hide by printing `::add-mask::VALUE`. A workspace keeps them for its later steps.
+//! The values that programs hide by printing `::add-mask::VALUE`. All steps of a workspace share them. Steps without
+//! a workspace share them with the other such steps of their run on this worker.
 
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use orc_client::TaskCtx;
 
 use crate::exports;
 use crate::workdir::AttemptDir;
@@ -11,6 +14,17 @@ const COUNT_MAX: usize = 256;
 const BYTES_MAX: usize = 64 * 1024;
 /// The redactor ignores shorter values.
 const VALUE_BYTES_MIN: usize = 4;
+/// How many runs keep their values between their steps.
+const IDLE_RUNS_MAX: usize = 256;
+
+/// The most recently used list is the last.
+static LISTS: Mutex<Vec<(Owner, Masks)>> = Mutex::new(Vec::new());
+
+#[derive(PartialEq)]
+enum Owner {
+    Workspace(String),
+    Run(String),
+}
 
 /// Clones share their values.
 #[derive(Clone, Default)]
@@ -37,39 +51,78 @@ pub(crate) enum NotMasked {
 }
 
 impl Masks {
-    /// The values of the earlier steps in the workspace, if there is one.
-    pub(crate) fn of(dir: &AttemptDir) -> Self {
-        Self::in_file(dir.workspace.as_ref().map(|workspace| workspace.private.join(exports::FILE)))
+    /// The values of an attempt, including those that its workspace has stored.
+    pub(crate) fn of(ctx: &TaskCtx, dir: &AttemptDir) -> Self {
+        let file = dir.workspace.as_ref().map(|workspace| workspace.private.join(exports::FILE));
+        Self::in_memory(ctx).with_file(file)
     }
 
-    fn in_file(file: Option<PathBuf>) -> Self {
-        let values = file.as_deref().map(exports::masks).unwrap_or_default();
-        Self { values: Arc::new(Mutex::new(values)), file }
+    /// The list that [`Masks::of`] has filled, and to which parallel steps add.
+    pub(crate) fn in_memory(ctx: &TaskCtx) -> Self {
+        let workspace = ctx.setup().and_then(|setup| setup.workspace.as_ref());
+        let owner = match (workspace, ctx.run_id()) {
+            (Some(workspace), _) => Owner::Workspace(workspace.id.clone()),
+            (None, Some(run)) => Owner::Run(run.to_owned()),
+            (None, None) => return Self::default(),
+        };
+        let (mut lists, mut idle_count) = (LISTS.lock().unwrap_or_else(PoisonError::into_inner), 0);
+        let known = lists.iter().position(|(known, _)| *known == owner);
+        let masks = known.map(|at| lists.remove(at).1).unwrap_or_default();
+        lists.retain(|(owner, masks)| {
+            if Arc::strong_count(&masks.values) > 1 {
+                return true;
+            }
+            let is_needed = matches!(owner, Owner::Run(_)) && !masks.values().is_empty();
+            idle_count += usize::from(is_needed);
+            is_needed
+        });
+        if idle_count > IDLE_RUNS_MAX
+            && let Some(oldest) = lists.iter().position(|(_, masks)| Arc::strong_count(&masks.values) == 1)
+        {
+            lists.remove(oldest);
+        }
+        lists.push((owner, masks.clone()));
+        masks
     }
 
-    /// Adds the text after [`COMMAND`].
+    fn with_file(self, file: Option<PathBuf>) -> Self {
+        for value in file.as_deref().map(exports::masks).unwrap_or_default() {
+            let mut values = self.values();
+            if !values.contains(&value) {
+                values.push(value);
+            }
+        }
+        Self { file, ..self }
+    }
+
+    /// Hides the text after [`COMMAND`], and stores it for later steps.
     pub(crate) fn add(&self, text: &str) -> Result<(), NotMasked> {
+        let added = self.hide(text)?;
+        let Some(file) = &self.file else { return Ok(()) };
+        exports::add_masks(file, &added).map_err(NotMasked::Unsaved)
+    }
+
+    /// Like [`Masks::add`], but stores nothing. Returns the forms of the value.
+    pub(crate) fn hide(&self, text: &str) -> Result<Vec<String>, NotMasked> {
         // The libraries for GitHub Actions escape line breaks, and `echo` does not.
         let unescaped = text.replace("%0D", "\r").replace("%0A", "\n").replace("%25", "%");
-        self.add_value(text)?;
-        self.add_value(&unescaped)
-    }
-
-    fn add_value(&self, value: &str) -> Result<(), NotMasked> {
+        let forms = if text.is_empty() { Vec::new() } else { vec![text.to_owned(), unescaped] };
         let mut values = self.values();
-        if value.is_empty() || values.iter().any(|known| known == value) {
-            return Ok(());
+        for form in &forms {
+            if values.contains(form) {
+                continue;
+            }
+            if form.len() < VALUE_BYTES_MIN {
+                return Err(NotMasked::Short);
+            }
+            if values.len() >= COUNT_MAX
+                || values.iter().map(String::len).sum::<usize>() + form.len() > BYTES_MAX
+            {
+                return Err(NotMasked::Full);
+            }
+            values.push(form.clone());
         }
-        if value.len() < VALUE_BYTES_MIN {
-            return Err(NotMasked::Short);
-        }
-        if values.len() >= COUNT_MAX
-            || values.iter().map(String::len).sum::<usize>() + value.len() > BYTES_MAX
-        {
-            return Err(NotMasked::Full);
-        }
-        values.push(value.to_owned());
-        self.file.as_deref().map_or(Ok(()), |file| exports::add_mask(file, value)).map_err(NotMasked::Unsaved)
+        Ok(forms)
     }
 
     /// The list only grows.
@@ -83,14 +136,43 @@ pub(crate) fn value_in(line: &str) -> Option<&str> {
     line.trim_start().strip_prefix(COMMAND).map(str::trim)
 }
 
+/// Like [`value_in`], but the command may also follow an output that lacked its line break. Quoted source code is no
+/// command.
+pub(crate) fn value_at_end(line: &str) -> Option<&str> {
+    value_in(line).or_else(|| {
+        let value = line.split_once(COMMAND)?.1.trim();
+        (!value.contains([' ', '"', '\'', '`', '$', '\\'])).then_some(value)
+    })
+}
+
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
+    use orc_client::worker::StopHandle;
+
     use super::*;
+
+    /// An attempt whose masks reach no other test.
+    pub(crate) fn of_new_run() -> (TaskCtx, StopHandle) {
+        let run = crate::random_name();
+        let order = format!(r#"{{"taskId":"task_1","token":1,"action":"run","runId":"{run}"}}"#);
+        TaskCtx::detached(serde_json::from_str(&order).expect("an order"))
+    }
+
+    #[test]
+    fn the_steps_of_a_run_share_their_values_and_other_runs_do_not() {
+        let ((ctx, _stop), (other, _stop_other)) = (of_new_run(), of_new_run());
+        let running = Masks::in_memory(&ctx);
+        Masks::in_memory(&ctx).add("one-value").unwrap();
+        assert_eq!(*running.values(), ["one-value"]);
+        drop(running);
+        assert!(Masks::in_memory(&other).values().is_empty());
+        assert_eq!(*Masks::in_memory(&ctx).values(), ["one-value"]);
+    }
 
     #[test]
     fn a_later_step_gets_the_values_of_parallel_steps() {
         let folder = tempfile::tempdir().unwrap();
-        let step = || Masks::in_file(Some(folder.path().join("file")));
+        let step = || Masks::default().with_file(Some(folder.path().join("file")));
         let (first, second) = (step(), step());
         first.add("one-value").unwrap();
         second.add("two%0Alines").unwrap();

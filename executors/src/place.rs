@@ -82,7 +82,7 @@ impl Place<'_> {
         };
         self.add_variables(&mut program)?;
         program.env.extend(links.variables());
-        program.masks.get_or_insert_with(|| Masks::of(dir));
+        program.masks.get_or_insert_with(|| Masks::of(ctx, dir));
         let ended = if let Some(container) = &setup.container {
             let job = container::Job {
                 engine: workdir.isolation.engine()?,

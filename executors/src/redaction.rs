@@ -61,6 +61,11 @@ impl Redaction {
         Self { masked: masks.map(|masks| Arc::new(Masked { masks, built })), ..self }
     }
 
+    /// For the output of a service, which may show a value before a script hides it.
+    pub(crate) fn of_masks(ctx: &TaskCtx) -> Self {
+        Self::of(ctx).with_masks(Some(Masks::in_memory(ctx)))
+    }
+
     pub(crate) fn masks(&self) -> Option<&Masks> {
         self.masked.as_ref().map(|masked| &masked.masks)
     }

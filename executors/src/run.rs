@@ -185,7 +185,7 @@ async fn run(ctx: TaskCtx, mut run: Run, scripts: Scripts) -> Result<Value, Task
         .map_err(before_start)?;
     crate::toolchains::add_variables(&setup.toolchains, &mut run.env);
     let credentials = if setup.confined { Vec::new() } else { scripts.workdir.pass_env(&mut run.env) };
-    let redaction = Redaction::with_credentials(&ctx, &credentials).with_masks(Some(Masks::of(&dir)));
+    let redaction = Redaction::with_credentials(&ctx, &credentials).with_masks(Some(Masks::of(&ctx, &dir)));
     show_script(&ctx, &run, &redaction);
     let _temp =
         crate::job::add_variables(&scripts.workdir, &setup, &dir, &mut run.env).map_err(before_start)?;
@@ -350,6 +350,7 @@ mod tests {
     use tokio::fs::read_to_string;
 
     use super::*;
+    use crate::masks::tests::of_new_run;
     use crate::tests::context;
 
     async fn outcome(payload: Value) -> Result<Value, TaskError> {
@@ -489,7 +490,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_masked_value_is_in_no_log_error_stream_or_summary() {
-        let (ctx, _stop) = context();
+        let (ctx, _stop) = of_new_run();
         let script = "echo ::add-mask::t0ken; echo got t0ken; echo '# t0ken' >>$ORC_SUMMARY; exit 1";
         let failure = outcome_of(ctx.clone(), json!({ "run": script })).await.unwrap_err();
         assert_eq!(failure.message, "exit code 1: got ***");
@@ -498,13 +499,13 @@ mod tests {
         assert_eq!(ctx.logged()[0].text, "got ***");
 
         let script = "echo ::add-mask::t0ken >&2; echo t0ken >$ORC_OUTPUT";
-        let failure = outcome(json!({ "run": script })).await.unwrap_err();
+        let failure = outcome_of(of_new_run().0, json!({ "run": script })).await.unwrap_err();
         assert_eq!(failure.message, "$ORC_OUTPUT has a line without `=`: ***");
     }
 
     #[tokio::test]
     async fn a_mask_changes_no_written_output_and_warns_of_it() {
-        let (ctx, _stop) = context();
+        let (ctx, _stop) = of_new_run();
         let script = "echo ::add-mask::rejected; echo verdict=rejected >$ORC_OUTPUT";
         assert_eq!(outcome_of(ctx.clone(), json!({ "run": script })).await.unwrap()["verdict"], "rejected");
         assert!(ctx.logged()[0].text.contains("pass it through $ORC_ENV"));

@@ -13,6 +13,7 @@ use orc_internal::{
 use tokio::time::Instant;
 
 use crate::cut;
+use crate::masks::Masks;
 use crate::redaction::Redaction;
 use crate::store_outage::in_spare_time;
 
@@ -44,7 +45,7 @@ impl Transcript {
     pub(super) fn new(ctx: &TaskCtx, credentials: &[(String, String)]) -> Self {
         Self {
             ctx: ctx.clone(),
-            redaction: Redaction::with_credentials(ctx, credentials),
+            redaction: Redaction::with_credentials(ctx, credentials).with_masks(Some(Masks::in_memory(ctx))),
             lines: Arc::default(),
         }
     }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use orc_client::TaskError;
 use orc_client::wire::LogStream;
 use orc_client::wire::container::Service;
+use orc_internal::redaction::End;
 use serde_json::Value;
 use tokio::time::{sleep, timeout};
 
@@ -13,6 +14,7 @@ use super::OUT_OF_MEMORY;
 use super::attempt::{Attempt, NewContainer, QUOTE_BYTES};
 use super::options::{invalid, limits};
 use super::script::memory_advice;
+use crate::redaction::Redaction;
 use crate::services::{LOG_BYTES, READY_TIMEOUT, exited, not_ready};
 
 pub(super) type Services = BTreeMap<String, Service>;
@@ -121,12 +123,14 @@ pub(super) fn ended(name: &str, service: &Service, state: &Value) -> Option<Task
 
 /// Copies the end of each service's output to the attempt's log.
 pub(super) async fn show_logs(attempt: &Attempt<'_>, services: &Services) {
+    let redaction = Redaction::of_masks(attempt.ctx);
     for (name, service) in services {
         let container = container_name(attempt, name);
         let Ok(state) = attempt.state(&container).await else { continue };
         let Ok(logs) = attempt.call(&["logs", &container], "").await else { continue };
         let end = ended(name, service, &state).map(|error| error.message).unwrap_or_default();
         for text in [logs.stdout.quote(LOG_BYTES), logs.stderr.quote(LOG_BYTES), end] {
+            let text = redaction.line(&text, End::Complete);
             for line in text.lines() {
                 attempt.ctx.log_in_turn(&LogStream::Stderr, format!("[{name}] {line}")).await;
             }

@@ -142,15 +142,17 @@ impl Lines {
         }
     }
 
-    /// Returns whether the line is the command that adds a mask.
+    /// Adds the mask in the line, if there is one. Returns whether the line has nothing else.
     fn add_mask(&self) -> bool {
         let line = String::from_utf8_lossy(&self.line);
-        let Some((masks, value)) = self.redaction.masks().zip(masks::value_in(&line)) else { return false };
+        // A protocol may quote the command.
+        let value = if self.is_parsed() { masks::value_in(&line) } else { masks::value_at_end(&line) };
+        let Some((masks, value)) = self.redaction.masks().zip(value) else { return false };
         let added = if self.is_cut { Err(NotMasked::Long) } else { masks.add(value) };
         if let Err(why) = added {
             self.ctx.log_to(&LogStream::System, format!("Warning: {why}"));
         }
-        true
+        masks::value_in(&line).is_some()
     }
 
     async fn log(&mut self, exit: Exit) {
@@ -263,6 +265,15 @@ mod tests {
         }
         lines.push(b"\n").await;
         assert_eq!(texts(&ctx), ["3", "5"]);
+    }
+
+    #[tokio::test]
+    async fn a_mask_after_an_unfinished_line_counts_but_source_code_does_not() {
+        let (ctx, _stop) = context();
+        let redaction = Redaction::default().with_masks(Some(Masks::default()));
+        let mut lines = Lines::new(ctx.clone(), LogStream::Stdout, redaction);
+        lines.push(b"Login...::add-mask::t0ken\necho ::add-mask::$NAME\nt0ken $NAME\n").await;
+        assert_eq!(texts(&ctx), ["Login...::add-mask::***", "echo ::add-mask::***", "*** $NAME"]);
     }
 
     #[tokio::test]

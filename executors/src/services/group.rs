@@ -6,6 +6,7 @@ use std::sync::Arc;
 use orc_client::wire::container::Service;
 use orc_client::wire::{LogStream, codes};
 use orc_client::{TaskCtx, TaskError};
+use orc_internal::redaction::End;
 use serde::Deserialize;
 
 use super::Links;
@@ -13,6 +14,7 @@ use super::ports::Port;
 use super::process::{Process, ProcessSetup, Surroundings};
 use crate::container::SharedServices;
 use crate::place::Place;
+use crate::redaction::Redaction;
 use crate::sandbox::SandboxSetup;
 
 /// An entry of `serviceGroups` in a step's setup.
@@ -109,8 +111,9 @@ impl Group {
         if let Some(containers) = &self.containers {
             Box::pin(containers.show_logs(ctx)).await;
         }
+        let redaction = Redaction::of_masks(ctx);
         for line in self.processes.iter().flat_map(Process::last_lines).collect::<Vec<_>>() {
-            ctx.log_in_turn(&LogStream::Stderr, line).await;
+            ctx.log_in_turn(&LogStream::Stderr, redaction.line(&line, End::Complete)).await;
         }
     }
 

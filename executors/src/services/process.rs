@@ -18,6 +18,7 @@ use super::{GroupSetup, LOG_BYTES, Links, READY_TIMEOUT, exited, not_ready};
 use crate::Workdir;
 use crate::exports::Exports;
 use crate::job::{self, TempFolder};
+use crate::masks::Masks;
 use crate::place::{Place, no_folder};
 use crate::process::{Finished, Folder, OutputLog, Program, Stopped};
 use crate::setup::StepSetup;
@@ -160,6 +161,7 @@ pub(super) struct Surroundings {
     links: Links,
     env: BTreeMap<String, String>,
     hidden: Vec<(String, String)>,
+    masks: Masks,
     _temp: Option<TempFolder>,
 }
 
@@ -180,7 +182,8 @@ impl Surroundings {
         env.entry("ORC_CONTEXT".to_owned()).or_insert_with(|| "none".to_owned());
         let order = json!({ "taskId": ctx.task_id(), "runId": ctx.run_id(), "token": 0, "action": "run" });
         let order = serde_json::from_str(&order.to_string()).expect("the other fields have defaults");
-        Ok(Self { order, workdir, setup, dir, path_front, links, env, hidden, _temp: temp })
+        let masks = Masks::of(ctx, &dir);
+        Ok(Self { order, workdir, setup, dir, path_front, links, env, hidden, masks, _temp: temp })
     }
 
     fn program(&self, service: &ProcessSetup, port: &Port) -> Program {
@@ -192,6 +195,7 @@ impl Surroundings {
             scrubbed: true,
             env: env.into_iter().map(|(name, value)| (name.into(), value.into())).collect(),
             credentials: self.hidden.clone(),
+            masks: Some(self.masks.clone()),
             output_bytes: LOG_BYTES,
             output_log: OutputLog::Lines,
             merges_streams: true,

@@ -151,7 +151,7 @@ impl<'a> Progress<'a> {
         self.end_message();
         // A secret can be spread over several pieces.
         let redaction = Redaction::with_credentials(self.attempt.ctx, &self.attempt.environment.credentials)
-            .with_masks(Some(Masks::of(self.attempt.place.dir)));
+            .with_masks(Some(Masks::in_memory(self.attempt.ctx)));
         let mut answer = Answer::from_text(redaction.output(self.last_message.trim(), End::Complete));
         answer.metadata.extend(self.session.map(|id| ("sessionId".to_owned(), id.into())));
         answer.metadata.extend(self.usage.map(|usage| ("usage".to_owned(), usage)));
