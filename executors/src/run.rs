@@ -504,6 +504,16 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn a_value_on_the_other_stream_never_overtakes_its_mask() {
+        let (ctx, _stop) = of_new_run();
+        let script = "for i in $(seq 20); do echo ::add-mask::a$i-value; echo a$i-value >&2; \
+                      echo ::add-mask::b$i-value >&2; echo b$i-value; done";
+        outcome_of(ctx.clone(), json!({ "run": script })).await.unwrap();
+        let printed = ctx.logged().into_iter().filter(|line| line.stream != wire::LogStream::System);
+        assert_eq!(printed.map(|line| line.text).collect::<Vec<_>>(), ["***"; 40]);
+    }
+
+    #[tokio::test]
     async fn a_mask_changes_no_written_output_and_warns_of_it() {
         let (ctx, _stop) = of_new_run();
         let script = "echo ::add-mask::rejected; echo verdict=rejected >$ORC_OUTPUT";

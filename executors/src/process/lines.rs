@@ -84,6 +84,21 @@ impl Lines {
         }
     }
 
+    /// Hides the masks that `chunk` completes, before [`Lines::push`] stores them and reports their mistakes.
+    pub(super) fn hide_masks_in(&self, chunk: &[u8]) {
+        let Some(masks) = self.redaction.masks().filter(|_| !self.is_parsed()) else { return };
+        let start: &[u8] = if self.is_held || self.is_cut { &[] } else { &self.line };
+        let bytes = [start, chunk].concat();
+        let text = String::from_utf8_lossy(&bytes);
+        if !text.contains(masks::COMMAND) {
+            return;
+        }
+        let complete = text.split_inclusive(['\n', '\r']).filter(|line| line.ends_with(['\n', '\r']));
+        for value in complete.filter_map(masks::value_at_end) {
+            masks.hide(value).ok();
+        }
+    }
+
     /// Appends `chunk` and logs every complete line. Waits while the log buffer is full.
     pub(super) async fn push(&mut self, chunk: &[u8]) {
         for piece in chunk.split_inclusive(|byte| matches!(byte, b'\n' | b'\r')) {

@@ -6,6 +6,7 @@ mod access;
 mod folder;
 mod init;
 mod lines;
+mod order;
 mod streams;
 mod tail;
 mod tree;
@@ -32,6 +33,7 @@ pub use init::supervise_if_first_process;
 pub(crate) use lines::OutputLog;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) use lines::dialogue_lines;
+use order::Turn;
 use streams::Exit;
 use tail::{Reader, Tail};
 use tree::Tree;
@@ -272,8 +274,9 @@ pub(crate) fn trace_variables(ctx: &TaskCtx, program: &Program) -> impl Iterator
 /// Writes `input` to a child whose three streams are piped, and waits until it exits. Nothing is logged.
 pub(crate) async fn capture(child: &mut Child, input: &[u8], ctx: &TaskCtx) -> io::Result<Finished> {
     let tail = Tail::new(TAIL_BYTES, Redaction::of(ctx));
-    let stdout = Reader::start(child.stdout.take().expect("stdout is piped"), tail.clone(), None);
-    let stderr = Reader::start(child.stderr.take().expect("stderr is piped"), tail, None);
+    let stdout =
+        Reader::start(child.stdout.take().expect("stdout is piped"), tail.clone(), None, Turn::alone());
+    let stderr = Reader::start(child.stderr.take().expect("stderr is piped"), tail, None, Turn::alone());
     child.stdin.take().expect("stdin is piped").write_all(input).await.ok();
     let status = child.wait().await?;
     let exit = Exit::of(status);

@@ -1,6 +1,6 @@
 //! Connects the output streams of a program to the attempt's log and to their tails. Both hide secrets.
 
-use std::os::fd::OwnedFd;
+use std::os::fd::{AsFd, OwnedFd};
 use std::process::ExitStatus;
 use std::{env, io};
 
@@ -10,6 +10,7 @@ use orc_internal::redaction::End;
 use tokio::process::{Child, ChildStderr, ChildStdout, Command};
 
 use super::lines::Lines;
+use super::order::Turn;
 use super::tail::{Reader, Tail};
 use super::{Finished, OutputLog, Program, TAIL_BYTES};
 use crate::credentials;
@@ -62,15 +63,24 @@ pub(super) fn read(child: &mut Child, program: &Program, ctx: &TaskCtx) -> (Read
         ..of_stderr.clone()
     };
     let [of_stdout, of_stderr] = [of_stdout, of_stderr].map(|known| known.with_masks(program.masks.clone()));
+    let (stdout, stderr) =
+        (child.stdout.take().expect("stdout is piped"), child.stderr.take().expect("stderr is piped"));
+    // A dialogue may stop reading, which must not hold up standard error.
+    let [first, second] = match program.output_log {
+        OutputLog::Lines if program.masks.is_some() => Turn::pair([stdout.as_fd(), stderr.as_fd()]),
+        _ => [Turn::alone(), Turn::alone()],
+    };
     let stdout = Reader::start(
-        child.stdout.take().expect("stdout is piped"),
+        stdout,
         Tail::new(program.output_bytes, of_stdout.clone()),
         Lines::of_output(ctx.clone(), &program.output_log, of_stdout),
+        first,
     );
     let stderr = Reader::start(
-        child.stderr.take().expect("stderr is piped"),
+        stderr,
         Tail::new(TAIL_BYTES, of_stderr.clone()),
         Some(Lines::new(ctx.clone(), LogStream::Stderr, of_stderr)),
+        second,
     );
     (stdout, stderr)
 }

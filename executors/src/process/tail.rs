@@ -7,16 +7,16 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use orc_internal::redaction::{CUT_MARK, Cuts};
-use tokio::io::{AsyncRead, AsyncReadExt};
+use tokio::io::AsyncRead;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
 use super::lines::Lines;
+use super::order::Turn;
 use super::streams::Exit;
 use crate::cut;
 use crate::redaction::{Redaction, in_outputs};
 
-const CHUNK_BYTES: usize = 16 * 1024;
 /// Limits how much output is still read after the program has exited. The reader task alternates between
 /// reading a chunk and logging it. This number of switches is enough to empty the pipe.
 const SWITCHES_MAX: u32 = 256;
@@ -113,20 +113,23 @@ impl Reader {
         mut stream: impl AsyncRead + Send + Unpin + 'static,
         tail: Tail,
         mut log: Option<Lines>,
+        turn: Turn,
     ) -> Self {
         let tail = Arc::new(Mutex::new(tail));
         let shared = Arc::clone(&tail);
         let switches = Arc::new(AtomicU32::new(0));
         let task_switches = Arc::clone(&switches);
         let task = tokio::spawn(async move {
-            let mut chunk = vec![0; CHUNK_BYTES];
-            // Treat a read error as the end of the pipe.
-            while let Ok(count @ 1..) = stream.read(&mut chunk).await {
+            let mut chunk = Vec::new();
+            while let count @ 1.. = turn.read(&mut stream, &mut chunk).await {
                 shared.lock().unwrap_or_else(PoisonError::into_inner).push(&chunk[..count]);
                 task_switches.fetch_add(1, Ordering::Relaxed);
                 if let Some(log) = &mut log {
+                    log.hide_masks_in(&chunk[..count]);
+                    turn.wait().await;
                     log.push(&chunk[..count]).await;
                 }
+                turn.pass();
                 task_switches.fetch_add(1, Ordering::Relaxed);
             }
             log
