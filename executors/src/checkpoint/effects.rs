@@ -2,12 +2,16 @@
 //!
 //! The stored file has four sections: the folder's path, the removed paths, `$ORC_ENV` and `$ORC_PATH`. A tar
 //! archive of the changed entries follows. A file with only one section says why the rest could not be stored.
+//!
+//! The masks of the workspace and their length come last, where older workers do not read. Their files end with the
+//! zeros of the archive, which mean no masks.
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::fs::File;
-use std::io::{self, BufRead, BufReader, BufWriter};
+use std::io::{self, BufRead, BufReader, BufWriter, Write};
 use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
@@ -20,7 +24,7 @@ use tempfile::NamedTempFile;
 use super::archive::open_root;
 use super::{StoredFolder, check_size, read_section, write_section};
 use crate::Workspace;
-use crate::exports::FILES;
+use crate::exports::{FILE, FILES, add_masks, masks};
 use crate::files::{Listed, Listing, invalid, open_inside, unpack_without, until_dropped};
 use crate::output::read_plain;
 use crate::setup::files_failed;
@@ -135,7 +139,11 @@ fn pack(
     {
         write_section(&mut output, section)?;
     }
-    changed.pack(output, is_cancelled).map(|()| Some(file))
+    changed.pack(&mut output, is_cancelled)?;
+    let masks = serde_json::to_vec(&masks(&folder.private.join(FILE)))?;
+    output.write_all(&masks)?;
+    output.write_all(&(masks.len() as u64).to_be_bytes())?;
+    output.flush().map(|()| Some(file))
 }
 
 fn unpack(folder: &StoredFolder, attempt: &Path, file: File) -> io::Result<()> {
@@ -144,6 +152,7 @@ fn unpack(folder: &StoredFolder, attempt: &Path, file: File) -> io::Result<()> {
     if input.fill_buf()?.is_empty() {
         return Err(invalid(format!("its files were not stored, because {first}")));
     }
+    add_masks(&folder.private.join(FILE), &read_masks(input.get_ref())?)?;
     for path in crate::checkout::git::entries(&read_section(&mut input)?)
         .map(|path| Path::new(OsStr::from_bytes(path)))
     {
@@ -162,4 +171,39 @@ fn unpack(folder: &StoredFolder, attempt: &Path, file: File) -> io::Result<()> {
         std::fs::write(attempt.join(name), text)?;
     }
     unpack_without(input, open_root(folder)?, &|_| false).map(drop)
+}
+
+fn read_masks(file: &File) -> io::Result<Vec<String>> {
+    let (mut length, cut) = ([0; 8], || io::Error::from(io::ErrorKind::UnexpectedEof));
+    let end = file.metadata()?.len().checked_sub(length.len() as u64).ok_or_else(cut)?;
+    file.read_exact_at(&mut length, end)?;
+    let length = u64::from_be_bytes(length);
+    let start = end.checked_sub(length).ok_or_else(cut)?;
+    let mut masks = vec![0; length as usize];
+    file.read_exact_at(&mut masks, start)?;
+    if masks.is_empty() { Ok(Vec::new()) } else { Ok(serde_json::from_slice(&masks)?) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_masks_of_a_step_move_with_its_exports() {
+        let parent = tempfile::tempdir().unwrap();
+        let [old, new] = ["old", "new"].map(|name| {
+            let private = parent.path().join(name);
+            std::fs::create_dir_all(private.join("work")).unwrap();
+            StoredFolder { root: private.join("work"), private, bytes_max: 1 << 20 }
+        });
+        add_masks(&old.private.join(FILE), &["t0ken".to_owned()]).unwrap();
+        let file = pack(&old, None, &["T=t0ken\n".to_owned(), String::new()], &|| false).unwrap().unwrap();
+        unpack(&new, parent.path(), file.reopen().unwrap()).unwrap();
+        assert_eq!(masks(&new.private.join(FILE)), ["t0ken"]);
+        assert_eq!(std::fs::read_to_string(parent.path().join("ORC_ENV")).unwrap(), "T=t0ken\n");
+
+        let of_older_worker = file.as_file().metadata().unwrap().len() - r#"["t0ken"]"#.len() as u64 - 8;
+        file.as_file().set_len(of_older_worker).unwrap();
+        unpack(&new, parent.path(), file.reopen().unwrap()).unwrap();
+    }
 }
