@@ -23,11 +23,7 @@ pub(super) type Tools = BTreeMap<&'static str, Text>;
 pub(super) fn read(reader: &mut Reader<'_>, parent: &Node, tools: &mut Tools) {
     let Some(node) = parent.get("tools") else { return };
     reader.uses_pipeline_forms = true;
-    // Every node compiles a stored source again, and an older node would reject the field.
-    if reader.rules < Rules::V6 && !reader.report.is_stored {
-        let message = "`tools` needs version 6 of the rules: run `orc cluster upgrade`";
-        reader.report.at(node, code::NOT_SUPPORTED, message);
-    }
+    reader.require_rules(node, "`tools`", Rules::V6);
     if node.value == Value::Bool(false) {
         tools.clear();
         return;

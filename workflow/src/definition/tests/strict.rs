@@ -8,7 +8,7 @@ use super::*;
 use crate::definition::repository::Files;
 
 /// The calls of `warn_once` and `warn_of_risk` in the release of `strict`. Never raise this number.
-const STRICT_CHECKS_MAX: usize = 60;
+const STRICT_CHECKS_MAX: usize = 40;
 const TWICE: &str = "name: W\nsteps:\n- { run: x, env: { A-B: 1 } }\n- { run: x, env: { A-B: 2 } }\n";
 const DROPS: &str = "a shell drops `A-B`: name variables by letters, digits and `_`, no digit first";
 
