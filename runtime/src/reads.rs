@@ -104,6 +104,13 @@ mod tests {
             })
         };
         let mut gone: JoinSet<_> = (0..2 * threads()).map(|_| read()).collect();
+        // Another test may still hold a thread.
+        let all_began = async {
+            while most.load(Ordering::SeqCst) < threads() {
+                tokio::time::sleep(Duration::from_millis(1)).await;
+            }
+        };
+        timeout(Duration::from_secs(30), all_began).await.ok();
         let none_was_done = timeout(MOMENT, gone.join_next()).await.is_err();
         gone.abort_all();
         let mut idle: Vec<_> = (0..2 * threads()).map(|_| Box::pin(read())).collect();
