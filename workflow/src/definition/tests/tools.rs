@@ -50,7 +50,7 @@ fn tools_that_cannot_be_installed_are_refused() {
         ("", "run: x, tools: { pyton: 3 }", "did you mean `python`?"),
         ("", "run: x, tools: { node: [20, 22] }", "use a `matrix`"),
         ("", "run: x, tools: { node: '22 --channel other' }", "is not a version of node"),
-        ("", "run: x, tools: { node: '${{ nothing.v }}' }", "nothing"),
+        ("", "run: x, tools: { node: '${{ steps.nothing.outputs.v }}' }", "nothing"),
         ("tools: { node: 22 }", "run: x, image: a", "set `tools: false`"),
         ("", "action: echo, tools: { node: 22 }", "set it on a `run` or `agent` step"),
     ] {
