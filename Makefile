@@ -60,7 +60,8 @@ dashboard: ## builds ui/dist from ui/web; commit both. Needs Node.js 20.19
 ## Check
 
 # These tests need a certain rate of calls, so no other test may run beside them.
-TIMED_TESTS := bench_command:: _follower_under_load _killed_under_load _restarted_under_load the_performance_targets_are_met
+TIMED_TESTS := bench_command:: _follower_under_load _killed_under_load _restarted_under_load the_performance_targets_are_met \
+  thousands_of_waits_
 
 test: setup ## the tests of the workspace, and the commands of the manual
 	@PYTHON=$(PYTHON) tools/test.sh $(TIMED_TESTS:%=--skip %)
