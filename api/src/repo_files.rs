@@ -37,7 +37,7 @@ pub struct RepoFileView {
     pub error: Option<String>,
 }
 
-/// A `cron` trigger of a file on the default branch. Only a commit changes it.
+/// A `cron` trigger of a file on the default branch. It can be paused, but only a commit changes it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
@@ -55,7 +55,13 @@ pub struct RepoScheduleView {
     pub timezone: String,
     /// What happens if the last run has not ended: `skip`, `queue`, `allow` or `cancelRunning`.
     pub overlap: String,
-    /// The next scheduled time. Absent if there is none.
+    /// The name for the routes of schedules, such as `acme/shop/.orc/ci.yaml:cron-1`.
+    #[serde(default)]
+    pub name: String,
+    /// Whether the schedule is paused.
+    #[serde(default)]
+    pub paused: bool,
+    /// The next scheduled time. Absent if there is none, and during a pause.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next: Option<Timestamp>,
     /// The id of the last run.
@@ -76,6 +82,9 @@ pub struct VerdictView {
     pub sha: String,
     /// `passed`, `failed`, `running`, `waiting`, `cancelled`, `skipped` or `none`.
     pub status: String,
+    /// Why the status is `none`, and what to do.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
     /// The earlier commit that `files` describes, if no file applies to `sha`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tested_sha: Option<String>,

@@ -70,9 +70,10 @@ pub struct ScheduleView {
     pub inputs: Option<Raw>,
     /// Whether the schedule is paused. A paused schedule does not start runs.
     pub paused: bool,
-    /// The version of the schedule. Every change, including a pause, increments the version.
+    /// The version of the schedule. Every change, including a pause, increments the version. For the schedule of
+    /// a repository, the version and the counters of started, skipped and missed runs are always 0.
     pub version: u64,
-    /// The time at which the schedule was created.
+    /// The time at which the schedule was created, or at which its repository was connected.
     pub created_at: Timestamp,
     /// The next time at which a run is due. Absent until the cluster has computed that time.
     #[serde(default)]
@@ -105,7 +106,7 @@ pub struct ScheduleView {
 pub struct ScheduledRun {
     /// The id of the run.
     pub run_id: String,
-    /// The time for which the run was scheduled.
+    /// The time for which the run was scheduled. For the schedule of a repository, it equals `at`.
     pub instant: Timestamp,
     /// The time at which the run was started.
     pub at: Timestamp,

@@ -52,7 +52,9 @@ pub enum ScheduleCommand {
     )]
     Create(Box<CreateArgs>),
     /// Pauses a schedule, which keeps it from starting runs
-    #[command(after_help = "Example:\n  orc schedule pause nightly")]
+    #[command(
+        after_help = "Examples:\n  orc schedule pause nightly\n  orc schedule pause acme/shop/.orc/ci.yaml:cron-1"
+    )]
     Pause {
         /// The schedule's name
         id: String,

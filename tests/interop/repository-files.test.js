@@ -22,7 +22,16 @@ test("a file takes inputs, and is listed with its schedule", async (t) => {
   const { items } = await cluster.call("GET", "/repos/app/files");
   assert.deepEqual(items.map((one) => [one.file, one.inputs]), [[".orc/ci.yaml", undefined], [RELEASE, inputs]]);
   assert.match(await team.orc("workflow", "list"), /app\/.orc\/release.yaml +Other/);
-  assert.match(await team.orc("schedule", "list"), /app\/.orc\/release.yaml .*0 3 1 1 \*/);
+  assert.match(await team.orc("schedule", "list"), /app\/.orc\/release.yaml:cron-1 +active +0 3 1 1 \*/);
+  const name = `app/${RELEASE}:cron-1`;
+  const path = `/schedules/${encodeURIComponent(name)}`;
+  assert.match(await team.orc("schedule", "pause", name), /is paused/);
+  const [paused] = (await cluster.call("GET", "/repos/app")).schedules;
+  assert.deepEqual([paused.name, paused.paused, paused.next], [name, true, undefined]);
+  assert.match(await team.orc("schedule", "resume", name), /is active/);
+  assert.deepEqual((await cluster.call("GET", `${path}/next?n=1`)).items, [(await cluster.call("GET", path)).next]);
+  assert.equal((await cluster.request("POST", `${path}0/pause`, {})).status, 404);
+  assert.equal((await cluster.request("DELETE", path)).status, 400);
   assert.equal(await team.orc("workflow", "list", "--quiet"), "");
 
   for (const wrong of [{}, { version: "1", count: "many" }, { version: "1", verison: "2" }]) {

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{
-    Name, NodeId, ScheduleName, SecretName, StateKey,
+    Name, NodeId, SecretName, StateKey,
     schemas::{SchemaFn, of},
 };
 
@@ -48,7 +48,11 @@ fn describe(segment_before: &str) -> (&'static str, SchemaFn, &'static str) {
         }
         "versions" => ("The number of the version.", of::<u64>, "1"),
         "diff" => ("The number of the version to compare with.", of::<u64>, "2"),
-        "schedules" => ("The name of the schedule.", of::<ScheduleName>, "nightly"),
+        "schedules" => (
+            "The name of the schedule. For that of a repository, it is `REPO/FILE:TRIGGER`.",
+            text,
+            "nightly",
+        ),
         "secrets" => ("The name of the secret.", of::<SecretName>, "DEPLOY_TOKEN"),
         "keys" => ("The name of the key.", of::<StateKey>, "app.version"),
         "snapshots" => ("The id or the name of the snapshot.", text, "$SNAPSHOT"),

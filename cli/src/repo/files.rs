@@ -27,8 +27,8 @@ pub(super) const COLUMNS: [Column<RepoFileView>; 3] = [
 ];
 
 const SCHEDULE_COLUMNS: [Column<RepoScheduleView>; 7] = [
-    text_column("FILE OF A REPOSITORY", |schedule, _| schedule.workflow.clone()),
-    column("TRIGGER", |schedule, _| schedule.id.clone()),
+    column("SCHEDULE OF A REPOSITORY", |schedule, _| schedule.name.clone()),
+    column("STATUS", |schedule, _| if schedule.paused { "paused" } else { "active" }.to_owned()),
     column("CRON", |schedule, _| schedule.cron.clone()),
     spare_column("TIMEZONE", |schedule, _| schedule.timezone.clone()),
     text_column("NEXT", |schedule, _| values::or_dash(schedule.next)),

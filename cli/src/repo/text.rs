@@ -76,10 +76,9 @@ pub(super) fn details(repo: &RepoView, out: &Out) -> String {
     ];
     let mut text = format!("{}  {}", style::bold(&repo.name), repo.url);
     let schedules = repo.schedules.iter().map(|one| {
-        (
-            "schedule",
-            format!("{}: {} {}, next {}", one.file, one.cron, one.timezone, values::or_dash(one.next)),
-        )
+        let next =
+            if one.paused { "paused".to_owned() } else { format!("next {}", values::or_dash(one.next)) };
+        ("schedule", format!("{}  {} {}, {next}", one.name, one.cron, one.timezone))
     });
     let given = rows.into_iter().chain(schedules).filter(|(_, value)| !value.is_empty());
     text.extend(given.map(|(name, value)| format!("\n  {name:<16}{value}")));

@@ -598,6 +598,12 @@ impl RepositoryCommand {
             RepositoryCommand::ReleaseEnvironment { name, .. } => {
                 Operation::SetEnvironment.on(name).since(Rules::V6, "the release of an environment")
             }
+            RepositoryCommand::PauseSchedule { schedule } => {
+                Operation::PauseSchedule.on(schedule).since(Rules::V6, "pausing a repository's schedule")
+            }
+            RepositoryCommand::ResumeSchedule { schedule, .. } => {
+                Operation::ResumeSchedule.on(schedule).since(Rules::V6, "resuming a repository's schedule")
+            }
             RepositoryCommand::Rewrap { .. } => unaudited(),
         }
     }

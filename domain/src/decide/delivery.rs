@@ -6,8 +6,8 @@ use alloc::{boxed::Box, vec, vec::Vec};
 use crate::{
     Conclusion, CreateRun, Delivery, DeliveryCommand, DeliveryEvent, DeliveryResult, DeliverySource, Event,
     Failure, FileSchedule, GitEvent, GitOrigin, HeadChange, HostKind, Intake, IntakeCommand, Json, Limited,
-    PendingDelivery, RefChange, Rejection, Repository, RepositoryRejection, RuleChange, Run, RunStatus,
-    State, Step, StepStatus, Text, USER_LABEL,
+    Occurrence, PendingDelivery, RefChange, Rejection, Repository, RepositoryRejection, RuleChange, Run,
+    RunStatus, State, Step, StepStatus, Text, USER_LABEL,
     command::description::shortened,
     decide::{Decided, lineage, run, signal, workflow},
 };
@@ -240,6 +240,38 @@ pub(super) fn cancel_runs(
     };
     let obsolete = state.runs_with_commit().filter(|run| is_obsolete(run));
     obsolete.flat_map(|old| run::cancel(state, old.id, &reason.into()).unwrap_or_default()).collect()
+}
+
+pub(super) fn pause_schedule(state: &State, name: &str) -> Decided {
+    let (repo, intake, FileSchedule { key, .. }) = state.file_schedule(name)?;
+    if intake.paused_schedules.contains(key) {
+        return Ok(Vec::new());
+    }
+    let mut events = vec![event(DeliveryEvent::SchedulePaused { repo: repo.clone(), schedule: key.clone() })];
+    let occurrence = intake.pending.iter().find(|pending| pending.change.schedule() == Some(key));
+    if let Some(pending) = occurrence.filter(|pending| pending.started.is_empty()) {
+        let (result, reason) = (DeliveryResult::Ignored, Some("the schedule was paused".into()));
+        let delivery = Delivery { result, reason, ..pending.delivery.clone() };
+        events.extend(finish(state, repo, delivery, &pending.change, &HeadChange::Keep));
+    }
+    Ok(events)
+}
+
+pub(super) fn resume_schedule(
+    state: &State,
+    name: &str,
+    cron: &Text,
+    timezone: &Text,
+    next: Occurrence,
+) -> Decided {
+    let (repo, intake, schedule) = state.file_schedule(name)?;
+    if !intake.paused_schedules.contains(&schedule.key) {
+        return Ok(Vec::new());
+    }
+    if schedule.cron != *cron || schedule.timezone != *timezone {
+        return Err(RepositoryRejection::Changed(repo).into());
+    }
+    Ok(vec![event(DeliveryEvent::ScheduleResumed { repo, schedule: schedule.key.clone(), next })])
 }
 
 /// A schedule keeps its next occurrence unless its times have changed.

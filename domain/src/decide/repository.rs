@@ -42,6 +42,10 @@ pub(super) fn decide(state: &State, command: &RepositoryCommand) -> Decided {
         RepositoryCommand::ReleaseEnvironment { name, environment } => {
             super::environment::release(state, name, environment)
         }
+        RepositoryCommand::PauseSchedule { schedule } => super::delivery::pause_schedule(state, schedule),
+        RepositoryCommand::ResumeSchedule { schedule, cron, timezone, next } => {
+            super::delivery::resume_schedule(state, schedule, cron, timezone, *next)
+        }
         RepositoryCommand::Rewrap { name, old, .. } => match known(state, name)?.credentials == *old {
             true => Ok(Vec::new()),
             false => Err(RepositoryRejection::Changed(name.clone()).into()),

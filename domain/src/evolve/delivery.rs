@@ -53,6 +53,19 @@ pub(super) fn changed(state: &mut State, event: &DeliveryEvent) {
         DeliveryEvent::SchedulesSet { repo, sha, schedules } => change_intake(state, repo, |intake| {
             intake.schedules.clone_from(schedules);
             intake.schedules_sha.clone_from(sha);
+            // A renamed default branch has no commit for a moment.
+            if sha.is_some() {
+                intake.paused_schedules.retain(|key| schedules.iter().any(|kept| kept.key == *key));
+            }
+        }),
+        DeliveryEvent::SchedulePaused { repo, schedule } => change_intake(state, repo, |intake| {
+            intake.paused_schedules.insert(schedule.clone());
+        }),
+        DeliveryEvent::ScheduleResumed { repo, schedule, next } => change_intake(state, repo, |intake| {
+            intake.paused_schedules.remove(schedule);
+            if let Some(resumed) = intake.schedules.iter_mut().find(|known| known.key == *schedule) {
+                resumed.next = *next;
+            }
         }),
     }
 }

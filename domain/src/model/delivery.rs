@@ -1,13 +1,18 @@
 //! The deliveries of hooks, and how far the leader has followed each repository. They require
 //! [`Rules::V5`](crate::Rules::V5). See decision 069.
 
-use alloc::{boxed::Box, collections::BTreeMap, format, vec::Vec};
+use alloc::{
+    boxed::Box,
+    collections::{BTreeMap, BTreeSet},
+    format,
+    vec::Vec,
+};
 use core::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    Checks, Command, CreateRun, Failure, GitOrigin, Json, Lineage, Mark, Overlap, RunId, State, Text,
-    Timestamp, WorkflowName, stored::layout,
+    Checks, Command, CreateRun, Failure, GitOrigin, Json, Lineage, Mark, Overlap, Repository,
+    RepositoryRejection, RunId, State, Text, Timestamp, WorkflowName, stored::layout,
 };
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -117,6 +122,8 @@ pub struct Intake {
     pub head_count: usize,
     /// After a restore, the host may show pending statuses of runs that the cluster does not know.
     pub may_have_lost_runs: bool,
+    /// A pause lasts until the default branch no longer has the schedule.
+    pub paused_schedules: BTreeSet<FileScheduleKey>,
 }
 
 layout! {
@@ -124,6 +131,7 @@ layout! {
     fixed: pending heads [has_baseline] schedules schedules_sha;
     4 since V6: head_count;
     5 since V6: may_have_lost_runs;
+    6 since V6: paused_schedules;
 }
 
 impl Intake {
@@ -138,6 +146,7 @@ impl Intake {
     pub fn due_schedules(&self, now: Timestamp) -> impl Iterator<Item = &FileSchedule> {
         self.schedules.iter().filter(move |schedule| {
             schedule.next.due_at <= now
+                && !self.paused_schedules.contains(&schedule.key)
                 && self.pending.iter().all(|pending| pending.change.schedule() != Some(&schedule.key))
         })
     }
@@ -278,6 +287,28 @@ pub struct FileScheduleKey {
     pub trigger: Text,
 }
 
+impl FileScheduleKey {
+    /// The name that users see, such as `acme/shop/.orc/ci.yaml:cron-1`. No other schedule has a slash in its name.
+    pub fn name(&self, repo: &str) -> Text {
+        format!("{repo}/{}:{}", self.path, self.trigger).into()
+    }
+}
+
+impl State {
+    /// Finds a schedule by its [name](FileScheduleKey::name).
+    pub fn file_schedule(&self, name: &str) -> Result<(Text, &Intake, &FileSchedule), RepositoryRejection> {
+        // The name of a repository and the path both have slashes.
+        let prefixes = name.match_indices('/').map(|(end, _)| &name[..end]);
+        let found = prefixes.take_while(|repo| Repository::is_name(repo)).find_map(|repo| {
+            let repo = Text::from(repo);
+            let intake = self.intakes.get(&repo)?;
+            let schedule = intake.schedules.iter().find(|schedule| *schedule.key.name(&repo) == *name)?;
+            Some((repo, intake, schedule))
+        });
+        found.ok_or_else(|| RepositoryRejection::ScheduleUnknown(name.into()))
+    }
+}
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Occurrence {
     pub instant: Timestamp,
@@ -363,6 +394,8 @@ pub enum DeliveryEvent {
     QueueLeft { repo: Text, run: RunId },
     StatusCheckBegan { repo: Text },
     StatusCheckEnded { repo: Text },
+    SchedulePaused { repo: Text, schedule: FileScheduleKey },
+    ScheduleResumed { repo: Text, schedule: FileScheduleKey, next: Occurrence },
 }
 
 impl DeliveryEvent {
@@ -378,6 +411,8 @@ impl DeliveryEvent {
             | DeliveryEvent::QueueLeft { .. }
             | DeliveryEvent::StatusCheckBegan { .. }
             | DeliveryEvent::StatusCheckEnded { .. }
+            | DeliveryEvent::SchedulePaused { .. }
+            | DeliveryEvent::ScheduleResumed { .. }
             | DeliveryEvent::Handled { .. } => 512,
         }
     }

@@ -152,6 +152,10 @@ pub enum RepositoryCommand {
     RemoveEnvironment { name: Text, environment: Text },
     /// Ends the hold that a restore has put on an environment.
     ReleaseEnvironment { name: Text, environment: Text },
+    /// Pauses the schedule with this [name](crate::FileScheduleKey::name), and drops its waiting occurrence.
+    PauseSchedule { schedule: Text },
+    /// Continues a paused schedule at `next`, which was computed from `cron` and `timezone`.
+    ResumeSchedule { schedule: Text, cron: Text, timezone: Text, next: crate::Occurrence },
 }
 
 impl From<RepositoryCommand> for Command {
@@ -184,4 +188,6 @@ pub enum RepositoryRejection {
     Untrusted(Text),
     #[error("the repository has no environment `{0}`")]
     EnvironmentUnknown(Text),
+    #[error("no default branch has the schedule {0}")]
+    ScheduleUnknown(Text),
 }

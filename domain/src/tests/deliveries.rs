@@ -280,6 +280,55 @@ fn an_occurrence_is_queued_once_and_never_early() {
 }
 
 #[test]
+fn a_paused_schedule_outlasts_commits_and_skips_what_it_has_missed() {
+    const NAME: &str = "acme/shop/.orc/ci.yaml:cron-1";
+    let mut cluster = Cluster::new();
+    connect(&mut cluster);
+    let [first, missed, later] = [60, 120, 240].map(|seconds| {
+        let instant = cluster.clock + Duration::from_secs(seconds);
+        Occurrence { instant, due_at: instant }
+    });
+    let key = FileScheduleKey { path: ".orc/ci.yaml".into(), trigger: "cron-1".into() };
+    let schedule = FileSchedule {
+        key: key.clone(),
+        cron: "* * * * *".into(),
+        timezone: "UTC".into(),
+        overlap: Overlap::Queue,
+        catch_up: Duration::from_secs(600),
+        jitter: Duration::ZERO,
+        next: first,
+        last_run: None,
+    };
+    let commit = |sha: &str, schedules| IntakeCommand::SetSchedules { sha: Some(sha.into()), schedules };
+    let due = |id, occurrence, next| receive(id, RefChange::Due { schedule: key.clone(), occurrence, next });
+    let pause = || Command::from(RepositoryCommand::PauseSchedule { schedule: NAME.into() });
+    let resume = |cron: &str| {
+        let (schedule, cron, timezone) = (NAME.into(), cron.into(), "UTC".into());
+        Command::from(RepositoryCommand::ResumeSchedule { schedule, cron, timezone, next: later })
+    };
+    let intake = |cluster: &Cluster| cluster.state.intakes.get(&REPO.into()).expect("it is read").clone();
+    send(&mut cluster, commit("a", vec![schedule.clone()]));
+    cluster.pass(Duration::from_secs(180));
+    send(&mut cluster, due("waiting", first, missed));
+    cluster.ok(pause());
+    assert_eq!(results(&cluster), [(DeliveryResult::Ignored, 0)]);
+
+    send(&mut cluster, IntakeCommand::SetSchedules { sha: None, schedules: Vec::new() });
+    send(&mut cluster, commit("b", vec![FileSchedule { next: missed, ..schedule }]));
+    send(&mut cluster, due("paused", missed, later));
+    assert_eq!(cluster.refused(resume("0 * * * *")), RepositoryRejection::Changed(REPO.into()).into());
+    cluster.ok(resume("* * * * *"));
+    send(&mut cluster, due("missed", missed, later));
+    assert!(intake(&cluster).pending.is_empty());
+    assert_eq!(intake(&cluster).due_schedules(later.due_at).count(), 1);
+
+    cluster.ok(pause());
+    send(&mut cluster, commit("c", Vec::new()));
+    assert!(intake(&cluster).paused_schedules.is_empty());
+    assert_eq!(cluster.refused(pause()), RepositoryRejection::ScheduleUnknown(NAME.into()).into());
+}
+
+#[test]
 fn a_hook_keeps_its_last_deliveries_until_its_workflow_is_deleted() {
     let mut cluster = Cluster::new();
     cluster.ok(applied("deploy", 1));

@@ -37,6 +37,9 @@ impl From<RepositoryRejection> for Refusal {
             RepositoryRejection::EnvironmentUnknown(_) => {
                 (codes::NOT_FOUND, "`orc repo env list` shows them")
             }
+            RepositoryRejection::ScheduleUnknown(_) => {
+                (codes::NOT_FOUND, "`orc schedule list` shows the names")
+            }
             RepositoryRejection::Exists(_) => (codes::INVALID_TRANSITION, "`orc repo set` changes it"),
             RepositoryRejection::Changed(_) => (codes::INVALID_TRANSITION, "try again"),
             RepositoryRejection::Untrusted(_) => (codes::FORBIDDEN, "`orc repo run` starts a new run"),

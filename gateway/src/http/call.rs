@@ -106,7 +106,16 @@ impl Call {
         self.param("name")?.parse().map_err(unknown)
     }
 
+    /// The schedule's name, if it is that of a repository's schedule.
+    pub fn repository_schedule(&self) -> Option<orc_domain::Text> {
+        self.param("id").ok().filter(|name| name.contains('/')).map(Into::into)
+    }
+
     pub fn schedule_id(&self) -> Result<ScheduleId, Refusal> {
+        if self.repository_schedule().is_some() {
+            return Err(Refusal::bad_request("a repository's schedule can only be read, paused and resumed")
+                .hint("a commit changes it, and `orc repo run NAME --file FILE` starts its file now"));
+        }
         self.id(|error: BadId| Refusal::bad_request(error.to_string()))
     }
 

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use orc_actors::plan::request::{resolve, schedule_group};
 use orc_api::{NextInstants, NextQuery, Reason, RunStarted, SchedulesQuery, SetSchedule, headers, paths};
 use orc_domain::{
-    Answer, BadId, Command, Expect, Json, RunId, Schedule, ScheduleId, ScheduleSpec, TITLE_LABEL, Timestamp,
-    WorkflowName,
+    Answer, BadId, Command, Expect, Json, RepositoryCommand, RunId, Schedule, ScheduleId, ScheduleSpec,
+    TITLE_LABEL, Text, Timestamp, WorkflowName,
 };
 use orc_workflow::calendar::{Calendar, CalendarError, standard};
 use uuid::Uuid;
@@ -62,23 +62,27 @@ pub async fn list(gateway: Arc<Gateway>, call: Call) -> Answered {
 
 /// `GET /schedules/{id}`
 pub async fn get(gateway: Arc<Gateway>, call: Call) -> Answered {
-    let id = call.schedule_id()?;
     gateway.await_consistency(&call).await?;
-    let row = gateway.schedule(&id)?;
+    if let Some(name) = call.repository_schedule() {
+        return Ok(Reply::json(&gateway.repositories.schedule(name).await?));
+    }
+    let row = gateway.schedule(&call.schedule_id()?)?;
     Ok(Reply::json(&view(&row)).header(header::ETAG, &headers::entity_tag(row.version)))
 }
 
 /// `GET /schedules/{id}/next`
 pub async fn next(gateway: Arc<Gateway>, call: Call) -> Answered {
-    let id = call.schedule_id()?;
     let query: NextQuery = call.query()?;
     let count = query.n.unwrap_or(5);
     if !(1..=100).contains(&count) {
         return Err(Refusal::bad_request(format!("in the query: `n` must be 1 to 100, not {count}")));
     }
     gateway.await_consistency(&call).await?;
-    let spec = gateway.schedule(&id)?.spec.clone();
-    let calendar = Calendar::stored(&spec.cron, &spec.timezone).map_err(|error| refuse(&error))?;
+    let shown = match call.repository_schedule() {
+        Some(name) => gateway.repositories.schedule(name).await?,
+        None => view(&*gateway.schedule(&call.schedule_id()?)?),
+    };
+    let calendar = Calendar::stored(&shown.cron, &shown.timezone).map_err(|error| refuse(&error))?;
     let later = |time: &Timestamp| calendar.after(*time);
     let instants = std::iter::successors(calendar.after(gateway.cluster.now()), later);
     let items = instants.take(count as usize).map(render::time).collect();
@@ -87,16 +91,25 @@ pub async fn next(gateway: Arc<Gateway>, call: Call) -> Answered {
 
 /// `POST /schedules/{id}/pause`
 pub async fn pause(gateway: Arc<Gateway>, call: Call) -> Answered {
-    let schedule = call.schedule_id()?;
     let _: Reason = call.json_or_default()?;
+    if let Some(name) = call.repository_schedule() {
+        let command = RepositoryCommand::PauseSchedule { schedule: name.clone() }.into();
+        return gateway.change_repository_schedule(&call, name, command).await;
+    }
+    let schedule = call.schedule_id()?;
     let accepted = gateway.command(&call, Command::PauseSchedule { schedule: schedule.clone() }).await?;
     gateway.schedule_after(&schedule, &accepted).await
 }
 
 /// `POST /schedules/{id}/resume`
 pub async fn resume(gateway: Arc<Gateway>, call: Call) -> Answered {
-    let schedule = call.schedule_id()?;
     let _: Reason = call.json_or_default()?;
+    if let Some(name) = call.repository_schedule() {
+        gateway.await_consistency(&call).await?;
+        let command = gateway.repositories.plan_resume(name.clone()).await?;
+        return gateway.change_repository_schedule(&call, name, command).await;
+    }
+    let schedule = call.schedule_id()?;
     let accepted = gateway.command(&call, Command::ResumeSchedule { schedule: schedule.clone() }).await?;
     gateway.schedule_after(&schedule, &accepted).await
 }
@@ -203,6 +216,13 @@ impl Gateway {
             given: Json::from(given),
             inputs,
         })
+    }
+
+    async fn change_repository_schedule(&self, call: &Call, name: Text, command: Command) -> Answered {
+        let accepted = self.command(call, command).await?;
+        self.cluster.wait_applied(accepted.rev).await?;
+        let reply = Reply::json(&self.repositories.schedule(name).await?);
+        Ok(reply.rev(accepted.rev).replayed(accepted.replayed))
     }
 
     async fn schedule_after(&self, id: &ScheduleId, accepted: &Accepted) -> Result<Reply, Refusal> {

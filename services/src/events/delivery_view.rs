@@ -18,6 +18,8 @@ pub(super) fn kind(event: &DeliveryEvent) -> &'static str {
         DeliveryEvent::QueueLeft { .. } => "repository.queueLeft",
         DeliveryEvent::StatusCheckBegan { .. } => "repository.statusCheckBegan",
         DeliveryEvent::StatusCheckEnded { .. } => "repository.statusCheckEnded",
+        DeliveryEvent::SchedulePaused { .. } => "repository.schedulePaused",
+        DeliveryEvent::ScheduleResumed { .. } => "repository.scheduleResumed",
     }
 }
 
@@ -46,6 +48,9 @@ pub(super) fn describe(event: &DeliveryEvent) -> EventContent {
         DeliveryEvent::StatusCheckBegan { repo } | DeliveryEvent::StatusCheckEnded { repo } => {
             of_repository(repo)
         }
+        DeliveryEvent::SchedulePaused { repo, schedule }
+        | DeliveryEvent::ScheduleResumed { repo, schedule, .. } => of_repository(repo)
+            .and(|data| data.text("file", &schedule.path).text("trigger", &schedule.trigger)),
         DeliveryEvent::BaselineAdded { repo, heads, .. } => {
             of_repository(repo).and(|data| data.with("count", heads.len()))
         }

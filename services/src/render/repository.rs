@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use orc_api::{DeliveryView, GitView, Millis, Raw, RepoFileView, RepoScheduleView, RepoView};
-use orc_domain::{Delivery, FileSchedule, GitOrigin, HostKind, Repository, Run, Text};
+use orc_domain::{Delivery, FileSchedule, GitOrigin, HostKind, Intake, Repository, Run, Text};
 use orc_workflow::definition::{Compiled, DefinitionErrors};
 
 use super::{texts, time};
@@ -47,7 +47,7 @@ pub fn file(row: &Repository, path: &Text, compiled: &Result<Compiled, Definitio
     view
 }
 
-pub fn schedule(row: &Repository, schedule: &FileSchedule) -> RepoScheduleView {
+pub fn schedule(row: &Repository, intake: &Intake, schedule: &FileSchedule) -> RepoScheduleView {
     let mut view = RepoScheduleView::default();
     view.file = schedule.key.path.to_string();
     view.workflow = workflow_name(row, &schedule.key.path);
@@ -55,7 +55,9 @@ pub fn schedule(row: &Repository, schedule: &FileSchedule) -> RepoScheduleView {
     view.cron = schedule.cron.to_string();
     view.timezone = schedule.timezone.to_string();
     view.overlap = schedule.overlap.name().into();
-    view.next = Some(schedule.next.instant).filter(|instant| instant.0 != u64::MAX).map(time);
+    view.name = schedule.key.name(&row.name).to_string();
+    view.paused = intake.paused_schedules.contains(&schedule.key);
+    view.next = Some(schedule.next.instant).filter(|instant| !view.paused && instant.0 != u64::MAX).map(time);
     view.last_run_id = schedule.last_run.map(|run| run.to_string());
     view
 }

@@ -9,6 +9,7 @@ mod deliveries;
 mod inputs;
 pub mod intake;
 mod reference;
+mod schedules;
 mod statuses;
 mod submodules;
 mod verdicts;

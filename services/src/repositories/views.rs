@@ -43,8 +43,11 @@ impl Repositories {
             let mut view = render::view(&row, state.deliveries_of(&source).next());
             view.verdict = verdicts::of_default_branch(state, &row).map(|(_, verdict)| verdict);
             if let Some(intake) = state.intakes.get(&row.name) {
-                view.schedules =
-                    intake.schedules.iter().map(|schedule| render::schedule(&row, schedule)).collect();
+                view.schedules = intake
+                    .schedules
+                    .iter()
+                    .map(|schedule| render::schedule(&row, intake, schedule))
+                    .collect();
             }
             view
         };

@@ -61,5 +61,6 @@ fn intake() -> Intake {
         schedules_sha: Some("def".into()),
         head_count: 0,
         may_have_lost_runs: false,
+        paused_schedules: std::collections::BTreeSet::new(),
     }
 }

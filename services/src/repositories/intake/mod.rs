@@ -11,7 +11,7 @@ mod pace;
 mod reactions;
 mod refs;
 mod resolve;
-mod schedules;
+pub(super) mod schedules;
 mod select;
 mod skips;
 mod starts;

@@ -128,7 +128,7 @@ fn schedule(path: &Text, cron: &CronTrigger, now: Timestamp) -> FileSchedule {
     FileSchedule { next: next_after(&schedule, now), ..schedule }
 }
 
-fn next_after(schedule: &FileSchedule, time: Timestamp) -> Occurrence {
+pub(in crate::repositories) fn next_after(schedule: &FileSchedule, time: Timestamp) -> Occurrence {
     let instant =
         Calendar::stored(&schedule.cron, &schedule.timezone).ok().and_then(|calendar| calendar.after(time));
     let delay =

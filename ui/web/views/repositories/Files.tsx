@@ -1,5 +1,6 @@
 // The workflow files and schedules of a repository's default branch.
 
+import { api } from '../../api/client';
 import { useQuery } from '../../api/query';
 import type { Api } from '../../api/types';
 import { link } from '../../app/location';
@@ -10,6 +11,7 @@ import { Card } from '../../kit/Layout';
 import { Status } from '../../kit/Status';
 import { type Column, PagedTable, Table } from '../../kit/Table';
 import { Time } from '../../kit/Time';
+import { PauseButton } from '../workflows/PauseButton';
 import { fileName } from './change';
 import { RunDialog } from './RunDialog';
 
@@ -18,12 +20,25 @@ type Props = { repo: Api<'RepoView'> };
 const SCHEDULE_COLUMNS: Column<Api<'RepoScheduleView'>>[] = [
   { title: 'File', cell: runsLink },
   { title: 'Times', cell: ({ cron, timezone }) => <code>{`${cron} ${timezone}`}</code> },
-  { title: 'Next run', cell: ({ next }) => <Time at={next} /> },
+  { title: 'Next run', cell: ({ next, paused }) => (paused ? <Status status="paused" /> : <Time at={next} />) },
   { title: 'On overlap', class: 'wide-only', cell: ({ overlap }) => words(overlap) },
   {
     title: 'Last run',
     class: 'wide-only',
     cell: ({ lastRunId }) => lastRunId && <a href={link(['runs', lastRunId])}>…{lastRunId.slice(-8)}</a>,
+  },
+  {
+    title: 'Change',
+    class: 'number',
+    cell: ({ name = '', workflow, paused = false }) => (
+      <PauseButton
+        kind="schedule"
+        name={name}
+        workflow={workflow}
+        paused={paused}
+        send={(verb) => api.post(`/schedules/{id}/${verb}`, { path: { id: name }, body: {} })}
+      />
+    ),
   },
 ];
 
