@@ -123,14 +123,21 @@ pub(crate) async fn run(global: &Global, out: &Out, command: RepoCommand) -> Res
         RepoCommand::Add(args) => connection::add(global, out, &client, *args).await,
         RepoCommand::List => {
             let listed = with_timeout(global, async { Ok(all(&client).await?) }).await?;
-            out.all(listed, &text::COLUMNS, |repo| repo.name.clone())
+            let notes = text::verdict_notes(listed.iter().filter_map(|repo| repo.verdict.as_ref()));
+            out.all(listed, &text::COLUMNS, |repo| repo.name.clone())?;
+            notes.iter().for_each(|note| out.hint(note));
+            Ok(())
         }
         RepoCommand::Verdicts { name, page: PageArgs { limit, cursor }, watch } => {
             let query = PageQuery { limit: Some(limit), cursor };
+            let has_notes = !watch.is_on();
             show_or_watch(global, out, watch, async |out| {
-                out.page(&repos.verdicts(&name, &query).await?, &text::VERDICT_COLUMNS, |verdict| {
-                    verdict.reference.clone()
-                })
+                let page = repos.verdicts(&name, &query).await?;
+                out.page(&page, &text::VERDICT_COLUMNS, |verdict| verdict.reference.clone())?;
+                if has_notes {
+                    text::verdict_notes(page.items.iter()).iter().for_each(|note| out.hint(note));
+                }
+                Ok(())
             })
             .await
         }

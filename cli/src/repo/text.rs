@@ -1,5 +1,7 @@
 //! Formats repositories, deliveries and commits for people.
 
+use std::collections::BTreeSet;
+
 use orc_client::wire::{DeliveryView, GitView, Page, RepoView, VerdictView};
 
 use crate::{
@@ -60,6 +62,7 @@ pub(super) fn details(repo: &RepoView, out: &Out) -> String {
         ("host", repo.host.clone()),
         ("default branch", repo.default_branch.clone()),
         ("verdict", repo.verdict.as_ref().map(verdict_line).unwrap_or_default()),
+        ("", repo.verdict.as_ref().and_then(|verdict| verdict.reason.clone()).unwrap_or_default()),
         ("badge", repo.badge_url.clone().unwrap_or_default()),
         ("trusted tags", repo.tags.join(", ")),
         ("hook", repo.hook_url.clone().unwrap_or_default()),
@@ -83,6 +86,11 @@ pub(super) fn details(repo: &RepoView, out: &Out) -> String {
     let given = rows.into_iter().chain(schedules).filter(|(_, value)| !value.is_empty());
     text.extend(given.map(|(name, value)| format!("\n  {name:<16}{value}")));
     text
+}
+
+/// The distinct reasons for the verdict `none`, as notes.
+pub(super) fn verdict_notes<'a>(verdicts: impl Iterator<Item = &'a VerdictView>) -> BTreeSet<String> {
+    verdicts.filter_map(|verdict| verdict.reason.as_ref()).map(|reason| format!("note: {reason}")).collect()
 }
 
 fn verdict_line(verdict: &VerdictView) -> String {

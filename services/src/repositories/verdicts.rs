@@ -1,7 +1,7 @@
 //! The verdict of a branch or pull request: the worst result among the checks of its head.
 
 use orc_api::{FileVerdictView, Page, VerdictView};
-use orc_domain::{Check, Head, Mark, Repository, RunStatus, State};
+use orc_domain::{Check, Head, Mark, Repository, RuleChange, Rules, RunStatus, State};
 use orc_raft::error::ReadError;
 
 use super::{Repositories, reference};
@@ -96,9 +96,21 @@ fn judge(state: &State, name: &str, head: &Head) -> (Verdict, VerdictView) {
     let verdict = files.first().map_or(Verdict::Unknown, |(worst, _)| best.min(*worst));
     let mut view = VerdictView::default();
     (view.reference, view.sha, view.status) = (name.to_owned(), head.sha.to_string(), verdict.name().into());
+    view.reason = (verdict == Verdict::Unknown).then(|| why_unknown(state.rules(), head).to_owned());
     view.tested_sha = checks.tested_sha.as_deref().map(str::to_owned);
     view.files = files.into_iter().map(|(_, file)| file).collect();
     (verdict, view)
+}
+
+fn why_unknown(rules: Rules, head: &Head) -> &'static str {
+    if !rules.has(RuleChange::HeadsHaveChecks) {
+        "Verdicts need version 6 of the rules. Run `orc cluster upgrade`, and then push a commit."
+    } else if head.checks.files.is_empty() && !head.checks.is_partial {
+        "A commit has no verdict if it came before version 6 of the rules or before the repository was connected, \
+         or if no file applies to it. Push a commit, or run `orc repo run NAME --ref REF`."
+    } else {
+        "A commit has no verdict if some of its files could not start. `orc repo deliveries NAME` says why."
+    }
 }
 
 fn judge_file(state: &State, path: &str, check: &Check) -> (Verdict, FileVerdictView) {
@@ -152,6 +164,19 @@ mod tests {
         ] {
             assert_eq!(verdict_of(&files, Checks::default()), expected, "{files:?}");
         }
+    }
+
+    #[test]
+    fn a_missing_verdict_says_what_to_do() {
+        let reason = |head: &Head| judge(&State::default(), "refs/heads/main", head).1.reason;
+        let mut head = Head::default();
+        assert!(reason(&head).is_some());
+        assert!(why_unknown(Rules::V5, &head).contains("orc cluster upgrade"));
+        assert!(why_unknown(Rules::V6, &head).contains("orc repo run"));
+        head.checks.is_partial = true;
+        assert!(why_unknown(Rules::V6, &head).contains("orc repo deliveries"));
+        head.checks.files = [(Text::from("ci"), ended(RunStatus::Failed, None))].into_iter().collect();
+        assert_eq!(reason(&head), None);
     }
 
     #[test]

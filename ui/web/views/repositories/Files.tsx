@@ -20,7 +20,10 @@ type Props = { repo: Api<'RepoView'> };
 const SCHEDULE_COLUMNS: Column<Api<'RepoScheduleView'>>[] = [
   { title: 'File', cell: runsLink },
   { title: 'Times', cell: ({ cron, timezone }) => <code>{`${cron} ${timezone}`}</code> },
-  { title: 'Next run', cell: ({ next, paused }) => (paused ? <Status status="paused" /> : <Time at={next} />) },
+  {
+    title: 'Next run',
+    cell: ({ next, paused }) => (paused ? <Status status="paused" /> : <Time at={next} />),
+  },
   { title: 'On overlap', class: 'wide-only', cell: ({ overlap }) => words(overlap) },
   {
     title: 'Last run',

@@ -40,7 +40,13 @@ export function Verdicts({ repo }: { repo: string }) {
 
 /** Links to a run that has caused the verdict. */
 export function Verdict({ verdict }: { verdict?: View | null }) {
-  if (!verdict?.files.length) return <Status status="none" label="No runs" />;
+  if (!verdict?.files.length) {
+    return (
+      <span title={verdict?.reason ?? undefined}>
+        <Status status="none" label="No verdict" />
+      </span>
+    );
+  }
   const { status, files } = verdict;
   const cause = files.find((file) => file.runId && file.status === status);
   return (
@@ -48,12 +54,13 @@ export function Verdict({ verdict }: { verdict?: View | null }) {
   );
 }
 
-function Files({ verdict: { files, testedSha } }: { verdict: View }) {
+function Files({ verdict: { files, reason, testedSha } }: { verdict: View }) {
   return (
     <span class="row">
       {files.map(({ file, runId, status }) => (
         <Result key={file} status={status} label={`${fileName(file)} ${status}`} runId={runId} />
       ))}
+      {reason && <span class="muted">{reason}</span>}
       {testedSha && (
         <span class="muted">
           at <Sha sha={testedSha} />
