@@ -106,6 +106,8 @@ fn service(reader: &mut Reader<'_>, node: &Node) -> JsonValue {
     };
     if let Some(port) = reader.integer(node, "port", 1..=65_535) {
         service["port"] = port.into();
+    } else if node.get("port").is_some() && node.get("run").is_none() {
+        reader.report.hint(super::field_hints::PORT);
     }
     if let Some(env) = node.get("env") {
         reader.task_templates(env);

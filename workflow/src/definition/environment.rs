@@ -16,7 +16,11 @@ pub(super) fn wrap(reader: &mut Reader<'_>, draft: &mut Draft<'_>) {
     let step = draft.node;
     let Some(node) = step.get("environment") else { return };
     let Some(name) = reader.templated_text(node, "`environment`") else {
-        reader.report.hint("`environment` names the target of a deployment, and `env` sets variables");
+        reader.report.hint(if node.get("name").is_some() {
+            "write the name alone, such as `environment: production`"
+        } else {
+            "`environment` names the target of a deployment, and `env` sets variables"
+        });
         return;
     };
     if !template::has_any(name) && !Environment::is_name(name) {

@@ -4,7 +4,7 @@
 use super::suggest::did_you_mean;
 
 /// The names that other tools use, a field that the same map must allow, and the hint. `""` fits any map.
-const FOREIGN: [(&[&str], &str, &str); 28] = [
+const FOREIGN: [(&[&str], &str, &str); 29] = [
     (&["on"], "triggers", "write `triggers`, such as `triggers: { push: {}, pullRequest: {} }`"),
     (&["jobs", "stages"], "steps", "write `steps`: a job is a step with `id` and its own `steps`"),
     (&["run-name"], "title", "write `title`"),
@@ -14,7 +14,8 @@ const FOREIGN: [(&[&str], &str, &str); 28] = [
     (
         &["workflow_dispatch"],
         "",
-        "remove it: any workflow can be started by hand, and `inputs` is at the top",
+        "remove it, and move its `inputs` to the top: any workflow can be started by hand. If it is the only \
+         trigger, keep `triggers: {}`, or a file in `.orc/` runs for every push",
     ),
     (&["workflow_call"], "", "remove it: `uses` can name any file, and `inputs` is at the top"),
     (&["release"], "cron", "write `push: { tags: [\"v*\"] }`"),
@@ -26,8 +27,13 @@ const FOREIGN: [(&[&str], &str, &str); 28] = [
     ),
     (&["runs-on"], "", "remove it, or choose a worker with `labels` or a container with `image`"),
     (&["container"], "", "write `image` on a step, or in `defaults`"),
-    (&["ports"], "", "write `port`"),
-    (&["strategy"], "", "write `matrix` on the step, with `failFast` and `maxParallel` inside it"),
+    (&["ports"], "", PORT),
+    (&["options"], "ready", "write the health check as a command, such as `ready: pg_isready -h 127.0.0.1`"),
+    (
+        &["strategy"],
+        "",
+        "write `matrix` on the step, such as `matrix: { node: [20, 22], failFast: true, maxParallel: 2 }`",
+    ),
     (&["timeout-minutes"], "", "write `timeout` with a unit, such as `timeout: 10m`"),
     (&["continue-on-error", "allow_failure"], "", "write `continueOnError`"),
     (&["working-directory", "cwd"], "", "write `workdir`"),
@@ -35,7 +41,7 @@ const FOREIGN: [(&[&str], &str, &str); 28] = [
     (
         &["cancel-in-progress"],
         "",
-        "write `onConflict: cancelRunning`, the default for pull requests and side branches",
+        "write `onConflict: cancelRunning` for true, and `onConflict: queue` for false",
     ),
     (&["retries"], "", "write `retry` with the number of attempts, such as `retry: 3`"),
     (&["options"], "enum", "write `enum`"),
@@ -51,6 +57,9 @@ const FOREIGN: [(&[&str], &str, &str); 28] = [
     (&["expectStatus", "status"], "expect", "write `expect`, such as `expect: [200, 404]`"),
 ];
 
+pub(super) const PORT: &str = "steps with an `image` need no port, and use the service's name as the host. For \
+                               other steps, write `port: 5432`, and connect to `localhost:$ORC_SERVICE_NAME_PORT`";
+
 const RUST: &str = "remove the step, and write `tools: { rust: 1.85 }` on its job or at the top";
 
 /// A part of an action's name, and its replacement.
@@ -65,7 +74,11 @@ const ACTIONS: [(&str, &str); 14] = [
     ("actions-rs/toolchain@", RUST),
     ("/setup-", "install the program in a `run` script, or choose an `image` that has it"),
     ("/cache", "write `cache: { keyFiles: [ … ], paths: [ … ] }` on the step that fills the folders"),
-    ("/upload-artifact@", "write `artifacts: { NAME: PATH }` on the step that makes the files"),
+    (
+        "/upload-artifact@",
+        "write `artifacts: { NAME: PATH }` on the step that makes the files, or \
+         `NAME: { paths: PATH, when: always }` to keep them after a failure",
+    ),
     ("/download-artifact@", "write `files: [STEP.NAME]` on the step that needs the files"),
     ("/workflows/", "copy the steps into a file of this repository, and name its path in `uses`"),
     ("docker:", "write `image` and `run`"),

@@ -125,6 +125,10 @@ fn read_scheduling(reader: &mut Reader<'_>, own: &Defaults<'_>, options: &mut Op
 /// A step whose output is reused does not run, so it makes no files.
 fn check_output_cache(reader: &mut Reader<'_>, node: &Node, options: &Options) {
     let Some(cache) = node.get("cache").filter(|_| options.cache.is_some()) else { return };
+    // The author means `paths`, and the unknown field has its own error.
+    if cache.get("path").is_some() {
+        return;
+    }
     if node.get("artifacts").is_some() {
         let message = "a step with `artifacts` cannot reuse its output: artifacts are deleted with their run";
         reader.report.at(cache, code::CONFLICT, message);

@@ -192,6 +192,11 @@ pub(super) fn read_list<'n>(
 ) -> Vec<Draft<'n>> {
     let Value::List(items) = &node.value else {
         reader.wrong_type(node, what, "a list of steps");
+        if node.entries().is_some() {
+            reader
+                .report
+                .hint("begin each step with `-`, and write its name in `id`: `- { id: test, run: make }`");
+        }
         return Vec::new();
     };
     if items.is_empty() {

@@ -146,6 +146,7 @@ pub(super) fn read(reader: &mut Reader<'_>, root: &Node, inputs: &InputSchema, o
         &["cron", "webhook", "event", "workflow", "push", "pullRequest", "issue", "failure"],
         &[],
     ) {
+        reader.report.hint("write `triggers: { push: {}, pullRequest: {} }`, or `triggers: {}` for none");
         return triggers;
     }
     for (place, item) in items(reader, node, "cron").iter().enumerate() {

@@ -30,6 +30,7 @@ pub(crate) fn name_advice(path: &[String]) -> Option<&'static str> {
         ["github", "head_ref"] => "write `git.head`",
         ["github", "actor"] => "write `git.author`",
         ["github", "run_id" | "run_number"] => "write `run.id`",
+        ["github", "server_url"] => "write `run.url` for the whole link to the run",
         ["github", "workflow"] => "write `run.workflow`",
         ["github", "workspace"] => "read `$ORC_WORKSPACE` in the script",
         ["github", "token"] => "store a token with `orc secret set`, and write `secrets.NAME`",

@@ -41,6 +41,7 @@ fn an_expression_that_fails_or_never_holds_names_the_right_form() {
             ("git.tag.startsWith('refs/tags/v')", "without `refs/tags/`"),
             ("git.branch == 'release/*'", "startsWith"),
             ("github.ref == 'x'", "`git.branch` or `git.tag`"),
+            ("github.server_url == 'x'", "`run.url`"),
             ("needs.a.outputs.v == 1", "`steps.ID.outputs`"),
             ("version == 1", "`steps.ID.outputs.version`"),
             ("contains(git.message, 'x')", "`a.contains(b)`"),

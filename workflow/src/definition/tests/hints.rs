@@ -44,3 +44,29 @@ fn an_action_of_github_names_its_replacement_and_hides_no_other_error() {
     }
     assert!(file("", "uses: ./@acme/a.yaml").unwrap_err().contains("the commit has no such file"));
 }
+
+#[test]
+fn a_form_of_github_is_answered_with_the_whole_right_form() {
+    for (top, step, expected) in [
+        ("triggers: [push, pull_request]", "run: x", "hint: write `triggers: { push: {}, pullRequest: {} }`"),
+        ("triggers: { workflow_dispatch: {} }", "run: x", "keep `triggers: {}`"),
+        ("inputs: { a: { type: choice } }", "run: x", "hint: write `type: string`"),
+        ("concurrency: { cancel-in-progress: false }", "run: x", "`onConflict: queue` for false"),
+        ("", "steps: { test: { run: x } }", "hint: begin each step with `-`"),
+        ("", "run: x, environment: { name: live, url: u }", "`environment: production`"),
+        ("", "run: x, environment: { A: b }", "`env` sets variables"),
+        ("", "run: x, services: { db: { image: a, ports: [1] } }", "the service's name as the host"),
+        ("", "run: x, services: { db: { image: a, port: '1:1' } }", "write `port: 5432`"),
+        ("", "run: x, services: { db: { image: a, options: b } }", "`ready: pg_isready"),
+        ("", "uses: actions/upload-artifact@v4", "when: always"),
+    ] {
+        let errors = file(top, step).expect_err(expected);
+        assert!(errors.contains(expected), "{expected}: {errors}");
+    }
+}
+
+#[test]
+fn a_cache_with_path_is_not_taken_for_a_cached_output() {
+    let errors = file("", "run: x, cache: { key: k, path: a }").unwrap_err();
+    assert!(errors.ends_with("did you mean `paths`?\n1 error\n"), "{errors}");
+}
