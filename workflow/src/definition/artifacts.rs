@@ -51,6 +51,25 @@ pub(super) fn read(reader: &mut Reader<'_>, node: &Node) -> JsonValue {
     JsonValue::Object(artifacts)
 }
 
+/// Warns about valid `artifacts` of a step that store something other than their author expects.
+pub(super) fn check_habits(reader: &mut Reader<'_>, step: &Node) {
+    let Some(node) = step.get("artifacts") else { return };
+    if node.get("name").is_some() && node.get("path").or(node.get("paths")).is_some() {
+        let warning =
+            "each key here names an artifact, so `name` is one of its own: write `artifacts: { NAME: PATH }`";
+        reader.report.advise(node, warning);
+    }
+    let Some(report) = step.get("reports").and_then(|reports| reports.get("junit")?.text()) else { return };
+    for entry in node.entries().unwrap_or_default() {
+        let given = &entry.value;
+        if given.get("paths").unwrap_or(given).text() == Some(report) && given.get("when").is_none() {
+            let warning =
+                "this report is not stored when a test fails: write `{ paths: PATH, when: always }`";
+            reader.report.advise(given, warning);
+        }
+    }
+}
+
 pub(super) fn reports(reader: &mut Reader<'_>, node: &Node) -> Option<JsonValue> {
     if !reader.fields(node, "`reports`", &["junit"], &[]) {
         reader.report.hint("write `reports: { junit: junit.xml }`");

@@ -45,6 +45,7 @@ mod script;
 mod script_habits;
 mod script_warnings;
 mod selection;
+mod service_warnings;
 mod services;
 mod setup;
 mod shell_text;

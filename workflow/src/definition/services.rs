@@ -129,6 +129,9 @@ pub(super) fn add(
             "a step with an `image` reaches one list of `services`: move them all to the outer block";
         reader.report.at(step, code::CONFLICT, message);
     }
+    for group in groups.iter().chain(of_step.as_deref()) {
+        super::service_warnings::check(reader, step, own, group, place.has_image);
+    }
     match of_step {
         // Every worker with an engine knows this form.
         Some(group) if place.has_image => {

@@ -75,6 +75,7 @@ pub(super) fn read(
         options.labels.extend([abilities::SETUP.pair()]);
     }
     check_output_cache(reader, node, options);
+    artifacts::check_habits(reader, node);
 }
 
 /// Keeps a task away from the workers that would ignore a part of its setup.

@@ -138,6 +138,7 @@ pub(super) fn read(reader: &mut Reader<'_>, root: &Node, inputs: &InputSchema, o
         let message =
             "a push gives no inputs, and this workflow has some that are required: give them defaults";
         reader.report.at(root.get("inputs").unwrap_or(root), code::CONFLICT, message);
+        reader.report.hint("to start the file only by hand, write `triggers: {}`");
     }
     let Some(node) = root.get("triggers") else { return triggers };
     if !reader.fields(

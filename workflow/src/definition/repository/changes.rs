@@ -93,6 +93,12 @@ impl Patterns {
 /// Reads the triggers that only the file of a repository has, and reports those that it cannot have.
 pub(in crate::definition) fn read(reader: &mut Reader<'_>, root: &Node, triggers: &mut Triggers) {
     let Some(node) = root.get("triggers") else {
+        let has_entries = |inputs: &&Node| inputs.entries().is_some_and(|entries| !entries.is_empty());
+        if let Some(inputs) = root.get("inputs").filter(has_entries) {
+            let warning = "a file without `triggers` runs for every push and pull request: write `triggers: {}` \
+                           to start it only by hand, or list its triggers";
+            reader.report.advise(inputs, warning);
+        }
         (triggers.push, triggers.pull_request) =
             (Some(ChangeTrigger::default()), Some(ChangeTrigger::default()));
         return;

@@ -30,7 +30,7 @@ const REPOSITORY: &str = "checkout: true";
 #[test]
 fn an_expression_that_fails_or_never_holds_names_the_right_form() {
     check_field(
-        "checkout: true\ninputs: { stage: { enum: [test, live] } }",
+        "triggers: { push: {} }\ninputs: { stage: { enum: [test, live] } }",
         "if",
         &[
             ("steps.a.status == 'failure'", "completed, failed"),
@@ -187,6 +187,50 @@ fn parallel_items_are_asked_for_their_workspace() {
                 "- { id: b, matrix: { os: [linux] }, workspace: true, if: matrix.os == 'linx', run: x }",
                 "`linx`",
             ),
+        ],
+    );
+}
+
+#[test]
+fn a_file_with_inputs_is_asked_for_its_triggers() {
+    check("checkout: true\ninputs: { bump: string }", &[("", "`triggers: {}`")]);
+    check("checkout: true\ninputs: { bump: string }\ntriggers: {}", &[("", "")]);
+    check("inputs: { bump: string }", &[("", "")]);
+    let errors = repositories::file("inputs: { a: { required: true } }", "run: x").unwrap_err();
+    assert!(errors.contains("only by hand, write `triggers: {}`"), "{errors}");
+}
+
+#[test]
+fn a_service_is_not_on_its_own_port_of_localhost() {
+    let step =
+        |fields: &str| format!("- {{ id: b, {fields}, services: {{ my-db: {{ image: a, port: 80 }} }} }}");
+    let block = "- { id: b, image: a, env: { URL: 'localhost:5432' }, services: { db: 'postgres:16' }, steps: [STEP] }";
+    check(
+        REPOSITORY,
+        &[
+            (&step("image: a, run: x, env: { URL: 'http://localhost:80/a' }"), "write `my-db:80`"),
+            (&step("run: 'curl 127.0.0.1:80'"), "`localhost:$ORC_SERVICE_MY_DB_PORT`"),
+            (&step("run: 'curl localhost:$ORC_SERVICE_MY_DB_PORT'"), ""),
+            (&step("image: a, run: 'curl localhost:8080 my-db:80'"), ""),
+            (&block.replace("STEP", "{ run: x }"), "`URL` has port 5432"),
+            (&block.replace("STEP", "{ run: x, env: { URL: 'db:5432' } }"), ""),
+            ("- { id: b, run: 'curl localhost:80', services: { web: { run: x, port: 80 } } }", ""),
+        ],
+    );
+}
+
+#[test]
+fn artifacts_that_store_something_else_get_a_warning() {
+    let step = |artifacts: &str| {
+        format!("- {{ id: b, run: x, reports: {{ junit: a.xml }}, artifacts: {artifacts} }}")
+    };
+    check(
+        REPOSITORY,
+        &[
+            (&step("{ name: dist, path: dist/ }"), "`artifacts: { NAME: PATH }`"),
+            (&step("{ report: a.xml }"), "when: always"),
+            (&step("{ report: { paths: a.xml, when: success } }"), ""),
+            (&step("{ name: name.txt, dist: dist/ }"), ""),
         ],
     );
 }

@@ -11,6 +11,7 @@ use crate::{
 /// Has the closed sets that the manual's examples do not compare.
 const CLOSED_SETS: &str = "name: W
 checkout: true
+triggers: {}
 inputs: { stage: { enum: [test, live] } }
 steps:
   - { id: a, run: x, if: git.event == 'push' && trigger.type == 'git' && inputs.stage == 'live' }
