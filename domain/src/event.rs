@@ -370,7 +370,8 @@ impl Event {
             |outcome: &StepOutcome| if let StepOutcome::Completed(json) = outcome { size(json) } else { 0 };
         match self {
             Event::RunCreated(create) => {
-                of_run(&create.id, size(&create.inputs) + optional(&create.origin.trigger))
+                let masks: usize = create.masks.iter().map(size).sum();
+                of_run(&create.id, size(&create.inputs) + optional(&create.origin.trigger) + masks)
             }
             Event::RunStarted { run }
             | Event::RunPaused { run }

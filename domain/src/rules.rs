@@ -61,6 +61,8 @@ pub enum RuleChange {
     HeadsHaveRows,
     /// A branch or pull request keeps the results of its newest commit.
     HeadsHaveChecks,
+    /// A masked value in an output or a variable stays hidden in the logs of the whole run.
+    RunsKeepMasks,
 }
 
 impl RuleChange {
@@ -80,7 +82,8 @@ impl RuleChange {
             | RuleChange::BlockedRunsLeaveQueues
             | RuleChange::StatusesStandForPushes
             | RuleChange::HeadsHaveRows
-            | RuleChange::HeadsHaveChecks => Rules::V6,
+            | RuleChange::HeadsHaveChecks
+            | RuleChange::RunsKeepMasks => Rules::V6,
         }
     }
 }

@@ -86,6 +86,8 @@ pub struct CreateRun {
     pub age: Option<Age>,
     /// Filled in by the rules.
     pub membership: Option<Box<Membership>>,
+    /// The [masked values](crate::Run::masks) of the run whose results or inputs this run gets.
+    pub masks: Vec<Json>,
 }
 
 layout! {
@@ -97,6 +99,7 @@ layout! {
     5 since V5: age;
     6 since V5: membership;
     7 since V5: binding;
+    8 since V6: masks;
 }
 
 impl CreateRun {
@@ -123,6 +126,7 @@ impl CreateRun {
             starts_over: None,
             age: None,
             membership: None,
+            masks: Vec::new(),
         }
     }
 }

@@ -54,6 +54,7 @@ pub(super) fn detached(state: &State, mut create: CreateRun, starter: RunId) -> 
     state.pass_on_starters(starter, &mut create.labels);
     create.binding = super::approval::inherited(state, starter, &create);
     state.pass_on_cache_scope(starter, &mut create.labels);
+    create.masks = super::masks::inherited(state, starter);
     CreateRun { parent: None, earlier: Some(Earlier { run: starter, how: Repeat::Detached }), ..create }
 }
 

@@ -32,6 +32,7 @@ pub mod legacy;
 mod lineage;
 mod log_bundle;
 pub mod manual;
+mod masks;
 pub mod message;
 pub mod needs;
 pub mod partial;

@@ -138,7 +138,12 @@ fn ignores_run_failure(context: StepContext<'_>) -> bool {
 pub(super) const RUN_FAILED: &str = "the run failed";
 
 /// Completes a step with the result of its work. If the step declares `outputs`, they are evaluated first.
-pub(super) fn complete(state: &State, run: &Run, step: StepIx, mut output: Json) -> Vec<Event> {
+pub(super) fn complete(state: &State, run: &Run, step: StepIx, output: Json) -> Vec<Event> {
+    let masks = super::masks::keep(state, run.id, step, &output);
+    masks.into_iter().chain(store_output(state, run, step, output)).collect()
+}
+
+fn store_output(state: &State, run: &Run, step: StepIx, mut output: Json) -> Vec<Event> {
     let room = output_room(run);
     if output.as_str().len() > room && state.rules() >= Rules::V1 {
         shorten_printed(&mut [&mut output], room);

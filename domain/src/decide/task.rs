@@ -258,6 +258,9 @@ fn with_output(state: &State, id: TaskId, output: Option<&Json>, mut events: Vec
         && state.runs.get(&run).is_some_and(|run| output.as_str().len() <= step::output_room(run))
     {
         events.insert(end, Event::FailedAttemptOutput { run, step, output: output.clone() });
+        if let Some(masks) = super::masks::keep(state, run, step, output) {
+            events.insert(end, masks);
+        }
     }
     events
 }

@@ -93,6 +93,12 @@ pub enum FlowEvent {
     },
     /// A task of a suspended run could start. The event repeats if the run gets no slot at once.
     Woken,
+    /// A step passed on masked values. See [`Run::masks`].
+    MasksAdded {
+        masks: Vec<Json>,
+        /// How many more values did not fit into the run's limits.
+        dropped_count: u32,
+    },
 }
 
 impl FlowEvent {
@@ -113,6 +119,7 @@ impl FlowEvent {
                 json.as_ref().map_or(0, |json| json.as_str().len())
             }
             FlowEvent::VarsSet(vars) => vars.iter().map(|(_, value)| value.as_str().len()).sum(),
+            FlowEvent::MasksAdded { masks, .. } => masks.iter().map(|mask| mask.as_str().len()).sum(),
             FlowEvent::RoundDue { .. }
             | FlowEvent::Woken
             | FlowEvent::LoopEnded { .. }

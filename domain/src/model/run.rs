@@ -124,6 +124,8 @@ pub struct Run {
     pub has_released_slot: bool,
     /// The queued run holds its environment, and starts when the leader has reported its [`Lineage`](crate::Lineage).
     pub awaits_lineage: bool,
+    /// The values of `::add-mask::` that steps have passed on, as JSON strings. Only set for a top-level run.
+    pub masks: Vec<Json>,
 }
 
 layout! {
@@ -138,6 +140,7 @@ layout! {
     7 since V5: has_released_slot;
     8 since V5: binding;
     9 since V6: awaits_lineage;
+    10 since V6: masks;
 }
 
 /// A run's concurrency group.
@@ -209,6 +212,7 @@ impl Run {
             is_uninterruptible: false,
             has_released_slot: false,
             awaits_lineage: false,
+            masks: create.masks.clone(),
         }
     }
 

@@ -16,6 +16,7 @@ pub fn play(
     let mut create = CreateRun { carried: progress.carried, dedupe: None, ..rerun };
     create.keep_binding(run);
     create.flow = run.flow_for_retry();
+    create.masks.clone_from(&run.masks);
     create.inbox = run.inbox.clone();
     if let Some(failure) = failure_to_inherit(run) {
         create.flow.get_or_insert_default().inherited_failure = Some(failure);

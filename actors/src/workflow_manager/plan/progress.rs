@@ -67,6 +67,7 @@ pub async fn continue_at(
     (create.carried, create.kept) = (progress.carried, progress.kept);
     create.keep_binding(run);
     create.flow = run.flow_for_retry();
+    create.masks.clone_from(&run.masks);
     Ok(())
 }
 
