@@ -153,6 +153,17 @@ impl TaskSecrets {
         self.0.insert(name.to_owned(), value.to_owned());
     }
 
+    /// Adds a value that another step of the run has hidden with `::add-mask::`.
+    pub fn insert_mask(&mut self, value: &str) {
+        self.insert(&format!("add-mask:{}", self.0.len()), value);
+    }
+
+    /// Whether a name stands for a value of [`TaskSecrets::insert_mask`].
+    #[must_use]
+    pub fn is_mask(name: &str) -> bool {
+        name.starts_with("add-mask:")
+    }
+
     /// The names and values.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
         self.0.iter().map(|(name, value)| (name.as_str(), value.as_str()))

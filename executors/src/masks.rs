@@ -1,15 +1,19 @@
 //! The values that programs hide by printing `::add-mask::VALUE`. All steps of a workspace share them. Steps without
-//! a workspace share them with the other such steps of their run on this worker.
+//! a workspace share them with the other such steps of their run on this worker. The node hides those that
+//! an output lists in the whole run.
 
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use orc_client::TaskCtx;
+use serde_json::{Map, Value, json};
 
 use crate::exports;
 use crate::workdir::AttemptDir;
 
 pub(crate) const COMMAND: &str = "::add-mask::";
+/// The field of an output that lists the masked values in that output and in the step's variables.
+pub(crate) const OUTPUT: &str = "orc.masked";
 const COUNT_MAX: usize = 256;
 const BYTES_MAX: usize = 64 * 1024;
 /// The redactor ignores shorter values.
@@ -123,6 +127,27 @@ impl Masks {
             values.push(form.clone());
         }
         Ok(forms)
+    }
+
+    /// Adds [`OUTPUT`] if the output or the JSON text `vars` has a masked value, and returns whether it did.
+    pub(crate) fn mark(&self, vars: &str, output: &mut Map<String, Value>) -> bool {
+        let mut values = self.values().clone();
+        if values.is_empty() {
+            return false;
+        }
+        let written = format!("{}{vars}", json!(output));
+        values.retain(|value| {
+            let quoted = json!(value).to_string();
+            // A value that is JSON itself was parsed when its line was read.
+            let parsed = crate::json::parse(value).ok().filter(Value::is_object);
+            written.contains(&quoted[1..quoted.len() - 1])
+                || parsed.is_some_and(|parsed| written.contains(&parsed.to_string()))
+        });
+        let is_passed_on = !values.is_empty();
+        if is_passed_on {
+            output.insert(OUTPUT.to_owned(), values.into());
+        }
+        is_passed_on
     }
 
     /// The list only grows.

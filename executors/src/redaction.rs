@@ -49,7 +49,12 @@ impl Redaction {
     pub(crate) fn with_credentials(ctx: &TaskCtx, credentials: &[(String, String)]) -> Self {
         let credentials = credentials.iter().map(|(name, value)| (name.as_str(), value.as_str()));
         let secrets = ctx.secrets().into_iter().flat_map(TaskSecrets::iter).chain(credentials);
-        let secrets: Vec<_> = secrets.filter(|(_, value)| value.len() >= VALUE_BYTES_MIN).collect();
+        let is_script = ctx.action() == "run";
+        let secrets: Vec<_> = secrets
+            .filter(|(name, value)| {
+                value.len() >= VALUE_BYTES_MIN || (is_script && TaskSecrets::is_mask(name))
+            })
+            .collect();
         let redactor = Arc::new(Redactor::new(secrets.iter().copied()));
         let secrets = secrets.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
         Self { known: Arc::new(Known { secrets, redactor }), ..Self::default() }

@@ -20,7 +20,7 @@ use serde_json::{Map, Value, json};
 use crate::checkpoint::effects::before_script;
 use crate::exports::Exports;
 use crate::faults::before_start;
-use crate::masks::Masks;
+use crate::masks::{self, Masks};
 use crate::place::Place;
 use crate::process::{Finished, Folder, OutputLog, Program, Stopped, TAIL_BYTES};
 use crate::redaction::Redaction;
@@ -217,6 +217,9 @@ async fn run(ctx: TaskCtx, mut run: Run, scripts: Scripts) -> Result<Value, Task
     };
     let on_stop = |partial: Option<&Finished>| {
         let mut output = output::read_so_far(&files.output);
+        if let Some(masks) = redaction.masks() {
+            masks.mark("", &mut output);
+        }
         summary::add(&files.summary, &redaction, &mut output).ok();
         leave(&ctx, partial, true, &output);
     };
@@ -265,11 +268,20 @@ async fn conclude(
         .or_else(|| output.as_ref().err().cloned())
         .or_else(|| output::set_vars(ctx, &files.vars).err());
     let mut output = output.unwrap_or_else(|_| output::read_so_far(&files.output));
-    check_masks(ctx, redaction, &output, failure.as_mut());
+    check_masks(ctx, redaction, &finished, &mut output, failure.as_mut());
     if let Err(why) = summary::add(&files.summary, redaction, &mut output) {
         ctx.log_to(&wire::LogStream::System, format!("Warning: {why}"));
     }
-    let keep = |output: &Map<String, Value>| leave(ctx, Some(&finished), is_stopped, output);
+    let keep = |output: &Map<String, Value>| {
+        // A failed step sets no variables, so its output must not list their masked values.
+        let mut output = output.clone();
+        if output.remove(masks::OUTPUT).is_some()
+            && let Some(masks) = redaction.masks()
+        {
+            masks.mark("", &mut output);
+        }
+        leave(ctx, Some(&finished), is_stopped, &output);
+    };
     if let Some(reports) = reports {
         keep(&output);
         prepared.add_reports(reports, &mut output, &mut failure).await;
@@ -289,21 +301,25 @@ async fn conclude(
 fn check_masks(
     ctx: &TaskCtx,
     redaction: &Redaction,
-    output: &Map<String, Value>,
+    finished: &Finished,
+    output: &mut Map<String, Value>,
     failure: Option<&mut TaskError>,
 ) {
-    let values = redaction.masks().map(|masks| masks.values().clone()).unwrap_or_default();
-    if values.is_empty() {
-        return;
-    }
+    let Some(masks) = redaction.masks().filter(|masks| !masks.values().is_empty()) else { return };
     if let Some(error) = failure {
         error.message = redaction.line(&error.message, End::Complete).into_owned();
     }
     let vars = ctx.vars().map(|vars| vars.get().to_owned()).unwrap_or_default();
-    let written = format!("{}{vars}", json!(output));
-    if values.iter().any(|value| written.contains(value.as_str())) {
-        let warning = "Warning: an output or a variable has a masked value, which every reader of the run can see \
-                       there: pass it through $ORC_ENV instead";
+    if !masks.mark(&vars, output) {
+        return;
+    }
+    let warning = "Warning: an output or a variable has a masked value, which every reader of the run can see \
+                   there: within a job, pass it through $ORC_ENV instead";
+    ctx.log_to(&wire::LogStream::System, warning);
+    if result(finished, output).is_err() {
+        output.remove(masks::OUTPUT);
+        let warning = "Warning: the logs of other jobs can show the masked value, because the output is too large \
+                       to mark it: write less to $ORC_OUTPUT";
         ctx.log_to(&wire::LogStream::System, warning);
     }
 }
@@ -519,6 +535,14 @@ mod tests {
         let script = "echo ::add-mask::rejected; echo verdict=rejected >$ORC_OUTPUT";
         assert_eq!(outcome_of(ctx.clone(), json!({ "run": script })).await.unwrap()["verdict"], "rejected");
         assert!(ctx.logged()[0].text.contains("pass it through $ORC_ENV"));
+    }
+
+    #[tokio::test]
+    async fn an_output_lists_only_the_masked_values_that_the_step_passes_on() {
+        let script = r#"for v in 'in"output' in-vars private; do echo "::add-mask::$v"; done
+                        echo 'a=Bearer in"output' >$ORC_OUTPUT; echo b=in-vars >$ORC_VARS"#;
+        let output = outcome_of(of_new_run().0, json!({ "run": script })).await.unwrap();
+        assert_eq!(output[masks::OUTPUT], json!(["in\"output", "in-vars"]));
     }
 
     #[test]

@@ -253,6 +253,7 @@ async fn patch(own: &Path, form: &str, base: &str, tree: &str, bytes_max: u64) -
 fn check_secrets(ctx: &TaskCtx, credentials: &[(String, String)], patch: &[u8]) -> Result<(), TaskError> {
     let credentials = credentials.iter().map(|(name, value)| (name.as_str(), value.as_str()));
     let secrets = ctx.secrets().into_iter().flat_map(|secrets| secrets.iter()).chain(credentials);
+    let secrets = secrets.filter(|(name, _)| !orc_api::setup::TaskSecrets::is_mask(name));
     match Change::added_secret(patch, secrets) {
         Some(name) => Err(failed(invalid(format!("it adds the secret {name}: keep that from the agent")))),
         None => Ok(()),

@@ -71,7 +71,7 @@ fn too_large() -> Refusal {
 /// Converts a failure that a component reported, and removes secrets from it.
 pub(crate) fn redacted_failure(redaction: &Redaction<'_>, error: &ErrorBody) -> Failure {
     // Retry policies compare codes, so only a secret of 8 bytes or more changes a code.
-    let redacted = redaction.text(error.code.clone());
+    let redacted = redaction.without_secrets(error.code.clone());
     let code = if redacted.replace('*', "").len() + 8 <= error.code.len() { &redacted } else { &error.code };
     failure(code, &redaction.text(error.message.clone()))
 }

@@ -90,7 +90,7 @@ impl Gateway {
             .ok()?;
         let mut order = WithSetup::new(order, (setup != Setup::default()).then(|| Box::new(setup)));
         order.trace = place.as_ref().and_then(|(_, run, _)| self.trace_of_attempt(run, &order.message));
-        order.secrets = secrets;
+        order.secrets = self.secrets.with_masks(id, &order.message.action, secrets);
         order.grace = self.grace(step, &delivery.task.action);
         Some(order)
     }

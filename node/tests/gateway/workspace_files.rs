@@ -116,6 +116,34 @@ async fn a_masked_value_stays_hidden_in_the_later_steps_of_its_workspace() {
 }
 
 #[tokio::test]
+async fn a_masked_output_or_variable_stays_hidden_in_other_jobs_and_in_a_retry() {
+    let (fixture, temp) = (Fixture::new().await, tempfile::tempdir().unwrap());
+    let _worker = worker(&fixture.client, temp.path(), &[]);
+    let login = "T=t0k$((1+1)); V=v4r$((1+1)); echo ::add-mask::$T; echo ::add-mask::$V; \
+                 echo token=$T >>$ORC_OUTPUT; echo key=$V >>$ORC_VARS";
+    let show = "echo got $T $V ${#T}; echo $T >>$ORC_SUMMARY; exit 1";
+    // Only the first job has a workspace, so the worker shares no masks between the two.
+    let steps = json!([
+        {"id": "a", "workspace": true, "steps": [{"id": "login", "run": login, "outputs": {"t": "output.token"}}]},
+        {"id": "b", "run": show, "env": {"T": "${{ steps.a.outputs.login.t }}", "V": "${{ vars.key }}"}},
+    ]);
+    let definition = json!({"name": "w", "vars": {"key": ""}, "steps": steps});
+    let first = run(&fixture.client, &definition, "failed").await;
+    let second = retry(&fixture.client, &first).await;
+    for view in [first, second] {
+        let step = &view["steps"][1];
+        assert_eq!(step["output"]["stdout"], "got *** *** 4\n", "{view}");
+        assert_eq!(step["output"]["summary"], "***\n");
+        assert!(step["error"]["message"].as_str().unwrap().contains("got *** *** 4"), "{view}");
+        let logged = until(|| async {
+            Some(logs(&fixture.client, &view).await).filter(|logged| logged.contains("got *** *** 4"))
+        })
+        .await;
+        assert!(!logged.contains("t0k2") && !logged.contains("v4r2"), "{logged}");
+    }
+}
+
+#[tokio::test]
 async fn a_missing_folder_is_a_lost_workspace() {
     let (fixture, temp) = (Fixture::new().await, tempfile::tempdir().unwrap());
     let _worker = worker(&fixture.client, temp.path(), &[]);

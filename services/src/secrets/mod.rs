@@ -4,6 +4,7 @@
 mod cipher;
 mod credentials;
 mod file_key;
+mod masks;
 mod missing;
 mod of_run;
 mod redaction;

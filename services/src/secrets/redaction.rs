@@ -9,11 +9,11 @@ use std::{
 
 use orc_api::{Change, LOG_LINE_BYTES_MAX};
 use orc_domain::{GitOrigin, Json, Rights, Run, StepKind, TaskId, Trust, WorkflowName};
-use orc_internal::redaction::{Cuts, End, Part, Redacted};
+use orc_internal::redaction::{Cuts, End, Part, Redacted, Redactor};
 use orc_workflow::expression::fill_secrets;
 use serde_json::value::{RawValue, to_raw_value};
 
-use super::{Absence, SecretStore, of_run, store::KnownSecrets};
+use super::{Absence, SecretStore, masks, of_run, store::KnownSecrets};
 use crate::replica::Cluster;
 
 /// The JavaScript library cuts an error message at this many UTF-16 units.
@@ -32,6 +32,8 @@ pub struct Redaction<'g> {
     task: Option<TaskId>,
     /// Determined at the first match, because most texts have none. Without a scope, all secrets are hidden.
     scope: OnceCell<Option<Scope>>,
+    /// Finds the masked values of the task's run, if it has any.
+    masks: OnceCell<Option<Redactor>>,
     /// The lines for the attempt's log that name the values that were changed.
     pub notices: Vec<String>,
 }
@@ -50,13 +52,26 @@ impl SecretStore {
     /// `task` is `None` for the error of a message.
     pub fn redaction(&self, task: Option<TaskId>) -> Redaction<'_> {
         let known = self.current();
-        Redaction { cluster: &self.cluster, known, task, scope: OnceCell::new(), notices: Vec::new() }
+        let (scope, masks) = (OnceCell::new(), OnceCell::new());
+        Redaction { cluster: &self.cluster, known, task, scope, masks, notices: Vec::new() }
     }
 }
 
 impl Redaction<'_> {
-    /// Redacts a log line or an error message. It also hides the secrets that the workflow may use but does not.
+    /// Hides secrets and the run's masked values in a log line or an error message.
     pub fn text(&self, text: String) -> String {
+        let text = self.without_secrets(text);
+        let redactor = self.masks.get_or_init(|| {
+            let values = masks::of_task(self.cluster, self.task?);
+            (!values.is_empty()).then(|| Redactor::new(values.iter().map(|value| ("", value.as_str()))))
+        });
+        let end = if may_be_cut(&text) { End::Cut } else { End::Complete };
+        let redacted = redactor.as_ref().and_then(|masks| masks.redact_message(&text, end, &|_, _| true));
+        redacted.map_or(text, |redacted| redacted.text)
+    }
+
+    /// Keeps masked values. It also hides the secrets that the workflow may use but does not.
+    pub fn without_secrets(&self, text: String) -> String {
         let wanted = |name: &str, part: Part| {
             self.scope().is_none_or(|scope| {
                 let may_use = || self.known.get(name, scope.workflow.as_ref()) != Err(Absence::OutOfScope);
