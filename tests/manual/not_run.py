@@ -155,7 +155,11 @@ NOT_RUN = {
         NotRun("orc .*acme/shop", "needs a host; tests/interop runs such commands against Gitea"),
         NotRun("name: Test and", "needs a Python project and images from a registry", check_workflow),
     ],
-    "docs/guides/secrets.md": [NotRun("the output ", "is a log line that node/tests/gateway checks", None)],
+    "docs/guides/scripts.md": [NotRun('echo "###', "is a line of a script; see node/tests/gateway", None)],
+    "docs/guides/secrets.md": [
+        NotRun("the output ", "is a log line that node/tests/gateway checks", None),
+        NotRun("TOKEN=", "is a part of a script; see node/tests/gateway", None),
+    ],
     "docs/guides/workers.md": [RUST],
     "docs/integrations/postgresql.md": [
         NotRun("docker compose", "needs an image from a registry"),
