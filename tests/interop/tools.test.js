@@ -5,13 +5,15 @@ import { spawnSync } from "node:child_process";
 import { mkdirSync, symlinkSync } from "node:fs";
 import { homedir } from "node:os";
 import { join } from "node:path";
-import { test } from "node:test";
+import { after, before, test } from "node:test";
 
-import { cluster, shareCluster, startRun, startWorker } from "./claude/harness.js";
-import { eventually, temporaryFolder } from "./cluster.js";
-import { job } from "./sandbox/steps.js";
+import { eventually, scope, startCluster, temporaryFolder } from "./cluster.js";
 
-shareCluster();
+// The harness of the agents would take the network away.
+const file = scope();
+let cluster;
+before(async () => (cluster = await startCluster(file)));
+after(() => file.close());
 
 const withMicromamba = { skip: spawnSync("micromamba", ["--version"]).status !== 0 && process.env.CI !== "true" && "needs micromamba" };
 
@@ -22,12 +24,14 @@ function startInstaller(t) {
   mkdirSync(packages, { recursive: true });
   symlinkSync(packages, join(base, "packages"));
   const network = Object.entries(process.env).filter(([name]) => /^(CONDARC|MAMBARC|SSL_CERT_.*|.*_CA_BUNDLE|.*_PROXY)$/i.test(name));
-  startWorker(t, Object.fromEntries(network), ["--allow=run", `--workspaces=${base}`]);
+  cluster.start(t, ["worker", "--name=tools", "--allow=run", `--workspaces=${base}`], Object.fromEntries(network));
 }
 
 /** Runs a job to its end. The first downloads can take longer than the usual limit of a test. */
 async function runJob(steps, fields) {
-  const id = await startRun(job(steps, fields));
+  const scripts = steps.map((run) => (typeof run === "string" ? { run } : run));
+  const definition = { name: "tools", workspace: true, defaults: { retry: 1 }, steps: scripts, ...fields };
+  const id = (await cluster.call("POST", "/runs", { definition })).runId;
   return eventually(`${id} ends`, () => cluster.ended(id), 300_000);
 }
 
