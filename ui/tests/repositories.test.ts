@@ -23,6 +23,7 @@ steps:
   - { id: lint, cache: { key: tools, paths: [.tools] }, run: mkdir -p .tools && touch .tools/lint }
   - id: test
     matrix: { python: [3.10, 3.11, 3.12] }
+    workspace: true
     env: { PYTHON: "\${{ matrix.python }}" }
     run: sh test.sh
     reports: { junit: junit.xml }

@@ -31,12 +31,10 @@ const VARIABLES: [(&str, &str); 19] = [
 ];
 
 /// The workflow commands that have no effect, and what to do instead.
-const WORKFLOW_COMMANDS: [(&str, &str); 6] = [
+const WORKFLOW_COMMANDS: [(&str, &str); 4] = [
     ("::set-output", "write `NAME=VALUE` to `$ORC_OUTPUT`"),
     ("::set-env", "write `NAME=VALUE` to `$ORC_ENV`"),
     ("::add-path", "write the folder to `$ORC_PATH`"),
-    ("::error", "print the message alone, or write it to `$ORC_SUMMARY`"),
-    ("::warning", "print the message alone, or write it to `$ORC_SUMMARY`"),
     ("::notice", "print the message alone, or write it to `$ORC_SUMMARY`"),
 ];
 
