@@ -14,6 +14,7 @@ from schemathesis.openapi.checks import RejectedPositiveData
 BAD_REQUESTS = {
     "a cursor must come from an earlier response": r"`(cursor|from|before)` (is not|belongs)|Last-Event-ID must be",
     "a filter has its own syntax": r"no status|no field|`label` is|has more than|is not a pattern",
+    "a schedule has a plain name or that of a repository": r"is not a schedule.s name|can only be read, paused",
     "a text must be a time or a duration": r"(?s)is `(?!\d{4}-\d\d-\d\dT).*neither a time nor",
     "two parameters exclude each other": r"not both|both say where|`(tail|before)` excludes|`to` is older",
     "a name must fit the resource, or a length in bytes": r"the run has no step|(at most|1 to) \d+ bytes",

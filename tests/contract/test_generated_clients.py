@@ -38,9 +38,9 @@ def test_a_python_client_starts_awaits_and_lists_runs(cluster: Cluster, folder: 
     tools = run(folder, "env", f"ORC_REQUIREMENTS={folder}/requirements.txt", install).stdout.strip()
     options = ["--config=python.yaml", "--meta=none", "--output-path=generated"]
     done = run(folder, f"{tools}/openapi-python-client", "generate", "--path", document.PATH, *options)
-    # The generator leaves out the parts that it warns of. It knows neither YAML, PEM nor lines of JSON.
+    # The generator leaves out the parts that it warns of. It knows neither YAML, PEM, SVG nor lines of JSON.
     warnings = re.findall(r"^(?:WARNING|Unable).*\s+.*", done.stdout + done.stderr, re.MULTILINE)
-    assert [text for text in warnings if not re.search("application/(yaml|x-pem-file|x-ndjson)", text)] == []
+    assert [text for text in warnings if not re.search("application/(yaml|x-pem-file|x-ndjson)|image/svg", text)] == []
     check_program(cluster, "python", folder, f"{tools}/python", "runs.py")
 
 
