@@ -20,7 +20,7 @@ BAD_REQUESTS = {
     "a name must fit the resource, or a length in bytes": r"the run has no step|(at most|1 to) \d+ bytes",
     "a version must fit into 64 bits": r"If-Match must be one version .* `\"?[0-9]{20}",
     "a node's number must fit into 64 bits": r"^`(node-)?[0-9]{20,}` is not a node",
-    "a filter has a limited set of values": r"^there is no `startedBy` value|^`label` is given more than",
+    "a filter has a limited set of values": r"^there is no (`startedBy` value|trigger) |^`label` is given more than",
     "a path must fit the run": r"` (is not a block, or has not begun|has not begun round \d|has no item \d)",
     "a header is ASCII": r"^the header [\w-]+ is not ASCII$",
 }
@@ -101,6 +101,8 @@ def reason(failure: Failure, case: Case[Any], response: Response) -> str | None:
     """Says why the response is correct, or returns `None` for a real failure."""
     route = f"{case.method.upper()} {case.path.removeprefix('/api/v1')}"
     if isinstance(failure, RejectedPositiveData):
+        if is_stateful(case) and response.status_code in (400, 422):
+            return f"{response.status_code}: the stateful phase mixes values of responses, and no seed replays it"
         return reason_for_refusal(route, case.body, response)
     if isinstance(failure, AcceptedNegativeData):
         return reason_for_acceptance(failure, case)
@@ -108,6 +110,10 @@ def reason(failure: Failure, case: Case[Any], response: Response) -> str | None:
         is_silent = response.json()["code"] == "COMPONENT_TIMEOUT"
         return "504: the component of the test does not reply to messages" if is_silent else None
     return None
+
+
+def is_stateful(case: Case[Any]) -> bool:
+    return case.meta is not None and case.meta.phase.name.name == "STATEFUL"
 
 
 def reason_for_refusal(route: str, body: object, response: Response) -> str | None:

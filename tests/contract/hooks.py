@@ -86,7 +86,7 @@ def improve(case: Case[Any]) -> None:
     if is_valid(case, "HEADER") and "Idempotency-Key" in case.headers:
         case.headers["Idempotency-Key"] = str(uuid.uuid4())
     # The stateful phase takes its ids from earlier responses.
-    if is_valid(case, "PATH") and case.path_parameters and case.meta and case.meta.phase.name.name != "STATEFUL":
+    if is_valid(case, "PATH") and case.path_parameters and not expected.is_stateful(case):
         operation = operations[case.operation.label]
         if operation.id not in real_paths:
             # With the short timeouts of this test, a stall could disconnect the workers that make the resources.

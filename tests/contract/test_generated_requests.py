@@ -25,7 +25,8 @@ def test_schemathesis_finds_no_failure(tmp_path: Path) -> None:
             "SCHEMATHESIS_HOOKS": "hooks",
             "PYTHONPATH": os.pathsep.join([str(HERE), str(HERE.parents[1] / "tools")]),
         }
-        command = [Path(sys.executable).with_name("schemathesis"), "run", document.PATH, "--url", url]
+        command = [Path(sys.executable).with_name("schemathesis"), "--config-file", HERE / "schemathesis.toml"]
+        command += ["run", document.PATH, "--url", url]
         command += ["--tls-verify", cluster.ca, "--header", f"Authorization: Bearer {cluster.admin_token}"]
         command += ["--seed", os.environ.get("SEED", "1"), "--max-examples", os.environ.get("EXAMPLES", "10")]
         done = subprocess.run(command, cwd=tmp_path, env=environment() | variables, timeout=3600, check=False)
