@@ -169,7 +169,9 @@ fn an_invalid_workflow_exits_with_8_and_all_errors() {
         let expected = "-:4:3 error: unknown field `typ`, did you mean `type`?\n\
              -:6:11 error: step `deploy` needs unknown step `evalute` (did you mean `evaluate`?)\n\
              -:8:8 error: `${{ }}` is not allowed inside run:, pass it through env: [run-interpolation]\n3 errors\n";
-        assert_eq!(stderr, expected);
+        let warnings = stderr.strip_suffix(expected).unwrap_or_else(|| panic!("{stderr}"));
+        assert_eq!(warnings.lines().count(), usize::from(arguments[0] == "workflow"), "{stderr}");
+        assert!(warnings.lines().all(|line| line.starts_with("-:7:3 warning: step `script` does not wait")));
     }
     let output = orc_with_input(&["workflow", "validate", "-", "-o", "json"], BAD);
     let document: serde_json::Value = serde_json::from_slice(&output.stdout).expect("one JSON document");
@@ -177,6 +179,7 @@ fn an_invalid_workflow_exits_with_8_and_all_errors() {
         (document["valid"].as_bool(), document["errors"].as_array().map(Vec::len)),
         (Some(false), Some(3))
     );
+    assert_eq!(document["warningDetails"][0]["line"], 7);
     assert_eq!(output.status.code(), Some(8));
 }
 

@@ -27,7 +27,7 @@ use crate::{
 use files::WorkflowFile;
 pub(crate) use files::repository_folder;
 use orc_workflow::definition::{
-    Compiled, Compiler, DefinitionErrors, SCHEMA,
+    Checked, Compiled, Compiler, DefinitionError, DefinitionErrors, SCHEMA,
     drawing::Drawing,
     duration::format_duration,
     outline::{self, StepOutline},
@@ -184,15 +184,16 @@ pub(crate) fn validate(out: &Out, args: ValidateArgs) -> Result<(), Failure> {
     let mut documents = Vec::new();
     let mut valid = true;
     for WorkflowFile { name: file, text } in files::read(&paths, true)? {
-        let result = compile(&file, &text).and_then(check_storable);
+        let Checked { result, warnings } = check(&file, &text);
+        let result = result.and_then(check_storable);
         valid &= result.is_ok();
         if out.is_structured() {
-            documents.push(document(&file, &result));
+            documents.push(document(&file, &result, &warnings));
             continue;
         }
+        warnings.iter().for_each(|warning| note(&warning.render_as_warning(&file)));
         match result {
             Ok(compiled) => {
-                compiled.located_warnings.iter().for_each(|warning| note(&warning.render_as_warning(&file)));
                 Failure::ignoring_closed_stdout(out.line(&format!("{file}: valid, {}", summary(&compiled))))?;
             }
             Err(errors) => note(&colored(&errors.render(&file))),
@@ -208,7 +209,7 @@ pub(crate) fn validate(out: &Out, args: ValidateArgs) -> Result<(), Failure> {
 
 /// Compiles a document with the files that it uses. Errors are printed on stderr.
 pub(crate) fn compile_or_print_errors(file: &str, text: impl AsRef<[u8]>) -> Result<Compiled, Failure> {
-    compile(file, text.as_ref()).map_err(|errors| print_errors(file, &errors))
+    check(file, text.as_ref()).result.map_err(|errors| print_errors(file, &errors))
 }
 
 fn print_errors(file: &str, errors: &DefinitionErrors) -> Failure {
@@ -291,27 +292,25 @@ fn summary(compiled: &Compiled) -> String {
     format!("{steps}, {}", words.collect::<Vec<_>>().join(", "))
 }
 
-fn compile(file: &str, text: &[u8]) -> Result<Compiled, DefinitionErrors> {
-    Compiler::new(&ClusterConfig::default()).file_of_clone(Path::new(file), text)
+fn check(file: &str, text: &[u8]) -> Checked {
+    Compiler::new(&ClusterConfig::default()).check_file_of_clone(Path::new(file), text)
 }
 
 fn check_storable(compiled: Compiled) -> Result<Compiled, DefinitionErrors> {
     if compiled.is_of_repository { Ok(compiled) } else { compiled.storable().map(|_| compiled) }
 }
 
-fn document(file: &str, result: &Result<Compiled, DefinitionErrors>) -> Value {
-    match result {
-        Ok(compiled) => {
-            let mut document = plan(compiled);
-            document["file"] = json!(file);
-            document["warningDetails"] = located(file, &compiled.located_warnings);
-            document
-        }
-        Err(errors) => json!({"file": file, "valid": false, "errors": located(file, &errors.0)}),
-    }
+fn document(file: &str, result: &Result<Compiled, DefinitionErrors>, warnings: &[DefinitionError]) -> Value {
+    let mut document = match result {
+        Ok(compiled) => plan(compiled),
+        Err(errors) => json!({"valid": false, "errors": located(file, &errors.0)}),
+    };
+    document["file"] = json!(file);
+    document["warningDetails"] = located(file, warnings);
+    document
 }
 
-fn located(file: &str, found: &[orc_workflow::definition::DefinitionError]) -> Value {
+fn located(file: &str, found: &[DefinitionError]) -> Value {
     found
         .iter()
         .map(|one| {

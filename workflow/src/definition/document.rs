@@ -58,33 +58,33 @@ const FIELDS: [&str; 28] = [
 /// The fields that came with versions 3 and 4 of the rules.
 const PIPELINE_FIELDS: [&str; 6] = ["templates", "workspace", "vars", "rateLimit", "fairness", "permissions"];
 
-pub(super) fn compile(mut reader: Reader<'_>, root: &Node) -> Result<Compiled, DefinitionErrors> {
-    if !check_fields(&mut reader, root) {
-        return Err(DefinitionErrors::of(reader.report));
+pub(super) fn compile(reader: &mut Reader<'_>, root: &Node) -> Result<Compiled, DefinitionErrors> {
+    if !check_fields(reader, root) {
+        return Err(DefinitionErrors::of(std::mem::take(&mut reader.report)));
     }
-    let source = source_of(&mut reader, root)?;
-    let name = read_name(&mut reader, root);
-    let workflow = read_slug(&mut reader, root, &name);
-    let inputs = root.get("inputs").map(|node| InputSchema::read(&mut reader, node)).unwrap_or_default();
-    let triggers = triggers::read(&mut reader, root, &inputs, &workflow);
-    let secrets = triggers::secrets(&mut reader, root);
+    let source = source_of(reader, root)?;
+    let name = read_name(reader, root);
+    let workflow = read_slug(reader, root, &name);
+    let inputs = root.get("inputs").map(|node| InputSchema::read(reader, node)).unwrap_or_default();
+    let triggers = triggers::read(reader, root, &inputs, &workflow);
+    let secrets = triggers::secrets(reader, root);
     (reader.inputs, reader.secrets) = (inputs.clone(), secrets.clone());
-    reader.has_budget = budget::read(&mut reader, root);
-    let (vars, permissions) = (vars::read(&mut reader, root), permissions::read(&mut reader, root));
-    let defaults = Defaults::of_workflow(&mut reader, root, &workflow);
-    let (timeout, has_timeout) = limits::of_run(&mut reader, root);
+    reader.has_budget = budget::read(reader, root);
+    let (vars, permissions) = (vars::read(reader, root), permissions::read(reader, root));
+    let defaults = Defaults::of_workflow(reader, root, &workflow);
+    let (timeout, has_timeout) = limits::of_run(reader, root);
     let (priority, retention) = (reader.priority(root), reader.duration(root, "retention"));
     let drafts = reader.required(root, "steps", "a workflow");
-    let drafts = drafts.map(|steps| read_steps(&mut reader, steps, "`steps`", &defaults)).unwrap_or_default();
-    let handlers = HandlerDrafts::read(&mut reader, root, &defaults);
-    let concurrency = handlers::concurrency(&mut reader, root, handlers::template_before_run);
-    let (labels, label_templates) = title::read(&mut reader, root);
+    let drafts = drafts.map(|steps| read_steps(reader, steps, "`steps`", &defaults)).unwrap_or_default();
+    let handlers = HandlerDrafts::read(reader, root, &defaults);
+    let concurrency = handlers::concurrency(reader, root, handlers::template_before_run);
+    let (labels, label_templates) = title::read(reader, root);
     let outputs = root.get("outputs").map(|node| reader.expressions(node, "`outputs`")).unwrap_or_default();
-    let mode = read_mode(&mut reader, root, &drafts);
-    check_growth(&reader, root)?;
-    let ids = collect_ids(&mut reader, root, &drafts, &handlers)?;
+    let mode = read_mode(reader, root, &drafts);
+    check_growth(reader, root)?;
+    let ids = collect_ids(reader, root, &drafts, &handlers)?;
     let uses = std::mem::take(&mut reader.uses);
-    let mut linker = Linker::new(&mut reader, ids);
+    let mut linker = Linker::new(reader, ids);
     let (mut steps, ended) = linker.steps(drafts, mode);
     let handlers = handlers.link(&mut linker, &ended);
     let (ids, blocks) = linker.finish(&mut steps);
@@ -100,19 +100,20 @@ pub(super) fn compile(mut reader: Reader<'_>, root: &Node) -> Result<Compiled, D
         ..Definition::new(DefinitionId([0; 16]), name, steps)
     };
     (definition.options.vars, definition.options.permissions) = (vars, permissions);
-    definition.options.cache_scope = cache_scope::read(&mut reader, root, definition.source.as_str());
-    limits::warn_of_waits(&mut reader, root.get("timeout").filter(|_| has_timeout), &definition);
-    NameScope { before: Vec::new(), outer: &ended }.check(&mut reader, &uses, &ids);
+    definition.options.cache_scope = cache_scope::read(reader, root, definition.source.as_str());
+    limits::warn_of_waits(reader, root.get("timeout").filter(|_| has_timeout), &definition);
+    NameScope { before: Vec::new(), outer: &ended }.check(reader, &uses, &ids);
     // Unused templates are not stored, so they are counted separately.
     let growth = std::mem::take(&mut reader.growth);
-    uses::check_unused(&mut reader, root);
-    check_growth(&reader, root)?;
-    facts::record(&mut reader, &label_templates, &mut definition, has_timeout);
-    definition.id = digest(&reader, definition.source.as_str());
-    let (is_stored, warnings) = (reader.report.is_stored, reader.report.finish()?);
-    if !is_stored {
+    uses::check_unused(reader, root);
+    check_growth(reader, root)?;
+    facts::record(reader, &label_templates, &mut definition, has_timeout);
+    definition.id = digest(reader, definition.source.as_str());
+    reader.report.finish()?;
+    if !reader.report.is_stored {
         growth.check_finished(root, &definition)?;
     }
+    let warnings = reader.report.take_warnings();
     Ok(Compiled {
         definition: Arc::new(definition),
         workflow,
@@ -189,7 +190,7 @@ fn collect_ids(
 }
 
 impl DefinitionErrors {
-    pub(super) fn of(report: super::error::Report) -> DefinitionErrors {
+    pub(super) fn of(mut report: super::error::Report) -> DefinitionErrors {
         report.finish().err().unwrap_or_default()
     }
 }

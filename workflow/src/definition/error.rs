@@ -258,29 +258,30 @@ impl Report {
         self.dropped += other.dropped;
     }
 
-    /// Returns the warnings, or the errors if there are any.
-    pub(super) fn finish(mut self) -> Result<Vec<DefinitionError>, DefinitionErrors> {
-        // A template is read once for each use, but its mistakes are shown only once.
-        for found in [&mut self.warnings, &mut self.errors] {
-            let mut seen = BTreeSet::new();
-            found.retain(|one| seen.insert((one.pointer.clone(), one.to_string())));
-            found.sort_by_key(|one| (one.line, one.column));
-        }
+    /// Fails if there are errors. The warnings stay in the report.
+    pub(super) fn finish(&mut self) -> Result<(), DefinitionErrors> {
         if self.errors.is_empty() {
-            if self.warnings.len() > WARNINGS_MAX {
-                self.warnings.truncate(WARNINGS_MAX);
-                let message = "further warnings are not shown".to_owned();
-                self.warnings.push(DefinitionError::new("", None, code::LIMIT, message));
-            }
-            return Ok(self.warnings);
+            return Ok(());
         }
+        sort_without_repeats(&mut self.errors);
         let more = self.errors.len().saturating_sub(ERRORS_MAX) + self.dropped;
         if more > 0 {
             self.errors.truncate(ERRORS_MAX);
             self.error_bytes = 0;
             self.push("", None, code::LIMIT, format!("{more} further mistakes are not shown"));
         }
-        Err(DefinitionErrors(self.errors))
+        Err(DefinitionErrors(std::mem::take(&mut self.errors)))
+    }
+
+    pub(super) fn take_warnings(&mut self) -> Vec<DefinitionError> {
+        let mut warnings = std::mem::take(&mut self.warnings);
+        sort_without_repeats(&mut warnings);
+        if warnings.len() > WARNINGS_MAX {
+            warnings.truncate(WARNINGS_MAX);
+            let message = "further warnings are not shown".to_owned();
+            warnings.push(DefinitionError::new("", None, code::LIMIT, message));
+        }
+        warnings
     }
 
     fn push(&mut self, pointer: &str, position: Option<Position>, code: &'static str, message: String) {
@@ -291,4 +292,11 @@ impl Report {
         self.error_bytes += pointer.len() + message.len();
         self.errors.push(DefinitionError::new(pointer, position, code, message));
     }
+}
+
+/// A template is read once for each use, but its mistakes are shown only once.
+fn sort_without_repeats(found: &mut Vec<DefinitionError>) {
+    let mut seen = BTreeSet::new();
+    found.retain(|one| seen.insert((one.pointer.clone(), one.to_string())));
+    found.sort_by_key(|one| (one.line, one.column));
 }

@@ -137,6 +137,13 @@ pub struct Compiled {
     pub is_of_repository: bool,
 }
 
+/// The outcome of compiling a file, with the warnings that an invalid file has too.
+#[derive(Debug, Clone)]
+pub struct Checked {
+    pub result: Result<Compiled, DefinitionErrors>,
+    pub warnings: Vec<DefinitionError>,
+}
+
 /// How the order of steps is determined.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mode {
@@ -184,26 +191,30 @@ impl<'c> Compiler<'c> {
     /// Compiles the content of the file at `path`, together with the files that it uses. This reads from the
     /// disk, so a node must never call it for a submitted document.
     pub fn file(&self, path: &Path, bytes: &[u8]) -> Result<Compiled, DefinitionErrors> {
-        self.bundle(Bundler::new(path), bytes, |_| {})
+        self.bundle(Bundler::new(path), bytes, |_| {}).result
     }
 
-    fn bundle(
-        &self,
-        mut bundler: Bundler<'_>,
-        bytes: &[u8],
-        prepare: fn(&mut Node),
-    ) -> Result<Compiled, DefinitionErrors> {
+    fn bundle(&self, mut bundler: Bundler<'_>, bytes: &[u8], prepare: fn(&mut Node)) -> Checked {
         let mut reader = self.reader();
         let compiled = match bundled(&mut bundler, bytes, &mut reader.report) {
             Some(mut root) => {
                 prepare(&mut root);
                 normalize::normalize(&mut root);
-                document::compile(reader, &root)
+                document::compile(&mut reader, &root)
             }
-            None => Err(DefinitionErrors::of(reader.report)),
+            None => Err(reader.report.finish().err().unwrap_or_default()),
         };
-        let compiled = compiled.map_err(|errors| DefinitionErrors(bundler.locate(errors.0)))?;
-        Ok(Compiled { located_warnings: bundler.locate(compiled.located_warnings), ..compiled })
+        match compiled {
+            Ok(mut compiled) => {
+                compiled.located_warnings = bundler.locate(compiled.located_warnings);
+                let warnings = compiled.located_warnings.clone();
+                Checked { result: Ok(compiled), warnings }
+            }
+            Err(errors) => Checked {
+                result: Err(DefinitionErrors(bundler.locate(errors.0))),
+                warnings: bundler.locate(reader.report.take_warnings()),
+            },
+        }
     }
 
     /// Compiles YAML or JSON text. Errors include line and column.
@@ -222,7 +233,7 @@ impl<'c> Compiler<'c> {
         reader.report.is_stored = is_stored;
         if let Some(mut root) = parse(text, DEPTH_MAX, &mut reader.report) {
             normalize::normalize(&mut root);
-            return document::compile(reader, &root);
+            return document::compile(&mut reader, &root);
         }
         Err(reader.report.finish().err().unwrap_or_default())
     }

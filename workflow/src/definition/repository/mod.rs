@@ -10,7 +10,7 @@ use orc_domain::WorkspaceUse;
 use serde_json::{Value as JsonValue, json};
 
 use super::{
-    Compiled, Compiler, DEPTH_MAX, DefinitionErrors,
+    Checked, Compiled, Compiler, DEPTH_MAX, DefinitionErrors,
     bundle::{self, Bundler},
     error::{Report, code},
     inherit::Defaults,
@@ -102,12 +102,22 @@ impl Compiler<'_> {
     /// Compiles the file at `path` of a commit, together with the files that it uses. This reads no disk.
     pub fn repository_file(&self, path: &str, files: &Files) -> Result<Compiled, DefinitionErrors> {
         let bytes = files.get(path).and_then(Option::as_deref).unwrap_or_default();
-        self.bundle(Bundler::of_commit(path, files), bytes, mark)
+        self.bundle(Bundler::of_commit(path, files), bytes, mark).result
     }
 
     /// Like [`Compiler::file`], but reads a file in [`FOLDER`] as its commit would.
     pub fn file_of_clone(&self, path: &Path, bytes: &[u8]) -> Result<Compiled, DefinitionErrors> {
-        if is_in_folder(path) { self.bundle(Bundler::new(path), bytes, mark) } else { self.file(path, bytes) }
+        self.check_file_of_clone(path, bytes).result
+    }
+
+    /// Like [`Compiler::file_of_clone`], but also returns the warnings of an invalid file.
+    pub fn check_file_of_clone(&self, path: &Path, bytes: &[u8]) -> Checked {
+        let bundler = Bundler::new(path);
+        if is_in_folder(path) {
+            self.bundle(bundler, bytes, mark)
+        } else {
+            self.bundle(bundler, bytes, |_| {})
+        }
     }
 }
 
@@ -121,7 +131,7 @@ impl Compiled {
             report.at_position(None, code::CONFLICT, message);
             report.hint("commit the file to `.orc/`, and connect the repository with `orc repo add URL`");
         }
-        report.finish().map(drop)
+        report.finish()
     }
 }
 
