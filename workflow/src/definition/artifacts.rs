@@ -38,6 +38,10 @@ pub(super) struct Wanted {
 pub(super) fn read(reader: &mut Reader<'_>, node: &Node) -> JsonValue {
     let mut artifacts = Map::new();
     for entry in reader.named_entries(node, "`artifacts`", ARTIFACTS_MAX) {
+        if entry.key == "retention-days" && matches!(entry.value.value, Value::Number(_)) {
+            reader.unknown_field(entry, &[]);
+            continue;
+        }
         reader.check_short_name(&entry.place(), &entry.key, "an artifact");
         let given = reader.short_form(&entry.value, "an artifact", &["paths", "optional", "when"]);
         let when = reader.choice(&entry.value, "when", [("success", "success"), ("always", "always")]);
@@ -58,6 +62,11 @@ pub(super) fn check_habits(reader: &mut Reader<'_>, step: &Node) {
         let warning =
             "each key here names an artifact, so `name` is one of its own: write `artifacts: { NAME: PATH }`";
         reader.report.advise(node, warning);
+    }
+    if let Some(given) = node.get("if-no-files-found") {
+        let warning = "this declares an artifact named `if-no-files-found`: remove it, and write \
+                       `NAME: { paths: PATH, optional: true }` if the files may be missing";
+        reader.report.advise(given, warning);
     }
     let Some(report) = step.get("reports").and_then(|reports| reports.get("junit")?.text()) else { return };
     for entry in node.entries().unwrap_or_default() {

@@ -9,6 +9,7 @@ use super::{
     Compiled, DOCUMENT_MAX, Mode, budget, cache_scope,
     error::{DefinitionErrors, code},
     facts,
+    field_hints::JOBS,
     graph::{Linker, STEPS_MAX},
     handlers::{self, HandlerDrafts},
     inherit::Defaults,
@@ -135,7 +136,9 @@ fn check_fields(reader: &mut Reader<'_>, root: &Node) -> bool {
     if root.get("on").is_some() && root.get("jobs").is_some() && root.get("steps").is_none() {
         let message = "this is a workflow of GitHub Actions, which orc cannot run";
         reader.report.at(root, code::NOT_SUPPORTED, message);
-        reader.report.hint("to rewrite it, see docs/guides/github-actions.md");
+        reader.report.hint(format!(
+            "write `triggers` for `on`. For `jobs`, {JOBS}. See docs/guides/github-actions.md"
+        ));
         return false;
     }
     reader.report.is_of_repository = root.get("checkout").is_some();

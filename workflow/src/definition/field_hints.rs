@@ -4,9 +4,9 @@
 use super::suggest::did_you_mean;
 
 /// The names that other tools use, a field that the same map must allow, and the hint. `""` fits any map.
-const FOREIGN: [(&[&str], &str, &str); 29] = [
+const FOREIGN: [(&[&str], &str, &str); 38] = [
     (&["on"], "triggers", "write `triggers`, such as `triggers: { push: {}, pullRequest: {} }`"),
-    (&["jobs", "stages"], "steps", "write `steps`: a job is a step with `id` and its own `steps`"),
+    (&["jobs", "stages"], "steps", JOBS),
     (&["run-name"], "title", "write `title`"),
     (&["pull_request", "merge_request"], "", "write `pullRequest`"),
     (&["schedule"], "cron", "write `cron: [{ schedule: \"0 3 * * *\" }]`"),
@@ -19,6 +19,14 @@ const FOREIGN: [(&[&str], &str, &str); 29] = [
     ),
     (&["workflow_call"], "", "remove it: `uses` can name any file, and `inputs` is at the top"),
     (&["release"], "cron", "write `push: { tags: [\"v*\"] }`"),
+    (&["pull_request_target"], "", "write `pullRequest`, which runs the file of the pull request itself"),
+    (
+        &["workflow_run"],
+        "",
+        "put both parts into one file, with `uses`. After a failure, `failure: { file: .orc/ci.yaml }` starts a file",
+    ),
+    (&["merge_group", "issue_comment", "repository_dispatch"], "", "remove it: there is no such trigger"),
+    (&["types"], "branches", "remove it: the file runs for each new commit"),
     (&["paths-ignore"], "", "write `paths: [\"**\", \"!docs/**\"]`"),
     (
         &["branches-ignore", "tags-ignore"],
@@ -43,6 +51,15 @@ const FOREIGN: [(&[&str], &str, &str); 29] = [
         "",
         "write `onConflict: cancelRunning` for true, and `onConflict: queue` for false",
     ),
+    (&["defaults"], "needs", "write `shell` and `workdir` on each script, or in `defaults` at the top"),
+    (&["permissions"], "needs", NO_TOKEN),
+    (&["contents", "id-token", "packages", "pages", "pull-requests", "issues", "checks"], "start", NO_TOKEN),
+    (
+        &["retention-days"],
+        "",
+        "remove it: artifacts are kept as long as their run, which `retention: 7d` at the top sets",
+    ),
+    (&["if-no-files-found"], "optional", "remove it, or write `optional: true` if the files may be missing"),
     (&["retries"], "", "write `retry` with the number of attempts, such as `retry: 3`"),
     (&["options"], "enum", "write `enum`"),
     (&["script", "command", "commands"], "needs", "write `run`, with one text for all commands"),
@@ -60,10 +77,17 @@ const FOREIGN: [(&[&str], &str, &str); 29] = [
 pub(super) const PORT: &str = "steps with an `image` need no port, and use the service's name as the host. For \
                                other steps, write `port: 5432`, and connect to `localhost:$ORC_SERVICE_NAME_PORT`";
 
+pub(super) const JOBS: &str = "write `steps` as a list, in which a job is a step with `id` and its own `steps`. To \
+                               start the jobs at once, add `mode: graph`, and `workspace: true` on each";
+
+const NO_TOKEN: &str = "remove it: a run gets no token for the git host, so store one with `orc secret set`, and pass it in `env`";
+
+const CACHE: &str = "write `cache: { keyFiles: [ … ], paths: [ … ] }` on the step that fills the folders";
+
 const RUST: &str = "remove the step, and write `tools: { rust: 1.85 }` on its job or at the top";
 
 /// A part of an action's name, and its replacement.
-const ACTIONS: [(&str, &str); 14] = [
+const ACTIONS: [(&str, &str); 15] = [
     ("/checkout@", "remove the step: a file in `.orc/` gets its checkout automatically"),
     ("/setup-node@", "remove the step, and write `tools: { node: 22 }` on its job or at the top"),
     ("/setup-python@", "remove the step, and write `tools: { python: 3.12 }` on its job or at the top"),
@@ -73,7 +97,8 @@ const ACTIONS: [(&str, &str); 14] = [
     ("rust-toolchain@", RUST),
     ("actions-rs/toolchain@", RUST),
     ("/setup-", "install the program in a `run` script, or choose an `image` that has it"),
-    ("/cache", "write `cache: { keyFiles: [ … ], paths: [ … ] }` on the step that fills the folders"),
+    ("/cache", CACHE),
+    ("-cache@", CACHE),
     (
         "/upload-artifact@",
         "write `artifacts: { NAME: PATH }` on the step that makes the files, or \

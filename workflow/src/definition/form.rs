@@ -1,7 +1,7 @@
 //! Parses the body of a step according to its form. This module handles tasks, scripts, HTTP requests,
 //! conditions and groups. The `call` and `wait` modules handle the other forms.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 use orc_domain::{ActionName, Cache, Json, OnFalse, StepKind, Text};
 use serde_json::{Map, Value as JsonValue};
@@ -23,9 +23,12 @@ use super::{
     tree::{Node, Value},
     uses, wait,
 };
+use crate::expression::github;
 
 /// The default action of a task. This built-in action returns the task's config.
 const DEFAULT_ACTION: &str = "echo";
+/// The most expressions of a script that are parsed for a hint.
+const HINTED_EXPRESSIONS_MAX: usize = 8;
 
 /// `defaults` already includes the step's own settings.
 pub(super) fn read_body<'n>(
@@ -279,6 +282,12 @@ fn check_script(reader: &mut Reader<'_>, step: &Node, script: Option<&Node>) {
     if reader.text(script, "`run`").is_some_and(template::has_any) {
         let message = "`${{ }}` is not allowed inside run:, pass it through env:";
         reader.report.at(script, code::RUN_INTERPOLATION, message);
+        let expressions = template::expressions(script.text().unwrap_or_default()).flatten();
+        let paths = expressions.take(HINTED_EXPRESSIONS_MAX).flat_map(reader.check).flatten();
+        let foreign: BTreeSet<String> = paths.filter_map(|path| github::name_message(&path)).collect();
+        if !foreign.is_empty() {
+            reader.report.hint(Vec::from_iter(foreign).join("; "));
+        }
     }
 }
 

@@ -77,6 +77,7 @@ pub(super) fn concurrency(
 ) -> Option<Concurrency> {
     let node = parent.get("concurrency")?;
     if !reader.fields(node, "`concurrency`", &["group", "limit", "onConflict", "scope"], &[]) {
+        reader.report.hint("write `concurrency: { group: NAME }`");
         return None;
     }
     let group = node.get("group").and_then(|group| read_template(reader, group, "group"));

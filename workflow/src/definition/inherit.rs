@@ -242,7 +242,9 @@ impl<'n> Defaults<'n> {
             reader.templates(labels);
         }
         self.merges_streams = reader.boolean(parent, "mergeStreams").unwrap_or(self.merges_streams);
-        if let Some(image) = parent.get("image") {
+        // `container` is reported as an unknown field. Reading it spares the errors about a missing image.
+        let container = parent.get("container").map(|node| node.get("image").unwrap_or(node));
+        if let Some(image) = parent.get("image").or(container.filter(|node| node.text().is_some())) {
             reader.uses_pipeline_forms = true;
             self.container = container::image(reader, image);
         }

@@ -319,7 +319,7 @@ fn read_kind(reader: &mut Reader<'_>, node: &Node) -> InputKind {
     }
     let suggestion = did_you_mean(word, KINDS.iter().map(|(name, _)| *name));
     reader.report.at(node, code::BAD_VALUE, format!("unknown input type `{word}`{suggestion}"));
-    reader.report.hint(if word == "choice" {
+    reader.report.hint(if matches!(word, "choice" | "environment") {
         "write `type: string`, and list the choices in `enum`"
     } else {
         "known types: string, integer, number, boolean, object, array, any"

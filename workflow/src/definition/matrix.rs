@@ -245,6 +245,13 @@ fn values<'n>(reader: &mut Reader<'_>, node: &'n Node, what: &str) -> Values<'n>
                 entry.key
             );
             reader.report.at_key(entry, code::BAD_VALUE, message);
+            // A misspelled setting has no list, which would be a second error.
+            if !suggestion.is_empty() {
+                continue;
+            }
+            if entry.key.contains('-') {
+                reader.report.hint(format!("write `{}`, also in expressions", entry.key.replace('-', "_")));
+            }
         }
         values.insert(entry.key.as_str(), &entry.value);
     }

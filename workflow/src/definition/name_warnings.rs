@@ -43,8 +43,8 @@ pub(super) fn check_undeclared(reader: &mut Reader<'_>, used: &Use, ids: &Ids) {
     let Use { path, node, meant } = used;
     let name = &path[0];
     let meant = meant.as_deref().filter(|meant| has_field(reader, meant, path.get(1), ids));
-    let warning = if let Some(advice) = github::name_advice(path) {
-        format!("`{}` exists only in GitHub Actions: {advice}", path.join("."))
+    let warning = if let Some(message) = github::name_message(path) {
+        message
     } else if meant.is_some() || reader.report.is_of_repository {
         let suggestion = match meant {
             Some(meant) => format!(", did you mean `{meant}`?"),

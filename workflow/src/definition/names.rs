@@ -467,7 +467,9 @@ impl NameScope<'_> {
     fn check_field(&self, report: &mut Report, node: &Node, path: &[String]) {
         let (id, Some(field)) = (&path[1], path.get(2)) else { return };
         if !STEP_FIELDS.contains(&field.as_str()) {
-            let suggestion = did_you_mean(field, STEP_FIELDS);
+            let is_of_github = matches!(field.as_str(), "outcome" | "result");
+            let suggestion =
+                did_you_mean(if is_of_github { "conclusion" } else { field.as_str() }, STEP_FIELDS);
             let message = format!("a step has no `{field}`{suggestion}");
             return report.at_unless_stored(node, code::UNKNOWN_NAME, message);
         }
@@ -527,15 +529,18 @@ impl NameScope<'_> {
         if is_open {
             return name_warnings::check_undeclared(reader, used, ids);
         }
+        if let Some(message) = github::name_message(&used.path) {
+            return reader.report.at(node, code::UNKNOWN_NAME, message);
+        }
         let suggestion = did_you_mean(name, known().collect::<BTreeSet<_>>().into_iter().chain(ROOTS));
         let message = format!("the expression names unknown `{name}`{suggestion}");
         reader.report.at(node, code::UNKNOWN_NAME, message);
-        reader.report.hint(github::name_advice(&used.path).unwrap_or(match name {
+        reader.report.hint(match name {
             "git" => MARKERS,
             "vars" => "declare the variables at the top: `vars: { NAME: VALUE }`",
             "repeat" => "only `until` and the body of a loop can use `repeat`",
             _ => "a name alone is an output of a step before, or an input",
-        }));
+        });
     }
 }
 

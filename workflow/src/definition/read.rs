@@ -235,6 +235,10 @@ impl Reader<'_> {
             return Some(on);
         }
         self.wrong_type(node, &format!("`{key}`"), "true or false");
+        if node.text().is_some_and(template::has_any) {
+            self.report
+                .hint("this field takes no expression: for a step, write two steps with opposite `if`");
+        }
         None
     }
 
@@ -347,6 +351,7 @@ impl Reader<'_> {
         let Some(node) = parent.get(key) else { return Vec::new() };
         let Some(entries) = node.entries() else {
             self.wrong_type(node, &format!("`{key}`"), "a map of texts");
+            self.report.hint(format!("write `{key}: {{ NAME: VALUE }}`"));
             return Vec::new();
         };
         let mut pairs = Vec::new();

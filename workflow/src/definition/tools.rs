@@ -35,7 +35,8 @@ pub(super) fn read(reader: &mut Reader<'_>, parent: &Node, tools: &mut Tools) {
     for entry in entries.iter().filter(|entry| !is_extension(&entry.key)) {
         let Some(name) = Tool::of_name(&entry.key).map(Tool::name) else {
             let names = Tool::ALL.map(Tool::name);
-            let message = format!("unknown tool `{}`{}", entry.key, did_you_mean(&entry.key, names));
+            let suggestion = did_you_mean(entry.key.trim_end_matches("-version"), names);
+            let message = format!("unknown tool `{}`{suggestion}", entry.key);
             reader.report.at_key(entry, code::UNKNOWN_FIELD, message);
             reader.report.hint(format!("the tools are {}; for others, use an `image`", names.join(", ")));
             continue;

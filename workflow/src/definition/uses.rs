@@ -87,7 +87,11 @@ pub fn template_inputs(used: &TemplateUse, given: &JsonValue) -> Result<Json, De
 /// Reads the body of a step that has `uses`.
 pub(super) fn read<'n>(reader: &mut Reader<'_>, step: &Draft<'n>, own: &Defaults<'n>) -> Body<'n> {
     let with = config_of(reader, step.node);
-    if let Some(with) = with {
+    // The arguments of a foreign action go away with it, so their errors would only distract.
+    let is_action = step.node.get("uses").and_then(Node::text).is_some_and(|name| {
+        is_github_action(name) && own.templates.and_then(|templates| templates.get(name)).is_none()
+    });
+    if let Some(with) = with.filter(|_| !is_action) {
         reader.templates(with);
     }
     let inputs = Json::from(JsonValue::Object(with.map(object).unwrap_or_default()).to_string());

@@ -1,5 +1,7 @@
 //! Names the counterparts of the functions and contexts of GitHub Actions.
 
+use super::vocabulary::{GIT, names_of};
+
 /// GitHub Actions ignores the case of a function's name.
 pub(super) fn function_advice(name: &str) -> Option<&'static str> {
     Some(match name.to_ascii_lowercase().as_str() {
@@ -16,10 +18,21 @@ pub(super) fn function_advice(name: &str) -> Option<&'static str> {
     })
 }
 
-/// Says what to write for a path such as `github.ref`.
-pub(crate) fn name_advice(path: &[String]) -> Option<&'static str> {
+/// Says what to write for a path such as `github.ref`. Errors, warnings and hints share this text.
+pub(crate) fn name_message(path: &[String]) -> Option<String> {
     let path: Vec<&str> = path.iter().map(String::as_str).collect();
-    Some(match path.as_slice() {
+    let advice = match name_advice(&path) {
+        Some(advice) => advice.to_owned(),
+        None if matches!(path.as_slice(), ["github", _, ..]) => {
+            format!("it has no counterpart, and `git` has {}", names_of(&GIT).join(", "))
+        }
+        None => return None,
+    };
+    Some(format!("`{}` exists only in GitHub Actions: {advice}", path.join(".")))
+}
+
+fn name_advice(path: &[&str]) -> Option<&'static str> {
+    Some(match path {
         ["github", "ref" | "ref_name" | "ref_type"] => {
             "write `git.branch` or `git.tag`, which have no `refs/`"
         }
@@ -37,7 +50,15 @@ pub(crate) fn name_advice(path: &[String]) -> Option<&'static str> {
         ["github", "event", "inputs", ..] => "write `inputs.NAME`",
         ["github", "event", .., "number"] => "write `git.pr`",
         ["github", "event", "head_commit", "message"] => "write `git.message`",
-        ["github", _, ..] => "`git` describes the commit, and `run` the run",
+        ["github", "event", "pull_request", "head", "sha"] | ["github", "event", "after"] => {
+            "write `git.sha`"
+        }
+        ["github", "event", "pull_request", "head", "ref"] => "write `git.head`",
+        ["github", "event", "pull_request", "head", "repo", ..] => "write `git.fork` to detect a fork",
+        ["github", "event", "pull_request", "base", "ref"] => "write `git.base`",
+        ["github", "event", "before"] => "write `git.before`",
+        ["github", "event", "release", "tag_name"] => "write `git.tag`",
+        ["github", "repository_owner"] => "write `git.repo.split('/')[0]`",
         ["needs", _, "result"] => "write `steps.ID.conclusion`",
         ["needs", _, "outputs", ..] => "write `steps.ID.outputs`",
         ["runner", "os" | "arch"] => "call `uname` in the script, or choose the worker with `labels`",

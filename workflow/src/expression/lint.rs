@@ -41,9 +41,13 @@ pub(crate) fn condition_warning(expression: &str, has_git: bool) -> Option<Strin
     (is_path && is_no_boolean(shape(&names, has_git))).then(|| compare_it(expression))
 }
 
-/// Says what to write instead of the unknown function that makes an expression invalid.
+/// Says what to write instead of the unknown function or the filter that makes an expression invalid.
 pub(crate) fn function_hint(expression: &str) -> Option<String> {
-    let (parsed, _) = Program::parse_syntax(expression).ok()?;
+    let Ok((parsed, _)) = Program::parse_syntax(expression) else {
+        let advice =
+            "there is no `.*`: write `failure()` for the results of `needs`, or `list.map(x, x.name)`";
+        return (expression.contains(".*.") || expression.contains(".*,")).then(|| advice.to_owned());
+    };
     let Err(AnalysisError::UnknownFunction { name, .. }) = Names::of(&parsed) else { return None };
     if let Some(advice) = github::function_advice(&name) {
         return Some(advice.to_owned());

@@ -70,3 +70,40 @@ fn a_cache_with_path_is_not_taken_for_a_cached_output() {
     let errors = file("", "run: x, cache: { key: k, path: a }").unwrap_err();
     assert!(errors.ends_with("did you mean `paths`?\n1 error\n"), "{errors}");
 }
+
+#[test]
+fn a_habit_from_github_gets_one_error_that_names_the_right_form() {
+    for (top, step, expected) in [
+        ("", "run: x, container: a, services: { db: b }", "hint: write `image`"),
+        ("", "run: x, container: { image: a }, services: { db: b }", "hint: write `image`"),
+        ("", "run: x, artifacts: { a: b, retention-days: 7 }", "`retention: 7d`"),
+        ("", "run: x, artifacts: { a: { paths: b, retention-days: 7 } }", "`retention: 7d`"),
+        ("", "run: x, permissions: { contents: write }", "`orc secret set`"),
+        ("permissions: { contents: write }", "run: x", "`orc secret set`"),
+        ("", "run: x, defaults: {}", "on each script"),
+        ("", "run: x, labels: [linux]", "`labels: { NAME: VALUE }`"),
+        ("", "run: x, tools: { node-version: 22 }", "did you mean `node`?"),
+        ("", "run: x, matrix: { v: [1], fail-fast: false }", "did you mean `failFast`?"),
+        ("", "run: x, matrix: { node-version: [1] }", "write `node_version`"),
+        ("", "run: x, continueOnError: '${{ true }}'", "takes no expression"),
+        ("", "run: x, if: \"contains(needs.*.result, 'failure')\"", "write `failure()`"),
+        ("", "run: x }, { id: b, run: x, if: steps.a.outcome == 'failure'", "did you mean `conclusion`?"),
+        ("", "uses: docker/login-action@v3, with: { password: '${{ secrets.A }}' }", "call the tool"),
+        ("concurrency: pages", "run: x", "`concurrency: { group: NAME }`"),
+        ("triggers: { cron: '0 3 * * *' }", "run: x", "hint: write `cron: "),
+        ("triggers: { workflow_run: {} }", "run: x", "into one file"),
+        ("triggers: { pullRequest: { types: [opened] } }", "run: x", "each new commit"),
+    ] {
+        let errors = file(top, step).expect_err(expected);
+        assert!(errors.contains(expected) && errors.ends_with("\n1 error\n"), "{expected}: {errors}");
+    }
+}
+
+#[test]
+fn a_name_of_github_gets_the_same_answer_in_each_place() {
+    let expected = "`github.sha` exists only in GitHub Actions: write `git.sha`";
+    let step = "run: x, env: { A: '${{ github.sha }}' }";
+    assert!(file("", step).unwrap().warnings.concat().contains(expected));
+    assert!(file("inputs: {}", step).unwrap_err().contains(expected));
+    assert!(file("", "run: 'x ${{ github.sha }}'").unwrap_err().contains(expected));
+}
