@@ -241,6 +241,9 @@ pub(super) fn read_mode(reader: &mut Reader<'_>, root: &Node, drafts: &[Draft<'_
     let implied = Mode::of(drafts);
     let Some(node) = root.get("mode") else {
         order_warnings::check_inferred_graph(&mut reader.report, drafts);
+        if root.get("checkout").is_some() {
+            order_warnings::check_jobs(&mut reader.report, drafts);
+        }
         return implied;
     };
     match reader.text(node, "`mode`") {

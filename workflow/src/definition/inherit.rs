@@ -32,6 +32,8 @@ pub(super) struct Defaults<'n> {
     /// Whether `retry` comes from the file.
     pub(super) has_retry: bool,
     pub(super) allows_repeat: bool,
+    /// Whether the step, or one around it, has `effects` or an `environment`.
+    pub(super) declares_effects: bool,
     pub(super) labels: Labels,
     /// Each enclosing `env`, the outermost first. Steps that run no script only share these lists.
     pub(super) env: Vec<Rc<[(String, String)]>>,
@@ -78,6 +80,7 @@ impl<'n> Defaults<'n> {
             retry: reader.config.step_retry.clone(),
             has_retry: false,
             allows_repeat: false,
+            declares_effects: false,
             labels: Labels::new(),
             env: Vec::new(),
             script: Labels::new(),
@@ -146,6 +149,7 @@ impl<'n> Defaults<'n> {
     /// Returns the settings of a step, which the steps inside it inherit.
     pub(super) fn of_step(&self, reader: &mut Reader<'_>, step: &Node, id: &str, mark: Mark) -> Self {
         let mut own = Defaults { depth: self.depth + 1, ..self.clone() };
+        own.declares_effects |= step.get("effects").or(step.get("environment")).is_some();
         if let Some(node) = step.get(matrix::NAME) {
             own.matrices.push(Text::from("${{ matrix }}"));
             own.literal_items.extend((!matrix::is_computed(node)).then(|| matrix::NAME.to_owned()));

@@ -298,6 +298,11 @@ fn read_input(reader: &mut Reader<'_>, name: &str, node: &Node) -> Option<Input>
         reader.check_versions(default);
     }
     let required = reader.boolean(node, "required").unwrap_or(false);
+    if let Some(default) = default.filter(|_| required && reader.report.is_written_by_hand()) {
+        let warning =
+            "with a `default`, a run can omit this input although it is `required`: remove one of the two";
+        reader.report.advise(default, warning);
+    }
     let input = Input {
         default: default.map(|node| kind.normalize(&node.to_json())),
         required,

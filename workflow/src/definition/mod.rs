@@ -37,6 +37,7 @@ mod normalize;
 mod order_warnings;
 pub mod outline;
 mod permissions;
+mod publish_warnings;
 mod read;
 pub mod readers;
 pub mod repository;

@@ -1,8 +1,8 @@
-//! Warns about `needs` that let a step run earlier than its author probably expects.
+//! Warns about steps that run earlier or later than their author probably expects.
 
 use std::collections::BTreeSet;
 
-use super::{error::Report, step::Draft};
+use super::{error::Report, names::inner_steps, step::Draft};
 
 /// One `needs` turns a whole sequence into a graph. Call this for a list without a `mode`.
 pub(super) fn check_inferred_graph(report: &mut Report, steps: &[Draft<'_>]) {
@@ -19,4 +19,34 @@ pub(super) fn check_inferred_graph(report: &mut Report, steps: &[Draft<'_>]) {
             report.warn_once(step.node, &warning);
         }
     }
+}
+
+/// GitHub Actions starts jobs at once. Call this for the top of a repository's file without a `mode`.
+pub(super) fn check_jobs(report: &mut Report, steps: &[Draft<'_>]) {
+    let [first, second, ..] = steps else { return };
+    if steps.iter().all(is_independent_job) && !steps.windows(2).any(|pair| share_image(&pair[0], &pair[1])) {
+        let warning = format!(
+            "`{}` waits for `{}`, because steps run in order: write `mode: sequence` to confirm that, or \
+             `mode: graph` and `workspace: true` on each to run them at once, like jobs",
+            second.id, first.id
+        );
+        report.advise(second.node, &warning);
+    }
+}
+
+fn is_independent_job(step: &Draft<'_>) -> bool {
+    let has = |fields: &[&str]| fields.iter().any(|field| step.node.get(field).is_some());
+    has(&["steps", "matrix", "image"])
+        && !has(&["needs", "environment", "manual"])
+        && !inner_steps(step).into_iter().chain([step]).any(reads_other_step)
+}
+
+fn reads_other_step(step: &Draft<'_>) -> bool {
+    step.node.get("files").is_some() || step.uses.iter().any(|used| used.path[0] == "steps")
+}
+
+/// Two scripts with one image are probably the steps of one job.
+fn share_image(one: &Draft<'_>, other: &Draft<'_>) -> bool {
+    let images = one.node.get("image").zip(other.node.get("image"));
+    images.is_some_and(|(one, other)| one.text() == other.text())
 }

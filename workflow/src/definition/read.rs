@@ -667,6 +667,11 @@ impl Reader<'_> {
                  for a template, write it in `env` of the `uses` step",
             );
         };
+        if name == "GITHUB_TOKEN" && self.report.is_of_repository {
+            let warning = "no run gets a `GITHUB_TOKEN` by itself: store a token with `orc secret set`, under a name \
+                           of your own such as `RELEASE_TOKEN`";
+            self.report.advise(node, warning);
+        }
         if !self.secrets.contains(name) {
             let suggestion = did_you_mean(name, self.secrets.iter().map(String::as_str));
             let message =

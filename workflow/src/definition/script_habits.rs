@@ -97,6 +97,7 @@ pub(super) fn check(reader: &mut Reader<'_>, step: &Node, own: &Defaults<'_>) {
     {
         reader.report.advise(node, &warning);
     }
+    super::publish_warnings::check(&mut reader.report, node, &text, own, is_set);
     if ends_in_background(&text) {
         let warning = "a program that is started with `&` ends with its step: declare it in `services`, or use \
                        it in the same script";

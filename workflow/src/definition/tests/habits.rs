@@ -229,9 +229,68 @@ fn artifacts_that_store_something_else_get_a_warning() {
         REPOSITORY,
         &[
             (&step("{ name: dist, path: dist/ }"), "`artifacts: { NAME: PATH }`"),
+            (&step("{ dist: dist/, if-no-files-found: error }"), "`NAME: { paths: PATH, optional: true }`"),
             (&step("{ report: a.xml }"), "when: always"),
             (&step("{ report: { paths: a.xml, when: success } }"), ""),
             (&step("{ name: name.txt, dist: dist/ }"), ""),
         ],
     );
+}
+
+#[test]
+fn a_script_that_publishes_is_asked_for_its_effects() {
+    check(
+        REPOSITORY,
+        &[
+            ("- { id: b, run: npm ci && npm publish }", "`npm publish` can run twice"),
+            ("- { id: b, run: ./ci/deploy.sh live }", "`./ci/deploy.sh` can run twice"),
+            ("- { id: b, run: npm publish, effects: false }", ""),
+            ("- { id: b, run: npm publish, environment: live }", ""),
+            ("- { id: b, effects: true, steps: [{ run: npm publish }] }", ""),
+            ("- { id: b, run: npm publish --dry-run }", ""),
+            ("- { id: b, run: DIR=target/release; target/release/app; echo npm publish }", ""),
+        ],
+    );
+    check("", &[("- { id: b, run: npm publish }", "")]);
+}
+
+#[test]
+fn a_step_that_expects_a_token_of_the_host_gets_a_warning() {
+    let step = |fields: &str| format!("- {{ id: b, effects: true, {fields} }}");
+    check(
+        REPOSITORY,
+        &[
+            (&step("run: git push"), "no credential"),
+            (&step("run: git tag v1 && git push --tags origin"), "no credential"),
+            (&step("run: 'git push \"https://a:$TOKEN@git.test/a.git\" v1'"), ""),
+            (&step("run: gh auth setup-git; git push"), ""),
+            (&step("run: git push, env: { GIT_ASKPASS: ./token.sh }"), ""),
+            (&step("run: x, env: { A: '${{ secrets.GITHUB_TOKEN }}' }"), "`orc secret set`"),
+            (&step("run: x, env: { GITHUB_TOKEN: '${{ secrets.RELEASE_TOKEN }}' }"), ""),
+        ],
+    );
+}
+
+#[test]
+fn a_required_input_with_a_default_gets_a_warning() {
+    let inputs = "inputs: { a: { required: true, default: b } }";
+    check(&format!("strict: true\n{inputs}"), &[("", "remove one of the two")]);
+    check(inputs, &[("", "")]);
+}
+
+#[test]
+fn jobs_without_an_order_are_asked_for_their_mode() {
+    for (top, second, warns) in [
+        ("", "image: b", true),
+        ("mode: sequence", "image: b", false),
+        ("mode: graph", "image: b", false),
+        ("", "image: a", false),
+        ("", "image: b, needs: a", false),
+        ("", "image: b, if: steps.a.outputs.changed", false),
+        ("", "timeout: 1m", false),
+    ] {
+        let steps = format!("run: x, image: a }}, {{ id: b, run: x, {second}");
+        let warnings = repositories::file(top, &steps).unwrap().warnings.concat();
+        assert_eq!(warnings.contains("`b` waits for `a`"), warns, "{top} {second}: {warnings}");
+    }
 }

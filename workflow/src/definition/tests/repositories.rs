@@ -200,7 +200,8 @@ fn a_matrix_that_misses_the_files_of_an_earlier_script_gets_a_warning() {
     ] {
         let warnings =
             file("", &format!("{build} }}, {{ id: b, matrix: {{ n: [1] }}, {test}")).unwrap().warnings;
-        assert_eq!(warnings.len(), count, "{build}, {test}: {warnings:?}");
+        let found = warnings.iter().filter(|warning| warning.contains("a new workspace")).count();
+        assert_eq!(found, count, "{build}, {test}: {warnings:?}");
     }
 }
 
