@@ -1,10 +1,11 @@
 //! Misspells each name, function and closed value in the expressions of the manual's examples.
 
+use orc_domain::ClusterConfig;
 use serde_json::Value;
 
 use super::{compile, compiled, manual};
 use crate::{
-    definition::template,
+    definition::{Compiler, DEPTH_MAX, error::Report, parse, template},
     expression::{self, template::outside_literals},
 };
 
@@ -89,37 +90,53 @@ fn checked_words(expression: &str, source: &str) -> Vec<usize> {
     words
 }
 
-/// Returns each misspelled expression of a stored document, and whether the compiler reports it.
+/// Returns each misspelled expression of a stored document, and whether the compiler reports it at its position.
 fn misspellings(source: &str) -> Vec<(String, bool)> {
     let document: Value = serde_json::from_str(source).expect("a source is JSON");
-    let (usual, mut found, mut results) = (compiled(source).warnings, Vec::new(), Vec::new());
+    assert_eq!(compiled(source).warnings, [""; 0], "{source}");
+    let (mut found, mut results) = (Vec::new(), Vec::new());
     expressions(&document, "", &mut found);
     for (pointer, expression) in found {
         for at in checked_words(&expression, source) {
             let wrong = format!("{}Q{}", &expression[..=at], &expression[at + 1..]);
-            let word = wrong[at..].split(|letter: char| !letter.is_alphanumeric()).next().unwrap_or_default();
             let mut changed = document.clone();
             let text = changed.pointer_mut(&pointer).expect("the text is there");
             *text = text.as_str().expect("a text").replace(&expression, &wrong).into();
-            let is_reported = match compile(&changed.to_string()) {
-                Ok(compiled) => {
-                    compiled.warnings.len() > usual.len() || compiled.warnings.concat().contains(word)
-                }
-                Err(errors) => errors.0.iter().all(|error| error.line.is_some()),
-            };
+            let changed = changed.to_string();
+            let reported = compile(&changed).map_or_else(|errors| errors.0, |valid| valid.located_warnings);
+            let position = position_of(&changed, &pointer);
+            let is_reported = reported
+                .iter()
+                .any(|one| one.pointer == pointer && one.line.zip(one.column) == Some(position));
             results.push((format!("{pointer}: {wrong}"), is_reported));
         }
     }
     results
 }
 
+/// The line and column of a text in a document.
+fn position_of(document: &str, pointer: &str) -> (u32, u32) {
+    let root = parse(document, DEPTH_MAX, &mut Report::default()).expect("the document is JSON");
+    let mut position = None;
+    root.texts(&mut |node, _| {
+        if &*node.pointer == pointer {
+            position = node.at;
+        }
+    });
+    position.map(|at| (at.line, at.column)).expect("the text has a position")
+}
+
 #[test]
-fn each_misspelled_word_in_an_expression_of_the_manual_is_reported() {
-    let mut examples = manual::examples();
-    examples.push(("closed sets".to_owned(), CLOSED_SETS.to_owned()));
+fn each_misspelled_word_in_an_expression_of_the_manual_is_reported_at_its_position() {
+    let config = ClusterConfig::default();
+    let mut workflows = vec![("closed sets".to_owned(), compiled(CLOSED_SETS))];
+    for example in manual::examples() {
+        let workflow = example.compile(&Compiler::new(&config), &example.text).expect(&example.page);
+        workflows.push((example.page, workflow));
+    }
     let (mut count, mut misses) = (0, Vec::new());
-    for (page, text) in examples {
-        for (change, is_reported) in misspellings(compiled(&text).definition.source.as_str()) {
+    for (page, workflow) in workflows {
+        for (change, is_reported) in misspellings(workflow.definition.source.as_str()) {
             count += 1;
             misses.extend((!is_reported).then(|| format!("{page} {change}")));
         }

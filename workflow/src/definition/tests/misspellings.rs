@@ -113,9 +113,10 @@ fn misspell(text: &str, (line, column): (u32, u32), word: &str) -> Option<String
 fn the_examples_of_the_manual_have_no_warning() {
     let config = ClusterConfig::default();
     let mut found = Vec::new();
-    for (page, text) in examples() {
+    for example in examples() {
+        let (page, text) = (&example.page, &example.text);
         let name = format!("{page} ({})", text.lines().next().unwrap_or_default());
-        match Compiler::new(&config).text(&text) {
+        match example.compile(&Compiler::new(&config), text) {
             Ok(compiled) => {
                 found.extend(compiled.located_warnings.iter().map(|one| one.render_as_warning(&name)))
             }
@@ -135,8 +136,9 @@ fn each_misspelled_key_and_closed_value_is_reported_at_its_position() {
     let config = ClusterConfig::default();
     let compiler = Compiler { check_expression: &check, ..Compiler::new(&config) };
     let (mut count, mut missed) = (0, Vec::new());
-    for (page, text) in examples() {
-        let root = parse(&text, DEPTH_MAX, &mut Report::default()).expect(&page);
+    for example in examples() {
+        let (page, text) = (&example.page, example.text.clone());
+        let root = parse(&text, DEPTH_MAX, &mut Report::default()).expect(page);
         let mut words = Words::new();
         collect(&root, "", &mut words);
         // A strict file reports its warnings beside its other errors.
@@ -144,9 +146,10 @@ fn each_misspelled_key_and_closed_value_is_reported_at_its_position() {
         for (at, word) in words {
             let Some(changed) = misspell(&text, at, &word) else { continue };
             count += 1;
-            let found =
-                compiler.text(&changed).map_or_else(|errors| errors.0, |valid| valid.located_warnings);
-            if !found.iter().any(|one| one.line.zip(one.column) == Some(at)) {
+            let found = example
+                .compile(&compiler, &changed)
+                .map_or_else(|errors| errors.0, |valid| valid.located_warnings);
+            if !found.iter().any(|one| one.file.is_none() && one.line.zip(one.column) == Some(at)) {
                 let (name, first) =
                     (text.lines().next().unwrap_or_default(), found.first().map(ToString::to_string));
                 missed.push(format!("{page} ({name}) {}:{} `{word}`: {first:?}", at.0, at.1));
