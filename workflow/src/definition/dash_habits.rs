@@ -2,7 +2,7 @@
 
 use super::{
     script_habits::bash_syntax,
-    shell_text::{Command, ShellText},
+    shell_text::{Command, ShellText, is_of_name},
 };
 
 /// Bash rejects or ignores an assignment to these variables.
@@ -93,7 +93,7 @@ fn odd_escape(rest: &str) -> Option<char> {
 fn suggests_bash(script: &str, text: &ShellText) -> bool {
     let has_syntax = |text: &ShellText| text.commands.iter().any(|command| bash_syntax(command).is_some());
     let is_edited = |rest: &str| {
-        let after = rest.trim_start_matches(|letter: char| letter.is_ascii_alphanumeric() || letter == '_');
+        let after = rest.trim_start_matches(is_of_name);
         let is_slice = after.strip_prefix(':').is_some_and(|range| !range.starts_with(['-', '+', '=', '?']));
         is_slice || after.starts_with(['/', '^', ',', '['])
     };

@@ -9,7 +9,7 @@ const FOREIGN: [(&[&str], &str, &str); 38] = [
     (&["jobs", "stages"], "steps", JOBS),
     (&["run-name"], "title", "write `title`"),
     (&["pull_request", "merge_request"], "", "write `pullRequest`"),
-    (&["schedule"], "cron", "write `cron: [{ schedule: \"0 3 * * *\" }]`"),
+    (&["schedule"], "cron", CRON),
     (&["cron"], "schedule", "write `schedule`"),
     (
         &["workflow_dispatch"],
@@ -77,10 +77,13 @@ const FOREIGN: [(&[&str], &str, &str); 38] = [
 pub(super) const PORT: &str = "steps with an `image` need no port, and use the service's name as the host. For \
                                other steps, write `port: 5432`, and connect to `localhost:$ORC_SERVICE_NAME_PORT`";
 
+pub(super) const CRON: &str = "write `cron: [{ schedule: \"0 3 * * *\" }]`";
+
 pub(super) const JOBS: &str = "write `steps` as a list, in which a job is a step with `id` and its own `steps`. To \
                                start the jobs at once, add `mode: graph`, and `workspace: true` on each";
 
-const NO_TOKEN: &str = "remove it: a run gets no token for the git host, so store one with `orc secret set`, and pass it in `env`";
+const NO_TOKEN: &str = "remove it: a run gets no token for the git host, so store one with `orc secret set`, \
+                        and pass it in `env`";
 
 const CACHE: &str = "write `cache: { keyFiles: [ … ], paths: [ … ] }` on the step that fills the folders";
 

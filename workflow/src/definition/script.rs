@@ -120,7 +120,7 @@ fn set_ci(reader: &mut Reader<'_>, config: &mut Map<String, JsonValue>) {
 }
 
 /// The program and arguments of a `#!` line.
-fn first_line(script: &str) -> Option<&str> {
+pub(super) fn first_line(script: &str) -> Option<&str> {
     let program = script.lines().next()?.strip_prefix("#!")?.trim();
     (!program.is_empty()).then_some(program)
 }

@@ -3,6 +3,7 @@
 use super::{
     inherit::Defaults,
     read::Reader,
+    script::first_line,
     shell_text::{Command, ShellText},
     tree::Node,
 };
@@ -47,7 +48,7 @@ pub(super) fn check(reader: &mut Reader<'_>, step: &Node, own: &Defaults<'_>) {
     let script = node.text().unwrap_or_default();
     let parents = [Some(step), config];
     let chosen = parents.iter().flatten().find_map(|parent| parent.get("shell")?.text());
-    let chosen = chosen.or_else(|| script.lines().next()?.strip_prefix("#!"));
+    let chosen = chosen.or_else(|| first_line(script));
     // The caller of an unused template may choose a shell and set variables.
     let knows_caller = !reader.expansion.is_trial;
     let usual = if reader.report.is_of_repository || reader.report.is_strict || !knows_caller {

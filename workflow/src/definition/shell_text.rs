@@ -139,7 +139,7 @@ fn echoed_name(command: &Command) -> Option<&str> {
     name.chars().all(is_of_name).then_some(name)
 }
 
-fn is_of_name(letter: char) -> bool {
+pub(super) fn is_of_name(letter: char) -> bool {
     letter.is_ascii_alphanumeric() || letter == '_'
 }
 

@@ -11,6 +11,7 @@ use serde_json::{Map, Value as JsonValue};
 
 use super::{
     error::code,
+    field_hints::CRON,
     handlers::template_before_run,
     inputs::InputSchema,
     read::Reader,
@@ -202,7 +203,7 @@ fn items<'n>(reader: &mut Reader<'_>, triggers: &'n Node, key: &str) -> &'n [Nod
 fn cron(reader: &mut Reader<'_>, node: &Node, place: usize, inputs: &InputSchema) -> Option<CronTrigger> {
     let known = ["id", "schedule", "timezone", "overlap", "catchUp", "jitter", "inputs"];
     if !reader.fields(node, "a cron trigger", &known, &[]) {
-        reader.report.hint("write `cron: [{ schedule: \"0 3 * * *\" }]`");
+        reader.report.hint(CRON);
         return None;
     }
     let id = id_or(reader, node, || format!("cron-{}", place + 1))?;
