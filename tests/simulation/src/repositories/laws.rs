@@ -11,7 +11,7 @@ use super::{
     files::{self, File, serves},
     git::{BRANCHES, Files, Id, MAIN, SKIP_MARK, sha},
     record::{Execution, Record},
-    repository::{LAG_MAX, Repository, Status},
+    repository::{LAG_MAX, PULLS, Repository, Status},
 };
 
 pub struct Laws<'a> {
@@ -49,10 +49,10 @@ impl Laws<'_> {
                 }
             }
         }
-        Ok(())
+        self.check_verdicts()
     }
 
-    fn files(&self, commit: Id) -> &Files {
+    pub fn files(&self, commit: Id) -> &Files {
         &self.repository.commits.0[commit].files
     }
 
@@ -63,15 +63,8 @@ impl Laws<'_> {
     fn green_means_tested(&self, status: &Status) -> Result<()> {
         let Some(file) = File::at(&status.path).filter(|_| status.state == "success") else { return Ok(()) };
         let commit = status.commit;
-        let has_passed = self.record.executions.iter().any(|test| {
-            test.file == file
-                && !test.deploys
-                && test.ends_at <= status.at
-                && file.passes(self.files(test.commit))
-                && (test.commit == commit || status.run.is_none() && !self.differs(file, test.commit, commit))
-        });
         ensure!(
-            has_passed,
+            self.has_passed(file, commit, status.run.is_none(), status.at),
             "law 9: commit {commit} is green for {} at {:?} ({}), but no commit with the same files has passed",
             status.path,
             status.at,
@@ -80,12 +73,23 @@ impl Laws<'_> {
         Ok(())
     }
 
+    /// For a skipped file, a commit with the same watched files counts too.
+    pub fn has_passed(&self, file: File, commit: Id, is_skipped: bool, until: Duration) -> bool {
+        self.record.executions.iter().any(|test| {
+            test.file == file
+                && !test.deploys
+                && test.ends_at <= until
+                && file.passes(self.files(test.commit))
+                && (test.commit == commit || is_skipped && !self.differs(file, test.commit, commit))
+        })
+    }
+
     fn has_true_status(&self, reference: &str, commit: Id, file: File) -> Result<()> {
         // An unapproved fork is judged by the files of the target branch.
         let mut targets = self.repository.tips(MAIN, Duration::ZERO, Duration::MAX).into_iter().flatten();
         let may_be_unread = self.repository.now().is_of_fork(reference)
             && targets.any(|target| !self.files(target).contains_key(file.path()));
-        let status = self.repository.status(commit, file.path(), reference.starts_with("refs/pull/"));
+        let status = self.repository.status(commit, file.path(), reference.starts_with(PULLS));
         if may_be_unread && status.is_none_or(|status| status.run.is_none()) {
             return Ok(());
         }

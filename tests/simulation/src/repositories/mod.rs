@@ -12,6 +12,7 @@ mod repository;
 mod restore;
 mod scripts;
 mod team;
+mod verdicts;
 
 use std::{cell::RefCell, io::Write as _, rc::Rc, sync::Arc, time::Duration};
 
@@ -103,12 +104,13 @@ async fn disturb(world: &World, rng: Option<Rng>) -> Result<()> {
     Ok(())
 }
 
-/// Approves what still waits, until every head has its result.
+/// Approves what still waits, until every head has its statuses and its verdict.
 async fn settle(world: &World, teams: &mut [Team]) -> Result<()> {
     let mut quiet = 0;
     for _ in 0..ROUNDS_MAX {
         try_join_all(teams.iter_mut().map(Team::approve)).await?;
         sleep(ROUND).await;
+        try_join_all(teams.iter_mut().map(Team::read_verdicts)).await?;
         quiet = if world.check(|laws| laws.check_end()).is_ok() { quiet + 1 } else { 0 };
         if quiet == QUIET_ROUNDS {
             break;

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use super::{files::File, git::Id};
+use super::{files::File, git::Id, verdicts::Verdict};
 
 #[derive(Default)]
 pub struct Record {
@@ -15,6 +15,8 @@ pub struct Record {
     pub restored: Option<Restore>,
     /// Whether the cluster had faults. These may interrupt a deployment, which is then not repeated.
     pub had_faults: bool,
+    /// The verdicts that the cluster has shown last.
+    pub verdicts: Vec<Verdict>,
 }
 
 #[derive(Clone, Copy)]

@@ -15,6 +15,7 @@ use crate::system::elapsed;
 pub const LAG_MAX: Duration = Duration::from_secs(4);
 /// The longest time after which the host executes a request whose answer was lost.
 pub const LATE_MAX: Duration = Duration::from_secs(20);
+pub const PULLS: &str = "refs/pull/";
 
 #[derive(Clone, Default)]
 pub struct State {
@@ -72,7 +73,7 @@ pub struct Repository {
 }
 
 pub fn pull_ref(number: u64) -> String {
-    format!("refs/pull/{number}/head")
+    format!("{PULLS}{number}/head")
 }
 
 impl State {

@@ -181,6 +181,14 @@ impl Team {
         Ok(())
     }
 
+    pub async fn read_verdicts(&mut self) -> Result<()> {
+        let path = format!("/repos/{}/verdicts?limit=500", self.name());
+        let mut page = self.require(Method::GET, &path, Value::Null).await?;
+        self.world.records.borrow_mut()[self.history].verdicts =
+            serde_json::from_value(page["items"].take())?;
+        Ok(())
+    }
+
     pub async fn release(&mut self) -> Result<()> {
         for environment in ["staging", "production"] {
             let path = format!("/repos/{}/environments/{environment}", self.name());
