@@ -23,11 +23,11 @@ fn repo_id(cluster: &Cluster) -> u64 {
     cluster.state.repositories.get(&REPO.into()).expect("it is connected").id
 }
 
-fn send(cluster: &mut Cluster, command: IntakeCommand) {
+pub(super) fn send(cluster: &mut Cluster, command: IntakeCommand) {
     cluster.ok(DeliveryCommand::Intake { repo: REPO.into(), repo_id: repo_id(cluster), command }.into());
 }
 
-fn receive(id: &str, change: RefChange) -> IntakeCommand {
+pub(super) fn receive(id: &str, change: RefChange) -> IntakeCommand {
     let delivery = Delivery { id: id.into(), reference: Some(PULL.into()), ..Delivery::default() };
     IntakeCommand::Receive(Box::new(PendingDelivery::new(delivery, change)))
 }
@@ -39,7 +39,7 @@ fn with_delivery() -> Cluster {
     cluster
 }
 
-fn start(cluster: &mut Cluster, delivery: &str, run: u128, path: &str, failure: Option<Failure>) {
+pub(super) fn start(cluster: &mut Cluster, delivery: &str, run: u128, path: &str, failure: Option<Failure>) {
     let git = GitOrigin { path: path.into(), pr: Some(7), ..GitOrigin::default() };
     start_for(cluster, delivery, run, git, failure);
 }
@@ -58,7 +58,7 @@ fn start_for(cluster: &mut Cluster, delivery: &str, run: u128, git: GitOrigin, f
     send(cluster, IntakeCommand::Start { delivery: delivery.into(), create, failure });
 }
 
-fn finish(id: &str, head: HeadChange) -> IntakeCommand {
+pub(super) fn finish(id: &str, head: HeadChange) -> IntakeCommand {
     IntakeCommand::Finish { delivery: id.into(), is_failed: false, reason: None, head }
 }
 
@@ -171,6 +171,27 @@ fn a_branch_keeps_its_last_results_while_no_file_applies() {
         IntakeCommand::Finish { delivery: "unread".into(), is_failed: true, reason: None, head: set("last") };
     send(&mut cluster, failed);
     assert_eq!(checks(&cluster, MAIN), Checks { is_partial: true, ..Checks::default() });
+}
+
+#[test]
+fn a_commit_from_before_the_upgrade_is_never_judged_by_a_part_of_its_files() {
+    let mut cluster = Cluster::under(Rules::V5);
+    let credentials = Some(Sealed { key_id: "key".into(), bytes: vec![1] });
+    let (name, settings) = (REPO.into(), Box::default());
+    cluster.ok(RepositoryCommand::Put { name, settings, credentials, expect: Expect::Absent }.into());
+    send(&mut cluster, receive("old", RefChange::Proposed { sender: None }));
+    start(&mut cluster, "old", 1, "a", None);
+    send(&mut cluster, finish("old", set("abc")));
+    send(&mut cluster, receive("interrupted", RefChange::Requested));
+    start(&mut cluster, "interrupted", 2, "b", None);
+    cluster.ok(Command::RaiseRules { to: Rules::V6 });
+
+    cluster.ok(Command::CancelRun { run: run_id(1), reason: "enough".into() });
+    start(&mut cluster, "interrupted", 3, "c", None);
+    assert_eq!(checks(&cluster, PULL), Checks::default());
+    send(&mut cluster, finish("interrupted", set("abc")));
+    let Checks { files, is_partial, .. } = checks(&cluster, PULL);
+    assert_eq!((Vec::from_iter(files.into_values()), is_partial), (vec![Check::Live(run_id(3))], true));
 }
 
 #[test]

@@ -39,6 +39,7 @@ mod properties;
 mod questions;
 mod random;
 mod random_deployments;
+mod random_file_schedules;
 mod random_questions;
 mod random_runs;
 mod random_state;
