@@ -51,6 +51,39 @@ test("a file takes inputs, and is listed with its schedule", async (t) => {
   assert.deepEqual(await found("trigger=webhook,api"), []);
 });
 
+test("the pause of a schedule needs a writer, is audited, and outlasts the leader", async (t) => {
+  const team = await startTeam(t, {}, 3);
+  const { cluster } = team;
+  const name = `app/${RELEASE}:cron-1`;
+  const path = `/schedules/${encodeURIComponent(name)}`;
+  const commit = async (schedule) => {
+    team.commit(PASS, { [RELEASE]: file({ cron: [{ schedule }] }, PASS) });
+    return eventually("the schedule is read", async () => {
+      const read = await cluster.call("GET", path);
+      return read.cron === schedule && read;
+    });
+  };
+  const [viewer, developer] = [await cluster.token("viewer"), await cluster.token("developer")];
+  const send = (verb, token) => cluster.request("POST", `${path}/${verb}`, {}, { authorization: `Bearer ${token}` });
+  await commit("0 3 1 1 *");
+
+  assert.equal((await send("pause", viewer)).status, 403);
+  assert.equal((await cluster.call("GET", path)).paused, false);
+  assert.equal((await send("pause", developer)).body.paused, true);
+  assert.equal((await send("resume", viewer)).status, 403);
+
+  await (await cluster.leader()).kill();
+  assert.equal((await commit("0 4 1 1 *")).paused, true);
+  const { paused, next } = (await send("resume", developer)).body;
+  assert.deepEqual([paused, next?.slice(5, 16)], [false, "01-01T04:00"]);
+
+  const { items } = await cluster.call("GET", "/access/log?since=0&name=developer");
+  assert.deepEqual(items.map(({ data, subject }) => `${data.what} ${subject}`), [
+    `schedule.pause ${name}`,
+    `schedule.resume ${name}`,
+  ]);
+});
+
 test("a verdict belongs to the head, and neither a skip nor a manual run hides a failure", async (t) => {
   const team = await startTeam(t);
   const { cluster } = team;

@@ -223,3 +223,21 @@ test('a file is started with its inputs, and found by its trigger, file and shor
   await runs.getByLabel('Workflow', { exact: true }).selectOption('acme/shop/.orc/release.yaml');
   await runs.getByTestId('run-count').getByText('1 run').waitFor();
 });
+
+test('a schedule is paused and resumed on the page of its repository', async () => {
+  const name = 'acme/shop/.orc/yearly.yaml:cron-1';
+  const yearly = {
+    name: 'Yearly',
+    triggers: { cron: [{ schedule: '0 4 1 1 *' }] },
+    steps: [{ id: 'pause', delay: '1ms' }],
+  };
+  await push('main', 'Add a schedule', { '.orc/yearly.yaml': JSON.stringify(yearly) });
+  const isPaused = async () => (await dashboard.call('GET', `/schedules/${encodeURIComponent(name)}`)).paused;
+  const page = await dashboard.open(PAGE);
+  await page.getByRole('button', { name: `Pause ${name}` }).click();
+  await rowOf(page, '0 4 1 1 * UTC').getByText('Paused').waitFor();
+  expect(await isPaused()).toBe(true);
+  await page.getByRole('button', { name: `Resume ${name}` }).click();
+  await page.getByRole('button', { name: `Pause ${name}` }).waitFor();
+  expect(await isPaused()).toBe(false);
+});

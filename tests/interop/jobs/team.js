@@ -7,9 +7,9 @@ import { join } from "node:path";
 
 import { eventually, startCluster, temporaryFolder } from "../cluster.js";
 
-export async function startTeam(t, changes = {}) {
+export async function startTeam(t, changes = {}, size = 1) {
   const settings = { "cluster.components.disconnectGrace": "1s", ...changes };
-  const cluster = await startCluster(t, { access: true, settings });
+  const cluster = await startCluster(t, { size, access: true, settings });
   const team = new Team(t, cluster, await cluster.token("worker"));
   team.git("init", "--initial-branch=main");
   team.git("commit", "--allow-empty", "--message=First");
