@@ -39,7 +39,9 @@ test('a failed job shows its summary, folds, errors and links, also on a phone',
     'Error: cart.py:31: expected 19.99, got 19.989',
   );
   await page.getByRole('heading', { name: 'Summary of Lint' }).waitFor();
-  expect(await page.getByTestId('explanation').textContent()).not.toContain('group::');
+  const banner = await page.getByTestId('explanation').textContent();
+  expect(banner).toContain('Error: cart.py:31: expected 19.99');
+  expect(banner).not.toContain('::');
   await expectAccessible(page, 'failed-job');
   await page.keyboard.press('Escape');
   await page.getByRole('heading', { name: 'Summary of Test' }).waitFor();

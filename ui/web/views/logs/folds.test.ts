@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { Api } from '../../api/types';
-import { shownEntries } from './folds';
+import { shownEntries, withoutCommands } from './folds';
 
 /** `orc ` marks a line of the worker, and `b ` a line of a second task. */
 function lineOf(text: string): Api<'LogLine'> {
@@ -38,4 +38,15 @@ test.each([
   const shown = shownEntries(texts.map(lineOf), new WeakMap(), true);
   const marked = shown.map(({ begins, text }) => (begins ? (begins.isOpen ? '-' : '+') : '') + text);
   expect(marked.join('|')).toBe(expected);
+});
+
+test.each([
+  ['exit code 1: ::error::broken', 'exit code 1: Error: broken'],
+  [
+    'exit code 1: ::group::A\n1\n  ::error file=a.py,line=3::x\n::endgroup::\n##[warning]w',
+    'exit code 1: 1\nError: a.py:3: x\nWarning: w',
+  ],
+  ['std::error::Error\n::errors::\n::error', 'std::error::Error\n::errors::\n::error'],
+])('the error %j reads as its log does', (message, expected) => {
+  expect(withoutCommands(message)).toBe(expected);
 });

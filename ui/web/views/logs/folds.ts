@@ -47,6 +47,13 @@ export function read(line: Line): Reading {
   return reading;
 }
 
+/** The error of a script quotes its last lines. Folds mean nothing there, and errors read as in the log. */
+export function withoutCommands(message: string): string {
+  return message
+    .replace(/(?<=^|: )(?:::(?:end)?group::|##\[(?:end)?group\]).*\n?/gm, '')
+    .replace(/(?<=^|: )[ \t]*(?:::|##\[)(?:error|warning).*/gm, (line) => parse(line).text);
+}
+
 function parse(text: string): Reading {
   const [, name, properties = '', oldName, message = ''] = COMMAND.exec(plain(text)) ?? [];
   const command = name ?? oldName;

@@ -2,6 +2,7 @@ import { duration } from '../../format/text';
 import { Status } from '../../kit/Status';
 import { type Column, Table } from '../../kit/Table';
 import { Elapsed } from '../../kit/Time';
+import { withoutCommands } from '../logs/folds';
 import { type Attempt, attemptsOf } from '../tasks/attempts';
 import type { Step } from './steps';
 
@@ -21,7 +22,7 @@ export function Attempts({ step }: { step: Step }) {
     {
       title: 'Error',
       class: 'rest',
-      cell: ({ error }) => <span title={error?.message}>{error?.message}</span>,
+      cell: ({ error }) => <span title={error?.message}>{withoutCommands(error?.message ?? '')}</span>,
     },
   ];
   return <Table label="Attempts" columns={columns} rows={attempts} rowKey={({ number }) => number} />;

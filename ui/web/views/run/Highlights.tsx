@@ -6,7 +6,7 @@ import { capitalized, counted } from '../../format/text';
 import { isNarrow } from '../../kit/media';
 import { Notice, Prose } from '../../kit/Notice';
 import { plain } from '../logs/ansi';
-import { read } from '../logs/folds';
+import { read, withoutCommands } from '../logs/folds';
 import { FailedTests, testCounts } from './FailedTests';
 import { RunLink } from './RunLink';
 import type { Report } from './steps';
@@ -31,7 +31,7 @@ export function FailureBanner(props: {
             <a href={href}>{step.path}</a>
             {step.tests ? `: ${testCounts(step.tests)}` : ' failed:'}
           </strong>{' '}
-          {!step.tests && <Prose text={withoutFolds(withoutPath(run.error?.message ?? '', step.path))} />}
+          {!step.tests && <Prose text={withoutCommands(withoutPath(run.error?.message ?? '', step.path))} />}
         </p>
         {step.tests && <FailedTests tests={step.tests} />}
         {hints?.map((hint) => (
@@ -49,11 +49,6 @@ export function FailureBanner(props: {
 function withoutPath(message: string, path: string): string {
   const [, ...after] = message.split(`(\`${path}\`)`);
   return after.at(-1)?.replace(/^( failed)?: /, '') ?? message;
-}
-
-/** The error of a script quotes its last lines, in which the marks of folds mean nothing. */
-function withoutFolds(message: string): string {
-  return message.replace(/(?<=^|: )(?:::(?:end)?group::|##\[(?:end)?group\]).*\n?/gm, '');
 }
 
 export function LastLines({ path, runId, stepId }: Api<'FailedStep'>) {

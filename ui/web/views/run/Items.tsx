@@ -5,6 +5,7 @@ import type { Api } from '../../api/types';
 import { param, setParams } from '../../app/location';
 import { Status } from '../../kit/Status';
 import { type Column, PagedTable } from '../../kit/Table';
+import { withoutCommands } from '../logs/folds';
 import { RunLink } from './RunLink';
 import { itemCounts, itemName, type Report, type Step } from './steps';
 
@@ -21,7 +22,8 @@ const COLUMNS: Column<Api<'ItemView'>>[] = [
   {
     title: 'Result',
     class: 'rest',
-    cell: ({ error, output }) => error?.message ?? JSON.stringify(output)?.slice(0, 200),
+    cell: ({ error, output }) =>
+      error ? withoutCommands(error.message) : JSON.stringify(output)?.slice(0, 200),
   },
 ];
 

@@ -11,6 +11,7 @@ import { Facts } from '../../kit/Layout';
 import { ErrorNotice, Loaded, Loading, Notice, Prose } from '../../kit/Notice';
 import { Panel } from '../../kit/Panel';
 import { now, Time } from '../../kit/Time';
+import { withoutCommands } from '../logs/folds';
 import { LogViewer } from '../logs/LogViewer';
 import { attemptsOf } from '../tasks/attempts';
 import { WorkerLink } from '../tasks/links';
@@ -137,7 +138,7 @@ function Obstacle({ step }: { step: Pick<Step, 'status'> & Partial<Step> }) {
       {error && (
         <Notice tone={hasFailed(step) ? 'fail' : step.endedAt ? 'idle' : 'warn'}>
           <p>
-            <strong class="mono">{error.code}</strong> <Prose text={error.message} />
+            <strong class="mono">{error.code}</strong> <Prose text={withoutCommands(error.message)} />
           </p>
         </Notice>
       )}
