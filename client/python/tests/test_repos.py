@@ -38,3 +38,15 @@ def test_each_method_calls_its_route_and_parses_nested_views(connect, mock):
         "POST /repos/shop/repair",
         "DELETE /repos/shop",
     ]
+
+
+def test_a_repository_says_which_schedules_are_paused_and_why_it_has_no_verdict(connect, mock):
+    name = "acme/shop/.orc/ci.yaml:cron-1"
+    schedules = [{"name": name, "paused": True}, {"next": "2030-01-01T03:00:00Z"}]
+    verdict = {**VERDICT, "status": "none", "reason": "Push a commit."}
+    node = mock(answer({**REPO, "verdict": verdict, "schedules": schedules}))
+    repo = connect(node.url).repos.get("acme/shop")
+    paused, active = repo.schedules
+    assert (paused.name, paused.paused, paused.next) == (name, True, None)
+    assert (active.paused, active.next.year) == (False, 2030)
+    assert repo.verdict.reason == "Push a commit."

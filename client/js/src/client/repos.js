@@ -13,9 +13,23 @@ import { listItems } from './polling.js';
  * @property {string[]} tags
  * @property {Record<string, any>} grants
  * @property {Verdict} [verdict] Of the default branch.
- * @property {{ file: string, id: string, cron: string, timezone: string, next?: string }[]} [schedules]
+ * @property {RepositorySchedule[]} [schedules]
  * @property {string} [badgeUrl]
  * @property {Delivery} [lastDelivery]
+ */
+
+/**
+ * @typedef {object} RepositorySchedule
+ * @property {string} name For the routes of schedules, such as `acme/shop/.orc/ci.yaml:cron-1`.
+ * @property {string} file
+ * @property {string} workflow
+ * @property {string} id
+ * @property {string} cron
+ * @property {string} timezone
+ * @property {string} overlap
+ * @property {boolean} paused
+ * @property {string} [next] Absent during a pause.
+ * @property {string} [lastRunId]
  */
 
 /**
@@ -23,6 +37,7 @@ import { listItems } from './polling.js';
  * @property {string} ref
  * @property {string} sha
  * @property {string} status `passed`, `failed`, `running`, `waiting`, `cancelled`, `skipped` or `none`.
+ * @property {string} [reason] Why the status is `none`, and what to do.
  * @property {string} [testedSha] The earlier commit that `files` describes, if no file applies to `sha`.
  * @property {{ file: string, runId?: string, status: string }[]} files
  */

@@ -11,15 +11,27 @@ export type Repository = {
      * Of the default branch.
      */
     verdict?: Verdict;
-    schedules?: {
-        file: string;
-        id: string;
-        cron: string;
-        timezone: string;
-        next?: string;
-    }[];
+    schedules?: RepositorySchedule[];
     badgeUrl?: string;
     lastDelivery?: Delivery;
+};
+export type RepositorySchedule = {
+    /**
+     * For the routes of schedules, such as `acme/shop/.orc/ci.yaml:cron-1`.
+     */
+    name: string;
+    file: string;
+    workflow: string;
+    id: string;
+    cron: string;
+    timezone: string;
+    overlap: string;
+    paused: boolean;
+    /**
+     * Absent during a pause.
+     */
+    next?: string;
+    lastRunId?: string;
 };
 export type Verdict = {
     ref: string;
@@ -28,6 +40,10 @@ export type Verdict = {
      * `passed`, `failed`, `running`, `waiting`, `cancelled`, `skipped` or `none`.
      */
     status: string;
+    /**
+     * Why the status is `none`, and what to do.
+     */
+    reason?: string;
     /**
      * The earlier commit that `files` describes, if no file applies to `sha`.
      */

@@ -275,13 +275,33 @@ class Delivery(View):
 
 @dataclass(frozen=True)
 class Verdict(View):
-    """The result of the newest commit of a branch or pull request. `files` have `file`, `status` and maybe `runId`."""
+    """The result of the newest commit of a branch or pull request.
+
+    `files` have `file`, `status` and maybe `runId`. `reason` says why the status is `none`, and what to do.
+    """
 
     ref: str
     sha: str
     status: str
+    reason: str | None
     tested_sha: str | None
     files: list[dict[str, str]]
+
+
+@dataclass(frozen=True)
+class RepoSchedule(View):
+    """A `cron` trigger of a repository's file. `name` is `REPO/FILE:TRIGGER`, and a pause leaves `next` empty."""
+
+    name: str
+    file: str
+    workflow: str
+    id: str
+    cron: str
+    timezone: str
+    overlap: str
+    paused: bool
+    next: datetime | None
+    last_run_id: str | None
 
 
 @dataclass(frozen=True)
@@ -293,7 +313,7 @@ class RepoView(View):
     host: str
     default_branch: str
     verdict: Verdict | None
-    schedules: list[dict[str, str]]
+    schedules: list[RepoSchedule]
     badge_url: str | None
 
 
@@ -333,8 +353,9 @@ def _reader(annotation: str) -> Callable[[Any], Any]:
     views: tuple[type[View], ...] = (Failure, Delivery, Verdict, RepoView)
     if nested := {view.__name__: view for view in views}.get(annotation.removesuffix(" | None")):
         return lambda raw: raw and nested.parse(raw)
-    if annotation == "list[StepView]":
-        return lambda steps: [StepView.parse(step) for step in steps or ()]
+    lists: dict[str, type[View]] = {"list[StepView]": StepView, "list[RepoSchedule]": RepoSchedule}
+    if listed := lists.get(annotation):
+        return lambda items: [listed.parse(item) for item in items or ()]
     if annotation.startswith("list"):
         return lambda items: items or []
     if annotation.startswith("dict"):
