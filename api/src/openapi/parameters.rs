@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{
-    Name, NodeId, SecretName, StateKey,
+    AnyScheduleName, Name, NodeId, SecretName, StateKey,
     schemas::{SchemaFn, of},
 };
 
@@ -50,7 +50,7 @@ fn describe(segment_before: &str) -> (&'static str, SchemaFn, &'static str) {
         "diff" => ("The number of the version to compare with.", of::<u64>, "2"),
         "schedules" => (
             "The name of the schedule. For that of a repository, it is `REPO/FILE:TRIGGER`.",
-            text,
+            of::<AnyScheduleName>,
             "nightly",
         ),
         "secrets" => ("The name of the secret.", of::<SecretName>, "DEPLOY_TOKEN"),

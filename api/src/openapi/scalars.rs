@@ -40,6 +40,8 @@ texts! {
     Name: "^[a-z0-9][a-z0-9._-]*$", 63,
         "The name of a workflow or component: lower-case letters, digits and `._-`.";
     ScheduleName: "^[a-z0-9][a-z0-9._-]*$", 127, "The name of a schedule: lower-case letters, digits and `._-`.";
+    AnyScheduleName: "^([a-z0-9][a-z0-9._-]{0,126}|[A-Za-z0-9._/-]{1,200}/[.]orc/[^/]+:[a-z0-9][a-z0-9._-]{0,62})$", 1_400,
+        "The name of a schedule, or `REPO/FILE:TRIGGER` for the schedule of a repository.";
     StateKey: r"^[A-Za-z0-9_:/-]+(\.[A-Za-z0-9_:/-]+)*$", 512,
         "The name of a state key: parts of letters, digits and `_-:/`, with dots between them.";
     Glob: r"^[^.]+(\.[^.]+)*$", 512,
