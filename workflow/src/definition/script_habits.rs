@@ -104,6 +104,31 @@ pub(super) fn check(reader: &mut Reader<'_>, step: &Node, own: &Defaults<'_>) {
                        it in the same script";
         reader.report.advise(node, warning);
     }
+    advise_on_tools(reader, node, &text);
+}
+
+/// These commands rely on the credential or the variables that GitHub Actions gives a job.
+fn advise_on_tools(reader: &mut Reader<'_>, node: &Node, text: &ShellText) {
+    if !reader.report.is_of_repository {
+        return;
+    }
+    let commands: Vec<Vec<&str>> = text.commands.iter().map(Command::words).collect();
+    let fetches = commands.iter().any(|words| match words.as_slice() {
+        ["git", "fetch" | "pull", rest @ ..] => {
+            rest.contains(&"origin") || rest.iter().all(|word| word.starts_with('-'))
+        }
+        _ => false,
+    });
+    let may_have_credential =
+        commands.iter().any(|words| matches!(words.as_slice(), ["git", "clone" | "config" | "remote", ..]));
+    if fetches && !may_have_credential {
+        let warning = "`origin` has no credential, so a private repository refuses this script: for the history \
+                       and the tags, write `checkout: { depth: 0 }`";
+        reader.report.advise(node, warning);
+    }
+    if commands.iter().any(|words| words.contains(&"tox-gh-actions")) {
+        reader.report.advise(node, "`tox-gh-actions` selects no environment here: write `tox -e py`");
+    }
 }
 
 /// The file name in a command line such as `/usr/bin/env bash -e`.
