@@ -1,7 +1,7 @@
 //! What a node needs from a Git host, in the same terms for all hosts. `integrations` implements the interface
 //! and `services` calls it.
 
-use std::{fmt, pin::Pin, time::Duration};
+use std::{collections::BTreeSet, fmt, pin::Pin, time::Duration};
 
 use orc_api::{GitView, ReadRepository, Timestamp};
 use serde::{Deserialize, Serialize};
@@ -65,6 +65,14 @@ pub trait GitHosts: Send + Sync {
 
     /// The statuses that a place has received, newest first.
     fn statuses<'a>(&'a self, remote: &'a Remote, place: &'a StatusPlace) -> Answer<'a, Vec<SentStatus>>;
+
+    /// The files for which a commit shows a pending status of a push, or else of that pull request.
+    fn pending_files<'a>(
+        &'a self,
+        remote: &'a Remote,
+        sha: &'a str,
+        pull_request: Option<u64>,
+    ) -> Answer<'a, BTreeSet<String>>;
 
     /// Makes the host show `status`, and sends nothing if `shown` says that it already does.
     fn show<'a>(
@@ -398,9 +406,20 @@ impl StatusPlace {
     /// The name of the status, such as `orc/ci.yaml (push)`.
     #[must_use]
     pub fn context(&self) -> String {
-        let event = if self.pull_request.is_some() { "pull request" } else { "push" };
-        format!("orc/{} ({event})", self.file.strip_prefix(".orc/").unwrap_or(&self.file))
+        let name = self.file.strip_prefix(".orc/").unwrap_or(&self.file);
+        format!("orc/{name}{}", context_suffix(self.pull_request))
     }
+
+    /// The file behind a [context](StatusPlace::context). `None` for the status of another event or program.
+    #[must_use]
+    pub fn file_of(context: &str, pull_request: Option<u64>) -> Option<String> {
+        let name = context.strip_prefix("orc/")?.strip_suffix(context_suffix(pull_request))?;
+        Some(format!(".orc/{name}"))
+    }
+}
+
+fn context_suffix(pull_request: Option<u64>) -> &'static str {
+    if pull_request.is_some() { " (pull request)" } else { " (push)" }
 }
 
 /// News about a run of a repository, for a chat.

@@ -34,8 +34,6 @@ pub use connect::{ConnectRequest, Connection, name_in_hook, ssh_advice};
 pub use statuses::{Render, Reporter};
 pub use submodules::host_address;
 
-/// No workflow file has this path. It names the status of the run that stands for an unapproved fork.
-const APPROVAL_PATH: &str = ".orc/approval";
 const KINDS: [(HostKind, git_host::HostKind); 4] = [
     (HostKind::Git, git_host::HostKind::Git),
     (HostKind::Gitea, git_host::HostKind::Gitea),

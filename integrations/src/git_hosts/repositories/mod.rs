@@ -24,6 +24,7 @@ mod rest;
 mod statuses;
 
 use std::{
+    collections::BTreeSet,
     path::PathBuf,
     sync::{Arc, OnceLock},
 };
@@ -256,6 +257,21 @@ impl GitHosts for Hosts {
         Box::pin(async move {
             let repository = self.hosted(remote).await?;
             repository.statuses(place).await.map_err(|failure| repository.unsent(failure))
+        })
+    }
+
+    fn pending_files<'a>(
+        &'a self,
+        remote: &'a Remote,
+        sha: &'a str,
+        pull_request: Option<u64>,
+    ) -> Answer<'a, BTreeSet<String>> {
+        Box::pin(async move {
+            let repository = self.hosted(remote).await?;
+            repository
+                .pending_files(checked(sha)?, pull_request)
+                .await
+                .map_err(|failure| repository.unsent(failure))
         })
     }
 

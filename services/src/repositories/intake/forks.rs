@@ -12,7 +12,10 @@ use super::{
     starts::{Details, visible},
     turn::Turn,
 };
-use crate::repositories::{APPROVAL_PATH, RepositoryError, statuses};
+use crate::repositories::{RepositoryError, statuses};
+
+/// No workflow file has this path. It gives the status its name.
+const APPROVAL_PATH: &str = ".orc/approval";
 
 impl Turn<'_> {
     /// Reads only the files of the target branch. Returns the reason if none of them would run.

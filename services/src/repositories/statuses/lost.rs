@@ -7,21 +7,37 @@ use orc_internal::{
     commit_status::{Phase, Status},
     git_host::{GitHosts, HostError, Remote, SentState, SentStatus, StatusPlace},
 };
-use orc_workflow::definition::repository::{FOLDER, is_workflow_path};
 use tokio::time::sleep;
 
 use super::{LATE_MAX, Reporter, marks, place, send::Unsent};
-use crate::repositories::{APPROVAL_PATH, intake_command, reference};
+use crate::repositories::{intake_command, reference};
 
-/// Each head costs a few requests.
+/// The limit for one repository. A head without a pending status costs one request.
 const HEADS_PER_ROUND: usize = 20;
-/// A commit with more files has no runs.
-const FILES_MAX: usize = 200;
+/// The limit for all repositories together, since they may share a token. It is a quarter of GitHub's quota.
+const OLD_TAGS_PER_ROUND: usize = 10;
+
+/// The place of a head in the order of the check.
+#[derive(Clone, Default)]
+struct Position {
+    /// Such a tag precedes the connection. It has a status only if a person has started it.
+    is_old_tag: bool,
+    reference: Text,
+}
+
+#[derive(Default)]
+struct Progress {
+    /// The last checked head.
+    last: Position,
+    old_tag_count: usize,
+    /// The repository's path on the host in the last round.
+    path: Option<String>,
+}
 
 impl Reporter {
     /// Returns once no repository needs the check.
     pub(super) async fn end_lost_statuses(&self) {
-        let (cluster, mut checked) = (&self.service.cluster, HashMap::<u64, Text>::new());
+        let (cluster, mut checked) = (&self.service.cluster, HashMap::<u64, Progress>::new());
         let due = |state: &State| -> Vec<_> {
             let marked = state.intakes.iter().filter(|(_, intake)| intake.may_have_lost_runs);
             marked.filter_map(|(name, _)| state.repositories.share(name)).collect()
@@ -32,12 +48,16 @@ impl Reporter {
             if cluster.read_barrier().await.is_err() {
                 continue;
             }
-            let Ok(repositories) = cluster.inspect(due).await else { continue };
+            let Ok(mut repositories) = cluster.inspect(due).await else { continue };
             if repositories.is_empty() {
                 return;
             }
+            // A repository with many old tags does not hold up those of the others.
+            repositories.sort_by_key(|row| checked.get(&row.id).map_or(0, |progress| progress.old_tag_count));
+            let mut old_tags_left = OLD_TAGS_PER_ROUND;
             for repository in repositories {
-                let ended = self.check_heads(&repository, checked.entry(repository.id).or_default()).await;
+                let progress = checked.entry(repository.id).or_default();
+                let ended = self.check_heads(&repository, progress, &mut old_tags_left).await;
                 if let Err(Unsent::Host(error)) = ended {
                     tracing::warn!(repo = %repository.name, %error, "cannot look for the statuses of lost runs");
                 }
@@ -45,35 +65,43 @@ impl Reporter {
         }
     }
 
-    /// Continues after the ref `checked`, and advances it.
-    async fn check_heads(&self, repository: &Repository, checked: &mut Text) -> Result<(), Unsent> {
-        let (name, after) = (repository.name.clone(), checked.clone());
-        let next = move |state: &State| -> Vec<(Text, Head)> {
-            let mut heads: Vec<_> = state.heads_of(&name, "refs/").collect();
-            heads.retain(|(name, head)| {
-                **name > *after && (head.is_handled || !name.starts_with(reference::TAGS))
-            });
-            heads.sort_by_key(|(name, _)| *name);
-            heads.into_iter().take(HEADS_PER_ROUND).map(|(name, head)| (name.into(), head.clone())).collect()
-        };
+    async fn check_heads(
+        &self,
+        repository: &Repository,
+        progress: &mut Progress,
+        old_tags_left: &mut usize,
+    ) -> Result<(), Unsent> {
+        let (name, last) = (repository.name.clone(), progress.last.clone());
+        let next = move |state: &State| next_heads(state.heads_of(&name, "refs/"), &last);
         let heads = self.service.cluster.inspect(next).await?;
+        if *old_tags_left == 0 && heads.first().is_some_and(|(position, _)| position.is_old_tag) {
+            return Ok(());
+        }
         let hosts = &**self.service.hosts().map_err(|_| Unsent::Unready)?;
         let remote = self.service.confirmed_remote(repository).await.map_err(|_| Unsent::Unready)?;
-        for (name, head) in &heads {
-            if !hosts.may_poll(&remote).await? {
-                return Ok(());
-            }
-            match self.check_head(hosts, &remote, name, &head.sha).await {
-                // The host no longer has the commit.
-                Ok(()) | Err(Unsent::Host(HostError::NotFound(_) | HostError::Invalid(_))) => {
-                    checked.clone_from(name)
-                }
-                Err(error) => return Err(error),
-            }
+        // After a rename, the last answers may have come from another repository.
+        if progress.path.replace(remote.path.clone()).is_some_and(|earlier| earlier != remote.path) {
+            progress.last = Position::default();
+            return Ok(());
         }
-        if heads.len() < HEADS_PER_ROUND {
+        if heads.is_empty() {
             let end = intake_command(repository, IntakeCommand::EndStatusCheck);
             self.proposer.propose(end).await.map_err(|_| Unsent::Unready)?;
+        }
+        for (position, sha) in heads {
+            if position.is_old_tag && *old_tags_left == 0 || !hosts.may_poll(&remote).await? {
+                break;
+            }
+            match self.check_head(hosts, &remote, &position.reference, &sha).await {
+                // The host no longer has the commit.
+                Ok(()) | Err(Unsent::Host(HostError::NotFound(_) | HostError::Invalid(_))) => {}
+                Err(error) => return Err(error),
+            }
+            if position.is_old_tag {
+                *old_tags_left -= 1;
+                progress.old_tag_count += 1;
+            }
+            progress.last = position;
         }
         Ok(())
     }
@@ -87,11 +115,8 @@ impl Reporter {
     ) -> Result<(), Unsent> {
         let pull_request = reference::pull_request_number(name);
         let short_name = name.strip_prefix(reference::BRANCHES).or(name.strip_prefix(reference::TAGS));
-        let paths = hosts.files(remote, sha, FOLDER).await?;
-        let files = paths.iter().map(String::as_str).filter(|path| is_workflow_path(path)).take(FILES_MAX);
-        let files: Vec<&str> = files.chain(pull_request.map(|_| APPROVAL_PATH)).collect();
-        for file in files {
-            self.check_place(hosts, remote, &place(sha, file, short_name, pull_request)).await?;
+        for file in hosts.pending_files(remote, sha, pull_request).await? {
+            self.check_place(hosts, remote, &place(sha, &file, short_name, pull_request)).await?;
         }
         Ok(())
     }
@@ -136,5 +161,45 @@ impl Reporter {
     async fn known_run(&self, status: &SentStatus) -> Result<Option<RunId>, Unsent> {
         let Some(id) = status.run_id.as_deref().and_then(|id| id.parse().ok()) else { return Ok(None) };
         Ok(self.service.cluster.find_run(id).await?.map(|run| run.id))
+    }
+}
+
+/// The heads of one round, with their commits.
+fn next_heads<'s>(
+    heads: impl Iterator<Item = (&'s str, &'s Head)>,
+    last: &Position,
+) -> Vec<(Position, Text)> {
+    let mut rest: Vec<(bool, &str, &Text)> = heads
+        .map(|(name, head)| (!head.is_handled && name.starts_with(reference::TAGS), name, &head.sha))
+        .collect();
+    rest.retain(|&(is_old_tag, name, _)| (is_old_tag, name) > (last.is_old_tag, &*last.reference));
+    rest.sort_unstable();
+    rest.into_iter()
+        .take(HEADS_PER_ROUND)
+        .map(|(is_old_tag, name, sha)| (Position { is_old_tag, reference: name.into() }, sha.clone()))
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn tags_that_precede_the_connection_are_checked_last() {
+        let old_tags: Vec<String> = (10..50).map(|number| format!("refs/tags/v{number}")).collect();
+        let (unhandled, handled) = (Head::default(), Head { is_handled: true, ..Head::default() });
+        let mut heads =
+            vec![("refs/heads/old", &unhandled), ("refs/pull/7/head", &handled), ("refs/tags/v50", &handled)];
+        heads.extend(old_tags.iter().map(|name| (name.as_str(), &unhandled)));
+        let (mut last, mut checked) = (Position::default(), Vec::new());
+        for length in [HEADS_PER_ROUND, HEADS_PER_ROUND, 3, 0] {
+            let round = next_heads(heads.iter().rev().copied(), &last);
+            assert_eq!(round.len(), length);
+            for (position, _) in round {
+                checked.push(position.reference.to_string());
+                last = position;
+            }
+        }
+        assert_eq!(checked, Vec::from_iter(heads.iter().map(|(name, _)| *name)));
     }
 }

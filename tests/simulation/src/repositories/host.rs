@@ -2,7 +2,7 @@
 //! lag and get lost. It follows Gitea's rules for even histories, and GitHub's for odd ones.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
@@ -328,6 +328,24 @@ impl GitHosts for Host {
                 },
             };
             Ok(all.filter(|_| !request.is_foreign).map(sent).collect())
+        })
+    }
+
+    fn pending_files<'a>(
+        &'a self,
+        remote: &'a Remote,
+        sha: &'a str,
+        pull_request: Option<u64>,
+    ) -> Answer<'a, BTreeSet<String>> {
+        self.answer(remote, move |request| {
+            let commit = request.find(sha)?;
+            let mut files: BTreeSet<String> =
+                request.repository.statuses.iter().map(|status| status.path.clone()).collect();
+            files.retain(|path| {
+                let newest = request.repository.status(commit, path, pull_request.is_some());
+                !request.is_foreign && newest.is_some_and(|status| status.state == "pending")
+            });
+            Ok(files)
         })
     }
 
