@@ -80,8 +80,11 @@ pub(super) async fn read(
 
 /// A worker may want the ids that another node has listed. A search for an ancestor has a `have`, and needs no refs.
 fn further_wants<'r>(request: &'r str, sha: &str) -> Vec<&'r str> {
+    if request.contains("have ") {
+        return Vec::new();
+    }
     let ids = request.split("want ").skip(1).filter_map(|rest| rest.lines().next());
-    ids.filter(|id| *id != sha && !request.contains("have ")).collect()
+    ids.filter(|id| *id != sha).collect()
 }
 
 async fn upload_pack(mirror: &Path, request: &str) -> io::Result<Content> {
