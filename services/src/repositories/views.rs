@@ -8,7 +8,11 @@ use orc_internal::git_host::Remote;
 use orc_raft::error::ReadError;
 use parking_lot::Mutex;
 
-use super::{Repositories, RepositoryError, intake::files::Source, reference, verdicts};
+use super::{
+    Repositories, RepositoryError,
+    intake::{files::Source, schedules::default_sha},
+    reference, verdicts,
+};
 use crate::render::repository as render;
 
 const KEPT_LISTS_MAX: usize = 256;
@@ -76,9 +80,8 @@ impl Repositories {
             let (_, sha) = self.find_ref(repository, &remote, wanted, None).await?;
             return self.file_views(repository, &remote, &sha).await;
         }
-        let (repo, name) =
-            (repository.name.clone(), reference::of_branch(&repository.settings.default_branch));
-        let read = move |state: &State| state.head(&repo, &name).map(|head| head.sha.clone());
+        let row = repository.clone();
+        let read = move |state: &State| default_sha(state, &row);
         let Some(sha) = self.cluster.inspect(read).await? else { return Ok(Vec::new()) };
         if let Some(files) = self.listed_files.get(repository.id, &sha) {
             return Ok(files);

@@ -19,7 +19,7 @@ use crate::repositories::{RepositoryError, deliveries::generated, reference};
 const NEVER: Occurrence = Occurrence { instant: Timestamp(u64::MAX), due_at: Timestamp(u64::MAX) };
 
 /// The last handled commit of the default branch.
-pub(super) fn default_sha(state: &State, repository: &Repository) -> Option<Text> {
+pub(in crate::repositories) fn default_sha(state: &State, repository: &Repository) -> Option<Text> {
     Some(
         state.head(&repository.name, &reference::of_branch(&repository.settings.default_branch))?.sha.clone(),
     )
