@@ -59,6 +59,8 @@ pub enum RuleChange {
     StatusesStandForPushes,
     /// Each ref has a row of its own.
     HeadsHaveRows,
+    /// The limit of unsent statuses drops none of the newest commit of a ref.
+    HeadsKeepStatuses,
     /// A branch or pull request keeps the results of its newest commit.
     HeadsHaveChecks,
     /// A masked value in an output or a variable stays hidden in the logs of the whole run.
@@ -82,6 +84,7 @@ impl RuleChange {
             | RuleChange::BlockedRunsLeaveQueues
             | RuleChange::StatusesStandForPushes
             | RuleChange::HeadsHaveRows
+            | RuleChange::HeadsKeepStatuses
             | RuleChange::HeadsHaveChecks
             | RuleChange::RunsKeepMasks => Rules::V6,
         }

@@ -1,13 +1,14 @@
 //! Opens the status of a commit when a run is created, and closes it when the host has the result.
 
-use alloc::{format, vec::Vec};
+use alloc::{collections::BTreeSet, format, vec::Vec};
 
 use crate::{
     CommitStatus, CreateRun, GitEvent, GitOrigin, HostKind, Mark, RuleChange, State, StatusMark, StatusRun,
     Text,
 };
 
-/// The limits for one repository. The oldest statuses make room.
+/// The limits for one repository. The oldest statuses make room, except the open ones of heads. The number of heads and
+/// of their files limits those.
 const OPEN_MAX: usize = 10_000;
 /// A reported status is kept for the case that its commit gets another branch or a tag.
 const REPORTED_MAX: usize = 20;
@@ -70,7 +71,12 @@ fn without_runs(state: &State, git: &GitOrigin) -> CommitStatus {
 fn open(state: &mut State, status: CommitStatus) {
     let repo = status.repo.clone();
     state.statuses.insert(status.key(CommitStatus::OPEN), status);
-    trim(state, CommitStatus::OPEN, &repo, OPEN_MAX);
+    let mut oldest = excess(state, CommitStatus::OPEN, &repo, OPEN_MAX);
+    if !oldest.is_empty() && state.has(RuleChange::HeadsKeepStatuses) {
+        let tips: BTreeSet<&Text> = state.heads_of(&repo, "refs/").map(|(_, head)| &head.sha).collect();
+        oldest.retain(|key| state.statuses.get(key).is_some_and(|status| !tips.contains(&status.sha)));
+    }
+    oldest.iter().for_each(|key| state.statuses.remove(key));
 }
 
 pub(super) fn reported(state: &mut State, key: &Text) {
@@ -92,11 +98,49 @@ fn take(state: &mut State, key: &Text) -> Option<CommitStatus> {
 }
 
 fn trim(state: &mut State, stage: &str, repo: &str, count_max: usize) {
+    excess(state, stage, repo, count_max).iter().for_each(|key| state.statuses.remove(key));
+}
+
+/// The keys of all statuses but the newest `count_max`.
+fn excess(state: &State, stage: &str, repo: &str, count_max: usize) -> Vec<Text> {
     let rows = || state.statuses_below(format!("{stage}{repo} ").into());
-    let excess = rows().count().saturating_sub(count_max);
-    if excess > 0 {
-        let mut keys: Vec<_> = rows().map(|(key, status)| (status.seq, key.clone())).collect();
-        keys.sort();
-        keys[..excess].iter().for_each(|(_, key)| state.statuses.remove(key));
+    let count = rows().count().saturating_sub(count_max);
+    if count == 0 {
+        return Vec::new();
+    }
+    let mut keys: Vec<_> = rows().map(|(key, status)| (status.seq, key)).collect();
+    keys.sort();
+    keys.into_iter().take(count).map(|(_, key)| key.clone()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Head, Rules};
+
+    #[test]
+    fn newer_statuses_do_not_displace_that_of_a_head() {
+        for (rules, is_kept) in [(Rules::V5, false), (Rules::LATEST, true)] {
+            let mut state = State::default();
+            state.meta.version = rules.number();
+            let head = Head { sha: "0".into(), ..Head::default() };
+            state.heads.insert(Head::key("shop", "refs/heads/main"), head);
+            let first = without_runs(&state, &GitOrigin { repo: "shop".into(), ..GitOrigin::default() });
+            let status = |number: usize| CommitStatus {
+                sha: format!("{number}").into(),
+                seq: number as u64,
+                ..first.clone()
+            };
+            let key = |number: usize| status(number).key(CommitStatus::OPEN);
+            for number in 0..OPEN_MAX {
+                state.statuses.insert(key(number), status(number));
+            }
+            open(&mut state, status(OPEN_MAX));
+            open(&mut state, status(OPEN_MAX + 1));
+            let kept = [0, 1, 2, OPEN_MAX + 1].map(|number| state.statuses.get(&key(number)).is_some());
+            assert_eq!(kept, [is_kept, false, true, true]);
+            repository_removed(&mut state, "shop");
+            assert!(state.open_statuses().is_empty());
+        }
     }
 }
