@@ -51,7 +51,7 @@ impl Fetch<'_> {
         let marked_at = fs::metadata(&marker).await.and_then(|found| found.modified());
         if !marked_at.is_ok_and(|at| at.elapsed().is_ok_and(|age| age < TOO_LARGE_FOR)) {
             if self.fetch("--prune", ["refs/heads/*", "refs/tags/*"].map(forced).into()).await? {
-                return Ok(());
+                return self.pack_refs().await;
             }
             fs::write(&marker, sha).await.map_err(unwritten)?;
         }
@@ -65,6 +65,12 @@ impl Fetch<'_> {
             fits => fits?,
         };
         fits.then_some(()).ok_or_else(|| too_large(sha))
+    }
+
+    /// Git writes one file for each fetched ref, and each later fetch would read them all.
+    async fn pack_refs(&self) -> Result<(), HostError> {
+        let child = spawn(git().env("GIT_DIR", self.mirror).args(["pack-refs", "--all"]))?;
+        output(child, BODY_BYTES_MAX, TIMEOUT).await.map(drop)
     }
 
     /// Returns false if git was stopped because the disk became low.

@@ -331,6 +331,8 @@ pub(super) mod tests {
             [".orc/parts/b", "ä"]
         );
         assert_eq!(mirrors.changed_paths(&remote, &"1".repeat(40), last).await, Ok(None));
+        let copy = mirrors.with_refs(&remote, last).await.unwrap();
+        assert!(has_commit(&copy, "v1").await && !copy.join("refs/tags/v1").exists(), "the refs are packed");
         for kept in [vec![remote.clone_url.clone()], Vec::new()] {
             mirrors.keep(&kept).await;
             assert_eq!(mirrors.path(&remote).exists(), !kept.is_empty());
