@@ -268,7 +268,7 @@ pub struct PullRequest {
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Heads {
-    /// `None` for an empty repository.
+    /// `None` for an empty repository, and for a plain one if the request names only branches.
     pub default_branch: Option<String>,
     /// The commit of each full name, such as `refs/heads/main`.
     pub refs: std::collections::BTreeMap<String, String>,

@@ -39,7 +39,11 @@ enum Missing {
 
 pub(super) async fn heads(remote: &Remote, prefixes: &[&str]) -> Result<Heads, HostError> {
     let mut command = git_for(remote);
-    command.args(["ls-remote", "--symref", "--", &remote.clone_url, "HEAD"]);
+    // Git applies the patterns only after the server has sent all refs. `--heads` omits the tags, but also `HEAD`.
+    let wants_only_branches =
+        !prefixes.is_empty() && prefixes.iter().all(|prefix| prefix.starts_with("refs/heads/"));
+    let option = if wants_only_branches { "--heads" } else { "--symref" };
+    command.args(["ls-remote", option, "--", &remote.clone_url, "HEAD"]);
     command.args(prefixes.iter().map(|prefix| format!("{prefix}*")));
     let listed = whole_output(&mut command).await?;
     let mut heads = Heads::default();
@@ -311,6 +315,10 @@ pub(super) mod tests {
         let Heads { default_branch, refs } = heads(&remote, &["refs/"]).await.unwrap();
         let (first, last) = (&refs["refs/tags/v1"], &refs["refs/heads/main"]);
         assert_eq!(default_branch.as_deref(), Some("main"));
+        let branch =
+            Heads { default_branch: None, refs: [("refs/heads/main".to_owned(), last.clone())].into() };
+        assert_eq!(heads(&remote, &["refs/heads/main"]).await.unwrap(), branch);
+        assert_eq!(heads(&remote, &[]).await.unwrap().default_branch, default_branch);
         let begun = async {
             while !mirrors.path(&remote).exists() {
                 tokio::task::yield_now().await;

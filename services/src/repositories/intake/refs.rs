@@ -42,9 +42,12 @@ impl Turn<'_> {
         let stored = self.repository.settings.clone();
         let default = reference::of_branch(&stored.default_branch);
         let prefixes: Vec<&str> = prefixes.into_iter().chain([&*default]).collect();
-        let heads = self.hosts.heads(&self.remote, &prefixes).await?;
+        let mut heads = self.hosts.heads(&self.remote, &prefixes).await?;
         // In a working copy, HEAD names the branch that is checked out, which must not become trusted.
         let is_fixed = stored.host == HostKind::Git && heads.refs.contains_key(&*default);
+        if stored.host == HostKind::Git && !is_fixed {
+            heads.default_branch = self.hosts.heads(&self.remote, &[]).await?.default_branch;
+        }
         if let Some(branch) = heads.default_branch.as_deref().filter(|_| !is_fixed)
             && *branch != *stored.default_branch
         {
