@@ -60,11 +60,8 @@ pub(super) async fn create(
     options.push(format!("--user={user}"));
     if job.container.user.is_some() {
         options.push(format!("--group-add={gid}"));
-        // The step's own image gives the files back, so it must not get the parent of a mount's source.
-        let shared = job.shared.as_ref().map(|shared| [shared.parent.join("home"), shared.tmp()]);
-        let mut folders = vec![folder];
-        folders.extend((!root.starts_with(folder)).then_some(root.as_path()));
-        folders.extend(shared.iter().flatten().map(PathBuf::as_path));
+        let folders = lent_folders(folder, &root, job.shared.as_ref());
+        let folders: Vec<&Path> = folders.iter().map(PathBuf::as_path).collect();
         lend(attempt, job, &user, &folders).await?;
     } else if uid != 0 {
         // The image has no home folder for the worker's user.
@@ -82,6 +79,14 @@ pub(super) async fn create(
     attempt.create(NewContainer { name: &name, image, options, env, argv }).await?;
     register(attempt, job, &name, &user).await;
     Ok(name)
+}
+
+/// The step's own image gives the files back, so it must not get the parent of a mount's source.
+fn lent_folders(attempt: &Path, root: &Path, shared: Option<&ConfinedFolders>) -> Vec<PathBuf> {
+    let mut folders = vec![attempt.to_owned()];
+    folders.extend((!root.starts_with(attempt)).then(|| root.to_owned()));
+    folders.extend(shared.into_iter().flat_map(|shared| [shared.parent.join("home"), shared.tmp()]));
+    folders
 }
 
 fn mounts(job: &Job<'_>, root: &Path, attempt: &Path) -> std::io::Result<Vec<String>> {
@@ -195,4 +200,19 @@ fn text(word: &OsString) -> String {
 
 pub(super) fn no_folder(error: std::io::Error) -> TaskError {
     TaskError::new("NO_FOLDER", format!("the container's folders cannot be prepared: {error}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_image_gets_no_parent_of_the_folders_that_a_sandbox_mounts() {
+        let shared = ConfinedFolders { parent: PathBuf::from("/job/confined") };
+        let lent = lent_folders(Path::new("/attempt"), Path::new("/job/work"), Some(&shared));
+        assert_eq!(
+            lent,
+            ["/attempt", "/job/work", "/job/confined/home", "/job/confined/tmp"].map(PathBuf::from)
+        );
+    }
 }
