@@ -63,7 +63,7 @@ pub enum RuleChange {
     HeadsKeepStatuses,
     /// A branch or pull request keeps the results of its newest commit.
     HeadsHaveChecks,
-    /// A masked value in an output or a variable stays hidden in the logs of the whole run.
+    /// A masked value in an output or a variable stays hidden in the whole run.
     RunsKeepMasks,
 }
 

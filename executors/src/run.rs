@@ -310,16 +310,10 @@ fn check_masks(
         error.message = redaction.line(&error.message, End::Complete).into_owned();
     }
     let vars = ctx.vars().map(|vars| vars.get().to_owned()).unwrap_or_default();
-    if !masks.mark(&vars, output) {
-        return;
-    }
-    let warning = "Warning: an output or a variable has a masked value, which every reader of the run can see \
-                   there: within a job, pass it through $ORC_ENV instead";
-    ctx.log_to(&wire::LogStream::System, warning);
-    if result(finished, output).is_err() {
+    if masks.mark(&vars, output) && result(finished, output).is_err() {
         output.remove(masks::OUTPUT);
-        let warning = "Warning: the logs of other jobs can show the masked value, because the output is too large \
-                       to mark it: write less to $ORC_OUTPUT";
+        let warning = "Warning: the readers of the run can see a masked value, because the output is too large to mark \
+                       it: write less to $ORC_OUTPUT";
         ctx.log_to(&wire::LogStream::System, warning);
     }
 }
@@ -530,11 +524,10 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_mask_changes_no_written_output_and_warns_of_it() {
+    async fn a_mask_changes_no_written_output() {
         let (ctx, _stop) = of_new_run();
         let script = "echo ::add-mask::rejected; echo verdict=rejected >$ORC_OUTPUT";
-        assert_eq!(outcome_of(ctx.clone(), json!({ "run": script })).await.unwrap()["verdict"], "rejected");
-        assert!(ctx.logged()[0].text.contains("pass it through $ORC_ENV"));
+        assert_eq!(outcome_of(ctx, json!({ "run": script })).await.unwrap()["verdict"], "rejected");
     }
 
     #[tokio::test]

@@ -170,6 +170,7 @@ impl Gateway {
             return Ok(None);
         };
         let mut linked = self.links.approval(view);
+        self.cluster.masks_of(&run).await?.hide_in_json([&mut linked.approval.request]);
         if self.cluster.rules() >= Rules::V5 {
             linked.digest = id.request(&run).map(|request| request.digest().to_string());
         }

@@ -111,6 +111,7 @@ pub fn again(run: &Run, how: Repeat, rules: Rules) -> CreateRun {
         group: run.group.clone(),
         age: (rules >= Rules::V5).then(|| run.age()),
         dedupe: run.dedupe.clone(),
+        masks: run.masks_in_inputs(),
         ..CreateRun::new(RunId(Uuid::now_v7()), run.definition)
     }
 }

@@ -79,6 +79,7 @@ impl Gateway {
             pipeline.truncated = reading.truncated;
             self.add_workspaces(pipeline, run, &definition).await?;
         }
+        self.cluster.masks_of(run).await?.hide_in_report(&mut report);
         Ok(report)
     }
 
@@ -86,6 +87,7 @@ impl Gateway {
     pub async fn outcome(&self, run: &Run) -> Result<RunReport, Refusal> {
         let (definition, parent) =
             (self.cluster.find_definition(run.definition).await?, self.parent_of(run).await?);
+        let masks = self.cluster.masks_of(run).await?;
         let details = RunDetails {
             run,
             definition: definition.as_deref(),
@@ -95,7 +97,9 @@ impl Gateway {
             parent: parent.as_ref().map(|(run, definition)| (&**run, definition.as_deref())),
             blocks: &BTreeMap::new(),
         };
-        Ok(RunReport::new(details.view_with(Vec::new()), None))
+        let mut report = RunReport::new(details.view_with(Vec::new()), None);
+        masks.hide_in_report(&mut report);
+        Ok(report)
     }
 
     fn read_report<'a>(

@@ -34,6 +34,7 @@ impl Gateway {
         shown.action = Some(action.to_string());
         shown.input =
             input.map(|input| if def.options.has_setup { without_setup(&input) } else { raw(&input) });
+        self.cluster.masks_of(&run).await?.hide_in_json(shown.input.as_mut());
         Ok(shown)
     }
 

@@ -76,9 +76,7 @@ impl Gateway {
         let ended = run.steps[usize::from(step_index)].status.is_terminal();
         let mut next = from;
         while next < total && found.len() < count {
-            let Some(chunk) = self.cluster.chunk(owner, step_index, next / CHUNK_ITEMS).await? else {
-                return Ok(found);
-            };
+            let Some(chunk) = self.cluster.chunk(owner, step_index, next / CHUNK_ITEMS).await? else { break };
             let rest = chunk.items.iter().skip((next % CHUNK_ITEMS) as usize);
             let views = (next..).zip(rest).map(|(index, row)| item(index, row, ended));
             found.extend(views.filter(|view| {
@@ -87,6 +85,7 @@ impl Gateway {
             next = (next / CHUNK_ITEMS + 1) * CHUNK_ITEMS;
         }
         found.truncate(count);
+        self.cluster.masks_of(run).await?.hide_in_items(&mut found);
         Ok(found)
     }
 

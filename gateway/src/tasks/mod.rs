@@ -114,6 +114,9 @@ impl Gateway {
         let mut view = view(task, wait_context.as_ref(), true);
         view.step_id = self.step_name(task.id);
         view.dead_at = self.cluster.dead(&task.id).map(|dead| render::time(dead.at));
+        if let Some((run, _)) = task.id.step() {
+            self.cluster.find_masks(run).await?.hide_in_task(&mut view);
+        }
         Ok(view)
     }
 

@@ -144,6 +144,48 @@ async fn a_masked_output_or_variable_stays_hidden_in_other_jobs_and_in_a_retry()
 }
 
 #[tokio::test]
+async fn the_readers_of_a_run_get_no_masked_value_even_after_a_restart() {
+    let (data, temp) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let cluster = async || {
+        let mut command = server_at("127.0.0.1:0", 1, Some(data.path()));
+        command.args(["--bootstrap", "--preset", "testing"]);
+        start(command).await
+    };
+    let first = cluster().await;
+    let node = first.client();
+    let _worker = worker(&node, temp.path(), &[]);
+    let login = "T=t0k$((1+1)); V=v4r$((1+1)); echo ::add-mask::$T; echo ::add-mask::$V; \
+                 echo token=$T >>$ORC_OUTPUT; echo key=$V >>$ORC_VARS";
+    let env = json!({"T": "${{ steps.a.outputs.token }}", "V": "${{ vars.key }}"});
+    let definition = json!({"name": "w", "vars": {"key": ""}, "outputs": {"t": "${{ steps.a.outputs.token }}"}, "steps": [
+        {"id": "a", "run": login},
+        {"id": "b", "run": "test $T$V = t0k$((1+1))v4r$((1+1))", "env": env},
+        {"id": "c", "foreach": {"items": "${{ [steps.a.outputs.token] }}"}, "run": "true"},
+    ]});
+    let view = run(&node, &definition, "completed").await;
+    assert_eq!(view["outputs"], json!({"t": "***"}));
+    let undeclared = json!({"name": "w", "defaults": {"retry": 1}, "steps": [{"run": login}]});
+    let declined = run(&node, &undeclared, "failed").await;
+    assert!(!declined.to_string().contains("v4r2"), "{declined}");
+
+    let is_hidden = async |node: &NodeClient| {
+        let own = format!("/runs/{}", view["id"].as_str().unwrap());
+        let paths = ["", "/wait", "/steps/b", "/steps/c/items", "/events"].map(|rest| format!("{own}{rest}"));
+        for path in paths.iter().map(String::as_str).chain(["/events?limit=200"]) {
+            let text = node.read(path).await.text;
+            assert!(
+                text.contains("***") && !text.contains("t0k2") && !text.contains("v4r2"),
+                "{path}: {text}"
+            );
+        }
+    };
+    is_hidden(&node).await;
+    drop(first);
+    let second = cluster().await;
+    is_hidden(&second.client()).await;
+}
+
+#[tokio::test]
 async fn a_missing_folder_is_a_lost_workspace() {
     let (fixture, temp) = (Fixture::new().await, tempfile::tempdir().unwrap());
     let _worker = worker(&fixture.client, temp.path(), &[]);

@@ -168,7 +168,8 @@ impl News {
             {
                 let request: Value =
                     orc_internal::json_text::parse_stored(approval.request.as_str()).unwrap_or_default();
-                let prompt = request["prompt"].as_str().map(str::to_owned);
+                let mut prompt = request["prompt"].as_str().map(str::to_owned);
+                render::masks::RunMasks::new(&run.masks).hide_in_texts(prompt.as_mut());
                 return Ok(Some(notice(cluster, NoticeKind::Approval, &run, prompt)));
             }
         }

@@ -2,6 +2,7 @@
 
 pub mod data;
 pub mod environment;
+pub mod masks;
 pub mod repository;
 
 use std::collections::BTreeMap;

@@ -1,12 +1,13 @@
 //! Reads the values of `::add-mask::` that the steps of a run have passed on. See decision 096.
 
-use std::iter::successors;
+use std::{iter::successors, sync::Arc};
 
 use orc_api::setup::TaskSecrets;
-use orc_domain::TaskId;
+use orc_domain::{Run, RunId, TaskId};
+use orc_raft::error::ReadError;
 
 use super::SecretStore;
-use crate::replica::Cluster;
+use crate::{render::masks::RunMasks, replica::Cluster};
 
 impl SecretStore {
     /// Adds the masked values of the run to the secrets of a task, if its action cuts texts or writes summaries.
@@ -23,6 +24,30 @@ impl SecretStore {
             }
         }
         secrets
+    }
+}
+
+impl Cluster {
+    /// The values to hide in a view of the run. Read them after the rows of that view, so that none is missing.
+    pub async fn masks_of(&self, run: &Run) -> Result<RunMasks, ReadError> {
+        if run.parent.is_none() && run.status.is_terminal() {
+            return Ok(RunMasks::new(&run.masks));
+        }
+        self.find_masks(run.id).await
+    }
+
+    /// Like [`Cluster::masks_of`], for a caller that lacks the row.
+    pub async fn find_masks(&self, run: RunId) -> Result<RunMasks, ReadError> {
+        let Some(run) = self.find_run(run).await? else { return Ok(RunMasks::default()) };
+        Ok(RunMasks::new(&self.top_level_run(run).await?.masks))
+    }
+
+    pub(crate) async fn top_level_run(&self, mut run: Arc<Run>) -> Result<Arc<Run>, ReadError> {
+        while let Some(id) = run.parent.as_ref().map(|parent| parent.run) {
+            let Some(parent) = self.find_run(id).await? else { break };
+            run = parent;
+        }
+        Ok(run)
     }
 }
 

@@ -1,0 +1,81 @@
+//! Hides the values of `::add-mask::` from the readers of a run. The rows keep them, because later steps need them.
+//! Ids, names and statuses stay as they are, or a printed line could make an answer unreadable. See decision 096.
+
+use orc_api::{AttemptView, ErrorBody, ItemView, Raw, RunReport, StepView, TaskView, WaitingFor};
+use orc_domain::Json;
+use orc_internal::redaction::Redactor;
+use serde_json::value::RawValue;
+
+/// The masked values of a top-level run, which also apply to its child runs.
+#[derive(Default)]
+pub struct RunMasks(Option<Redactor>);
+
+impl RunMasks {
+    /// Takes the values as JSON strings.
+    pub fn new(masks: &[Json]) -> RunMasks {
+        let values: Vec<String> =
+            masks.iter().filter_map(|mask| serde_json::from_str(mask.as_str()).ok()).collect();
+        RunMasks((!values.is_empty()).then(|| Redactor::new(values.iter().map(|value| ("", value.as_str())))))
+    }
+
+    pub fn hide_in_report(&self, report: &mut RunReport) {
+        let run = &mut report.run;
+        self.hide_in_json([&mut run.inputs, &mut run.outputs, &mut run.trigger].into_iter().flatten());
+        self.hide_in_reasons(&mut run.error, &mut run.waiting_for, &mut []);
+        self.hide_in_steps(&mut run.steps);
+        if let Some(pipeline) = &mut report.pipeline {
+            self.hide_in_json(pipeline.vars.values_mut());
+            self.hide_in_steps(&mut pipeline.inner_steps);
+        }
+    }
+
+    fn hide_in_steps(&self, steps: &mut [StepView]) {
+        for step in steps {
+            self.hide_in_json([&mut step.output, &mut step.request].into_iter().flatten());
+            self.hide_in_reasons(&mut step.error, &mut step.waiting_for, &mut step.history);
+        }
+    }
+
+    pub fn hide_in_items(&self, items: &mut [ItemView]) {
+        for item in items {
+            self.hide_in_json(item.output.as_mut().into_iter().chain([&mut item.value]));
+            self.hide_in_texts(item.error.as_mut().map(|error| &mut error.message));
+            self.hide_in_texts(item.key.as_mut());
+        }
+    }
+
+    pub fn hide_in_task(&self, task: &mut TaskView) {
+        self.hide_in_json([&mut task.payload, &mut task.output].into_iter().flatten());
+        self.hide_in_reasons(&mut task.error, &mut task.waiting_for, &mut task.history);
+    }
+
+    /// The error of an expression or of a `stop` step can quote a value.
+    fn hide_in_reasons(
+        &self,
+        error: &mut Option<ErrorBody>,
+        wait: &mut Option<WaitingFor>,
+        history: &mut [AttemptView],
+    ) {
+        let errors = history.iter_mut().filter_map(|attempt| attempt.error.as_mut()).chain(error.as_mut());
+        self.hide_in_texts(errors.map(|error| &mut error.message));
+        self.hide_in_texts(wait.as_mut().and_then(|wait| wait.detail.as_mut()));
+    }
+
+    pub fn hide_in_json<'a>(&self, values: impl IntoIterator<Item = &'a mut Raw>) {
+        let Some(redactor) = &self.0 else { return };
+        for value in values {
+            if let Some(redacted) = redactor.redact_json(value.get(), &|_, _| true) {
+                *value = RawValue::from_string(redacted.text).unwrap_or_else(|_| orc_api::raw_null());
+            }
+        }
+    }
+
+    pub fn hide_in_texts<'a>(&self, texts: impl IntoIterator<Item = &'a mut String>) {
+        let Some(redactor) = &self.0 else { return };
+        for text in texts {
+            if let Some(redacted) = redactor.redact(text.as_str(), &|_, _| true) {
+                *text = redacted.text;
+            }
+        }
+    }
+}
