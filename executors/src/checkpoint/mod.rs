@@ -8,7 +8,7 @@ pub(crate) mod tests;
 use std::fs::File;
 use std::io::{self, Seek};
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use orc_client::wire::setup::WorkspaceOrder;
 use orc_client::wire::{ArtifactRef, Checkpoint, LogStream, codes};
@@ -82,6 +82,7 @@ impl StoredFolder {
     }
 
     async fn upload_state(&self, ctx: &TaskCtx, is_final: bool) -> Result<(), TaskError> {
+        self.check_tools(ctx).await?;
         let mut packed = self.pack(true).await?;
         if let Some(list) = packed.base_list.take() {
             // After an interrupted upload, it is unknown which base the cluster has.
@@ -94,6 +95,21 @@ impl StoredFolder {
             packed = self.pack(false).await?;
         }
         upload(ctx, if is_final { "/final" } else { "/changes" }, packed.file.path()).await
+    }
+
+    /// Fails if a workspace would lose packages on another worker. Without a workspace, no later step needs them.
+    async fn check_tools(&self, ctx: &TaskCtx) -> Result<(), TaskError> {
+        let Some(order) = ctx.setup().and_then(|setup| setup.workspace.as_ref()) else { return Ok(()) };
+        let (folder, is_repeated) = (self.clone(), order.recorded);
+        let checked = until_dropped(move |is_cancelled| {
+            // A job repeats the scripts before its first checkpoint, which has made the identity.
+            let since = match is_repeated {
+                true => std::fs::metadata(folder.private.join(IDENTITY))?.modified()?,
+                false => SystemTime::UNIX_EPOCH,
+            };
+            crate::toolchains::check_unchanged(&folder, since, is_cancelled)
+        });
+        checked.await.map_err(files_failed)
     }
 
     async fn pack(&self, may_rebase: bool) -> Result<Packed, TaskError> {
@@ -163,14 +179,7 @@ pub(crate) async fn enter(
                 format!("the workspace is not on this worker, and cannot be restored: {}", error.message);
             Err(TaskError::permanent(WORKSPACE_LOST, message))
         }
-        restored => {
-            if restored.is_ok() && ctx.setup().is_some_and(|setup| setup.step.contains_key("tools")) {
-                let warning = "Warning: the checkpoint lacks the packages that earlier steps have installed into \
-                               `tools`: install them again, or into the workspace";
-                ctx.log_to(&LogStream::System, warning);
-            }
-            restored.map(|()| workspace)
-        }
+        restored => restored.map(|()| workspace),
     }
 }
 

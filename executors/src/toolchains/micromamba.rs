@@ -14,7 +14,7 @@ use orc_internal::toolchains::Tool;
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 
-use super::{TOOL_UNAVAILABLE, Toolchain};
+use super::{MARK, TOOL_UNAVAILABLE, Toolchain};
 use crate::checkpoint::write_whole;
 use crate::files::remove_tree;
 use crate::process::{self, Finished, Folder, Program, TAIL_BYTES};
@@ -52,13 +52,15 @@ pub(super) struct Installer<'a> {
     pub(super) ctx: &'a TaskCtx,
     pub(super) program: &'a Path,
     pub(super) cache: PackageCache,
+    /// The values to hide in the output of micromamba.
+    pub(super) credentials: Vec<(String, String)>,
 }
 
 impl Installer<'_> {
     /// Installs a toolchain, unless an earlier step of the job has done so. Returns the exact version.
     pub(super) async fn ensure(&self, toolchain: &Toolchain) -> Result<String, TaskError> {
         // The mark is beside the copy, where a sandbox cannot reach it.
-        let mark = toolchain.folder.with_added_extension("complete");
+        let mark = toolchain.folder.with_added_extension(MARK);
         if let Ok(exact) = fs::read_to_string(&mark) {
             return Ok(exact);
         }
@@ -155,6 +157,7 @@ impl Installer<'_> {
             dir: Some(home.to_owned()),
             scrubbed: true,
             env: variables,
+            credentials: self.credentials.clone(),
             timeout: Some(INSTALL_WITHIN),
             output_bytes: TAIL_BYTES,
             ..Program::default()

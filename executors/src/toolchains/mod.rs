@@ -1,6 +1,8 @@
 //! Gives a step the toolchains that its `tools` name. Each job has its own copies. See decision 097.
 
+mod changes;
 mod micromamba;
+mod mirrors;
 #[cfg(test)]
 mod tests;
 
@@ -11,6 +13,7 @@ use orc_client::{TaskCtx, TaskError};
 use orc_internal::toolchains::{Tool, VERSION_RULE, version};
 use serde_json::Value;
 
+pub(crate) use self::changes::check_unchanged;
 use self::micromamba::Installer;
 pub(crate) use self::micromamba::PROGRAM as MICROMAMBA;
 use crate::Workdir;
@@ -24,6 +27,12 @@ use crate::workspaces::packages::PackageCache;
 const TOOL_UNAVAILABLE: &str = "TOOL_UNAVAILABLE";
 /// The folder in which a sandbox sees its toolchains.
 const MOUNT: &str = "/run/orc/tools";
+/// The folder with the copies of a job.
+const COPIES: &str = "tools";
+/// The private folder of a workspace that holds the [`COPIES`] of its sandboxes.
+const SANDBOXED: &str = "sandboxed";
+/// The extension of the file that marks a copy as installed.
+const MARK: &str = "complete";
 
 /// The copy of one version of a tool.
 #[derive(Clone, Debug)]
@@ -59,9 +68,10 @@ pub(crate) async fn install(
         // A sandbox could plant a link at the source of a mount that is in the attempt's own folder.
         None => Folder::new().map(|folder| (folder.path().to_owned(), Some(folder)))?,
     };
-    let installer = Installer { ctx, program, cache: PackageCache::in_base(workspaces.base()) };
+    let cache = PackageCache::in_base(workspaces.base());
+    let installer = Installer { ctx, program, cache, credentials: mirrors::credentials() };
     for (tool, version) in wanted {
-        let toolchain = Toolchain::new(tool, version, &parent.join("tools"), is_confined);
+        let toolchain = Toolchain::new(tool, version, &parent.join(COPIES), is_confined);
         let exact = installer.ensure(&toolchain).await?;
         setup.toolchains.push(Toolchain { exact, ..toolchain });
     }
@@ -71,7 +81,7 @@ pub(crate) async fn install(
 /// A sandbox may change its copies, so a step on the machine must never run those. They are also apart from the
 /// folders that containers share, because a link in place of a copy would choose what a sandbox mounts.
 fn folder_of_job(dir: &AttemptDir, is_confined: bool) -> Option<PathBuf> {
-    if is_confined { Some(dir.workspace.as_ref()?.private.join("sandboxed")) } else { dir.parent_of_work() }
+    if is_confined { Some(dir.workspace.as_ref()?.private.join(SANDBOXED)) } else { dir.parent_of_work() }
 }
 
 /// An expression may have produced any value, also from the text of a pull request.

@@ -1,14 +1,16 @@
 //! Tests installations with a script in place of micromamba.
 
 use std::fs;
+use std::time::{Duration, SystemTime};
 
 use serde_json::json;
 use tempfile::TempDir;
 
 use super::*;
+use crate::checkpoint::StoredFolder;
 use crate::tests::context;
 
-/// Records its call beside the copy. Version 0 does not exist, 1 stalls once, and 2 meets an outage.
+/// Records its call beside the copy. Version 0 does not exist, 1 stalls once, 2 meets an outage, and 3 is refused.
 const FAKE: &str = r#"#!/bin/sh
 words="$*"
 while [ "$1" != --prefix ]; do shift; done
@@ -16,11 +18,14 @@ mkdir -p "${2%/*}"; mkdir "$2" "$2/conda-meta" || exit 2
 echo "$words" >>"$2.calls"
 case "$5" in
   *=2) echo conda-forge/noarch; echo 'Could not solve' >&2; exit 1 ;;
+  *=3) echo 'status: 403 [https://mirror.example/s3cret-path/conda-forge/noarch?key=s3cret-query]' >&2; exit 1 ;;
   *=0) echo conda-forge/linux-64 conda-forge/noarch; echo 'critical libmamba Could not solve for environment specs' >&2; exit 1 ;;
   *=1) mkdir "$2.stalled" 2>/dev/null && echo stalled >&2 && exec sleep 600 ;;
 esac
 touch "$2/conda-meta/${5%=*}-${5#*=}.7-h1_0.json"
 "#;
+
+const SETTINGS: &str = "conda-forge: ['https://mirror.example/s3cret-path/conda-forge?key=s3cret-query']\r\n";
 
 struct Machine(TempDir);
 
@@ -42,7 +47,8 @@ impl Machine {
 
     async fn ensure(&self, ctx: &TaskCtx, toolchain: &Toolchain) -> Result<String, TaskError> {
         let program = self.0.path().join("micromamba");
-        let installer = Installer { ctx, program: &program, cache: PackageCache::in_base(self.0.path()) };
+        let (cache, credentials) = (PackageCache::in_base(self.0.path()), mirrors::in_settings(SETTINGS));
+        let installer = Installer { ctx, program: &program, cache, credentials };
         installer.ensure(toolchain).await
     }
 }
@@ -81,6 +87,15 @@ async fn an_outage_of_the_mirror_is_retried() {
     let (machine, (ctx, _stop)) = (Machine::new(), context());
     let error = machine.ensure(&ctx, &machine.node("job", "2")).await.unwrap_err();
     assert!(error.retryable && error.message.contains("could not be downloaded"), "{error}");
+}
+
+#[tokio::test]
+async fn an_error_shows_no_token_of_the_mirror() {
+    let (machine, (ctx, _stop)) = (Machine::new(), context());
+    let error = machine.ensure(&ctx, &machine.node("job", "3")).await.unwrap_err();
+    let shown = "status: 403 [https://mirror.example/***/conda-forge/noarch?key=***]";
+    assert!(error.message.contains("status: 403") && !error.message.contains("s3cret"), "{error}");
+    assert!(ctx.logged().iter().any(|line| line.text == shown));
 }
 
 #[tokio::test]
@@ -138,4 +153,25 @@ fn the_worker_follows_no_link_in_a_copy() {
     fs::create_dir_all(java.folder.join("lib")).unwrap();
     std::os::unix::fs::symlink(parent.path(), java.folder.join("lib/jvm")).unwrap();
     assert_eq!(java.variables(), [("JAVA_HOME", "/run/orc/tools/java-8".to_owned())]);
+}
+
+#[test]
+fn a_package_in_a_copy_keeps_the_workspace_from_moving() {
+    let (now, hour) = (SystemTime::now(), Duration::from_secs(3600));
+    for (copies, file, installed, since, can_move) in [
+        ("tools", "lib/greet.py", now - hour, SystemTime::UNIX_EPOCH, false),
+        ("sandboxed/tools", "lib/greet.py", now - hour, SystemTime::UNIX_EPOCH, false),
+        ("tools", "lib/__pycache__/os.pyc", now - hour, SystemTime::UNIX_EPOCH, true),
+        ("tools", "lib/os.py", now + hour, SystemTime::UNIX_EPOCH, true),
+        ("tools", "lib/of_a_repeated_script.py", now - hour, now + hour, true),
+    ] {
+        let parent = tempfile::tempdir().unwrap();
+        let private = parent.path().to_owned();
+        let copy = private.join(copies).join("python-3.12");
+        fs::create_dir_all(copy.join("lib/__pycache__")).unwrap();
+        fs::write(copy.join(file), "").unwrap();
+        fs::File::create(copy.with_added_extension(MARK)).unwrap().set_modified(installed).unwrap();
+        let workspace = StoredFolder { root: private.join("work"), private, bytes_max: 0 };
+        assert_eq!(check_unchanged(&workspace, since, &|| false).is_ok(), can_move, "{copies}: {file}");
+    }
 }

@@ -1,0 +1,42 @@
+//! Notices what steps have installed into their job's copies. A checkpoint cannot carry such packages, because
+//! their files contain the path of the copy.
+
+use std::ffi::OsStr;
+use std::path::Path;
+use std::time::SystemTime;
+use std::{fs, io};
+
+use super::{COPIES, MARK, SANDBOXED};
+use crate::checkpoint::StoredFolder;
+use crate::files::{Listing, invalid, open_inside};
+
+/// Fails if a copy of the workspace has a file that is newer than both its installation and `since`.
+pub(crate) fn check_unchanged(
+    workspace: &StoredFolder,
+    since: SystemTime,
+    is_cancelled: &dyn Fn() -> bool,
+) -> io::Result<()> {
+    for copies in [workspace.root.with_file_name(COPIES), workspace.private.join(SANDBOXED).join(COPIES)] {
+        for entry in fs::read_dir(&copies).into_iter().flatten() {
+            let mark = entry?.path();
+            let is_mark = mark.extension() == Some(OsStr::new(MARK));
+            let Some(name) = mark.file_stem().filter(|_| is_mark).map(Path::new) else { continue };
+            let since = since.max(fs::metadata(&mark)?.modified()?);
+            let listing = Listing::of(open_inside(&copies, name, false)?, &["*"], is_cancelled)?;
+            let is_changed = listing.entries.iter().any(|(path, file)| {
+                // Python compiles its own library as it runs.
+                file.changed_at > since
+                    && !file.kind.is_dir()
+                    && !path.iter().any(|part| part == "__pycache__")
+            });
+            if is_changed {
+                return Err(invalid(format!(
+                    "a step has installed packages into the tool {}, which a checkpoint lacks: install them into \
+                     the workspace instead",
+                    name.display()
+                )));
+            }
+        }
+    }
+    Ok(())
+}
