@@ -15,6 +15,7 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::time::SystemTime;
 
 use orc_client::wire::{LogStream, codes};
 use orc_client::{TaskCtx, TaskError};
@@ -29,6 +30,7 @@ use crate::files::{Listed, Listing, invalid, open_inside, unpack_without, until_
 use crate::output::read_plain;
 use crate::setup::files_failed;
 use crate::store_outage::{out_of_time, time_for_uploads};
+use crate::toolchains::check_unchanged;
 
 /// The cluster keeps a checkpoint of this name as long as the workspace.
 const SESSION: &str = "orc.effects";
@@ -54,6 +56,7 @@ impl Overlap {
 pub(crate) struct Baseline<'a> {
     workspace: &'a Workspace,
     listing: io::Result<Listing>,
+    taken_at: SystemTime,
 }
 
 /// Restores what the step once left, or prepares to store it. `attempt` is the folder with the files of exports.
@@ -67,7 +70,7 @@ pub(crate) async fn before_script<'a>(
     let (folder, attempt) = (StoredFolder::of(workspace), attempt.to_owned());
     if wanted == "store" {
         let listing = until_dropped(move |is_cancelled| list(&folder, is_cancelled)).await;
-        return Ok(Some(Baseline { workspace, listing }));
+        return Ok(Some(Baseline { workspace, listing, taken_at: SystemTime::now() }));
     }
     let lost = || TaskError::permanent(codes::ARTIFACT_LOST, "the step's stored files are lost");
     let stored = super::find(ctx, Some(SESSION)).await?.conversation.ok_or_else(lost)?;
@@ -89,10 +92,13 @@ impl Baseline<'_> {
         if !is_alone {
             warn("another step ran beside it: declare them as artifacts");
         }
-        let (folder, before) = (StoredFolder::of(self.workspace), self.listing);
+        let (folder, before, since) = (StoredFolder::of(self.workspace), self.listing, self.taken_at);
         let exports = FILES.map(|name| read_plain(&attempt.join(name)).unwrap_or_default());
         let storing = async {
             let packed = until_dropped(move |is_cancelled| {
+                if is_alone {
+                    check_unchanged(&folder, since, is_cancelled)?;
+                }
                 pack(&folder, is_alone.then_some(before?), &exports, is_cancelled)
             });
             let packed = packed.await.or_else(|error| {

@@ -31,7 +31,7 @@ pub(crate) fn check_unchanged(
             });
             if is_changed {
                 return Err(invalid(format!(
-                    "a step has installed packages into the tool {}, which a checkpoint lacks: install them into \
+                    "a step has installed packages into the tool {}, which cannot be stored: install them into \
                      the workspace instead",
                     name.display()
                 )));
