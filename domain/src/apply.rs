@@ -15,7 +15,9 @@ use crate::{
     decide::{
         assign::{admit, assign, suspend_idle},
         caller::{decide_by, identify},
-        decide, deliver, due, follow, live_duplicate,
+        decide, deliver, due, follow,
+        hiding::{hide_in_events, hide_in_title},
+        live_duplicate,
         partial::await_step_outputs,
         stalled::release_slot,
     },
@@ -97,6 +99,7 @@ pub fn apply(state: &mut State, entry: &Entry) -> Applied {
         transition.record(alloc::vec![fact.by(author)]);
     }
     let effects = transition.effects;
+    hide_in_events(state, first);
     if let Some(idempotency) = owned {
         store_answer(state, idempotency, answer.clone());
     }
@@ -153,7 +156,8 @@ impl Transition<'_> {
     fn record(&mut self, events: Vec<Event>) {
         let mut events = events.into_iter();
         while let Some(event) = events.next() {
-            let event = await_step_outputs(self.state, event, events.as_slice());
+            let mut event = await_step_outputs(self.state, event, events.as_slice());
+            hide_in_title(self.state, &mut event);
             self.effects.extend(effects_of(self.state, &event));
             evolve(self.state, &event);
             self.follow_ups.extend(event.wakes_run().map(FollowUp::ContinueRun));

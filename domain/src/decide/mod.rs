@@ -22,6 +22,7 @@ pub mod gates;
 pub mod groups;
 pub mod handler;
 pub mod health;
+pub(crate) mod hiding;
 pub mod hold;
 pub mod idle;
 pub(crate) mod job;

@@ -29,7 +29,12 @@ pub(super) fn child_ended(state: &mut State, child: RunId, parent: &Parent) {
     let id = &step_defs(state, run)[usize::from(place)].id;
     let label = item.and_then(|index| {
         let chunk = state.foreach_items.get(&chunk_of(run.id, place, index))?;
-        Some(chunk.items.get(place_in_chunk(index))?.given.label(index, step.foreach_progress()?.total))
+        let label =
+            chunk.items.get(place_in_chunk(index))?.given.label(index, step.foreach_progress()?.total);
+        // The path reaches git hosts and notifications.
+        let masks = &state.with_ancestors(run).last()?.masks;
+        let is_masked = masks.iter().any(|mask| label.contains(mask.as_str().trim_matches('"')));
+        Some(if is_masked { format!("{index}").into() } else { label })
     });
     new.prefix(id, &label.map_or_else(|| id.clone(), |label| format!("{id}[{label}]").into()));
     if let Some(failed) = &mut new.failed {

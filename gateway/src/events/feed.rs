@@ -306,7 +306,7 @@ impl Feed {
         events: &[Arc<Recorded>],
     ) -> Result<(), StreamEnd> {
         let (mut text, mut count) = (String::new(), 0);
-        self.names.load(&self.gateway.cluster, events).await.map_err(|_| StreamEnd)?;
+        self.names.load(&self.gateway.cluster, events).await;
         for recorded in events.iter().filter(|recorded| self.wanted.sends(recorded)) {
             sse::event(&mut text, &envelope(recorded, &self.names));
             count += 1;

@@ -57,7 +57,7 @@ pub async fn get(gateway: Arc<Gateway>, call: Call) -> Answered {
         return Err(Refusal::not_found(detail).hint("use a token with the role `admin`"));
     }
     let mut names = EventNames::default();
-    names.load(&gateway.cluster, std::slice::from_ref(event)).await?;
+    names.load(&gateway.cluster, std::slice::from_ref(event)).await;
     Ok(Reply::json(&envelope(event, &names)))
 }
 
@@ -86,7 +86,7 @@ async fn page(gateway: &Gateway, call: &Call, query: EventsQuery) -> Answered {
         true => gateway.newest_events(query.since, limit, &wanted).await?,
     };
     let mut names = EventNames::default();
-    names.load(&gateway.cluster, &found).await?;
+    names.load(&gateway.cluster, &found).await;
     let items = paging::within_bytes(found.iter().map(|recorded| envelope(recorded, &names)), |event| {
         event.data.get().len()
     });

@@ -224,8 +224,7 @@ impl TriggerSource for ReplicaAdapter {
     fn renderer<'a>(&'a self, events: &'a [Arc<Recorded>]) -> BoxFuture<'a, EventRenderer> {
         Box::pin(async move {
             let mut names = EventNames::default();
-            // A failed read does not hold up the triggers: the node is stopping, or its disk is damaged.
-            names.load(&self.cluster, events).await.ok();
+            names.load(&self.cluster, events).await;
             Box::new(move |event: &Recorded| {
                 let text = serde_json::to_string(&view::envelope(event, &names));
                 text.ok().and_then(|text| orc_workflow::json::parse(&text).ok()).unwrap_or_default()

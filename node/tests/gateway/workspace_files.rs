@@ -144,7 +144,7 @@ async fn a_masked_output_or_variable_stays_hidden_in_other_jobs_and_in_a_retry()
 }
 
 #[tokio::test]
-async fn the_readers_of_a_run_get_no_masked_value_even_after_a_restart() {
+async fn the_readers_of_a_run_get_no_masked_value_even_after_a_restart_or_its_deletion() {
     let (data, temp) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let cluster = async || {
         let mut command = server_at("127.0.0.1:0", 1, Some(data.path()));
@@ -182,7 +182,14 @@ async fn the_readers_of_a_run_get_no_masked_value_even_after_a_restart() {
     is_hidden(&node).await;
     drop(first);
     let second = cluster().await;
-    is_hidden(&second.client()).await;
+    let node = second.client();
+    is_hidden(&node).await;
+
+    let own = format!("/runs/{}", view["id"].as_str().unwrap());
+    assert_eq!(node.call(reqwest::Method::DELETE, &own, "").await.status, 204);
+    let events = node.read("/events?limit=200").await.text;
+    assert!(events.contains("workflow.deleted") && events.contains(r#""t":"***""#), "{events}");
+    assert!(!events.contains("t0k2") && !events.contains("v4r2"), "{events}");
 }
 
 #[tokio::test]

@@ -8,7 +8,7 @@ use orc_domain::{
 };
 
 use crate::{
-    render::{data::Data, labels, masks::RunMasks, time},
+    render::{data::Data, labels, time},
     settings::cluster_config_to_json,
 };
 
@@ -17,16 +17,11 @@ pub trait Names {
     /// The id of a step in its definition, such as `train`.
     fn step(&self, run: RunId, step: StepIx) -> Option<String>;
     fn workflow(&self, run: RunId) -> Option<String>;
-    /// The values to hide in the run's events, if it has any.
-    fn masks(&self, run: RunId) -> Option<&RunMasks>;
 }
 
 /// An event as the API shows it.
 pub fn envelope(recorded: &Recorded, names: &dyn Names) -> orc_api::Event {
-    let EventContent(subject, mut data) = describe(&recorded.event, names);
-    if let Some(masks) = recorded.event.run().and_then(|run| names.masks(run)) {
-        data = data.hiding(masks);
-    }
+    let EventContent(subject, data) = describe(&recorded.event, names);
     let (kind, data) = (kind(&recorded.event).to_owned(), data.finish());
     orc_api::Event { seq: recorded.seq, rev: recorded.rev, kind, at: time(recorded.at), subject, data }
 }

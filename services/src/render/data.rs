@@ -5,7 +5,7 @@ use orc_domain::{Failure, Json};
 use serde::ser::{SerializeMap, Serializer};
 use serde_json::{Map, Value, value::RawValue};
 
-use crate::render::{error, masks::RunMasks, one_line};
+use crate::render::{error, one_line};
 
 #[derive(Default)]
 pub struct Data {
@@ -44,24 +44,6 @@ impl Data {
             "error",
             failure.map(error).and_then(|error| orc_internal::json_text::stored_to_value(&error).ok()),
         )
-    }
-
-    /// Hides the masked values of the event's run in all that a workflow can have computed.
-    pub fn hiding(mut self, masks: &RunMasks) -> Data {
-        let vars = self.plain.remove("vars").and_then(|vars| orc_api::raw(&vars).ok());
-        self.carried.extend(vars.map(|vars| ("vars", vars)));
-        masks.hide_in_json(self.carried.iter_mut().map(|(_, json)| json));
-        for (name, value) in &mut self.plain {
-            let text = match name.as_str() {
-                "error" => value.get_mut("message"),
-                "reason" | "comment" => Some(value),
-                _ => None,
-            };
-            if let Some(Value::String(text)) = text {
-                masks.hide_in_texts([text]);
-            }
-        }
-        self
     }
 
     pub fn finish(self) -> Raw {

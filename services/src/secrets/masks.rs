@@ -1,6 +1,6 @@
 //! Reads the values of `::add-mask::` that the steps of a run have passed on. See decision 096.
 
-use std::{iter::successors, sync::Arc};
+use std::iter::successors;
 
 use orc_api::setup::TaskSecrets;
 use orc_domain::{Run, RunId, TaskId};
@@ -33,21 +33,17 @@ impl Cluster {
         if run.parent.is_none() && run.status.is_terminal() {
             return Ok(RunMasks::new(&run.masks));
         }
-        self.find_masks(run.id).await
+        self.find_masks(run.parent.as_ref().map_or(run.id, |parent| parent.run)).await
     }
 
     /// Like [`Cluster::masks_of`], for a caller that lacks the row.
     pub async fn find_masks(&self, run: RunId) -> Result<RunMasks, ReadError> {
-        let Some(run) = self.find_run(run).await? else { return Ok(RunMasks::default()) };
-        Ok(RunMasks::new(&self.top_level_run(run).await?.masks))
-    }
-
-    pub(crate) async fn top_level_run(&self, mut run: Arc<Run>) -> Result<Arc<Run>, ReadError> {
+        let Some(mut run) = self.find_run(run).await? else { return Ok(RunMasks::default()) };
         while let Some(id) = run.parent.as_ref().map(|parent| parent.run) {
             let Some(parent) = self.find_run(id).await? else { break };
             run = parent;
         }
-        Ok(run)
+        Ok(RunMasks::new(&run.masks))
     }
 }
 

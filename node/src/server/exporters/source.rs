@@ -48,7 +48,7 @@ impl Source for NodeSource {
         };
         let (mut names, mut items) = (EventNames::default(), Vec::with_capacity(page.events.len()));
         for part in page.events.chunks(RENDERED_MAX) {
-            names.load(&self.0.cluster, part).await.map_err(|_| Stopped)?;
+            names.load(&self.0.cluster, part).await;
             let show = |one: &Recorded| source::Recorded {
                 event: envelope(one, &names),
                 run_id: one.event.run().map(|run| run.to_string()),
