@@ -168,7 +168,8 @@ fn an_invalid_workflow_exits_with_8_and_all_errors() {
         assert_eq!(output.status.code(), Some(8), "{stderr}");
         let expected = "-:4:3 error: unknown field `typ`, did you mean `type`?\n\
              -:6:11 error: step `deploy` needs unknown step `evalute` (did you mean `evaluate`?)\n\
-             -:8:8 error: `${{ }}` is not allowed inside run:, pass it through env: [run-interpolation]\n3 errors\n";
+             -:8:8 error: `${{ }}` is not allowed inside run: pass the value in a variable [run-interpolation]\n  \
+             hint: write `env: { VALUE: \"${{ inputs.x }}\" }` on the step, and `\"$VALUE\"` in the script\n3 errors\n";
         let warnings = stderr.strip_suffix(expected).unwrap_or_else(|| panic!("{stderr}"));
         assert_eq!(warnings.lines().count(), usize::from(arguments[0] == "workflow"), "{stderr}");
         assert!(warnings.lines().all(|line| line.starts_with("-:7:3 warning: step `script` does not wait")));

@@ -43,6 +43,11 @@ pub(super) fn read(reader: &mut Reader<'_>, node: &Node) -> JsonValue {
             continue;
         }
         reader.check_short_name(&entry.place(), &entry.key, "an artifact");
+        if super::template::has_any(&entry.key) {
+            reader
+                .report
+                .hint("use one fixed name: `files: [STEP.NAME]` gets the files of all items of a matrix");
+        }
         let given = reader.short_form(&entry.value, "an artifact", &["paths", "optional", "when"]);
         let when = reader.choice(&entry.value, "when", [("success", "success"), ("always", "always")]);
         let artifact = json!({

@@ -12,8 +12,8 @@ use std::{
 
 use super::{
     DEPTH_MAX, DOCUMENT_MAX, DefinitionError,
+    action_hints::is_github_action,
     error::{Report, code},
-    field_hints::is_github_action,
     normalize::each_step,
     read::is_extension,
     repository::Files,

@@ -111,6 +111,9 @@ fn service(reader: &mut Reader<'_>, node: &Node) -> JsonValue {
     }
     if let Some(env) = node.get("env") {
         reader.task_templates(env);
+        if node.get("run").is_some() {
+            super::env::advise_on_values(&mut reader.report, node, &[]);
+        }
         service["env"] = reader.text_map(node, "env").into_iter().collect();
     }
     for field in ["entrypoint", "command"] {
@@ -130,7 +133,7 @@ fn service(reader: &mut Reader<'_>, node: &Node) -> JsonValue {
         let Some(script) = node.get(field) else { continue };
         if reader.text(script, &format!("`{field}`")).is_some_and(template::has_any) {
             let message =
-                format!("`${{{{ }}}}` is not allowed inside {field}:, pass it through the service's env:");
+                format!("`${{{{ }}}}` is not allowed inside {field}: pass the value in the service's `env`");
             reader.report.at(script, code::RUN_INTERPOLATION, message);
         }
         service[field] = script.to_json();

@@ -84,6 +84,7 @@ pub(super) fn compile(reader: &mut Reader<'_>, root: &Node) -> Result<Compiled, 
     let mode = read_mode(reader, root, &drafts);
     check_growth(reader, root)?;
     let ids = collect_ids(reader, root, &drafts, &handlers)?;
+    limits::warn_of_jobs(&mut reader.report, root, &drafts, timeout);
     let uses = std::mem::take(&mut reader.uses);
     let mut linker = Linker::new(reader, ids);
     let (mut steps, ended) = linker.steps(drafts, mode);

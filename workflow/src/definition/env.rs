@@ -1,6 +1,9 @@
 //! Checks the values in each `env`, and the references between the entries of the workflow's `env`.
 
-use std::collections::BTreeMap;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    rc::Rc,
+};
 
 use super::{
     error::{Report, code},
@@ -8,6 +11,12 @@ use super::{
     shell_text, template,
     tree::Node,
 };
+
+/// The beginnings of the variables that a worker or GitHub Actions sets.
+const PREFIXES: [&str; 3] = ["ORC_", "GITHUB_", "RUNNER_"];
+const FOLDERS: [&str; 3] = ["HOME", "PWD", "TMPDIR"];
+/// The longest value that a message repeats, in bytes.
+const SHOWN_BYTES_MAX: usize = 200;
 
 /// The dependency graph of the `env` entries.
 struct Entries<'n> {
@@ -38,17 +47,60 @@ pub(super) fn read(reader: &mut Reader<'_>, env: &Node) {
 pub(super) fn check_values(report: &mut Report, parent: &Node) {
     for entry in parent.get("env").and_then(Node::entries).unwrap_or_default() {
         let (key, text) = (entry.key.as_str(), entry.value.text().unwrap_or_default());
-        let is_path = text.starts_with('$') && text.contains('/');
-        let is_meant = |name: &&str| {
-            *name == key || (is_path && ["HOME", "PWD", "ORC_WORKSPACE", "GITHUB_WORKSPACE"].contains(name))
-        };
-        if let Some(name) = shell_text::variables(text).find(is_meant) {
+        if let Some(name) = extended_variable(key, text) {
             let file = if key == "PATH" { "the folder to `$ORC_PATH`" } else { "it to `$ORC_ENV`" };
             let warning = format!(
                 "`${name}` stays text in `env`: export `{key}` in the script, or write {file} for later steps"
             );
             report.warn_once(&entry.value, &warning);
         }
+    }
+}
+
+/// The variable in a value that extends itself or a well-known folder.
+fn extended_variable<'t>(key: &str, text: &'t str) -> Option<&'t str> {
+    let is_path = text.starts_with('$') && text.contains('/');
+    shell_text::variables(text).find(|name| {
+        *name == key || (is_path && ["HOME", "PWD", "ORC_WORKSPACE", "GITHUB_WORKSPACE"].contains(name))
+    })
+}
+
+/// Warns about the known variables that [`check_values`] leaves out. The script may evaluate such a value.
+pub(super) fn advise_on_values(report: &mut Report, parent: &Node, inherited: &[Rc<[(String, String)]>]) {
+    let entries = parent.get("env").and_then(Node::entries).unwrap_or_default();
+    if entries
+        .iter()
+        .all(|entry| shell_text::variables(entry.value.text().unwrap_or_default()).next().is_none())
+    {
+        return;
+    }
+    let outer = inherited.iter().flat_map(|env| env.iter()).map(|(name, _)| name.as_str());
+    let declared: BTreeSet<&str> = entries.iter().map(|entry| entry.key.as_str()).chain(outer).collect();
+    for entry in entries {
+        let (key, text) = (entry.key.as_str(), entry.value.text().unwrap_or_default());
+        let is_known = |name: &&str| {
+            declared.contains(*name)
+                || PREFIXES.iter().any(|prefix| name.starts_with(*prefix))
+                || (FOLDERS.contains(name) && text.contains('/'))
+        };
+        if let Some(name) = shell_text::variables(text).find(is_known)
+            && extended_variable(key, text).is_none()
+        {
+            let warning = format!("`${name}` stays text in `env`: {}", export_advice(key, text, name));
+            report.advise(&entry.value, &warning);
+        }
+    }
+}
+
+/// Says how a script gets `text`, in which the shell must expand `variable`.
+pub(super) fn export_advice(key: &str, text: &str, variable: &str) -> String {
+    let start = "remove the entry, and begin each script that needs it with";
+    if template::has_any(text) {
+        format!("{start} `export {key}=\"…${variable}…\"`. Pass each `${{{{ }}}}` in an entry of its own")
+    } else if text.len() > SHOWN_BYTES_MAX || text.contains(['"', '`', '\\', '\n']) {
+        format!("{start} `export {key}=\"…${variable}…\"`")
+    } else {
+        format!("{start} `export {key}=\"{text}\"`")
     }
 }
 
@@ -86,7 +138,7 @@ fn check_use(reader: &mut Reader<'_>, entries: &Entries<'_>, name: &str, used: &
     }
 }
 
-fn holds_secret(entry: &Node) -> bool {
+pub(super) fn holds_secret(entry: &Node) -> bool {
     let text = entry.text().unwrap_or_default();
     template::expressions(text).flatten().any(|expression| expression.starts_with("secrets."))
 }

@@ -4,11 +4,15 @@ use orc_domain::{Concurrency, Environment, OnConflict, Text};
 
 use super::{
     block::wrapper,
-    error::code,
+    env::holds_secret,
+    error::{Report, code},
+    publish_warnings::publishes,
     read::Reader,
     step::{Body, Draft},
     template,
+    tree::{Node, Value},
 };
+use crate::expression::uses_status_function;
 
 /// The wrapper is the outermost block, so one approval covers all attempts and rounds, and the step's `timeout`
 /// begins after the approval.
@@ -34,8 +38,41 @@ pub(super) fn wrap(reader: &mut Reader<'_>, draft: &mut Draft<'_>) {
         );
         reader.report.hint("remove `concurrency`, or set it on a block around this step");
     }
+    warn_of_dry_run(&mut reader.report, step);
     let mut body = wrapper(draft.take_body());
     body.block.is_deployment = true;
     body.block.concurrency = Some(Concurrency::new(Some(Text::from(name)), 1, OnConflict::SkipOutdated));
     draft.body = Body::Block(body);
+}
+
+/// Warns about a block that is recorded as a deployment although one condition skips all its steps that deploy.
+fn warn_of_dry_run(report: &mut Report, block: &Node) {
+    let Some(Value::List(steps)) = block.get("steps").map(|steps| &steps.value) else { return };
+    let mut deploying = steps.iter().filter(|step| may_deploy(step));
+    let Some(first) = deploying.next() else { return };
+    let Some((node, condition)) = first.get("if").zip(condition_of(first)) else { return };
+    // A condition on an earlier step of the block cannot move out of it.
+    if deploying.all(|step| condition_of(step) == Some(condition))
+        && !condition.contains("steps.")
+        && !uses_status_function(condition)
+        && !condition_of(block).is_some_and(|outer| outer.contains(condition))
+    {
+        let warning = "the block counts as a deployment also when this `if` is false: move the `if` to the block, \
+                       and the steps of a dry run to a block without `environment`";
+        report.advise(node, warning);
+    }
+}
+
+fn may_deploy(step: &Node) -> bool {
+    let env = step.get("env").and_then(Node::entries).unwrap_or_default();
+    ["effects", "steps", "parallel", "uses", "workflow", "http", "action"]
+        .iter()
+        .any(|field| step.get(field).is_some())
+        || env.iter().any(|entry| holds_secret(&entry.value))
+        || step.get("run").and_then(Node::text).is_some_and(publishes)
+}
+
+fn condition_of(step: &Node) -> Option<&str> {
+    let text = step.get("if")?.text()?.trim();
+    Some(template::unwrap_whole(text).unwrap_or(text))
 }

@@ -1,5 +1,4 @@
-//! Names the right spelling of an unknown field, and the replacement of an action of GitHub Actions. The rows follow
-//! `docs/guides/github-actions.md`.
+//! Names the right spelling of an unknown field. The rows follow `docs/guides/github-actions.md`.
 
 use super::suggest::did_you_mean;
 
@@ -82,35 +81,8 @@ pub(super) const CRON: &str = "write `cron: [{ schedule: \"0 3 * * *\" }]`";
 pub(super) const JOBS: &str = "write `steps` as a list, in which a job is a step with `id` and its own `steps`. To \
                                start the jobs at once, add `mode: graph`, and `workspace: true` on each";
 
-const NO_TOKEN: &str = "remove it: a run gets no token for the git host, so store one with `orc secret set`, \
+pub(super) const NO_TOKEN: &str = "remove it: a run gets no token for the git host, so store one with `orc secret set`, \
                         and pass it in `env`";
-
-const CACHE: &str = "write `cache: { keyFiles: [ … ], paths: [ … ] }` on the step that fills the folders";
-
-const RUST: &str = "remove the step, and write `tools: { rust: 1.85 }` on its job or at the top";
-
-/// A part of an action's name, and its replacement.
-const ACTIONS: [(&str, &str); 15] = [
-    ("/checkout@", "remove the step: a file in `.orc/` gets its checkout automatically"),
-    ("/setup-node@", "remove the step, and write `tools: { node: 22 }` on its job or at the top"),
-    ("/setup-python@", "remove the step, and write `tools: { python: 3.12 }` on its job or at the top"),
-    ("/setup-go@", "remove the step, and write `tools: { go: 1.24 }` on its job or at the top"),
-    ("/setup-java@", "remove the step, and write `tools: { java: 21 }` on its job or at the top"),
-    ("/setup-ruby@", "remove the step, and write `tools: { ruby: 3.3 }` on its job or at the top"),
-    ("rust-toolchain@", RUST),
-    ("actions-rs/toolchain@", RUST),
-    ("/setup-", "install the program in a `run` script, or choose an `image` that has it"),
-    ("/cache", CACHE),
-    ("-cache@", CACHE),
-    (
-        "/upload-artifact@",
-        "write `artifacts: { NAME: PATH }` on the step that makes the files, or \
-         `NAME: { paths: PATH, when: always }` to keep them after a failure",
-    ),
-    ("/download-artifact@", "write `files: [STEP.NAME]` on the step that needs the files"),
-    ("/workflows/", "copy the steps into a file of this repository, and name its path in `uses`"),
-    ("docker:", "write `image` and `run`"),
-];
 
 /// Returns the message and the hint for a field that is not among the `known` ones.
 pub(super) fn unknown_field(key: &str, known: &[&str]) -> (String, Option<String>) {
@@ -129,17 +101,4 @@ pub(super) fn unknown_field(key: &str, known: &[&str]) -> (String, Option<String
     allowed.sort_unstable();
     allowed.dedup();
     (message, Some(format!("allowed here: {}", allowed.join(", "))))
-}
-
-/// Whether a value of `uses` has the form of an action, such as `actions/checkout@v4`.
-pub(super) fn is_github_action(target: &str) -> bool {
-    let last = target.rsplit_once('/').map_or("", |(_, last)| last);
-    let is_file =
-        [".yaml", ".yml", ".json"].iter().any(|ending| last.ends_with(ending)) || last.contains('#');
-    target.contains("docker:") || (target.contains('/') && target.contains('@') && !is_file)
-}
-
-pub(super) fn replacement_of_action(target: &str) -> &'static str {
-    let found = ACTIONS.iter().find(|(part, _)| target.contains(part));
-    found.map_or("call the tool in a `run` script, see docs/guides/github-actions.md", |(_, hint)| hint)
 }

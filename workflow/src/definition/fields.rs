@@ -308,6 +308,9 @@ fn misplaced_hint(form: Form, key: &str) -> Option<&'static str> {
         }
         "inputs" | "config" if form == Form::Uses => "pass inputs in `with`",
         "artifacts" | "files" | "image" | "sandbox" | "tools" => "set it on a `run` or `agent` step",
+        "secrets" if form == Form::Uses => {
+            "remove it: the steps of a template can name `${{ secrets.NAME }}` in `env`"
+        }
         "secrets" => "use `${{ secrets.NAME }}` in `env`; only a `workflow` step has this list",
         "services" => "only `run` steps and blocks have services",
         "reports" => "set it on the `run` step that writes the report",

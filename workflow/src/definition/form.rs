@@ -280,14 +280,18 @@ fn check_script(reader: &mut Reader<'_>, step: &Node, script: Option<&Node>) {
         return;
     };
     if reader.text(script, "`run`").is_some_and(template::has_any) {
-        let message = "`${{ }}` is not allowed inside run:, pass it through env:";
+        let message = "`${{ }}` is not allowed inside run: pass the value in a variable";
         reader.report.at(script, code::RUN_INTERPOLATION, message);
-        let expressions = template::expressions(script.text().unwrap_or_default()).flatten();
-        let paths = expressions.take(HINTED_EXPRESSIONS_MAX).flat_map(reader.check).flatten();
+        let expressions = || template::expressions(script.text().unwrap_or_default()).flatten();
+        let first = expressions().next().filter(|text| text.len() <= 100 && !text.contains(['"', '\n']));
+        let example = format!(
+            "write `env: {{ VALUE: \"${{{{ {} }}}}\" }}` on the step, and `\"$VALUE\"` in the script",
+            first.unwrap_or("…")
+        );
+        let paths = expressions().take(HINTED_EXPRESSIONS_MAX).flat_map(reader.check).flatten();
         let foreign: BTreeSet<String> = paths.filter_map(|path| github::name_message(&path)).collect();
-        if !foreign.is_empty() {
-            reader.report.hint(Vec::from_iter(foreign).join("; "));
-        }
+        let hints: Vec<String> = [example].into_iter().chain(foreign).collect();
+        reader.report.hint(hints.join("; "));
     }
 }
 
@@ -300,6 +304,7 @@ pub(super) fn merge_env(
     json: &mut Map<String, JsonValue>,
 ) -> bool {
     let own = reader.environment(node);
+    super::env::advise_on_values(&mut reader.report, node, &defaults.env);
     if let Some(env) = node.get("env") {
         reader.task_templates(env);
     }

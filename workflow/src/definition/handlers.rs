@@ -81,6 +81,7 @@ pub(super) fn concurrency(
         return None;
     }
     let group = node.get("group").and_then(|group| read_template(reader, group, "group"));
+    warn_of_shared_group(reader, parent, node);
     let limit = reader.integer(node, "limit", 1..=LIMIT_MAX).unwrap_or(1);
     let mut concurrency = Concurrency::new(group, limit, OnConflict::Queue);
     match node.get("onConflict").filter(|policy| policy.text().is_some_and(|text| text.contains("${{"))) {
@@ -99,6 +100,20 @@ pub(super) fn concurrency(
         reader.required(node, "group", "`concurrency` with `scope: cluster`");
     }
     Some(concurrency)
+}
+
+/// `git.branch` is null in every pull request, whereas `github.ref` differs.
+fn warn_of_shared_group(reader: &mut Reader<'_>, root: &Node, concurrency: &Node) {
+    let trigger = root.get("triggers").and_then(|triggers| triggers.get("pullRequest"));
+    let Some(group) = trigger.and(concurrency.get("group")) else { return };
+    let text = group.text().unwrap_or_default();
+    if text.contains("git.branch")
+        && !["git.pr", "git.head", "git.sha"].iter().any(|name| text.contains(*name))
+    {
+        let warning =
+            "all pull requests share this group, because their `git.branch` is null: add `/${{ git.pr }}`";
+        reader.report.advise(group, warning);
+    }
 }
 
 /// Reads a template that is evaluated before the run starts. Such a template can use only `inputs` and

@@ -37,6 +37,8 @@ pub(super) struct Defaults<'n> {
     pub(super) labels: Labels,
     /// Each enclosing `env`, the outermost first. Steps that run no script only share these lists.
     pub(super) env: Vec<Rc<[(String, String)]>>,
+    /// Each enclosing `env` of the file with its positions, for warnings.
+    pub(super) written_env: Vec<Rc<Node>>,
     /// The `shell` and `workdir` of scripts, by the name of the field.
     pub(super) script: Labels,
     /// The owner is a [`Mark`] until the steps are linked.
@@ -83,6 +85,7 @@ impl<'n> Defaults<'n> {
             declares_effects: false,
             labels: Labels::new(),
             env: Vec::new(),
+            written_env: Vec::new(),
             script: Labels::new(),
             workspace: None,
             container: None,
@@ -229,7 +232,9 @@ impl<'n> Defaults<'n> {
     pub(super) fn read_env(&mut self, reader: &mut Reader<'_>, parent: &Node) {
         if let Some(env) = parent.get("env") {
             reader.task_templates(env);
+            super::env::advise_on_values(&mut reader.report, parent, &self.env);
             self.env.push(reader.environment(parent).into());
+            self.written_env.push(Rc::new(env.clone()));
         }
     }
 

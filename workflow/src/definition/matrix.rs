@@ -60,6 +60,9 @@ pub(super) fn normalize(node: &mut Node) {
 
 /// Also records the names of the values in [`Reader::matrix`].
 pub(super) fn read(reader: &mut Reader<'_>, node: &Node) -> ForEachDraft {
+    if reader.report.is_of_repository {
+        warn_of_runners(reader, node);
+    }
     let (list, key) = if is_computed(node) {
         (computed(reader, node), None)
     } else {
@@ -76,6 +79,44 @@ pub(super) fn read(reader: &mut Reader<'_>, node: &Node) -> ForEachDraft {
         fail_fast: reader.boolean(node, "failFast").unwrap_or(false),
     };
     ForEachDraft { kind, names: [NAME, INDEX].map(Text::from), limit: None }
+}
+
+/// Without its `runs-on`, such an item would pass on Linux.
+fn warn_of_runners(reader: &mut Reader<'_>, matrix: &Node) {
+    matrix.texts(&mut |node, text| {
+        if ["windows-latest", "macos-latest"].iter().any(|name| name.eq_ignore_ascii_case(text)) {
+            let warning =
+                format!("there are no workers for Windows or macOS, so `{text}` runs on Linux: remove it");
+            reader.report.advise(node, &warning);
+        }
+    });
+}
+
+/// Whether an expression fails because of a name such as `matrix.node-version`, which it reads as a subtraction.
+/// If the matrix itself has the `-`, that error is the only one.
+pub(super) fn refuse_hyphen(reader: &mut Reader<'_>, node: &Node, text: &str, paths: &[Vec<String>]) -> bool {
+    let is_bound = reader.bound.iter().any(|name| &**name == NAME);
+    let axes = reader.matrix.as_deref().filter(|_| is_bound).unwrap_or_default();
+    let is_unknown = |path: &Vec<String>| {
+        path[0] == NAME && path.get(1).is_some_and(|name| axes.iter().all(|axis| axis.name != *name))
+    };
+    if !paths.iter().any(is_unknown) {
+        return false;
+    }
+    let spelled = text.replace('-', "_");
+    let is_meant = |axis: &&Axis| {
+        let name = format!("{NAME}.{}", axis.name.replace('-', "_"));
+        spelled.contains(&name) && (axis.name.contains('-') || !text.contains(&name))
+    };
+    let Some(Axis { name, .. }) = axes.iter().find(is_meant) else { return false };
+    if !name.contains('-') {
+        reader.report.at(
+            node,
+            code::UNKNOWN_NAME,
+            format!("a name cannot contain `-`: write `{NAME}.{name}`"),
+        );
+    }
+    true
 }
 
 /// Whether an expression stands for one of the lists.

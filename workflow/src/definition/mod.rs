@@ -1,6 +1,7 @@
 //! The workflow compiler. It turns YAML or JSON into an [`orc_domain::Definition`], or reports all errors in
 //! the document.
 
+mod action_hints;
 mod action_warnings;
 mod agent;
 mod artifacts;

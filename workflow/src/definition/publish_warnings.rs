@@ -66,6 +66,10 @@ pub(super) fn check(
     }
 }
 
+pub(super) fn publishes(script: &str) -> bool {
+    ShellText::of(script).commands.iter().any(|command| publisher(command).is_some())
+}
+
 /// The words that show that a command publishes.
 fn publisher(command: &Command) -> Option<String> {
     let words = command.words();

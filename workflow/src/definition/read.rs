@@ -596,6 +596,7 @@ impl Reader<'_> {
         }
         let checked = (self.check)(text);
         match checked {
+            Ok(paths) if super::matrix::refuse_hyphen(self, node, text, &paths) => false,
             Ok(paths) => {
                 if let Some(path) = paths.iter().find(|path| path[0] == "secrets") {
                     self.check_secret(node, text, path.get(1), secrets);

@@ -99,6 +99,7 @@ pub(super) fn read_block(reader: &mut Reader<'_>, block: &Node, own: &mut Defaul
     }
     let mark = reader.next_mark();
     let group = Group::read(reader, node, own, Some(mark));
+    super::service_warnings::check_unread(reader, block, own, &group.setup);
     own.services.push(group);
 }
 
@@ -131,6 +132,9 @@ pub(super) fn add(
     }
     for group in groups.iter().chain(of_step.as_deref()) {
         super::service_warnings::check(reader, step, own, group, place.has_image);
+    }
+    if let Some(group) = of_step.as_deref().filter(|_| !place.has_image) {
+        super::service_warnings::check_unread(reader, step, own, group);
     }
     match of_step {
         // Every worker with an engine knows this form.

@@ -180,6 +180,14 @@ pub(super) fn read(reader: &mut Reader<'_>, root: &Node, inputs: &InputSchema, o
 
 /// Reads the names of the secrets that a workflow uses.
 pub(super) fn secrets(reader: &mut Reader<'_>, root: &Node) -> Vec<String> {
+    if let Some(node) = root.get("secrets").filter(|node| node.text() == Some("inherit")) {
+        // Beside `uses`, the field itself is reported.
+        if root.get("uses").is_none() {
+            reader.report.at(node, code::BAD_VALUE, "`secrets` has no `inherit`");
+            reader.report.hint("list the names, as in `secrets: [DEPLOY_TOKEN]`");
+        }
+        return Vec::new();
+    }
     let named = reader.text_list(root, "secrets");
     named.into_iter().filter_map(|(node, name)| secret_name(reader, node, name)).collect()
 }

@@ -7,13 +7,14 @@ use orc_domain::{ClusterConfig, ComponentId, Json, StepKind, TemplateUse, Text};
 use serde_json::Value as JsonValue;
 
 use super::{
-    Compiler, DefinitionErrors, InputSchema, artifacts,
+    Compiler, DefinitionErrors, InputSchema,
+    action_hints::{is_github_action, replacement_of_action},
+    artifacts,
     block::BlockDraft,
     bundle::is_path,
     call,
     document::read_mode,
     error::code,
-    field_hints::{is_github_action, replacement_of_action},
     form::{config_of, object},
     graph::{Linker, Mark, STEPS_MAX},
     handlers::read_handler,
@@ -126,7 +127,7 @@ fn stored_workflow(
             code::NOT_SUPPORTED,
             "this is an action of GitHub Actions, which orc cannot run",
         );
-        reader.report.hint(replacement_of_action(name));
+        reader.report.hint(replacement_of_action(name, step.get("with")));
         return None;
     }
     if is_path(name) {

@@ -21,12 +21,18 @@ pub(super) fn function_advice(name: &str) -> Option<&'static str> {
 /// Says what to write for a path such as `github.ref`. Errors, warnings and hints share this text.
 pub(crate) fn name_message(path: &[String]) -> Option<String> {
     let path: Vec<&str> = path.iter().map(String::as_str).collect();
-    let advice = match name_advice(&path) {
-        Some(advice) => advice.to_owned(),
-        None if matches!(path.as_slice(), ["github", _, ..]) => {
+    let advice = match (name_advice(&path), path.as_slice()) {
+        (Some(advice), _) => advice.to_owned(),
+        (None, ["needs", id, "result"]) => format!("write `steps.{id}.conclusion`"),
+        (None, ["needs", _, "outputs", ..]) => format!("write `steps.{}`", path[1..].join(".")),
+        (None, ["github", "event", "inputs", ..]) => format!("write `{}`", path[2..].join(".")),
+        (None, ["job", "services", name, ..]) => {
+            format!("read `$ORC_SERVICE_{}_PORT` in the script", name.to_ascii_uppercase().replace('-', "_"))
+        }
+        (None, ["github", _, ..]) => {
             format!("it has no counterpart, and `git` has {}", names_of(&GIT).join(", "))
         }
-        None => return None,
+        (None, _) => return None,
     };
     Some(format!("`{}` exists only in GitHub Actions: {advice}", path.join(".")))
 }
@@ -34,7 +40,7 @@ pub(crate) fn name_message(path: &[String]) -> Option<String> {
 fn name_advice(path: &[&str]) -> Option<&'static str> {
     Some(match path {
         ["github", "ref" | "ref_name" | "ref_type"] => {
-            "write `git.branch` or `git.tag`, which have no `refs/`"
+            "write `git.branch` or `git.tag`, which have no `refs/`. A pull request has neither, but `git.pr`"
         }
         ["github", "sha"] => "write `git.sha`",
         ["github", "repository"] => "write `git.repo`",
@@ -44,10 +50,12 @@ fn name_advice(path: &[&str]) -> Option<&'static str> {
         ["github", "actor"] => "write `git.author`",
         ["github", "run_id" | "run_number"] => "write `run.id`",
         ["github", "server_url"] => "write `run.url` for the whole link to the run",
-        ["github", "workflow"] => "write `run.workflow`",
+        ["github", "workflow"] => {
+            "write `run.workflow`, or leave it out of a `group`, which no other file shares"
+        }
         ["github", "workspace"] => "read `$ORC_WORKSPACE` in the script",
         ["github", "token"] => "store a token with `orc secret set`, and write `secrets.NAME`",
-        ["github", "event", "inputs", ..] => "write `inputs.NAME`",
+        ["github", "event", "inputs", ..] => return None,
         ["github", "event", .., "number"] => "write `git.pr`",
         ["github", "event", "head_commit", "message"] => "write `git.message`",
         ["github", "event", "pull_request", "head", "sha"] | ["github", "event", "after"] => {
@@ -59,8 +67,6 @@ fn name_advice(path: &[&str]) -> Option<&'static str> {
         ["github", "event", "before"] => "write `git.before`",
         ["github", "event", "release", "tag_name"] => "write `git.tag`",
         ["github", "repository_owner"] => "write `git.repo.split('/')[0]`",
-        ["needs", _, "result"] => "write `steps.ID.conclusion`",
-        ["needs", _, "outputs", ..] => "write `steps.ID.outputs`",
         ["runner", "os" | "arch"] => "call `uname` in the script, or choose the worker with `labels`",
         ["runner", "temp"] => "read `$TMPDIR` in the script",
         ["job", "status"] => "write `success()` or `failure()`",

@@ -42,7 +42,8 @@ fn an_expression_that_fails_or_never_holds_names_the_right_form() {
             ("git.branch == 'release/*'", "startsWith"),
             ("github.ref == 'x'", "`git.branch` or `git.tag`"),
             ("github.server_url == 'x'", "`run.url`"),
-            ("needs.a.outputs.v == 1", "`steps.ID.outputs`"),
+            ("needs.a.outputs.v == 1", "`steps.a.outputs.v`"),
+            ("job.services.db.ports == 1", "`$ORC_SERVICE_DB_PORT`"),
             ("version == 1", "`steps.ID.outputs.version`"),
             ("contains(git.message, 'x')", "`a.contains(b)`"),
             ("run.number == 1", "`run` has no `number`"),
@@ -298,4 +299,114 @@ fn jobs_without_an_order_are_asked_for_their_mode() {
         let warnings = repositories::file(top, &steps).unwrap().warnings.concat();
         assert_eq!(warnings.contains("`b` waits for `a`"), warns, "{top} {second}: {warnings}");
     }
+}
+
+#[test]
+fn a_known_variable_in_env_is_answered_with_its_export() {
+    let step = |env: &str| format!("- {{ id: b, run: x, env: {{ {env} }} }}");
+    check(
+        "checkout: true\nenv: { TOP: a }",
+        &[
+            (&step("URL: 'db:$ORC_SERVICE_DB_PORT/a'"), "`export URL=\"db:$ORC_SERVICE_DB_PORT/a\"`"),
+            (&step("A: '${TOP}-1'"), "`export A=\"${TOP}-1\"`"),
+            (&step("A: a, B: $A"), "`$A` stays text"),
+            (&step("A: '--cache=$HOME/a'"), "`$HOME` stays text"),
+            (&step("A: '${{ git.sha }}-$TOP'"), "in an entry of its own"),
+            (&step("A: 'pa$sword', B: '${{ env.TOP }}'"), ""),
+        ],
+    );
+}
+
+#[test]
+fn the_free_port_of_a_database_is_asked_for_once() {
+    let job = |env: &str, script: &str| {
+        format!(
+            "- {{ id: b, services: {{ db: {{ image: postgres, port: 5432 }} }}, env: {{ {env} }}, \
+             steps: [{{ run: x }}, {{ run: '{script}' }}] }}"
+        )
+    };
+    let address = job("URL: 'pg://localhost:5432/a'", "y");
+    check(
+        REPOSITORY,
+        &[
+            (&address, "/steps/1/env/URL: `URL` has port 5432"),
+            (&address, "`export URL=\"pg://localhost:$ORC_SERVICE_DB_PORT/a\"`"),
+            (&job("PGHOST: localhost, PGPORT: 5432", "y"), "no script here reads it"),
+            (&job("PGHOST: localhost", "export PGPORT=$ORC_SERVICE_DB_PORT; y"), ""),
+        ],
+    );
+}
+
+#[test]
+fn a_timeout_that_another_limit_precedes_names_that_limit() {
+    let job = |timeout: &str| format!("- {{ id: b, timeout: {timeout}, steps: [{{ run: x }}] }}");
+    check(
+        REPOSITORY,
+        &[
+            (&job("60m"), "`timeout: 90m` or more at the top"),
+            ("- { id: b, run: x, timeout: 2h }", "`timeout: 150m`"),
+            (&job("59m"), ""),
+            ("- { id: b, timeout: 1d, steps: [{ id: c, wait: 2h }] }", ""),
+        ],
+    );
+    check("checkout: true\ntimeout: 4h", &[(&job("60m"), ""), (&job("3h"), "`defaults: { timeout: 180m }`")]);
+    check("checkout: true\ntimeout: 4h\ndefaults: { timeout: 3h }", &[(&job("3h"), "")]);
+    check("checkout: true\ndefaults: { timeout: 3h }", &[("", "`timeout: 210m`")]);
+    check("", &[(&job("3h"), "")]);
+}
+
+#[test]
+fn a_notification_that_misses_a_timeout_gets_a_warning() {
+    let notify = "- { id: b, run: x, needs: a, if: failure() }";
+    let compares = "- { id: b, run: x, needs: a, if: always() && steps.a.conclusion == 'failure' }";
+    check(REPOSITORY, &[(notify, "`onFailure` at the top"), (compares, "`timed_out`")]);
+    check("checkout: true\ntimeout: 90m", &[(notify, "")]);
+}
+
+#[test]
+fn a_dry_run_inside_an_environment_gets_a_warning() {
+    let job = |own: &str, other: &str| {
+        format!(
+            "- {{ id: b, environment: live, {own} steps: [{other}, {{ if: '!inputs.dry', run: ./deploy.sh }}] }}"
+        )
+    };
+    check(
+        "triggers: {}\ncheckout: true\ninputs: { dry: { type: boolean, default: false } }",
+        &[
+            (&job("", "{ if: inputs.dry, run: ./plan.sh }"), "counts as a deployment"),
+            (&job("if: '!inputs.dry',", "{ run: x }"), ""),
+            (&job("", "{ run: kubectl apply }"), ""),
+            (&job("", "{ if: inputs.dry, run: ./deploy.sh small }"), ""),
+        ],
+    );
+}
+
+#[test]
+fn a_group_of_a_branch_is_asked_for_its_pull_request() {
+    for (trigger, group, part) in [
+        ("pullRequest", "ci-${{ git.branch }}", "all pull requests share"),
+        ("pullRequest", "ci-${{ git.branch }}/${{ git.pr }}", ""),
+        ("push", "ci-${{ git.branch }}", ""),
+    ] {
+        check(
+            &format!("triggers: {{ {trigger}: {{}} }}\nconcurrency: {{ group: '{group}' }}"),
+            &[("", part)],
+        );
+    }
+}
+
+#[test]
+fn a_matrix_of_other_systems_gets_a_warning() {
+    let step = "- { id: b, run: x, workspace: true, matrix: { os: [ubuntu-latest, windows-latest] } }";
+    check(REPOSITORY, &[(step, "`windows-latest` runs on Linux")]);
+}
+
+#[test]
+fn a_job_with_outputs_keeps_its_artifacts() {
+    let job = "- { id: a, outputs: { v: output.b.v }, steps: [{ id: b, run: x, artifacts: { dist: out } }] }";
+    let outputs = &steps(job)[0].outputs;
+    assert!(
+        &*outputs[1].0 == "artifacts" && outputs[1].1.contains("findArtifacts(output, 'dist')"),
+        "{outputs:?}"
+    );
 }

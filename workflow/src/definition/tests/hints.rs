@@ -89,6 +89,19 @@ fn a_habit_from_github_gets_one_error_that_names_the_right_form() {
         ("", "run: x, if: \"contains(needs.*.result, 'failure')\"", "write `failure()`"),
         ("", "run: x }, { id: b, run: x, if: steps.a.outcome == 'failure'", "did you mean `conclusion`?"),
         ("", "uses: docker/login-action@v3, with: { password: '${{ secrets.A }}' }", "call the tool"),
+        (
+            "permissions: { contents: read, id-token: write }",
+            "run: x",
+            ":2:1 error: this is the `permissions`",
+        ),
+        ("permissions: read-all", "run: x", "hint: remove it"),
+        ("templates: { t: { steps: [run: x] } }", "uses: t, secrets: inherit", "hint: remove it"),
+        ("", "workflow: other, secrets: inherit", "hint: list the names"),
+        ("", "run: x, matrix: { a-b: [1] }, env: { A: '${{ matrix.a-b }}' }", "write `a_b`"),
+        ("", "run: x, matrix: { a-b: [1] }, env: { A: '${{ matrix.a_b }}' }", "write `a_b`"),
+        ("", "run: x, matrix: { a_b: [1] }, env: { A: '${{ matrix.a-b }}' }", "write `matrix.a_b`"),
+        ("", "run: x, artifacts: { 'a-${{ matrix.b }}': c }", "one fixed name"),
+        ("", "run: 'x ${{ git.sha }}'", "`env: { VALUE: \"${{ git.sha }}\" }`"),
         ("concurrency: pages", "run: x", "`concurrency: { group: NAME }`"),
         ("triggers: { cron: '0 3 * * *' }", "run: x", "hint: write `cron: "),
         ("triggers: { workflow_run: {} }", "run: x", "into one file"),
@@ -106,4 +119,19 @@ fn a_name_of_github_gets_the_same_answer_in_each_place() {
     assert!(file("", step).unwrap().warnings.concat().contains(expected));
     assert!(file("inputs: {}", step).unwrap_err().contains(expected));
     assert!(file("", "run: 'x ${{ github.sha }}'").unwrap_err().contains(expected));
+}
+
+#[test]
+fn the_replacement_of_an_action_keeps_its_arguments() {
+    for (action, with, expected) in [
+        ("setup-python", "python-version: 3.10", "`tools: { python: 3.10 }`"),
+        ("setup-node", "node-version: '${{ matrix.node }}'", "`tools: { node: \"${{ matrix.node }}\" }`"),
+        ("setup-node", "cache: npm", "keyFiles: [package-lock.json], paths: [~/.npm]"),
+        ("setup-node", "registry-url: 'https://npm.test/'", "'//npm.test/:_authToken=${NODE_AUTH_TOKEN}'"),
+        ("checkout", "fetch-depth: 0", "`checkout: { depth: 0 }`"),
+        ("checkout", "ref: v1", "--ref REF"),
+    ] {
+        let errors = file("", &format!("uses: actions/{action}@v4, with: {{ {with} }}")).expect_err(with);
+        assert!(errors.contains(expected), "{errors}");
+    }
 }

@@ -139,11 +139,11 @@ fn errors_in_a_step() {
     check_steps("- { id: in }", &["3:9 bad-value `in` cannot be a step's id: expressions reserve this word"]);
     check_steps(
         "- { id: a, run: 'echo ${{ x }}' }",
-        &["3:17 run-interpolation `${{ }}` is not allowed inside run:, pass it through env:"],
+        &["3:17 run-interpolation `${{ }}` is not allowed inside run: pass the value in a variable"],
     );
     check_steps(
         "- { id: a, action: run, config: { script: 'echo ${{ x }}' } }",
-        &["3:43 run-interpolation `${{ }}` is not allowed inside run:, pass it through env:"],
+        &["3:43 run-interpolation `${{ }}` is not allowed inside run: pass the value in a variable"],
     );
     check_steps(
         "- { id: a, config: { x: '${{ ?? }}' } }",
@@ -210,7 +210,8 @@ fn all_errors_are_reported_in_compiler_format() {
     assert_eq!(
         shown,
         "bad.yaml:3:12 error: unknown field `typ`, did you mean `type`?\n\
-         bad.yaml:4:17 error: `${{ }}` is not allowed inside run:, pass it through env: [run-interpolation]\n2 errors\n"
+         bad.yaml:4:17 error: `${{ }}` is not allowed inside run: pass the value in a variable [run-interpolation]\n  \
+         hint: write `env: { VALUE: \"${{ x }}\" }` on the step, and `\"$VALUE\"` in the script\n2 errors\n"
     );
     let errors = compile(r#"{"name": "W", "steps": [{"id": "a", "typ": 1}]}"#).expect_err("a mistake");
     assert_eq!(errors.under("/definition").0[0].pointer, "/definition/steps/0/typ");
