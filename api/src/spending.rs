@@ -120,6 +120,15 @@ pub struct TaskCost {
     pub cost_usd: f64,
 }
 
+/// Explains that the worker has no prices for `models`, and how to add them.
+#[must_use]
+pub fn guessed_cost_warning(models: &[String]) -> String {
+    format!(
+        "the cost is a guess, because the worker has no price for {}: add it with `orc worker --model-prices FILE`",
+        models.join(", ")
+    )
+}
+
 /// Converts millionths of a dollar, in which the cluster counts, to dollars.
 #[must_use]
 pub fn to_usd(micro_usd: u64) -> f64 {

@@ -61,6 +61,13 @@ fn left(row: &BudgetAccount) -> Option<String> {
     row.limit_usd.map(|limit| dollars((limit - row.spent_usd).max(0.0)))
 }
 
+/// Formats the cost of a run, if it has one.
+pub(crate) fn run_cost(report: &orc_client::wire::RunReport) -> Option<String> {
+    let mark =
+        if report.cost_warning().is_some() { " (a guess: see `orc worker --model-prices`)" } else { "" };
+    Some(format!("{}{mark}", dollars(report.cost_usd?)))
+}
+
 /// Formats an amount. Less than a cent gets more digits, so that it does not look free.
 pub(crate) fn dollars(usd: f64) -> String {
     if usd > 0.0 && usd < 0.01 { format!("${usd:.4}") } else { format!("${usd:.2}") }

@@ -51,7 +51,7 @@ async fn heading(out: &Out, client: &Client, linked: &LinkedApproval) -> Result<
     let approval = &linked.approval;
     let run =
         super::top_run(client, &approval.run_id).await.map_or_else(|| approval.run_id.clone(), |top| top.id);
-    let cost = client.runs().report(&run).await?.cost_usd;
+    let cost = crate::budget::run_cost(&client.runs().report(&run).await?);
     let mut lines = vec![
         format!("{} · {} · step {}", approval.id, approval.workflow, approval.step),
         field("run", &run),
@@ -60,7 +60,7 @@ async fn heading(out: &Out, client: &Client, linked: &LinkedApproval) -> Result<
     lines.extend(approval.until.map(|until| field("until", &until.to_string())));
     lines
         .extend((!approval.approvers.is_empty()).then(|| field("approvers", &approval.approvers.join(", "))));
-    lines.extend(cost.map(|cost| field("cost", &crate::budget::dollars(cost))));
+    lines.extend(cost.map(|cost| field("cost", &cost)));
     lines.extend(linked.url.as_deref().map(|url| field("dashboard", url)));
     Ok(lines.join("\n"))
 }

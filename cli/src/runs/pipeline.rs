@@ -6,7 +6,7 @@ use indicatif::HumanBytes;
 use orc_client::wire::{RunReport, StepDetails};
 use orc_workflow::definition::duration::format_duration;
 
-use crate::{args::values, budget::dollars};
+use crate::{args::values, budget::run_cost};
 
 /// The lines about the whole run.
 pub(super) fn run_lines(report: &RunReport) -> Vec<String> {
@@ -16,7 +16,7 @@ pub(super) fn run_lines(report: &RunReport) -> Vec<String> {
     lines.extend(
         debounced.filter(|count| *count > 1).map(|count| format!("debounced: the last of {count} events")),
     );
-    lines.extend(report.cost_usd.map(|usd| format!("cost: {}", dollars(usd))));
+    lines.extend(run_cost(report).map(|cost| format!("cost: {cost}")));
     let Some(pipeline) = &report.pipeline else { return lines };
     lines.extend(pipeline.stopped_by.iter().map(|step| format!("stopped by {step}")));
     lines.extend(pipeline.workspaces.iter().map(super::folders::line));

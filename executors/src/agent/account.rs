@@ -1,6 +1,6 @@
 //! Reports an attempt's cost to the cluster, which answers with what is left of each budget.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -26,6 +26,7 @@ const RETRY_TIME_MAX: Duration = Duration::from_hours(1);
 const CANCEL_WAIT: Duration = Duration::from_secs(2);
 /// Further amounts are added to the last waiting report, whatever its model.
 const WAITING_MAX: usize = 256;
+const GUESSED_MODELS_MAX: usize = 8;
 
 /// The spending of one attempt. Clones share it.
 #[derive(Clone)]
@@ -68,6 +69,11 @@ impl Account {
         let tally = self.tally();
         let unreported = tally.cost? - tally.reported;
         Some(to_usd(to_micro_usd(tally.answer.as_ref()?.step_usd).saturating_add(unreported)))
+    }
+
+    /// The charged models for which the worker has no price.
+    pub(super) fn guessed_models(&self) -> Vec<String> {
+        self.tally().guessed_models.iter().cloned().collect()
     }
 
     /// Names the model for the amounts of [`Account::set_cost`].
@@ -232,6 +238,13 @@ impl crate::proxy::Meter for Account {
     fn charge(&self, model: &str, micros: u64) {
         self.add(&mut self.tally(), Some(model.to_owned()), micros);
     }
+
+    fn note_guess(&self, model: &str) {
+        let mut tally = self.tally();
+        if tally.guessed_models.len() < GUESSED_MODELS_MAX {
+            tally.guessed_models.insert(model.to_owned());
+        }
+    }
 }
 
 fn owner(budget: &Budget) -> String {
@@ -326,6 +339,7 @@ struct Tally {
     answer: Option<Spending>,
     answered_at: Option<Instant>,
     refusal: Option<TaskError>,
+    guessed_models: BTreeSet<String>,
 }
 
 impl Tally {

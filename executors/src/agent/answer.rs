@@ -16,6 +16,7 @@ const SCHEMA_ERRORS_MAX: usize = 5;
 /// The maximum length of the description of one schema error.
 const SCHEMA_ERROR_BYTES_MAX: usize = 300;
 const FINAL_VALUE_TRIES_MAX: usize = 64;
+const GUESSED_MODELS: &str = "guessedModels";
 
 /// The JSON Schema that an answer must match.
 pub(super) struct OutputSchema(Validator);
@@ -87,12 +88,18 @@ impl Answer {
         for (field, usd) in [("costUsd", account.cost_usd()), ("totalCostUsd", account.total_usd())] {
             self.metadata.extend(usd.map(|usd| (field.to_owned(), usd.into())));
         }
+        let guessed = account.guessed_models();
+        if !guessed.is_empty() {
+            self.metadata.insert(GUESSED_MODELS.to_owned(), guessed.into());
+        }
     }
 
     /// Adds the cost to an error. The cluster records the error of every attempt, but only the last output.
     pub(super) fn with_cost(&self, mut error: TaskError) -> TaskError {
         if let Some(cost) = self.metadata.get("costUsd").and_then(Value::as_f64).filter(|cost| *cost > 0.0) {
-            error.message += &format!(" (this attempt cost {cost:.4} USD)");
+            let is_guess = self.metadata.contains_key(GUESSED_MODELS);
+            let mark = if is_guess { ", which is a guess: see the worker's --model-prices" } else { "" };
+            error.message += &format!(" (this attempt cost {cost:.4} USD{mark})");
         }
         error
     }

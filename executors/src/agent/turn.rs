@@ -185,4 +185,9 @@ fn record_usage(attempt: &Attempt<'_>, cost_usd: Option<f64>, report: &Map<Strin
         let cost_usd = cost_usd.map(|usd| (usd * 1e6).round() / 1e6);
         attempt.transcript.record(Event::Usage { cost_usd, turns, input_tokens, output_tokens });
     }
+    let guessed = attempt.account.guessed_models();
+    if !guessed.is_empty() {
+        // The proxy has logged this already.
+        attempt.transcript.add(None, Event::Notice { text: orc_api::guessed_cost_warning(&guessed) });
+    }
 }

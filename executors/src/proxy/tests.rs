@@ -15,9 +15,9 @@ const START: &str = "HTTP/1.1 200 OK\r\n\r\n\
     data: {\"type\":\"message_start\",\"message\":{\"usage\":{\"input_tokens\":100}}}\n\n";
 const END: &str = "data: {\"type\":\"message_delta\",\"usage\":{\"output_tokens\":10}}\n\n";
 
-/// A budget that the first charge uses up.
+/// A budget that the first charge uses up, and the models whose cost is a guess.
 #[derive(Default)]
-struct Spent(AtomicU64);
+struct Spent(AtomicU64, Mutex<Vec<String>>);
 
 impl Meter for Spent {
     fn admit(&self) -> BoxFuture<'_, Result<(), TaskError>> {
@@ -27,6 +27,10 @@ impl Meter for Spent {
 
     fn charge(&self, _model: &str, micros: u64) {
         self.0.fetch_add(micros, Ordering::SeqCst);
+    }
+
+    fn note_guess(&self, model: &str) {
+        self.1.lock().unwrap().push(model.to_owned());
     }
 }
 
@@ -130,6 +134,22 @@ async fn an_answer_is_charged_before_the_next_request_is_admitted() {
     assert!(read_until(&mut second, "used up").await.starts_with("HTTP/1.1 402"));
     drop(open);
     assert_eq!(bench.close().await, 450);
+}
+
+#[tokio::test]
+async fn the_cost_of_an_unknown_model_is_marked_as_a_guess() {
+    for (model, guesses) in [("mine", &["mine"][..]), ("anthropic/claude-sonnet-4-5", &[])] {
+        let (bench, body) = (Bench::start(false, false).await, json!({ "model": model }).to_string());
+        let mut agent = bench.send("POST /anthropic/v1/messages", &body).await;
+        let (mut api, _) = bench.server.accept().await.unwrap();
+        read_until(&mut api, &body).await;
+        api.write_all([START, END].concat().as_bytes()).await.unwrap();
+        read_until(&mut agent, END).await;
+        assert_eq!(*bench.spent.1.lock().unwrap(), guesses);
+        let advice =
+            bench.proxy.ctx.logged().iter().filter(|line| line.text.contains("--model-prices")).count();
+        assert_eq!(advice, guesses.len());
+    }
 }
 
 #[tokio::test]

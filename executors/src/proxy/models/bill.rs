@@ -26,18 +26,13 @@ impl Bill {
         call: &Call,
         permit: OwnedSemaphorePermit,
     ) -> Self {
-        let model = call.model.clone();
-        if call.is_paid && models.prices.of(&model).is_none() {
-            server.log(&format!(
-                "{model} is charged at the highest prices: add it to the worker's --model-prices"
-            ));
-        }
-        let cost = call.is_paid.then(|| RunningCost::new(Usage::new(call.api, call.body.len())));
+        let mut usage = Usage::new(call.api, call.body.len());
+        usage.tier = call.tier;
         Self {
             server: Arc::clone(server),
             models: models.clone(),
-            model,
-            cost,
+            model: call.model.clone(),
+            cost: call.is_paid.then(|| RunningCost::new(usage)),
             charged_micros: 0,
             _in_flight: permit,
         }
@@ -70,10 +65,15 @@ impl Bill {
     }
 
     fn charge(&mut self) {
-        let micros = self.cost.as_ref().map_or(0, RunningCost::micros);
-        if micros > self.charged_micros {
-            self.models.meter.charge(&self.model, micros - self.charged_micros);
-            self.charged_micros = micros;
+        let Some(cost) = self.cost.as_ref().filter(|cost| cost.micros() > self.charged_micros) else {
+            return;
+        };
+        let (name, micros) = (cost.name_of(&self.model), cost.micros());
+        if self.models.prices.of(&name).is_none() {
+            self.server.log(&orc_api::guessed_cost_warning(std::slice::from_ref(&name)));
+            self.models.meter.note_guess(&name);
         }
+        self.models.meter.charge(&name, micros - self.charged_micros);
+        self.charged_micros = micros;
     }
 }

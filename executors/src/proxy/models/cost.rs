@@ -39,8 +39,13 @@ impl RunningCost {
         self.micros
     }
 
+    /// The name under which the price is looked up.
+    pub(super) fn name_of(&self, model: &str) -> String {
+        format!("{model}{}", self.usage.tier)
+    }
+
     fn raise(&mut self, prices: &Prices, model: &str) {
-        self.micros = self.micros.max(prices.micros(model, self.usage.tokens()));
+        self.micros = self.micros.max(prices.micros(&self.name_of(model), self.usage.tokens()));
     }
 }
 
@@ -65,6 +70,30 @@ mod tests {
                 cost.end(&prices, "a");
                 assert_eq!(cost.micros(), 709, "chunks of {size}: {answer}");
             }
+        }
+    }
+
+    #[test]
+    fn the_answer_decides_the_tier_and_all_its_parts_count() {
+        let mut prices = Prices::default();
+        prices.add(r#"{"a": {"input": 4, "output": 10}, "a-fast": {"input": 8, "output": 20}}"#).unwrap();
+        let compacted = r#"{"usage":{"input_tokens":1,"iterations":[
+            {"type":"compaction","cache_creation_input_tokens":100,"output_tokens":2},{"input_tokens":1}]}}"#;
+        let written = r#"{"usage":{"input_tokens":10,"input_tokens_details":{"cache_write_tokens":8}}}"#;
+        for (api, requested, answer, expected) in [
+            (Api::Anthropic, "", compacted, 524),
+            (Api::Anthropic, "-fast", r#"{"usage":{"input_tokens":10}}"#, 80),
+            (Api::Anthropic, "-fast", r#"{"usage":{"input_tokens":10,"speed":"standard"}}"#, 40),
+            (Api::OpenAi, "", r#"{"response":{"service_tier":"fast","usage":{"input_tokens":10}}}"#, 80),
+            (Api::OpenAi, "-fast", r#"{"service_tier":"default","usage":{"prompt_tokens":10}}"#, 40),
+            (Api::OpenAi, "", written, 48),
+        ] {
+            let mut usage = Usage::new(api, 400);
+            usage.tier = requested;
+            let mut cost = RunningCost::new(usage);
+            cost.read(answer.as_bytes(), &prices, "a");
+            cost.end(&prices, "a");
+            assert_eq!(cost.micros(), expected, "{answer}");
         }
     }
 }

@@ -8,6 +8,8 @@ use orc_internal::json_text;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
+use super::usage::tier_of;
+
 const MODEL_BYTES_MAX: usize = 100;
 /// The beginnings of the types of tools that reach no other host and have no fee.
 const LOCAL_TOOLS: [&str; 10] = [
@@ -55,8 +57,9 @@ impl Api {
 /// A request that may be passed on.
 pub(super) struct Call {
     pub(super) api: Api,
-    /// The name under which the price is looked up.
     pub(super) model: String,
+    /// The ending that the requested speed adds to the name of the price.
+    pub(super) tier: &'static str,
     pub(super) is_paid: bool,
     pub(super) body: Vec<u8>,
 }
@@ -81,10 +84,15 @@ impl Call {
             let options = orc_api::raw(&json!({ "include_usage": true })).map_err(malformed)?;
             fields.insert("stream_options".to_owned(), options);
         }
-        let is_fast = request["speed"] == "fast" || request["service_tier"] == "priority";
-        let model = format!("{model}{}", if is_fast { "-fast" } else { "" });
+        let tier = tier_of(&request["speed"]).max(tier_of(&request["service_tier"])).unwrap_or_default();
         // Written anew, the body has each field once, so the provider reads the same model.
-        Ok(Self { api, model, is_paid, body: serde_json::to_vec(&fields).map_err(malformed)? })
+        Ok(Self {
+            api,
+            model: model.to_owned(),
+            tier,
+            is_paid,
+            body: serde_json::to_vec(&fields).map_err(malformed)?,
+        })
     }
 }
 

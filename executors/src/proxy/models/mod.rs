@@ -44,6 +44,8 @@ pub(crate) trait Meter: Send + Sync {
     fn admit(&self) -> BoxFuture<'_, Result<(), TaskError>>;
     /// Adds millionths of a US dollar to the attempt's cost.
     fn charge(&self, model: &str, micros: u64);
+    /// Notes that the worker has no price for a charged model.
+    fn note_guess(&self, model: &str);
 }
 
 /// The APIs that one attempt may call.

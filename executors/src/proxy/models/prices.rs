@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 
-use super::usage::Tokens;
+use super::usage::{FAST, Tokens};
 use crate::proxy::InvalidNetwork;
 
 #[derive(Clone, Debug)]
@@ -52,23 +52,36 @@ impl Prices {
 
     /// The cost in millionths of a dollar. An unknown model costs as much as the dearest known one would.
     pub(super) fn micros(&self, model: &str, tokens: Tokens) -> u64 {
-        let highest = || self.0.values().map(|price| price.micros(tokens)).max().unwrap_or_default();
+        let highest =
+            || self.0.values().map(|price| price.with_cache().micros(tokens)).max().unwrap_or_default();
         self.of(model).map_or_else(highest, |price| price.micros(tokens))
     }
 
-    /// A name may end with a date. Any other ending can mean a dearer model.
+    /// A name may have a gateway's prefix and a date. Any other ending can mean a dearer model.
     pub(super) fn of(&self, model: &str) -> Option<&Price> {
-        self.0.get(model).or_else(|| {
-            let mut splits = model.match_indices("-20").map(|(at, _)| model.split_at(at));
-            let (name, _) = splits.find(|(_, date)| {
-                matches!(date.len(), 9 | 11) && date.bytes().all(|byte| byte.is_ascii_digit() || byte == b'-')
-            })?;
-            self.0.get(name)
-        })
+        let bare = model.rsplit('/').next().unwrap_or(model);
+        // Some gateways write `claude-sonnet-4.5`.
+        let bare = if bare.starts_with("claude-") { bare.replace('.', "-") } else { bare.to_owned() };
+        let find = |name: &str| self.0.get(name).or_else(|| self.0.get(&without_date(name)));
+        find(model).or_else(|| find(&bare))
     }
 }
 
+fn without_date(model: &str) -> String {
+    let (name, tier) = model.strip_suffix(FAST).map_or((model, ""), |name| (name, FAST));
+    let mut splits = name.match_indices("-20").map(|(at, _)| name.split_at(at));
+    let dated = splits.find(|(_, date)| {
+        matches!(date.len(), 9 | 11) && date.bytes().all(|byte| byte.is_ascii_digit() || byte == b'-')
+    });
+    format!("{}{tier}", dated.map_or(name, |(name, _)| name))
+}
+
 impl Price {
+    /// A model that reports cached tokens has a discount for them, which is usually nine tenths.
+    fn with_cache(&self) -> Self {
+        Self { cache_read: self.cache_read.or(Some(self.input / 10.0)), ..*self }
+    }
+
     fn micros(&self, tokens: Tokens) -> u64 {
         let prompt = tokens.input as f64 * self.input
             + tokens.cache_read as f64 * self.cache_read.unwrap_or(self.input)
@@ -108,5 +121,23 @@ mod tests {
         for wrong in [r#"{"a": {"input": -1, "output": 1}}"#, r#"{"a": {"input": 1}}"#, "[]"] {
             assert!(prices.add(wrong).is_err(), "{wrong}");
         }
+    }
+
+    #[test]
+    fn a_turn_has_its_list_price_under_each_name_and_tier() {
+        let prices = Prices::default();
+        let turn = Tokens { input: 1_000, output: 500, cache_read: 100_000, ..Tokens::default() };
+        for (model, expected) in [
+            ("claude-sonnet-5", 27_000),
+            ("anthropic/claude-sonnet-5", 27_000),
+            ("openrouter/anthropic/claude-sonnet-4.5", 40_500),
+            ("claude-opus-5", 67_500),
+            ("claude-opus-5-fast", 135_000),
+            ("openai/gpt-5.5-2026-04-23-fast", 175_000),
+            ("gpt-5.6-luna", 2_800),
+        ] {
+            assert_eq!((prices.of(model).is_some(), prices.micros(model, turn)), (true, expected), "{model}");
+        }
+        assert_eq!((prices.of("mine").is_some(), prices.micros("mine", turn)), (false, 420_000));
     }
 }

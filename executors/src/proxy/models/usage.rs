@@ -11,6 +11,17 @@ const EVENT_BYTES_MAX: usize = 16 * 1024 * 1024;
 const BYTES_PER_TOKEN: usize = 4;
 /// Images make a request far larger than its tokens.
 const ESTIMATED_TOKENS_MAX: u64 = 200_000;
+pub(super) const FAST: &str = "-fast";
+
+/// The ending that a tier of speed adds to the name of a price. `None` if the value selects no tier.
+pub(super) fn tier_of(value: &Value) -> Option<&'static str> {
+    match value.as_str()? {
+        "fast" | "priority" => Some(FAST),
+        "ultrafast" => Some("-ultrafast"),
+        "standard" | "default" | "flex" => Some(""),
+        _ => None,
+    }
+}
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Tokens {
@@ -39,6 +50,8 @@ pub(super) struct Usage {
     reported: Tokens,
     generated_bytes: usize,
     is_final: bool,
+    /// The tier of the request, until the answer names the one that has served it.
+    pub(super) tier: &'static str,
 }
 
 impl Usage {
@@ -52,6 +65,7 @@ impl Usage {
             reported,
             generated_bytes: 0,
             is_final: false,
+            tier: "",
         }
     }
 
@@ -98,14 +112,15 @@ impl Usage {
 
     fn observe(&mut self, event: &Value) {
         self.generated_bytes += generated_bytes(event);
+        let tiers = ["/usage/speed", "/message/usage/speed", "/service_tier", "/response/service_tier"];
+        self.tier = tiers.iter().find_map(|place| tier_of(event.pointer(place)?)).unwrap_or(self.tier);
         let places = ["/usage", "/message/usage", "/response/usage", "/usageMetadata"];
         let Some(usage) =
             places.iter().filter_map(|place| event.pointer(place)).find(|usage| usage.is_object())
         else {
             return;
         };
-        let count =
-            |place: &str| usage.pointer(place).and_then(Value::as_u64).unwrap_or(0).min(u32::MAX.into());
+        let count = |place: &str| count_at(usage, place);
         let with_cache = |prompt: u64, cache_read: u64, output: u64| Tokens {
             input: prompt.saturating_sub(cache_read),
             output,
@@ -116,12 +131,13 @@ impl Usage {
         let (tokens, is_last) = match self.api {
             Api::Anthropic => {
                 // The numbers are cumulative, and a later event may leave some out.
+                let total = |place: &str| count(place).max(count_in_iterations(usage, place));
                 let tokens = Tokens {
-                    input: count("/input_tokens").max(known.input),
-                    output: count("/output_tokens").max(known.output),
-                    cache_read: count("/cache_read_input_tokens").max(known.cache_read),
-                    cache_write: count("/cache_creation_input_tokens").max(known.cache_write),
-                    cache_write_hour: count("/cache_creation/ephemeral_1h_input_tokens")
+                    input: total("/input_tokens").max(known.input),
+                    output: total("/output_tokens").max(known.output),
+                    cache_read: total("/cache_read_input_tokens").max(known.cache_read),
+                    cache_write: total("/cache_creation_input_tokens").max(known.cache_write),
+                    cache_write_hour: total("/cache_creation/ephemeral_1h_input_tokens")
                         .max(known.cache_write_hour),
                 };
                 (tokens, event["type"] != "message_start")
@@ -130,7 +146,12 @@ impl Usage {
                 let prompt = count("/input_tokens").max(count("/prompt_tokens"));
                 let cached = count("/input_tokens_details/cached_tokens")
                     .max(count("/prompt_tokens_details/cached_tokens"));
-                (with_cache(prompt, cached, count("/output_tokens").max(count("/completion_tokens"))), true)
+                let plain =
+                    with_cache(prompt, cached, count("/output_tokens").max(count("/completion_tokens")));
+                let cache_write = count("/input_tokens_details/cache_write_tokens")
+                    .max(count("/prompt_tokens_details/cache_write_tokens"))
+                    .min(plain.input);
+                (Tokens { input: plain.input - cache_write, cache_write, ..plain }, true)
             }
             Api::Gemini => {
                 let output = count("/candidatesTokenCount") + count("/thoughtsTokenCount");
@@ -144,6 +165,16 @@ impl Usage {
             self.is_final |= is_last;
         }
     }
+}
+
+fn count_at(usage: &Value, place: &str) -> u64 {
+    usage.pointer(place).and_then(Value::as_u64).unwrap_or(0).min(u32::MAX.into())
+}
+
+/// Anthropic's totals leave out some parts of an answer, such as a compaction.
+fn count_in_iterations(usage: &Value, place: &str) -> u64 {
+    let iterations = usage["iterations"].as_array().into_iter().flatten();
+    iterations.map(|iteration| count_at(iteration, place)).sum::<u64>().min(u32::MAX.into())
 }
 
 /// The length of the text and the tool arguments in an event.
