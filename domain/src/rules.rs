@@ -65,6 +65,8 @@ pub enum RuleChange {
     HeadsHaveChecks,
     /// A masked value in an output or a variable stays hidden in the whole run.
     RunsKeepMasks,
+    /// An attempt that fails with `MODEL_BUSY` does not count towards `retry.limit`, and continues after a pause.
+    BusyModelsAreAwaited,
 }
 
 impl RuleChange {
@@ -86,6 +88,7 @@ impl RuleChange {
             | RuleChange::HeadsHaveRows
             | RuleChange::HeadsKeepStatuses
             | RuleChange::HeadsHaveChecks
+            | RuleChange::BusyModelsAreAwaited
             | RuleChange::RunsKeepMasks => Rules::V6,
         }
     }

@@ -60,7 +60,7 @@ test("a session continues in the next round and in a retry of the run, and each 
 });
 
 test("a conversation survives an outage, but is given up after two other attempts without an answer", async (t) => {
-  let status = 529;
+  let status = 500;
   const { api } = await startAgents(t, "recent", ({ turn }) => (turn === 0 ? { text: "Done" } : { status }));
   let run = await runToEnd({ steps: ["first", "second"].map((id) => ({ ...agent(id, { session: "dev" }), retry: 1 })) });
   status = 400;
@@ -69,6 +69,24 @@ test("a conversation survives an outage, but is given up after two other attempt
     assert.equal(run.status, expected, run.error?.message);
   }
   assert.deepEqual(api.requests.at(-1).text.match(/Do (first|second)/g), ["Do second"]);
+});
+
+test("an overloaded model pauses a step without using its only attempt", async (t) => {
+  const answers = [];
+  const { api } = await startAgents(t, "recent", () => answers.shift());
+  for (const [fields, notice] of [
+    [{ session: "dev" }, /Giving up the slot, because the model is busy/],
+    [{}, /waiting 5s, because the model is busy/],
+  ]) {
+    answers.push(bash("echo kept >notes"), { status: 529 }, bash("cat notes"), { text: "Done" });
+    const run = await runToEnd({ steps: [{ ...agent("work", fields), retry: 1 }] });
+    assertCompleted(run);
+    assert.equal(run.steps[0].attempts, 1);
+    assert.match(await log(run.id, "work"), notice);
+    const { text, toolResults } = api.requests.at(-1);
+    assert.equal(text.match(/Do work/g).length, 1);
+    assert.match(toolResults.at(-1), /^kept/);
+  }
 });
 
 test("a change is refused if it has the secret that an earlier step wrote to a file", async (t) => {

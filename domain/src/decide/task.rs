@@ -236,6 +236,9 @@ pub(super) fn fail(state: &State, id: TaskId, token: Token, failed: &Failed<'_>)
     if let Some(parked) = super::question::park(state, task, failed.failure) {
         return Ok(with_output(state, id, failed.output, vec![parked]));
     }
+    if let Some(paused) = job::await_model(state, task, failed) {
+        return Ok(with_output(state, id, failed.output, paused));
+    }
     let is_loss = task.workspace().is_some() && &*failed.failure.code == WORKSPACE_LOST;
     let retries = failed.retryable && !is_loss && may_retry(state, task, &failed.failure.code);
     let pause = failed.retry_after.unwrap_or_else(|| pause(task));

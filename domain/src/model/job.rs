@@ -32,6 +32,8 @@ pub(crate) const EFFECTS_SESSION: &str = "orc.effects";
 pub(crate) const WORKER_UNFIT: &str = "WORKER_UNFIT";
 /// The worker's disk was full during the attempt.
 pub(crate) const DISK_FULL: &str = "DISK_FULL";
+/// The attempt has stored its work, and waits for an overloaded model.
+pub(crate) const MODEL_BUSY: &str = "MODEL_BUSY";
 /// An attempt with effects outside its workspace was interrupted.
 pub(crate) const OUTCOME_UNKNOWN: &str = "OUTCOME_UNKNOWN";
 
@@ -238,7 +240,7 @@ pub enum JobEvent {
     Lost { workspace: WorkspaceKey, cause: Text },
     /// An attempt has repeated an earlier step. It has no output if it failed.
     StepRepeated { task: TaskId, output: Option<Json>, retry_at: Option<Timestamp> },
-    /// An attempt ended before the task's own work began.
+    /// An attempt ended before the task's own work began, or to wait for a model.
     AttemptWithdrawn { task: TaskId, reason: Text, retry_at: Timestamp },
     /// The job waits for something other than a worker.
     SlotReleased(WorkspaceKey),

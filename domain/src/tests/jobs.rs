@@ -112,6 +112,30 @@ fn an_unfit_worker_costs_no_attempt_even_of_a_step_with_effects() {
 }
 
 #[test]
+fn a_busy_model_costs_no_slot_and_no_attempt_until_the_pauses_are_used_up() {
+    let (mut cluster, id) = (Cluster::new(), step_task(1, 0));
+    hire(&mut cluster, ANN, 1, &[]);
+    let mut patient = definition(1, job(|_, _| ()));
+    alloc::sync::Arc::get_mut(&mut patient).expect("it has one owner").timeout = Duration::from_hours(24);
+    cluster.ok(create_run(1, &patient));
+    let mut pauses = Vec::new();
+    for asked in [None, None, Some(120), Some(99_999)].into_iter().chain([None; 16]) {
+        let (token, failure) = (cluster.token(id), Failure::new("MODEL_BUSY", "it is overloaded"));
+        let retry_after = asked.map(Duration::from_secs);
+        cluster.ok(Command::FailTask { task: id, token, failure, retryable: true, retry_after });
+        let task = cluster.state.tasks.get(&id).expect("the task waits");
+        assert_eq!((task.attempts, task.failures, task.assignment.is_some()), (0, 0, false));
+        assert_eq!(cluster.state.job_of(task).and_then(|job| job.reserved_on.clone()), None);
+        let pause = task.retry_at.expect("the task has a pause").since(cluster.clock);
+        pauses.push(pause.as_secs());
+        cluster.pass(pause);
+    }
+    assert_eq!(pauses[..8], [5, 10, 120, 3_600, 80, 160, 300, 300]);
+    cluster.fail(id, "MODEL_BUSY");
+    assert_eq!(code(&cluster, 1), "MODEL_BUSY");
+}
+
+#[test]
 fn a_step_that_fills_every_disk_fails_in_the_end() {
     let mut cluster = Cluster::new();
     hire(&mut cluster, ANN, 1, &[]);

@@ -19,6 +19,7 @@ use super::account::Account;
 use super::answer::{Answer, OutputSchema};
 use super::ask::Pending;
 use super::checkpoints::{CONTINUE, Checkpoints, Continued};
+use super::outage::MODEL_BUSY;
 use super::providers::Provider;
 use super::request::Request;
 use super::transcript::Transcript;
@@ -99,6 +100,7 @@ impl Attempt<'_> {
         outcome: &mut Outcome,
     ) -> Result<(), TaskError> {
         let (mut repair_count, mut notice) = (0, self.checkpoints.notice());
+        let mut wait_count = 0;
         for _ in 0..TURNS_MAX {
             self.resume_pending().await?;
             self.ensure_budget().await?;
@@ -107,6 +109,11 @@ impl Attempt<'_> {
                     // The next round fails or asks, unless the budget has been raised.
                     self.account.refresh().await?;
                     self.save().await.ok();
+                    continue;
+                }
+                Err(error) if error.code == MODEL_BUSY => {
+                    Box::pin(self.wait_for_model(error, wait_count)).await?;
+                    wait_count += 1;
                     continue;
                 }
                 ended => ended?,

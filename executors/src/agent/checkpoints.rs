@@ -315,6 +315,16 @@ impl Checkpoints {
         lock(&self.progress).answered();
     }
 
+    /// The last process got no answer, but its conversation is not the cause.
+    pub(super) fn note_outage(&self) {
+        lock(&self.progress).has_started = false;
+    }
+
+    /// Whether the step has checkpoints.
+    pub(super) fn is_stored(&self) -> bool {
+        self.name.is_some()
+    }
+
     /// Lets the next process of the agent continue the conversation.
     pub(super) async fn start_process(&self, program: &mut Program) -> Result<(), TaskError> {
         let progress = self.progress.clone();

@@ -15,6 +15,7 @@ mod defaults;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) mod fuzzing;
 mod mcp;
+mod outage;
 mod providers;
 mod request;
 mod saving;
@@ -314,7 +315,7 @@ async fn conclude(
 ) -> Result<Value, TaskError> {
     let Outcome { answer, mut fields } = outcome;
     let output = match (ended, schema) {
-        (Err(error), _) if error.is_parked() => return Err(error),
+        (Err(error), _) if error.is_parked() || error.code == outage::MODEL_BUSY => return Err(error),
         (Err(error), _) => Err(error),
         (Ok(()), Some(schema)) => answer.to_json_output(&schema),
         (Ok(()), None) => answer.to_text_output(),

@@ -15,6 +15,8 @@ const METADATA_FIELDS: [(&str, &str); 4] =
     [("total_cost_usd", "costUsd"), ("num_turns", "turns"), ("usage", "usage"), ("session_id", "sessionId")];
 /// An error message quotes at most this many bytes of the agent's answer.
 pub(super) const MESSAGE_BYTES_MAX: usize = 2048;
+const LOGIN_ADVICE: &str = ". A stored login does not reach a sandbox: give the worker ANTHROPIC_API_KEY, or \
+    CLAUDE_CODE_OAUTH_TOKEN from `claude setup-token`";
 
 /// Converts a message to events. Returns `None` if it is no message of `stream-json`.
 pub(super) fn events(message: &Value) -> Option<Vec<Event>> {
@@ -136,6 +138,13 @@ impl ResultMessage {
         self.0.get("subtype").is_some_and(|subtype| subtype == "error_max_budget_usd")
     }
 
+    /// Returns an error if the agent has given up on a busy model.
+    pub(super) fn outage(&self) -> Option<TaskError> {
+        let status = self.0.get("api_error_status")?.as_u64()?;
+        (crate::proxy::is_busy(status) && self.failure().is_some())
+            .then(|| super::outage::busy(&format!("its API has answered with {status}"), None))
+    }
+
     /// Returns an error if the agent failed. An agent that reached its `maxTurns` limit may report the
     /// failure only in the message's `subtype` field.
     pub(super) fn failure(&self) -> Option<TaskError> {
@@ -144,10 +153,11 @@ impl ResultMessage {
         failed.then(|| {
             let text = self.text();
             let text = if text.trim().is_empty() { subtype } else { text.trim() };
-            let message = format!("the agent failed: {}", cut::head(text, MESSAGE_BYTES_MAX));
+            let lacks_login = text.starts_with("Not logged in");
+            let advice = if lacks_login { LOGIN_ADVICE } else { "" };
+            let message = format!("the agent failed: {}{advice}", cut::head(text, MESSAGE_BYTES_MAX));
             let status = self.0.get("api_error_status").and_then(Value::as_u64);
-            let is_rejected =
-                matches!(status, Some(400..=404 | 413 | 422)) || text.starts_with("Not logged in");
+            let is_rejected = matches!(status, Some(400..=404 | 413 | 422)) || lacks_login;
             let is_at_limit = subtype == "error_max_turns" || self.is_over_budget();
             TaskError { retryable: !is_rejected && !is_at_limit, ..TaskError::new("AGENT_FAILED", message) }
         })

@@ -20,8 +20,9 @@ use super::claude::{self, Control};
 use super::mcp::{self, McpServers};
 use super::providers::Protocol;
 use super::stream::{self, ResultMessage};
-use super::{acp, defaults};
+use super::{acp, defaults, outage};
 use crate::process::{Finished, OutputLog, Program, Stopped};
+use crate::proxy::Models;
 
 /// How many bytes of an agent's output are kept. The limit must be large enough for the final `result`
 /// message, which contains the agent's JSON-encoded answer.
@@ -56,7 +57,8 @@ pub(super) async fn take(
     let cost_usd = attempt.account.cost_usd().map(|usd| usd - earlier_usd.unwrap_or_default());
     record_usage(attempt, cost_usd, &next.metadata);
     answer.follow_with(next);
-    failure.map_or(Ok(()), Err)
+    let setback = attempt.environment.models.as_ref().and_then(Models::take_setback);
+    outage::verdict(protocol, failure, setback).map_or(Ok(()), Err)
 }
 
 /// Names the step's MCP servers in a file, because other users can read the arguments of a process.
@@ -108,6 +110,7 @@ async fn with_stream(
     let failure = (control.failure.or(stop))
         .or_else(|| account.refusal())
         .or_else(|| is_over_budget.then(|| TaskError::permanent(BUDGET_EXCEEDED, "the budget is used up")))
+        .or_else(|| result?.outage().filter(|_| attempt.provider.protocol == Protocol::ClaudeCode))
         .or_else(|| result?.failure())
         .or_else(|| finished.failure())
         .or_else(|| servers.failure())

@@ -4,13 +4,15 @@ use std::sync::Arc;
 
 use orc_internal::hosts::{HostPattern, InvalidHost};
 
-use super::models::Prices;
+use super::models::{Pauses, Prices};
 
 /// The private hosts that sandboxed steps may list, and the prices of models.
 #[derive(Clone, Default)]
 pub struct Network {
     pub(super) private_hosts: Vec<HostPattern>,
     pub(super) prices: Arc<Prices>,
+    /// Clones share them.
+    pub(super) pauses: Arc<Pauses>,
     env: Vec<(String, String)>,
 }
 

@@ -40,6 +40,8 @@ struct Bench {
     server: TcpListener,
     address: String,
     spent: Arc<Spent>,
+    network: Network,
+    models: Models,
 }
 
 impl Bench {
@@ -51,15 +53,19 @@ impl Bench {
         if has_consent {
             network = network.with_private_host(&address).unwrap();
         }
-        let spent = Arc::new(Spent::default());
-        let models =
-            Models::take(&network, &mut vec![("ANTHROPIC_API_KEY".into(), KEY.into())], spent.clone());
         let hosts = Vec::from_iter(is_listed.then(|| address.clone()));
-        let exits = Exits { hosts, models: Some(models.unwrap()), cluster: false };
+        Self::on_worker(network, server, hosts, KEY)
+    }
+
+    fn on_worker(network: Network, server: TcpListener, hosts: Vec<String>, key: &str) -> Self {
+        let (spent, address) = (Arc::new(Spent::default()), server.local_addr().unwrap().to_string());
+        let mut env = vec![("ANTHROPIC_API_KEY".into(), key.into())];
+        let models = Models::take(&network, &mut env, spent.clone()).unwrap();
+        let exits = Exits { hosts, models: Some(models.clone()), cluster: false };
         let folder = tempfile::tempdir().unwrap();
         let listener = UnixListener::bind(folder.path().join("exit")).unwrap();
         let proxy = Proxy::start(&crate::tests::context().0, &network, exits, listener).unwrap();
-        Self { proxy, folder, server, address, spent }
+        Self { proxy, folder, server, address, spent, network, models }
     }
 
     async fn send(&self, line: &str, body: &str) -> UnixStream {
@@ -172,6 +178,43 @@ async fn an_error_costs_nothing_and_reveals_no_key() {
     bench.answer(&format!("HTTP/1.1 401 No\r\n\r\n{KEY} is wrong")).await;
     assert!(read_until(&mut agent, "*** is wrong").await.starts_with("HTTP/1.1 401"));
     assert_eq!(bench.close().await, 0);
+}
+
+#[tokio::test]
+async fn a_rate_limit_holds_back_the_other_agents_with_the_same_key() {
+    let first = Bench::start(false, false).await;
+    let mut agent = first.send("POST /anthropic/v1/messages", BODY).await;
+    first.answer("HTTP/1.1 429 No\r\nretry-after: 600\r\n\r\nslow down").await;
+    read_until(&mut agent, "slow down").await;
+    let setback = first.models.take_setback();
+    assert!(matches!(setback, Some(Setback::Busy { pause: Some(pause), .. }) if pause.as_secs() == 600));
+
+    let second = Bench::on_worker(first.network, first.server, Vec::new(), KEY);
+    let mut agent = second.send("POST /anthropic/v1/messages", BODY).await;
+    let answer = read_until(&mut agent, "to wait").await;
+    assert!(answer.starts_with("HTTP/1.1 429") && answer.contains("retry-after: "), "{answer}");
+    assert!(matches!(second.models.take_setback(), Some(Setback::Busy { pause: Some(_), .. })));
+
+    let third = Bench::on_worker(second.network, second.server, Vec::new(), "another-key");
+    let mut agent = third.send("POST /anthropic/v1/messages", BODY).await;
+    third.answer(&[START, END].concat()).await;
+    read_until(&mut agent, END).await;
+    assert_eq!(third.models.take_setback(), None);
+}
+
+#[tokio::test]
+async fn a_refusal_is_remembered_until_the_work_goes_on() {
+    let bench = Bench::start(false, false).await;
+    let searching = r#"{"model":"claude-sonnet-4-5","tools":[{"type":"web_search_1"}]}"#;
+    read_until(&mut bench.send("POST /anthropic/v1/messages", searching).await, "sandbox.hosts").await;
+    assert!(matches!(bench.models.take_setback(), Some(Setback::Refused(why)) if why.contains("web search")));
+
+    read_until(&mut bench.send("POST /anthropic/v1/messages", searching).await, "sandbox.hosts").await;
+    let mut agent = bench.send("POST /anthropic/messages", BODY).await;
+    let (_, request) = bench.answer(&[START, END].concat()).await;
+    assert!(request.starts_with("POST /base/v1/messages "), "{request}");
+    read_until(&mut agent, END).await;
+    assert_eq!(bench.models.take_setback(), None);
 }
 
 #[test]

@@ -70,8 +70,14 @@ impl WaitContext {
             TaskStatus::Queued => Some(self.of_queued(task)),
             TaskStatus::Retrying => {
                 let until = task.retry_at.map(time);
-                let detail =
-                    format!("attempt {} failed; the next one starts after a pause", task.attempts.max(1));
+                let detail = match task.error {
+                    None if task.withdrawn_count > 0 => {
+                        "its model is busy, or its worker was unfit".to_owned()
+                    }
+                    _ => {
+                        format!("attempt {} failed; the next one starts after a pause", task.attempts.max(1))
+                    }
+                };
                 Some(WaitingFor { until, ..reason("timer", detail) })
             }
             TaskStatus::Running

@@ -8,16 +8,19 @@ use core::time::Duration;
 use crate::{
     Event, Failure, JobEvent, Json, RuleChange, State, StepOutcome, Task, WORKSPACE_LOST,
     decide::task,
-    model::job::{DISK_FULL, OUTCOME_UNKNOWN, WORKER_UNFIT},
+    model::job::{DISK_FULL, MODEL_BUSY, OUTCOME_UNKNOWN, WORKER_UNFIT},
     shorten_printed,
 };
 
-/// How many attempts of a task may end before its own work begins.
+/// How many attempts of a task may end without counting.
 const WITHDRAWN_MAX: u32 = 20;
 /// A step that meets a full disk this often probably fills the disk itself.
 const FULL_DISKS_MAX: usize = 5;
 /// The time in which a worker reports that it is unfit, so that another worker gets the next attempt.
 const FAULT_PAUSE: Duration = Duration::from_secs(1);
+/// The pause for a busy model doubles from the first of these to the second.
+const MODEL_PAUSES: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(300));
+const MODEL_RETRY_AFTER_MAX: Duration = Duration::from_hours(1);
 
 /// Gives up the folder of the task's job. Returns `None` unless the job has a checkout.
 pub(super) fn interrupt(state: &State, task: &Task, cause: &str) -> Option<Event> {
@@ -82,6 +85,21 @@ pub(super) fn excuse(state: &State, task: &Task, failure: &Failure) -> Option<Ve
         }
         _ => repeated(state, task, Err(failure)),
     }
+}
+
+/// Lets a task wait for its model without a slot or an attempt. Returns `None` for an ordinary failure.
+pub(super) fn await_model(state: &State, task: &Task, failed: &task::Failed<'_>) -> Option<Vec<Event>> {
+    // With an open question, the next assignment would not add the attempt that is taken back here.
+    let may_wait = &*failed.failure.code == MODEL_BUSY
+        && state.has(RuleChange::BusyModelsAreAwaited)
+        && !task.is_stopping()
+        && task.time_left.is_none()
+        && task.withdrawn_count < WITHDRAWN_MAX;
+    may_wait.then(|| {
+        let growing = MODEL_PAUSES.0.saturating_mul(1 << task.withdrawn_count).min(MODEL_PAUSES.1);
+        let asked = failed.retry_after.unwrap_or_default().min(MODEL_RETRY_AFTER_MAX);
+        withdraw(state, task, failed.failure, growing.max(asked))
+    })
 }
 
 /// A folder that is neither empty nor can be rebuilt stays with its worker.

@@ -133,7 +133,10 @@ fn has_remote_work(api: Api, request: &Value) -> bool {
         }
     };
     let tools = &request["tools"];
+    // Codex declares its tools in an item of the input.
+    let mut items = request["input"].as_array().into_iter().flatten();
     REMOTE_FIELDS.iter().any(|field| is_set(&request[*field]))
+        || items.any(|item| item["type"] == "additional_tools" && has_remote_work(api, item))
         || !tools.as_array().map_or(tools.is_null(), |tools| tools.iter().all(is_local))
 }
 
@@ -193,6 +196,8 @@ mod tests {
             (openai, r#""input":[{"image_url":"https://a.test"}]"#, false),
             (openai, r#""tools":[{"type":"namespace","tools":[{"type":"mcp"}]}]"#, false),
             (openai, r#""input":[{"file_id":"a"}]"#, false),
+            (openai, r#""input":[{"type":"additional_tools","tools":[{"type":"custom"}]}]"#, true),
+            (openai, r#""input":[{"type":"additional_tools","tools":[{"type":"web_search"}]}]"#, false),
             (openai, r#""background":true"#, false),
             (gemini, r#""tools":[{"functionDeclarations":[]}]"#, true),
             (gemini, r#""tools":[{"urlContext":{}}]"#, false),

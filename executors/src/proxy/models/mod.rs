@@ -6,27 +6,33 @@ mod cost;
 mod endpoints;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(super) mod fuzzing;
+mod pauses;
 mod prices;
+mod setbacks;
 mod upstream;
 mod usage;
 
 use std::ffi::OsString;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
 use http_body_util::{BodyExt, Limited};
-use hyper::StatusCode;
 use hyper::body::Bytes;
-use hyper::header::{CONTENT_LENGTH, LOCATION, SET_COOKIE};
+use hyper::header::{CONTENT_LENGTH, LOCATION, RETRY_AFTER, SET_COOKIE, UPGRADE};
+use hyper::{Method, StatusCode};
 use orc_client::TaskError;
+use orc_internal::json_text;
 use reqwest::{Body, RequestBuilder};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
 use super::{Network, Refusal, Request, Response, Server, remove_connection_headers};
 use bill::Bill;
-use endpoints::Call;
+use endpoints::{Api, Call};
+pub(super) use pauses::Pauses;
 pub(super) use prices::Prices;
+use setbacks::Work;
+pub(crate) use setbacks::{Setback, is_busy};
 use upstream::Upstream;
 pub(crate) use upstream::withhold_keys;
 
@@ -55,6 +61,8 @@ pub(crate) struct Models {
     prices: Arc<Prices>,
     meter: Arc<dyn Meter>,
     in_flight: Arc<Semaphore>,
+    pauses: Arc<Pauses>,
+    work: Arc<Mutex<Work>>,
 }
 
 impl Models {
@@ -69,7 +77,18 @@ impl Models {
             prices: Arc::clone(&network.prices),
             meter,
             in_flight: Arc::new(Semaphore::new(IN_FLIGHT_MAX)),
+            pauses: Arc::clone(&network.pauses),
+            work: Arc::default(),
         })
+    }
+
+    /// The failed request on which the work of a process has ended. The next process starts without one.
+    pub(crate) fn take_setback(&self) -> Option<Setback> {
+        std::mem::take(&mut *self.work.lock().unwrap_or_else(PoisonError::into_inner)).setback
+    }
+
+    fn note(&self, model: Option<&str>, request_bytes: usize, setback: Option<Setback>) {
+        self.work.lock().unwrap_or_else(PoisonError::into_inner).note(model, request_bytes, setback);
     }
 }
 
@@ -79,24 +98,64 @@ pub(super) async fn call(server: &Arc<Server>, request: Request) -> Result<Respo
     let what = format!("{} {}", head.method, head.uri.path());
     let refuse = |why: &str| Refusal::forbidden(&what, why);
     let models = server.models.as_ref().ok_or_else(|| refuse("only an agent can call a model"))?;
+    if head.method == Method::GET && head.headers.contains_key(UPGRADE) {
+        // After this status, Codex uses plain requests at once.
+        let refusal = refuse("the proxy cannot count the cost of a WebSocket");
+        return Ok(Refusal { status: StatusCode::UPGRADE_REQUIRED, ..refusal }.into_response());
+    }
+    let permit = Arc::clone(&models.in_flight).acquire_owned().await.expect("the semaphore stays open");
+    let body = read(Body::wrap(body), REQUEST_BYTES_MAX).await.ok_or_else(|| {
+        let refusal = refuse(&format!("the body is incomplete or has more than {REQUEST_BYTES_MAX} bytes"));
+        let length: Option<usize> =
+            head.headers.get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse().ok());
+        if length.is_some_and(|length| length > REQUEST_BYTES_MAX) {
+            models.note(None, REQUEST_BYTES_MAX, Some(Setback::Refused(refusal.message.clone())));
+        }
+        Refusal { status: StatusCode::PAYLOAD_TOO_LARGE, ..refusal }
+    })?;
+    let refuse_body = |why: &str| {
+        let (refusal, request) = (refuse(why), json_text::parse(&body).unwrap_or_default());
+        models.note(request["model"].as_str(), body.len(), Some(Setback::Refused(refusal.message.clone())));
+        refusal
+    };
     let (name, path) = head.uri.path().trim_start_matches('/').split_once('/').unwrap_or_default();
     let upstream = models.upstreams.iter().find(|upstream| upstream.api.name() == name);
-    let upstream = upstream.ok_or_else(|| refuse("the worker has no key for this API"))?;
-    let permit = Arc::clone(&models.in_flight).acquire_owned().await.expect("the semaphore stays open");
-    let body = read(Body::wrap(body), REQUEST_BYTES_MAX).await.ok_or_else(|| Refusal {
-        status: StatusCode::PAYLOAD_TOO_LARGE,
-        ..refuse(&format!("the body is incomplete or has more than {REQUEST_BYTES_MAX} bytes"))
-    })?;
-    let call = Call::read(upstream.api, &head.method, path, &body).map_err(refuse)?;
+    let upstream = upstream.ok_or_else(|| refuse_body("the worker has no key for this API"))?;
+    // OpenCode expects the address to end with the version.
+    let path = if upstream.api == Api::Anthropic && path == "messages" { "v1/messages" } else { path };
+    let mut call = Call::read(upstream.api, &head.method, path, &body).map_err(refuse_body)?;
+    let quota = upstream.quota(&call.model);
     if call.is_paid {
+        if let Some(pause) = models.pauses.left(&quota) {
+            let reason = format!("the API of {name} has asked this worker to wait");
+            let refusal = Refusal { status: StatusCode::TOO_MANY_REQUESTS, ..refuse(&reason) };
+            models.note(Some(&call.model), body.len(), Some(Setback::Busy { reason, pause: Some(pause) }));
+            let mut response = refusal.into_response();
+            response.headers_mut().insert(RETRY_AFTER, pause.as_secs().into());
+            return Ok(response);
+        }
         let admitted = models.meter.admit().await;
         admitted
             .map_err(|error| Refusal { status: StatusCode::PAYMENT_REQUIRED, ..refuse(&error.message) })?;
     }
     let bill = Bill::open(server, models, &call, permit);
+    let answer = pass_on(upstream, upstream.request(&head, path, std::mem::take(&mut call.body)), bill).await;
+    if call.is_paid {
+        let setback = setback_in(name, &answer);
+        if let Some(Setback::Busy { pause: Some(pause), .. }) = &setback {
+            models.pauses.begin(quota, *pause);
+        }
+        models.note(Some(&call.model), body.len(), setback);
+    }
+    answer
+}
+
+/// Returns as soon as the head of a successful answer has arrived.
+async fn pass_on(upstream: &Upstream, request: RequestBuilder, bill: Bill) -> Result<Response, Refusal> {
+    let name = upstream.api.name();
     let (chunks, mut received) = mpsc::channel(QUEUED_CHUNKS_MAX);
     let (started, start) = oneshot::channel();
-    tokio::spawn(relay(upstream.request(&head, path, call.body), bill, started, chunks));
+    tokio::spawn(relay(request, bill, started, chunks));
     let response = start.await.map_err(|error| Refusal::unreachable(name, &error))?;
     let response = response.map_err(|error| Refusal::unreachable(name, &error.without_url()))?;
     let mut body = Body::wrap_stream(futures::stream::poll_fn(move |context| received.poll_recv(context)));
@@ -105,6 +164,17 @@ pub(super) async fn call(server: &Arc<Server>, request: Request) -> Result<Respo
         body = upstream.without_keys(&String::from_utf8_lossy(&text)).into();
     }
     Ok(response.map(|_| body))
+}
+
+fn setback_in(name: &str, answer: &Result<Response, Refusal>) -> Option<Setback> {
+    match answer {
+        Err(refusal) => Some(Setback::Busy { reason: refusal.message.clone(), pause: None }),
+        Ok(response) if is_busy(response.status().as_u16().into()) => Some(Setback::Busy {
+            reason: format!("the API of {name} has answered with {}", response.status().as_u16()),
+            pause: orc_client::retry_after::retry_after(response.headers()),
+        }),
+        Ok(response) => (!response.status().is_success()).then_some(Setback::Failed(response.status())),
+    }
 }
 
 fn read(body: Body, bytes_max: usize) -> BoxFuture<'static, Option<Bytes>> {

@@ -9,9 +9,11 @@ use hyper::http::request::Parts;
 use orc_client::{TaskError, tls};
 use reqwest::redirect::Policy;
 use reqwest::{Client, ClientBuilder, RequestBuilder, Url};
+use sha2::{Digest, Sha256};
 
 use super::Network;
 use super::endpoints::Api;
+use super::pauses::Quota;
 use crate::credentials;
 
 /// The agent has this value in place of each key.
@@ -180,6 +182,11 @@ impl Upstream {
         headers.insert(ACCEPT_ENCODING, HeaderValue::from_static("identity"));
         let client = if crate::http::may_use_proxy(&url) { &CLIENT } else { &DIRECT_CLIENT };
         client.post(url).headers(headers).headers(self.headers.clone()).body(body)
+    }
+
+    /// Providers limit each model of a key separately.
+    pub(super) fn quota(&self, model: &str) -> Quota {
+        Sha256::digest(format!("{} {:?} {model}", self.base, self.keys)).into()
     }
 
     /// Some servers quote the key that they reject.
