@@ -36,8 +36,19 @@ const FORGOTTEN: &str = "An earlier conversation about this work cannot be conti
     working directory, so look at them first.";
 /// After this many continuations without an answer of the model, the conversation itself may be the cause.
 const STALLS_MAX: u32 = 2;
-/// An agent's home, without the downloads of build tools.
-const HOME_PATTERNS: &[&str] = &["*", "!.cache", "!.npm", "!.cargo", "!.rustup", "!.m2", "!.gradle", "!go"];
+/// An agent's home, without the downloads of build tools, and without the files in which Codex keeps its key.
+const HOME_PATTERNS: &[&str] = &[
+    "*",
+    "!.cache",
+    "!.npm",
+    "!.cargo",
+    "!.rustup",
+    "!.m2",
+    "!.gradle",
+    "!go",
+    "!.codex/auth.json",
+    "!.codex/shell_snapshots",
+];
 
 pub(super) struct Wanted<'a> {
     pub(super) session: Option<&'a str>,

@@ -9,6 +9,7 @@ use tokio::sync::mpsc;
 use super::progress::Progress;
 
 const METHOD_NOT_FOUND: i32 = -32601;
+const AUTHENTICATION_REQUIRED: i32 = -32000;
 
 /// The reason why a conversation has ended early.
 pub(super) enum Failure {
@@ -16,6 +17,8 @@ pub(super) enum Failure {
     Closed,
     /// The agent has reported an error or broken the protocol.
     Agent(String),
+    /// The agent opens no session without a login.
+    Login(String),
     /// The worker has ended it, for example to park the task.
     Worker(TaskError),
 }
@@ -52,12 +55,31 @@ impl<'p, 'a, W: AsyncWrite + Unpin> Connection<'p, 'a, W> {
             } else if let Some(error) = message.get("error").filter(|error| !error.is_null()) {
                 let text = error["message"].as_str().unwrap_or_default();
                 let data = error.get("data").map(|data| format!(" {data}")).unwrap_or_default();
-                return Err(Failure::Agent(format!("the agent has failed in {method}: {text}{data}")));
+                let text = format!("the agent has failed in {method}: {text}{data}");
+                let needs_login = error["code"] == AUTHENTICATION_REQUIRED && method != "session/prompt";
+                return Err(if needs_login { Failure::Login(text) } else { Failure::Agent(text) });
             } else {
                 return Ok(message["result"].take());
             }
         }
         Err(Failure::Closed)
+    }
+
+    /// Like [`Connection::call`], but logs in with the method `login` if the agent demands it.
+    pub(super) async fn call_with_login(
+        &mut self,
+        method: &str,
+        parameters: Value,
+        login: Option<&str>,
+    ) -> Result<Value, Failure> {
+        let answer = self.call(method, parameters.clone()).await;
+        match (answer, login) {
+            (Err(Failure::Login(_)), Some(login)) => {
+                self.call("authenticate", json!({ "methodId": login })).await?;
+                self.call(method, parameters).await
+            }
+            (answer, _) => answer,
+        }
     }
 
     async fn serve(&mut self, message: &Value) -> Result<(), TaskError> {

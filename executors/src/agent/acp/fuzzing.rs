@@ -167,6 +167,22 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn an_agent_that_demands_a_login_gets_only_the_one_with_a_key() {
+        let output = r#"{"id":1,"result":{"protocolVersion":1,"authMethods":[{"id":"chat-gpt"},{"id":"api-key"}]}}
+            {"id":2,"error":{"code":-32000,"message":"Authentication required"}}
+            {"id":3,"result":{}}
+            {"id":4,"result":{"sessionId":"one"}}
+            {"id":5,"result":{}}
+            {"id":6,"result":{"stopReason":"end_turn"}}"#;
+        let exchange = replay(output).await;
+        assert!(exchange.outcome.is_ok());
+        assert_eq!(exchange.sent[2]["method"], "authenticate");
+        assert_eq!(exchange.sent[2]["params"]["methodId"], "api-key");
+        let exchange = replay(&output.replace("api-key", "browser")).await;
+        assert!(matches!(exchange.outcome, Err(Failure::Login(_))) && exchange.sent.len() == 2);
+    }
+
+    #[tokio::test]
     async fn a_denial_quotes_a_limited_part_of_the_kind_of_call() {
         let output = DENIED_COMMAND.replace("execute", &"x".repeat(100_000));
         let error = replay(&output).await.failure.unwrap();

@@ -3,6 +3,7 @@
 
 mod calls;
 mod connection;
+mod defaults;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(super) mod fuzzing;
 mod progress;
@@ -43,6 +44,9 @@ pub(super) async fn take(
 ) -> Result<(Answer, Option<TaskError>), TaskError> {
     refuse_unenforceable(attempt.request)?;
     std::fs::create_dir_all(attempt.place.home()).map_err(no_folder)?;
+    if attempt.is_proxied() {
+        defaults::apply(&mut program.env, &Setting::AllowedTools.of(attempt.request).unwrap_or_default());
+    }
     let mut progress = Progress::new(attempt)?;
     let (sender, lines) = mpsc::channel(QUEUED_LINES_MAX);
     program.output_log = OutputLog::Sent(sender);
@@ -67,6 +71,10 @@ pub(super) async fn take(
     let (finished, stop) = exit?;
     let failure = match outcome {
         Err(Failure::Worker(error)) => Some(error),
+        Err(Failure::Login(message)) => Some(TaskError {
+            retryable: false,
+            ..failed(&format!("{message}: give the worker the agent's API key"))
+        }),
         Err(Failure::Closed) => (stop.or_else(|| attempt.account.refusal()).or_else(|| finished.failure()))
             .or_else(|| Some(failed("the program has ended without an answer: check that it speaks ACP"))),
         Err(Failure::Agent(message)) => (stop.filter(|stop| stop.code != AGENT_FAILED))
@@ -102,7 +110,7 @@ async fn converse<W: AsyncWrite + Unpin>(
     if offer["protocolVersion"] != PROTOCOL_VERSION {
         return Err(Failure::Agent(format!("the agent does not speak version {PROTOCOL_VERSION} of ACP")));
     }
-    let session = open(&mut agent, attempt, &offer["agentCapabilities"]).await?;
+    let session = open(&mut agent, attempt, &offer).await?;
     if let Some(model) = Setting::Model.of(attempt.request) {
         let (method, parameters) = session.selection_of(&model);
         agent.call(method, parameters).await?;
@@ -148,8 +156,9 @@ impl Session {
 async fn open<W: AsyncWrite + Unpin>(
     agent: &mut Connection<'_, '_, W>,
     attempt: &Attempt<'_>,
-    abilities: &Value,
+    offer: &Value,
 ) -> Result<Session, Failure> {
+    let (abilities, login) = (&offer["agentCapabilities"], login_with_key(offer));
     let cwd = agent.progress.folder.to_string_lossy().into_owned();
     let servers = mcp_servers(attempt.request, abilities)?;
     let earlier = attempt.checkpoints.acp_session();
@@ -157,12 +166,10 @@ async fn open<W: AsyncWrite + Unpin>(
     if let Some(id) = earlier {
         let mut why = "the agent cannot load sessions".to_owned();
         if abilities["loadSession"] == true {
-            match agent
-                .call("session/load", json!({ "sessionId": id, "cwd": cwd, "mcpServers": servers }))
-                .await
-            {
+            let parameters = json!({ "sessionId": id, "cwd": cwd, "mcpServers": servers });
+            match agent.call_with_login("session/load", parameters, login).await {
                 Ok(settings) => return Ok(Session { id, settings, replaces_earlier: false }),
-                Err(Failure::Agent(message)) => why = message,
+                Err(Failure::Agent(message) | Failure::Login(message)) => why = message,
                 Err(failure) => return Err(failure),
             }
         }
@@ -170,10 +177,17 @@ async fn open<W: AsyncWrite + Unpin>(
             .transcript
             .record(Event::Notice { text: format!("starting a new conversation, because {why}") });
     }
-    let settings = agent.call("session/new", json!({ "cwd": cwd, "mcpServers": servers })).await?;
+    let settings =
+        agent.call_with_login("session/new", json!({ "cwd": cwd, "mcpServers": servers }), login).await?;
     let id = settings["sessionId"].as_str().filter(|id| id.len() <= SESSION_ID_BYTES_MAX).map(str::to_owned);
     let id = id.ok_or_else(|| Failure::Agent("the agent's session has no valid id".to_owned()))?;
     Ok(Session { id, settings, replaces_earlier })
+}
+
+/// The agent's method that takes a key from its environment. Other methods need a person.
+fn login_with_key(offer: &Value) -> Option<&str> {
+    let mut methods = offer["authMethods"].as_array()?.iter().filter_map(|method| method["id"].as_str());
+    methods.find(|id| id.to_ascii_lowercase().contains("key"))
 }
 
 fn mcp_servers(request: &Request, abilities: &Value) -> Result<Vec<Value>, TaskError> {
