@@ -183,6 +183,22 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn codex_fails_if_its_answer_is_an_error() {
+        let output = r#"{"id":1,"result":{"protocolVersion":1}}
+            {"id":2,"result":{"sessionId":"one"}}
+            {"id":3,"result":{}}
+            {"method":"session/update","params":{"update":{"sessionUpdate":"session_info_update","_meta":META}}}
+            {"method":"session/update","params":{"update":{"sessionUpdate":"agent_message_chunk","content":{"text":"No"}}}}
+            {"id":4,"result":{"stopReason":"end_turn"}}"#;
+        for (status, expected) in [("systemError", Some("AGENT_FAILED")), ("idle", None)] {
+            let meta = json!({ "codex": { "threadStatus": { "type": status } } });
+            let exchange = replay(&output.replace("META", &meta.to_string())).await;
+            assert!(exchange.outcome.is_ok());
+            assert_eq!(exchange.failure.as_ref().map(|error| error.code.as_str()), expected);
+        }
+    }
+
+    #[tokio::test]
     async fn a_denial_quotes_a_limited_part_of_the_kind_of_call() {
         let output = DENIED_COMMAND.replace("execute", &"x".repeat(100_000));
         let error = replay(&output).await.failure.unwrap();

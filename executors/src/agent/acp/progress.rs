@@ -28,6 +28,8 @@ pub(super) struct Progress<'a> {
     /// `None` until the prompt is sent. Before that, updates repeat the history of a loaded session.
     session: Option<String>,
     has_worked: bool,
+    /// Codex gives an error as its answer and ends its turn as usual. Only the status of its thread differs.
+    has_system_error: bool,
     /// The pieces of the current message.
     text: String,
     last_message: String,
@@ -45,6 +47,7 @@ impl<'a> Progress<'a> {
             allowed: AllowedKinds::of(&Setting::AllowedTools.of(attempt.request).unwrap_or_default())?,
             session: None,
             has_worked: false,
+            has_system_error: false,
             text: String::new(),
             last_message: String::new(),
             open_calls: VecDeque::new(),
@@ -83,6 +86,13 @@ impl<'a> Progress<'a> {
                     None => self.open_calls.push_back(call),
                     result => self.record(result),
                 }
+            }
+            Some("session_info_update") => {
+                self.has_system_error = match update["_meta"]["codex"]["threadStatus"]["type"].as_str() {
+                    Some("systemError") => true,
+                    Some("active") => false,
+                    _ => self.has_system_error,
+                };
             }
             _ => {}
         }
@@ -138,7 +148,10 @@ impl<'a> Progress<'a> {
         if !self.has_worked {
             return Some(failed("the agent has ended its turn without a message or a tool call"));
         }
-        let denied = self.first_denial.as_ref().filter(|_| !self.attempt.request.allow_denials)?;
+        let Some(denied) = self.first_denial.as_ref().filter(|_| !self.attempt.request.allow_denials) else {
+            let message = "the agent has ended its turn on an error: see the last message in its log";
+            return self.has_system_error.then(|| failed(message));
+        };
         let message =
             format!("the agent was {denied}: extend `allowedTools`, or set `ask` or `allowDenials`");
         Some(TaskError::permanent("AGENT_DENIED", message))
