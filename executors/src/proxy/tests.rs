@@ -203,6 +203,16 @@ async fn a_rate_limit_holds_back_the_other_agents_with_the_same_key() {
 }
 
 #[tokio::test]
+async fn an_overload_inside_a_stream_is_a_setback() {
+    let overload = "data: {\"type\":\"error\",\"error\":{\"type\":\"overloaded_error\"}}\n\n";
+    let bench = Bench::start(false, false).await;
+    let mut agent = bench.send("POST /anthropic/v1/messages", BODY).await;
+    let _api = bench.answer(&[START, overload].concat()).await;
+    read_until(&mut agent, overload).await;
+    assert!(matches!(bench.models.take_setback(), Some(Setback::Busy { pause: None, .. })));
+}
+
+#[tokio::test]
 async fn a_refusal_is_remembered_until_the_work_goes_on() {
     let bench = Bench::start(false, false).await;
     let searching = r#"{"model":"claude-sonnet-4-5","tools":[{"type":"web_search_1"}]}"#;

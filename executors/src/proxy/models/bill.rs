@@ -7,12 +7,13 @@ use tokio::sync::OwnedSemaphorePermit;
 use super::cost::RunningCost;
 use super::endpoints::Call;
 use super::usage::Usage;
-use super::{Models, Server};
+use super::{Models, Server, Setback};
 
 pub(super) struct Bill {
     server: Arc<Server>,
     models: Models,
     model: String,
+    request_bytes: usize,
     /// `None` if nothing more is to be charged.
     cost: Option<RunningCost>,
     charged_micros: u64,
@@ -24,6 +25,7 @@ impl Bill {
         server: &Arc<Server>,
         models: &Models,
         call: &Call,
+        request_bytes: usize,
         permit: OwnedSemaphorePermit,
     ) -> Self {
         let mut usage = Usage::new(call.api, call.body.len());
@@ -32,9 +34,17 @@ impl Bill {
             server: Arc::clone(server),
             models: models.clone(),
             model: call.model.clone(),
+            request_bytes,
             cost: call.is_paid.then(|| RunningCost::new(usage)),
             charged_micros: 0,
             _in_flight: permit,
+        }
+    }
+
+    /// The API has accepted the request, so an earlier setback is over.
+    pub(super) fn accept(&self) {
+        if self.cost.is_some() {
+            self.models.note(Some(&self.model), self.request_bytes, None);
         }
     }
 
@@ -46,7 +56,17 @@ impl Bill {
     /// Charges as soon as the usage is known, because an agent may send its next request before the stream ends.
     pub(super) fn read(&mut self, chunk: &[u8]) {
         let Some(cost) = &mut self.cost else { return };
+        let was_busy = cost.usage().is_busy();
         cost.read(chunk, &self.models.prices, &self.model);
+        // Only once, because the agent may repeat its request before this stream ends.
+        if cost.usage().is_busy() && !was_busy {
+            let reason = "its API has broken off an answer with an overload or a rate limit".to_owned();
+            self.models.note(
+                Some(&self.model),
+                self.request_bytes,
+                Some(Setback::Busy { reason, pause: None }),
+            );
+        }
         self.charge();
     }
 

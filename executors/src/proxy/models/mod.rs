@@ -138,14 +138,14 @@ pub(super) async fn call(server: &Arc<Server>, request: Request) -> Result<Respo
         admitted
             .map_err(|error| Refusal { status: StatusCode::PAYMENT_REQUIRED, ..refuse(&error.message) })?;
     }
-    let bill = Bill::open(server, models, &call, permit);
+    let bill = Bill::open(server, models, &call, body.len(), permit);
     let answer = pass_on(upstream, upstream.request(&head, path, std::mem::take(&mut call.body)), bill).await;
-    if call.is_paid {
-        let setback = setback_in(name, &answer);
-        if let Some(Setback::Busy { pause: Some(pause), .. }) = &setback {
+    // The bill notes the course of an accepted request, whose stream may have failed by now.
+    if let Some(setback) = setback_in(name, &answer).filter(|_| call.is_paid) {
+        if let Setback::Busy { pause: Some(pause), .. } = &setback {
             models.pauses.begin(quota, *pause);
         }
-        models.note(Some(&call.model), body.len(), setback);
+        models.note(Some(&call.model), body.len(), Some(setback));
     }
     answer
 }
@@ -201,7 +201,9 @@ async fn relay(
                 return None;
             }
         };
-        if !answer.status().is_success() {
+        if answer.status().is_success() {
+            bill.accept();
+        } else {
             bill.waive();
         }
         started.send(Ok(head_of(&answer))).ok();

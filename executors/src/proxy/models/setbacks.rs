@@ -4,6 +4,11 @@
 use std::time::Duration;
 
 use hyper::StatusCode;
+use serde_json::Value;
+
+/// The names of overloads and rate limits in the errors of Anthropic and OpenAI.
+const BUSY_ERRORS: [&str; 5] =
+    ["overloaded_error", "rate_limit_error", "rate_limit_exceeded", "server_is_overloaded", "slow_down"];
 
 /// Why a request got no answer from the model.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,6 +24,14 @@ pub(crate) enum Setback {
 /// Whether a status says that the same request may pass later. Anthropic's 529 means an overload.
 pub(crate) fn is_busy(status: u64) -> bool {
     matches!(status, 429 | 502..=504 | 529)
+}
+
+/// Whether an event says the same inside an answer that has begun with 200. Gemini's `code` is a status.
+pub(super) fn is_busy_event(event: &Value) -> bool {
+    let places = ["/error/type", "/error/code", "/response/error/code", "/code"];
+    places.iter().filter_map(|place| event.pointer(place)).any(|code| {
+        code.as_u64().is_some_and(is_busy) || code.as_str().is_some_and(|name| BUSY_ERRORS.contains(&name))
+    })
 }
 
 /// The requests of one process.
@@ -43,6 +56,21 @@ impl Work {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_overload_is_recognized_in_the_events_of_each_api() {
+        for (event, expected) in [
+            (r#"{"type":"error","error":{"type":"overloaded_error"}}"#, true),
+            (r#"{"type":"response.failed","response":{"error":{"code":"server_is_overloaded"}}}"#, true),
+            (r#"{"type":"error","code":"rate_limit_exceeded"}"#, true),
+            (r#"{"error":{"code":503,"status":"UNAVAILABLE"}}"#, true),
+            (r#"{"type":"error","error":{"type":"invalid_request_error"}}"#, false),
+            (r#"{"delta":{"text":"overloaded_error"},"response":{"error":null}}"#, false),
+        ] {
+            let event: Value = serde_json::from_str(event).unwrap();
+            assert_eq!(is_busy_event(&event), expected, "{event}");
+        }
+    }
 
     #[test]
     fn only_the_last_request_of_the_work_decides() {

@@ -4,6 +4,7 @@ use orc_internal::json_text;
 use serde_json::Value;
 
 use super::endpoints::Api;
+use super::setbacks::is_busy_event;
 
 /// A longer event is not parsed.
 const EVENT_BYTES_MAX: usize = 16 * 1024 * 1024;
@@ -50,6 +51,7 @@ pub(super) struct Usage {
     reported: Tokens,
     generated_bytes: usize,
     is_final: bool,
+    is_busy: bool,
     /// The tier of the request, until the answer names the one that has served it.
     pub(super) tier: &'static str,
 }
@@ -65,6 +67,7 @@ impl Usage {
             reported,
             generated_bytes: 0,
             is_final: false,
+            is_busy: false,
             tier: "",
         }
     }
@@ -97,6 +100,11 @@ impl Usage {
         self.is_final
     }
 
+    /// Whether the answer has reported an overload or a rate limit.
+    pub(super) fn is_busy(&self) -> bool {
+        self.is_busy
+    }
+
     /// The reported numbers, and estimates for those that are missing.
     pub(super) fn tokens(&self) -> Tokens {
         let estimate = |bytes: usize| (bytes.div_ceil(BYTES_PER_TOKEN) as u64).min(ESTIMATED_TOKENS_MAX);
@@ -112,6 +120,7 @@ impl Usage {
 
     fn observe(&mut self, event: &Value) {
         self.generated_bytes += generated_bytes(event);
+        self.is_busy |= is_busy_event(event);
         let tiers = ["/usage/speed", "/message/usage/speed", "/service_tier", "/response/service_tier"];
         self.tier = tiers.iter().find_map(|place| tier_of(event.pointer(place)?)).unwrap_or(self.tier);
         let places = ["/usage", "/message/usage", "/response/usage", "/usageMetadata"];
