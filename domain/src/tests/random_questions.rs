@@ -1,5 +1,5 @@
-//! Random histories in which tasks ask and park among all other commands. Besides the usual invariants, no
-//! question is stranded, parking uses no attempt, and no decision counts with a wrong digest.
+//! Random histories in which tasks ask, park and meet a busy model among all other commands. Besides the usual
+//! invariants, no question is stranded, waiting uses no attempt, and no decision counts with a wrong digest.
 
 use crate::tests::{
     histories::{Replicas, SeedReporter, finish, seeds},
@@ -15,14 +15,30 @@ fn random_questions_preserve_all_invariants() {
     let (seeds, mut continued) = (seeds(256), 0);
     for seed in seeds.clone() {
         let _reporter = SeedReporter(seed);
-        continued += history(&mut Rng(seed));
+        continued += history(&mut Rng(seed), false).continued;
     }
     assert!(continued > 0 || seeds.count() == 1, "some parked tasks continue");
 }
 
-/// Returns how many parked tasks were assigned again.
-fn history(rng: &mut Rng) -> usize {
-    let (mut replicas, mut continued) = (Replicas::new(), 0);
+#[test]
+fn random_outages_of_a_model_preserve_all_invariants() {
+    let (seeds, mut paused) = (seeds(256), 0);
+    for seed in seeds.clone() {
+        let _reporter = SeedReporter(seed);
+        paused += history(&mut Rng(seed), true).paused;
+    }
+    assert!(paused > 0 || seeds.count() == 1, "some tasks wait for their model");
+}
+
+struct Counts {
+    /// How many parked tasks were assigned again.
+    continued: usize,
+    /// How many attempts were withdrawn for a busy model.
+    paused: usize,
+}
+
+fn history(rng: &mut Rng, has_outages: bool) -> Counts {
+    let (mut replicas, mut continued, mut paused) = (Replicas::new(), 0, 0);
     let limits = ClusterConfig { runs_active_max: 3, tasks_running_max: 5, ..ClusterConfig::default() };
     let start = [Command::RaiseRules { to: Rules::LATEST }, Command::Configure(limits.into())];
     for command in start.into_iter().chain(finishing(&replicas.stable)) {
@@ -30,6 +46,9 @@ fn history(rng: &mut Rng) -> usize {
     }
     for next in (1_000..4_000).step_by(10) {
         replicas.clock = Timestamp(replicas.clock.0 + rng.below(100));
+        if has_outages && rng.chance(10) {
+            paused += usize::from(meet_busy_model(rng, &mut replicas).is_some());
+        }
         let state = &replicas.stable;
         let command = match rng.below(10) {
             0..4 => ask_or_park(rng, state),
@@ -57,7 +76,22 @@ fn history(rng: &mut Rng) -> usize {
     }
     finish(rng, &mut replicas);
     replicas.agree();
-    continued
+    Counts { continued, paused }
+}
+
+/// Lets a running attempt report a busy model. Returns `None` unless the attempt was withdrawn.
+fn meet_busy_model(rng: &mut Rng, replicas: &mut Replicas) -> Option<()> {
+    let running = replicas.stable.tasks.iter().filter_map(|(id, task)| {
+        Some((*id, task.assignment.as_ref()?.token, task.attempts, task.failures, task.withdrawn_count))
+    });
+    let (id, token, attempts, failures, withdrawn_count) = rng.pick(&running.collect::<Vec<_>>())?;
+    let failure = Failure::new("MODEL_BUSY", "it is overloaded");
+    let retry_after = rng.chance(30).then(|| Duration::from_millis(rng.below(20_000)));
+    replicas.apply(Command::FailTask { task: id, token, failure, retryable: true, retry_after }.into());
+    let task = replicas.stable.tasks.get(&id).filter(|task| task.withdrawn_count > withdrawn_count)?;
+    assert_eq!((task.attempts + 1, task.failures), (attempts, failures), "of {id}");
+    assert!(task.assignment.is_none() && task.retry_at.is_some(), "{task:?}");
+    Some(())
 }
 
 fn step_of(state: &State, task: TaskId) -> Option<&Step> {
