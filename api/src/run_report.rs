@@ -1,13 +1,10 @@
 //! The complete answer to `GET /runs/{id}`, which adds blocks, workspaces and variables to a [`RunView`].
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use serde::{Deserialize, Deserializer, Serialize, de::Error};
 
 use super::{GitView, Raw, RunView, StepView, Timestamp, WorkspaceView, trace::TraceContext};
-
-const GUESSED_MODELS_MAX: usize = 8;
-const MODEL_BYTES_MAX: usize = 128;
 
 /// A run with the details of its pipeline.
 #[derive(Clone, Debug, Serialize)]
@@ -52,8 +49,8 @@ pub struct RunReport {
     #[serde(default, rename = "stepCostsUsd", skip_serializing_if = "BTreeMap::is_empty")]
     pub step_costs_usd: BTreeMap<String, f64>,
     /// Up to 20 probable mistakes in the run's workflow, and steps that its repository may not use. Only
-    /// `GET /runs/{id}` has them, and a busy node may leave them out of its first answers. A further one says
-    /// if the cost is a guess.
+    /// `GET /runs/{id}` has them, and a busy node may leave them out of its first answers. If a part of
+    /// `costUsd` is a guess, a further one begins with `the cost is a guess`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
 }
@@ -116,14 +113,10 @@ impl RunReport {
         })
     }
 
-    /// A warning if the outputs of the steps show that a part of the cost is a guess.
+    /// Whether the warnings say that a part of the cost is a guess.
     #[must_use]
-    pub fn cost_warning(&self) -> Option<String> {
-        let paid = self.steps().filter(|step| self.step_costs_usd.contains_key(&step.id));
-        let outputs = paid.filter_map(|step| step.output.as_ref());
-        let models: BTreeSet<String> = outputs.flat_map(|output| guessed_models(output.get())).collect();
-        let models = Vec::from_iter(models.into_iter().take(GUESSED_MODELS_MAX));
-        (!models.is_empty()).then(|| crate::guessed_cost_warning(&models))
+    pub fn is_cost_guessed(&self) -> bool {
+        self.warnings.iter().any(|warning| warning.starts_with(crate::spending::GUESSED_COST))
     }
 
     /// The details of the step with this path, such as `build` or `tests.unit`.
@@ -131,23 +124,6 @@ impl RunReport {
     pub fn details(&self, path: &str) -> Option<&StepDetails> {
         self.pipeline.as_ref()?.details.get(path)
     }
-}
-
-/// Reads `agent.guessedModels`. An answer that has its own field `agent` can put anything there.
-fn guessed_models(output: &str) -> Vec<String> {
-    #[derive(Deserialize)]
-    struct Output {
-        agent: Agent,
-    }
-    #[derive(Deserialize)]
-    struct Agent {
-        #[serde(rename = "guessedModels")]
-        models: Vec<String>,
-    }
-    let mut models =
-        serde_json::from_str::<Output>(output).map(|output| output.agent.models).unwrap_or_default();
-    models.retain(|name| name.len() <= MODEL_BYTES_MAX && name.bytes().all(|byte| byte.is_ascii_graphic()));
-    models
 }
 
 // A derived implementation cannot read the raw JSON fields of a flattened struct.

@@ -120,11 +120,14 @@ pub struct TaskCost {
     pub cost_usd: f64,
 }
 
+/// The dashboard also recognizes the warning by this beginning.
+pub(crate) const GUESSED_COST: &str = "the cost is a guess";
+
 /// Explains that the worker has no prices for `models`, and how to add them.
 #[must_use]
 pub fn guessed_cost_warning(models: &[String]) -> String {
     format!(
-        "the cost is a guess, because the worker has no price for {}: add it with `orc worker --model-prices FILE`",
+        "{GUESSED_COST}, because the worker has no price for {}: add it with `orc worker --model-prices FILE`",
         models.join(", ")
     )
 }

@@ -63,8 +63,7 @@ fn left(row: &BudgetAccount) -> Option<String> {
 
 /// Formats the cost of a run, if it has one.
 pub(crate) fn run_cost(report: &orc_client::wire::RunReport) -> Option<String> {
-    let mark =
-        if report.cost_warning().is_some() { " (a guess: see `orc worker --model-prices`)" } else { "" };
+    let mark = if report.is_cost_guessed() { " (a guess: see `orc worker --model-prices`)" } else { "" };
     Some(format!("{}{mark}", dollars(report.cost_usd?)))
 }
 

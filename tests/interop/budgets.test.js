@@ -73,7 +73,7 @@ test("a cost without a budget counts for its steps and its run, even after their
   await eventually(series, async () => (await cluster.request("GET", "/../../metrics")).text.includes(series));
 });
 
-test("the cost of a model without a price is marked as a guess, also inside a block", async (t) => {
+test("the cost of a model without a price is marked as a guess, also for the runs above it", async (t) => {
   const caller = CALLER.replace("seq 200", "seq 1").replace("$ANTHROPIC_MODEL", "mine");
   await startAgents(t, "recent", () => ({ text: "Done" }), ["--allow=agent", `--agent=guesser=${caller}`]);
   const steps = [{ id: "work", agent: { provider: "guesser", prompt: "Work" } }];
@@ -81,6 +81,10 @@ test("the cost of a model without a price is marked as a guess, also inside a bl
   const { warnings } = await cluster.call("GET", `/runs/${id}`);
   assert.match(String(warnings), /a guess, because the worker has no price for mine: .*--model-prices/);
   assert.match(await orc("runs", "get", id), /cost: \$0\.66 \(a guess/);
+
+  await cluster.call("POST", "/workflows", { name: "guessing", sandbox: true, steps: [{ ...steps[0], foreach: { items: [1] } }] });
+  const parent = await runToEnd({ steps: [{ id: "call", workflow: "guessing" }] });
+  assert.match(await orc("runs", "get", parent.id), /cost: \$[\d.]+ \(a guess/);
 });
 
 test("an approval lets a stopped agent continue, and a rejection fails it", async (t) => {

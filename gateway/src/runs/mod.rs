@@ -63,7 +63,7 @@ pub async fn get(gateway: Arc<Gateway>, call: Call) -> Answered {
     let run = gateway.run(id).await?;
     let mut report = gateway.report(&run).await?;
     report.warnings = gateway.cluster.run_warnings(&run).await?;
-    report.warnings.extend(report.cost_warning());
+    report.warnings.extend(gateway.cluster.cost_warning(run).await?);
     Ok(Reply::json(&report))
 }
 
