@@ -43,7 +43,7 @@ impl WorkflowFile {
     }
 
     /// Whether the file is valid, and has a trigger for this push or pull request. Ignores `paths`.
-    pub(super) fn has_trigger(&self, change: &Git) -> bool {
+    pub(in crate::repositories) fn has_trigger(&self, change: &Git) -> bool {
         self.compiled.as_ref().is_ok_and(|compiled| compiled.triggers.of_change(change).is_some())
     }
 }
@@ -137,7 +137,9 @@ fn compile(
     without_pieces(paths, files).into_iter().map(compile).collect()
 }
 
-async fn off_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, HostError> {
+pub(super) async fn off_thread<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, HostError> {
     let aborted = |_| {
         HostError::Invalid("the compiler stopped on this commit's files: see the leader's log".to_owned())
     };

@@ -1,6 +1,7 @@
 //! The leader's job that turns changes of repositories into runs. This file decides which repository gets a
 //! turn. A repository has a task only during its turn, and never two turns at once.
 
+mod agents;
 mod compare;
 mod deployments;
 mod failures;

@@ -33,11 +33,13 @@ pub(super) struct Commit {
     pub(super) source: Option<Text>,
     /// Whether the message of a push asks for no run.
     pub(super) skips_ci: bool,
+    /// Whether it is the head of a pull request from an agent's branch of the repository itself.
+    pub(super) is_of_agent: bool,
 }
 
 impl Commit {
     pub(super) fn new(git: GitOrigin) -> Commit {
-        Commit { git, before: None, source: None, skips_ci: false }
+        Commit { git, before: None, source: None, skips_ci: false, is_of_agent: false }
     }
 }
 
@@ -170,14 +172,18 @@ impl Turn<'_> {
         let is_of_agent = branch.starts_with(GitOrigin::AGENT_BRANCHES);
         git.trust =
             self.repository.settings.trust_of(self.service.cluster.rules(), &git, is_fork || is_of_agent);
-        git.needs_approval = !matches!(pending.change, RefChange::Approved { .. })
-            && (is_of_agent || is_fork && !self.may_sender_write(&pending.change).await?);
+        git.needs_approval = is_fork
+            && !matches!(pending.change, RefChange::Approved { .. })
+            && (is_of_agent || !self.may_sender_write(&pending.change).await?);
         // Any reader can open pull requests, so their files stay unread. A manual run has a caller with rights.
-        git.is_approval_run = is_fork
-            && git.needs_approval
+        git.is_approval_run = git.needs_approval
             && pending.change != RefChange::Requested
             && self.service.cluster.rules().has(RuleChange::ForksAreReadAfterApproval);
-        Ok(Resolved::Commit(Box::new(Commit { source: Some(branch.into()), ..Commit::new(git) })))
+        Ok(Resolved::Commit(Box::new(Commit {
+            source: Some(branch.into()),
+            is_of_agent: is_of_agent && !is_fork,
+            ..Commit::new(git)
+        })))
     }
 
     async fn may_sender_write(&self, change: &RefChange) -> Result<bool, HostError> {

@@ -57,8 +57,13 @@ impl Turn<'_> {
         if commit.git.is_approval_run {
             return self.ask_for_approval(pending, commit).await;
         }
-        let files = match self.workflow_files(&commit.git.sha).await {
-            Err(HostError::Invalid(message)) => {
+        let files = if commit.is_of_agent {
+            self.files_for_agent(&commit.git).await
+        } else {
+            self.workflow_files(&commit.git.sha).await.map_err(RepositoryError::from)
+        };
+        let files = match files {
+            Err(RepositoryError::Host(HostError::Invalid(message))) => {
                 let git = GitOrigin { path: FOLDER.into(), ..commit.git.clone() };
                 self.start_failed(pending, &git, "INVALID_DEFINITION", &message).await?;
                 return Ok(None);
@@ -76,7 +81,8 @@ impl Turn<'_> {
             let wanted = pending.file.as_deref().unwrap_or("for this event in .orc/");
             reasons.push(format!("the commit has no workflow file {wanted}"));
         }
-        for (file, git, details) in starts {
+        for (file, mut git, details) in starts {
+            git.needs_approval |= commit.is_of_agent && file.has_open_network();
             self.start(pending, &git, file, &details).await?;
         }
         // "Skipped" comes last, so that the commit is never green before its other files have a status.

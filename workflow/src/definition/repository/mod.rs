@@ -105,6 +105,17 @@ impl Compiler<'_> {
         self.bundle(Bundler::of_commit(path, files), bytes, mark).result
     }
 
+    /// Compiles a definition's source again, with `sandbox: true` at its top unless it has a `sandbox` there.
+    pub fn sandboxed(&self, source: &str) -> Result<Compiled, DefinitionErrors> {
+        let mut reader = self.reader();
+        let Some(mut root) = super::parse(source, DEPTH_MAX, &mut reader.report) else {
+            return Err(DefinitionErrors::of(reader.report));
+        };
+        bundle::field(&mut root, "sandbox", Value::Bool(true));
+        super::normalize::normalize(&mut root);
+        super::document::compile(&mut reader, &root)
+    }
+
     /// Like [`Compiler::file`], but reads a file in [`FOLDER`] as its commit would.
     pub fn file_of_clone(&self, path: &Path, bytes: &[u8]) -> Result<Compiled, DefinitionErrors> {
         self.check_file_of_clone(path, bytes).result

@@ -33,6 +33,19 @@ fn the_nearest_sandbox_counts_and_the_agents_of_a_repository_have_one() {
 }
 
 #[test]
+fn a_source_gets_a_sandbox_unless_it_has_chosen_one() {
+    let config = orc_domain::ClusterConfig::default();
+    for (top, hosts) in
+        [("", json!([])), ("sandbox: { hosts: [a] }", json!(["a"])), ("sandbox: false", Value::Null)]
+    {
+        let written = compiled(&file(&format!("checkout: true\n{top}"), "run: x")).definition;
+        let again = crate::definition::Compiler::new(&config).sandboxed(written.source.as_str());
+        let definition = again.unwrap().definition;
+        assert_eq!(task(&definition.steps[0]).1["orc.setup"]["sandbox"]["hosts"], hosts, "{top}");
+    }
+}
+
+#[test]
 fn a_sandbox_that_cannot_work_as_written_is_refused() {
     for (step, expected) in [
         ("run: x, sandbox: [a]", "must be true, false or"),
