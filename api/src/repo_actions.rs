@@ -16,7 +16,8 @@ pub const GET_ISSUE: &str = "repo.get_issue";
 
 /// The error code for an outage or a rate limit of the host. The action may have had its effect.
 pub const HOST_UNAVAILABLE: &str = "HOST_UNAVAILABLE";
-/// The error code of a merge that the host does not allow now.
+/// The error code of a merge that is not allowed now. A node marks it as retryable while a status or a required
+/// review is pending.
 pub const MERGE_REFUSED: &str = "MERGE_REFUSED";
 
 /// The body of `POST /tasks/{id}/repository`. The node reads the action and its arguments from the task.
@@ -27,7 +28,8 @@ pub const MERGE_REFUSED: &str = "MERGE_REFUSED";
 pub struct RepoAction {
     /// The fencing token of the attempt.
     pub token: u64,
-    /// For `repo.pull_request`, the id of the commit that the worker has built.
+    /// For `repo.pull_request`, the id of the commit that the worker has built. Without it, the output only has the
+    /// `author` that the commit should get.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub commit: Option<String>,
     /// The new objects of that commit, as a pack of git in Base64.

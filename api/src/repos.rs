@@ -178,6 +178,9 @@ pub struct RepoView {
     /// The address of the badge, if it is public.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub badge_url: Option<String>,
+    /// Only after a change of `grantActions`: the granted actions that the token cannot carry out.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// What the runs of a repository may use, unless they come from a fork.

@@ -20,6 +20,10 @@ const OUTAGE_MAX: Duration = Duration::from_secs(300);
 /// A host refuses a merge while it examines a new commit.
 const EXAMINATION_MAX: Duration = Duration::from_secs(60);
 const PAUSE_MIN: Duration = Duration::from_secs(1);
+const PAUSE_MAX: Duration = Duration::from_secs(60);
+/// The time that a waiting merge keeps for its last call, so that it fails with its reason and not by its timeout.
+const RESERVE: Duration = Duration::from_secs(5);
+const AUTHOR_DEFAULT: &str = "orc <orc@noreply.invalid>";
 
 pub(crate) fn register(worker: Worker) -> Worker {
     [PULL_REQUEST, MERGE, COMMENT, GET_ISSUE]
@@ -35,8 +39,9 @@ async fn handle(ctx: TaskCtx, payload: Value) -> Result<Value, TaskError> {
     let mut request = RepoAction::default();
     request.token = ctx.token();
     if ctx.action() == PULL_REQUEST {
+        let author = ctx.alive_while(Box::pin(author(&ctx, client, &request))).await?;
         let (sha, pack) = tokio::select! {
-            built = ctx.alive_while(Box::pin(build(&ctx, client, &payload))) => built?,
+            built = ctx.alive_while(Box::pin(build(&ctx, client, &payload, &author))) => built?,
             () = ctx.cancelled() => return Err(TaskError::cancelled("the attempt was stopped")),
         };
         (request.commit, request.pack) = (Some(sha), Some(STANDARD.encode(pack)));
@@ -52,7 +57,21 @@ async fn handle(ctx: TaskCtx, payload: Value) -> Result<Value, TaskError> {
     Ok(output)
 }
 
-async fn build(ctx: &TaskCtx, client: &Client, payload: &Value) -> Result<(String, Vec<u8>), TaskError> {
+async fn author(ctx: &TaskCtx, client: &Client, request: &RepoAction) -> Result<String, TaskError> {
+    let output = match perform(ctx, client, request).await {
+        // An older node refuses a call without a commit. Any other mistake appears again in the next call.
+        Err(error) if error.code == codes::INVALID_PAYLOAD => Value::Null,
+        answer => answer?,
+    };
+    Ok(output["author"].as_str().unwrap_or(AUTHOR_DEFAULT).to_owned())
+}
+
+async fn build(
+    ctx: &TaskCtx,
+    client: &Client,
+    payload: &Value,
+    author: &str,
+) -> Result<(String, Vec<u8>), TaskError> {
     let change = Change::deserialize(&payload["change"]).map_err(|error| {
         invalid(&format!("`change` must be the output `change` of an agent step: {error}"))
     })?;
@@ -79,13 +98,15 @@ async fn build(ctx: &TaskCtx, client: &Client, payload: &Value) -> Result<(Strin
         return Err(TaskError::permanent("EMPTY_CHANGE", message));
     }
     let (sha, pack) =
-        commit::build(ctx, &change, patch, payload["title"].as_str().unwrap_or_default()).await?;
+        commit::build(ctx, &change, patch, author, payload["title"].as_str().unwrap_or_default()).await?;
     if pack.len() > RepoAction::PACK_BYTES_MAX { Err(too_large()) } else { Ok((sha, pack)) }
 }
 
 /// A stopped attempt finishes its call, so that its output has the result on the host.
 async fn perform(ctx: &TaskCtx, client: &Client, request: &RepoAction) -> Result<Value, TaskError> {
     let (began, mut is_in_doubt) = (Instant::now(), false);
+    // The time spent on statuses and reviews does not count toward the other limits.
+    let mut last_pending = began;
     if ctx.action() == MERGE {
         ctx.leave(&json!({"merged": null}));
     }
@@ -98,15 +119,22 @@ async fn perform(ctx: &TaskCtx, client: &Client, request: &RepoAction) -> Result
             }
             Err(error) => return Err(transfer_failed(error)),
         };
-        let Some(ErrorBody { code, message, .. }) = error else { return Ok(output) };
+        let Some(ErrorBody { code, message, retryable }) = error else { return Ok(output) };
+        let pause = (began.elapsed() / 5).clamp(PAUSE_MIN, PAUSE_MAX);
         let patience = match code.as_str() {
             HOST_UNAVAILABLE => OUTAGE_MAX,
             MERGE_REFUSED => EXAMINATION_MAX,
             _ => Duration::ZERO,
         };
+        let is_over = if code == MERGE_REFUSED && retryable == Some(true) {
+            last_pending = Instant::now();
+            ctx.time_left().is_some_and(|left| left < pause + RESERVE)
+        } else {
+            last_pending.elapsed() >= patience
+        };
         // The host may still be working on a call whose answer was lost.
         is_in_doubt |= output.is_null();
-        if is_last || began.elapsed() >= patience {
+        if is_last || is_over {
             if !is_in_doubt || output["merged"] == true {
                 ctx.leave(&output);
             }
@@ -114,7 +142,7 @@ async fn perform(ctx: &TaskCtx, client: &Client, request: &RepoAction) -> Result
         }
         ctx.log_to(&LogStream::System, format!("Waiting for the host: {message}"));
         tokio::select! {
-            () = tokio::time::sleep(PAUSE_MIN.max(began.elapsed() / 5)) => {}
+            () = tokio::time::sleep(pause) => {}
             () = ctx.cancelled() => {}
         }
     }

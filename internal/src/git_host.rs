@@ -121,9 +121,30 @@ pub trait GitHosts: Send + Sync {
     /// `None` if the commit has no parent.
     fn first_parent<'a>(&'a self, remote: &'a Remote, sha: &'a str) -> Answer<'a, Option<String>>;
 
-    /// Fails with [`HostError::Invalid`] if the host refuses, which it does if the head or the base has moved.
-    /// Only a fast-forward compares the base.
-    fn merge<'a>(&'a self, remote: &'a Remote, merge: Merge<'a>) -> Answer<'a, ()>;
+    /// The host refuses if the head has moved. Only a fast-forward also compares the base.
+    fn merge<'a>(&'a self, remote: &'a Remote, merge: Merge<'a>) -> Answer<'a, MergeResult>;
+
+    /// The newest status of each name that any system has given a commit. GitLab keeps some statuses with
+    /// the pull request whose head the commit is.
+    fn commit_statuses<'a>(
+        &'a self,
+        remote: &'a Remote,
+        sha: &'a str,
+        pull_request: Option<u64>,
+    ) -> Answer<'a, Vec<CommitStatus>>;
+
+    /// The submitted reviews of a pull request, oldest first. Any reader can write one.
+    fn reviews<'a>(&'a self, remote: &'a Remote, number: u64) -> Answer<'a, Vec<Review>>;
+
+    /// Fails with [`HostError::Invalid`] unless the branch is at the commit `sha`.
+    fn delete_branch<'a>(&'a self, remote: &'a Remote, branch: &'a str, sha: &'a str) -> Answer<'a, ()>;
+
+    /// Fails with [`HostError::Permission`] if the token may push to no branch.
+    fn check_push<'a>(&'a self, remote: &'a Remote) -> Answer<'a, ()>;
+
+    /// The token's account as the author of a commit, in the form `NAME <ADDRESS>`. `None` if the token may not
+    /// read its account.
+    fn author<'a>(&'a self, remote: &'a Remote) -> Answer<'a, Option<String>>;
 }
 
 /// A long answer of a host. Dropping it ends the transfer.
@@ -373,6 +394,45 @@ pub enum MergeMethod {
     FastForward,
     Merge,
     Squash,
+}
+
+/// Each text is the host's reason.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum MergeResult {
+    Merged,
+    /// A required status or review is missing.
+    Pending(String),
+    /// The host's rules forbid this method, but may allow another one.
+    MethodRefused(String),
+    /// Any other refusal. A host also refuses while it examines a new commit.
+    Refused(String),
+}
+
+/// The result of one check of a commit, which may come from another CI system.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct CommitStatus {
+    pub name: String,
+    pub state: SentState,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Review {
+    pub author: String,
+    pub verdict: ReviewVerdict,
+    /// The commit that the author saw. GitLab does not name it.
+    pub commit: Option<String>,
+    pub body: String,
+    /// Whether Gitea counts it for the rules of the branch. The author of any other review may still be a writer.
+    pub is_official: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ReviewVerdict {
+    Approved,
+    ChangesRequested,
+    /// Leaves the author's earlier verdict in force.
+    Commented,
+    Dismissed,
 }
 
 /// A status that a host has received.

@@ -154,6 +154,7 @@ pub(crate) async fn run(global: &Global, out: &Out, command: RepoCommand) -> Res
         RepoCommand::Set { name, settings } => {
             let settings = settings.request()?;
             let repo = with_timeout(global, async { Ok(repos.set(&name, &settings).await?) }).await?;
+            repo.warnings.iter().for_each(|warning| crate::output::note(&format!("warning: {warning}")));
             out.item(&repo, &name, || text::details(&repo, out))
         }
         RepoCommand::Env(command) => env::run(global, out, &repos, command).await,

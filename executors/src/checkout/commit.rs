@@ -8,13 +8,12 @@ use orc_client::{TaskCtx, TaskError};
 
 use super::{Commit, fetch::Fetch, git, source::Source};
 
-const AUTHOR: &str = "orc <orc@noreply.invalid>";
-
 /// Returns the id of the commit, and a pack with its new objects. Each attempt of a run gets the same id.
 pub(crate) async fn build(
     ctx: &TaskCtx,
     change: &Change,
     patch: &[u8],
+    author: &str,
     message: &str,
 ) -> Result<(String, Vec<u8>), TaskError> {
     let failed =
@@ -32,7 +31,7 @@ pub(crate) async fn build(
     }
     let seconds = ctx.setup().and_then(|setup| setup.requested_at).unwrap_or_default().0 / 1000;
     let (person, base, message) =
-        (format!("{AUTHOR} {seconds} +0000"), &change.base, message.trim().replace('\0', ""));
+        (format!("{author} {seconds} +0000"), &change.base, message.trim().replace('\0', ""));
     let object = format!("tree {tree}\nparent {base}\nauthor {person}\ncommitter {person}\n\n{message}\n");
     pack(folder, base, &object).await.map_err(failed)
 }

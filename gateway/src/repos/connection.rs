@@ -204,6 +204,7 @@ impl Gateway {
                 Err(error) => report.warnings.push(format!("the hook was not tested: {error}")),
             }
         }
+        report.warnings.extend(self.repositories.push_warning(&row).await);
         report.repo = self.show_repository(row).await?;
         Ok(report)
     }

@@ -39,7 +39,11 @@ pub async fn change(gateway: Arc<Gateway>, call: Call) -> Answered {
     }
     let expect = Expect::Version(row.version);
     let (row, accepted) = gateway.put_repository(&call, &row.name, settings, sealed, expect).await?;
-    Ok(Reply::json(&gateway.show_repository(row).await?).rev(accepted.rev).replayed(accepted.replayed))
+    let mut view = gateway.show_repository(row.clone()).await?;
+    if changes.grant_actions.is_some() {
+        view.warnings.extend(gateway.repositories.push_warning(&row).await);
+    }
+    Ok(Reply::json(&view).rev(accepted.rev).replayed(accepted.replayed))
 }
 
 /// Applies the changes, and checks the result.

@@ -2,17 +2,19 @@
 
 use std::time::Duration;
 
-use orc_api::paths;
+use orc_api::{paths, repo_actions::PULL_REQUEST};
 use orc_domain::{
     DeliverySource, DeliveryVia, HostKind, Rejection, Repository, RepositoryRejection, RepositorySettings,
-    Text,
+    Text, pattern::covers,
 };
+use orc_internal::git_host::HostError;
 
 use super::{Repositories, RepositoryError, client_kind, remote_with, stored_kind};
 use crate::secrets::RepositoryCredentials;
 
 /// Takes the place of the workflow in the path of a hook. No workflow can have this name.
 const HOOK_OWNER: &str = "_repos";
+const PUSH_CHECK_WITHIN: Duration = Duration::from_secs(5);
 const TEST_DELIVERY_WITHIN: Duration = Duration::from_secs(10);
 
 pub struct ConnectRequest {
@@ -177,6 +179,21 @@ impl Repositories {
             delivery.via == DeliveryVia::Hook && delivery.received_at >= since
         });
         Ok(found.await?.is_some())
+    }
+
+    /// Warns if runs may open pull requests, but the token may not push. The first push comes after a paid agent.
+    pub async fn push_warning(&self, repository: &Repository) -> Option<String> {
+        let RepositorySettings { host, grants, .. } = &repository.settings;
+        if *host == HostKind::Git || !grants.actions.iter().any(|pattern| covers(pattern, PULL_REQUEST)) {
+            return None;
+        }
+        let (hosts, remote) = (self.hosts().ok()?, self.remote(repository).ok()?);
+        let checked = tokio::time::timeout(PUSH_CHECK_WITHIN, hosts.check_push(&remote)).await;
+        let Ok(Err(HostError::Permission(cause))) = checked else { return None };
+        let name = &repository.name;
+        Some(format!(
+            "{PULL_REQUEST} will fail, because {cause}. Store such a token with `orc repo repair {name}`"
+        ))
     }
 
     /// Deletes the hook.

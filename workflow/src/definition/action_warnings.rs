@@ -104,7 +104,7 @@ fn mismatch(kind: Kind, node: &Node) -> Option<String> {
         }
         Kind::Approval => (
             false,
-            "the whole output of an approval step, such as `${{ steps.ask.outputs }}`: a written value merges \
+            "the whole output of an approval step, such as `${{ steps.ask.outputs }}`: the step fails \
              without a person's decision",
         ),
     };

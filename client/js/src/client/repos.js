@@ -15,6 +15,7 @@ import { listItems } from './polling.js';
  * @property {Verdict} [verdict] Of the default branch.
  * @property {RepositorySchedule[]} [schedules]
  * @property {string} [badgeUrl]
+ * @property {string[]} [warnings]
  * @property {Delivery} [lastDelivery]
  */
 

@@ -13,6 +13,7 @@ export type Repository = {
     verdict?: Verdict;
     schedules?: RepositorySchedule[];
     badgeUrl?: string;
+    warnings?: string[];
     lastDelivery?: Delivery;
 };
 export type RepositorySchedule = {

@@ -16,6 +16,8 @@ use crate::git_hosts::host::{Failure, items};
 
 pub(super) const REPOSITORIES: &str = "repositories";
 pub(super) const REQUESTS: &str = "pulls";
+pub(super) const REVIEWS: &str = "reviews";
+pub(super) const LOGIN_FIELD: &str = "login";
 pub(super) const CHANGED_FILES: &str = "files";
 pub(super) const FILE_PATH_FIELDS: [&str; 2] = ["filename", "previous_filename"];
 pub(super) const DRAFT_FIELDS: [&str; 3] = ["body", "head", "base"];
@@ -150,7 +152,7 @@ struct RequestDetails {
 
 pub(super) fn proposal(answer: &Value, request: PullRequest) -> Result<Proposal, Malformed> {
     let RequestDetails { state, body, merged, merge_commit_sha, mergeable_state, .. } = read(answer)?;
-    let is_mergeable = matches!(mergeable_state.as_deref(), Some("clean" | "unstable" | "has_hooks"));
+    let is_mergeable = matches!(mergeable_state.as_deref(), Some("clean" | "has_hooks"));
     Ok(Proposal {
         body: body.unwrap_or_default(),
         is_open: !merged && state != "closed",

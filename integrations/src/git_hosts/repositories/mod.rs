@@ -19,8 +19,10 @@ mod locate;
 mod pages;
 mod plain;
 mod proposals;
+mod pushes;
 mod refs;
 mod rest;
+mod reviews;
 mod statuses;
 
 use std::{
@@ -33,9 +35,9 @@ use orc_client::wire::{ReadRepository, Timestamp};
 use orc_internal::{
     commit_status::{Shown, Status, one_line},
     git_host::{
-        Answer, Comment, CommitInfo, Delivery, Diff, Draft, GitHosts, Heads, HostError, HostKind, Identity,
-        Issue, Labeling, Merge, Proposal, PullRequest, Push, Remote, SentStatus, StatusPlace, Thread,
-        Transfer,
+        Answer, Comment, CommitInfo, CommitStatus, Delivery, Diff, Draft, GitHosts, Heads, HostError,
+        HostKind, Identity, Issue, Labeling, Merge, MergeResult, Proposal, PullRequest, Push, Remote, Review,
+        SentStatus, StatusPlace, Thread, Transfer,
     },
 };
 
@@ -337,8 +339,33 @@ impl GitHosts for Hosts {
         Box::pin(async move { self.hosted(remote).await?.first_parent(checked(sha)?).await })
     }
 
-    fn merge<'a>(&'a self, remote: &'a Remote, merge: Merge<'a>) -> Answer<'a, ()> {
+    fn merge<'a>(&'a self, remote: &'a Remote, merge: Merge<'a>) -> Answer<'a, MergeResult> {
         Box::pin(async move { self.hosted(remote).await?.merge(self.http()?, merge).await })
+    }
+
+    fn commit_statuses<'a>(
+        &'a self,
+        remote: &'a Remote,
+        sha: &'a str,
+        pull_request: Option<u64>,
+    ) -> Answer<'a, Vec<CommitStatus>> {
+        Box::pin(async move { self.hosted(remote).await?.commit_statuses(checked(sha)?, pull_request).await })
+    }
+
+    fn reviews<'a>(&'a self, remote: &'a Remote, number: u64) -> Answer<'a, Vec<Review>> {
+        Box::pin(async move { self.hosted(remote).await?.reviews(number).await })
+    }
+
+    fn delete_branch<'a>(&'a self, remote: &'a Remote, branch: &'a str, sha: &'a str) -> Answer<'a, ()> {
+        Box::pin(async move { self.hosted(remote).await?.delete_branch(self.http()?, branch, sha).await })
+    }
+
+    fn check_push<'a>(&'a self, remote: &'a Remote) -> Answer<'a, ()> {
+        Box::pin(async move { self.hosted(remote).await?.check_push(self.http()?).await })
+    }
+
+    fn author<'a>(&'a self, remote: &'a Remote) -> Answer<'a, Option<String>> {
+        Box::pin(async move { self.hosted(remote).await?.author().await })
     }
 }
 

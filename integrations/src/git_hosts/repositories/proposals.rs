@@ -1,47 +1,31 @@
-//! Pushes a commit with git's own protocol, and opens, edits and merges its pull request. See decision 079.
+//! Opens, edits and merges a pull request. See decision 079.
 
-use orc_internal::git_host::{Draft, HostError, Merge, Proposal, PullRequest, Push};
+use orc_internal::git_host::{Draft, HostError, Merge, MergeResult, Proposal, PullRequest, Push};
 use reqwest::{Client, Method, StatusCode};
 use serde_json::{Value, json};
-use sha2::{Digest, Sha256};
 
 use super::{
     answers::field,
-    checked,
-    checkout::git_request,
-    first_line,
+    pushes::empty_pack,
     rest::{Need, Repository, by_host},
-    unavailable,
 };
 use crate::git_hosts::host::{Failure, optional};
 
 const ANSWER_BYTES_MAX: usize = 64 * 1024;
-const EMPTY_PACK: &[u8] = b"PACK\0\0\0\x02\0\0\0\0";
-const EMPTY_PACK_SHA1: &str = "029d08823bd8a8eab510ad6ac75c823cfd3ed31e";
+/// The states of GitHub and GitLab that a status or a reviewer can end.
+const PENDING_STATES: [&str; 7] = [
+    "blocked",
+    "unstable",
+    "ci_must_pass",
+    "ci_still_running",
+    "status_checks_must_pass",
+    "not_approved",
+    "discussions_not_resolved",
+];
+/// A refused merge has no code for its reason.
+const PENDING_WORDS: [&str; 3] = ["status check", "approv", "review"];
 
 impl Repository<'_> {
-    pub(super) async fn push(&self, http: &Client, push: Push<'_>) -> Result<(), HostError> {
-        let (remote, branch, new) = (&self.remote, push.branch, checked(push.new)?);
-        let absent = "0".repeat(new.len());
-        let old = push.old.map(checked).transpose()?.unwrap_or(&absent);
-        let format = if new.len() == 64 { " object-format=sha256" } else { "" };
-        let command = format!("{old} {new} refs/heads/{branch}\0 report-status{format}");
-        let mut body = format!("{:04x}{command}0000", command.len() + 4).into_bytes();
-        body.extend(push.pack);
-        let request = git_request(http, remote, "receive-pack").body(body);
-        let answer = self.account.api.download(&remote.clone_url, request, ANSWER_BYTES_MAX).await;
-        let (_, _, report) = answer.map_err(|failure| self.explain(Need::Changes, failure))?;
-        let (report, service) = (String::from_utf8_lossy(&report), self.service);
-        match report.split_once(&format!("ng refs/heads/{branch} ")) {
-            Some((_, reason)) => Err(HostError::Invalid(format!(
-                "{service} refused the push to {branch} ({}): check the rules that protect this branch",
-                first_line(reason)
-            ))),
-            None if report.contains(&format!("ok refs/heads/{branch}")) => Ok(()),
-            None => Err(unavailable(format!("{service} did not confirm the push to {branch}"))),
-        }
-    }
-
     pub(super) async fn proposal(&self, number: u64) -> Result<Proposal, HostError> {
         let answer = self.get(&[self.requests_path(), &number.to_string()], &[]).await;
         let found = optional(answer).map_err(|failure| self.explain(Need::PullRequests, failure))?;
@@ -78,52 +62,95 @@ impl Repository<'_> {
         Ok((number, field::<String>(&saved, link).unwrap_or_default()))
     }
 
-    pub(super) async fn merge(&self, http: &Client, merge: Merge<'_>) -> Result<(), HostError> {
+    pub(super) async fn merge(&self, http: &Client, merge: Merge<'_>) -> Result<MergeResult, HostError> {
         let (request, sha) = (&merge.proposal.request, merge.commit);
         // The token of an administrator could otherwise pass the host's own rules.
         if let Some(obstacle) = &merge.proposal.obstacle {
-            return Err(HostError::Invalid(format!("{} reports the state `{obstacle}`", self.service)));
+            let cause = format!("{} reports the state `{obstacle}`", self.service);
+            let is_pending = PENDING_STATES.contains(&obstacle.as_str());
+            return Ok(if is_pending { MergeResult::Pending(cause) } else { MergeResult::Refused(cause) });
         }
         let Some((method, body)) = by_host!(self.service, merge_call(merge.method, sha)) else {
             // The host has no call that compares the base. It marks the pull request as merged after a push.
             let push =
                 Push { branch: &request.base, old: Some(merge.parent), new: sha, pack: empty_pack(sha) };
-            return self.push(http, push).await;
+            return match self.push(http, push).await {
+                Ok(()) => Ok(MergeResult::Merged),
+                Err(HostError::Invalid(cause) | HostError::Permission(cause)) => {
+                    Ok(MergeResult::MethodRefused(cause))
+                }
+                Err(error) => Err(error),
+            };
         };
         self.request_merge(method, request, &body).await
     }
 
-    async fn request_merge(&self, method: Method, pull: &PullRequest, body: &Value) -> Result<(), HostError> {
+    async fn request_merge(
+        &self,
+        method: Method,
+        pull: &PullRequest,
+        body: &Value,
+    ) -> Result<MergeResult, HostError> {
         let url = self.url(&[self.requests_path(), &pull.number.to_string(), "merge"], &[]);
         let request = self.account.request(method, url).json(body);
-        let cause = match self.account.api.download(&self.account.budget, request, ANSWER_BYTES_MAX).await {
-            Ok(_) => return Ok(()),
-            Err(Failure::Denied { status, message }) if matches!(status.as_u16(), 405 | 406) => message,
+        let quoted = |message: &str| {
+            format!("{} answered `{}`", self.service, message.replace(&self.remote.token, "***"))
+        };
+        match self.account.api.download(&self.account.budget, request, ANSWER_BYTES_MAX).await {
+            Ok(_) => Ok(MergeResult::Merged),
+            Err(Failure::Denied { status, message }) if matches!(status.as_u16(), 405 | 406) => {
+                Ok(refusal(quoted(&message)))
+            }
             // GitLab also gives this answer to a valid token.
             Err(Failure::Denied { status: StatusCode::UNAUTHORIZED, .. })
                 if self.describe().await.is_ok() =>
             {
-                return Err(HostError::Permission(format!(
+                Err(HostError::Permission(format!(
                     "the token's role may not merge into {}: raise the role, or change the protection of the branch",
                     pull.base
-                )));
+                )))
             }
-            Err(Failure::Outage(message)) if message.starts_with("409") => message,
-            Err(failure) => return Err(self.explain(Need::Changes, failure)),
-        };
-        Err(HostError::Invalid(format!(
-            "{} answered `{}`",
-            self.service,
-            cause.replace(&self.remote.token, "***")
-        )))
+            Err(Failure::Outage(message)) if message.starts_with("409") => {
+                Ok(MergeResult::Refused(quoted(&message)))
+            }
+            // An older Gitea does not know every method.
+            Err(Failure::Refused(message)) => Ok(MergeResult::MethodRefused(quoted(&message))),
+            Err(failure) => Err(self.explain(Need::Changes, failure)),
+        }
     }
 }
 
-/// `sha` is any id of the repository. Its length tells the hash function.
-fn empty_pack(sha: &str) -> Vec<u8> {
-    let checksum = match sha.len() {
-        64 => Sha256::digest(EMPTY_PACK).to_vec(),
-        _ => hex::decode(EMPTY_PACK_SHA1).expect("the constant is hexadecimal"),
-    };
-    [EMPTY_PACK, checksum.as_slice()].concat()
+fn refusal(cause: String) -> MergeResult {
+    if PENDING_WORDS.iter().any(|words| cause.contains(*words)) {
+        MergeResult::Pending(cause)
+    } else if cause.contains("not allowed") {
+        MergeResult::MethodRefused(cause)
+    } else {
+        MergeResult::Refused(cause)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_refusal_tells_whether_to_wait_or_to_try_another_method() {
+        for text in [
+            "Not all required status checks successful",
+            "Does not have enough approvals",
+            "At least 1 approving review is required.",
+        ] {
+            assert_eq!(refusal(text.to_owned()), MergeResult::Pending(text.to_owned()));
+        }
+        for text in [
+            "fast-forward-only is not allowed an allowed merge style for this repository",
+            "Merge commits are not allowed on this repository.",
+        ] {
+            assert_eq!(refusal(text.to_owned()), MergeResult::MethodRefused(text.to_owned()));
+        }
+        for text in ["Please try again later", "405 Method Not Allowed"] {
+            assert_eq!(refusal(text.to_owned()), MergeResult::Refused(text.to_owned()));
+        }
+    }
 }

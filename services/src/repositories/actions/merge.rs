@@ -1,77 +1,126 @@
-//! `repo.merge`: merges the commit that an approval has shown, and no other.
+//! `repo.merge`: merges the commit that an approval has shown, and no other. See decisions 079 and 100.
+
+use std::time::Duration;
 
 use orc_api::repo_actions::{HOST_UNAVAILABLE, MERGE_REFUSED};
 use orc_domain::GitOrigin;
-use orc_internal::git_host::{Heads, HostError, Merge, MergeMethod, Proposal};
+use orc_internal::git_host::{Heads, HostError, Merge, MergeMethod, MergeResult, Proposal};
 use serde::Deserialize;
 use serde_json::{Value, json};
+use tokio::time::{sleep, timeout};
 
-use super::{Action, Failed, HOST_REFUSED};
+use super::{Action, Failed, approval::Subject, readiness::pending};
 use crate::repositories::reference;
 
-#[derive(Clone, Deserialize)]
+const DELETE_WITHIN: Duration = Duration::from_secs(10);
+const MARK_PAUSE: Duration = Duration::from_secs(1);
+
+#[derive(Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub(super) struct Arguments {
     #[serde(default)]
     approval: Value,
-    #[serde(default)]
-    method: MergeMethod,
+    method: Option<MergeMethod>,
     #[serde(default)]
     allow_moved_base: bool,
 }
 
-/// The fields of the approved change that name its commit.
-struct Subject {
-    base: String,
-    commit: String,
-    number: u64,
+enum Tried {
+    /// Has the output of the step.
+    Merged(Value),
+    MethodRefused(String),
+}
+
+impl Arguments {
+    /// In the order in which they are tried. The pull request has one commit, so a fast-forward is a squash that
+    /// also compares the base.
+    fn methods(&self) -> &'static [MergeMethod] {
+        match self.method {
+            None => &[MergeMethod::FastForward, MergeMethod::Merge, MergeMethod::Squash],
+            Some(MergeMethod::FastForward) => &[MergeMethod::FastForward],
+            Some(MergeMethod::Merge) => &[MergeMethod::Merge],
+            Some(MergeMethod::Squash) if self.allow_moved_base => &[MergeMethod::Squash],
+            Some(MergeMethod::Squash) => &[MergeMethod::FastForward, MergeMethod::Squash],
+        }
+    }
 }
 
 impl Action<'_> {
     pub(super) async fn merge(&self) -> Result<Value, Failed> {
         let arguments: Arguments = self.arguments().map_err(unmerged)?;
-        let subject = approved(&arguments.approval).map_err(unmerged)?;
-        // The pull request has one commit, so a fast-forward is a squash that also compares the base.
-        if arguments.method == MergeMethod::Squash && !arguments.allow_moved_base {
-            let forward = Arguments { method: MergeMethod::FastForward, ..arguments.clone() };
-            match self.check_and_merge(&forward, &subject).await {
-                Err(Failed { error, .. }) if matches!(error.code.as_str(), MERGE_REFUSED | HOST_REFUSED) => {}
-                ended => return ended,
+        let subject = self.approved(&arguments.approval).await.map_err(|failed| {
+            if failed.error.code == HOST_UNAVAILABLE { unread(failed) } else { unmerged(failed) }
+        })?;
+        let mut causes = Vec::new();
+        for method in arguments.methods() {
+            match self.check_and_merge(&arguments, *method, &subject).await? {
+                Tried::MethodRefused(cause) => causes.push(cause),
+                Tried::Merged(output) => {
+                    // A branch that stays does no harm, so the step succeeds anyway.
+                    let deleted = timeout(DELETE_WITHIN, self.delete_branch(&subject)).await;
+                    if !matches!(deleted, Ok(Ok(()))) {
+                        tracing::warn!(repo = %self.git.repo, number = subject.number, ?deleted, "a merged branch stays");
+                    }
+                    return Ok(output);
+                }
             }
         }
-        self.check_and_merge(&arguments, &subject).await
+        Err(refused(&subject, &causes.join("; ")))
     }
 
-    async fn check_and_merge(&self, arguments: &Arguments, subject: &Subject) -> Result<Value, Failed> {
+    async fn check_and_merge(
+        &self,
+        arguments: &Arguments,
+        method: MergeMethod,
+        subject: &Subject,
+    ) -> Result<Tried, Failed> {
         let heads = self.hosts.heads(&self.remote, &[reference::BRANCHES]).await.map_err(unread)?;
         let proposal = self.hosts.proposal(&self.remote, subject.number).await.map_err(unread)?;
         // An earlier call may have merged it. After a push, a host needs a moment to mark the pull request.
         let (request, target) = (&proposal.request, self.target()?);
         if proposal.merged_as.is_some() && request.sha == subject.commit && request.base == target {
-            return self.verify(arguments, subject, &proposal).await;
+            return self.verify(arguments, subject, &proposal).await.map(Tried::Merged);
         }
-        if head_of(&heads, target) == subject.commit {
-            return Ok(merged(subject, &subject.commit));
+        let tip = head_of(&heads, target);
+        if tip == subject.commit {
+            return Ok(Tried::Merged(merged(subject, &subject.commit)));
         }
-        let method = choose_method(arguments, subject, &proposal, &heads, target).map_err(unmerged)?;
-        self.check_issue().await.and_then(|()| self.check_wanted()).map_err(unmerged)?;
+        let method =
+            choose_method(arguments, method, subject, &proposal, &heads, target).map_err(unmerged)?;
+        self.check_issue().await.map_err(unmerged)?;
+        self.check_ready(subject, &proposal, tip)
+            .await
+            .and_then(|()| self.check_wanted())
+            .map_err(unmerged)?;
         let merge = Merge { proposal: &proposal, commit: &subject.commit, parent: &subject.base, method };
         match self.hosts.merge(&self.remote, merge).await {
-            Ok(()) if method == MergeMethod::FastForward => Ok(merged(subject, &subject.commit)),
-            Ok(()) => {
+            Ok(MergeResult::Merged) if method == MergeMethod::FastForward => {
+                Ok(Tried::Merged(merged(subject, &subject.commit)))
+            }
+            Ok(MergeResult::Merged) => {
                 let proposal = self.hosts.proposal(&self.remote, subject.number).await?;
-                self.verify(arguments, subject, &proposal).await
+                self.verify(arguments, subject, &proposal).await.map(Tried::Merged)
             }
-            Err(HostError::Invalid(cause)) => {
-                let fix = "check its reviews, statuses and conflicts, and that the host allows this `method`";
-                Err(unmerged(Failed::new(
-                    MERGE_REFUSED,
-                    format!("#{} cannot be merged ({cause}): {fix}", subject.number),
-                )))
-            }
+            Ok(MergeResult::MethodRefused(cause)) => Ok(Tried::MethodRefused(cause)),
+            Ok(MergeResult::Pending(cause)) => Err(unmerged(pending(subject.number, &cause))),
+            Ok(MergeResult::Refused(cause)) => Err(refused(subject, &cause)),
             Err(error @ HostError::Unavailable { .. }) => Err(error.into()),
             Err(error) => Err(unmerged(error.into())),
         }
+    }
+
+    /// Waits until the host has marked the pull request as merged. Without its branch, the host would close it.
+    async fn delete_branch(&self, subject: &Subject) -> Result<(), HostError> {
+        let mut proposal = self.hosts.proposal(&self.remote, subject.number).await?;
+        while proposal.is_open {
+            sleep(MARK_PAUSE).await;
+            proposal = self.hosts.proposal(&self.remote, subject.number).await?;
+        }
+        let request = &proposal.request;
+        if request.is_fork || !request.branch.starts_with(GitOrigin::AGENT_BRANCHES) {
+            return Ok(());
+        }
+        self.hosts.delete_branch(&self.remote, &request.branch, &subject.commit).await
     }
 
     /// A host that makes the commit does not compare the base, so a push can arrive after the node's check.
@@ -115,31 +164,10 @@ impl Action<'_> {
     }
 }
 
-fn approved(approval: &Value) -> Result<Subject, Failed> {
-    if approval["approved"] != true {
-        return Err(Failed::new(
-            "NOT_APPROVED",
-            "the change is not approved: `approval` must be the output of an approval that a person has granted",
-        ));
-    }
-    let change = &approval["subject"];
-    let fields =
-        change["base"].as_str().zip(change["commit"].as_str()).zip(change["pullRequest"]["number"].as_u64());
-    let subject = fields.map(|((base, commit), number)| Subject {
-        base: base.to_owned(),
-        commit: commit.to_owned(),
-        number,
-    });
-    subject.ok_or_else(|| {
-        Failed::invalid(
-            "the approval names no commit: its `subject` must be the `change` that repo.pull_request returns",
-        )
-    })
-}
-
 /// Fails unless the pull request still is what the approver saw.
 fn choose_method(
     arguments: &Arguments,
+    method: MergeMethod,
     subject: &Subject,
     proposal: &Proposal,
     heads: &Heads,
@@ -162,13 +190,9 @@ fn choose_method(
     } else if request.base != target {
         ("BASE_MOVED", format!("#{number} no longer targets {target}: change it back, and retry the run"))
     } else if tip == base {
-        return Ok(arguments.method);
+        return Ok(method);
     } else if arguments.allow_moved_base {
-        return Ok(if arguments.method == MergeMethod::Squash {
-            MergeMethod::Squash
-        } else {
-            MergeMethod::Merge
-        });
+        return Ok(if method == MergeMethod::Squash { MergeMethod::Squash } else { MergeMethod::Merge });
     } else {
         let fix = "start a new run, merge by hand, or set `allowMovedBase: true`";
         (
@@ -185,6 +209,11 @@ fn head_of<'a>(heads: &'a Heads, branch: &str) -> &'a str {
 
 fn merged(subject: &Subject, commit: &str) -> Value {
     json!({"merged": true, "commit": commit, "number": subject.number})
+}
+
+fn refused(subject: &Subject, cause: &str) -> Failed {
+    let fix = "check its reviews, statuses and conflicts, and that the host allows this `method`";
+    unmerged(Failed::new(MERGE_REFUSED, format!("#{} cannot be merged ({cause}): {fix}", subject.number)))
 }
 
 fn unmerged(failed: Failed) -> Failed {

@@ -1,9 +1,11 @@
 //! Carries out the `repo.*` action of a task with the repository's token. The arguments come from the stored task,
 //! and every action can be repeated. See decision 079.
 
+mod approval;
 mod issues;
 mod merge;
 mod pull_request;
+mod readiness;
 
 use std::{iter::successors, sync::Arc, time::Duration};
 
@@ -37,6 +39,8 @@ struct Action<'a> {
     remote: Remote,
     task: &'a Task,
     git: &'a GitOrigin,
+    /// The run of the task, and then the runs around it.
+    runs: &'a [Arc<Run>],
     /// The top-level run, or the first run that it retries.
     original: RunId,
     /// The items, rounds and handlers around the step.
@@ -84,9 +88,19 @@ impl Repositories {
                         };
                         if &*task.action == MERGE { merge::unread(failed) } else { failed }
                     })?;
-                    Action { cluster, hosts, remote, task, git, original, roles, began_confidential }
-                        .perform(commit)
-                        .await
+                    Action {
+                        cluster,
+                        hosts,
+                        remote,
+                        task,
+                        git,
+                        runs: &runs,
+                        original,
+                        roles,
+                        began_confidential,
+                    }
+                    .perform(commit)
+                    .await
                 };
                 let ended = tokio::time::timeout(TIMEOUT, Box::pin(performed)).await;
                 ended.unwrap_or_else(|_| Err(Failed::new(HOST_UNAVAILABLE, "the host is too slow")))

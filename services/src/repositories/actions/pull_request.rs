@@ -29,7 +29,11 @@ pub(super) struct Arguments {
 impl Action<'_> {
     pub(super) async fn pull_request(&self, commit: Option<BuiltCommit>) -> Result<Value, Failed> {
         let Arguments { change, title, body, branch } = self.arguments()?;
-        let BuiltCommit { sha, pack } = commit.ok_or_else(|| Failed::invalid("the worker sent no commit"))?;
+        // The worker asks for the author before it builds the commit.
+        let Some(BuiltCommit { sha, pack }) = commit else {
+            let author = self.hosts.author(&self.remote).await?;
+            return Ok(json!({"author": author}));
+        };
         let (mut change, branch, base) = (Value::from(change), self.branch(branch)?, self.target()?);
         // Another base could bring along commits that the diff does not show.
         if change["base"] != *self.git.sha {

@@ -11,9 +11,9 @@ use orc_api::{ReadRepository, Timestamp};
 use orc_internal::{
     commit_status::{Phase, Shown, Status as RunStatus},
     git_host::{
-        Answer, Change, Comment, CommitInfo, Delivery, Diff, Draft, GitHosts, Heads, HostError, HostKind,
-        Identity, Issue, Labeling, Merge, Proposal, PullRequest, Push, Remote, SentState, SentStatus,
-        StatusPlace, Thread, Transfer,
+        Answer, Change, Comment, CommitInfo, CommitStatus, Delivery, Diff, Draft, GitHosts, Heads, HostError,
+        HostKind, Identity, Issue, Labeling, Merge, MergeResult, Proposal, PullRequest, Push, Remote, Review,
+        SentState, SentStatus, StatusPlace, Thread, Transfer,
     },
 };
 use tokio::time::sleep;
@@ -191,6 +191,10 @@ impl GitHosts for Host {
     }
 
     fn check<'a>(&'a self, remote: &'a Remote) -> Answer<'a, ()> {
+        self.answer(remote, |_| Ok(()))
+    }
+
+    fn check_push<'a>(&'a self, remote: &'a Remote) -> Answer<'a, ()> {
         self.answer(remote, |_| Ok(()))
     }
 
@@ -376,6 +380,10 @@ impl GitHosts for Host {
         proposal(u64) -> Proposal;
         propose(Draft<'a>) -> (u64, String);
         first_parent(&'a str) -> Option<String>;
-        merge(Merge<'a>) -> ();
+        merge(Merge<'a>) -> MergeResult;
+        commit_statuses(&'a str, Option<u64>) -> Vec<CommitStatus>;
+        reviews(u64) -> Vec<Review>;
+        delete_branch(&'a str, &'a str) -> ();
+        author() -> Option<String>;
     }
 }

@@ -1,0 +1,204 @@
+//! Reads the verdicts of other systems and of people: the statuses of a commit, and the reviews of a pull request.
+
+use std::collections::BTreeMap;
+
+use orc_internal::git_host::{CommitStatus, HostError, Review, ReviewVerdict, SentState};
+use reqwest::{StatusCode, Url};
+use serde::Deserialize;
+use serde_json::Value;
+
+use super::{
+    answers::{Malformed, field, read},
+    first_line,
+    pages::LIST_MAX,
+    rest::{Need, Repository, by_host},
+    unavailable,
+};
+use crate::git_hosts::{
+    commit::{Commit, Service},
+    gitlab::{REQUEST_REFS, merged_sha},
+    host::Failure,
+};
+
+#[derive(Deserialize)]
+struct CheckRun {
+    id: u64,
+    name: String,
+    /// Null until the run has ended.
+    conclusion: Option<String>,
+}
+
+#[derive(Deserialize)]
+struct ReviewAnswer {
+    state: String,
+    body: Option<String>,
+    commit_id: Option<String>,
+    official: Option<bool>,
+    dismissed: Option<bool>,
+}
+
+impl Repository<'_> {
+    pub(super) async fn commit_statuses(
+        &self,
+        sha: &str,
+        pull_request: Option<u64>,
+    ) -> Result<Vec<CommitStatus>, HostError> {
+        let explain = |failure: Failure| match failure {
+            // A host announces a commit before all its servers have it.
+            Failure::Denied { status: StatusCode::NOT_FOUND, .. } => {
+                unavailable(format!("{} does not show the statuses of {sha:.12} yet", self.service))
+            }
+            failure => self.explain(Need::Code, failure),
+        };
+        let mut all = newest(self.listed_statuses(sha, pull_request).await.map_err(explain)?);
+        if self.service == Service::GitHub {
+            all.extend(newest(self.check_runs(sha).await.map_err(explain)?));
+        }
+        Ok(all)
+    }
+
+    pub(super) async fn reviews(&self, number: u64) -> Result<Vec<Review>, HostError> {
+        let url =
+            self.url(&[self.requests_path(), &number.to_string(), by_host!(self.service, REVIEWS)], &[]);
+        let listed =
+            self.whole_list(url).await.map_err(|failure| self.explain(Need::PullRequests, failure))?;
+        let reviews: Result<Vec<Review>, Malformed> =
+            listed.iter().filter_map(|answer| review(self.service, answer).transpose()).collect();
+        self.well_formed(reviews)
+    }
+
+    async fn listed_statuses(
+        &self,
+        sha: &str,
+        pull_request: Option<u64>,
+    ) -> Result<Vec<(u64, CommitStatus)>, Failure> {
+        let mut commits = vec![sha.to_owned()];
+        if let (Service::GitLab, Some(number)) = (self.service, pull_request) {
+            let reference = Some(format!("{REQUEST_REFS}{number}/head"));
+            let head = Commit { repository: self.remote.path.clone(), sha: sha.to_owned(), reference };
+            commits.extend(merged_sha(&self.account, &head).await?);
+        }
+        let mut all = Vec::new();
+        for commit in &commits {
+            let url = by_host!(self.service, statuses_url(self, commit));
+            for answer in self.whole_list(url).await? {
+                all.push(status(self.service, &answer)?);
+            }
+        }
+        Ok(all)
+    }
+
+    /// A token without the permission gets none, and a commit may have more than a page. GitHub then still calls
+    /// the pull request `unstable`, which prevents its merge.
+    async fn check_runs(&self, sha: &str) -> Result<Vec<(u64, CommitStatus)>, Failure> {
+        let answer = match self.get(&["commits", sha, "check-runs"], &[("per_page", "100")]).await {
+            Err(Failure::Denied { status: StatusCode::FORBIDDEN, .. }) => return Ok(Vec::new()),
+            answer => answer?,
+        };
+        let runs: Vec<CheckRun> = field(&answer, "check_runs")?;
+        let translate = |CheckRun { id, name, conclusion }| {
+            let state = conclusion.as_deref().map_or(SentState::Pending, state_of);
+            (id, CommitStatus { name: first_line(&name), state })
+        };
+        Ok(runs.into_iter().map(translate).collect())
+    }
+
+    /// A cut list could lack the item that prevents a merge.
+    async fn whole_list(&self, url: Url) -> Result<Vec<Value>, Failure> {
+        let mut all = Vec::new();
+        if self.visit(url, LIST_MAX, |item| all.push(item.clone())).await? {
+            Ok(all)
+        } else {
+            Err(Failure::Refused(format!("there are more than {LIST_MAX} statuses or reviews")))
+        }
+    }
+}
+
+fn status(service: Service, answer: &Value) -> Result<(u64, CommitStatus), Malformed> {
+    let [name_field, state_field] = by_host!(service, STATUS_FIELDS);
+    let (name, word): (String, String) = (field(answer, name_field)?, field(answer, state_field)?);
+    // An optional job of GitLab decides nothing, and may never be started.
+    let state = if answer["allow_failure"] == true { SentState::Green } else { state_of(&word) };
+    Ok((field(answer, "id")?, CommitStatus { name: first_line(&name), state }))
+}
+
+/// An unknown word is never green.
+fn state_of(word: &str) -> SentState {
+    match word {
+        "success" | "skipped" | "neutral" | "warning" => SentState::Green,
+        "failure" | "failed" | "timed_out" | "startup_failure" => SentState::Red,
+        "error" | "canceled" | "cancelled" => SentState::Cancelled,
+        _ => SentState::Pending,
+    }
+}
+
+/// Later statuses have greater ids.
+fn newest(mut all: Vec<(u64, CommitStatus)>) -> Vec<CommitStatus> {
+    all.sort_by_key(|(id, _)| *id);
+    let mut by_name = BTreeMap::new();
+    for (_, status) in all {
+        by_name.insert(status.name.clone(), status);
+    }
+    by_name.into_values().collect()
+}
+
+/// `None` for a draft, and for the request of a review.
+fn review(service: Service, answer: &Value) -> Result<Option<Review>, Malformed> {
+    let ReviewAnswer { state, body, commit_id, official, dismissed } = read(answer)?;
+    let verdict = match state.to_ascii_lowercase().as_str() {
+        _ if dismissed == Some(true) => ReviewVerdict::Dismissed,
+        "dismissed" => ReviewVerdict::Dismissed,
+        "approved" => ReviewVerdict::Approved,
+        "request_changes" | "changes_requested" | "requested_changes" => ReviewVerdict::ChangesRequested,
+        "comment" | "commented" | "reviewed" => ReviewVerdict::Commented,
+        _ => return Ok(None),
+    };
+    let author: Option<String> = field(&answer["user"], by_host!(service, LOGIN_FIELD))?;
+    Ok(Some(Review {
+        author: author.unwrap_or_default(),
+        verdict,
+        commit: commit_id.filter(|id| !id.is_empty()),
+        body: body.unwrap_or_default(),
+        is_official: official == Some(true),
+    }))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn the_newest_status_of_a_name_counts() {
+        let listed = [
+            json!({"id": 3, "name": "test", "status": "success"}),
+            json!({"id": 1, "name": "test", "status": "failed"}),
+            json!({"id": 2, "name": "lint", "status": "failed", "allow_failure": true}),
+            json!({"id": 4, "name": "build", "status": "waiting_for_resource"}),
+        ];
+        let all = newest(listed.iter().map(|answer| status(Service::GitLab, answer).unwrap()).collect());
+        let states: Vec<_> = all.iter().map(|status| (status.name.as_str(), status.state)).collect();
+        assert_eq!(
+            states,
+            [("build", SentState::Pending), ("lint", SentState::Green), ("test", SentState::Green)]
+        );
+    }
+
+    #[test]
+    fn each_host_has_its_own_words_for_a_review() {
+        let veto = Some(ReviewVerdict::ChangesRequested);
+        for (service, state, dismissed, expected) in [
+            (Service::Gitea, "REQUEST_CHANGES", false, veto),
+            (Service::Gitea, "REQUEST_CHANGES", true, Some(ReviewVerdict::Dismissed)),
+            (Service::Gitea, "REQUEST_REVIEW", false, None),
+            (Service::GitHub, "CHANGES_REQUESTED", false, veto),
+            (Service::GitHub, "PENDING", false, None),
+            (Service::GitLab, "requested_changes", false, veto),
+            (Service::GitLab, "unreviewed", false, None),
+        ] {
+            let answer = json!({"state": state, "dismissed": dismissed, "user": null});
+            assert_eq!(review(service, &answer).unwrap().map(|review| review.verdict), expected, "{state}");
+        }
+    }
+}

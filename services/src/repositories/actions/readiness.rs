@@ -1,0 +1,127 @@
+//! Decides whether the statuses and reviews of a pull request allow its merge, whatever the host's rules require.
+
+use std::collections::BTreeMap;
+
+use orc_api::repo_actions::MERGE_REFUSED;
+use orc_domain::Text;
+use orc_internal::git_host::{CommitStatus, Proposal, Review, ReviewVerdict, SentState, StatusPlace};
+use orc_workflow::definition::repository::Git;
+
+use super::{Action, Failed, approval::Subject};
+use crate::repositories::intake::files::Source;
+
+/// An error names at most this many statuses.
+const NAMES_MAX: usize = 5;
+/// Each of these reviewers costs a call to the host.
+const VETOES_MAX: usize = 50;
+
+impl Action<'_> {
+    /// `tip` is the head of the target branch.
+    pub(super) async fn check_ready(
+        &self,
+        subject: &Subject,
+        proposal: &Proposal,
+        tip: &str,
+    ) -> Result<(), Failed> {
+        let Subject { base, commit, number } = subject;
+        let statuses = self.hosts.commit_statuses(&self.remote, commit, Some(*number)).await?;
+        if let Some(names) = names_in(&statuses, &[SentState::Red, SentState::Cancelled]) {
+            let fix = "once that is green, retry the run";
+            return Err(Failed::new("STATUS_FAILED", format!("#{number} has not passed {names}: {fix}")));
+        }
+        self.check_reviews(*number).await?;
+        if let Some(names) = names_in(&statuses, &[SentState::Pending]) {
+            return Err(pending(*number, &format!("it has no result of {names} yet")));
+        }
+        // The host refuses this merge anyway, and the files cost several calls.
+        if proposal.obstacle.is_some() {
+            return Ok(());
+        }
+        let mut files = self.files_that_test(proposal, tip).await?;
+        // The pull request may be older than a file of the tip, which then sets no status.
+        if tip != base && !files.is_empty() {
+            let earlier = self.files_that_test(proposal, base).await?;
+            files.retain(|path| earlier.contains(path));
+        }
+        for path in files {
+            let (sha, file) = (commit.clone(), path.to_string());
+            let name = StatusPlace { sha, file, reference: None, pull_request: Some(*number) }.context();
+            if statuses.iter().all(|status| status.name != name) {
+                return Err(pending(*number, &format!("it has no result of `{name}` yet")));
+            }
+        }
+        Ok(())
+    }
+
+    async fn check_reviews(&self, number: u64) -> Result<(), Failed> {
+        let reviews = self.hosts.reviews(&self.remote, number).await?;
+        let vetoes = vetoes(&reviews);
+        for (count, review) in vetoes.into_iter().enumerate() {
+            let author = &review.author;
+            if review.is_official || count >= VETOES_MAX || self.hosts.may_write(&self.remote, author).await?
+            {
+                let fix = "once that review is dismissed or its author approves, retry the run";
+                let message = format!("{author} has requested changes to #{number}: {fix}");
+                return Err(Failed::new("CHANGES_REQUESTED", message));
+            }
+        }
+        Ok(())
+    }
+
+    /// The workflow files of the commit `sha` that the pull request starts. Its delivery may be late, so a commit
+    /// without statuses has not passed them.
+    async fn files_that_test(&self, proposal: &Proposal, sha: &str) -> Result<Vec<Text>, Failed> {
+        let source = Source { cluster: self.cluster, hosts: self.hosts, remote: &self.remote };
+        let files = source.read(sha).await?;
+        let request = &proposal.request;
+        let change = Git { pr: Some(request.number), base: Some(request.base.clone()), ..Git::default() };
+        Ok(files.iter().filter(|file| file.has_trigger(&change)).map(|file| file.path.clone()).collect())
+    }
+}
+
+/// The worker waits for as long as its step may. An older worker ignores `retryable`, and waits for a minute.
+pub(super) fn pending(number: u64, cause: &str) -> Failed {
+    let mut failed = Failed::new(MERGE_REFUSED, format!("#{number} cannot be merged yet ({cause})"));
+    failed.error.retryable = Some(true);
+    failed
+}
+
+fn names_in(statuses: &[CommitStatus], states: &[SentState]) -> Option<String> {
+    let found = statuses.iter().filter(|status| states.contains(&status.state));
+    let names: Vec<String> = found.take(NAMES_MAX).map(|status| format!("`{}`", status.name)).collect();
+    (!names.is_empty()).then(|| names.join(", "))
+}
+
+/// As on the hosts, a request for changes outlasts a new commit.
+fn vetoes(reviews: &[Review]) -> Vec<&Review> {
+    let mut last = BTreeMap::new();
+    for review in reviews.iter().filter(|review| review.verdict != ReviewVerdict::Commented) {
+        last.insert(review.author.as_str(), review);
+    }
+    last.into_values().filter(|review| review.verdict == ReviewVerdict::ChangesRequested).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_veto_lasts_until_its_author_approves_or_it_is_dismissed() {
+        let review = |author: &str, verdict| Review {
+            author: author.to_owned(),
+            verdict,
+            commit: None,
+            body: String::new(),
+            is_official: false,
+        };
+        for (author, verdict, count) in [
+            ("ann", ReviewVerdict::Commented, 1),
+            ("bob", ReviewVerdict::Approved, 1),
+            ("ann", ReviewVerdict::Approved, 0),
+            ("ann", ReviewVerdict::Dismissed, 0),
+        ] {
+            let reviews = [review("ann", ReviewVerdict::ChangesRequested), review(author, verdict)];
+            assert_eq!(vetoes(&reviews).len(), count, "{author} {verdict:?}");
+        }
+    }
+}
