@@ -14,9 +14,11 @@ const TEST = { id: "test", run: "grep good verdict" };
 const [PASS, FAIL] = [{ delay: "1ms" }, { stop: { as: "failed" } }];
 /** The states in which each host shows a pull request. */
 const STATES = {
-  github: { early: "unknown", untested: "blocked", red: "blocked", green: "clean" },
-  gitlab: { early: "preparing", untested: "ci_must_pass", red: "ci_must_pass", green: "mergeable" },
+  github: { untested: "blocked", unreviewed: "blocked", red: "blocked", green: "clean" },
+  gitlab: { untested: "ci_must_pass", unreviewed: "not_approved", red: "ci_must_pass", green: "mergeable" },
 };
+/** What a merge logs while the host lags. */
+const EARLY = { github: "does not show the statuses", gitlab: "reports the state `preparing`" };
 
 const file = scope();
 let cluster;
@@ -27,14 +29,10 @@ before(async () => {
 });
 after(() => file.close());
 
-// The refusals take a minute, so they run beside the other tests.
-describe("branch protection", { concurrency: true }, () => {
+describe("branch protection", () => {
   before(() => eventually("the cluster runs", () => cluster));
-  for (const kind of Object.keys(STATES)) testRefusedMerge(kind);
-  describe("quick cases", { concurrency: 1 }, () => {
-    describe("github", () => [testStatuses, testVerdicts, testMerge, testGitHub].forEach((define) => define("github")));
-    describe("gitlab", () => [testStatuses, testVerdicts, testMerge, testGitLab].forEach((define) => define("gitlab")));
-  });
+  describe("github", () => [testStatuses, testVerdicts, testMerge, testRefusedMerge, testGitHub].forEach((define) => define("github")));
+  describe("gitlab", () => [testStatuses, testVerdicts, testMerge, testRefusedMerge, testGitLab].forEach((define) => define("gitlab")));
 });
 
 function testStatuses(kind) {
@@ -117,32 +115,57 @@ function testMerge(kind) {
     const site = await protect(t, kind, PULL, { pullRequest: {} }, PASS);
     site.host.lagMs = Infinity;
     const run = await approveChange(site);
-    await waitsFor(run, `reports the state \`${STATES[kind].early}\``);
+    await waitsFor(run, EARLY[kind]);
     site.host.lagMs = 0;
     await waitsFor(run, `reports the state \`${STATES[kind].untested}\``);
     assert.equal(site.repository.git("rev-parse", "main"), site.first);
 
-    const { sha } = await approveTests(site);
+    const { sha } = await startTests(site);
     assert.deepEqual((await mergeStep(run)).output, { merged: true, commit: sha, number: 1 });
     assert.equal(site.repository.git("rev-parse", "main"), sha);
+  });
+
+  test("without any rule, repo.merge waits for the tests of a pull request whose delivery is late", async (t) => {
+    const site = await protect(t, kind, PULL, { pullRequest: {} }, PASS);
+    Object.assign(site.host, { protection: undefined, pipelineMustSucceed: false });
+    const run = await approveChange(site);
+    await waitsFor(run, `no result of \`${PULL}\` yet`);
+    const { sha } = await startTests(site);
+    assert.deepEqual((await mergeStep(run)).output, { merged: true, commit: sha, number: 1 });
+  });
+
+  test("a container with a network still needs an approval to test an agent's commit", async (t) => {
+    const site = await protect(t, kind, PULL, { pullRequest: {} }, { ...TEST, image: "debian" });
+    const run = await approveChange(site);
+    const { sha } = await startTests(site);
+    await site.shows(sha, PULL, /Waiting for approval/);
+    await cluster.call("POST", `/runs/${run}/cancel`, {});
   });
 }
 
 function testRefusedMerge(kind) {
-  test(`${kind}: repo.merge fails after a minute if the required status is red`, async (t) => {
+  test("repo.merge fails if the required status is red", async (t) => {
     const site = await protect(t, kind, PULL, { pullRequest: {} }, FAIL);
-    const [began, run] = [performance.now(), await approveChange(site)];
-    await site.shows((await approveTests(site)).sha, PULL, /^fail/);
-    await waitsFor(run, `reports the state \`${STATES[kind].red}\``);
+    const run = await approveChange(site);
+    await waitsFor(run, `reports the state \`${STATES[kind].untested}\``);
     // A failed read leaves no doubt about the merge.
     site.host.intercept = (request, handle) => (request.method === "GET" ? refusal(502, "Bad Gateway") : handle(request));
     await waitsFor(run, "Bad Gateway");
     site.host.intercept = undefined;
+    await startTests(site);
     const { error, output } = await mergeStep(run);
-    assert.deepEqual([error?.code, output], ["MERGE_REFUSED", { merged: false }]);
-    assert.match(error.message, new RegExp(`#1 cannot be merged .*\`${STATES[kind].red}\`.*check its reviews, statuses`));
-    assert.ok(performance.now() - began >= 60_000);
+    assert.deepEqual([error?.code, output], ["STATUS_FAILED", { merged: false }]);
+    assert.ok(error.message.includes(`#1 has not passed \`${PULL}\``), error.message);
     assert.equal(site.repository.git("rev-parse", "main"), site.first);
+  });
+
+  test("repo.merge names the missing review before its time ends", async (t) => {
+    const site = await protect(t, kind, PULL, { push: {} }, PASS, {}, "12s");
+    const addPull = site.repository.addPull.bind(site.repository);
+    site.repository.addPull = (...fields) => Object.assign(addPull(...fields), { isBlocked: true });
+    const { error, output } = await mergeStep(await approveChange(site));
+    assert.deepEqual([error?.code, output], ["MERGE_REFUSED", { merged: false }]);
+    assert.match(error.message, new RegExp(`#1 cannot be merged yet .*\`${STATES[kind].unreviewed}\``));
   });
 }
 
@@ -152,7 +175,7 @@ function testGitHub(kind) {
     site.host.protection.strict = true;
     const run = await approveChange(site);
     const moved = await site.push({ other: "" });
-    const pull = await approveTests(site);
+    const pull = await startTests(site);
     await site.shows(pull.sha, PULL, /^success/);
     await waitsFor(run, "reports the state `behind`");
     assert.deepEqual(await site.merge(pull), ["behind", 405]);
@@ -160,6 +183,14 @@ function testGitHub(kind) {
     site.host.protection.strict = false;
     const { output } = await mergeStep(run);
     assert.deepEqual(site.repository.parents(output.commit), [moved, pull.sha]);
+  });
+
+  test("a failed check of GitHub Actions prevents the merge", async (t) => {
+    const site = await protect(t, kind, PULL, { pullRequest: {} }, PASS);
+    const run = await approveChange(site);
+    const check = { id: 1, name: "build", status: "completed", conclusion: "failure" };
+    site.host.state.checks.push({ ...check, repository: site.repository.name, head_sha: site.repository.pulls[0].sha });
+    assert.match((await mergeStep(run)).error.message, /has not passed `build`/);
   });
 
   test("git pushes only a green commit, and never by force", async (t) => {
@@ -177,15 +208,15 @@ function testGitHub(kind) {
 }
 
 function testGitLab(kind) {
-  test("where no role may push, a fast-forward waits with the reason, and a squash is merged", async (t) => {
-    for (const method of ["fastForward", "squash"]) {
+  test("where no role may push, a fast-forward waits with the host's words, and the host merges otherwise", async (t) => {
+    for (const method of ["fastForward", "squash", undefined]) {
       const site = await protect(t, kind, PULL, { pullRequest: {} }, PASS, { method });
       site.host.protection.push = NO_ONE;
       const run = await approveChange(site);
-      const { sha } = await approveTests(site);
-      if (method === "squash") assert.notEqual((await mergeStep(run)).output.commit, sha);
-      else await waitsFor(run, "refused the push to main (pre-receive hook declined");
-      assert.equal(site.repository.typeOf("main:new"), method === "squash" ? "blob" : undefined);
+      const { sha } = await startTests(site);
+      if (method !== "fastForward") assert.notEqual((await mergeStep(run)).output.commit, sha);
+      else await waitsFor(run, "to main (pre-receive hook declined: GitLab: You are not allowed to push code");
+      assert.equal(site.repository.typeOf("main:new"), method === "fastForward" ? undefined : "blob");
     }
   });
 
@@ -193,7 +224,7 @@ function testGitLab(kind) {
     const site = await protect(t, kind, PULL, { pullRequest: {} }, PASS, { method: "merge" });
     site.host.role = DEVELOPER;
     const run = await approveChange(site);
-    await approveTests(site);
+    await startTests(site);
     await eventually("GitLab refuses the merge", () => site.host.requests.some(({ status }) => status === 401));
     const { error, output } = await mergeStep(run, 10_000);
     assert.deepEqual([error.code, output], ["HOST_REFUSED", { merged: false }]);
@@ -225,8 +256,8 @@ function testGitLab(kind) {
 }
 
 /** Connects a repository whose `main` requires the status `context` of a file with one step. */
-async function protect(t, kind, context, triggers, step, mergeOptions = {}) {
-  const files = { ".orc/ci.yaml": { name: "CI", triggers, steps: [step] }, ".orc/agent.yaml": agent(mergeOptions) };
+async function protect(t, kind, context, triggers, step, mergeOptions = {}, timeout = "5m") {
+  const files = { ".orc/ci.yaml": { name: "CI", triggers, steps: [step] }, ".orc/agent.yaml": agent(mergeOptions, timeout) };
   const site = await connectDouble(t, cluster, kind, { ...files, verdict: "good" }, ["--grant-actions=agent,repo.*"]);
   const rules = {
     github: { protection: { contexts: [context] } },
@@ -242,18 +273,19 @@ async function protect(t, kind, context, triggers, step, mergeOptions = {}) {
   return { ...site, merge };
 }
 
-function agent(mergeOptions) {
+function agent(mergeOptions, timeout) {
   const steps = [
     { id: "code", sandbox: false, agent: { provider: "sh", prompt: "echo new > new; echo Done", change: true } },
     { id: "pr", action: "repo.pull_request", with: { change: "${{ steps.code.outputs.change }}", title: "New" } },
     { id: "review", approval: { prompt: "Merge?", subject: "${{ steps.pr.outputs.change }}" } },
-    { id: "merge", action: "repo.merge", retry: 1, with: { approval: "${{ steps.review.outputs }}", ...mergeOptions } },
+    { id: "merge", action: "repo.merge", retry: 1, timeout, with: { approval: "${{ steps.review.outputs }}", ...mergeOptions } },
   ];
   return { name: "Agent", triggers: { issue: { label: "agent" } }, steps };
 }
 
 /** Opens an issue, approves the agent's change, and returns the id of its run. */
 async function approveChange({ host, repository, first }) {
+  repository.hidesPulls = true;
   repository.issues.push({ number: 1, body: "", author: "dev", sender: "dev", at: new Date().toISOString(), comments: [] });
   await host.deliverIssue(repository.issues[0]);
   const { id } = await runOf(cluster, repository, first, { file: ".orc/agent.yaml" });
@@ -261,11 +293,11 @@ async function approveChange({ host, repository, first }) {
   return id;
 }
 
-/** Lets the tests of the agent's pull request run, and returns that request. */
-async function approveTests({ host, repository }) {
+/** Delivers the agent's pull request, which starts its tests, and returns that request. */
+async function startTests({ host, repository }) {
   const [pull] = repository.pulls;
+  repository.hidesPulls = false;
   await host.deliverPull(pull);
-  await approve((await runOf(cluster, repository, pull.sha)).id);
   return pull;
 }
 

@@ -19,7 +19,7 @@ let cluster, host;
 
 before(async () => {
   cluster = await startCluster(file, { access: true, env: { ORC_SECRET_HOOK: HOOK_SECRET } });
-  const flags = ["--allow=repo,run,echo", "--agent=sh=sh"];
+  const flags = ["--allow=repo,run,echo", "--allow-forks", "--slots=4", "--agent=sh=sh"];
   cluster.start(file, ["worker", ...flags], { ORC_TOKEN: await cluster.token("worker") });
 });
 after(() => file.close());
@@ -65,6 +65,19 @@ async function merge(run, allowMovedBase = false, method = null) {
   return step(run, "merge");
 }
 
+/** Reruns a run whose merge has failed, and returns the new run. */
+const again = async (run) => (await cluster.call("POST", `/runs/${run}/rerun`, { fromStep: "pause" })).runId;
+
+/** Lets a run go on to its merge, and waits until that step logs the cause of its wait. */
+async function mergeWaits(run, cause) {
+  await cluster.call("POST", `/runs/${run}/signals/merge`, { allowMovedBase: false, method: null });
+  await eventually(`the merge waits: ${cause}`, async () => {
+    const { text } = await cluster.request("GET", `/runs/${run}/logs?step=merge`);
+    assert.ok(text.includes(cause), text);
+    return true;
+  });
+}
+
 for (const [kind, connectHost] of Object.entries(HOSTS)) {
   describe(kind, () => {
     const suite = scope();
@@ -88,10 +101,13 @@ function testEveryHost() {
     const { commit, tree, pullRequest } = await decide(run, "approve");
     assert.deepEqual(pullRequest, rejected.pullRequest);
     assert.notEqual(tree, rejected.tree);
+    const branch = await host.branchOf(pullRequest.number);
     const { output, error } = await merge(run);
     assert.deepEqual(output, { merged: true, commit, number: pullRequest.number }, error?.message);
     assert.equal(await host.git("rev-parse", "main", "main^{tree}"), `${commit}\n${tree}`);
     assert.ok(await host.isMerged(pullRequest.number));
+    assert.equal(await host.hasBranch(branch), false);
+    assert.match(await host.git("log", "-1", "--format=%an <%ae>", "main"), /^(dev|bot) <(7\+|1-)?\1@(users\.)?noreply\./);
     assert.equal((await report(run)).status, "completed");
     assert.match((await host.comments(issue))[0].body, new RegExp(`^Merged ${commit}`));
     assert.equal((await runsOfIssue(issue)).length, 1);
@@ -109,8 +125,7 @@ function testEveryHost() {
     const { run, change } = await approved("moved");
     const moved = await host.push({ other: "" });
     assert.equal((await merge(run)).error.code, "BASE_MOVED");
-    const { runId } = await cluster.call("POST", `/runs/${run}/rerun`, { fromStep: "pause" });
-    const { output } = await merge(runId, true);
+    const { output } = await merge(await again(run), true);
     assert.equal(await host.git("log", "-1", "--format=%H %P", "main"), `${output.commit} ${moved} ${change.commit}`);
   });
 
@@ -122,6 +137,41 @@ function testEveryHost() {
     assert.ifError(error);
     assert.notEqual(output.commit, change.commit);
     assert.equal(await host.git("log", "-1", "--format=%H %P %T", "main"), `${output.commit} ${change.base} ${change.tree}`);
+  });
+
+  test("without a method, the host makes a merge commit if it allows no fast-forward", async (t) => {
+    const { run, change } = await approved("handed");
+    t.after(() => host.allowFastForward(true));
+    await host.allowFastForward(false);
+    const { output, error } = await merge(run);
+    assert.ifError(error);
+    assert.equal(await host.git("log", "-1", "--format=%H %P", "main"), `${output.commit} ${change.base} ${change.commit}`);
+  });
+
+  test("a status that no rule requires prevents the merge while it is red or pending", async () => {
+    const { run, change } = await approved("red");
+    await host.setStatus(change.commit, "failure");
+    const { error, output } = await merge(run);
+    assert.deepEqual([error?.code, output], ["STATUS_FAILED", { merged: false }]);
+    assert.match(error.message, /has not passed `other`/);
+
+    await host.setStatus(change.commit, "pending");
+    const next = await again(run);
+    await mergeWaits(next, "no result of `other` yet");
+    assert.equal(await host.git("rev-parse", "main"), change.base);
+    await host.setStatus(change.commit, "success");
+    assert.equal((await cluster.ended(next)).status, "completed");
+    assert.equal(await host.git("rev-parse", "main"), change.commit);
+  });
+
+  test("a writer's veto prevents the merge, but a reader's does not", async () => {
+    const { run, change, pull } = await approved("vetoed");
+    for (const author of ["guest", "ann"]) await host.review(pull, author, true);
+    const { error, output } = await merge(run);
+    assert.deepEqual([error?.code, output], ["CHANGES_REQUESTED", { merged: false }]);
+    assert.match(error.message, /^ann has requested changes/);
+    await host.review(pull, "ann", false);
+    assert.equal((await merge(await again(run))).output.commit, change.commit);
   });
 
   test("closing an issue cancels its run", async () => {
@@ -174,8 +224,7 @@ function testDouble() {
 
     host.git("update-ref", "refs/heads/main", change.base);
     pushed = undefined;
-    const { runId } = await cluster.call("POST", `/runs/${run}/rerun`, { fromStep: "pause" });
-    const { error, output } = await merge(runId, false, "merge");
+    const { error, output } = await merge(await again(run), false, "merge");
     assert.equal(error?.code, "MERGED_UNAPPROVED");
     assert.deepEqual(output, { merged: true, commit: host.git("rev-parse", "main"), number: pull });
   });
@@ -196,6 +245,14 @@ function testDouble() {
     const issue = await open({ editedAt: earlier, renamedAt: earlier });
     await runOfIssue(issue);
     await host.close(issue);
+  });
+
+  test("a grant of pull requests warns if the token may not push", async (t) => {
+    t.after(() => (host.double.isReadOnly = false));
+    const grant = async () => (await cluster.orc(["repo", "set", host.repository.name, "--grant-actions=agent,repo.*"])).output;
+    assert.doesNotMatch(await grant(), /warning/);
+    host.double.isReadOnly = true;
+    assert.match(await grant(), /warning: repo.pull_request will fail, because the token has no permission to write the branches/);
   });
 
   test("all calls fit the host's description", () => assert.deepEqual(host.double.violations, []));
@@ -283,6 +340,17 @@ function testGitea() {
     assert.deepEqual(await runsOfIssue(number), []);
   });
 
+  test("the merge waits for a required review", async (t) => {
+    const demand = (count) => host.repository.call("PATCH", "/branch_protections/main", { required_approvals: count });
+    t.after(() => demand(0));
+    await demand(1);
+    const { run, change, pull } = await approved("reviewed");
+    await mergeWaits(run, "cannot be merged yet (Gitea answered `Does not have enough approvals`)");
+    await host.review(pull, "ann", false);
+    assert.equal((await cluster.ended(run)).status, "completed");
+    assert.equal(await host.git("rev-parse", "main"), change.commit);
+  });
+
   test("a side branch may not write", async () => {
     const comment = { action: "repo.comment", with: { issue: 1, body: "Hello" } };
     const sha = await host.push({ ".orc/side.yaml": workflow({ push: {} }, comment) }, "side");
@@ -295,13 +363,13 @@ function testGitea() {
     const own = (field) => `\${{ steps.code.outputs.change${field} }}`;
     const steps = [
       { id: "cause", action: "echo", with: { failure: "${{ trigger.failure }}" } },
-      { id: "code", sandbox: false, agent: { provider: "sh", prompt: "rm broken; echo Done", change: true } },
+      { id: "code", sandbox: false, agent: { provider: "sh", prompt: "rm broken .orc/ci.yaml; echo Done", change: true } },
       propose("altered", { base: own(".base"), patch: own(".patch"), files: [], tree: "1".repeat(40) }),
       propose("pr", own("")),
-      { id: "merge", action: "repo.merge", with: { approval: { subject: "${{ steps.pr.outputs.change }}" } } },
+      { id: "merge", action: "repo.merge", with: { approval: { approved: true, subject: "${{ steps.pr.outputs.change }}" } } },
     ].map((each) => ({ ...each, continueOnError: true }));
     const sha = await host.push({
-      ".orc/ci.yaml": workflow({ push: {}, pullRequest: {} }, { id: "test", run: "! cat broken" }),
+      ".orc/ci.yaml": workflow({ push: {}, pullRequest: {} }, { id: "test", run: "pwd; ! cat broken" }),
       ".orc/repair.yaml": workflow({ failure: { file: ".orc/ci.yaml" } }, ...steps),
       broken: "the cause\n",
     });
@@ -313,10 +381,11 @@ function testGitea() {
     assert.deepEqual([altered.error.code, merged.error.code], ["TREE_MISMATCH", "NOT_APPROVED"]);
 
     await handled(`refs/heads/${pr.output.branch}`, /only as a pull request/);
-    const { git } = await runOf(cluster, host.repository, pr.output.commit);
-    assert.equal(git.trust, "fork");
-    const { items } = await cluster.call("GET", "/approvals");
-    assert.ok(items.some(({ request }) => request.sha === git.sha));
+    // The default branch's file tests the commit without an approval, although the agent has deleted it.
+    const tested = await cluster.ended((await runOf(cluster, host.repository, pr.output.commit)).id);
+    assert.deepEqual([tested.status, tested.git.trust], ["completed", "fork"]);
+    assert.match((await step(tested.id, "test")).output.stdout, /^\/workspace$/m);
+    await host.repository.status(pr.output.commit, "orc/ci.yaml (pull request)", "success");
     assert.equal((await runsOf(cluster, host.repository, sha)).length, 2);
   });
 }

@@ -1,5 +1,5 @@
 // Gives the real Gitea and the doubles of GitHub and GitLab the same few operations of a user.
-// The account `dev` may write to the repository, and `guest` may only read it.
+// The accounts `dev` and `ann` may write to the repository, and `guest` may only read it.
 
 import { connect } from "../gitea/connect.js";
 import { startCourier } from "../gitea/courier.js";
@@ -20,11 +20,13 @@ async function connectGitea(t, cluster, files) {
   const [gitea, courier] = await Promise.all([startGitea(t), startCourier(t, cluster)]);
   const [repository, guest] = [await gitea.repository("shop", files), await gitea.user("guest")];
   await repository.allow(guest, "read");
+  const reviewers = { guest, ann: await gitea.user("ann") };
+  await repository.allow(reviewers.ann, "write");
   await repository.call("POST", "/branch_protections", { rule_name: "main", enable_push: true });
   const addLabel = async (name) => (await repository.call("POST", "/labels", { name, color: "#ff0000" })).id;
   const labels = [await addLabel("agent")];
   await addLabel("bug");
-  const token = await gitea.token("dev", ["write:repository", "write:issue"]);
+  const token = await gitea.token("dev", ["write:repository", "write:issue", "read:user"]);
   await connect(cluster, { url: repository.url, owner: { token } }, [GRANTS, ...courier.flags]);
   const fetch = () => repository.git("fetch", "--update-head-ok", "origin", "+refs/heads/*:refs/heads/*");
   return {
@@ -34,6 +36,10 @@ async function connectGitea(t, cluster, files) {
     comments: (number) => repository.call("GET", `/issues/${number}/comments`),
     isMerged: async (number) => (await repository.call("GET", `/pulls/${number}`)).merged,
     branchOf: async (number) => (await repository.call("GET", `/pulls/${number}`)).head.ref,
+    hasBranch: async (name) => (await repository.git("ls-remote", "origin", `refs/heads/${name}`)) !== "",
+    setStatus: (sha, state) => repository.call("POST", `/statuses/${sha}`, { context: "other", state }),
+    review: (number, author, isVeto) =>
+      repository.call("POST", `/pulls/${number}/reviews`, { event: isVeto ? "REQUEST_CHANGES" : "APPROVED", body: "Read" }, reviewers[author]),
     allowFastForward: (isAllowed) =>
       repository.call("PATCH", "", { has_pull_requests: true, allow_fast_forward_only_merge: isAllowed }),
     git: (...args) => fetch().then(() => repository.git(...args)),
@@ -49,6 +55,7 @@ async function connectDouble(double, name, cluster, files) {
   const repository = (double.repository = new Repository(name));
   const { issues, pulls } = repository;
   repository.commit(files);
+  repository.writers.push("ann");
   await connect(cluster, { url: new URL(`/${name}`, double.url).href, owner: double }, [GRANTS]);
   return {
     ...{ repository, double },
@@ -62,6 +69,12 @@ async function connectDouble(double, name, cluster, files) {
     comments: (number) => issues[number - 1].comments,
     isMerged: (number) => pulls[number - 1].mergedAs !== undefined,
     branchOf: (number) => pulls[number - 1].branch,
+    hasBranch: (name) => repository.git("branch", "--list", name) !== "",
+    setStatus(sha, state) {
+      if (!double.jobs) return double.state.statuses.push({ sha, context: "other", state });
+      return double.jobs.push({ id: double.jobs.length + 1, sha, name: "other", status: state.replace("failure", "failed") });
+    },
+    review: (number, author, isVeto) => (pulls[number - 1].reviews ??= []).push({ author, isVeto }),
     allowFastForward: (isAllowed) => repository.git("config", "receive.denyCurrentBranch", isAllowed ? "ignore" : "refuse"),
     git: (...args) => repository.git(...args),
     push: (changed, branch = "main") => repository.commit(changed, `refs/heads/${branch}`).after,

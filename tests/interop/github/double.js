@@ -21,13 +21,14 @@ const keys = generateKeyPairSync("rsa", { modulusLength: 2048 });
 /** Each route has the credentials that it accepts, and its handler. */
 const ROUTES = [
   ["GET /rate_limit", ["token", "installation"], () => ({})],
+  ["GET /user", ["token"], () => ({ id: 7, login: "bot" })],
   ["GET /app", ["jwt"], () => ({ id: APP_ID })],
   ["GET /repos/{owner}/{repo}/installation", ["jwt"], findInstallation],
   ["POST /app/installations/{installation_id}/access_tokens", ["jwt"], createToken],
   ["POST /repos/{owner}/{repo}/statuses/{sha}", ["token", "installation"], createStatus],
   ["POST /repos/{owner}/{repo}/check-runs", ["installation"], createCheck],
   ["PATCH /repos/{owner}/{repo}/check-runs/{check_run_id}", ["installation"], updateCheck],
-  ["GET /repos/{owner}/{repo}/commits/{ref}/check-runs", ["installation"], listChecks],
+  ["GET /repos/{owner}/{repo}/commits/{ref}/check-runs", ["token", "installation"], listChecks],
   ...REPOSITORY_ROUTES,
 ].map(([route, accepted, handler]) => ({
   pattern: patternOf(route),
@@ -179,9 +180,9 @@ function updateCheck({ state }, { repository, check_run_id, body }) {
 }
 
 function listChecks(github, { repository, ref, query }) {
-  const isWanted = (check) => check.repository === repository && check.name === query.get("check_name");
+  const isWanted = (check) => check.repository === repository && [null, check.name].includes(query.get("check_name"));
   const named = github.checks(ref).filter(isWanted);
-  const found = query.get("filter") === "all" ? named : named.slice(-1);
+  const found = query.get("filter") === "all" ? named : [...new Map(named.map((check) => [check.name, check])).values()];
   return { total_count: found.length, check_runs: found.map(checkView) };
 }
 

@@ -39,12 +39,17 @@ export const REPOSITORY_ROUTES = Object.entries({
       .slice(0, COMPARED_FILES_MAX)
       .map((filename) => ({ ...example.files[0], filename })),
   }),
-  "GET /pulls": ({ repository }, { example }) => repository.pulls.map((pull) => pullView(example[0], pull)),
+  "GET /pulls": ({ repository }, { example }) => repository.listedPulls.map((pull) => pullView(example[0], pull)),
   "GET /pulls/{pull_number}": readPull,
   "GET /pulls/{pull_number}/files": ({ repository }, { pull_number, example }) =>
     repository
       .changed(`main...${repository.pulls[pull_number - 1].sha}`)
       .map((filename) => ({ ...example[0], filename })),
+  "GET /pulls/{pull_number}/reviews": ({ repository }, { pull_number, example }) =>
+    (repository.pulls[pull_number - 1].reviews ?? []).map(({ author, isVeto }, id) => ({
+      ...textView(example[0], { id, body: "", author }),
+      state: isVeto ? "CHANGES_REQUESTED" : "APPROVED",
+    })),
   "POST /pulls": ({ repository }, { body, example }) => pullView(example, repository.addPull(body.head, body.body)),
   "PATCH /pulls/{pull_number}": ({ repository }, { pull_number, body, example }) =>
     pullView(example, Object.assign(repository.pulls[pull_number - 1], body)),

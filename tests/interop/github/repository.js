@@ -11,17 +11,23 @@ const ENV = { PATH: process.env.PATH, GIT_CONFIG_NOSYSTEM: "1" };
 export class Repository {
   folder = temporaryFolder();
   hooks = [];
-  /** Each has `number`, `sha`, `branch`, `author` and `isFork`. */
+  /** Each has `number`, `sha`, `branch`, `author` and `isFork`, and may have `reviews` with `author` and `isVeto`. */
   pulls = [];
   /** Each has `number`, `body`, `author`, `at`, `comments` and `isClosed`. Its `sender` has added the label `agent`. */
   issues = [];
   writers = ["dev"];
+  /** While this is set, the list of pull requests is empty, so a poll cannot replace a delivery. */
+  hidesPulls = false;
   #hookCount = 0;
 
   constructor(name) {
     this.name = name;
     this.git("init", "--initial-branch=main");
     this.git("config", "receive.denyCurrentBranch", "ignore");
+  }
+
+  get listedPulls() {
+    return this.hidesPulls ? [] : this.pulls;
   }
 
   git(...args) {
@@ -125,7 +131,8 @@ export class Repository {
     const options = { cwd: this.folder, env: { ...ENV, GIT_PROTOCOL: protocol }, input: request, maxBuffer: 1 << 28 };
     // A refusal is a part of the answer.
     const answer = spawnSync("git", [service, "--stateless-rpc", "."], options).stdout;
-    for (const pull of service === "receive-pack" ? this.pulls : []) {
+    const isPushed = ({ branch, mergedAs }) => !mergedAs && this.git("branch", "--list", branch);
+    for (const pull of service === "receive-pack" ? this.pulls.filter(isPushed) : []) {
       pull.sha = this.git("rev-parse", pull.branch);
       if (pull.sha === this.git("rev-parse", "main")) pull.mergedAs = pull.sha;
     }

@@ -12,7 +12,7 @@ import { advertisement, refusedPush } from "./pushes.js";
  * A test can set `intercept(request, handle)` to answer in its place. The answer `null` breaks the connection.
  * It can also set `repository`, which the double then serves. While `staleRefs` is set, git lists those refs instead.
  * `lagMs` is the time that the API needs for a new commit or pull request. It starts at the first call about it.
- * With `Infinity`, the lag lasts until the test sets 0.
+ * With `Infinity`, the lag lasts until the test sets 0. While `isReadOnly` is set, the token may not push.
  */
 export async function serve(t, basePath, handle) {
   const double = { requests: [], refusedGitCalls: 0, intercept: undefined, lagMs: 0 };
@@ -38,6 +38,7 @@ export async function serve(t, basePath, handle) {
         double.refusedGitCalls++;
         return outgoing.writeHead(401).end();
       }
+      if (double.isReadOnly && service !== "upload-pack") return outgoing.writeHead(403).end();
       if (isAdvertisement) {
         outgoing.writeHead(200, { "content-type": "application/x-git-receive-pack-advertisement" });
         return outgoing.end(advertisement(double.repository));

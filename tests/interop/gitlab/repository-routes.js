@@ -41,12 +41,16 @@ export const REPOSITORY_ROUTES = {
     diffs: diffs(repository.changed(`${query.get("from")}..${query.get("to")}`)),
   }),
   "GET /merge_requests": ({ repository }, { query }) =>
-    repository.pulls
+    repository.listedPulls
       .filter(({ branch }) => [null, branch].includes(query.get("source_branch")))
       .map(requestView),
   "GET /merge_requests/{merge_request_iid}": readRequest,
   "GET /merge_requests/{merge_request_iid}/diffs": (gitlab, { merge_request_iid }) =>
     diffs(changesOf(gitlab, gitlab.repository.pulls[merge_request_iid - 1]) ?? []),
+  "GET /merge_requests/{merge_request_iid}/reviewers": ({ repository }, { merge_request_iid }) => {
+    const last = new Map(repository.pulls[merge_request_iid - 1].reviews?.map(({ author, isVeto }) => [author, isVeto]));
+    return [...last].map(([username, isVeto]) => ({ user: { username }, state: isVeto ? "requested_changes" : "approved" }));
+  },
   "POST /merge_requests": ({ repository }, { body }) =>
     linkView(repository.addPull(body.source_branch, body.description)),
   "PUT /merge_requests/{merge_request_iid}": ({ repository }, { merge_request_iid, body }) =>
