@@ -61,6 +61,9 @@ abilities! {
     TOOLS "orc.tools" = "true" ["tools"]
         "can install `tools` (put micromamba 2.9 or newer on its PATH, and start `orc worker` again)";
     FORKS "orc.forks" = "true" [] "accepts forks (`orc worker --allow-forks` sets orc.forks=true)";
+    // A worker that offers `agent` or accepts forks has this unless it sets it to `false`.
+    AGENT_COMMITS "orc.agent.commits" = "true" []
+        "tests the commits of agents (`orc worker --allow agent,run` does, and so does one with `--allow-forks`)";
     // A worker has these two unless it sets them to `false`.
     HOST "orc.host" = "true" [] "runs scripts without an `image` (`orc worker --allow run`)";
     HOST_AGENTS "orc.host.agents" = "true" [] "runs agents without a `sandbox` (remove `--require-sandbox`)";
@@ -83,7 +86,7 @@ impl Ability {
     #[must_use]
     pub fn selects_pool(label: &str) -> bool {
         Ability::of_label(label)
-            .is_none_or(|ability| [CONTAINER, GPU, SANDBOX, TOOLS, FORKS].contains(&ability))
+            .is_none_or(|ability| [CONTAINER, GPU, SANDBOX, TOOLS, FORKS, AGENT_COMMITS].contains(&ability))
     }
 
     /// The name and the value of the label.

@@ -67,6 +67,8 @@ pub enum RuleChange {
     RunsKeepMasks,
     /// An attempt that fails with `MODEL_BUSY` does not count towards `retry.limit`, and continues after a pause.
     BusyModelsAreAwaited,
+    /// A worker that runs agents also takes the sandboxed tests of their commits.
+    AgentWorkersTestCommits,
 }
 
 impl RuleChange {
@@ -89,6 +91,7 @@ impl RuleChange {
             | RuleChange::HeadsKeepStatuses
             | RuleChange::HeadsHaveChecks
             | RuleChange::BusyModelsAreAwaited
+            | RuleChange::AgentWorkersTestCommits
             | RuleChange::RunsKeepMasks => Rules::V6,
         }
     }

@@ -19,7 +19,7 @@ let cluster, host;
 
 before(async () => {
   cluster = await startCluster(file, { access: true, env: { ORC_SECRET_HOOK: HOOK_SECRET } });
-  const flags = ["--allow=repo,run,echo", "--allow-forks", "--slots=4", "--agent=sh=sh"];
+  const flags = ["--allow=repo,run,echo", "--slots=4", "--agent=sh=sh"];
   cluster.start(file, ["worker", ...flags], { ORC_TOKEN: await cluster.token("worker") });
 });
 after(() => file.close());

@@ -5,11 +5,8 @@ use alloc::format;
 use super::scheduling::refuse;
 use crate::{
     FORKS_LABEL, Failure, GitOrigin, Labels, NOT_GRANTED, Placement, Rights, State, TaskId,
-    model::job::CHECKOUT_LABEL,
+    model::{component::AGENT_COMMITS_LABEL, job::CHECKOUT_LABEL},
 };
-
-/// An older worker could be given the first label by hand, but would not confine the container.
-const LABELS_OF_FORKS: [(&str, &str); 2] = [(FORKS_LABEL, "true"), CHECKOUT_LABEL];
 
 /// Call this whenever a task has received scheduling settings from its step.
 pub(super) fn confine(state: &mut State, id: &TaskId) {
@@ -39,7 +36,9 @@ pub(super) fn confine(state: &mut State, id: &TaskId) {
 fn demanded_labels(state: &State, git: &GitOrigin, own: &Labels) -> Result<Labels, Failure> {
     let mut labels = Rights::of(git, state.repositories.get(&git.repo)).grants()?.workers.clone();
     if git.is_fork() {
-        labels.extend(LABELS_OF_FORKS.map(|(name, value)| (name.into(), value.into())));
+        let consent = if git.tests_agent_commit { AGENT_COMMITS_LABEL } else { FORKS_LABEL };
+        // An older worker could have the first label, but would not confine the script.
+        labels.extend([(consent, "true"), CHECKOUT_LABEL].map(|(name, value)| (name.into(), value.into())));
     }
     let conflict = labels.iter().find(|(name, value)| own.get(*name).is_some_and(|own| own != *value));
     let Some((name, value)) = conflict else { return Ok(labels) };

@@ -27,6 +27,8 @@ pub(crate) const ACTION_PREFIX: &str = "orc.action.";
 pub(crate) const WORKFLOWS_LABEL: &str = "orc.workflows";
 /// `true` on a worker that accepts the scripts of forks.
 pub const FORKS_LABEL: &str = "orc.forks";
+/// Replaces [`FORKS_LABEL`] for the tests of an agent's commit. A worker that runs agents already executes such code.
+pub(crate) const AGENT_COMMITS_LABEL: &str = "orc.agent.commits";
 const PROVIDER_PREFIX: &str = "orc.provider.";
 /// The value of a provider label if the worker did not find the program. A step may still install it.
 const FALLBACK: &str = "fallback";
@@ -47,7 +49,7 @@ pub(crate) fn is_isolated(demanded: &Labels) -> bool {
 
 /// Whether [`Component::satisfies`] may accept a worker that does not have this label with the demanded value.
 pub(crate) fn may_be_implied(label: &str) -> bool {
-    [HOST_LABEL, HOST_AGENTS_LABEL].contains(&label)
+    [HOST_LABEL, HOST_AGENTS_LABEL, AGENT_COMMITS_LABEL].contains(&label)
         || label.starts_with(PROVIDER_PREFIX)
         || label.starts_with(ACTION_PREFIX)
 }
@@ -196,6 +198,9 @@ impl Component {
             Some(own) if &**own == FALLBACK && is_provider(name) => true,
             Some(own) => own == value || (&**name, &**value) == (DISK_LABEL, ANY_DISK),
             None if is_provider(name) => offers("agent") && !self.labels.keys().any(is_provider),
+            None if &**name == AGENT_COMMITS_LABEL => {
+                offers("agent") || self.labels.get(FORKS_LABEL).is_some_and(|own| &**own == "true")
+            }
             None => {
                 &**value == "true"
                     && ([HOST_LABEL, HOST_AGENTS_LABEL].contains(&&**name)

@@ -33,6 +33,8 @@ pub struct GitOrigin {
     pub target: Option<Text>,
     /// The commit is the merge that the host's queue has prepared for the pull request.
     pub is_of_merge_queue: bool,
+    /// The run tests an agent's commit with a file of the target branch, and all its scripts need a sandbox.
+    pub tests_agent_commit: bool,
 }
 
 layout! {
@@ -42,6 +44,7 @@ layout! {
     5 since V6: order;
     6 since V6: target;
     7 since V6: is_of_merge_queue;
+    8 since V6: tests_agent_commit;
 }
 
 impl GitOrigin {

@@ -197,6 +197,36 @@ fn tasks_reach_only_granted_workers_and_forks_only_those_that_opt_in() {
 }
 
 #[test]
+fn a_worker_of_agents_tests_their_commits_but_not_those_of_forks() {
+    for (action, own, tests_agent_commit, is_taken) in [
+        ("agent", ("pool", "ci"), true, true),
+        ("agent", ("pool", "ci"), false, false),
+        ("agent", ("orc.agent.commits", "false"), true, false),
+        ("agent", ("orc.sandbox", "false"), true, false),
+        ("agent", ("orc.checkout", "0"), true, false),
+        ("http", ("pool", "ci"), true, false),
+        ("http", (FORKS_LABEL, "true"), true, true),
+    ] {
+        let mut cluster = Cluster::new();
+        cluster.ok(put(Grants::default(), Expect::Absent));
+        let Command::RegisterComponent(mut info) = registration(ANN, 1) else { unreachable!("it registers") };
+        info.capabilities = vec!["run".into(), action.into()];
+        info.labels = labels(&[("orc.sandbox", "true"), ("orc.checkout", "1")]);
+        info.labels.extend(labels(&[own]));
+        let (component, session) = (info.id.clone(), SessionId(Uuid::from_u128(1)));
+        cluster.ok(Command::RegisterComponent(info));
+        cluster.ok(Command::ConnectComponent { component, session, node: NodeId(1), held: vec![] });
+
+        let work = StepDef { labels: labels(&[("orc.sandbox", "true")]), ..script() };
+        let mut create = commit(&cluster, 1, Trust::Fork, work);
+        Arc::make_mut(create.origin.git.as_mut().unwrap()).tests_agent_commit = tests_agent_commit;
+        cluster.ok(Command::CreateRun(create.into()));
+        let task = cluster.state.tasks.get(&step_task(1, 0)).unwrap();
+        assert_eq!(task.assignment.is_some(), is_taken, "{action} {own:?} {tests_agent_commit}");
+    }
+}
+
+#[test]
 fn a_fork_cannot_use_up_the_rate_limit_of_its_repository() {
     let (mut cluster, mut work) = (connected(Grants::default()), script());
     let rate_limits = vec![RateLimit { key: "api".into(), limit: 1, per: Duration::from_secs(60) }];

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use orc_actors::plan::{PlanError, request::RunRequest};
 use orc_domain::{
     CreateRun, Failure, GitEvent, GitOrigin, IntakeCommand, Json, Limited, Mark, PendingDelivery, RefChange,
-    Rejection, StartedBy, TITLE_LABEL, Text,
+    Rejection, RuleChange, StartedBy, TITLE_LABEL, Text,
 };
 use orc_internal::git_host::HostError;
 use orc_workflow::definition::{
@@ -82,7 +82,11 @@ impl Turn<'_> {
             reasons.push(format!("the commit has no workflow file {wanted}"));
         }
         for (file, mut git, details) in starts {
-            git.needs_approval |= commit.is_of_agent && file.has_open_network();
+            if commit.is_of_agent {
+                git.needs_approval = file.has_open_network();
+                git.tests_agent_commit = !git.needs_approval
+                    && self.service.cluster.rules().has(RuleChange::AgentWorkersTestCommits);
+            }
             self.start(pending, &git, file, &details).await?;
         }
         // "Skipped" comes last, so that the commit is never green before its other files have a status.
