@@ -69,6 +69,8 @@ pub enum RuleChange {
     BusyModelsAreAwaited,
     /// A worker that runs agents also takes the sandboxed tests of their commits.
     AgentWorkersTestCommits,
+    /// `repo.merge` waits for statuses and reviews until its `timeout`, and holds no slot meanwhile.
+    MergesWaitWithoutSlot,
 }
 
 impl RuleChange {
@@ -92,6 +94,7 @@ impl RuleChange {
             | RuleChange::HeadsHaveChecks
             | RuleChange::BusyModelsAreAwaited
             | RuleChange::AgentWorkersTestCommits
+            | RuleChange::MergesWaitWithoutSlot
             | RuleChange::RunsKeepMasks => Rules::V6,
         }
     }

@@ -20,9 +20,6 @@ const OUTAGE_MAX: Duration = Duration::from_secs(300);
 /// A host refuses a merge while it examines a new commit.
 const EXAMINATION_MAX: Duration = Duration::from_secs(60);
 const PAUSE_MIN: Duration = Duration::from_secs(1);
-const PAUSE_MAX: Duration = Duration::from_secs(60);
-/// The time that a waiting merge keeps for its last call, so that it fails with its reason and not by its timeout.
-const RESERVE: Duration = Duration::from_secs(5);
 const AUTHOR_DEFAULT: &str = "orc <orc@noreply.invalid>";
 
 pub(crate) fn register(worker: Worker) -> Worker {
@@ -105,8 +102,6 @@ async fn build(
 /// A stopped attempt finishes its call, so that its output has the result on the host.
 async fn perform(ctx: &TaskCtx, client: &Client, request: &RepoAction) -> Result<Value, TaskError> {
     let (began, mut is_in_doubt) = (Instant::now(), false);
-    // The time spent on statuses and reviews does not count toward the other limits.
-    let mut last_pending = began;
     if ctx.action() == MERGE {
         ctx.leave(&json!({"merged": null}));
     }
@@ -120,29 +115,28 @@ async fn perform(ctx: &TaskCtx, client: &Client, request: &RepoAction) -> Result
             Err(error) => return Err(transfer_failed(error)),
         };
         let Some(ErrorBody { code, message, retryable }) = error else { return Ok(output) };
-        let pause = (began.elapsed() / 5).clamp(PAUSE_MIN, PAUSE_MAX);
         let patience = match code.as_str() {
             HOST_UNAVAILABLE => OUTAGE_MAX,
             MERGE_REFUSED => EXAMINATION_MAX,
             _ => Duration::ZERO,
         };
-        let is_over = if code == MERGE_REFUSED && retryable == Some(true) {
-            last_pending = Instant::now();
-            ctx.time_left().is_some_and(|left| left < pause + RESERVE)
-        } else {
-            last_pending.elapsed() >= patience
-        };
+        let is_pending = code == MERGE_REFUSED && retryable == Some(true);
         // The host may still be working on a call whose answer was lost.
         is_in_doubt |= output.is_null();
-        if is_last || is_over {
+        if is_last || (is_pending && !is_in_doubt) || began.elapsed() >= patience {
             if !is_in_doubt || output["merged"] == true {
                 ctx.leave(&output);
+            }
+            if is_pending {
+                // The rules free the slot, and assign the task again without counting this attempt.
+                ctx.log_to(&LogStream::System, format!("Waiting for the host: {message}"));
+                return Err(TaskError::new(code, message).retry_after(PAUSE_MIN));
             }
             return Err(TaskError { retryable: !patience.is_zero(), ..TaskError::new(code, message) });
         }
         ctx.log_to(&LogStream::System, format!("Waiting for the host: {message}"));
         tokio::select! {
-            () = tokio::time::sleep(pause) => {}
+            () = tokio::time::sleep(PAUSE_MIN.max(began.elapsed() / 5)) => {}
             () = ctx.cancelled() => {}
         }
     }

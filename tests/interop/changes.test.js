@@ -19,7 +19,7 @@ let cluster, host;
 
 before(async () => {
   cluster = await startCluster(file, { access: true, env: { ORC_SECRET_HOOK: HOOK_SECRET } });
-  const flags = ["--allow=repo,run,echo", "--slots=4", "--agent=sh=sh"];
+  const flags = ["--allow=repo,run,echo", "--agent=sh=sh"];
   cluster.start(file, ["worker", ...flags], { ORC_TOKEN: await cluster.token("worker") });
 });
 after(() => file.close());
@@ -158,6 +158,10 @@ function testEveryHost() {
     await host.setStatus(change.commit, "pending");
     const next = await again(run);
     await mergeWaits(next, "no result of `other` yet");
+    await eventually("the merge frees its slot", async () => {
+      const { text } = await cluster.request("GET", `/runs/${next}`);
+      return text.includes("its merge is not allowed yet");
+    });
     assert.equal(await host.git("rev-parse", "main"), change.base);
     await host.setStatus(change.commit, "success");
     assert.equal((await cluster.ended(next)).status, "completed");

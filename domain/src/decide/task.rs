@@ -239,6 +239,10 @@ pub(super) fn fail(state: &State, id: TaskId, token: Token, failed: &Failed<'_>)
     if let Some(paused) = job::await_model(state, task, failed) {
         return Ok(with_output(state, id, failed.output, paused));
     }
+    // The output is not kept. It would deny the merge of a later attempt that is lost.
+    if let Some(paused) = job::await_merge(state, task, failed) {
+        return Ok(vec![paused]);
+    }
     let is_loss = task.workspace().is_some() && &*failed.failure.code == WORKSPACE_LOST;
     let retries = failed.retryable && !is_loss && may_retry(state, task, &failed.failure.code);
     let pause = failed.retry_after.unwrap_or_else(|| pause(task));

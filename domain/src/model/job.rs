@@ -240,7 +240,7 @@ pub enum JobEvent {
     Lost { workspace: WorkspaceKey, cause: Text },
     /// An attempt has repeated an earlier step. It has no output if it failed.
     StepRepeated { task: TaskId, output: Option<Json>, retry_at: Option<Timestamp> },
-    /// An attempt ended before the task's own work began, or to wait for a model.
+    /// An attempt ended before the task's own work began, or to wait for a model or a merge.
     AttemptWithdrawn { task: TaskId, reason: Text, retry_at: Timestamp },
     /// The job waits for something other than a worker.
     SlotReleased(WorkspaceKey),

@@ -75,8 +75,8 @@ pub struct Task {
     /// The rest of the attempt's timeout, from a question until the attempt continues.
     pub time_left: Option<Duration>,
     pub job: Option<Box<crate::TaskJob>>,
-    /// The number of attempts that ended before the task's own work began, or to wait for a model. `attempts`
-    /// excludes them.
+    /// The number of attempts that ended before the task's own work began, or to wait for a model or a merge.
+    /// `attempts` excludes them.
     pub withdrawn_count: u32,
 }
 

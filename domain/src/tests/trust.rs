@@ -227,6 +227,37 @@ fn a_worker_of_agents_tests_their_commits_but_not_those_of_forks() {
 }
 
 #[test]
+fn a_merge_waits_without_a_slot_until_its_timeout() {
+    let (mut cluster, id) = (Cluster::new(), step_task(1, 0));
+    cluster.ok(put(Grants { actions: vec!["repo.*".into()], ..Grants::default() }, Expect::Absent));
+    let Command::RegisterComponent(mut info) = registration(ANN, 1) else { unreachable!("it registers") };
+    info.capabilities.push("repo.merge".into());
+    let (component, session) = (info.id.clone(), SessionId(Uuid::from_u128(1)));
+    cluster.ok(Command::RegisterComponent(info));
+    cluster.ok(Command::ConnectComponent { component, session, node: NodeId(1), held: vec![] });
+    let mut work = StepDef { timeout: Duration::from_secs(200), ..step("merge", &[], does("repo.merge")) };
+    work.retry.limit = 1;
+    start(&mut cluster, 1, Trust::Trusted, work);
+
+    let (began, mut pause_count) = (cluster.clock, 0);
+    loop {
+        let (token, failure) = (cluster.token(id), Failure::new("MERGE_REFUSED", "a status is pending"));
+        let retry_after = Some(Duration::from_secs(1));
+        cluster.ok(Command::FailTask { task: id, token, failure, retryable: true, retry_after });
+        let Some(task) = cluster.state.tasks.get(&id).filter(|task| !task.status.is_terminal()) else {
+            break;
+        };
+        assert_eq!((task.attempts, task.failures, task.assignment.is_some()), (0, 0, false));
+        let pause = task.retry_at.expect("the task has a pause").since(cluster.clock);
+        cluster.pass(pause);
+        pause_count += 1;
+    }
+    assert!(pause_count > 20, "the limit for unfit workers does not apply");
+    assert!((160..200).contains(&cluster.clock.since(began).as_secs()));
+    assert_eq!(cluster.run(1).steps[0].status, StepStatus::Failed);
+}
+
+#[test]
 fn a_fork_cannot_use_up_the_rate_limit_of_its_repository() {
     let (mut cluster, mut work) = (connected(Grants::default()), script());
     let rate_limits = vec![RateLimit { key: "api".into(), limit: 1, per: Duration::from_secs(60) }];

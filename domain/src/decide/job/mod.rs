@@ -21,6 +21,10 @@ const FAULT_PAUSE: Duration = Duration::from_secs(1);
 /// The pause for a busy model doubles from the first of these to the second.
 const MODEL_PAUSES: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(300));
 const MODEL_RETRY_AFTER_MAX: Duration = Duration::from_hours(1);
+/// The action and the error code of a merge that the host does not allow.
+const REFUSED_MERGE: (&str, &str) = ("repo.merge", "MERGE_REFUSED");
+/// The pause of a merge is a fifth of the time that it has waited, within these bounds.
+const MERGE_PAUSES: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));
 
 /// Gives up the folder of the task's job. Returns `None` unless the job has a checkout.
 pub(super) fn interrupt(state: &State, task: &Task, cause: &str) -> Option<Event> {
@@ -99,6 +103,22 @@ pub(super) fn await_model(state: &State, task: &Task, failed: &task::Failed<'_>)
         let growing = MODEL_PAUSES.0.saturating_mul(1 << task.withdrawn_count).min(MODEL_PAUSES.1);
         let asked = failed.retry_after.unwrap_or_default().min(MODEL_RETRY_AFTER_MAX);
         withdraw(state, task, failed.failure, growing.max(asked))
+    })
+}
+
+/// Lets a merge wait for statuses and reviews without a slot or an attempt. The worker asks for that with
+/// `retry_after`. The task's `timeout` limits this wait, and [`WITHDRAWN_MAX`] does not.
+pub(super) fn await_merge(state: &State, task: &Task, failed: &task::Failed<'_>) -> Option<Event> {
+    let waited = state.meta.now.since(task.started_at?);
+    let pause = failed.retry_after?.max(waited / 5).clamp(MERGE_PAUSES.0, MERGE_PAUSES.1);
+    let may_wait = (&*task.action, &*failed.failure.code) == REFUSED_MERGE
+        && state.has(RuleChange::MergesWaitWithoutSlot)
+        && !task.is_stopping()
+        && task.time_left.is_none()
+        && waited + pause < task.timeout.saturating_mul(task.failures + 1);
+    may_wait.then(|| {
+        let (reason, retry_at) = (failed.failure.message.clone(), state.meta.now + pause);
+        JobEvent::AttemptWithdrawn { task: task.id, reason, retry_at }.into()
     })
 }
 

@@ -9,7 +9,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
 
-use super::{Action, Failed, approval::Subject, readiness::pending};
+use super::{Action, Failed, approval::Subject};
 use crate::repositories::reference;
 
 const DELETE_WITHIN: Duration = Duration::from_secs(10);
@@ -102,7 +102,7 @@ impl Action<'_> {
                 self.verify(arguments, subject, &proposal).await.map(Tried::Merged)
             }
             Ok(MergeResult::MethodRefused(cause)) => Ok(Tried::MethodRefused(cause)),
-            Ok(MergeResult::Pending(cause)) => Err(unmerged(pending(subject.number, &cause))),
+            Ok(MergeResult::Pending(cause)) => Err(unmerged(self.pending(subject.number, &cause))),
             Ok(MergeResult::Refused(cause)) => Err(refused(subject, &cause)),
             Err(error @ HostError::Unavailable { .. }) => Err(error.into()),
             Err(error) => Err(unmerged(error.into())),

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use orc_api::repo_actions::MERGE_REFUSED;
-use orc_domain::Text;
+use orc_domain::{RuleChange, Text};
 use orc_internal::git_host::{CommitStatus, Proposal, Review, ReviewVerdict, SentState, StatusPlace};
 use orc_workflow::definition::repository::Git;
 
@@ -31,7 +31,7 @@ impl Action<'_> {
         }
         self.check_reviews(*number).await?;
         if let Some(names) = names_in(&statuses, &[SentState::Pending]) {
-            return Err(pending(*number, &format!("it has no result of {names} yet")));
+            return Err(self.untested(*number, &names));
         }
         // The host refuses this merge anyway, and the files cost several calls.
         if proposal.obstacle.is_some() {
@@ -47,7 +47,7 @@ impl Action<'_> {
             let (sha, file) = (commit.clone(), path.to_string());
             let name = StatusPlace { sha, file, reference: None, pull_request: Some(*number) }.context();
             if statuses.iter().all(|status| status.name != name) {
-                return Err(pending(*number, &format!("it has no result of `{name}` yet")));
+                return Err(self.untested(*number, &format!("`{name}`")));
             }
         }
         Ok(())
@@ -77,13 +77,23 @@ impl Action<'_> {
         let change = Git { pr: Some(request.number), base: Some(request.base.clone()), ..Git::default() };
         Ok(files.iter().filter(|file| file.has_trigger(&change)).map(|file| file.path.clone()).collect())
     }
-}
 
-/// The worker waits for as long as its step may. An older worker ignores `retryable`, and waits for a minute.
-pub(super) fn pending(number: u64, cause: &str) -> Failed {
-    let mut failed = Failed::new(MERGE_REFUSED, format!("#{number} cannot be merged yet ({cause})"));
-    failed.error.retryable = Some(true);
-    failed
+    /// With `retryable`, the worker frees its slot and tries again later. Without it, and if it is an older worker,
+    /// it waits for a minute.
+    pub(super) fn pending(&self, number: u64, cause: &str) -> Failed {
+        let mut failed = Failed::new(MERGE_REFUSED, format!("#{number} cannot be merged yet ({cause})"));
+        failed.error.retryable = self.cluster.rules().has(RuleChange::MergesWaitWithoutSlot).then_some(true);
+        failed
+    }
+
+    fn untested(&self, number: u64, names: &str) -> Failed {
+        let mut failed = self.pending(number, &format!("it has no result of {names} yet"));
+        if names.contains("`orc/") {
+            failed.error.message += ": if that run does not start, it needs an approval, or a worker with a sandbox \
+                and `--allow-forks`. `orc runs get` says which";
+        }
+        failed
+    }
 }
 
 fn names_in(statuses: &[CommitStatus], states: &[SentState]) -> Option<String> {
