@@ -62,6 +62,11 @@ impl Action<'_> {
             }
             let children = self.cluster.children_of(&run).await?;
             open.extend(children.into_keys().filter(|child| seen.insert(*child)));
+            // The items of a reused `foreach` are stored with the earlier run.
+            let is_reused = |step: &Step| step.ended_at.is_some_and(|at| at < run.created_at);
+            if run.steps.iter().any(|step| step.foreach_progress().is_some() && is_reused(step)) {
+                open.extend(run.earlier.map(|earlier| earlier.run).filter(|earlier| seen.insert(*earlier)));
+            }
         }
         Ok(false)
     }
