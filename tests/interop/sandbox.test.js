@@ -58,6 +58,21 @@ test("a file, the token, the key, another run and an unlisted server are out of 
   await orc("runs", "cancel", other);
 });
 
+test("in a sandbox, a listed tool never asks, and another tool is still denied", async (t) => {
+  const calls = [
+    { tool: "Write", input: { file_path: "/tmp/repro.py", content: "" } },
+    { tool: "Read", input: { file_path: "/etc/group" } },
+    bash("sleep 0 &"),
+  ];
+  const api = await startClaudeApi(t, ({ turn }) => calls[turn] ?? { text: "done" });
+  startWorker(t, claudeEnvironment(api));
+  const allowedTools = ["Read", "Write", "Bash"];
+  const steps = [agent("alone", { allowedTools }), agent("asks", { allowedTools, ask: { timeout: "1m" } })];
+  assert.deepEqual(await printed(steps), ["done", "done"]);
+  const [{ error, output }] = (await runToEnd(confined([agent("reads", { allowedTools: ["Read", "Bash"] })]))).steps;
+  assert.deepEqual([error?.code, output.agent.deniedTools], ["AGENT_DENIED", ["Write"]]);
+});
+
 test("the worker follows no link of a sandbox, and keeps its variables inside", async (t) => {
   const [outside, tools] = [folderWith({ marked: "mark=outside" }), folderWith({ tool: "a tool" })];
   startWorker(t, {}, ["--allow=run", `--sandbox-read=${tools}`]);

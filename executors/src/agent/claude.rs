@@ -189,7 +189,9 @@ impl Dialogue<'_> {
             self.control.send_modify(|control| next = control.requests.pop_front());
             let Some(message) = next else { continue };
             let (id, request) = (&message["request_id"], &message["request"]);
-            let response = if request["subtype"] == "can_use_tool" && self.attempt.request.ask.is_some() {
+            let response = if request["subtype"] == "can_use_tool"
+                && self.attempt.request.serves_permissions()
+            {
                 match Box::pin(self.decide(request)).await {
                     Ok(decision) => json!({ "subtype": "success", "request_id": id, "response": decision }),
                     Err(error) => break error,
@@ -208,6 +210,14 @@ impl Dialogue<'_> {
 
     async fn decide(&self, request: &Value) -> Result<Value, TaskError> {
         let (tool, input) = (request["tool_name"].as_str().unwrap_or("a tool"), &request["input"]);
+        // An empty update keeps the original input. The worker's copy lacks its secrets.
+        let allow = json!({ "behavior": "allow", "updatedInput": {} });
+        if tool != QUESTION_TOOL && self.attempt.request.allows_every_call(tool) {
+            return Ok(allow);
+        }
+        if self.attempt.request.ask.is_none() {
+            return Ok(json!({ "behavior": "deny", "message": "The step does not allow this call." }));
+        }
         let id = request["tool_use_id"].as_str().map(str::to_owned);
         self.control.send_modify(|control| control.asked.extend(id));
         if let Some(asked) = input["questions"].as_array().filter(|_| tool == QUESTION_TOOL) {
@@ -219,8 +229,7 @@ impl Dialogue<'_> {
             return Ok(json!({ "behavior": "allow", "updatedInput": input }));
         }
         Ok(match self.attempt.permit(tool, input).await? {
-            // An empty update keeps the original input. The worker's copy lacks its secrets.
-            Ok(()) => json!({ "behavior": "allow", "updatedInput": {} }),
+            Ok(()) => allow,
             Err(message) => json!({ "behavior": "deny", "message": message }),
         })
     }

@@ -186,9 +186,10 @@ async fn run_program(
     let credentials = workdir.pass_env(&mut request.env);
     let _temp = crate::job::add_variables(workdir, &setup, &dir, &mut request.env)?;
     setup.has_own_home = provider.protocol == Protocol::Acp;
+    request.is_sandboxed = setup.sandbox.is_some();
 
     let (session, prompt) = (request.session.clone().map(crate::text), request.full_prompt());
-    let is_confined = setup.sandbox.is_some();
+    let is_confined = request.is_sandboxed;
     let is_stored = request.needs_checkpoints()
         || is_confined
         || provider.protocol == Protocol::Acp

@@ -128,9 +128,14 @@ impl Provider {
             // The hooks of a checked-out project can run any command, regardless of `allowedTools`.
             Argument::When(|request| request.project_settings == Some(false), &["--setting-sources", "user"]),
             Argument::When(Request::allows_no_tools, &["--tools", "", "--strict-mcp-config"]),
-            Argument::When(|request| request.ask.is_some(), &["--permission-prompt-tool", "stdio"]),
+            Argument::When(Request::serves_permissions, &["--permission-prompt-tool", "stdio"]),
+            // That flag also turns on the tools that need a person.
+            Argument::When(
+                |request| request.serves_permissions() && request.ask.is_none(),
+                &["--disallowedTools", "AskUserQuestion,EnterPlanMode,ExitPlanMode"],
+            ),
             Argument::Flag("--allowedTools", |request| {
-                Some(tools::confined(&Setting::AllowedTools.of(request)?))
+                Some(tools::confined(&Setting::AllowedTools.of(request)?, request.is_sandboxed))
             }),
             Argument::Flag("--max-turns", |request| Setting::MaxTurns.of(request)),
             Argument::Flag("--model", |request| Setting::Model.of(request)),
@@ -184,6 +189,20 @@ mod tests {
         let full = json!({ "prompt": "p", "allowedTools": ["Read", "Grep"], "maxTurns": 3, "model": "m" });
         let full = arguments(&agents, full).expect("a command");
         assert_eq!(full, format!("{bare} --allowedTools Read(./**),Grep(./**) --max-turns 3 --model m"));
+    }
+
+    #[test]
+    fn in_a_sandbox_a_listed_tool_is_allowed_everywhere() {
+        let payload =
+            json!({ "prompt": "p", "allowedTools": ["Read", "Write", "Bash"], "isSandboxed": true });
+        let mut request: Request = serde_json::from_value(payload).expect("a request");
+        assert!(!request.allows_every_call("Bash") && !request.serves_permissions());
+        request.is_sandboxed = true;
+        assert!(request.allows_every_call("Bash") && !request.allows_every_call("WebFetch"));
+        let argv = Provider::claude_code().argv(&request).expect("a command");
+        let command = Vec::from_iter(argv.iter().map(|word| word.to_string_lossy())).join(" ");
+        assert!(command.contains("--permission-prompt-tool stdio --disallowedTools AskUserQuestion"));
+        assert!(command.ends_with("--allowedTools Read(//**),Edit(//**),Bash"), "{command}");
     }
 
     #[test]

@@ -73,6 +73,9 @@ pub(super) struct Request {
     /// Present if the step's file sets a budget. The cluster tells the amounts.
     #[serde(rename = "orc.budget")]
     pub(super) budget: Option<IgnoredAny>,
+    /// Comes from the task's setup, and not from the payload.
+    #[serde(skip)]
+    pub(super) is_sandboxed: bool,
 }
 
 impl Request {
@@ -86,6 +89,17 @@ impl Request {
 
     pub(super) fn allows_no_tools(&self) -> bool {
         self.allowed_tools.as_ref().is_some_and(Vec::is_empty)
+    }
+
+    /// Claude Code asks about some calls of a listed tool, such as `sleep 5 &`. In a sandbox, the worker allows them.
+    pub(super) fn allows_every_call(&self, tool: &str) -> bool {
+        self.is_sandboxed && self.allowed_tools.iter().flatten().any(|list| super::tools::lists(list, tool))
+    }
+
+    /// Whether Claude Code sends its requests for permissions to the worker.
+    pub(super) fn serves_permissions(&self) -> bool {
+        let lists_tools = self.allowed_tools.as_ref().is_some_and(|tools| !tools.is_empty());
+        self.ask.is_some() || (self.is_sandboxed && lists_tools)
     }
 
     /// The prompt, followed by the output schema if there is one.

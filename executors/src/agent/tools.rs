@@ -1,15 +1,23 @@
 //! Converts `allowedTools` to permission rules of Claude Code.
 
-/// Limits each file tool without a path to the working directory. To Claude Code, a bare name allows the tool
-/// on the whole machine.
-pub(super) fn confined(list: &str) -> String {
-    let confine = |rule| match rule {
-        "Read" | "Grep" | "Glob" | "LSP" => format!("{rule}(./**)"),
-        // The paths of all tools that write are checked against the rules for `Edit`.
-        "Edit" | "MultiEdit" | "NotebookEdit" | "Write" => "Edit(./**)".to_owned(),
+/// The paths of all these tools are checked against the rules for `Edit`.
+const WRITERS: [&str; 4] = ["Edit", "MultiEdit", "NotebookEdit", "Write"];
+
+/// Limits each file tool without a path to the working directory, or to the sandbox. To Claude Code, a bare name
+/// allows the tool on the whole machine.
+pub(super) fn confined(list: &str, is_sandboxed: bool) -> String {
+    let scope = if is_sandboxed { "//**" } else { "./**" };
+    let confine = |rule: &str| match rule {
+        "Read" | "Grep" | "Glob" | "LSP" => format!("{rule}({scope})"),
+        _ if WRITERS.contains(&rule) => format!("Edit({scope})"),
         _ => String::from(rule),
     };
     rules(list).map(confine).collect::<Vec<_>>().join(",")
+}
+
+/// Whether the list has the tool without a restriction.
+pub(super) fn lists(list: &str, tool: &str) -> bool {
+    rules(list).any(|rule| rule == tool || (WRITERS.contains(&rule) && WRITERS.contains(&tool)))
 }
 
 /// Splits a list as Claude Code does: at commas and spaces outside parentheses.
@@ -37,7 +45,13 @@ mod tests {
             ),
             ("", ""),
         ] {
-            assert_eq!(confined(list), expected);
+            assert_eq!(confined(list, false), expected);
         }
+    }
+
+    #[test]
+    fn a_rule_with_a_restriction_does_not_list_its_tool() {
+        let listed = ["Write", "Read", "Bash", "WebFetch"].map(|tool| lists("Edit, Read,Bash(git *)", tool));
+        assert_eq!(listed, [true, true, false, false]);
     }
 }

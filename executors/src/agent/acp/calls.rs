@@ -135,15 +135,16 @@ impl AllowedKinds {
         kinds.map(|kind| kind.map(str::to_owned)).collect::<Result<_, _>>().map(Self)
     }
 
-    /// A call on files is covered only if it names them, and all are inside `folder`.
-    pub(super) fn covers(&self, call: &Call, folder: &Path) -> bool {
+    /// A call on files is covered only if it names them, and all are inside `folder`. A sandbox needs no such limit.
+    pub(super) fn covers(&self, call: &Call, folder: &Path, is_sandboxed: bool) -> bool {
         let parts = call.list("locations").chain(call.list("content"));
         let paths = Vec::from_iter(parts.filter_map(|part| Some(folder.join(part["path"].as_str()?))));
         let is_inside = !paths.is_empty()
             && paths.iter().all(|path| {
                 path.starts_with(folder) && path.components().all(|part| part != Component::ParentDir)
             });
-        self.0.iter().any(|kind| kind == call.kind()) && (is_inside || !FILE_KINDS.contains(&call.kind()))
+        self.0.iter().any(|kind| kind == call.kind())
+            && (is_sandboxed || is_inside || !FILE_KINDS.contains(&call.kind()))
     }
 }
 
@@ -165,7 +166,8 @@ mod tests {
             let mut call = Call::default();
             call.apply(&json!({ "kind": kind }));
             call.apply(&json!({ "locations": [{ "path": path }] }));
-            assert_eq!(allowed.covers(&call, Path::new("/a")), expected, "{kind} {path:?}");
+            assert_eq!(allowed.covers(&call, Path::new("/a"), false), expected, "{kind} {path:?}");
+            assert_eq!(allowed.covers(&call, Path::new("/a"), true), kind != "delete", "{kind} {path:?}");
         }
         assert!(AllowedKinds::of("Bash(git *)").is_err());
     }

@@ -106,7 +106,8 @@ impl<'a> Progress<'a> {
         };
         let (mut call, consent) = (self.take_call(&request["toolCall"]), option("allow_once"));
         self.record(call.announce());
-        let is_allowed = if consent.is_some() && self.allowed.covers(&call, &self.folder) {
+        let is_covered = self.allowed.covers(&call, &self.folder, self.attempt.request.is_sandboxed);
+        let is_allowed = if consent.is_some() && is_covered {
             true
         } else if consent.is_some() && self.attempt.request.ask.is_some() {
             self.attempt.permit(call.kind(), &self.subject_of(&call)).await?.is_ok()
