@@ -17,6 +17,8 @@ const RUNS_DEFAULT: u32 = 3;
 const FEEDBACK_BYTES: usize = 16 * 1024;
 /// The code with which the program `timeout` reports the same.
 const TIMEOUT_CODE: i32 = 124;
+/// The code with which a shell reports a missing program.
+const NOT_FOUND_CODE: i32 = 127;
 
 #[derive(Debug, Deserialize)]
 pub(super) struct Check {
@@ -27,9 +29,50 @@ pub(super) struct Check {
     timeout: Option<Millis>,
 }
 
+/// One run of the script.
+struct CheckRun {
+    finished: Finished,
+    exit_code: i32,
+    /// Completes a sentence that begins with "the check".
+    ending: String,
+}
+
 impl Check {
     /// Returns whether the script has passed. A failure becomes the next message for the agent.
     pub(super) async fn passes(&self, attempt: &Attempt<'_>) -> Result<bool, TaskError> {
+        let CheckRun { finished, exit_code, ending } = self.run_once(attempt).await?;
+        let mut notes = attempt.notes();
+        notes.check_count += 1;
+        if exit_code == 0 {
+            return Ok(true);
+        }
+        let (command, text) = (self.run.trim(), printed(&finished, FEEDBACK_BYTES));
+        notes.message = Some(format!(
+            "The check `{command}` {ending}. Fix the cause, and then give your final answer again, in the \
+             form that was asked for. Its output ends with:\n\n{text}"
+        ));
+        let (count, max) = (notes.check_count, self.max.unwrap_or(RUNS_DEFAULT));
+        let remedy = match (&attempt.place.setup.container, &attempt.place.setup.sandbox) {
+            (Some(_), _) => "add it to the step's image",
+            (None, Some(_)) => {
+                "install it, or show its folder to the sandbox with `orc worker --sandbox-read`"
+            }
+            (None, None) => "install it on the worker, or list it in `tools`",
+        };
+        let problem = match self.missing_program(&text).filter(|_| exit_code == NOT_FOUND_CODE) {
+            Some(program) => format!("cannot start, because `{program}` was not found: {remedy}"),
+            None if count < max => return Ok(false),
+            None if exit_code == NOT_FOUND_CODE => {
+                format!("{ending} in run {count} of {max}: a program was not found, so {remedy}")
+            }
+            None => format!("{ending} in run {count} of {max}: raise `check.max`, or retry the run"),
+        };
+        let message = format!("the check {problem}. It printed: {}", printed(&finished, 2048).trim());
+        Err(TaskError::permanent("CHECK_FAILED", message))
+    }
+
+    /// Runs the script, and records the run in the transcript.
+    async fn run_once(&self, attempt: &Attempt<'_>) -> Result<CheckRun, TaskError> {
         let (finished, exit_code, ending) = match self.execute(attempt).await {
             Ok(finished) => {
                 let code = finished.exit_code();
@@ -41,28 +84,21 @@ impl Check {
             Err(stopped) => return Err(stopped.error),
         };
         let (command, text) = (self.run.trim().to_owned(), printed(&finished, FEEDBACK_BYTES));
-        let mut notes = attempt.notes();
-        notes.check_count += 1;
-        if exit_code != 0 {
-            notes.message = Some(format!(
-                "The check `{command}` {ending}. Fix the cause, and then give your final answer again, in the \
-                 form that was asked for. Its output ends with:\n\n{text}"
-            ));
-        }
         attempt.transcript.record(Event::Check { command, exit_code, text });
-        let (count, max) = (notes.check_count, self.max.unwrap_or(RUNS_DEFAULT));
-        if exit_code == 0 || count < max {
-            return Ok(exit_code == 0);
-        }
-        let advice = match exit_code {
-            127 => "a program was not found, so install it or show it with `orc worker --sandbox-read`",
-            _ => "raise `check.max`, or retry the run",
-        };
-        let message = format!(
-            "the check {ending} in run {count} of {max}: {advice}. It printed: {}",
-            printed(&finished, 2048).trim()
-        );
-        Err(TaskError::permanent("CHECK_FAILED", message))
+        Ok(CheckRun { finished, exit_code, ending })
+    }
+
+    /// A program that the check itself names, and that the `PATH` lacks. A path or a name in another script may be
+    /// the agent's mistake.
+    fn missing_program<'t>(&self, output: &'t str) -> Option<&'t str> {
+        let is_separator = |letter: char| letter.is_whitespace() || ";&|()".contains(letter);
+        let shell = self.shell.as_deref().unwrap_or("sh");
+        let words = Vec::from_iter(self.run.split(is_separator).chain(shell.split(' ').take(1)));
+        let names = output.lines().filter_map(|line| {
+            let ends = [": not found", ": command not found", " could not be started in the sandbox"];
+            ends.into_iter().find_map(|end| line.split_once(end))?.0.rsplit(' ').next()
+        });
+        names.rev().find(|name| !name.is_empty() && !name.contains('/') && words.contains(name))
     }
 
     /// The output `check`.

@@ -293,6 +293,21 @@ async fn a_failed_check_goes_back_to_the_agent_until_its_limit() {
 }
 
 #[tokio::test]
+async fn a_check_that_cannot_start_fails_at_once() {
+    for (run, shell, expected) in [
+        ("true && no-such-program test", "sh", "cannot start, because `no-such-program` was not found"),
+        ("no-such-program", "bash", "cannot start, because `no-such-program` was not found"),
+        ("./script-of-the-agent", "sh", "in run 2 of 2"),
+        ("sh typo", "sh", "in run 2 of 2"),
+    ] {
+        let payload = json!({ "prompt": "p", "check": { "run": run, "shell": shell, "max": 2 } });
+        let failure = outcome("echo no-such-program >typo", payload).await.expect_err("it fails");
+        assert_eq!(failure.code, "CHECK_FAILED");
+        assert!(failure.message.contains(expected), "{run}: {}", failure.message);
+    }
+}
+
+#[tokio::test]
 async fn a_silent_agent_is_stopped() {
     let failure = outcome("sleep 600", json!({ "prompt": "p", "idleTimeout": 50 })).await.expect_err("idle");
     assert_eq!((failure.code.as_str(), failure.retryable), ("AGENT_IDLE", true));
