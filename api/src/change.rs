@@ -77,4 +77,7 @@ pub struct ChangedFile {
     /// Whether the file is not text, and so has no lines to count.
     #[serde(default)]
     pub binary: bool,
+    /// The earlier path of an added file that was renamed. The numbers of lines then count only its edit.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub from: Option<String>,
 }

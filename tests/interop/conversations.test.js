@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 
 import { claudeEnvironment } from "./claude/api.js";
-import { NEVER, agent, approvalOf, bash, cluster, log, orc, runToEnd, shareCluster } from "./claude/harness.js";
+import { NEVER, agent, approvalOf, bash, cluster, folderWith, log, orc, runToEnd, shareCluster } from "./claude/harness.js";
 import { startAgents, startRun, startWorker, usd, workerToken } from "./claude/harness.js";
 import { eventually, temporaryFolder } from "./cluster.js";
 
@@ -112,6 +112,26 @@ test("a change is refused if it has the secret that an earlier step wrote to a f
   const [patch, ...others] = items.filter(({ name }) => name === "orc.change");
   assert.deepEqual([patch.id, others], [run.steps[1].output.change.patch.id, []]);
   assert.match((await cluster.request("GET", `/artifacts/${patch.id}/content`)).text, /GIT binary patch/);
+});
+
+test("a change goes back to its agent, and its verdict describes the commit", async (t) => {
+  // The first line of a prompt is the agent's work. The second is its reaction to a message.
+  const folder = folderWith({ agent: 'read -r work; read -r reaction; if grep -q .; then eval "$reaction"; else eval "$work"; fi' });
+  startWorker(t, {}, ["--allow=agent,run", `--agent=lines=sh ${folder}/agent`]);
+  const install = "mkdir node_modules; echo 1 >node_modules/a.log; echo 1 >notes.log; echo 1 >one";
+  for (const [work, reaction, run, expected] of [
+    ["echo 1 >a.log", "git add -f a.log", "cat a.log", [["a.log"], true]],
+    ["echo 1 >a.log", "true", "cat a.log", [[], false]],
+    [install, "exit 1", "cat node_modules/a.log", [["one"], true]],
+    ["echo 1 | tee one >>.gitignore", "git checkout .gitignore", "true", [["one"], true]],
+    ["echo 1 >>.gitignore", "true", "true", "CHANGE_PROTECTED"],
+  ]) {
+    const fields = { prompt: `${work}\n${reaction}\n`, check: { run, max: 1 }, change: { protect: [".gitignore"] } };
+    const steps = [{ run: CLONE }, { agent: { provider: "lines", ...fields } }];
+    const { error, output } = (await runToEnd({ workspace: true, steps })).steps[1];
+    const found = error?.code ?? [output.change.files.map(({ path }) => path), output.change.check.passed];
+    assert.deepEqual(found, expected, `${work}; ${reaction}: ${error?.message}`);
+  }
 });
 
 test("a workspace moves between steps with the work of a script, unless it is too large", async (t) => {

@@ -86,14 +86,19 @@ fn summary(change: &Change, subject: &Value) -> String {
     if subject["check"].is_null() {
         lines.push(field("check", "none"));
     }
-    lines.push(format!("\n{}:", values::counted(change.files.len(), "changed file", "changed files")));
-    for file in &change.files {
+    let is_moved = |path: &String| change.files.iter().any(|file| file.from.as_ref() == Some(path));
+    let files = Vec::from_iter(change.files.iter().filter(|file| !is_moved(&file.path)));
+    lines.push(format!("\n{}:", values::counted(files.len(), "changed file", "changed files")));
+    for file in files {
         let size = if file.binary {
             "binary".to_owned()
         } else {
             format!("+{} -{}", file.additions, file.deletions)
         };
-        lines.push(field(&file.status, &format!("{} ({size})", file.path)));
+        lines.push(match &file.from {
+            Some(from) => field("renamed", &format!("{from} to {} ({size})", file.path)),
+            None => field(&file.status, &format!("{} ({size})", file.path)),
+        });
     }
     if !change.ignored.is_empty() {
         lines.push("\nNot in the change, although the check may have used them:".to_owned());

@@ -1,5 +1,5 @@
 //! The course of an attempt: the agent works, and continues its conversation until its answer has the right
-//! form and its check passes.
+//! form, its check passes and its change is accepted.
 
 use std::ffi::OsString;
 use std::fs::Permissions;
@@ -7,7 +7,7 @@ use std::io::Write;
 use std::os::unix::fs::PermissionsExt;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use orc_client::{TaskCtx, TaskError};
 use serde::{Deserialize, Serialize};
@@ -24,6 +24,7 @@ use super::providers::Provider;
 use super::request::Request;
 use super::transcript::Transcript;
 use super::turn;
+use crate::change::Baseline;
 use crate::place::{Place, no_folder};
 use crate::process::Program;
 use crate::proxy::Models;
@@ -72,12 +73,25 @@ pub(super) struct Notes {
     /// A call that a person has allowed, and that the agent has not made yet.
     pub(super) grant: Option<Value>,
     pub(super) check_count: u32,
+    /// How often the change has gone back to the agent.
+    pub(super) refusal_count: u32,
+    /// Whether the agent was told that its check needs ignored files.
+    pub(super) knows_of_ignored: bool,
 }
 
 impl Notes {
     pub(super) fn of(checkpoints: &Checkpoints) -> Self {
         let has_prompt = matches!(checkpoints.continued(), Continued::Interrupted);
         Self { has_prompt, ..Self::deserialize(checkpoints.notes()).unwrap_or_default() }
+    }
+
+    /// Gives a change back to the agent. The run of the check that has passed for it does not count.
+    pub(super) fn send_back(&mut self, reason: String) {
+        self.check_count = self.check_count.saturating_sub(1);
+        self.message = Some(
+            reason
+                + "\n\nCorrect what you can, and then give your final answer again, in the form that was asked for.",
+        );
     }
 
     pub(super) fn model_has_answered(&mut self) {
@@ -99,6 +113,13 @@ impl Attempt<'_> {
         schema: Option<&OutputSchema>,
         outcome: &mut Outcome,
     ) -> Result<(), TaskError> {
+        let baseline = match &self.request.change {
+            Some(options) => Some(
+                Box::pin(Baseline::take(self.ctx, self.place.dir, self.checkpoints.private(), options))
+                    .await?,
+            ),
+            None => None,
+        };
         let (mut repair_count, mut notice) = (0, self.checkpoints.notice());
         let mut wait_count = 0;
         for _ in 0..TURNS_MAX {
@@ -130,7 +151,7 @@ impl Attempt<'_> {
                 if repair_count > REPAIRS_MAX || !notes.has_prompt {
                     return Err(error);
                 }
-            } else if Box::pin(self.check(outcome)).await? {
+            } else if Box::pin(self.accept(baseline.as_ref(), outcome)).await? {
                 return Ok(());
             }
         }
@@ -138,6 +159,18 @@ impl Attempt<'_> {
             "AGENT_FAILED",
             format!("the agent has not finished after {TURNS_MAX} starts"),
         ))
+    }
+
+    /// Returns whether the work is done. If not, the agent has a message.
+    async fn accept(&self, baseline: Option<&Baseline>, outcome: &mut Outcome) -> Result<bool, TaskError> {
+        let answered_at = SystemTime::now();
+        let has_passed = self.check(outcome).await?;
+        match baseline {
+            Some(baseline) if has_passed => {
+                Box::pin(self.record_change(baseline, answered_at, outcome)).await
+            }
+            _ => Ok(has_passed),
+        }
     }
 
     /// Returns whether the step's check has passed.

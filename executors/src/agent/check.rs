@@ -71,6 +71,12 @@ impl Check {
         Err(TaskError::permanent("CHECK_FAILED", message))
     }
 
+    /// Runs the script without counting the run. Returns the end of its output if it fails.
+    pub(super) async fn failure(&self, attempt: &Attempt<'_>) -> Result<Option<String>, TaskError> {
+        let run = self.run_once(attempt).await?;
+        Ok((run.exit_code != 0).then(|| printed(&run.finished, FEEDBACK_BYTES)))
+    }
+
     /// Runs the script, and records the run in the transcript.
     async fn run_once(&self, attempt: &Attempt<'_>) -> Result<CheckRun, TaskError> {
         let (finished, exit_code, ending) = match self.execute(attempt).await {

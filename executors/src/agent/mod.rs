@@ -7,6 +7,7 @@ mod agentapi;
 mod answer;
 mod ask;
 mod attempt;
+mod change;
 mod check;
 mod checkpoints;
 mod claude;
@@ -35,10 +36,9 @@ use orc_api::abilities::{self, Ability};
 use orc_client::wire::{self, Raw, codes};
 use orc_client::{TaskCtx, TaskError, TaskHandler};
 use orc_internal::transcript::Event;
-use serde_json::{Map, Value, json};
+use serde_json::{Map, Value};
 use tokio::time::Instant;
 
-use crate::change::Baseline;
 use crate::exports::Exports;
 use crate::place::{Place, no_folder};
 use crate::process::Folder;
@@ -224,7 +224,7 @@ async fn run_program(
         begun_at: Instant::now(),
     };
     let mut outcome = Outcome::default();
-    let ended = Box::pin(work_on_change(&attempt, schema.as_ref(), &mut outcome)).await;
+    let ended = Box::pin(attempt.work(schema.as_ref(), &mut outcome)).await;
     let ended = Box::pin(save_progress(attempt, ended, &mut outcome)).await;
     checkpoints.end().await;
     conclude(ctx, ended, outcome, schema, &prepared).await
@@ -262,27 +262,6 @@ fn environment(
     let take = |_| Models::take(&place.workdir.isolation.network, &mut variables, Arc::new(account.clone()));
     let models = place.setup.sandbox.as_ref().map(take).transpose()?;
     Ok(Environment { variables, credentials, models })
-}
-
-/// Lets the agent work, and adds its `change` to the outcome if the step wants one.
-async fn work_on_change(
-    attempt: &Attempt<'_>,
-    schema: Option<&OutputSchema>,
-    outcome: &mut Outcome,
-) -> Result<(), TaskError> {
-    let Some(options) = &attempt.request.change else { return attempt.work(schema, outcome).await };
-    let baseline =
-        Baseline::take(attempt.ctx, attempt.place.dir, attempt.checkpoints.private(), options).await?;
-    attempt.work(schema, outcome).await?;
-    let change = baseline.change(attempt.ctx, &attempt.environment.credentials).await;
-    let mut change = json!(change.inspect_err(|error| {
-        attempt.notes().message = Some(format!("Your change was not accepted: {}", error.message));
-    })?);
-    if let Some(check) = outcome.fields.get("check") {
-        change["check"] = check.clone();
-    }
-    outcome.fields.insert("change".to_owned(), change);
-    Ok(())
 }
 
 /// Stores the cost, the transcript and the last checkpoint, however the work has ended.

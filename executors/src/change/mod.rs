@@ -1,10 +1,12 @@
 //! Turns the files that an agent has left into the value `change`: a base commit, a tree and a patch.
 
+mod aside;
+mod diff;
 mod repository;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::PermissionsExt;
@@ -14,24 +16,27 @@ use std::time::SystemTime;
 use orc_client::wire::{ArtifactRef, Change, ChangedFile, LogStream, codes};
 use orc_client::{TaskCtx, TaskError, Upload};
 use serde::{Deserialize, Serialize};
-use tokio::io::AsyncReadExt;
 
-use crate::checkout::{Checkout, git};
+use crate::checkout::Checkout;
 use crate::checkpoint::{read_optional, store, write_whole};
 use crate::files::{Patterns, invalid, open_below};
 use crate::process::Folder;
 use crate::setup::{StepSetup, files_failed, transfer_failed, turn_to_unpack, unless_cancelled};
 use crate::store_outage::{Work, wait_out};
 use crate::workdir::AttemptDir;
+pub(crate) use aside::Aside;
+use diff::{Diff, Entry};
+use repository::Staged;
 
 /// The private file with the [`Start`] of each repository in a folder.
 pub(crate) const STARTS: &str = "change.json";
 const DEFAULT_PATCH_BYTES: u64 = 4 << 20;
-/// The list of files is part of step outputs and of an approval's request, which have limits.
+/// The list of files is part of step outputs and of an approval's request, which have limits. A rename counts once.
 const FILES_MAX: usize = 1000;
-const DIFF: &[&str] = &["diff-tree", "-r", "--no-renames"];
 /// The limit for a patch whose binary files are not compressed.
 const TEXT_BYTES_MAX: u64 = 128 << 20;
+const PROTECTED: &str = "CHANGE_PROTECTED";
+const TOO_LARGE: &str = "CHANGE_TOO_LARGE";
 
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
@@ -65,6 +70,7 @@ struct Difference {
     tree: String,
     files: Vec<ChangedFile>,
     ignored: Vec<String>,
+    written: Vec<PathBuf>,
     patch: Vec<u8>,
     /// The patch with binary files as text, in which a secret can be found.
     text: Vec<u8>,
@@ -140,13 +146,15 @@ impl Baseline {
     }
 
     /// Compares the folder with the base, and stores the patch. `credentials` are those of the worker.
+    /// Also returns the ignored paths that the agent wrote before `answered_at`, apart from dependencies.
     pub(crate) async fn change(
         &self,
         ctx: &TaskCtx,
         credentials: &[(String, String)],
-    ) -> Result<Change, TaskError> {
-        let Difference { tree, files, ignored, patch, text } =
-            unless_cancelled(ctx, self.compare()).await??;
+        answered_at: SystemTime,
+    ) -> Result<(Change, Vec<PathBuf>), TaskError> {
+        let Difference { tree, files, ignored, written, patch, text } =
+            unless_cancelled(ctx, self.compare(answered_at)).await??;
         check_secrets(ctx, credentials, &text)?;
         if files.iter().any(|file| file.binary) {
             // The node searches each upload for the secrets of other steps, but a patch has binary files only as
@@ -155,54 +163,108 @@ impl Baseline {
             upload(ctx, &added).await?;
         }
         let mut change = Change::new(&self.base, tree, upload(ctx, &patch).await?);
-        ctx.log_to(&LogStream::System, format!("Files changed since {:.12}: {}", change.base, files.len()));
+        ctx.log_to(
+            &LogStream::System,
+            format!("Files changed since {:.12}: {}", change.base, file_count(&files)),
+        );
         (change.files, change.ignored) = (files, ignored);
-        Ok(change)
+        Ok((change, written))
     }
 
-    async fn compare(&self) -> Result<Difference, TaskError> {
-        let (scratch, base) = (private_folder()?, self.base.as_str());
+    /// Moves `paths` out of the repository, into the folder `private`.
+    pub(crate) fn set_aside(&self, paths: &[PathBuf], private: &Path) -> io::Result<Aside> {
+        Aside::take(self.open()?, paths, private)
+    }
+
+    fn open(&self) -> io::Result<File> {
+        open_below(self.root.try_clone()?, &self.inside, false)
+    }
+
+    /// Each limit is tested before the work that it bounds.
+    async fn compare(&self, answered_at: SystemTime) -> Result<Difference, TaskError> {
+        let scratch = private_folder()?;
         let own = scratch.path().join("own");
-        let compared = async {
-            repository::create(&own, &self.pack, base).await?;
-            let source = open_below(self.root.try_clone()?, &self.inside, false)?;
-            let ignored = repository::stage(&own, source, self.began_at).await?;
-            let tree = git::run(&own, &["write-tree"]).await?;
-            let tree = String::from_utf8_lossy(&tree).trim().to_owned();
-            let files = changed_files(&own, base, &tree).await?;
-            let text = patch(&own, "--text", base, &tree, TEXT_BYTES_MAX).await?;
-            let patch = patch(&own, "--binary", base, &tree, self.patch_bytes_max).await?;
-            Ok::<_, io::Error>(Difference { tree, files, ignored, patch, text })
-        };
-        let difference = compared.await.map_err(failed)?;
-        self.check(&difference).map(|()| difference)
+        repository::create(&own, &self.pack, &self.base).await.map_err(failed)?;
+        let source = self.open().map_err(failed)?;
+        let Staged { tree, ignored, written, plain_lfs } =
+            repository::stage(&own, source, self.began_at..answered_at).await.map_err(failed)?;
+        let diff = Diff { own: &own, base: &self.base, tree: &tree };
+        let paths = diff.paths().await.map_err(failed)?;
+        self.check_paths(&paths, &plain_lfs)?;
+        check_count(paths.len().div_ceil(2))?;
+        let growth = diff.growth(&paths).await.map_err(failed)?;
+        self.check_sizes(growth.text_bytes, growth.bytes)?;
+        let files = diff.files().await.map_err(failed)?;
+        check_count(file_count(&files))?;
+        let patch = diff.patch("--binary", self.patch_bytes_max).await.map_err(failed)?;
+        self.check_sizes(patch.len() as u64, 0)?;
+        let text = diff.patch("--text", TEXT_BYTES_MAX).await.map_err(failed)?;
+        if text.len() as u64 > TEXT_BYTES_MAX {
+            let limit = TEXT_BYTES_MAX >> 20;
+            return Err(too_large(format!("the changed files have more than {limit} MiB: divide the task")));
+        }
+        self.check_sizes(0, added_lines(&text).map(|line| line.len() as u64).sum())?;
+        Ok(Difference { tree, files, ignored, written, patch, text })
     }
 
-    fn check(&self, Difference { files, patch, text, .. }: &Difference) -> Result<(), TaskError> {
+    fn check_paths(&self, paths: &[Entry], plain_lfs: &BTreeSet<PathBuf>) -> Result<(), TaskError> {
         // A link in the place of a protected folder would supply its content.
-        let is_protected = |path: &Path| self.protected.selects(path) || self.protected.names_folder(path);
         let protected =
-            files.iter().map(|file| file.path.as_str()).filter(|path| is_protected(Path::new(path)));
-        let protected = Vec::from_iter(protected.take(10)).join(", ");
-        if !protected.is_empty() {
-            let message = format!(
-                "the agent changed protected paths: {protected}. Correct the prompt or `change.protect`"
-            );
-            return Err(TaskError::permanent("CHANGE_PROTECTED", message));
-        }
-        let excess = if files.len() > FILES_MAX {
-            format!("the change has {} files, but the limit is {FILES_MAX}: divide the task", files.len())
-        } else if patch.len() as u64 > self.patch_bytes_max {
+            names(paths, |path| self.protected.selects(path) || self.protected.names_folder(path));
+        let (of_lfs, base) = (names(paths, |path| plain_lfs.contains(path)), &self.base);
+        let message = if !protected.is_empty() {
+            format!(
+                "the agent changed protected paths: {protected}. They must stay as in the commit {base:.12}, \
+                 unless the workflow's author corrects `change.protect`"
+            )
+        } else if !of_lfs.is_empty() {
+            format!(
+                "the agent changed files of Git LFS, which a change cannot upload: {of_lfs}. Undo that, and let a \
+                 person push them"
+            )
+        } else {
+            return Ok(());
+        };
+        Err(TaskError::permanent(PROTECTED, message))
+    }
+
+    fn check_sizes(&self, patch_bytes: u64, added_bytes: u64) -> Result<(), TaskError> {
+        let excess = if patch_bytes > self.patch_bytes_max {
             format!("the patch is larger than {} bytes: raise `change.maxBytes`", self.patch_bytes_max)
-        } else if text.len() as u64 > TEXT_BYTES_MAX {
-            format!("the changed files have more than {} MiB: divide the task", TEXT_BYTES_MAX >> 20)
-        } else if added_lines(text).map(|line| line.len() as u64).sum::<u64>() > Change::PATCH_BYTES_MAX {
+        } else if added_bytes > Change::PATCH_BYTES_MAX {
             format!("the change adds more than {} MiB: divide the task", Change::PATCH_BYTES_MAX >> 20)
         } else {
             return Ok(());
         };
-        Err(TaskError::permanent("CHANGE_TOO_LARGE", excess + ", or add generated files to .gitignore"))
+        Err(too_large(excess))
     }
+}
+
+/// Whether the agent can correct the change that has this error.
+pub(crate) fn is_correctable(error: &TaskError) -> bool {
+    error.code == PROTECTED || error.code == TOO_LARGE
+}
+
+/// The first of the selected paths.
+fn names(entries: &[Entry], is_selected: impl Fn(&Path) -> bool) -> String {
+    let selected = entries.iter().filter(|entry| is_selected(&entry.path));
+    Vec::from_iter(selected.take(10).map(|entry| entry.path.to_string_lossy().into_owned())).join(", ")
+}
+
+/// A renamed file has two entries, and counts once.
+fn file_count(files: &[ChangedFile]) -> usize {
+    files.iter().filter(|file| file.from.is_none()).count()
+}
+
+fn check_count(count: usize) -> Result<(), TaskError> {
+    if count > FILES_MAX {
+        return Err(too_large(format!("the change has more than {FILES_MAX} files: divide the task")));
+    }
+    Ok(())
+}
+
+fn too_large(excess: String) -> TaskError {
+    TaskError::permanent(TOO_LARGE, excess + ", or remove generated files or add them to .gitignore")
 }
 
 /// A known repository comes first, so that an agent cannot choose another base with `git init`.
@@ -216,37 +278,6 @@ fn find_repository(root: &File, working: &Path, known: &BTreeMap<PathBuf, Start>
     found.ok_or_else(|| {
         invalid("the step's folder is not a Git clone: use `checkout`, or clone into its workspace")
     })
-}
-
-async fn changed_files(own: &Path, base: &str, tree: &str) -> io::Result<Vec<ChangedFile>> {
-    let statuses = git::run(own, &[DIFF, &["-z", "--name-status", base, tree]].concat()).await?;
-    let counts = git::run(own, &[DIFF, &["-z", "--numstat", base, tree]].concat()).await?;
-    let mut files = Vec::new();
-    for (status, counts) in git::entries(&statuses).step_by(2).zip(git::entries(&counts)) {
-        let (counts, mut file) = (String::from_utf8_lossy(counts), ChangedFile::default());
-        let mut fields = counts.splitn(3, '\t');
-        let [added, removed, path] = [(); 3].map(|()| fields.next().unwrap_or_default());
-        (file.additions, file.deletions) = (added.parse().unwrap_or(0), removed.parse().unwrap_or(0));
-        (file.path, file.binary) = (path.to_owned(), added == "-");
-        file.status = String::from(match status {
-            b"A" => "added",
-            b"D" => "deleted",
-            _ => "modified",
-        });
-        files.push(file);
-    }
-    Ok(files)
-}
-
-/// Reads at most one byte more than `bytes_max`.
-async fn patch(own: &Path, form: &str, base: &str, tree: &str, bytes_max: u64) -> io::Result<Vec<u8>> {
-    let mut command = git::command(own, &[DIFF, &["--patch", form, "--full-index", base, tree]].concat());
-    let (mut child, mut patch) = (command.stderr(std::process::Stdio::null()).spawn()?, Vec::new());
-    child.stdout.take().expect("the output is piped").take(bytes_max + 1).read_to_end(&mut patch).await?;
-    if patch.len() as u64 <= bytes_max && !child.wait().await?.success() {
-        return Err(io::Error::other("git could not write the patch"));
-    }
-    Ok(patch)
 }
 
 /// Viewers can read a patch, and hiding a secret in it would change the tree.

@@ -1,25 +1,41 @@
 //! A Git repository of the worker's own. Git never runs in a step's folder, where the step could have left a
 //! hook, a configuration or a link. It works on copies, which the worker makes without following links.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::io;
+use std::ops::Range;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::SystemTime;
 
 use sha2::{Digest, Sha256};
+use tokio::io::AsyncReadExt;
+use tokio::process::Command;
 
+use super::aside;
 use crate::checkout::git;
 use crate::files::{Listing, invalid, until_dropped};
 
 /// The limit for the files that are not ignored, and for the objects of a repository.
 const COPY_BYTES_MAX: u64 = 8 << 30;
+const INDEX_BYTES_MAX: u64 = 64 << 20;
 const IGNORED_MAX: usize = 100;
-const LFS_POINTER_BYTES_MAX: usize = 1024;
+const LFS_POINTER_BYTES_MAX: u64 = 1024;
 const INIT: &[&str] = &["init", "-q", "--template="];
+
+/// The result of [`stage`].
+pub(super) struct Staged {
+    pub(super) tree: String,
+    /// The names of the paths that have changed since the work began, but are left out.
+    pub(super) ignored: Vec<String>,
+    /// The ignored paths that the agent has written, apart from dependencies.
+    pub(super) written: Vec<PathBuf>,
+    /// The files that should be pointers of Git LFS, but have their content.
+    pub(super) plain_lfs: BTreeSet<PathBuf>,
+}
 
 /// Writes the objects of a commit to the pack `PREFIX.COMMIT`, and returns the commit's id.
 pub(super) async fn extract(
@@ -72,8 +88,10 @@ pub(super) async fn create(own: &Path, pack: &Path, base: &str) -> io::Result<()
     git::run(own, &["read-tree", base]).await.map(drop)
 }
 
-/// Puts the files of `source` into the index. Returns the paths that have changed `since` but are left out.
-pub(super) async fn stage(own: &Path, source: File, since: SystemTime) -> io::Result<Vec<String>> {
+/// Puts the files of `source` into the index. `work` lasts from the start of the first agent to the last answer.
+pub(super) async fn stage(own: &Path, source: File, work: Range<SystemTime>) -> io::Result<Staged> {
+    // The agent may have removed or damaged its `.git`, which a change does not need.
+    let staged = find_staged(own, source.try_clone()?).await.unwrap_or_default();
     let listing = until_dropped(move |is_cancelled| Listing::of(source, &["*", "!**/.git"], is_cancelled));
     let listing = Arc::new(listing.await?);
     let index = git::run(own, &["ls-files", "-z", "--stage"]).await?;
@@ -88,19 +106,46 @@ pub(super) async fn stage(own: &Path, source: File, since: SystemTime) -> io::Re
         .filter(|(_, entry)| !entry.kind.is_dir())
         .map(|(path, _)| path.clone())
         .partition(|path| path.ancestors().skip(1).any(|folder| submodules.contains(folder)));
-    let ignored = find_ignored(own, &listing, &files).await?;
-    left_out.extend(ignored.into_iter().filter(|path| !tracked.contains(path)));
-    let kept = &files - &left_out;
+    let mut ignored = find_ignored(own, &listing, &files).await?;
+    ignored.retain(|path| !tracked.contains(path) && !staged.contains(path));
+    let kept = &files - &ignored;
+    let written = aside::written(&listing, &ignored, &(&kept | &submodules), &work);
+    left_out.extend(ignored);
     copy_all(&listing, kept.clone(), own).await?;
     for folder in submodules {
         if listing.entries.get(&folder).is_some_and(|entry| entry.kind.is_dir()) {
             fs::create_dir_all(own.join(folder))?;
         }
     }
-    restore_lfs_pointers(own, &listing).await?;
+    let plain_lfs = restore_lfs_pointers(own, &listing).await?;
     git::run(own, &["add", "--all", "--force"]).await?;
-    left_out.retain(|path| listing.entries.get(path).is_some_and(|entry| entry.changed_at >= since));
-    Ok(summarize(&left_out, &kept))
+    left_out.retain(|path| listing.entries.get(path).is_some_and(|entry| entry.changed_at >= work.start));
+    let tree = git::run(own, &["write-tree"]).await?;
+    let tree = String::from_utf8_lossy(&tree).trim().to_owned();
+    Ok(Staged { tree, ignored: summarize(&left_out, &kept), written, plain_lfs })
+}
+
+/// Reads the paths in a copy of the agent's index.
+async fn find_staged(own: &Path, source: File) -> io::Result<BTreeSet<PathBuf>> {
+    const PARTS: &[&str] = &[".git/index", ".git/sharedindex.*"];
+    let listing =
+        Arc::new(until_dropped(move |is_cancelled| Listing::of(source, PARTS, is_cancelled)).await?);
+    if listing.bytes() > INDEX_BYTES_MAX {
+        return Ok(BTreeSet::new());
+    }
+    let copy = own.with_file_name("staged");
+    fs::create_dir_all(&copy)?;
+    git::run(&copy, INIT).await?;
+    let files = listing
+        .entries
+        .iter()
+        .filter(|(_, entry)| entry.kind.is_file())
+        .map(|(path, _)| path.clone())
+        .collect();
+    copy_all(&listing, files, &copy).await?;
+    let command = git::command(&copy, &["--git-dir=.git", "ls-files", "-z"]);
+    let paths = output_head(command, INDEX_BYTES_MAX).await?;
+    Ok(git::entries(&paths).map(path_of).collect())
 }
 
 /// Asks Git in a folder that has only the `.gitignore` files, so that ignored files need no copy.
@@ -108,7 +153,7 @@ async fn find_ignored(
     own: &Path,
     listing: &Arc<Listing>,
     files: &BTreeSet<PathBuf>,
-) -> io::Result<Vec<PathBuf>> {
+) -> io::Result<BTreeSet<PathBuf>> {
     let rules = own.with_file_name("rules");
     fs::create_dir_all(rules.join(".git/info"))?;
     git::run(&rules, INIT).await?;
@@ -129,25 +174,46 @@ async fn find_ignored(
     Ok(ignored.filter_map(|found| found[3].strip_prefix(b"./")).map(path_of).collect())
 }
 
-/// A file that Git LFS has filled is unchanged if its pointer has its hash.
-async fn restore_lfs_pointers(own: &Path, listing: &Listing) -> io::Result<()> {
-    let paths = git::run(own, &["ls-files", "-z", ":(attr:filter=lfs)"]).await?;
+/// Replaces each file of Git LFS with the pointer in the base that has its hash. Returns the files without one.
+async fn restore_lfs_pointers(own: &Path, listing: &Listing) -> io::Result<BTreeSet<PathBuf>> {
+    const FILES: &str = ":(attr:filter=lfs)";
+    let in_base = git::run(own, &["ls-files", "-z", "--stage", FILES]).await?;
+    let in_base = String::from_utf8_lossy(&in_base).into_owned();
+    let is_file = |entry: &&str| entry.starts_with("100");
+    let ids = Vec::from_iter(in_base.split('\0').filter(is_file).filter_map(|entry| entry.split(' ').nth(1)));
+    let mut pointers: BTreeMap<String, Vec<u8>> = BTreeMap::new();
+    for id in ids {
+        let command = git::command(own, &["cat-file", "blob", id]);
+        let blob = output_head(command, LFS_POINTER_BYTES_MAX).await?;
+        if let Some(hash) = hash_in_pointer(&blob) {
+            pointers.insert(hash, blob);
+        }
+    }
+    let paths = git::run(own, &["ls-files", "-z", "--cached", "--others", FILES]).await?;
     let mut paths = Vec::from_iter(git::entries(&paths).map(path_of));
     paths.retain(|path| listing.entries.get(path).is_some_and(|entry| entry.kind.is_file()));
-    for path in paths {
-        let object = format!(":0:{}", path.display());
-        let (pointer, copy) = (git::run(own, &["cat-file", "blob", &object]).await?, own.join(path));
-        let restored = until_dropped(move |_| {
-            let mut hash = Sha256::new();
-            io::copy(&mut File::open(&copy)?, &mut hash)?;
-            let line = format!("\noid sha256:{:x}\n", hash.finalize());
-            let is_same =
-                pointer.len() <= LFS_POINTER_BYTES_MAX && String::from_utf8_lossy(&pointer).contains(&line);
-            if is_same { fs::write(copy, pointer) } else { Ok(()) }
-        });
-        restored.await?;
-    }
-    Ok(())
+    let own = own.to_owned();
+    let restored = until_dropped(move |is_cancelled| {
+        let mut plain = BTreeSet::new();
+        for path in paths.into_iter().take_while(|_| !is_cancelled()) {
+            let (copy, mut hash) = (own.join(&path), Sha256::new());
+            let bytes = io::copy(&mut File::open(&copy)?, &mut hash)?;
+            if let Some(pointer) = pointers.get(&format!("{:x}", hash.finalize())) {
+                fs::write(&copy, pointer)?;
+            } else if bytes > LFS_POINTER_BYTES_MAX
+                || (bytes > 0 && hash_in_pointer(&fs::read(&copy)?).is_none())
+            {
+                plain.insert(path);
+            }
+        }
+        Ok(plain)
+    });
+    restored.await
+}
+
+fn hash_in_pointer(blob: &[u8]) -> Option<String> {
+    let text = std::str::from_utf8(blob).ok().filter(|text| text.len() as u64 <= LFS_POINTER_BYTES_MAX)?;
+    text.lines().skip(1).find_map(|line| line.strip_prefix("oid sha256:")).map(str::to_owned)
 }
 
 async fn copy_all(listing: &Arc<Listing>, paths: BTreeSet<PathBuf>, into: &Path) -> io::Result<()> {
@@ -178,6 +244,16 @@ fn summarize(left_out: &BTreeSet<PathBuf>, kept: &BTreeSet<PathBuf>) -> Vec<Stri
     names.into_iter().take(IGNORED_MAX).chain((more > 0).then(|| format!("and {more} more"))).collect()
 }
 
-fn path_of(bytes: &[u8]) -> PathBuf {
+/// Reads at most one byte more than `bytes_max` from the output of git.
+pub(super) async fn output_head(mut command: Command, bytes_max: u64) -> io::Result<Vec<u8>> {
+    let (mut child, mut output) = (command.stderr(std::process::Stdio::null()).spawn()?, Vec::new());
+    child.stdout.take().expect("the output is piped").take(bytes_max + 1).read_to_end(&mut output).await?;
+    if output.len() as u64 <= bytes_max && !child.wait().await?.success() {
+        return Err(io::Error::other("git could not read the change"));
+    }
+    Ok(output)
+}
+
+pub(super) fn path_of(bytes: &[u8]) -> PathBuf {
     OsStr::from_bytes(bytes).into()
 }

@@ -16,7 +16,7 @@ async fn after(parent: &Path, script: &str) -> Result<Difference, TaskError> {
     let work = parent.join("work");
     Baseline::read(&work, Path::new("ci"), None, parent, &options).await?;
     shell(&work, script);
-    Baseline::read(&work, Path::new(""), None, parent, &options).await?.compare().await
+    Baseline::read(&work, Path::new(""), None, parent, &options).await?.compare(SystemTime::now()).await
 }
 
 #[tokio::test]
@@ -28,7 +28,7 @@ async fn the_patch_gives_the_same_tree_in_another_clone() {
          git init -q nested; echo 3 >nested/file; echo nested >.git/info/exclude; \
          for repo in . nested; do git -C $repo config core.fsmonitor \"touch $PWD/../ran\"; done"
     );
-    let Difference { tree, files, ignored, patch, text } = after(parent.path(), &script).await.unwrap();
+    let Difference { tree, files, ignored, patch, text, .. } = after(parent.path(), &script).await.unwrap();
     let describe =
         |file: &ChangedFile| format!("{} {} +{} {}", file.status, file.path, file.additions, file.binary);
     let expected = [
@@ -59,6 +59,9 @@ async fn a_protected_path_or_a_large_patch_fails_the_step() {
         ("echo ci >>.gitignore; echo 2 >ci/run", Err("CHANGE_PROTECTED")),
         ("ln -s ci hooks", Err("CHANGE_PROTECTED")),
         ("seq 2000 >edit", Err("CHANGE_TOO_LARGE")),
+        ("echo damaged >.git/index", Ok(0)),
+        ("yes '' | head -c 5000000 >lines", Err("CHANGE_TOO_LARGE")),
+        ("truncate -s 33M zeros", Err("CHANGE_TOO_LARGE")),
     ] {
         let parent = tempfile::tempdir().unwrap();
         let found = after(parent.path(), script).await;
@@ -83,11 +86,123 @@ async fn a_change_after_a_merge_leaves_out_the_target() {
     for (round, expected) in [("one", vec!["one", "script"]), ("two", vec!["one", "script", "two"])] {
         let baseline = Baseline::read(&work, Path::new(""), None, private, &options).await.unwrap();
         shell(&work, &format!("touch {round}; {COMMIT}"));
-        let Difference { files, ignored, .. } = baseline.compare().await.unwrap();
+        let Difference { files, ignored, .. } = baseline.compare(SystemTime::now()).await.unwrap();
         assert_eq!(baseline.base, merge);
         assert_eq!(Vec::from_iter(files.iter().map(|file| file.path.as_str())), expected);
         assert!(ignored.is_empty(), "a script wrote these before the first agent: {ignored:?}");
         // A checkpoint does not carry the pack to the next worker.
         fs::remove_file(&baseline.pack).unwrap();
     }
+}
+
+/// Commits what `before` makes, and returns the baseline of a folder in which `script` has then run.
+async fn worked(parent: &Path, before: &str, script: &str) -> Baseline {
+    let clone = "git clone -qn . ../clone; git -C ../clone read-tree HEAD";
+    shell(parent, &format!("git init -q work; cd work; {before}; {COMMIT}; {clone}"));
+    let (work, options) = (parent.join("work"), ChangeOptions::default());
+    let baseline = Baseline::read(&work, Path::new(""), None, parent, &options).await.unwrap();
+    shell(&work, script);
+    baseline
+}
+
+/// Describes the files of a change, after it has verified that the patch gives the tree.
+async fn files_after(before: &str, script: &str) -> Result<Vec<String>, TaskError> {
+    let parent = tempfile::tempdir().unwrap();
+    let baseline = worked(parent.path(), before, script).await;
+    let Difference { tree, files, patch, .. } = baseline.compare(SystemTime::now()).await?;
+    fs::write(parent.path().join("patch"), patch).unwrap();
+    assert_eq!(shell(&parent.path().join("clone"), "git apply --cached ../patch; git write-tree"), tree);
+    let describe = |file: &ChangedFile| {
+        let from = file.from.as_ref().map(|from| format!(" from {from}")).unwrap_or_default();
+        let size = if file.binary {
+            "binary".to_owned()
+        } else {
+            format!("+{} -{}", file.additions, file.deletions)
+        };
+        format!("{} {}{from} {size}", file.status, file.path)
+    };
+    Ok(files.iter().map(describe).collect())
+}
+
+#[tokio::test]
+async fn an_ignored_file_that_the_agent_has_staged_belongs_to_the_change() {
+    for afterwards in ["true", COMMIT, "git update-index --split-index"] {
+        let script = format!("mkdir lib; echo 1 | tee lib/util lib/other; git add -f lib/util; {afterwards}");
+        let files = files_after("echo lib/ >.gitignore", &script).await.unwrap();
+        assert_eq!(files, ["added lib/util +1 -0"], "{afterwards}");
+    }
+}
+
+#[tokio::test]
+async fn a_rename_counts_as_one_file_and_shows_only_its_edit() {
+    let files = files_after("seq 300 >old", "mv old new; echo edit >>new").await.unwrap();
+    assert_eq!(files, ["added new from old +1 -0", "deleted old +0 -0"]);
+    let many = "mkdir a; for n in $(seq 501); do echo $n >a/$n; done";
+    assert_eq!(files_after(many, "mv a b").await.unwrap().len(), 1002);
+    let larger_than_a_patch = files_after("seq 800000 >old", "mv old new").await.unwrap();
+    assert_eq!(larger_than_a_patch, ["added new from old +0 -0", "deleted old +0 -0"]);
+    let failure = files_after("touch a", "for n in $(seq 1001); do : >$n; done").await.unwrap_err();
+    assert_eq!(failure.code, "CHANGE_TOO_LARGE");
+}
+
+#[tokio::test]
+async fn the_growth_of_a_change_is_known_without_a_diff() {
+    let parent = tempfile::tempdir().unwrap();
+    let script = "git init -q; printf 12 | tee edit >gone; git add -A; git write-tree; rm gone; \
+                  printf 345 >>edit; printf 6789 >text; head -c 100 /dev/zero >data; git add -A; git write-tree";
+    let trees = shell(parent.path(), script);
+    let (base, tree) = trees.split_once('\n').unwrap();
+    let diff = Diff { own: parent.path(), base, tree };
+    let growth = diff.growth(&diff.paths().await.unwrap()).await.unwrap();
+    assert_eq!((growth.text_bytes, growth.bytes), (5, 105));
+}
+
+#[tokio::test]
+async fn a_zero_byte_does_not_hide_a_file_that_was_text() {
+    let before = r#"echo 1 >'[a] "*\.js'; seq 300 >old; printf '\0' >logo"#;
+    let script = r#"mv old new; for file in *; do printf '//\0\ncode\n' >>"$file"; done"#;
+    let files = files_after(before, script).await.unwrap();
+    let expected = [
+        r#"modified [a] "*\.js +2 -0"#,
+        "modified logo binary",
+        "added new from old +2 -0",
+        "deleted old +0 -0",
+    ];
+    assert_eq!(files, expected);
+}
+
+#[tokio::test]
+async fn new_content_for_git_lfs_is_refused() {
+    let before = "echo '*.dat filter=lfs' >.gitattributes; hash=$(echo large | sha256sum | cut -c-64); \
+                  printf 'version https://git-lfs.github.com/spec/v1\\noid sha256:%s\\nsize 6\\n' $hash >a.dat";
+    for (script, expected) in [
+        ("echo large >a.dat; echo 1 >text", Ok(1)),
+        ("rm a.dat; echo large >moved.dat", Ok(2)),
+        ("rm a.dat", Ok(1)),
+        ("echo other >a.dat", Err("CHANGE_PROTECTED")),
+        ("echo other >new.dat", Err("CHANGE_PROTECTED")),
+    ] {
+        let found = files_after(before, script).await;
+        assert_eq!(found.as_ref().map(Vec::len).map_err(|error| error.code.as_str()), expected, "{script}");
+    }
+}
+
+#[tokio::test]
+async fn the_agents_ignored_files_are_set_aside_but_dependencies_stay() {
+    let parent = tempfile::tempdir().unwrap();
+    let (private, work) = (parent.path(), parent.path().join("work"));
+    let before = "printf '*\\n!.gitignore\\n' >.gitignore; mkdir prepared; touch prepared/old";
+    // The time of a file can lag by a tick of the clock.
+    let script = "sleep 0.02; mkdir -p lib/__pycache__ out/deep node_modules/a env/bin; echo agent >out/deep/a; \
+                  touch lib/util.py lib/__pycache__/util.pyc node_modules/a/b env/pyvenv.cfg env/bin/c prepared/new";
+    let baseline = worked(private, before, script).await;
+    let before_the_agent = baseline.compare(baseline.began_at).await.unwrap();
+    assert!(before_the_agent.written.is_empty());
+    let written = baseline.compare(SystemTime::now()).await.unwrap().written;
+    assert_eq!(written, ["lib/util.py", "out"].map(PathBuf::from));
+
+    let aside = baseline.set_aside(&written, private).unwrap();
+    shell(&work, "test ! -e lib/util.py; mkdir out; touch out/of-check");
+    drop(aside);
+    assert_eq!(shell(&work, "test -e lib/util.py; test ! -e out/of-check; cat out/deep/a"), "agent");
 }

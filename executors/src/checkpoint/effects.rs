@@ -50,6 +50,10 @@ impl Overlap {
         users.insert(folder.to_owned(), Arc::downgrade(&shared));
         Self(shared)
     }
+
+    pub(crate) fn has_occurred(&self) -> bool {
+        self.0.load(Ordering::Relaxed)
+    }
 }
 
 /// The content of a workspace before a script with effects.
@@ -88,7 +92,7 @@ impl Baseline<'_> {
             )
         };
         // The files of a parallel step must not survive a rebuild, and cannot be told from this step's.
-        let is_alone = !self.workspace.overlap.0.load(Ordering::Relaxed);
+        let is_alone = !self.workspace.overlap.has_occurred();
         if !is_alone {
             warn("another step ran beside it: declare them as artifacts");
         }
