@@ -6,7 +6,8 @@ test.each([
   ['"a/\\303\\244\\"" "b/\\303\\244\\""', ['deleted file mode 100644'], 'ä"', ['deleted']],
   ['a/key b/key', ['new file mode 120000'], 'key', ['new', 'symbolic link']],
   ['a/logo b/logo', ['index 1..2 100644', 'GIT binary patch', 'literal 1'], 'logo', ['binary, not shown']],
-  ['a/old b/new', ['rename from old'], 'a/old b/new', []],
+  ['a/old b/new', ['rename from old', 'rename to new'], 'new', ['renamed from old']],
+  ['a/a "b/\\303\\244"', ['rename from a', 'rename to "\\303\\244"'], 'ä', ['renamed from a']],
 ])('the header of %s names the file and its change', (names, header, path, notes) => {
   expect(filesOf([`diff --git ${names}`, ...header])).toMatchObject([{ path, notes, lines: [] }]);
 });

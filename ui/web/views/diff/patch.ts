@@ -36,6 +36,10 @@ export function filesOf(patch: string[]): PatchedFile[] {
       file.lines.push(visible(line.replace(/\r$/, '␍')));
       if (line.startsWith('+')) file.additions++;
       if (line.startsWith('-')) file.deletions++;
+    } else if (line.startsWith('rename from ')) {
+      file.notes.push(`renamed from ${visible(unquoted(line.slice(12)))}`);
+    } else if (line.startsWith('rename to ')) {
+      file.path = visible(unquoted(line.slice(10)));
     } else {
       file.notes.push(...NOTES.flatMap(([pattern, note]) => (pattern.test(line) ? note : [])));
     }
@@ -43,12 +47,17 @@ export function filesOf(patch: string[]): PatchedFile[] {
   return files;
 }
 
-/** The line names the path twice. Git quotes an unusual path, and writes its bytes beyond ASCII in octal. */
+/** The line names the path twice, unless the file was renamed. */
 function pathOf(line: string): string {
   const names = line.slice(FILE_START.length);
-  const [, quote, path = names] = /^("?)a\/(.*)\1 \1b\/\2\1$/.exec(names) ?? [];
-  if (!quote) return path;
-  return path.replace(/\\([\\"])|(?:\\[0-7]{3})+/g, (octals, plain?: string) => {
+  const [, quote = '', path = names] = /^("?)a\/(.*)\1 \1b\/\2\1$/.exec(names) ?? [];
+  return unquoted(quote + path + quote);
+}
+
+/** Git quotes an unusual path, and writes its bytes beyond ASCII in octal. */
+function unquoted(name: string): string {
+  if (!name.startsWith('"')) return name;
+  return name.slice(1, -1).replace(/\\([\\"])|(?:\\[0-7]{3})+/g, (octals, plain?: string) => {
     const bytes = Uint8Array.from(octals.split('\\').slice(1), (octal) => Number.parseInt(octal, 8));
     return plain ?? new TextDecoder().decode(bytes);
   });
