@@ -72,6 +72,9 @@ fn summary(change: &Change, subject: &Value) -> String {
         lines.push(match (name.as_str(), value["passed"].as_bool(), value["url"].as_str()) {
             ("files" | "patch" | "ignored", ..) => continue,
             _ if value.is_null() => continue,
+            ("check", Some(false), _) if value["unverified"].is_string() => {
+                field(name, &format!("NOT VERIFIED: {}", plain(&value["unverified"])))
+            }
             ("check", Some(passed), _) => {
                 let result = if passed { "passed" } else { "FAILED" };
                 field(

@@ -7,7 +7,7 @@ use std::io::Write;
 use std::os::unix::fs::PermissionsExt;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use orc_client::{TaskCtx, TaskError};
 use serde::{Deserialize, Serialize};
@@ -163,12 +163,9 @@ impl Attempt<'_> {
 
     /// Returns whether the work is done. If not, the agent has a message.
     async fn accept(&self, baseline: Option<&Baseline>, outcome: &mut Outcome) -> Result<bool, TaskError> {
-        let answered_at = SystemTime::now();
         let has_passed = self.check(outcome).await?;
         match baseline {
-            Some(baseline) if has_passed => {
-                Box::pin(self.record_change(baseline, answered_at, outcome)).await
-            }
+            Some(baseline) if has_passed => Box::pin(self.record_change(baseline, outcome)).await,
             _ => Ok(has_passed),
         }
     }

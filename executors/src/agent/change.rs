@@ -2,7 +2,6 @@
 
 use std::io;
 use std::path::PathBuf;
-use std::time::SystemTime;
 
 use orc_client::TaskError;
 use orc_client::wire::LogStream;
@@ -15,22 +14,31 @@ use crate::change::{self, Baseline};
 const REFUSALS_MAX: u32 = 2;
 const NAMED_PATHS_MAX: usize = 20;
 
+/// The result of the check for the files of the commit.
+enum Verdict {
+    Passed,
+    /// Has the end of the check's output.
+    Failed(String),
+    /// Has the reason why the check could not run without the ignored files.
+    Unknown(String),
+}
+
 impl Attempt<'_> {
     /// Returns whether the outcome has its change. If not, the agent has a message.
     pub(super) async fn record_change(
         &self,
         baseline: &Baseline,
-        answered_at: SystemTime,
         outcome: &mut Outcome,
     ) -> Result<bool, TaskError> {
-        let (change, written) =
-            match baseline.change(self.ctx, &self.environment.credentials, answered_at).await {
-                Ok(found) => found,
-                Err(error) => return self.refuse_change(error).map(|()| false),
-            };
-        let failure = Box::pin(self.check_without(baseline, &written)).await?;
+        let (change, written) = match baseline.change(self.ctx, &self.environment.credentials).await {
+            Ok(found) => found,
+            Err(error) => return self.refuse_change(error).map(|()| false),
+        };
+        let verdict = Box::pin(self.check_without(baseline, &written)).await?;
         let mut notes = self.notes();
-        if let Some(text) = failure.as_ref().filter(|_| !notes.knows_of_ignored) {
+        if let Verdict::Failed(text) = &verdict
+            && !notes.knows_of_ignored
+        {
             notes.knows_of_ignored = true;
             notes.send_back(format!(
                 "The check passes in your folder, but fails without these paths, which git ignores and which are \
@@ -43,7 +51,10 @@ impl Attempt<'_> {
         let mut change = json!(change);
         if let Some(check) = outcome.fields.get("check") {
             change["check"] = check.clone();
-            change["check"]["passed"] = failure.is_none().into();
+            change["check"]["passed"] = matches!(verdict, Verdict::Passed).into();
+            if let Verdict::Unknown(reason) = verdict {
+                change["check"]["unverified"] = reason.into();
+            }
         }
         outcome.fields.insert("change".to_owned(), change);
         Ok(true)
@@ -63,35 +74,32 @@ impl Attempt<'_> {
         Err(error)
     }
 
-    /// Runs the check without the ignored files that the agent has written. Returns its output if it fails.
-    async fn check_without(
-        &self,
-        baseline: &Baseline,
-        written: &[PathBuf],
-    ) -> Result<Option<String>, TaskError> {
+    /// Runs the check without the ignored files that the agent has written.
+    async fn check_without(&self, baseline: &Baseline, written: &[PathBuf]) -> Result<Verdict, TaskError> {
         let Some(check) = self.request.check.as_ref().filter(|_| !written.is_empty()) else {
-            return Ok(None);
+            return Ok(Verdict::Passed);
         };
         let names = names(written);
         let is_shared =
-            self.place.dir.workspace.as_ref().is_some_and(|workspace| workspace.overlap.has_occurred());
+            self.place.dir.workspace.as_ref().is_some_and(|workspace| workspace.overlap.is_ongoing());
         let aside = if is_shared {
-            Err(io::Error::other("a parallel step may use them"))
+            Err(io::Error::other("a parallel step is using the folder"))
         } else {
-            baseline.set_aside(written, self.checkpoints.private())
+            baseline.set_aside(written)
         };
-        let _aside = match aside {
+        let aside = match aside {
             Ok(aside) => aside,
             Err(error) => {
-                let warning = format!(
-                    "Warning: the check may need the ignored {names}, which cannot be moved: {error}"
-                );
-                self.ctx.log_to(&LogStream::System, warning);
-                return Ok(None);
+                let reason =
+                    format!("the check may need the ignored {names}, which cannot be moved: {error}");
+                self.ctx.log_to(&LogStream::System, format!("Warning: {reason}"));
+                return Ok(Verdict::Unknown(reason));
             }
         };
         self.ctx.log_to(&LogStream::System, format!("Running the check again without the ignored {names}"));
-        check.failure(self).await
+        let failure = check.failure(self).await;
+        aside.end().await.map_err(change::failed)?;
+        Ok(failure?.map_or(Verdict::Passed, Verdict::Failed))
     }
 }
 

@@ -1,53 +1,59 @@
 //! Finds the ignored files that an agent has written, and takes them out of its folder for a run of the check.
 //! See decision 098.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::ffi::OsStr;
-use std::fs::{self, File};
-use std::io;
-use std::ops::Range;
+use std::fs::{File, TryLockError};
+use std::io::{self, Read, Write};
+use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use rustix::fs::renameat;
+use rustix::fs::{AtFlags, Dir, Mode, OFlags, fchmod, openat, renameat, statat, unlinkat};
 
-use crate::files::{Listing, about, open_below, remove_tree};
+use super::repository::path_of;
+use crate::checkout::git;
+use crate::files::{DEPTH_MAX, Listing, about, invalid, open_below, open_file, until_dropped};
 
+/// Holds each moved path under its index in [`LIST`]. It shares the disk and the checkpoints of the repository. A step
+/// can write there, so all access goes through open folders.
+const STORE: &str = ".git/orc-aside";
+const LIST: &str = "paths";
+const LIST_BYTES_MAX: u64 = 64 << 20;
 /// The endings of the names of folders that hold dependencies or caches.
 const INSTALLED: [&str; 5] = ["node_modules", "vendor", "__pycache__", ".gradle", ".egg-info"];
 /// The endings of the names that mark the folder around them as such a folder.
 const MARKERS: [&str; 4] = ["pyvenv.cfg", "conda-meta", ".dist-info", "CACHEDIR.TAG"];
 
-/// Returns the `ignored` files, or whole folders of them, whose oldest file was written during `work`. The result
-/// covers no dependencies, and none of the paths in `kept`.
+/// Returns the `ignored` files that were written `since` a time, or whole folders of them. The result covers no
+/// dependencies, and none of the paths in `kept`.
 pub(super) fn written(
     listing: &Listing,
     ignored: &BTreeSet<PathBuf>,
     kept: &BTreeSet<PathBuf>,
-    work: &Range<SystemTime>,
+    since: SystemTime,
 ) -> Vec<PathBuf> {
     let markers = listing.entries.keys().filter(|path| has_ending(path, &MARKERS));
     let marked: BTreeSet<&Path> =
         markers.filter_map(|path| path.parent()).filter(|folder| folder.file_name().is_some()).collect();
-    let (mut installed, mut others) = (BTreeSet::<&Path>::new(), Vec::<&PathBuf>::new());
+    let (mut staying, mut new) = (BTreeSet::<&Path>::new(), Vec::<&Path>::new());
     for path in ignored {
-        match path.ancestors().filter(|part| marked.contains(*part) || has_ending(part, &INSTALLED)).last() {
-            Some(folder) => {
-                installed.insert(folder);
+        let installed =
+            path.ancestors().filter(|part| marked.contains(*part) || has_ending(part, &INSTALLED));
+        match installed.last() {
+            None if listing.entries[path].changed_at >= since => new.push(path),
+            folder => {
+                staying.insert(folder.unwrap_or(path.as_path()));
             }
-            None => others.push(path),
         }
     }
-    let staying = kept.iter().map(PathBuf::as_path).chain(installed).chain([Path::new("")]);
+    let staying = kept.iter().map(PathBuf::as_path).chain(staying).chain([Path::new("")]);
     let used: BTreeSet<&Path> = staying.flat_map(Path::ancestors).collect();
-    let mut oldest: BTreeMap<&Path, SystemTime> = BTreeMap::new();
-    for path in others {
-        let Some(whole) = path.ancestors().take_while(|part| !used.contains(*part)).last() else { continue };
-        let changed_at = listing.entries[path].changed_at;
-        let at = oldest.entry(whole).or_insert(changed_at);
-        *at = changed_at.min(*at);
-    }
-    oldest.into_iter().filter(|(_, at)| work.contains(at)).map(|(path, _)| path.to_owned()).collect()
+    let wholes: BTreeSet<&Path> = new
+        .into_iter()
+        .filter_map(|path| path.ancestors().take_while(|part| !used.contains(*part)).last())
+        .collect();
+    wholes.into_iter().map(Path::to_path_buf).collect()
 }
 
 fn has_ending(path: &Path, endings: &[&str]) -> bool {
@@ -56,36 +62,80 @@ fn has_ending(path: &Path, endings: &[&str]) -> bool {
         .is_some_and(|name| endings.iter().any(|end| name.ends_with(*end)))
 }
 
-/// Files that are absent from a repository until this value is dropped. They then replace what has taken their place.
+/// Files that are absent from a repository until this value ends. They then replace any file at their paths.
 pub(crate) struct Aside {
     repository: File,
-    /// Holds each moved path under its index.
-    store: PathBuf,
-    moved: Vec<PathBuf>,
+    /// Is locked, so that a parallel agent does not put the files back.
+    store: File,
 }
 
 impl Aside {
-    /// `private` must be on the file system of the repository.
-    pub(super) fn take(repository: File, paths: &[PathBuf], private: &Path) -> io::Result<Self> {
-        let store = private.join(format!("aside-{}", crate::random_name()));
-        fs::create_dir(&store)?;
-        let mut aside = Self { repository, store, moved: Vec::new() };
-        let store = File::open(&aside.store)?;
+    pub(super) fn take(repository: File, paths: &[PathBuf]) -> io::Result<Self> {
+        let list = Vec::from_iter(paths.iter().map(|path| path.as_os_str().as_bytes())).join(&0_u8);
+        if list.len() as u64 > LIST_BYTES_MAX {
+            return Err(invalid("they are too many"));
+        }
+        let aside = Self::open(repository, true)?;
+        let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::CLOEXEC;
+        File::from(openat(&aside.store, LIST, flags, Mode::RUSR | Mode::WUSR)?).write_all(&list)?;
         for (index, path) in paths.iter().enumerate() {
             let (folder, name) = aside.open_parent(path)?;
-            renameat(&folder, name, &store, index.to_string())
+            renameat(&folder, name, &aside.store, index.to_string())
                 .map_err(io::Error::from)
                 .map_err(about(path))?;
-            aside.moved.push(path.clone());
         }
         Ok(aside)
     }
 
-    fn put_back(&self, index: usize, path: &Path) -> io::Result<()> {
-        let (store, (folder, name)) = (File::open(&self.store)?, self.open_parent(path)?);
-        // This fails unless the check has made the path anew.
-        renameat(&folder, name, &store, format!("{index}.new")).ok();
-        Ok(renameat(&store, index.to_string(), &folder, name)?)
+    /// Puts back the files that a killed worker has left in the store.
+    pub(super) async fn recover(repository: io::Result<File>) -> io::Result<()> {
+        match repository.and_then(|repository| Self::open(repository, false)) {
+            Ok(aside) => aside.end().await,
+            Err(_) => Ok(()),
+        }
+    }
+
+    /// Puts the files back, and removes those that the check has made in their places.
+    pub(crate) async fn end(self) -> io::Result<()> {
+        until_dropped(move |_| self.put_back().map(|()| clear(&self.store, 0))).await
+    }
+
+    fn open(repository: File, create: bool) -> io::Result<Self> {
+        let store = open_below(repository.try_clone()?, Path::new(STORE), create)?;
+        // Some file systems have no locks.
+        if matches!(store.try_lock(), Err(TryLockError::WouldBlock)) {
+            return Err(io::Error::other("a parallel step is using the folder"));
+        }
+        Ok(Self { repository, store })
+    }
+
+    /// Can be interrupted and repeated. The list stays until all of its paths are back.
+    fn put_back(&self) -> io::Result<()> {
+        let Ok(file) = open_file(&self.store, OsStr::new(LIST)) else { return Ok(()) };
+        let (mut list, mut failure) = (Vec::new(), None);
+        file.take(LIST_BYTES_MAX).read_to_end(&mut list)?;
+        for (index, path) in git::entries(&list).map(path_of).enumerate() {
+            if let Err(error) = self.put_one_back(&index.to_string(), &path) {
+                failure = Some(invalid(format!(
+                    "the ignored {} cannot be put back: {error}. Move or remove {STORE}/{index}",
+                    path.display()
+                )));
+            }
+        }
+        match failure {
+            Some(error) => Err(error),
+            None => unlinkat(&self.store, LIST, AtFlags::empty()).map_err(io::Error::from),
+        }
+    }
+
+    fn put_one_back(&self, stored: &str, path: &Path) -> io::Result<()> {
+        if statat(&self.store, stored, AtFlags::SYMLINK_NOFOLLOW).is_ok() {
+            let (folder, name) = self.open_parent(path)?;
+            // This fails unless the check has made the path anew.
+            renameat(&folder, name, &self.store, format!("new-{}", crate::random_name())).ok();
+            renameat(&self.store, stored, &folder, name)?;
+        }
+        Ok(())
     }
 
     fn open_parent<'p>(&self, path: &'p Path) -> io::Result<(File, &'p OsStr)> {
@@ -96,15 +146,29 @@ impl Aside {
 
 impl Drop for Aside {
     fn drop(&mut self) {
-        for (index, path) in self.moved.iter().enumerate() {
-            if let Err(error) = self.put_back(index, path) {
-                tracing::warn!(path = %path.display(), %error, "an ignored file is lost after a check");
-            }
+        // After a failure, the next attempt tries again and reports it.
+        self.put_back().ok();
+        // Closing is not enough while a new child process shares the file.
+        self.store.unlock().ok();
+    }
+}
+
+/// Removes as much of a folder's content as it can, and follows no link.
+fn clear(folder: &File, depth: usize) {
+    let Ok(entries) = Dir::read_from(folder) else { return };
+    for entry in entries.map_while(Result::ok) {
+        let name = OsStr::from_bytes(entry.file_name().to_bytes());
+        if name == "."
+            || name == ".."
+            || unlinkat(folder, name, AtFlags::empty()).is_ok()
+            || depth == DEPTH_MAX
+        {
+            continue;
         }
-        // A large tree takes seconds to remove.
-        let store = std::mem::take(&mut self.store);
-        if let Ok(runtime) = tokio::runtime::Handle::try_current() {
-            runtime.spawn_blocking(move || remove_tree(&store).ok());
+        if let Ok(inner) = folder.try_clone().and_then(|folder| open_below(folder, Path::new(name), false)) {
+            fchmod(&inner, Mode::RWXU).ok();
+            clear(&inner, depth + 1);
+            unlinkat(folder, name, AtFlags::REMOVEDIR).ok();
         }
     }
 }

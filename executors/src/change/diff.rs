@@ -1,7 +1,8 @@
 //! Compares two trees in the worker's own repository.
 
+use std::collections::BTreeSet;
 use std::fs::{self, File};
-use std::io::{self, Read};
+use std::io::{self, BufRead, BufReader, Read};
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
@@ -9,6 +10,7 @@ use orc_client::wire::ChangedFile;
 
 use super::repository::{output_head, path_of};
 use crate::checkout::git;
+use crate::files::until_dropped;
 
 /// Git takes a file for binary if this many bytes at its beginning have a zero.
 const PROBE_BYTES: u64 = 8000;
@@ -65,6 +67,29 @@ impl Diff<'_> {
             bytes: growth.bytes.saturating_sub(deleted_bytes),
             text_bytes: growth.text_bytes.saturating_sub(deleted_bytes),
         })
+    }
+
+    /// Finds a new or binary file with more than `lines_max` lines. Git does not compare a file that has only moved.
+    pub(super) async fn find_long(&self, paths: &[Entry], lines_max: u64) -> io::Result<Option<PathBuf>> {
+        let deleted: BTreeSet<&str> =
+            paths.iter().filter(|entry| entry.status == b'D').map(|entry| entry.old_id.as_str()).collect();
+        for entry in paths {
+            if entry.status == b'D' || entry.new_id == entry.old_id {
+                continue;
+            }
+            let (copy, is_new) = (self.own.join(&entry.path), entry.status == b'A');
+            let is_large = fs::symlink_metadata(&copy)?.len() > lines_max;
+            if !is_large
+                || (is_new && deleted.contains(entry.new_id.as_str()))
+                || (!is_new && is_text(&copy)?)
+            {
+                continue;
+            }
+            if until_dropped(move |_| has_more_lines(&copy, lines_max)).await? {
+                return Ok(Some(entry.path.clone()));
+            }
+        }
+        Ok(None)
     }
 
     /// Lists the files, and makes later patches show those as text that were text in the base.
@@ -157,6 +182,16 @@ fn is_text(path: &Path) -> io::Result<bool> {
         File::open(path)?.take(PROBE_BYTES).read_to_end(&mut head)?;
     }
     Ok(!head.contains(&0))
+}
+
+fn has_more_lines(path: &Path, lines_max: u64) -> io::Result<bool> {
+    let mut file = BufReader::new(File::open(path)?);
+    for _ in 0..lines_max {
+        if file.skip_until(b'\n')? == 0 {
+            return Ok(false);
+        }
+    }
+    Ok(!file.fill_buf()?.is_empty())
 }
 
 /// A line of an attributes file. Its pattern is a glob inside a string of C, so a wildcard is escaped twice.

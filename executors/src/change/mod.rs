@@ -33,6 +33,10 @@ pub(crate) const STARTS: &str = "change.json";
 const DEFAULT_PATCH_BYTES: u64 = 4 << 20;
 /// The list of files is part of step outputs and of an approval's request, which have limits. A rename counts once.
 const FILES_MAX: usize = 1000;
+/// The limit for the lists of a change as JSON. The rest of an output is left for the agent's answer.
+const LISTS_BYTES_MAX: usize = crate::RESULT_BYTES_MAX - (32 << 10);
+/// The limit for a new or binary file. Git needs at least 40 bytes of memory for each line that it compares.
+const LINES_MAX: u64 = 4_000_000;
 /// The limit for a patch whose binary files are not compressed.
 const TEXT_BYTES_MAX: u64 = 128 << 20;
 const PROTECTED: &str = "CHANGE_PROTECTED";
@@ -118,6 +122,7 @@ impl Baseline {
             let starts = read_optional(&private.join(STARTS))?.unwrap_or_else(|| b"{}".to_vec());
             let mut starts: BTreeMap<PathBuf, Start> = serde_json::from_slice(&starts)?;
             let inside = find_repository(&root, working, &starts)?;
+            Aside::recover(open_below(root.try_clone()?, &inside, false)).await?;
             let first = checked_out.filter(|_| inside.as_os_str().is_empty()).unwrap_or("HEAD");
             let mut start =
                 starts.get(&inside).cloned().unwrap_or_else(|| Start { base: first.to_owned(), at: None });
@@ -146,15 +151,14 @@ impl Baseline {
     }
 
     /// Compares the folder with the base, and stores the patch. `credentials` are those of the worker.
-    /// Also returns the ignored paths that the agent wrote before `answered_at`, apart from dependencies.
+    /// Also returns the ignored paths that were written since the first agent began, apart from dependencies.
     pub(crate) async fn change(
         &self,
         ctx: &TaskCtx,
         credentials: &[(String, String)],
-        answered_at: SystemTime,
     ) -> Result<(Change, Vec<PathBuf>), TaskError> {
         let Difference { tree, files, ignored, written, patch, text } =
-            unless_cancelled(ctx, self.compare(answered_at)).await??;
+            unless_cancelled(ctx, self.compare()).await??;
         check_secrets(ctx, credentials, &text)?;
         if files.iter().any(|file| file.binary) {
             // The node searches each upload for the secrets of other steps, but a patch has binary files only as
@@ -171,9 +175,9 @@ impl Baseline {
         Ok((change, written))
     }
 
-    /// Moves `paths` out of the repository, into the folder `private`.
-    pub(crate) fn set_aside(&self, paths: &[PathBuf], private: &Path) -> io::Result<Aside> {
-        Aside::take(self.open()?, paths, private)
+    /// Moves `paths` out of the repository's working tree.
+    pub(crate) fn set_aside(&self, paths: &[PathBuf]) -> io::Result<Aside> {
+        Aside::take(self.open()?, paths)
     }
 
     fn open(&self) -> io::Result<File> {
@@ -181,21 +185,25 @@ impl Baseline {
     }
 
     /// Each limit is tested before the work that it bounds.
-    async fn compare(&self, answered_at: SystemTime) -> Result<Difference, TaskError> {
+    async fn compare(&self) -> Result<Difference, TaskError> {
         let scratch = private_folder()?;
         let own = scratch.path().join("own");
         repository::create(&own, &self.pack, &self.base).await.map_err(failed)?;
         let source = self.open().map_err(failed)?;
         let Staged { tree, ignored, written, plain_lfs } =
-            repository::stage(&own, source, self.began_at..answered_at).await.map_err(failed)?;
+            repository::stage(&own, source, self.began_at).await.map_err(failed)?;
         let diff = Diff { own: &own, base: &self.base, tree: &tree };
         let paths = diff.paths().await.map_err(failed)?;
         self.check_paths(&paths, &plain_lfs)?;
         check_count(paths.len().div_ceil(2))?;
         let growth = diff.growth(&paths).await.map_err(failed)?;
         self.check_sizes(growth.text_bytes, growth.bytes)?;
+        if let Some(path) = diff.find_long(&paths, LINES_MAX).await.map_err(failed)? {
+            return Err(too_large(format!("{} has more than {LINES_MAX} lines: divide it", path.display())));
+        }
         let files = diff.files().await.map_err(failed)?;
         check_count(file_count(&files))?;
+        check_lists(&files, &ignored)?;
         let patch = diff.patch("--binary", self.patch_bytes_max).await.map_err(failed)?;
         self.check_sizes(patch.len() as u64, 0)?;
         let text = diff.patch("--text", TEXT_BYTES_MAX).await.map_err(failed)?;
@@ -259,6 +267,16 @@ fn file_count(files: &[ChangedFile]) -> usize {
 fn check_count(count: usize) -> Result<(), TaskError> {
     if count > FILES_MAX {
         return Err(too_large(format!("the change has more than {FILES_MAX} files: divide the task")));
+    }
+    Ok(())
+}
+
+fn check_lists(files: &[ChangedFile], ignored: &[String]) -> Result<(), TaskError> {
+    if serde_json::to_vec(&(files, ignored)).expect("lists serialize").len() > LISTS_BYTES_MAX {
+        let limit = LISTS_BYTES_MAX >> 10;
+        return Err(too_large(format!(
+            "the list of changed paths has more than {limit} KiB: divide the task"
+        )));
     }
     Ok(())
 }
@@ -327,7 +345,7 @@ fn upload_failed(error: orc_client::Error) -> TaskError {
     if error.code == codes::VALIDATION_FAILED { failed(invalid(error.message)) } else { error }
 }
 
-fn failed(error: io::Error) -> TaskError {
+pub(crate) fn failed(error: io::Error) -> TaskError {
     let TaskError { message, retryable, .. } = files_failed(error);
     TaskError {
         retryable,

@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::io;
-use std::ops::Range;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -88,8 +87,8 @@ pub(super) async fn create(own: &Path, pack: &Path, base: &str) -> io::Result<()
     git::run(own, &["read-tree", base]).await.map(drop)
 }
 
-/// Puts the files of `source` into the index. `work` lasts from the start of the first agent to the last answer.
-pub(super) async fn stage(own: &Path, source: File, work: Range<SystemTime>) -> io::Result<Staged> {
+/// Puts the files of `source` into the index. `since` is the start of the first agent.
+pub(super) async fn stage(own: &Path, source: File, since: SystemTime) -> io::Result<Staged> {
     // The agent may have removed or damaged its `.git`, which a change does not need.
     let staged = find_staged(own, source.try_clone()?).await.unwrap_or_default();
     let listing = until_dropped(move |is_cancelled| Listing::of(source, &["*", "!**/.git"], is_cancelled));
@@ -109,7 +108,7 @@ pub(super) async fn stage(own: &Path, source: File, work: Range<SystemTime>) -> 
     let mut ignored = find_ignored(own, &listing, &files).await?;
     ignored.retain(|path| !tracked.contains(path) && !staged.contains(path));
     let kept = &files - &ignored;
-    let written = aside::written(&listing, &ignored, &(&kept | &submodules), &work);
+    let written = aside::written(&listing, &ignored, &(&kept | &submodules), since);
     left_out.extend(ignored);
     copy_all(&listing, kept.clone(), own).await?;
     for folder in submodules {
@@ -119,7 +118,7 @@ pub(super) async fn stage(own: &Path, source: File, work: Range<SystemTime>) -> 
     }
     let plain_lfs = restore_lfs_pointers(own, &listing).await?;
     git::run(own, &["add", "--all", "--force"]).await?;
-    left_out.retain(|path| listing.entries.get(path).is_some_and(|entry| entry.changed_at >= work.start));
+    left_out.retain(|path| listing.entries.get(path).is_some_and(|entry| entry.changed_at >= since));
     let tree = git::run(own, &["write-tree"]).await?;
     let tree = String::from_utf8_lossy(&tree).trim().to_owned();
     Ok(Staged { tree, ignored: summarize(&left_out, &kept), written, plain_lfs })

@@ -16,7 +16,7 @@ async fn after(parent: &Path, script: &str) -> Result<Difference, TaskError> {
     let work = parent.join("work");
     Baseline::read(&work, Path::new("ci"), None, parent, &options).await?;
     shell(&work, script);
-    Baseline::read(&work, Path::new(""), None, parent, &options).await?.compare(SystemTime::now()).await
+    Baseline::read(&work, Path::new(""), None, parent, &options).await?.compare().await
 }
 
 #[tokio::test]
@@ -86,7 +86,7 @@ async fn a_change_after_a_merge_leaves_out_the_target() {
     for (round, expected) in [("one", vec!["one", "script"]), ("two", vec!["one", "script", "two"])] {
         let baseline = Baseline::read(&work, Path::new(""), None, private, &options).await.unwrap();
         shell(&work, &format!("touch {round}; {COMMIT}"));
-        let Difference { files, ignored, .. } = baseline.compare(SystemTime::now()).await.unwrap();
+        let Difference { files, ignored, .. } = baseline.compare().await.unwrap();
         assert_eq!(baseline.base, merge);
         assert_eq!(Vec::from_iter(files.iter().map(|file| file.path.as_str())), expected);
         assert!(ignored.is_empty(), "a script wrote these before the first agent: {ignored:?}");
@@ -109,7 +109,7 @@ async fn worked(parent: &Path, before: &str, script: &str) -> Baseline {
 async fn files_after(before: &str, script: &str) -> Result<Vec<String>, TaskError> {
     let parent = tempfile::tempdir().unwrap();
     let baseline = worked(parent.path(), before, script).await;
-    let Difference { tree, files, patch, .. } = baseline.compare(SystemTime::now()).await?;
+    let Difference { tree, files, patch, .. } = baseline.compare().await?;
     fs::write(parent.path().join("patch"), patch).unwrap();
     assert_eq!(shell(&parent.path().join("clone"), "git apply --cached ../patch; git write-tree"), tree);
     let describe = |file: &ChangedFile| {
@@ -196,13 +196,56 @@ async fn the_agents_ignored_files_are_set_aside_but_dependencies_stay() {
     let script = "sleep 0.02; mkdir -p lib/__pycache__ out/deep node_modules/a env/bin; echo agent >out/deep/a; \
                   touch lib/util.py lib/__pycache__/util.pyc node_modules/a/b env/pyvenv.cfg env/bin/c prepared/new";
     let baseline = worked(private, before, script).await;
-    let before_the_agent = baseline.compare(baseline.began_at).await.unwrap();
-    assert!(before_the_agent.written.is_empty());
-    let written = baseline.compare(SystemTime::now()).await.unwrap().written;
-    assert_eq!(written, ["lib/util.py", "out"].map(PathBuf::from));
+    let written = baseline.compare().await.unwrap().written;
+    assert_eq!(written, ["lib/util.py", "out", "prepared/new"].map(PathBuf::from));
 
-    let aside = baseline.set_aside(&written, private).unwrap();
-    shell(&work, "test ! -e lib/util.py; mkdir out; touch out/of-check");
-    drop(aside);
-    assert_eq!(shell(&work, "test -e lib/util.py; test ! -e out/of-check; cat out/deep/a"), "agent");
+    let aside = baseline.set_aside(&written).unwrap();
+    shell(&work, "test ! -e lib/util.py; mkdir out; touch out/of-check; ln -s \"$PWD/env\" out/link");
+    assert!(baseline.set_aside(&written).is_err(), "a parallel agent must wait for its turn");
+    aside.end().await.unwrap();
+    let look =
+        "test -e lib/util.py; test -e env/bin/c; test ! -e out/of-check; ls .git/orc-aside; cat out/deep/a";
+    assert_eq!(shell(&work, look), "agent");
+}
+
+#[tokio::test]
+async fn the_next_attempt_puts_back_the_files_of_a_killed_worker() {
+    let parent = tempfile::tempdir().unwrap();
+    let (private, copy) = (parent.path(), parent.path().join("copy"));
+    let baseline = worked(private, "echo out >.gitignore", "mkdir out; echo agent >out/a").await;
+    let _aside = baseline.set_aside(&[PathBuf::from("out")]).unwrap();
+    shell(private, "cp -R work copy; mkdir copy/out; echo check >copy/out/a");
+    Baseline::read(&copy, Path::new(""), None, private, &ChangeOptions::default()).await.unwrap();
+    assert_eq!(shell(&copy, "ls .git/orc-aside; cat out/a"), "agent");
+}
+
+#[tokio::test]
+async fn no_file_is_set_aside_or_put_back_through_a_link() {
+    let parent = tempfile::tempdir().unwrap();
+    let (work, paths) = (parent.path().join("work"), [PathBuf::from("lib/a")]);
+    let baseline = worked(parent.path(), "touch a", "mkdir lib ../outside; touch lib/a").await;
+    let aside = baseline.set_aside(&paths).unwrap();
+    shell(&work, "rmdir lib; ln -s ../outside lib");
+    assert!(aside.end().await.is_err());
+    shell(&work, "rm -r lib .git/orc-aside; mkdir lib; touch lib/a; ln -s ../../outside .git/orc-aside");
+    assert!(baseline.set_aside(&paths).is_err());
+    assert_eq!(shell(&work, "test -e lib/a; ls ../outside"), "");
+}
+
+#[tokio::test]
+async fn renames_whose_paths_exceed_an_output_are_refused() {
+    let before = "mkdir a; for n in $(seq 300); do echo $n >a/$n$(printf %0240d 0); done";
+    let failure = files_after(before, "mv a b").await.unwrap_err();
+    assert_eq!(failure.code, "CHANGE_TOO_LARGE");
+    assert!(failure.message.contains("the list of changed paths"), "{}", failure.message);
+}
+
+#[tokio::test]
+async fn a_binary_file_of_line_breaks_does_not_reach_the_diff() {
+    let lines = "{ head -c 1 /dev/zero; yes '' | head -c 4100000; } >lines";
+    for before in ["touch a", "head -c 5000000 /dev/zero >lines"] {
+        let failure = files_after(before, lines).await.unwrap_err();
+        assert!(failure.message.starts_with("lines has more than"), "{}", failure.message);
+    }
+    assert_eq!(files_after(lines, "mv lines moved").await.unwrap().len(), 2);
 }

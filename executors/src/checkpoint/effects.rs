@@ -51,8 +51,9 @@ impl Overlap {
         Self(shared)
     }
 
-    pub(crate) fn has_occurred(&self) -> bool {
-        self.0.load(Ordering::Relaxed)
+    /// Whether another attempt is using the folder now.
+    pub(crate) fn is_ongoing(&self) -> bool {
+        Arc::strong_count(&self.0) > 1
     }
 }
 
@@ -92,7 +93,7 @@ impl Baseline<'_> {
             )
         };
         // The files of a parallel step must not survive a rebuild, and cannot be told from this step's.
-        let is_alone = !self.workspace.overlap.has_occurred();
+        let is_alone = !self.workspace.overlap.0.load(Ordering::Relaxed);
         if !is_alone {
             warn("another step ran beside it: declare them as artifacts");
         }

@@ -31,7 +31,7 @@ pub(crate) use unpack::{Restoring, Unpacked, unpack_without};
 /// The maximum number of files, folders and links in one archive.
 const ENTRIES_MAX: u64 = 10_000_000;
 /// The maximum nesting of folders. Each level holds an open file.
-const DEPTH_MAX: usize = 128;
+pub(crate) const DEPTH_MAX: usize = 128;
 /// The size of the pieces in which content is copied.
 const PIECE_BYTES: usize = 256 * 1024;
 
@@ -89,7 +89,7 @@ fn open_folder(parent: &File, name: &OsStr, create: bool) -> io::Result<File> {
     }
 }
 
-fn open_file(parent: &File, name: &OsStr) -> io::Result<File> {
+pub(crate) fn open_file(parent: &File, name: &OsStr) -> io::Result<File> {
     Ok(openat(parent, name, OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC, Mode::empty())?.into())
 }
 

@@ -67,8 +67,9 @@ export function Subject({ runId, digest, subject, files }: LoadedSubject) {
   );
 }
 
-function Check({ check: { command, passed, runs } }: { check: Record<string, unknown> }) {
-  const label = `${passed === true ? 'Passed' : 'Failed'}${Number(runs) > 1 ? ` on try ${runs}` : ''}`;
+function Check({ check: { command, passed, runs, unverified } }: { check: Record<string, unknown> }) {
+  const failure = unverified ? 'Not verified' : 'Failed';
+  const label = `${passed === true ? 'Passed' : failure}${Number(runs) > 1 ? ` on try ${runs}` : ''}`;
   return (
     <>
       <Status status={passed === true ? 'ok' : 'failed'} label={label} /> <code>{String(command)}</code>
