@@ -9,7 +9,7 @@ use super::{
     matrix,
     names::{ROOTS, inner_steps, workspace_of_script},
     read::Reader,
-    step::{Body, Draft, is_name},
+    step::{Body, Draft, name_problem},
     template,
     tree::{Node, Value},
 };
@@ -190,9 +190,8 @@ fn read_items(reader: &mut Reader<'_>, node: &Node) -> Option<Text> {
 
 fn read_name(reader: &mut Reader<'_>, node: &Node, field: &str) -> Option<Text> {
     let name = reader.text(node, &format!("`{field}`"))?;
-    if !is_name(name) {
-        let message =
-            format!("`{name}` cannot be the name of an item or its place: letters, digits and `_` only");
+    if let Some(problem) = name_problem(name) {
+        let message = format!("`{name}` cannot be the name of an item or its place: {problem}");
         reader.report.at(node, code::BAD_VALUE, message);
         return None;
     }

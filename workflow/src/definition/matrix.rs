@@ -10,7 +10,7 @@ use super::{
     error::code,
     foreach::{ForEachDraft, PARALLEL},
     read::{Reader, is_extension},
-    step::is_name,
+    step::name_problem,
     suggest::did_you_mean,
     template,
     tree::{Entry, Node, Value},
@@ -279,12 +279,9 @@ fn values<'n>(reader: &mut Reader<'_>, node: &'n Node, what: &str) -> Values<'n>
     let mut values = Values::new();
     for entry in reader.named_entries(node, what, NAMES_MAX).iter().filter(|entry| !is_extension(&entry.key))
     {
-        if !is_name(&entry.key) {
+        if let Some(problem) = name_problem(&entry.key) {
             let suggestion = did_you_mean(&entry.key, SETTINGS);
-            let message = format!(
-                "`{}` cannot be a name in a matrix: letters, digits and `_` only{suggestion}",
-                entry.key
-            );
+            let message = format!("`{}` cannot be a name in a matrix: {problem}{suggestion}", entry.key);
             reader.report.at_key(entry, code::BAD_VALUE, message);
             // A misspelled setting has no list, which would be a second error.
             if !suggestion.is_empty() {

@@ -350,9 +350,12 @@ fn read_id(reader: &mut Reader<'_>, node: &Node, unnamed: &GeneratedId) -> (Stri
     (id.to_owned(), name.unwrap_or_else(|| Text::from(id)))
 }
 
-/// Whether expressions can use a word as a name.
-pub(super) fn is_name(word: &str) -> bool {
-    is_identifier(word) && !RESERVED.contains(&word)
+/// Returns the reason if expressions cannot use a word as a name.
+pub(super) fn name_problem(word: &str) -> Option<&'static str> {
+    if RESERVED.contains(&word) {
+        return Some("expressions reserve this word, so choose another");
+    }
+    (!is_identifier(word)).then_some("letters, digits and `_` only")
 }
 
 fn is_identifier(id: &str) -> bool {

@@ -2,7 +2,7 @@
 
 use orc_domain::{Json, Text};
 
-use super::{error::code, read::Reader, step::is_name, template, tree::Node};
+use super::{error::code, read::Reader, step::name_problem, template, tree::Node};
 
 const COUNT_MAX: usize = 100;
 /// The maximum size of all names and initial values, as JSON.
@@ -17,9 +17,8 @@ pub(super) fn read(reader: &mut Reader<'_>, root: &Node) -> Vec<(Text, Json)> {
     reader.check_versions(node);
     let mut vars = Vec::new();
     for entry in reader.named_entries(node, "`vars`", COUNT_MAX) {
-        if !is_name(&entry.key) {
-            let message =
-                format!("`{}` cannot be the name of a variable: letters, digits and `_` only", entry.key);
+        if let Some(problem) = name_problem(&entry.key) {
+            let message = format!("`{}` cannot be the name of a variable: {problem}", entry.key);
             reader.report.at_key(entry, code::BAD_VALUE, message);
         }
         let value = entry.value.canonical();

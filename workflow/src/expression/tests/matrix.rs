@@ -98,6 +98,7 @@ fn a_matrix_that_would_test_the_wrong_items_is_refused() {
         ("matrix: { v: '${{ [1] }}', w: 1 }", "a list with values"),
         ("matrix: { v: '${{ [1] }}' }, if: matrix.w == 1", "has no `w`"),
         ("matrix: { node-version: [1] }", "cannot be a name"),
+        ("matrix: { package: [1] }", "expressions reserve this word"),
         ("matrix: { v: [3.10, 1], exclude: [{ v: 3.1 }] }", "matches no combination"),
         ("matrix: { node: [1] }, if: matrix.nod == 1", "has no `nod`"),
         ("matrix: { v: [1] }, foreach: { items: [1] }", "both"),
