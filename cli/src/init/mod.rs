@@ -93,7 +93,7 @@ fn render(recipes: &[Recipe]) -> String {
     if recipes.iter().any(|recipe| recipe.needs_tags) {
         lines.push("checkout: { depth: 0 } # The version of the package comes from the tags.".to_owned());
     }
-    let tools: Vec<&str> = recipes.iter().filter_map(|recipe| recipe.tool).collect();
+    let tools: Vec<&str> = recipes.iter().filter_map(|recipe| recipe.tool.as_deref()).collect();
     if !tools.is_empty() {
         lines.push(format!("# tools: {{ {} }} # in place of the worker's own version", tools.join(", ")));
     }
@@ -172,6 +172,23 @@ mod tests {
         let lists = [("requirements.txt", ""), ("requirements-dev.txt", "")];
         check(&lists, &["pip install -r requirements.txt -r requirements-dev.txt pytest"]);
         check(&[lists[0], ("manage.py", "")], &["run: python manage.py test"]);
+    }
+
+    #[test]
+    fn the_suggested_tool_has_a_version_that_the_project_supports() {
+        for (range, major) in [("*", 22), (">= 0.10", 22), (">=24", 24), ("^18 || ^20", 18), (">=18 <21", 18)]
+        {
+            let manifest = json!({ "engines": { "node": range } }).to_string();
+            let tools = format!("# tools: {{ node: {major} }}");
+            check(&[("package.json", manifest.as_str())], &[tools.as_str()]);
+        }
+        for (range, minor) in
+            [(">=3.9", 12), (">=3.13", 13), ("==3.11.*", 11), (">=3.9,<3.12", 9), (">=3", 12)]
+        {
+            let manifest = format!("[project]\nrequires-python = '{range}'");
+            let tools = format!("# tools: {{ python: \"3.{minor}\" }}");
+            check(&[("pyproject.toml", manifest.as_str())], &[tools.as_str()]);
+        }
     }
 
     #[test]

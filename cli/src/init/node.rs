@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::project::{Project, Recipe};
+use super::project::{Project, Recipe, version_in};
 use crate::Failure;
 
 pub(super) fn recipe(project: &Project<'_>) -> Result<Option<Recipe>, Failure> {
@@ -12,9 +12,10 @@ pub(super) fn recipe(project: &Project<'_>) -> Result<Option<Recipe>, Failure> {
     let (program, install) = package_manager(project, &manifest);
     let has_tests =
         manifest["scripts"]["test"].as_str().is_some_and(|test| !test.contains("no test specified"));
+    let major = version_in(manifest["engines"]["node"].as_str().unwrap_or_default(), 22);
     Ok(Some(Recipe {
         install: vec![format!("{program} {install}")],
-        tool: Some("node: 22"),
+        tool: Some(format!("node: {major}")),
         warning: (!has_tests)
             .then_some("package.json has no script `test`: add one, or edit the step `test`"),
         ..Recipe::new("Node", format!("{program} test"))

@@ -47,7 +47,7 @@ pub(super) struct Recipe {
     /// The report that `test` writes.
     pub(super) junit: Option<&'static str>,
     /// An example of an entry in `tools`.
-    pub(super) tool: Option<&'static str>,
+    pub(super) tool: Option<String>,
     pub(super) needs_tags: bool,
     /// Why `test` cannot pass yet.
     pub(super) warning: Option<&'static str>,
@@ -56,5 +56,17 @@ pub(super) struct Recipe {
 impl Recipe {
     pub(super) fn new(language: &'static str, test: String) -> Recipe {
         Recipe { language, test, ..Recipe::default() }
+    }
+}
+
+/// Chooses a version for `tools` from a range such as `>=20.1` or `^18 || ^20`. It is the first number of the range,
+/// unless the range has no upper bound and includes `usual`.
+pub(super) fn version_in(range: &str, usual: u32) -> u32 {
+    let mut numbers =
+        range.split(|c: char| !c.is_ascii_digit()).filter_map(|digits| digits.parse::<u32>().ok());
+    match numbers.next() {
+        Some(first) if range.contains('>') && !range.contains('<') => first.max(usual),
+        Some(first) if !range.trim_start().starts_with(['<', '!']) => first,
+        Some(_) | None => usual,
     }
 }

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::project::{Project, Recipe};
+use super::project::{Project, Recipe, version_in};
 use crate::Failure;
 
 /// The usual names of the extra or dependency group that tests need, the narrowest first.
@@ -51,7 +51,10 @@ pub(super) fn recipe(project: &Project<'_>) -> Result<Option<Recipe>, Failure> {
     };
     let builders = manifest["build-system"]["requires"].to_string();
     let needs_tags = ["-vcs", "-scm", "_scm", "versioning"].iter().any(|part| builders.contains(part));
-    let tool = Some("python: \"3.12\"");
+    let range = manifest["project"]["requires-python"].as_str().unwrap_or_default();
+    let minors =
+        range.split_once("3.").map(|(operator, rest)| format!("{operator}{rest}")).unwrap_or_default();
+    let tool = Some(format!("python: \"3.{}\"", version_in(&minors, 12)));
     Ok(Some(Recipe { install, junit, tool, needs_tags, ..Recipe::new("Python", test.to_owned()) }))
 }
 
