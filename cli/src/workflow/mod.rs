@@ -195,6 +195,10 @@ pub(crate) fn validate(out: &Out, args: ValidateArgs) -> Result<(), Failure> {
         match result {
             Ok(compiled) => {
                 Failure::ignoring_closed_stdout(out.line(&format!("{file}: valid, {}", summary(&compiled))))?;
+                // No edit of the file could silence a warning about this.
+                if compiled.triggers.names_tags() && !compiled.secrets.is_empty() {
+                    out.hint("  hint: a tag gets secrets only if it is trusted: run `orc repo set REPO --tags PATTERN` once");
+                }
             }
             Err(errors) => note(&colored(&errors.render(&file))),
         }

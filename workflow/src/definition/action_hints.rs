@@ -91,7 +91,7 @@ fn replacement_of_argument(target: &str, argument: &str, value: &str) -> Option<
             match CACHES.into_iter().find(|(name, ..)| *name == value) {
                 Some((_, file, folder)) => {
                     format!(
-                        "write `cache: {{ keyFiles: [{file}], paths: [{folder}] }}` on the step that installs"
+                        "write `cache: {{ keyFiles: [{file}], paths: [{folder}], relocatable: true }}` on the step that installs"
                     )
                 }
                 None => CACHE.to_owned(),

@@ -40,7 +40,8 @@ pub(crate) fn name_message(path: &[String]) -> Option<String> {
 fn name_advice(path: &[&str]) -> Option<&'static str> {
     Some(match path {
         ["github", "ref" | "ref_name" | "ref_type"] => {
-            "write `git.branch` or `git.tag`, which have no `refs/`. A pull request has neither, but `git.pr`"
+            "write `git.branch` or `git.tag`, which have no `refs/`. A pull request has neither, but `git.pr`. \
+             `${{ git.branch }}/${{ git.tag }}/${{ git.pr }}` covers all three"
         }
         ["github", "sha"] => "write `git.sha`",
         ["github", "repository"] => "write `git.repo`",

@@ -202,7 +202,10 @@ fn is_no_boolean(shape: Shape) -> bool {
 }
 
 fn compare_it(name: &str) -> String {
-    format!("`{name}` is not a boolean, so this fails unless it is null: compare it, as in `{name} != null`")
+    format!(
+        "`{name}` is not a boolean, so this fails unless it is null: write `{name} != null` for a condition, or \
+         `{name} != null ? {name} : OTHER` for a fallback"
+    )
 }
 
 fn full_ref_warning(name: &str, text: &str) -> Option<String> {

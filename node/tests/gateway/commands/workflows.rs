@@ -200,6 +200,19 @@ async fn a_plan_says_what_every_kind_of_step_does() {
 }
 
 #[tokio::test]
+async fn a_file_for_tags_with_a_secret_names_the_command_that_trusts_them() {
+    let (node, folder) = (shared().await, tempdir().expect("a folder"));
+    std::fs::create_dir(folder.path().join(".orc")).expect("a folder");
+    for (filter, has_hint) in [("tags", true), ("branches", false)] {
+        let steps = "steps: [{ run: ./release, env: { TOKEN: '${{ secrets.TOKEN }}' } }]";
+        let yaml = format!("name: Release\ntriggers: {{ push: {{ {filter}: ['v*'] }} }}\n{steps}\n");
+        let output = ended(&node, &["validate", &file(&folder, ".orc/release.yaml", &yaml)]).await;
+        assert_contains(&text(&output.stdout), &["valid"]);
+        assert_eq!(text(&output.stderr).contains("orc repo set REPO --tags"), has_hint, "{filter}");
+    }
+}
+
+#[tokio::test]
 async fn files_are_validated_without_a_node() {
     let (node, folder) = (shared().await, tempdir().expect("a folder"));
     let good = file(&folder, "good.yaml", &document("CMD Valid", "true"));

@@ -24,6 +24,11 @@ pub struct ChangeTrigger {
 }
 
 impl Triggers {
+    /// Whether the trigger `push` has patterns for tags.
+    pub fn names_tags(&self) -> bool {
+        self.push.as_ref().is_some_and(|push| push.tags.is_some())
+    }
+
     /// The trigger that accepts the branch, tag or pull request. Its `paths` are still to be checked.
     pub fn of_change(&self, git: &Git) -> Option<&ChangeTrigger> {
         let trigger = if git.pr.is_some() { self.pull_request.as_ref()? } else { self.push.as_ref()? };
