@@ -7,6 +7,7 @@ mod folder;
 mod init;
 mod lines;
 mod order;
+mod readable;
 mod streams;
 mod tail;
 mod tree;
@@ -99,8 +100,12 @@ impl Finished {
 
     /// Quotes the end of standard error, or else that of standard output, where test runners report failures.
     pub(crate) fn quote(&self, bytes: usize) -> String {
-        let stderr = self.stderr.quote(bytes);
-        if self.has_readable_stdout && stderr.trim().is_empty() { self.stdout.quote(bytes) } else { stderr }
+        let stderr = self.stderr.readable_quote(bytes);
+        if self.has_readable_stdout && stderr.trim().is_empty() {
+            self.stdout.readable_quote(bytes)
+        } else {
+            stderr
+        }
     }
 
     /// The error for an exit status other than 0.

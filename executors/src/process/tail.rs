@@ -6,13 +6,14 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use orc_internal::redaction::{CUT_MARK, Cuts};
+use orc_internal::redaction::{CUT_MARK, Cuts, End};
 use tokio::io::AsyncRead;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
 use super::lines::Lines;
 use super::order::Turn;
+use super::readable::readable;
 use super::streams::Exit;
 use crate::cut;
 use crate::redaction::{Redaction, in_outputs};
@@ -64,6 +65,14 @@ impl Tail {
         let mark = |is_cut: bool| if is_cut { CUT_MARK } else { "" };
         let is_unfinished = self.exit == Exit::Killed && self.bytes.back().is_some_and(|last| *last != b'\n');
         format!("{}{}{}", mark(self.is_longer_than(count)), self.last(count), mark(is_unfinished))
+    }
+
+    /// Like [`Tail::quote`], but the text reads like the log.
+    pub(super) fn readable_quote(&self, count: usize) -> String {
+        let quote = self.quote(count);
+        let text = readable(&quote);
+        // A decoded escape can complete a secret.
+        if text == quote { text } else { self.redaction.output(&text, End::Complete) }
     }
 
     /// Like [`Tail::last`], but the text may begin anywhere, and may contain secrets.
