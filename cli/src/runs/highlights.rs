@@ -1,5 +1,7 @@
 //! Shows the step that made a run fail, the summaries of steps, and the steps that passed only on a later attempt.
 
+use std::time::Duration;
+
 use orc_client::{
     Client,
     wire::{LogsQuery, RunReport, StepView},
@@ -18,6 +20,9 @@ use crate::{
 const LAST_LINES: u32 = 25;
 const MESSAGE_LINES: usize = 4;
 const SUMMARY_LINES: usize = 20;
+/// The summaries of each item cost one request.
+const SUMMARY_ITEMS_MAX: usize = 20;
+const SUMMARY_WAIT_MAX: Duration = Duration::from_secs(5);
 
 pub(super) fn retried_lines(report: &RunReport) -> impl Iterator<Item = String> {
     let steps = report.retried_steps.iter();
@@ -26,6 +31,10 @@ pub(super) fn retried_lines(report: &RunReport) -> impl Iterator<Item = String> 
 
 /// The beginning of a step's output `summary`, after an empty line.
 pub(super) fn summary(step: &StepView) -> Option<String> {
+    titled_summary(step, &step.id)
+}
+
+fn titled_summary(step: &StepView, title: &str) -> Option<String> {
     #[derive(Deserialize)]
     struct Output {
         summary: String,
@@ -37,7 +46,33 @@ pub(super) fn summary(step: &StepView) -> Option<String> {
     let mut lines: Vec<String> =
         all.by_ref().take(SUMMARY_LINES).map(|line| format!("  {}", visible(line))).collect();
     lines.extend(all.next().map(|_| "  … `orc runs get RUN -o json` shows the rest".to_owned()));
-    (!lines.is_empty()).then(|| format!("\nSummary of {}:\n{}", step.id, lines.join("\n")))
+    (!lines.is_empty()).then(|| format!("\nSummary of {title}:\n{}", lines.join("\n")))
+}
+
+/// The summaries in the first items of a run. Those that cannot be read in time are left out.
+pub(super) async fn item_summaries(client: &Client, report: &RunReport) -> Vec<String> {
+    let mut texts = Vec::new();
+    let read = async {
+        let Ok(items) = super::items_of(client, report).await else { return };
+        for (path, item) in items.shown.into_iter().take(SUMMARY_ITEMS_MAX) {
+            let Some(id) = &item.run_id else { continue };
+            let Ok(child) = client.runs().report(id).await else { continue };
+            for step in child.steps() {
+                texts.extend(titled_summary(step, &path_in_item(&path, item.index, &step.id)));
+            }
+        }
+    };
+    tokio::time::timeout(SUMMARY_WAIT_MAX, Box::pin(read)).await.ok();
+    texts
+}
+
+/// The run of an item may repeat the id of the step that has the items.
+fn path_in_item(path: &str, index: u32, inner: &str) -> String {
+    let own = path.rsplit('.').next().unwrap_or(path);
+    match inner.strip_prefix(own).filter(|rest| rest.is_empty() || rest.starts_with('.')) {
+        Some(rest) => format!("{path}[{index}]{rest}"),
+        None => format!("{path}[{index}].{inner}"),
+    }
 }
 
 /// `orc runs explain`
@@ -95,6 +130,12 @@ mod tests {
     fn shown(output: &Value) -> Option<String> {
         let step = json!({ "id": "a", "name": "a", "type": "task", "status": "completed", "attempts": 1, "output": output });
         summary(&serde_json::from_str(&step.to_string()).unwrap())
+    }
+
+    #[test]
+    fn the_path_of_a_step_in_an_item_names_each_step_once() {
+        let paths = ["test", "test.unit", "tests"].map(|inner| path_in_item("ci.test", 1, inner));
+        assert_eq!(paths, ["ci.test[1]", "ci.test[1].unit", "ci.test[1].tests"]);
     }
 
     #[test]

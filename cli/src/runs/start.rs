@@ -6,7 +6,7 @@ use std::path::Path;
 use clap::Args;
 use orc_client::{
     Client, RunStatus, Workflow,
-    wire::{LinkedRun, Priority, RunStarted, RunView, codes, trace::TraceContext},
+    wire::{LinkedRun, Priority, RunReport, RunStarted, RunView, codes, trace::TraceContext},
 };
 use orc_domain::{ClusterConfig, Labels};
 use serde_json::{Map, Value, json};
@@ -241,9 +241,15 @@ pub(crate) async fn watch_run(
     id: &str,
     exit_status: bool,
 ) -> Result<(), Failure> {
-    let mut progress = Progress::new(global.quiet || out.is_structured());
+    let is_quiet = global.quiet || out.is_structured();
+    let mut progress = Progress::new(is_quiet);
+    let mut ended = None;
+    let draw = |report: &RunReport, age: std::time::Duration| {
+        progress.draw(report, age);
+        ended = (!is_quiet && report.run.status.is_terminal()).then(|| report.clone());
+    };
     let followed = tokio::select! {
-        followed = with_timeout(global, follow(client, id, |view, age| progress.draw(view, age))) => followed,
+        followed = with_timeout(global, follow(client, id, draw)) => followed,
         () = interrupted() => Err(Failure::Interrupted),
     };
     progress.finish();
@@ -256,6 +262,11 @@ pub(crate) async fn watch_run(
             return Err(failure);
         }
     };
+    if let Some(report) = &ended {
+        for text in super::highlights::item_summaries(client, report).await {
+            note(&text);
+        }
+    }
     Failure::ignoring_closed_stdout(out.item(&view, id, || result_text(&view)))?;
     match view.status {
         RunStatus::Completed => Ok(()),
