@@ -1,7 +1,9 @@
 //! Hides the values of `::add-mask::` from the readers of a run. The rows keep them, because later steps need them.
 //! Ids, names and statuses stay as they are, or a printed line could make an answer unreadable. See decision 096.
 
-use orc_api::{AttemptView, ErrorBody, ItemView, Raw, RunReport, StepView, TaskView, WaitingFor};
+use orc_api::{
+    AttemptView, ErrorBody, ItemView, PipelineView, Raw, RunReport, StepView, TaskView, WaitingFor,
+};
 use orc_domain::Json;
 use orc_internal::redaction::Redactor;
 use serde_json::value::RawValue;
@@ -24,8 +26,17 @@ impl RunMasks {
         self.hide_in_reasons(&mut run.error, &mut run.waiting_for, &mut []);
         self.hide_in_steps(&mut run.steps);
         if let Some(pipeline) = &mut report.pipeline {
-            self.hide_in_json(pipeline.vars.values_mut());
-            self.hide_in_steps(&mut pipeline.inner_steps);
+            self.hide_in_pipeline(pipeline);
+        }
+    }
+
+    fn hide_in_pipeline(&self, pipeline: &mut PipelineView) {
+        self.hide_in_json(pipeline.vars.values_mut());
+        self.hide_in_steps(&mut pipeline.inner_steps);
+        for details in pipeline.details.values_mut() {
+            self.hide_in_texts(details.image.iter_mut().chain(details.services.values_mut()));
+            self.hide_in_texts(details.fairness_key.as_mut());
+            self.hide_in_texts(details.rate_limits.iter_mut().map(|limit| &mut limit.key));
         }
     }
 
@@ -77,5 +88,23 @@ impl RunMasks {
                 *text = redacted.text;
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use orc_api::StepDetails;
+
+    use super::*;
+
+    #[test]
+    fn the_settings_of_a_step_show_no_masked_value() {
+        let text = r#"{"image":"a:t0ken","services":{"db":"b:t0ken"},"fairnessKey":"t0ken",
+            "rateLimits":[{"key":"t0ken","limit":1,"perMs":1}]}"#;
+        let mut pipeline = PipelineView::default();
+        pipeline.details.insert("a".to_owned(), serde_json::from_str::<StepDetails>(text).unwrap());
+        RunMasks::new(&[Json::from(r#""t0ken""#)]).hide_in_pipeline(&mut pipeline);
+        let shown = serde_json::to_string(&pipeline).unwrap();
+        assert_eq!((shown.contains("t0ken"), shown.matches("***").count()), (false, 4), "{shown}");
     }
 }

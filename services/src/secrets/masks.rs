@@ -1,8 +1,8 @@
 //! Reads the values of `::add-mask::` that the steps of a run have passed on. See decision 096.
 
-use std::iter::successors;
+use std::{iter::successors, sync::Arc};
 
-use orc_api::setup::TaskSecrets;
+use orc_api::{TaskView, setup::TaskSecrets};
 use orc_domain::{Run, RunId, TaskId};
 use orc_raft::error::ReadError;
 
@@ -45,11 +45,25 @@ impl Cluster {
         }
         Ok(RunMasks::new(&run.masks))
     }
+
+    /// Hides masked values in a row of a list of tasks. An attempt may have failed before the run knew a value.
+    pub fn masked_row(&self, task: TaskId, mut row: TaskView) -> TaskView {
+        if row.error.is_some()
+            && let Some(top) = top_run(self, task)
+        {
+            RunMasks::new(&top.masks).hide_in_task(&mut row);
+        }
+        row
+    }
 }
 
 pub(super) fn of_task(cluster: &Cluster, task: TaskId) -> Vec<String> {
-    let own = task.step().and_then(|(run, _)| cluster.run(&run));
-    let top = successors(own, |run| cluster.run(&run.parent.as_ref()?.run)).last();
+    let top = top_run(cluster, task);
     let masks = top.iter().flat_map(|run| &run.masks);
     masks.filter_map(|mask| serde_json::from_str(mask.as_str()).ok()).collect()
+}
+
+fn top_run(cluster: &Cluster, task: TaskId) -> Option<Arc<Run>> {
+    let own = task.step().and_then(|(run, _)| cluster.run(&run));
+    successors(own, |run| cluster.run(&run.parent.as_ref()?.run)).last()
 }
