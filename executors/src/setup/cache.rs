@@ -220,7 +220,9 @@ impl Prepared<'_> {
         let selection = selection.map(|selection| selection.without(self.sources_in(part.base)));
         let stored = self.unless_cancelled(self.upload(&name, upload, selection)).await??;
         let empty = || {
-            TaskError::permanent(FILES_FAILED, super::no_match(&self.folder_of(part.base), &part.patterns))
+            let why = super::no_match(&self.folder_of(part.base), &part.patterns);
+            let advice = "a cache is saved after its own step, so put it on the step that writes these files";
+            TaskError::permanent(FILES_FAILED, format!("{why}: {advice}"))
         };
         stored.map(drop).ok_or_else(empty)
     }

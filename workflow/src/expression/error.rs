@@ -25,7 +25,7 @@ pub enum ExpressionError {
         /// The position of the `${{`, in bytes.
         offset: usize,
     },
-    #[error("unknown name `{name}`, have: {have}")]
+    #[error("unknown name `{name}`, have: {have}{}", advice_for_output(.name, .have))]
     UnknownName {
         /// The path up to and including the unknown name.
         name: String,
@@ -126,4 +126,13 @@ pub(super) fn truncated(text: &str) -> String {
         return text.to_owned();
     }
     text.chars().take(SHOWN_MAX).chain("…".chars()).collect()
+}
+
+/// Only the run shows which outputs a script writes. A script is recognized by its `exitCode`.
+fn advice_for_output(name: &str, have: &str) -> &'static str {
+    if name.starts_with("steps.") && name.contains(".outputs.") && have.contains("exitCode") {
+        "; if the script does not always write this output, test it with `has(…)`, or declare it in the step's `outputs`"
+    } else {
+        ""
+    }
 }
