@@ -1,7 +1,7 @@
 //! Keeps the values that outputs mark as masked. The top-level run has them, because the output itself may be
 //! replaced by the step's `outputs`, or end with its child run. See decision 096.
 
-use alloc::{collections::BTreeSet, vec::Vec};
+use alloc::{collections::BTreeSet, format, vec::Vec};
 use core::iter::from_fn;
 
 use crate::{
@@ -11,7 +11,7 @@ use crate::{
         control::FlowEvent,
         definition::StepKind,
         ids::{Json, RunId, StepIx},
-        run::Run,
+        run::{Failure, Run},
     },
     rules::RuleChange,
     state::State,
@@ -22,34 +22,31 @@ const LIST_START: &str = "\"orc.masked\":[";
 const COUNT_MAX: usize = 1024;
 const BYTES_MAX: usize = 64 * 1024;
 
-/// Stores the new masks in the output of a script, as far as they fit. Other outputs may come from strangers.
-pub(super) fn keep(state: &State, id: RunId, step: StepIx, output: &Json) -> Option<Event> {
+/// Stores the new masks in the output of a script. Other outputs may come from strangers. If the masks do not fit,
+/// the caller must store neither the output nor the step's variables.
+pub(super) fn keep(state: &State, id: RunId, step: StepIx, output: &Json) -> Result<Option<Event>, Failure> {
     if !state.has(RuleChange::RunsKeepMasks) || !output.as_str().contains(LIST_START) {
-        return None;
+        return Ok(None);
     }
-    let kind = &steps_of(state, state.runs.get(&id)?).get(usize::from(step))?.kind;
-    if !matches!(kind, StepKind::Task { action, .. } if &**action == "run") {
-        return None;
-    }
-    let top = top_run(state, id)?;
-    let listed = output.as_str().split(LIST_START).skip(1).flat_map(leading_strings);
-    added(&top.masks, listed).map(|event| event.of(top.id))
+    let kind = state.runs.get(&id).and_then(|run| Some(&steps_of(state, run).get(usize::from(step))?.kind));
+    let is_script = matches!(kind, Some(StepKind::Task { action, .. }) if &**action == "run");
+    let Some(top) = top_run(state, id).filter(|_| is_script) else { return Ok(None) };
+    let masks = added(&top.masks, output.as_str().split(LIST_START).skip(1).flat_map(leading_strings))?;
+    Ok((!masks.is_empty()).then(|| FlowEvent::MasksAdded { masks }.of(top.id)))
 }
 
-/// The event for those of `listed` that are not `kept` yet, if there are any.
-fn added<'a>(kept: &'a [Json], listed: impl Iterator<Item = &'a str>) -> Option<FlowEvent> {
+/// Those of `listed` that are not `kept` yet.
+fn added<'a>(kept: &'a [Json], listed: impl Iterator<Item = &'a str>) -> Result<Vec<Json>, Failure> {
     let mut known: BTreeSet<&str> = kept.iter().map(Json::as_str).collect();
-    let mut bytes: usize = known.iter().map(|mask| mask.len()).sum();
-    let (mut masks, mut dropped_count) = (Vec::new(), 0);
-    for mask in listed.filter(|&mask| known.insert(mask)) {
-        if kept.len() + masks.len() < COUNT_MAX && bytes + mask.len() <= BYTES_MAX {
-            bytes += mask.len();
-            masks.push(Json::from(mask));
-        } else {
-            dropped_count += 1;
-        }
+    let masks = listed.filter(|&mask| known.insert(mask)).map(Json::from).collect();
+    if known.len() > COUNT_MAX || known.iter().map(|mask| mask.len()).sum::<usize>() > BYTES_MAX {
+        let message = format!(
+            "a run can hide {COUNT_MAX} values with {BYTES_MAX} bytes in its outputs and variables, and this step \
+             adds more: pass masked values in `$ORC_ENV`"
+        );
+        return Err(Failure::new("RESULT_TOO_LARGE", message));
     }
-    (!masks.is_empty() || dropped_count > 0).then_some(FlowEvent::MasksAdded { masks, dropped_count })
+    Ok(masks)
 }
 
 /// The masks for a run that `starter` detaches.
@@ -78,12 +75,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_value_is_kept_once_and_counted_if_it_does_not_fit() {
+    fn a_value_is_kept_once_and_refused_if_it_does_not_fit() {
         let (kept, large) = ([Json::from(r#""old""#)], "x".repeat(BYTES_MAX));
-        assert_eq!(added(&kept, [r#""old""#].into_iter()), None);
-        let listed = [r#""old""#, large.as_str(), r#""new""#, r#""new""#];
-        let masks = alloc::vec![Json::from(r#""new""#)];
-        assert_eq!(added(&kept, listed.into_iter()), Some(FlowEvent::MasksAdded { masks, dropped_count: 1 }));
+        let listed = [r#""old""#, r#""new""#, r#""new""#];
+        assert_eq!(added(&kept, listed.into_iter()), Ok(alloc::vec![Json::from(r#""new""#)]));
+        assert!(added(&kept, [large.as_str()].into_iter()).is_err());
+        let many: Vec<_> = (0..COUNT_MAX).map(|number| format!("\"{number}\"")).collect();
+        assert!(added(&[], many.iter().map(|mask| mask.as_str())).is_ok());
+        assert!(added(&kept, many.iter().map(|mask| mask.as_str())).is_err());
     }
 
     #[test]

@@ -139,8 +139,10 @@ pub(super) const RUN_FAILED: &str = "the run failed";
 
 /// Completes a step with the result of its work. If the step declares `outputs`, they are evaluated first.
 pub(super) fn complete(state: &State, run: &Run, step: StepIx, output: Json) -> Vec<Event> {
-    let masks = super::masks::keep(state, run.id, step, &output);
-    masks.into_iter().chain(store_output(state, run, step, output)).collect()
+    match super::masks::keep(state, run.id, step, &output) {
+        Ok(masks) => masks.into_iter().chain(store_output(state, run, step, output)).collect(),
+        Err(failure) => vec![Event::StepEnded { run: run.id, step, outcome: StepOutcome::Failed(failure) }],
+    }
 }
 
 fn store_output(state: &State, run: &Run, step: StepIx, mut output: Json) -> Vec<Event> {

@@ -263,9 +263,10 @@ fn with_output(state: &State, id: TaskId, output: Option<&Json>, mut events: Vec
         && state.rules() >= Rules::V1
         && state.tasks.get(&id).is_none_or(|task| task.repeated_step().is_none())
         && state.runs.get(&run).is_some_and(|run| output.as_str().len() <= step::output_room(run))
+        && let Ok(masks) = super::masks::keep(state, run, step, output)
     {
         events.insert(end, Event::FailedAttemptOutput { run, step, output: output.clone() });
-        if let Some(masks) = super::masks::keep(state, run, step, output) {
+        if let Some(masks) = masks {
             events.insert(end, masks);
         }
     }

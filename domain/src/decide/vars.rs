@@ -63,6 +63,9 @@ pub(super) fn complete_task(
     if state.tasks.get(&id).is_some_and(|task| task.overdue.is_some() || task.repeated_step().is_some()) {
         return Ok(completed); // the attempt has failed, or its step has set the variables before
     }
+    if id.step().is_some_and(|(run, step)| super::masks::keep(state, run, step, output).is_err()) {
+        return Ok(completed); // the step has failed, and the variables may hold a value that is not hidden
+    }
     let no_run = || Err(Rejection::Invalid("only the steps of a run can set variables".into()));
     match id.step().map_or_else(no_run, |(run, _)| set(state, run, vars)) {
         Ok(set) => Ok([set, completed].concat()),

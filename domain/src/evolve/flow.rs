@@ -40,7 +40,7 @@ pub(super) fn changed(state: &mut State, id: RunId, event: &FlowEvent) {
         FlowEvent::VarsSet(vars) => {
             state.change_run(id, |run| run.flow_mut().vars.extend(vars.iter().cloned()))
         }
-        FlowEvent::MasksAdded { masks, .. } => state.change_run(id, |run| run.masks.extend_from_slice(masks)),
+        FlowEvent::MasksAdded { masks } => state.change_run(id, |run| run.masks.extend_from_slice(masks)),
     }
 }
 

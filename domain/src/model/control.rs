@@ -96,8 +96,6 @@ pub enum FlowEvent {
     /// A step passed on masked values. See [`Run::masks`].
     MasksAdded {
         masks: Vec<Json>,
-        /// How many more values did not fit into the run's limits.
-        dropped_count: u32,
     },
 }
 
@@ -119,7 +117,7 @@ impl FlowEvent {
                 json.as_ref().map_or(0, |json| json.as_str().len())
             }
             FlowEvent::VarsSet(vars) => vars.iter().map(|(_, value)| value.as_str().len()).sum(),
-            FlowEvent::MasksAdded { masks, .. } => masks.iter().map(|mask| mask.as_str().len()).sum(),
+            FlowEvent::MasksAdded { masks } => masks.iter().map(|mask| mask.as_str().len()).sum(),
             FlowEvent::RoundDue { .. }
             | FlowEvent::Woken
             | FlowEvent::LoopEnded { .. }

@@ -144,6 +144,24 @@ async fn a_masked_output_or_variable_stays_hidden_in_other_jobs_and_in_a_retry()
 }
 
 #[tokio::test]
+async fn a_step_fails_if_its_run_cannot_hide_more_values() {
+    let (fixture, temp) = (Fixture::new().await, tempfile::tempdir().unwrap());
+    let _worker = worker(&fixture.client, temp.path(), &[]);
+    let job = |name: &str| {
+        let script = format!(
+            "for i in $(seq 40); do V=$(printf {name}%01000d $i); echo ::add-mask::$V; echo k$i=$V >>$ORC_OUTPUT; done; \
+             echo key=$V >>$ORC_VARS"
+        );
+        json!({"id": name, "workspace": true, "steps": [{"run": script}]})
+    };
+    let definition = json!({"name": "w", "vars": {"key": ""}, "steps": [job("a"), job("b")]});
+    let view = run(&fixture.client, &definition, "failed").await;
+    assert_eq!(view["steps"][0]["status"], "completed", "{view}");
+    assert!(view["error"]["message"].as_str().unwrap().contains("a run can hide 1024 values"), "{view}");
+    assert!(!view.to_string().contains(&"0".repeat(100)), "{view}");
+}
+
+#[tokio::test]
 async fn the_readers_of_a_run_get_no_masked_value_even_after_a_restart_or_its_deletion() {
     let (data, temp) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let cluster = async || {

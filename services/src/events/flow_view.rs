@@ -41,9 +41,7 @@ pub(super) fn describe(run: RunId, event: &FlowEvent, names: &dyn Names) -> Even
         | FlowEvent::Offered { step }
         | FlowEvent::Played { step } => of_step(run, *step, names),
         FlowEvent::Woken => of_run(run, names),
-        FlowEvent::MasksAdded { masks, dropped_count } => {
-            of_run(run, names).and(|data| data.with("added", masks.len()).with("dropped", *dropped_count))
-        }
+        FlowEvent::MasksAdded { masks } => of_run(run, names).and(|data| data.with("added", masks.len())),
         FlowEvent::Stopped(stopped) => of_run(run, names).and(|data| {
             let data = data.text("stepId", &stopped.by).text("as", stop_result(stopped.ends_as));
             data.text("reason", &stopped.reason).carry("outputs", stopped.outputs.as_ref())
