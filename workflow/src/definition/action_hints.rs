@@ -39,7 +39,11 @@ const ACTIONS: [(&str, &str); 8] = [
         "write `artifacts: { NAME: PATH }` on the step that makes the files, or \
          `NAME: { paths: PATH, when: always }` to keep them after a failure",
     ),
-    ("/download-artifact@", "write `files: [STEP.NAME]` on the step that needs the files"),
+    (
+        "/download-artifact@",
+        "write `files: [STEP.NAME]` on the step that needs the files. They keep the paths under which they were \
+         stored, including the folder, so let the script read them there",
+    ),
     ("/workflows/", "copy the steps into a file of this repository, and name its path in `uses`"),
     ("docker:", "write `image` and `run`"),
 ];
@@ -97,6 +101,17 @@ fn replacement_of_argument(target: &str, argument: &str, value: &str) -> Option<
                 None => CACHE.to_owned(),
             }
         }
+        "key" if target.contains("/cache") => {
+            "write `key` with its fixed part, and `keyFiles` for `hashFiles`".to_owned()
+        }
+        "restore-keys" => "write `restoreKeys: [PREFIX]`".to_owned(),
+        "path" if target.contains("/cache") => {
+            "write `paths`, and add `relocatable: true` if they hold only downloads".to_owned()
+        }
+        "path" if target.contains("/download-artifact@") => {
+            format!("replace `{value}` in the scripts with the `path` of the upload")
+        }
+        "retention-days" => format!("write `retention: {value}d` at the top"),
         "registry-url" if is_setup => {
             let host = value.trim_start_matches("https://").trim_end_matches('/');
             format!(

@@ -126,6 +126,9 @@ fn the_replacement_of_an_action_keeps_its_arguments() {
     for (action, with, expected) in [
         ("setup-python", "python-version: 3.10", "`tools: { python: 3.10 }`"),
         ("setup-node", "node-version: '${{ matrix.node }}'", "`tools: { node: \"${{ matrix.node }}\" }`"),
+        ("download-artifact", "path: pkg", "replace `pkg` in the scripts"),
+        ("upload-artifact", "retention-days: 7", "`retention: 7d`"),
+        ("cache", "restore-keys: npm-", "`restoreKeys: [PREFIX]`"),
         ("setup-node", "cache: npm", "keyFiles: [package-lock.json], paths: [~/.npm]"),
         ("setup-node", "registry-url: 'https://npm.test/'", "'//npm.test/:_authToken=${NODE_AUTH_TOKEN}'"),
         ("checkout", "fetch-depth: 0", "`checkout: { depth: 0 }`"),
