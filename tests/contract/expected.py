@@ -80,6 +80,7 @@ INVALID_BODIES = [
     ("a name has its own syntax", "POST /repos(/{repo}/runs)?", "cannot name a repository|^`file` must be"),
     ("each setting has its own range", "POST /repos|PATCH /repos/{repo}", "`poll`|is not a pattern|has at most"),
     ("each setting has its own range", "PUT /repos/{repo}/environments/{environment}", "of an environment has"),
+    ("a pattern has its own syntax", "PUT /repos/{repo}/environments/{environment}", "is not a pattern"),
     ("an upload must match its hash", "POST /tasks/{id}/(artifacts|caches|checkpoints)", "has the SHA-256 hash"),
     ("only a step has files", "POST /tasks/{id}/(artifacts|(caches|checkpoints)(/find)?)", r"\bsteps?\b"),
     ("each setting has its own range", "PUT /cluster/config", r"^[\w.]+: |settings cannot be set$"),
