@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use tokio::process::{Child, Command};
 
 use crate::{
-    driver::{PollingWorker, ended, id_of, start_run},
+    driver::{PollingWorker, ended, id_of, start_run, start_with},
     examples::Fixture,
     node::{NodeClient, server_at, start, until},
 };
@@ -208,6 +208,28 @@ async fn the_readers_of_a_run_get_no_masked_value_even_after_a_restart_or_its_de
     let events = node.read("/events?limit=200").await.text;
     assert!(events.contains("workflow.deleted") && events.contains(r#""t":"***""#), "{events}");
     assert!(!events.contains("t0k2") && !events.contains("v4r2"), "{events}");
+}
+
+#[tokio::test]
+async fn a_run_that_follows_another_gets_no_masked_value() {
+    let (fixture, temp) = (Fixture::new().await, tempfile::tempdir().unwrap());
+    let node = &fixture.client;
+    let _worker = worker(node, temp.path(), &[]);
+    let login = "T=t0k$((1+1)); echo ::add-mask::$T; echo token=$T >>$ORC_OUTPUT";
+    let first = json!({"name": "first", "outputs": {"t": "${{ steps.a.outputs.token }}"},
+        "steps": [{"id": "a", "run": login}]});
+    let next =
+        json!({"name": "next", "triggers": {"workflow": {"name": "first"}}, "steps": [{"delay": "1ms"}]});
+    for definition in [first, next] {
+        node.post("/workflows", &definition.to_string()).await.ok(201);
+    }
+    start_with(node, &json!({"workflow": "first"})).await;
+    let id = until(|| async {
+        let page = node.read("/runs?workflow=next").await.ok(200);
+        page["items"][0]["id"].as_str().map(str::to_owned)
+    })
+    .await;
+    assert_eq!(ended(node, &id).await["trigger"]["outputs"], json!({"t": "***"}));
 }
 
 #[tokio::test]

@@ -18,13 +18,18 @@ struct Output {
 }
 
 impl Cluster {
-    /// Returns `None` unless the step has reported a failed test.
+    /// Returns `None` unless the step has reported a failed test. Hides masked values.
     pub async fn failed_tests(&self, failed: &FailedStep) -> Result<Option<TestReport>, ReadError> {
         let Some(run) = self.find_run(failed.run).await? else { return Ok(None) };
         let Some(definition) = self.find_definition(run.definition).await? else { return Ok(None) };
         let index = definition.block(run.block).iter().position(|step| step.id == failed.step);
         let report = index.and_then(|index| report_of(run.steps.get(index)?));
-        Ok(report.filter(|report| !report.failures.is_empty()))
+        let Some(mut report) = report.filter(|report| !report.failures.is_empty()) else { return Ok(None) };
+        let masks = self.masks_of(&run).await?;
+        for test in &mut report.failures {
+            masks.hide_in_texts([&mut test.name, &mut test.message]);
+        }
+        Ok(Some(report))
     }
 
     /// Counts the failed tests of the steps that passed, also in items and in the last round of each block.

@@ -76,9 +76,10 @@ impl Leader {
             return Ok(start.skipped(SkippedStartCause::Circle, &detail));
         }
         let version = run.origin.workflow.as_ref().map(|workflow| workflow.version);
-        let outputs =
-            run.outputs.as_ref().and_then(|outputs| orc_workflow::json::parse(outputs.as_str()).ok());
-        let error = run.error.as_ref().map(|error| json!({"code": &*error.code, "message": &*error.message}));
+        // The run's row has its masked values, and the event does not.
+        let Event::RunEnded { outputs, failure, .. } = &event.event else { return Ok(Next::Nothing(None)) };
+        let outputs = orc_workflow::json::parse(outputs.as_str()).ok();
+        let error = failure.as_ref().map(|error| json!({"code": &*error.code, "message": &*error.message}));
         let trigger_data = Map::from_iter([
             ("type".to_owned(), json!("workflow")),
             ("id".to_owned(), json!(trigger.id)),

@@ -95,6 +95,8 @@ async fn describe(cluster: &Cluster, run: &Run, file: &str) -> Result<Value, Rea
         None => None,
     };
     let (code, message) = run.error.as_ref().map_or(("", ""), |error| (&*error.code, &*error.message));
+    let mut message = message.to_owned();
+    cluster.masks_of(run).await?.hide_in_texts([&mut message]);
     Ok(json!({
         "run": run.id.to_string(), "file": file, "step": failed.as_ref().map_or("", |failed| &*failed.path),
         "code": code, "message": message, "tests": report.unwrap_or_default().failures,
