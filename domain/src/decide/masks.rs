@@ -5,7 +5,7 @@ use alloc::{collections::BTreeSet, format, vec::Vec};
 use core::iter::from_fn;
 
 use crate::{
-    decide::{step::steps_of, truncate::end_of_string},
+    decide::{hiding::has_masked_value, step::steps_of, truncate::end_of_string},
     event::Event,
     model::{
         control::FlowEvent,
@@ -52,6 +52,11 @@ fn added<'a>(kept: &'a [Json], listed: impl Iterator<Item = &'a str>) -> Result<
 /// The masks for a run that `starter` detaches.
 pub(super) fn inherited(state: &State, starter: RunId) -> Vec<Json> {
     top_run(state, starter).map(|top| top.masks.clone()).unwrap_or_default()
+}
+
+/// Whether an output has a value that its run hides already. Another run would show that value.
+pub(super) fn are_in(state: &State, id: RunId, output: &Json) -> bool {
+    top_run(state, id).is_some_and(|top| !top.masks.is_empty() && has_masked_value(&top.masks, output))
 }
 
 fn top_run(state: &State, id: RunId) -> Option<&Run> {

@@ -206,6 +206,7 @@ pub(super) fn complete(state: &State, id: TaskId, token: Token, output: &Json) -
                 run.steps[usize::from(step)].cache.as_deref()
                 && state.cache_scope(run.id).is_none()
                 && !run.origin.is_guest()
+                && !super::masks::are_in(state, run.id, output)
             {
                 events.push(Event::Cache(CacheEvent::Kept { run: run.id, step, key: *key }));
             }

@@ -233,6 +233,23 @@ async fn a_run_that_follows_another_gets_no_masked_value() {
 }
 
 #[tokio::test]
+async fn a_cached_output_brings_no_masked_value_into_another_run() {
+    let (fixture, temp) = (Fixture::new().await, tempfile::tempdir().unwrap());
+    let node = &fixture.client;
+    let _worker = worker(node, temp.path(), &["--exec", "copy=cat"]);
+    let login = "T=t0k$((1+1))-$ORC_TASK_ID; echo ::add-mask::$T; echo token=$T >>$ORC_OUTPUT";
+    let definition = json!({"name": "w", "steps": [
+        {"id": "a", "run": login},
+        {"id": "b", "action": "copy", "with": {"t": "${{ steps.a.outputs.token }}"}, "cache": {"key": "k"}},
+    ]});
+    node.post("/workflows", &definition.to_string()).await.ok(201);
+    for _ in 0..2 {
+        let view = ended(node, &start_with(node, &json!({"workflow": "w"})).await).await;
+        assert_eq!(view["steps"][1]["output"], json!({"t": "***"}), "{view}");
+    }
+}
+
+#[tokio::test]
 async fn a_missing_folder_is_a_lost_workspace() {
     let (fixture, temp) = (Fixture::new().await, tempfile::tempdir().unwrap());
     let _worker = worker(&fixture.client, temp.path(), &[]);

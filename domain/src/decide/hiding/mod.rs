@@ -10,8 +10,13 @@ use self::values::MaskedValues;
 use crate::{
     event::Event,
     model::{
-        control::FlowEvent, health::HealthEvent, ids::RunId, question::QuestionChange, run::Failure,
-        step::StepOutcome, workflow::TITLE_LABEL,
+        control::FlowEvent,
+        health::HealthEvent,
+        ids::{Json, RunId},
+        question::QuestionChange,
+        run::Failure,
+        step::StepOutcome,
+        workflow::TITLE_LABEL,
     },
     state::State,
 };
@@ -40,6 +45,13 @@ pub(crate) fn hide_in_events(state: &mut State, first: usize) {
         let (_, values) = known.get_or_insert_with(|| (top.id, MaskedValues::new(&top.masks)));
         hide_in_event(values, &mut Arc::make_mut(recorded).event);
     }
+}
+
+/// Whether an event would show less of this data.
+pub(super) fn has_masked_value(masks: &[Json], data: &Json) -> bool {
+    let mut shown = data.clone();
+    MaskedValues::new(masks).hide_in_json(&mut shown);
+    shown.as_str() != data.as_str()
 }
 
 /// Covers the data and messages that the API shows. Ids, names and statuses stay as they are.
