@@ -130,22 +130,37 @@ impl Masks {
     }
 
     /// Adds [`OUTPUT`] if the output or the JSON text `vars` has a masked value, and returns whether it did.
+    /// It lists each value in the form that it has there.
     pub(crate) fn mark(&self, vars: &str, output: &mut Map<String, Value>) -> bool {
-        let mut values = self.values().clone();
+        let values = self.values().clone();
         if values.is_empty() {
             return false;
         }
         let written = format!("{}{vars}", json!(output));
-        values.retain(|value| {
-            let quoted = json!(value).to_string();
-            // A value that is JSON itself was parsed when its line was read.
-            let parsed = crate::json::parse(value).ok().filter(Value::is_object);
+        let is_written = |text: &str| {
+            let quoted = json!(text).to_string();
             written.contains(&quoted[1..quoted.len() - 1])
-                || parsed.is_some_and(|parsed| written.contains(&parsed.to_string()))
-        });
-        let is_passed_on = !values.is_empty();
+        };
+        let mut found: Vec<String> = Vec::new();
+        for value in values {
+            // Reading a line parses its JSON, and takes the padding of base64 for the `=` after a name.
+            let parsed = match crate::json::parse(&value) {
+                Ok(Value::String(text)) => Some(text).filter(|text| is_written(text.as_str())),
+                Ok(document @ (Value::Object(_) | Value::Array(_))) => {
+                    Some(document.to_string()).filter(|text| written.contains(text.as_str()))
+                }
+                _ if is_written(value.as_str()) => None,
+                _ => Some(value.trim_end_matches('=').to_owned()).filter(|text| is_written(text.as_str())),
+            };
+            for form in is_written(value.as_str()).then_some(value).into_iter().chain(parsed) {
+                if form.len() >= VALUE_BYTES_MIN && !found.contains(&form) {
+                    found.push(form);
+                }
+            }
+        }
+        let is_passed_on = !found.is_empty();
         if is_passed_on {
-            output.insert(OUTPUT.to_owned(), values.into());
+            output.insert(OUTPUT.to_owned(), found.into());
         }
         is_passed_on
     }
@@ -203,6 +218,26 @@ pub(crate) mod tests {
         second.add("two%0Alines").unwrap();
         second.add("one-value").unwrap();
         assert_eq!(*step().values(), ["one-value", "two%0Alines", "two\nlines"]);
+    }
+
+    #[test]
+    fn a_value_is_listed_in_the_form_that_parsing_gave_it() {
+        for (value, written, listed) in [
+            (r#""t0ken""#, json!("t0ken"), "t0ken"),
+            (
+                r#"["first-key", "other-key"]"#,
+                json!(["first-key", "other-key"]),
+                r#"["first-key","other-key"]"#,
+            ),
+            (r#"{"key": "first-key"}"#, json!({"key": "first-key"}), r#"{"key":"first-key"}"#),
+            ("dDBrZW4=", json!({"dDBrZW4": ""}), "dDBrZW4"),
+            ("dDBrZW4=", json!("dDBrZW4="), "dDBrZW4="),
+        ] {
+            let (masks, mut output) = (Masks::default(), Map::from_iter([("a".to_owned(), written)]));
+            masks.add(value).unwrap();
+            assert!(masks.mark("", &mut output), "{value}");
+            assert_eq!(output[OUTPUT], json!([listed]));
+        }
     }
 
     #[test]
