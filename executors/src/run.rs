@@ -268,7 +268,7 @@ async fn conclude(
         .or_else(|| output.as_ref().err().cloned())
         .or_else(|| output::set_vars(ctx, &files.vars).err());
     let mut output = output.unwrap_or_else(|_| output::read_so_far(&files.output));
-    check_masks(ctx, redaction, &finished, &mut output, failure.as_mut());
+    check_masks(ctx, redaction, &finished, &mut output, &mut failure);
     if let Err(why) = summary::add(&files.summary, redaction, &mut output) {
         ctx.log_to(&wire::LogStream::System, format!("Warning: {why}"));
     }
@@ -298,23 +298,26 @@ async fn conclude(
 }
 
 /// Hides masks in an error, which may quote a file. Outputs keep them, so that a printed line cannot change a result.
+/// An output without room for the list of its masks is dropped, and the step fails.
 fn check_masks(
     ctx: &TaskCtx,
     redaction: &Redaction,
     finished: &Finished,
     output: &mut Map<String, Value>,
-    failure: Option<&mut TaskError>,
+    failure: &mut Option<TaskError>,
 ) {
     let Some(masks) = redaction.masks().filter(|masks| !masks.values().is_empty()) else { return };
-    if let Some(error) = failure {
+    if let Some(error) = failure.as_mut() {
         error.message = redaction.line(&error.message, End::Complete).into_owned();
     }
     let vars = ctx.vars().map(|vars| vars.get().to_owned()).unwrap_or_default();
     if masks.mark(&vars, output) && result(finished, output).is_err() {
-        output.remove(masks::OUTPUT);
-        let warning = "Warning: the readers of the run can see a masked value, because the output is too large to mark \
-                       it: write less to $ORC_OUTPUT";
-        ctx.log_to(&wire::LogStream::System, warning);
+        output.clear();
+        let message = format!(
+            "the output and its list of masked values are larger than {RESULT_BYTES_MAX} bytes: write less to \
+             $ORC_OUTPUT"
+        );
+        *failure = failure.take().or(Some(TaskError::permanent("RESULT_TOO_LARGE", message)));
     }
 }
 
@@ -536,6 +539,19 @@ mod tests {
                         echo 'a=Bearer in"output' >$ORC_OUTPUT; echo b=in-vars >$ORC_VARS"#;
         let output = outcome_of(of_new_run().0, json!({ "run": script })).await.unwrap();
         assert_eq!(output[masks::OUTPUT], json!(["in\"output", "in-vars"]));
+    }
+
+    #[tokio::test]
+    async fn an_output_without_room_for_its_masks_fails_and_is_dropped() {
+        let (ctx, _stop) = of_new_run();
+        let script = format!(
+            "V=$(printf t0ken%01000d 1); echo ::add-mask::$V; echo k=$V >$ORC_OUTPUT; \
+             printf pad=x%0{}d 1 >>$ORC_OUTPUT",
+            RESULT_BYTES_MAX - 1600
+        );
+        let error = outcome_of(ctx.clone(), json!({ "run": script })).await.unwrap_err();
+        assert_eq!(error.code, "RESULT_TOO_LARGE");
+        assert!(!ctx.left().unwrap().get().contains("t0ken"));
     }
 
     #[test]
