@@ -1,7 +1,7 @@
 //! Replaces masked values in plain text and in JSON text.
 
 use alloc::{borrow::Cow, format, string::String, vec, vec::Vec};
-use core::iter::from_fn;
+use core::{cell::OnceCell, iter::from_fn};
 
 use crate::{
     decide::truncate::end_of_string,
@@ -16,13 +16,25 @@ const PART_BYTES_MIN: usize = 8;
 const DIGITS_MIN: usize = 6;
 
 /// The texts that would reveal the masks of a run.
-pub(super) struct MaskedValues(Vec<String>);
+pub(super) struct MaskedValues {
+    masks: Vec<Json>,
+    /// Built on first use, because many events have no data.
+    forms: OnceCell<Vec<String>>,
+}
 
 impl MaskedValues {
     /// Takes the values as JSON strings.
     pub(super) fn new(masks: &[Json]) -> Self {
-        let mut forms = Vec::new();
-        for mask in masks {
+        Self { masks: masks.to_vec(), forms: OnceCell::new() }
+    }
+
+    fn forms(&self) -> &[String] {
+        self.forms.get_or_init(|| self.build_forms()).as_slice()
+    }
+
+    fn build_forms(&self) -> Vec<String> {
+        let mut forms: Vec<String> = Vec::new();
+        for mask in &self.masks {
             let value = unquote(mask.as_str());
             let mut parts: Vec<String> = value.lines().map(|line| String::from(line.trim())).collect();
             if value.starts_with(['{', '[']) {
@@ -30,6 +42,12 @@ impl MaskedValues {
                 let fields = all.windows(2).filter(|pair| pair[0].starts_with('"') && pair[1] != ":");
                 parts.extend(fields.map(|pair| unquote(pair[0]).into_owned()));
             }
+            // Parsing removes the quotes of a JSON string, and may remove the padding of base64.
+            let trimmed = value.trim();
+            if trimmed.starts_with('"') {
+                parts.push(unquote(trimmed).into_owned());
+            }
+            parts.push(String::from(trimmed.trim_end_matches('=')));
             forms.extend(parts.into_iter().filter(|part| part.len() >= PART_BYTES_MIN));
             // A text may contain JSON, in which the value has escapes.
             let value = value.trim_matches(['\r', '\n']);
@@ -38,7 +56,7 @@ impl MaskedValues {
         forms.retain(|form| form.len() >= VALUE_BYTES_MIN);
         forms.sort_unstable();
         forms.dedup();
-        Self(forms)
+        forms
     }
 
     pub(super) fn hide_in_text(&self, text: &mut Text) {
@@ -67,13 +85,13 @@ impl MaskedValues {
 
     fn is_masked_number(&self, token: &str) -> bool {
         let number = token.strip_suffix(".0").unwrap_or(token).trim_start_matches('-');
-        number.len() >= DIGITS_MIN && self.0.iter().any(|form| form == number || form == token)
+        number.len() >= DIGITS_MIN && self.forms().iter().any(|form| form == number || form == token)
     }
 
     /// Returns `None` if the text has no masked value. Values may overlap.
     fn hidden(&self, text: &str) -> Option<String> {
         let mut is_masked = Vec::new();
-        for form in self.0.iter().filter(|form| text.contains(form.as_str())) {
+        for form in self.forms().iter().filter(|form| text.contains(form.as_str())) {
             if is_masked.is_empty() {
                 is_masked = vec![false; text.len()];
             }
@@ -167,6 +185,8 @@ mod tests {
             (r#""a\"bc""#, r#"["a\"bc","{\"k\":\"a\\\"bc\"}"]"#, r#"["***","{\"k\":\"***\"}"]"#),
             (r#""123456""#, "[123456,-123456.0,1234567]", r#"["***","***",1234567]"#),
             (r#""1234""#, "[1234]", "[1234]"),
+            (r#""\"long-t0ken\"""#, r#"["long-t0ken"]"#, r#"["***"]"#),
+            (r#""bG9uZy10MGtlbg==""#, r#"{"bG9uZy10MGtlbg":"="}"#, r#"{"***":"="}"#),
             (r#""first line\nsecond line""#, r#""second line""#, r#""***""#),
             (r#""{\"password\": \"12345abc\"}""#, r#"{"password":"12345abc"}"#, r#"{"password":"***"}"#),
         ] {
