@@ -20,6 +20,9 @@ use crate::git_hosts::{
     host::Failure,
 };
 
+/// A status with its id and, on GitLab, its ref.
+type Listed = (u64, Option<String>, CommitStatus);
+
 #[derive(Deserialize)]
 struct CheckRun {
     id: u64,
@@ -67,11 +70,7 @@ impl Repository<'_> {
         self.well_formed(reviews)
     }
 
-    async fn listed_statuses(
-        &self,
-        sha: &str,
-        pull_request: Option<u64>,
-    ) -> Result<Vec<(u64, CommitStatus)>, Failure> {
+    async fn listed_statuses(&self, sha: &str, pull_request: Option<u64>) -> Result<Vec<Listed>, Failure> {
         let mut commits = vec![sha.to_owned()];
         if let (Service::GitLab, Some(number)) = (self.service, pull_request) {
             let reference = Some(format!("{REQUEST_REFS}{number}/head"));
@@ -90,7 +89,7 @@ impl Repository<'_> {
 
     /// A token without the permission gets none, and a commit may have more than a page. GitHub then still calls
     /// the pull request `unstable`, which prevents its merge.
-    async fn check_runs(&self, sha: &str) -> Result<Vec<(u64, CommitStatus)>, Failure> {
+    async fn check_runs(&self, sha: &str) -> Result<Vec<Listed>, Failure> {
         let answer = match self.get(&["commits", sha, "check-runs"], &[("per_page", "100")]).await {
             Err(Failure::Denied { status: StatusCode::FORBIDDEN, .. }) => return Ok(Vec::new()),
             answer => answer?,
@@ -98,7 +97,7 @@ impl Repository<'_> {
         let runs: Vec<CheckRun> = field(&answer, "check_runs")?;
         let translate = |CheckRun { id, name, conclusion }| {
             let state = conclusion.as_deref().map_or(SentState::Pending, state_of);
-            (id, CommitStatus { name: first_line(&name), state })
+            (id, None, CommitStatus { name: first_line(&name), state })
         };
         Ok(runs.into_iter().map(translate).collect())
     }
@@ -114,12 +113,13 @@ impl Repository<'_> {
     }
 }
 
-fn status(service: Service, answer: &Value) -> Result<(u64, CommitStatus), Malformed> {
+fn status(service: Service, answer: &Value) -> Result<Listed, Malformed> {
     let [name_field, state_field] = by_host!(service, STATUS_FIELDS);
     let (name, word): (String, String) = (field(answer, name_field)?, field(answer, state_field)?);
     // An optional job of GitLab decides nothing, and may never be started.
     let state = if answer["allow_failure"] == true { SentState::Green } else { state_of(&word) };
-    Ok((field(answer, "id")?, CommitStatus { name: first_line(&name), state }))
+    let reference = answer["ref"].as_str().map(str::to_owned);
+    Ok((field(answer, "id")?, reference, CommitStatus { name: first_line(&name), state }))
 }
 
 /// An unknown word is never green.
@@ -132,12 +132,13 @@ fn state_of(word: &str) -> SentState {
     }
 }
 
-/// Later statuses have greater ids.
-fn newest(mut all: Vec<(u64, CommitStatus)>) -> Vec<CommitStatus> {
-    all.sort_by_key(|(id, _)| *id);
+/// Later statuses have greater ids. Another system's status replaces only one of the same ref.
+fn newest(mut all: Vec<Listed>) -> Vec<CommitStatus> {
+    all.sort_by_key(|(id, _, _)| *id);
     let mut by_name = BTreeMap::new();
-    for (_, status) in all {
-        by_name.insert(status.name.clone(), status);
+    for (_, reference, status) in all {
+        let reference = reference.filter(|_| !status.name.starts_with("orc/"));
+        by_name.insert((status.name.clone(), reference), status);
     }
     by_name.into_values().collect()
 }
@@ -183,6 +184,19 @@ mod tests {
             states,
             [("build", SentState::Pending), ("lint", SentState::Green), ("test", SentState::Green)]
         );
+    }
+
+    #[test]
+    fn a_green_status_of_another_ref_hides_no_red_one_of_another_system() {
+        let listed = [
+            json!({"id": 1, "name": "test", "ref": "a", "status": "failed"}),
+            json!({"id": 2, "name": "test", "ref": "b", "status": "success"}),
+            json!({"id": 3, "name": "orc/ci.yaml (pull request)", "ref": "a", "status": "failed"}),
+            json!({"id": 4, "name": "orc/ci.yaml (pull request)", "ref": "b", "status": "success"}),
+        ];
+        let all = newest(listed.iter().map(|answer| status(Service::GitLab, answer).unwrap()).collect());
+        let states: Vec<_> = all.iter().map(|status| status.state).collect();
+        assert_eq!(states, [SentState::Green, SentState::Red, SentState::Green]);
     }
 
     #[test]

@@ -98,7 +98,8 @@ impl Action<'_> {
 
 fn names_in(statuses: &[CommitStatus], states: &[SentState]) -> Option<String> {
     let found = statuses.iter().filter(|status| states.contains(&status.state));
-    let names: Vec<String> = found.take(NAMES_MAX).map(|status| format!("`{}`", status.name)).collect();
+    let mut names: Vec<String> = found.take(NAMES_MAX).map(|status| format!("`{}`", status.name)).collect();
+    names.dedup();
     (!names.is_empty()).then(|| names.join(", "))
 }
 
