@@ -3,6 +3,7 @@
 use alloc::{boxed::Box, format};
 
 use crate::{
+    decide::hiding::has_masked_text,
     evolve::run::step_defs,
     model::{
         child::{Parent, Role, chunk_of, place_in_chunk},
@@ -33,8 +34,7 @@ pub(super) fn child_ended(state: &mut State, child: RunId, parent: &Parent) {
             chunk.items.get(place_in_chunk(index))?.given.label(index, step.foreach_progress()?.total);
         // The path reaches git hosts and notifications.
         let masks = &state.with_ancestors(run).last()?.masks;
-        let is_masked = masks.iter().any(|mask| label.contains(mask.as_str().trim_matches('"')));
-        Some(if is_masked { format!("{index}").into() } else { label })
+        Some(if has_masked_text(masks, &label) { format!("{index}").into() } else { label })
     });
     new.prefix(id, &label.map_or_else(|| id.clone(), |label| format!("{id}[{label}]").into()));
     if let Some(failed) = &mut new.failed {

@@ -216,12 +216,6 @@ impl Run {
         }
     }
 
-    /// The [masked values](Run::masks) that a run needs if it gets only the inputs of this one.
-    pub fn masks_in_inputs(&self) -> Vec<Json> {
-        let is_input = |mask: &&Json| self.inputs.as_str().contains(mask.as_str().trim_matches('"'));
-        self.masks.iter().filter(is_input).cloned().collect()
-    }
-
     /// The failure that a run reports if it ends with this conclusion.
     pub(crate) fn failure_as(&self, conclusion: Conclusion) -> Option<Failure> {
         match conclusion {

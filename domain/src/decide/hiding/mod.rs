@@ -3,8 +3,8 @@
 
 mod values;
 
-use alloc::sync::Arc;
-use core::iter::successors;
+use alloc::{sync::Arc, vec::Vec};
+use core::{iter::successors, slice};
 
 use self::values::MaskedValues;
 use crate::{
@@ -14,7 +14,7 @@ use crate::{
         health::HealthEvent,
         ids::{Json, RunId},
         question::QuestionChange,
-        run::Failure,
+        run::{Failure, Run},
         step::StepOutcome,
         workflow::TITLE_LABEL,
     },
@@ -45,6 +45,19 @@ pub(crate) fn hide_in_events(state: &mut State, first: usize) {
         let (_, values) = known.get_or_insert_with(|| (top.id, MaskedValues::new(&top.masks)));
         hide_in_event(values, &mut Arc::make_mut(recorded).event);
     }
+}
+
+impl Run {
+    /// The [masked values](Run::masks) that a run needs if it gets only the inputs of this one.
+    pub fn masks_in_inputs(&self) -> Vec<Json> {
+        let is_input = |mask: &&Json| has_masked_value(slice::from_ref(*mask), &self.inputs);
+        self.masks.iter().filter(is_input).cloned().collect()
+    }
+}
+
+/// Like [`has_masked_value`], for plain text.
+pub(crate) fn has_masked_text(masks: &[Json], text: &str) -> bool {
+    MaskedValues::new(masks).hidden(text).is_some()
 }
 
 /// Whether an event would show less of this data.

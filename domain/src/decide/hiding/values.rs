@@ -89,7 +89,7 @@ impl MaskedValues {
     }
 
     /// Returns `None` if the text has no masked value. Values may overlap.
-    fn hidden(&self, text: &str) -> Option<String> {
+    pub(super) fn hidden(&self, text: &str) -> Option<String> {
         let mut is_masked = Vec::new();
         for form in self.forms().iter().filter(|form| text.contains(form.as_str())) {
             if is_masked.is_empty() {
