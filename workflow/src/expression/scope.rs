@@ -8,7 +8,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     rc::Rc,
     sync::Arc,
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use cel::Value as Cel;
@@ -22,6 +22,7 @@ use super::{
     RESULT_BYTES_MAX,
     analysis::{Path, state_variable},
     binding::{Bindings, MissingSegment, listed},
+    budget::TimeLimit,
     cache,
     declared::DeclaredInputs,
     error::{ExpressionError, truncated},
@@ -124,7 +125,7 @@ pub(super) struct Scope<'a> {
     source: OnceCell<Value>,
     /// The `env` entries that are currently being evaluated. This list is used to detect cycles.
     open_env: RefCell<Vec<String>>,
-    until: Instant,
+    time: TimeLimit,
     inputs: OnceCell<Rc<Value>>,
     /// The names bound by [`Scope::bind`]. They shadow all other names.
     bound: RefCell<Vec<(String, Value)>>,
@@ -174,7 +175,7 @@ impl<'a> Scope<'a> {
             in_outputs: false,
             source: OnceCell::new(),
             open_env: RefCell::default(),
-            until: Instant::now() + TIME_MAX,
+            time: TimeLimit::new(TIME_MAX),
             inputs: OnceCell::new(),
             bound: RefCell::default(),
         }
@@ -196,7 +197,7 @@ impl<'a> Scope<'a> {
     }
 
     pub(super) fn evaluate(&self, source: &str) -> Result<Computed, ExpressionError> {
-        if Instant::now() > self.until {
+        if self.time.is_over() {
             return Err(ExpressionError::Exhausted {
                 expression: truncated(source),
                 limit: "5 seconds for a step",
