@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { readFileSync, readdirSync } from "node:fs";
 import { join } from "node:path";
-import { test } from "node:test";
+import { beforeEach, test } from "node:test";
 
 import { claudeEnvironment } from "./claude/api.js";
 import { NEVER, agent, approvalOf, bash, cluster, folderWith, log, orc, runToEnd, shareCluster } from "./claude/harness.js";
@@ -11,6 +11,13 @@ import { startAgents, startRun, startWorker, usd, workerToken } from "./claude/h
 import { eventually, temporaryFolder } from "./cluster.js";
 
 shareCluster();
+// A worker that the previous test has killed must not get the first task, and with it the workspace.
+beforeEach(() =>
+  eventually("the earlier workers are gone", async () => {
+    const { items } = await cluster.call("GET", "/components");
+    return !items.some(({ type, status }) => type === "worker" && status === "connected");
+  }),
+);
 
 const SCRIPTED = ["--allow=agent,run", "--agent=shell=sh"];
 const CLONE = "git init -q; echo '*.log' >.gitignore; git add .; git -c user.name=a -c user.email=a@example.com commit -qm a";
