@@ -132,7 +132,7 @@ async fn a_watched_list_prints_what_changes() {
 async fn on_a_terminal_a_list_fits_and_its_short_ids_are_understood() {
     let node = shared().await;
     let id = run(&node, "cmd-with-a-name-that-is-longer-than-any-other-in-this-list", json!({})).await;
-    let mut listed = RunningCommand::on_terminal_sized(&node, 40, 70, &["runs", "ls", "--limit", "1"]);
+    let mut listed = RunningCommand::on_terminal_sized(&node, 40, 70, &["runs", "ls", "--search", &id]);
     let screen = listed.wait_for_screen("waiting").await;
     let (_, rest, _) = listed.end().await;
     let screen = format!("{screen}{rest}");
