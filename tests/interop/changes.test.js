@@ -233,6 +233,18 @@ function testDouble() {
     assert.deepEqual(output, { merged: true, commit: host.git("rev-parse", "main"), number: pull });
   });
 
+  test("the text of an issue has the comments of writers, but none of a stranger or of orc", async () => {
+    const at = new Date().toISOString();
+    const written = [["guest", "Please"], ["ann", "Agreed"], ["dev", "Done\n\n<!-- orc 12 -->"]];
+    const comments = written.map(([author, body], index) => ({ id: index + 1, author, body, at }));
+    const issue = await host.open("sleep 60", "dev", { comments });
+    const run = await runOfIssue(issue);
+    const { title, text } = (await report(run)).trigger.issue;
+    await host.close(issue);
+    await cluster.ended(run);
+    assert.equal(text, `${title}\n\nsleep 60\n\nann commented:\nAgreed`);
+  });
+
   test("a label from a user without write access starts nothing", async () => {
     const issue = await host.open("true", "guest");
     await handled(`issues/${issue}`, /write access/);
@@ -321,6 +333,7 @@ function testGitea() {
     const { comments } = await eventually("the issue is read", async () => (await step(run, "issue")).output);
     const shown = comments.map(({ author, canWrite, body }) => `${author} ${canWrite} ${body}`);
     assert.deepEqual(shown, ["guest false Please", "dev true Agreed"]);
+    assert.equal((await report(run)).trigger.issue.text, "Slow\n\nsleep 60\n\ndev commented:\nAgreed");
     await asGuest("PATCH", `/issues/${number}`, { state: "closed" });
     assert.equal((await cluster.ended(run)).status, "cancelled");
     await poll(0);

@@ -99,6 +99,7 @@ const ISSUE: Shape = Fields(&[
     ("number", Scalar),
     ("title", Scalar),
     ("body", Scalar),
+    ("text", Scalar),
     ("author", Scalar),
     ("url", Scalar),
     ("labels", Free),

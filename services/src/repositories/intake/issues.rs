@@ -11,6 +11,7 @@ use orc_internal::git_host::{Issue, Labeling};
 use serde_json::json;
 
 use super::{
+    issue_text,
     reactions::{Reaction, triggers_of},
     resolve::Resolved,
     turn::Turn,
@@ -64,6 +65,10 @@ impl Turn<'_> {
         }
         if starts.is_empty() {
             return Ok(Resolved::Ignored(CONFIDENTIAL));
+        }
+        let text = issue_text::read(self.hosts, &self.remote, &issue).await?;
+        for (_, cause) in &mut starts {
+            cause["text"] = text.as_str().into();
         }
         let mark = Some(last.id.to_string().into());
         Ok(Resolved::Reaction(Box::new(Reaction { event: GitEvent::Issue(number), sha, starts, mark })))

@@ -7,6 +7,7 @@ mod deployments;
 mod failures;
 pub(super) mod files;
 mod forks;
+mod issue_text;
 mod issues;
 mod pace;
 mod reactions;
