@@ -46,6 +46,7 @@ abilities! {
     STRICT_REPORTS "orc.reports.strict" = "1" ["strictReports"]
         "fails a step for its test report (a current `orc worker` does)";
     AGENT "orc.agent" = "2" [] "knows all fields of this agent (a current `orc worker` does)";
+    ONTO "orc.agent.onto" = "1" [] "knows `change.onto` (a current `orc worker --allow agent` does)";
     BUDGET "orc.budget" = "1" [] "keeps to budgets (a current `orc worker --allow agent` does)";
     CHECKPOINT "orc.checkpoint" = "1" [] "restores checkpoints (a current `orc worker` does)";
     JOB "orc.job" = "1" ["restored"] "continues jobs (a current `orc worker` does)";

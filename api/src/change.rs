@@ -13,8 +13,11 @@ const SECRET_BYTES_MIN: usize = 8;
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct Change {
-    /// The commit that the agent began with.
+    /// The commit that the agent began with, or the last commit that `change.onto` has merged.
     pub base: String,
+    /// The commits that the step's `change.onto` has merged into the agent's files, in that order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub parents: Vec<String>,
     /// The Git tree that results if the patch is applied to `base`.
     pub tree: String,
     /// All changed files. A renamed file appears as one deleted and one added file.
@@ -36,7 +39,14 @@ impl Change {
 
     /// Creates a change whose lists are empty.
     pub fn new(base: impl Into<String>, tree: impl Into<String>, patch: ArtifactRef) -> Self {
-        Self { base: base.into(), tree: tree.into(), files: Vec::new(), patch, ignored: Vec::new() }
+        Self {
+            base: base.into(),
+            parents: Vec::new(),
+            tree: tree.into(),
+            files: Vec::new(),
+            patch,
+            ignored: Vec::new(),
+        }
     }
 
     /// Finds the patch in the content of the artifact `patch`, which is a tar archive with a single header.

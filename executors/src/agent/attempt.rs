@@ -67,6 +67,9 @@ pub(super) struct Notes {
     /// Whether the conversation contains the step's prompt.
     #[serde(skip)]
     pub(super) has_prompt: bool,
+    /// Names the conflicts of `change.onto`, and precedes the step's prompt.
+    #[serde(skip)]
+    pub(super) conflicts: Option<String>,
     /// The next message for the agent. It stays until the model has answered.
     pub(super) message: Option<String>,
     pub(super) pending: Option<Pending>,
@@ -120,6 +123,7 @@ impl Attempt<'_> {
             ),
             None => None,
         };
+        self.notes().conflicts = baseline.as_ref().and_then(Baseline::conflict_notice);
         let (mut repair_count, mut notice) = (0, self.checkpoints.notice());
         let mut wait_count = 0;
         for _ in 0..TURNS_MAX {
@@ -189,7 +193,8 @@ impl Attempt<'_> {
         let notes = self.notes();
         let task = (!has_memory || !notes.has_prompt).then(|| self.request.full_prompt());
         let message = notes.message.as_deref().or(task.is_none().then_some(CONTINUE));
-        Vec::from_iter([task.as_deref(), message, notice].into_iter().flatten()).join("\n\n")
+        let conflicts = notes.conflicts.as_deref().filter(|_| task.is_some());
+        Vec::from_iter([conflicts, task.as_deref(), message, notice].into_iter().flatten()).join("\n\n")
     }
 
     /// The settings that the agent and its check share.

@@ -114,6 +114,7 @@ impl TaskHandler for Handler {
             abilities::MERGE,
             abilities::BUDGET,
             abilities::AGENT,
+            abilities::ONTO,
             abilities::SERVICES,
         ]
         .map(Ability::pair);

@@ -154,7 +154,7 @@ impl Drop for Aside {
 }
 
 /// Removes as much of a folder's content as it can, and follows no link.
-fn clear(folder: &File, depth: usize) {
+pub(super) fn clear(folder: &File, depth: usize) {
     let Ok(entries) = Dir::read_from(folder) else { return };
     for entry in entries.map_while(Result::ok) {
         let name = OsStr::from_bytes(entry.file_name().to_bytes());

@@ -24,12 +24,24 @@ pub(super) struct Diff<'a> {
 
 pub(super) struct Entry {
     /// Git's letter, such as `A` for an added file.
-    status: u8,
+    pub(super) status: u8,
     pub(super) path: PathBuf,
     /// The earlier path of a renamed file.
     from: Option<PathBuf>,
     old_id: String,
     new_id: String,
+    new_mode: String,
+}
+
+impl Entry {
+    /// The path, and a text that identifies its new mode and content.
+    pub(super) fn version(&self) -> (String, String) {
+        (self.path.to_string_lossy().into_owned(), format!("{} {}", self.new_mode, self.new_id))
+    }
+
+    pub(super) fn is_submodule(&self) -> bool {
+        self.new_mode == "160000"
+    }
 }
 
 /// How many bytes a change adds at least.
@@ -135,12 +147,13 @@ impl Diff<'_> {
         let (mut fields, mut entries) = (git::entries(&output), Vec::new());
         while let Some(header) = fields.next() {
             let header = String::from_utf8_lossy(header);
-            let mut words = header.split(' ').skip(2);
-            let [old_id, new_id, status] = [(); 3].map(|()| words.next().unwrap_or_default().to_owned());
+            let mut words = header.split(' ').skip(1);
+            let [new_mode, old_id, new_id, status] =
+                [(); 4].map(|()| words.next().unwrap_or_default().to_owned());
             let status = status.bytes().next().unwrap_or_default();
             let from = if status == b'R' { fields.next().map(path_of) } else { None };
             let path = path_of(fields.next().unwrap_or_default());
-            entries.push(Entry { status, path, from, old_id, new_id });
+            entries.push(Entry { status, path, from, old_id, new_id, new_mode });
         }
         Ok(entries)
     }

@@ -2,6 +2,8 @@
 
 mod aside;
 mod diff;
+mod journal;
+mod onto;
 mod repository;
 #[cfg(test)]
 mod tests;
@@ -17,7 +19,7 @@ use orc_client::wire::{ArtifactRef, Change, ChangedFile, LogStream, codes};
 use orc_client::{TaskCtx, TaskError, Upload};
 use serde::{Deserialize, Serialize};
 
-use crate::checkout::Checkout;
+use crate::checkout::{Checkout, source::Source};
 use crate::checkpoint::{read_optional, store, write_whole};
 use crate::files::{Patterns, invalid, open_below};
 use crate::process::Folder;
@@ -26,6 +28,7 @@ use crate::store_outage::{Work, wait_out};
 use crate::workdir::AttemptDir;
 pub(crate) use aside::Aside;
 use diff::{Diff, Entry};
+use onto::Lineage;
 use repository::Staged;
 
 /// The private file with the [`Start`] of each repository in a folder.
@@ -40,6 +43,7 @@ const LINES_MAX: u64 = 4_000_000;
 /// The limit for a patch whose binary files are not compressed.
 const TEXT_BYTES_MAX: u64 = 128 << 20;
 const PROTECTED: &str = "CHANGE_PROTECTED";
+const CONFLICTED: &str = "CHANGE_CONFLICTED";
 const TOO_LARGE: &str = "CHANGE_TOO_LARGE";
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -47,14 +51,34 @@ const TOO_LARGE: &str = "CHANGE_TOO_LARGE";
 pub(crate) struct ChangeOptions {
     protect: Vec<String>,
     max_bytes: Option<u64>,
+    onto: Option<Vec<String>>,
 }
 
-/// The state of a repository before the first agent. Later attempts and rounds keep it.
+/// The state of a repository before the first agent. Later attempts and rounds keep it, unless `onto` moves it.
 #[derive(Clone, Serialize, Deserialize)]
 struct Start {
     base: String,
     /// When the first agent began. `None` until then.
     at: Option<SystemTime>,
+    #[serde(default)]
+    lineage: Lineage,
+}
+
+impl Start {
+    fn new(base: &str) -> Self {
+        Self { base: base.to_owned(), at: None, lineage: Lineage::default() }
+    }
+
+    fn read_all(private: &Path) -> io::Result<BTreeMap<PathBuf, Self>> {
+        let starts = read_optional(&private.join(STARTS))?.unwrap_or_else(|| b"{}".to_vec());
+        Ok(serde_json::from_slice(&starts)?)
+    }
+
+    fn write(&self, private: &Path, inside: &Path) -> io::Result<()> {
+        let mut starts = Self::read_all(private)?;
+        starts.insert(inside.to_owned(), self.clone());
+        write_whole(&private.join(STARTS), &serde_json::to_vec(&starts)?)
+    }
 }
 
 pub(crate) struct Baseline {
@@ -62,7 +86,11 @@ pub(crate) struct Baseline {
     root: File,
     /// The root of the repository within that folder.
     inside: PathBuf,
+    private: PathBuf,
     base: String,
+    lineage: Lineage,
+    /// The step's `onto`.
+    parents: Vec<String>,
     began_at: SystemTime,
     /// The objects of the base commit.
     pack: PathBuf,
@@ -83,12 +111,12 @@ struct Difference {
 /// Makes the merge commit of a new checkout the base of its workspace. No order names that commit, and a step may
 /// move `HEAD` before the first agent begins.
 pub(crate) fn record_merge(private: &Path, commit: &str) -> io::Result<()> {
-    let starts = BTreeMap::from([(PathBuf::new(), Start { base: commit.to_owned(), at: None })]);
+    let starts = BTreeMap::from([(PathBuf::new(), Start::new(commit))]);
     write_whole(&private.join(STARTS), &serde_json::to_vec(&starts)?)
 }
 
 impl Baseline {
-    /// Records the base commit before the agent starts. `private` is a folder that lasts as long as `dir`.
+    /// Records or moves the base commit before the agent starts. `private` is a folder that lasts as long as `dir`.
     pub(crate) async fn take(
         ctx: &TaskCtx,
         dir: &AttemptDir,
@@ -106,7 +134,21 @@ impl Baseline {
         };
         // Without a workspace, this attempt has just made the merge, so it is still `HEAD`.
         let commit = setup.checkout.as_ref().and_then(Checkout::unmerged_commit);
-        unless_cancelled(ctx, Self::read(root, working, commit, private, options)).await?
+        let baseline = unless_cancelled(ctx, Self::read(root, working, commit, private, options)).await??;
+        if baseline.parents.is_empty() {
+            return Ok(baseline);
+        }
+        if dir.workspace.is_none() && !dir.is_temporary {
+            return Err(failed(invalid(
+                "`change.onto` needs a workspace: remove `workdir`, or set `workspace`",
+            )));
+        }
+        if !unless_cancelled(ctx, baseline.plan_move(Source::Node(ctx), &baseline.parents)).await?? {
+            return Ok(baseline);
+        }
+        let moved = unless_cancelled(ctx, Self::read(root, working, commit, private, options)).await??;
+        ctx.log_to(&LogStream::System, format!("Merged {} into the folder", moved.parents.join(" and ")));
+        Ok(moved)
     }
 
     async fn read(
@@ -119,28 +161,34 @@ impl Baseline {
         let (scratch, _turn) = (private_folder()?, turn_to_unpack(private).await);
         let read = async {
             let (root, now) = (File::open(root)?, SystemTime::now());
-            let starts = read_optional(&private.join(STARTS))?.unwrap_or_else(|| b"{}".to_vec());
-            let mut starts: BTreeMap<PathBuf, Start> = serde_json::from_slice(&starts)?;
+            let starts = Start::read_all(private)?;
             let inside = find_repository(&root, working, &starts)?;
             Aside::recover(open_below(root.try_clone()?, &inside, false)).await?;
             let first = checked_out.filter(|_| inside.as_os_str().is_empty()).unwrap_or("HEAD");
-            let mut start =
-                starts.get(&inside).cloned().unwrap_or_else(|| Start { base: first.to_owned(), at: None });
+            let mut start = starts.get(&inside).cloned().unwrap_or_else(|| Start::new(first));
+            if std::mem::take(&mut start.lineage.is_unwritten) {
+                let repository = open_below(root.try_clone()?, &inside, false)?;
+                journal::apply(repository.try_clone()?).await?;
+                start.write(private, &inside)?;
+                journal::discard(repository)?;
+            }
             let began_at = *start.at.get_or_insert(now);
             let prefix = private.join("base");
             if !prefix.with_extension(&start.base).exists() {
                 let source = open_below(root.try_clone()?, &inside, false)?;
                 start.base = repository::extract(source, scratch.path(), &start.base, &prefix).await?;
             }
-            starts.insert(inside.clone(), start.clone());
-            write_whole(&private.join(STARTS), &serde_json::to_vec(&starts)?)?;
+            start.write(private, &inside)?;
             let (pack, protected) = (prefix.with_extension(&start.base), Patterns::new(&options.protect)?);
             let patch_bytes_max =
                 options.max_bytes.unwrap_or(DEFAULT_PATCH_BYTES).min(Change::PATCH_BYTES_MAX);
             Ok::<_, io::Error>(Self {
                 root,
                 inside,
+                private: private.to_owned(),
                 base: start.base,
+                lineage: start.lineage,
+                parents: options.onto.clone().unwrap_or_default(),
                 began_at,
                 pack,
                 protected,
@@ -171,8 +219,16 @@ impl Baseline {
             &LogStream::System,
             format!("Files changed since {:.12}: {}", change.base, file_count(&files)),
         );
-        (change.files, change.ignored) = (files, ignored);
+        self.remember((!files.is_empty()).then_some(change.tree.as_str())).await.map_err(failed)?;
+        (change.files, change.ignored, change.parents) = (files, ignored, self.parents.clone());
         Ok((change, written))
+    }
+
+    async fn remember(&self, tree: Option<&str>) -> io::Result<()> {
+        let _turn = turn_to_unpack(&self.private).await;
+        let Some(mut start) = Start::read_all(&self.private)?.remove(&self.inside) else { return Ok(()) };
+        start.lineage.accept(tree);
+        start.write(&self.private, &self.inside)
     }
 
     /// Moves `paths` out of the repository's working tree.
@@ -201,6 +257,11 @@ impl Baseline {
         if let Some(path) = diff.find_long(&paths, LINES_MAX).await.map_err(failed)? {
             return Err(too_large(format!("{} has more than {LINES_MAX} lines: divide it", path.display())));
         }
+        let marked = names(self.lineage.find_markers(&own).await.map_err(failed)?.iter());
+        if !marked.is_empty() {
+            let message = format!("these files still have conflict markers: {marked}. Resolve the conflicts");
+            return Err(TaskError::permanent(CONFLICTED, message));
+        }
         let files = diff.files().await.map_err(failed)?;
         check_count(file_count(&files))?;
         check_lists(&files, &ignored)?;
@@ -216,14 +277,14 @@ impl Baseline {
     }
 
     fn check_paths(&self, paths: &[Entry], plain_lfs: &BTreeSet<PathBuf>) -> Result<(), TaskError> {
-        // A link in the place of a protected folder would supply its content.
-        let protected =
-            names(paths, |path| self.protected.selects(path) || self.protected.names_folder(path));
-        let (of_lfs, base) = (names(paths, |path| plain_lfs.contains(path)), &self.base);
+        let protected = names(self.lineage.own_paths(paths).iter().filter(|path| self.is_protected(path)));
+        let of_lfs = names(paths.iter().map(|entry| &entry.path).filter(|path| plain_lfs.contains(*path)));
+        let state = if self.lineage.has_brought_files() { "after the merge of" } else { "in" };
+        let base = &self.base;
         let message = if !protected.is_empty() {
             format!(
-                "the agent changed protected paths: {protected}. They must stay as in the commit {base:.12}, \
-                 unless the workflow's author corrects `change.protect`"
+                "the agent changed protected paths: {protected}. They must stay as {state} the commit \
+                 {base:.12}, unless the workflow's author corrects `change.protect`"
             )
         } else if !of_lfs.is_empty() {
             format!(
@@ -234,6 +295,11 @@ impl Baseline {
             return Ok(());
         };
         Err(TaskError::permanent(PROTECTED, message))
+    }
+
+    /// A link in the place of a protected folder would supply its content.
+    fn is_protected(&self, path: &Path) -> bool {
+        self.protected.selects(path) || self.protected.names_folder(path)
     }
 
     fn check_sizes(&self, patch_bytes: u64, added_bytes: u64) -> Result<(), TaskError> {
@@ -250,13 +316,12 @@ impl Baseline {
 
 /// Whether the agent can correct the change that has this error.
 pub(crate) fn is_correctable(error: &TaskError) -> bool {
-    error.code == PROTECTED || error.code == TOO_LARGE
+    [PROTECTED, CONFLICTED, TOO_LARGE].contains(&error.code.as_str())
 }
 
-/// The first of the selected paths.
-fn names(entries: &[Entry], is_selected: impl Fn(&Path) -> bool) -> String {
-    let selected = entries.iter().filter(|entry| is_selected(&entry.path));
-    Vec::from_iter(selected.take(10).map(|entry| entry.path.to_string_lossy().into_owned())).join(", ")
+/// The first of the paths.
+fn names<'p>(paths: impl Iterator<Item = &'p PathBuf>) -> String {
+    Vec::from_iter(paths.take(10).map(|path| path.to_string_lossy().into_owned())).join(", ")
 }
 
 /// A renamed file has two entries, and counts once.

@@ -12,7 +12,8 @@ async fn after(parent: &Path, script: &str) -> Result<Difference, TaskError> {
         parent,
         &format!("git init -q work; cd work; {files}; touch old.log; {COMMIT}; git clone -q . ../clone"),
     );
-    let options = ChangeOptions { protect: vec!["ci/**".into(), "hooks/**".into()], max_bytes: Some(4000) };
+    let protect = vec!["ci/**".into(), "hooks/**".into()];
+    let options = ChangeOptions { protect, max_bytes: Some(4000), onto: None };
     let work = parent.join("work");
     Baseline::read(&work, Path::new("ci"), None, parent, &options).await?;
     shell(&work, script);
@@ -248,4 +249,130 @@ async fn a_binary_file_of_line_breaks_does_not_reach_the_diff() {
         assert!(failure.message.starts_with("lines has more than"), "{}", failure.message);
     }
     assert_eq!(files_after(lines, "mv lines moved").await.unwrap().len(), 2);
+}
+
+/// The repository `host`, and the agent's shallow clone `work` of it. The agent has edited the first line of `file`.
+/// The branch `pr` has the commit of that change.
+struct Landing(tempfile::TempDir);
+
+impl Landing {
+    async fn new() -> Self {
+        let landing = Self(tempfile::tempdir().unwrap());
+        landing.sh(&format!(
+            "git init -qb main host; cd host; mkdir ci old; seq 9 | tee file ci/run >old/a; echo out >.gitignore
+            {COMMIT}; git clone -q --depth 1 \"file://$PWD\" ../work; git branch pr"
+        ));
+        let baseline = landing.read().await;
+        landing.sh("sed -i s/1/agent/ work/file");
+        landing.push("pr", "sed -i s/1/agent/ file");
+        let tree = baseline.compare().await.unwrap().tree;
+        baseline.remember(Some(&tree)).await.unwrap();
+        landing
+    }
+
+    fn sh(&self, script: &str) -> String {
+        shell(self.0.path(), script)
+    }
+
+    fn push(&self, branch: &str, script: &str) -> String {
+        self.sh(&format!("cd host; git checkout -q {branch}; {script}; {COMMIT}; git rev-parse HEAD"))
+    }
+
+    async fn read(&self) -> Baseline {
+        let options = ChangeOptions { protect: vec!["ci/**".into()], ..ChangeOptions::default() };
+        let work = self.0.path().join("work");
+        Box::pin(Baseline::read(&work, Path::new(""), None, self.0.path(), &options)).await.unwrap()
+    }
+
+    async fn plan(&self, onto: &[String]) -> Result<bool, TaskError> {
+        let (baseline, host) = (self.read().await, self.0.path().join("host"));
+        Box::pin(baseline.plan_move(Source::Clone(&host), onto)).await
+    }
+
+    /// The paths of the change, or the code of its refusal.
+    async fn change(&self) -> String {
+        let baseline = self.read().await;
+        match Box::pin(baseline.compare()).await {
+            Ok(found) => Vec::from_iter(found.files.into_iter().map(|file| file.path)).join(" "),
+            Err(error) => error.code,
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_persons_edit_of_the_agents_line_and_the_target_merge_cleanly() {
+    let landing = Landing::new().await;
+    let onto = [
+        landing.push("pr", "sed -i s/agent/person/ file; echo 1 >out; git add -f out"),
+        landing.push("main", "sed -i s/9/target/ file; echo 2 >ci/run; rm -r old; ln -s file old"),
+    ];
+    landing.sh("cd work; touch new old/out; git config core.fsmonitor \"touch $PWD/../ran\"");
+    assert!(landing.plan(&onto).await.unwrap());
+    assert_eq!(landing.change().await, "file new out");
+    assert_eq!(landing.sh("test ! -e ran; test -L work/old; sed -n '1p;9p' work/file"), "person\ntarget");
+    assert!(!landing.plan(&onto).await.unwrap(), "a further attempt must not merge again");
+
+    // A checkpoint does not carry the pack to the next worker.
+    fs::remove_file(landing.read().await.pack).unwrap();
+    let baseline = landing.read().await;
+    assert_eq!((&baseline.base, baseline.conflict_notice()), (&onto[1], None));
+    let state = "cd work; git config --unset core.fsmonitor; git log --format=%H; git status --porcelain";
+    assert_eq!(landing.sh(state), format!("{}\nM  file\nA  new\nA  out", onto[1]));
+}
+
+#[tokio::test]
+async fn a_persons_revert_to_an_earlier_round_is_merged() {
+    let landing = Landing::new().await;
+    landing.sh("touch work/second");
+    landing.push("pr", "touch second");
+    let baseline = landing.read().await;
+    let tree = baseline.compare().await.unwrap().tree;
+    baseline.remember(Some(&tree)).await.unwrap();
+    landing.plan(&[landing.push("pr", "rm second"), landing.push("main", "touch other")]).await.unwrap();
+    assert_eq!(landing.change().await, "file");
+}
+
+#[tokio::test]
+async fn a_conflict_goes_to_the_agent_until_its_markers_are_gone() {
+    let landing = Landing::new().await;
+    let script = "sed -i s/1/target/ file; echo '* merge=union' >.gitattributes";
+    let onto = [landing.push("main", script)];
+    landing.plan(&onto).await.unwrap();
+    // A killed worker has removed a file, and has not written it yet.
+    landing.sh("rm work/file");
+    assert!(landing.read().await.conflict_notice().unwrap().contains("conflicts: \"file\"."));
+    assert_eq!(landing.change().await, "CHANGE_CONFLICTED");
+    landing.sh("sed -i '/^[<=>]/d' work/file; echo '<<<<<<< HEAD' >work/manual");
+    assert!(!landing.plan(&onto).await.unwrap());
+    assert_eq!(landing.change().await, "file manual");
+    landing.read().await.remember(None).await.unwrap();
+    assert_eq!(landing.read().await.conflict_notice(), None);
+}
+
+#[tokio::test]
+async fn a_protected_path_must_stay_as_the_merge_has_left_it() {
+    let landing = Landing::new().await;
+    let onto = [landing.push("pr", "echo person >ci/run"), landing.push("main", "touch one")];
+    landing.plan(&onto).await.unwrap();
+    assert_eq!(landing.change().await, "ci/run file");
+    landing.sh("touch work/ci/own");
+    landing.plan(&[landing.push("main", "touch two")]).await.unwrap();
+    assert_eq!(landing.change().await, "CHANGE_PROTECTED");
+    landing.sh("rm work/ci/own");
+    assert_eq!(landing.change().await, "ci/run file");
+
+    let conflict = landing.plan(&[landing.push("main", "echo target >ci/run")]).await.unwrap_err();
+    assert!(conflict.message.contains("conflict in protected paths: ci/run"), "{}", conflict.message);
+    landing.sh("seq 9 >work/ci/run");
+    assert_eq!(landing.change().await, "CHANGE_PROTECTED");
+    assert_eq!(landing.plan(&["--all".to_owned()]).await.unwrap_err().code, codes::INVALID_PAYLOAD);
+}
+
+#[tokio::test]
+async fn a_merge_writes_nothing_through_a_link() {
+    let landing = Landing::new().await;
+    landing.plan(&[landing.push("main", "mkdir out; touch out/a; git add -f out")]).await.unwrap();
+    landing.sh("mkdir outside; echo kept >outside/a; ln -s ../outside work/out");
+    assert_eq!(landing.change().await, "file");
+    assert_eq!(landing.sh("test ! -L work/out; test -f work/out/a; cat outside/a"), "kept");
 }

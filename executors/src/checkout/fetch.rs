@@ -28,7 +28,7 @@ impl Fetch<'_> {
 
     pub(super) async fn without_files(&self) -> io::Result<()> {
         let (Commit { sha, branch, url, .. }, folder) = (self.commit, self.folder);
-        for id in self.commit.target.iter().chain([sha]) {
+        for id in self.commit.target.iter().chain(&self.commit.others).chain([sha]) {
             if ![40, 64].contains(&id.len()) || !id.bytes().all(|digit| digit.is_ascii_hexdigit()) {
                 return Err(io::Error::other(format!("`{id}` is not the full id of a commit")));
             }
@@ -59,7 +59,8 @@ impl Fetch<'_> {
 
     async fn try_download(&self) -> io::Result<()> {
         let (references, sha) = (self.references().await?, &self.commit.sha);
-        let wanted: BTreeSet<&String> = references.values().chain([sha]).chain(&self.commit.target).collect();
+        let further = self.commit.target.iter().chain(&self.commit.others);
+        let wanted: BTreeSet<&String> = references.values().chain([sha]).chain(further).collect();
         let mut arguments: Vec<String> = wanted.iter().map(|id| format!("want {id}")).collect();
         arguments.extend((self.depth > 0).then(|| format!("deepen {}", self.depth)));
         arguments.extend(["ofs-delta", "no-progress", "done"].map(String::from));

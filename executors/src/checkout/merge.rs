@@ -6,7 +6,7 @@ use std::{fs, io};
 use super::{fetch::Fetch, git};
 
 /// The depths at which the merge base is searched. For git, the last one means the whole history.
-const DEPTHS: [u32; 3] = [50, 1_000, 0x7fff_ffff];
+pub(super) const DEPTHS: [u32; 3] = [50, 1_000, 0x7fff_ffff];
 const PERSON: [(&str, &str); 3] =
     [("NAME", "orc"), ("EMAIL", "orc@noreply.invalid"), ("DATE", "946684800 +0000")];
 /// The attributes of a pull request could hide a conflict, or make a fresh checkout count as changed.
@@ -23,7 +23,7 @@ pub(super) async fn check_out(mut fetch: Fetch<'_>, target: &str) -> io::Result<
     fs::write(&attributes, NO_ATTRIBUTES)?;
     git::run(fetch.folder, &["reset", "--quiet", "--hard", &fetch.commit.sha, "--"]).await?;
     for depth in DEPTHS {
-        if (1..depth).contains(&fetch.depth) && !has_merge_base(fetch.folder, target).await? {
+        if (1..depth).contains(&fetch.depth) && !has_merge_base(fetch.folder, "HEAD", target).await? {
             fetch.depth = depth;
             fetch.download().await?;
         }
@@ -36,14 +36,14 @@ pub(super) async fn check_out(mut fetch: Fetch<'_>, target: &str) -> io::Result<
 }
 
 /// A common ancestor in a shallow history may be the wrong one, unless each side is complete down to it.
-async fn has_merge_base(folder: &Path, target: &str) -> io::Result<bool> {
+pub(super) async fn has_merge_base(folder: &Path, head: &str, target: &str) -> io::Result<bool> {
     let boundary = match fs::read_to_string(folder.join(".git/shallow")) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(true),
         boundary => boundary?,
     };
     // Git fails if it finds no base.
-    let bases = git::run(folder, &["merge-base", "--all", "HEAD", target]).await.unwrap_or_default();
-    let sides = git::run(folder, &["rev-list", &format!("HEAD...{target}"), "--"]).await?;
+    let bases = git::run(folder, &["merge-base", "--all", head, target]).await.unwrap_or_default();
+    let sides = git::run(folder, &["rev-list", &format!("{head}...{target}"), "--"]).await?;
     let (bases, sides) = (String::from_utf8_lossy(&bases), String::from_utf8_lossy(&sides));
     Ok(bases.lines().count() == 1 && !boundary.lines().any(|id| sides.contains(id)))
 }

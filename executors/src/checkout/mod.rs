@@ -4,10 +4,11 @@ pub(crate) mod commit;
 mod fetch;
 pub(crate) mod git;
 mod granted;
+pub(crate) mod history;
 mod lfs;
 mod merge;
 mod protocol;
-mod source;
+pub(crate) mod source;
 mod submodules;
 #[cfg(test)]
 mod tests;
@@ -49,6 +50,9 @@ struct Commit {
     tag: Option<String>,
     /// The commit of the branch that a pull request is to be merged into.
     target: Option<String>,
+    /// Further commits to fetch.
+    #[serde(skip)]
+    others: Vec<String>,
     url: String,
     /// Absent for a plain repository, and in the orders of older nodes.
     grant: Option<Grant>,
@@ -163,6 +167,7 @@ impl LocalClone {
             branch: self.branch.clone(),
             tag: self.tag.clone(),
             target: None,
+            others: Vec::new(),
             url,
             grant: None,
         })

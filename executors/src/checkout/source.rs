@@ -16,7 +16,7 @@ const OUTAGE_MAX: Duration = Duration::from_secs(300);
 pub(super) const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Copy)]
-pub(super) enum Source<'a> {
+pub(crate) enum Source<'a> {
     Node(&'a TaskCtx),
     /// The repository with this path on the host of the task's repository.
     Submodule(&'a TaskCtx, &'a str),

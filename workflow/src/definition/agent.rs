@@ -38,6 +38,9 @@ pub(super) fn apply(reader: &mut Reader<'_>, step: &Node, kind: &mut StepKind, o
     fields["change"] = json!(agent.get("change").and_then(|node| change(reader, node)));
     fields["idleTimeout"] = milliseconds(reader, agent, "idleTimeout");
     fields["mcpServers"] = json!(agent.get("mcpServers").map(|node| servers(reader, node, is_sandboxed)));
+    if !fields["change"]["onto"].is_null() {
+        options.labels.extend([abilities::ONTO.pair()]);
+    }
     *config = Json::from(without_nulls(fields).to_string());
     options.labels.extend([abilities::AGENT.pair()]);
 
@@ -83,11 +86,31 @@ fn ask(reader: &mut Reader<'_>, node: &Node) -> Option<JsonValue> {
 }
 
 fn change(reader: &mut Reader<'_>, node: &Node) -> Option<JsonValue> {
-    is_on(reader, node, "`change`", &["protect", "maxBytes"]).then(|| {
+    is_on(reader, node, "`change`", &["protect", "maxBytes", "onto"]).then(|| {
         let protect = Vec::from_iter(reader.text_list(node, "protect").into_iter().map(|(_, path)| path));
         let bytes_max = reader.integer(node, "maxBytes", 1..=PATCH_BYTES_MAX);
-        without_nulls(json!({ "protect": protect, "maxBytes": bytes_max }))
+        let onto = node.get("onto").map(|commits| onto(reader, commits));
+        without_nulls(json!({ "protect": protect, "maxBytes": bytes_max, "onto": onto }))
     })
+}
+
+fn onto(reader: &mut Reader<'_>, node: &Node) -> JsonValue {
+    let is_commit = |text: &str| {
+        template::has_any(text)
+            || (text.len() == 40 && text.bytes().all(|digit| matches!(digit, b'0'..=b'9' | b'a'..=b'f')))
+    };
+    let is_valid = match &node.value {
+        Value::Null => true,
+        Value::Text(text) => template::unwrap_whole(text).is_some(),
+        Value::List(items) => items.iter().all(|item| item.text().is_some_and(is_commit)),
+        Value::Bool(_) | Value::Number(_) | Value::Map(_) => false,
+    };
+    if !is_valid {
+        let message =
+            "`onto` must be a list of full ids of commits, or one expression that gives such a list or null";
+        reader.report.at(node, code::BAD_VALUE, message);
+    }
+    node.to_json()
 }
 
 fn servers(reader: &mut Reader<'_>, node: &Node, is_sandboxed: bool) -> JsonValue {

@@ -35,13 +35,7 @@ impl Action<'_> {
             return Ok(json!({"author": author}));
         };
         let (mut change, branch, base) = (Value::from(change), self.branch(branch)?, self.target()?);
-        // Another base could bring along commits that the diff does not show.
-        if change["base"] != *self.git.sha {
-            let own = &self.git.sha;
-            return Err(Failed::invalid(format!(
-                "the change must begin at the run's commit {own}: check out no other one"
-            )));
-        }
+        self.check_change_base(change["base"].as_str().unwrap_or_default(), base).await?;
         let title: String =
             title.trim().lines().next().unwrap_or_default().chars().take(TITLE_CHARS_MAX).collect();
         if title.is_empty() {
@@ -70,6 +64,27 @@ impl Action<'_> {
         change["commit"] = json!(sha);
         change["pullRequest"] = json!({"number": number, "url": url});
         Ok(json!({"number": number, "url": url, "branch": branch, "commit": sha, "change": change}))
+    }
+
+    /// A base outside the target branch could bring along commits that the diff does not show.
+    async fn check_change_base(&self, base: &str, target: &str) -> Result<(), Failed> {
+        let own: &str = &self.git.sha;
+        if base == own {
+            return Ok(());
+        }
+        let name = reference::of_branch(target);
+        let tip = self.hosts.heads(&self.remote, &[&name]).await?.refs.remove(&*name);
+        let is_id = base.len() == own.len() && base.bytes().all(|digit| digit.is_ascii_hexdigit());
+        if let Some(tip) = tip.filter(|_| is_id)
+            && self.hosts.contains(&self.remote, &tip, base).await?
+            && self.hosts.contains(&self.remote, base, own).await?
+        {
+            return Ok(());
+        }
+        Err(Failed::invalid(format!(
+            "the change must begin at the run's commit {own}, or at a later one of {target}: check out no other \
+             one, and end `change.onto` with a commit of that branch"
+        )))
     }
 
     /// Rounds and retries share a branch. Other runs and the items of a `foreach` do not.

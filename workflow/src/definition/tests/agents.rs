@@ -25,6 +25,7 @@ fn new_fields_of_an_agent_reach_only_workers_that_know_them() {
         ("ask", "false", Value::Null),
         ("ask", "{ approvers: ann, timeout: 1m1s }", json!({ "approvers": ["ann"], "timeout": 61_000 })),
         ("change", "true", json!({ "protect": [] })),
+        ("change", "{ onto: '${{ null }}' }", json!({ "protect": [], "onto": "${{ null }}" })),
         ("idleTimeout", "2s", json!(2000)),
         ("mcpServers", "{ db: { command: db, x-note: a } }", json!({ "db": { "command": "db" } })),
     ] {
@@ -33,6 +34,7 @@ fn new_fields_of_an_agent_reach_only_workers_that_know_them() {
         let StepKind::Task { config, .. } = &definition.steps[0].kind else { panic!("no task") };
         assert_eq!(serde_json::from_str::<Value>(config.as_str()).unwrap()[field], expected, "{text}");
         assert_eq!(definition.steps[0].labels.contains_key("orc.agent"), field != "model", "{text}");
+        assert_eq!(definition.steps[0].labels.contains_key("orc.agent.onto"), written.contains("onto"));
         assert_eq!(schema::mistakes(&text), [""; 0]);
     }
 }
@@ -43,6 +45,8 @@ fn mistakes_in_the_fields_of_an_agent_are_explained() {
         ("session: a/b", "cannot be the name of a session"),
         ("check: { max: 2 }", "`check` needs `run`"),
         ("check: 'make ${{ run.id }}'", "takes no expressions"),
+        ("change: { onto: main }", "a list of full ids"),
+        ("change: { onto: [main] }", "a list of full ids"),
         ("ask: 1d", "true, false or a map"),
         ("ask: true, allowedTools: []", "`ask` needs tools"),
         ("mcpServers: { db: {} }", "needs `command`"),
