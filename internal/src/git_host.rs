@@ -115,6 +115,25 @@ pub trait GitHosts: Send + Sync {
     /// Reads a pull request in any state.
     fn proposal<'a>(&'a self, remote: &'a Remote, number: u64) -> Answer<'a, Proposal>;
 
+    /// The number of a pull request in any state from the repository's own `branch` to `base`.
+    fn find_proposal<'a>(
+        &'a self,
+        remote: &'a Remote,
+        branch: &'a str,
+        base: &'a str,
+    ) -> Answer<'a, Option<u64>>;
+
+    /// At most 1,000 comments on lines of a pull request. On GitLab, [`GitHosts::comments`] has them too.
+    fn line_comments<'a>(&'a self, remote: &'a Remote, number: u64) -> Answer<'a, Vec<LineComment>>;
+
+    /// Reads or changes the place of a pull request in the host's own merge queue.
+    fn host_queue<'a>(
+        &'a self,
+        remote: &'a Remote,
+        number: u64,
+        request: QueueRequest<'a>,
+    ) -> Answer<'a, QueueState>;
+
     /// Opens or edits a pull request, and returns its number and its page.
     fn propose<'a>(&'a self, remote: &'a Remote, draft: Draft<'a>) -> Answer<'a, (u64, String)>;
 
@@ -347,6 +366,36 @@ pub struct Comment {
     pub author: String,
     pub body: String,
     pub at: Timestamp,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LineComment {
+    pub id: u64,
+    pub author: String,
+    pub body: String,
+    pub path: String,
+    /// `None` for a comment on a whole file.
+    pub line: Option<u64>,
+    /// The text of the review that it belongs to. GitLab names no review.
+    pub review_body: Option<String>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum QueueRequest<'a> {
+    Read,
+    /// The host refuses unless this commit is the head.
+    Enter(&'a str),
+    Leave,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum QueueState {
+    /// The target branch has no queue.
+    Absent,
+    Outside,
+    Inside,
+    /// Has the host's reason for refusing the request.
+    Refused(String),
 }
 
 /// Moves a branch, but only from the commit `old`. Without `old`, the branch must not exist.

@@ -15,6 +15,7 @@ mod gitlab;
 mod hooks;
 mod identity;
 mod issues;
+mod line_comments;
 mod locate;
 mod pages;
 mod plain;
@@ -36,8 +37,8 @@ use orc_internal::{
     commit_status::{Shown, Status, one_line},
     git_host::{
         Answer, Comment, CommitInfo, CommitStatus, Delivery, Diff, Draft, GitHosts, Heads, HostError,
-        HostKind, Identity, Issue, Labeling, Merge, MergeResult, Proposal, PullRequest, Push, Remote, Review,
-        SentStatus, StatusPlace, Thread, Transfer,
+        HostKind, Identity, Issue, Labeling, LineComment, Merge, MergeResult, Proposal, PullRequest, Push,
+        QueueRequest, QueueState, Remote, Review, SentStatus, StatusPlace, Thread, Transfer,
     },
 };
 
@@ -329,6 +330,35 @@ impl GitHosts for Hosts {
 
     fn proposal<'a>(&'a self, remote: &'a Remote, number: u64) -> Answer<'a, Proposal> {
         Box::pin(async move { self.hosted(remote).await?.proposal(number).await })
+    }
+
+    fn find_proposal<'a>(
+        &'a self,
+        remote: &'a Remote,
+        branch: &'a str,
+        base: &'a str,
+    ) -> Answer<'a, Option<u64>> {
+        Box::pin(async move { self.hosted(remote).await?.find_proposal(branch, base).await })
+    }
+
+    fn line_comments<'a>(&'a self, remote: &'a Remote, number: u64) -> Answer<'a, Vec<LineComment>> {
+        Box::pin(async move { self.hosted(remote).await?.line_comments(number).await })
+    }
+
+    fn host_queue<'a>(
+        &'a self,
+        remote: &'a Remote,
+        number: u64,
+        request: QueueRequest<'a>,
+    ) -> Answer<'a, QueueState> {
+        Box::pin(async move {
+            if remote.kind != HostKind::GitHub {
+                return Ok(QueueState::Absent);
+            }
+            let repository = self.hosted(remote).await?;
+            let state = github::queue::ask(&repository, number, request).await;
+            state.map_err(|failure| repository.explain(rest::Need::Changes, failure))
+        })
     }
 
     fn propose<'a>(&'a self, remote: &'a Remote, draft: Draft<'a>) -> Answer<'a, (u64, String)> {

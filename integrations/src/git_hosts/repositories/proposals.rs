@@ -9,7 +9,10 @@ use super::{
     pushes::empty_pack,
     rest::{Need, Repository, by_host},
 };
-use crate::git_hosts::host::{Failure, optional};
+use crate::git_hosts::{
+    commit::Service,
+    host::{Failure, optional},
+};
 
 const ANSWER_BYTES_MAX: usize = 64 * 1024;
 /// The states of GitHub and GitLab that a status or a reviewer can end.
@@ -37,6 +40,27 @@ impl Repository<'_> {
         })?;
         let request = self.read_request(&found, number)?;
         self.well_formed(by_host!(self.service, proposal(&found, request)))
+    }
+
+    pub(super) async fn find_proposal(&self, branch: &str, base: &str) -> Result<Option<u64>, HostError> {
+        let head = format!("{}:{branch}", self.remote.path.split('/').next().unwrap_or_default());
+        let filter = match self.service {
+            // Its list has no filter, and forgets the name of a deleted branch.
+            Service::Gitea => {
+                let answer = optional(self.get(&[self.requests_path(), base, branch], &[]).await);
+                let found = answer.map_err(|failure| self.explain(Need::PullRequests, failure))?;
+                return self.well_formed(found.map(|found| field::<u64>(&found, "number")).transpose());
+            }
+            Service::GitHub => ("head", head.as_str()),
+            Service::GitLab => ("source_branch", branch),
+        };
+        let url = self.url(&[self.requests_path()], &[("state", "all"), filter]);
+        let read = |request: &Value| by_host!(self.service, pull_request(request, "")).ok().flatten();
+        let listed =
+            self.list(url, read).await.map_err(|failure| self.explain(Need::PullRequests, failure))?;
+        let all = listed.into_iter().flatten();
+        let own = all.filter(|request| !request.is_fork && request.branch == branch && request.base == base);
+        Ok(own.map(|request| request.number).min())
     }
 
     pub(super) async fn propose(&self, draft: Draft<'_>) -> Result<(u64, String), HostError> {

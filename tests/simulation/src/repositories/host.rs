@@ -12,8 +12,8 @@ use orc_internal::{
     commit_status::{Phase, Shown, Status as RunStatus},
     git_host::{
         Answer, Change, Comment, CommitInfo, CommitStatus, Delivery, Diff, Draft, GitHosts, Heads, HostError,
-        HostKind, Identity, Issue, Labeling, Merge, MergeResult, Proposal, PullRequest, Push, Remote, Review,
-        SentState, SentStatus, StatusPlace, Thread, Transfer,
+        HostKind, Identity, Issue, Labeling, LineComment, Merge, MergeResult, Proposal, PullRequest, Push,
+        QueueRequest, QueueState, Remote, Review, SentState, SentStatus, StatusPlace, Thread, Transfer,
     },
 };
 use tokio::time::sleep;
@@ -378,6 +378,9 @@ impl GitHosts for Host {
         add_comment(Thread, &'a str) -> u64;
         push(Push<'a>) -> ();
         proposal(u64) -> Proposal;
+        find_proposal(&'a str, &'a str) -> Option<u64>;
+        line_comments(u64) -> Vec<LineComment>;
+        host_queue(u64, QueueRequest<'a>) -> QueueState;
         propose(Draft<'a>) -> (u64, String);
         first_parent(&'a str) -> Option<String>;
         merge(Merge<'a>) -> MergeResult;

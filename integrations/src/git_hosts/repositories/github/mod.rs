@@ -1,6 +1,7 @@
 //! The calls and answers of GitHub. `github_like` has those that Gitea shares.
 
 pub(super) mod apps;
+pub(super) mod queue;
 
 use orc_client::wire::Timestamp;
 use orc_internal::git_host::{CommitInfo, Issue, MergeMethod};
@@ -113,16 +114,20 @@ struct Rename {
     created_at: Timestamp,
 }
 
+async fn graphql(repository: &Repository<'_>, query: &str, variables: Value) -> Result<Value, Failure> {
+    let mut url = repository.account.api.url_of(["graphql"]);
+    let path = url.path().replace("/v3/graphql", "/graphql");
+    url.set_path(&path);
+    let body = json!({"query": query, "variables": variables});
+    repository.account.post(url, &body).await
+}
+
 /// Only GraphQL has the time of an edit. `None` if the query fails.
 pub(super) async fn edits(
     repository: &Repository<'_>,
     issue: &Issue,
 ) -> Result<Option<Vec<Timestamp>>, Failure> {
-    let mut url = repository.account.api.url_of(["graphql"]);
-    let path = url.path().replace("/v3/graphql", "/graphql");
-    url.set_path(&path);
-    let query = json!({"query": EDITS_QUERY, "variables": {"url": issue.url}});
-    let answer = repository.account.post(url, &query).await?;
+    let answer = graphql(repository, EDITS_QUERY, json!({"url": issue.url})).await?;
     if has(&answer, "errors") {
         return Ok(None);
     }
