@@ -9,6 +9,8 @@ use crate::ErrorBody;
 pub const PULL_REQUEST: &str = "repo.pull_request";
 /// The action that merges an approved commit.
 pub const MERGE: &str = "repo.merge";
+/// The action that keeps a pull request until it is merged or closed, or until its agent gets feedback.
+pub const LAND: &str = "repo.land";
 /// The action that comments on an issue or a pull request.
 pub const COMMENT: &str = "repo.comment";
 /// The action that reads an issue with its comments.
@@ -35,6 +37,12 @@ pub struct RepoAction {
     /// The new objects of that commit, as a pack of git in Base64.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pack: Option<String>,
+    /// For `repo.land`, the parents of the commit that the node has ordered in its last output.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub parents: Vec<String>,
+    /// The first files with a conflict, if those parents cannot be merged. The request then has no `commit`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub conflicts: Vec<String>,
 }
 
 impl RepoAction {

@@ -69,7 +69,7 @@ pub enum RuleChange {
     BusyModelsAreAwaited,
     /// A worker that runs agents also takes the sandboxed tests of their commits.
     AgentWorkersTestCommits,
-    /// `repo.merge` waits for statuses and reviews until its `timeout`, and holds no slot meanwhile.
+    /// `repo.merge` and `repo.land` wait for statuses and reviews until their `timeout`, and hold no slot meanwhile.
     MergesWaitWithoutSlot,
 }
 

@@ -1,18 +1,19 @@
 //! The actions `repo.*`. A node calls the repository's host, so the worker has no token. The worker builds the
-//! commit of a pull request, and waits through outages. See decision 079.
+//! commits of a pull request, and waits through outages. See decisions 079 and 101.
 
 use std::time::{Duration, Instant};
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use orc_api::repo_actions::{
-    COMMENT, GET_ISSUE, HOST_UNAVAILABLE, MERGE, MERGE_REFUSED, PULL_REQUEST, RepoAction,
+    COMMENT, GET_ISSUE, HOST_UNAVAILABLE, LAND, MERGE, MERGE_REFUSED, PULL_REQUEST, RepoAction,
 };
 use orc_api::{Change, ErrorBody, LogStream, codes};
 use orc_client::{Client, TaskCtx, TaskError, Worker};
+use orc_internal::commit_order::CommitOrder;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::checkout::commit;
+use crate::checkout::commit::{self, Built};
 use crate::setup::transfer_failed;
 use crate::store_outage::{Work, wait_out};
 
@@ -20,10 +21,11 @@ const OUTAGE_MAX: Duration = Duration::from_secs(300);
 /// A host refuses a merge while it examines a new commit.
 const EXAMINATION_MAX: Duration = Duration::from_secs(60);
 const PAUSE_MIN: Duration = Duration::from_secs(1);
-const AUTHOR_DEFAULT: &str = "orc <orc@noreply.invalid>";
+/// How many commits one attempt of a landing builds.
+const ORDERS_MAX: usize = 3;
 
 pub(crate) fn register(worker: Worker) -> Worker {
-    [PULL_REQUEST, MERGE, COMMENT, GET_ISSUE]
+    [PULL_REQUEST, LAND, MERGE, COMMENT, GET_ISSUE]
         .into_iter()
         .fold(worker, |worker, name| worker.task_fn(name, handle))
 }
@@ -36,49 +38,100 @@ async fn handle(ctx: TaskCtx, payload: Value) -> Result<Value, TaskError> {
     let mut request = RepoAction::default();
     request.token = ctx.token();
     if ctx.action() == PULL_REQUEST {
-        let author = ctx.alive_while(Box::pin(author(&ctx, client, &request))).await?;
-        let (sha, pack) = tokio::select! {
-            built = ctx.alive_while(Box::pin(build(&ctx, client, &payload, &author))) => built?,
-            () = ctx.cancelled() => return Err(TaskError::cancelled("the attempt was stopped")),
+        let order = CommitOrder {
+            parents: Vec::from_iter(payload["change"]["base"].as_str().map(str::to_owned)),
+            is_merge: false,
+            author: ctx.alive_while(Box::pin(author(&ctx, client, &request))).await?,
+            seconds: ctx.setup().and_then(|setup| setup.requested_at).unwrap_or_default().0 / 1000,
+            message: payload["title"].as_str().unwrap_or_default().to_owned(),
         };
-        (request.commit, request.pack) = (Some(sha), Some(STANDARD.encode(pack)));
+        request = ctx.alive_while(Box::pin(fulfil(&ctx, client, &payload, &order))).await?;
     }
-    let output = ctx.alive_while(Box::pin(perform(&ctx, client, &request))).await?;
+    let output = if ctx.action() == LAND {
+        ctx.alive_while(Box::pin(land(&ctx, client, &payload, request))).await?
+    } else {
+        ctx.alive_while(Box::pin(perform(&ctx, client, &request))).await?
+    };
     // A cancelled attempt reports the output that it has left, and not its result.
     ctx.leave(&output);
     match (ctx.action(), output["commit"].as_str(), output["url"].as_str()) {
-        (MERGE, Some(sha), _) => ctx.log(format!("Merged #{} as {sha:.12}", output["number"])),
+        (MERGE | LAND, Some(sha), _) => ctx.log(format!("Merged #{} as {sha:.12}", output["number"])),
         (PULL_REQUEST, Some(sha), Some(url)) => ctx.log(format!("Pushed {sha:.12} to {url}")),
         _ => {}
     }
     Ok(output)
 }
 
-async fn author(ctx: &TaskCtx, client: &Client, request: &RepoAction) -> Result<String, TaskError> {
+async fn author(ctx: &TaskCtx, client: &Client, request: &RepoAction) -> Result<Option<String>, TaskError> {
     let output = match perform(ctx, client, request).await {
         // An older node refuses a call without a commit. Any other mistake appears again in the next call.
         Err(error) if error.code == codes::INVALID_PAYLOAD => Value::Null,
         answer => answer?,
     };
-    Ok(output["author"].as_str().unwrap_or(AUTHOR_DEFAULT).to_owned())
+    Ok(output["author"].as_str().map(str::to_owned))
+}
+
+/// The node answers with the output of the step, or with the order of a commit.
+async fn land(
+    ctx: &TaskCtx,
+    client: &Client,
+    payload: &Value,
+    mut request: RepoAction,
+) -> Result<Value, TaskError> {
+    for _ in 0..ORDERS_MAX {
+        let output = match perform(ctx, client, &request).await {
+            // A landing may last for days, so an outage must not end it.
+            Err(error) if error.code == HOST_UNAVAILABLE => return Err(paused(ctx, error.message)),
+            answer => answer?,
+        };
+        let Some(order) = output.get(CommitOrder::OUTPUT) else { return Ok(output) };
+        let order = CommitOrder::deserialize(order).map_err(|error| {
+            invalid(&format!("the node's order is not valid ({error}): upgrade the worker"))
+        })?;
+        request = Box::pin(fulfil(ctx, client, payload, &order)).await?;
+    }
+    Err(paused(ctx, "the branches have moved while the commit was built".to_owned()))
+}
+
+/// Builds a commit, and returns the request that delivers it.
+async fn fulfil(
+    ctx: &TaskCtx,
+    client: &Client,
+    payload: &Value,
+    order: &CommitOrder,
+) -> Result<RepoAction, TaskError> {
+    let built = tokio::select! {
+        built = Box::pin(build(ctx, client, payload, order)) => built?,
+        () = ctx.cancelled() => return Err(TaskError::cancelled("the attempt was stopped")),
+    };
+    let mut request = RepoAction::default();
+    request.token = ctx.token();
+    // An older node refuses this field.
+    if ctx.action() == LAND {
+        request.parents.clone_from(&order.parents);
+    }
+    match built {
+        Built::Commit { pack, .. } if pack.len() > RepoAction::PACK_BYTES_MAX => return Err(too_large()),
+        Built::Commit { sha, pack } => {
+            (request.commit, request.pack) = (Some(sha), Some(STANDARD.encode(pack)))
+        }
+        Built::Conflicts(paths) => request.conflicts = paths,
+    }
+    Ok(request)
 }
 
 async fn build(
     ctx: &TaskCtx,
     client: &Client,
     payload: &Value,
-    author: &str,
-) -> Result<(String, Vec<u8>), TaskError> {
+    order: &CommitOrder,
+) -> Result<Built, TaskError> {
+    if order.is_merge {
+        return commit::merge(ctx, order).await;
+    }
     let change = Change::deserialize(&payload["change"]).map_err(|error| {
         invalid(&format!("`change` must be the output `change` of an agent step: {error}"))
     })?;
-    let too_large = || {
-        let limit = RepoAction::PACK_BYTES_MAX >> 20;
-        TaskError::permanent(
-            "CHANGE_TOO_LARGE",
-            format!("the commit has more than {limit} MiB: leave out large files"),
-        )
-    };
     if change.patch.bytes > 2 * Change::PATCH_BYTES_MAX {
         return Err(too_large());
     }
@@ -89,14 +142,13 @@ async fn build(
     };
     let archive = wait_out(ctx, Work::Pending, download).await?;
     let patch = Change::patch_in(&archive).ok_or_else(|| commit::mismatch("the artifact holds no patch"))?;
-    if patch.is_empty() {
+    // A later round of a landing may take all edits back.
+    if patch.is_empty() && ctx.action() == PULL_REQUEST {
         let message =
             "the agent has changed no file: read its answer, or skip this step if `change.files` is empty";
         return Err(TaskError::permanent("EMPTY_CHANGE", message));
     }
-    let (sha, pack) =
-        commit::build(ctx, &change, patch, author, payload["title"].as_str().unwrap_or_default()).await?;
-    if pack.len() > RepoAction::PACK_BYTES_MAX { Err(too_large()) } else { Ok((sha, pack)) }
+    commit::build(ctx, &change, patch, order).await
 }
 
 /// A stopped attempt finishes its call, so that its output has the result on the host.
@@ -128,9 +180,7 @@ async fn perform(ctx: &TaskCtx, client: &Client, request: &RepoAction) -> Result
                 ctx.leave(&output);
             }
             if is_pending {
-                // The rules free the slot, and assign the task again without counting this attempt.
-                ctx.log_to(&LogStream::System, format!("Waiting for the host: {message}"));
-                return Err(TaskError::new(code, message).retry_after(PAUSE_MIN));
+                return Err(paused(ctx, message));
             }
             return Err(TaskError { retryable: !patience.is_zero(), ..TaskError::new(code, message) });
         }
@@ -140,6 +190,20 @@ async fn perform(ctx: &TaskCtx, client: &Client, request: &RepoAction) -> Result
             () = ctx.cancelled() => {}
         }
     }
+}
+
+/// The rules free the slot, and assign the task again without counting this attempt.
+fn paused(ctx: &TaskCtx, message: String) -> TaskError {
+    ctx.log_to(&LogStream::System, format!("Waiting for the host: {message}"));
+    TaskError::new(MERGE_REFUSED, message).retry_after(PAUSE_MIN)
+}
+
+fn too_large() -> TaskError {
+    let limit = RepoAction::PACK_BYTES_MAX >> 20;
+    TaskError::permanent(
+        "CHANGE_TOO_LARGE",
+        format!("the commit has more than {limit} MiB: leave out large files"),
+    )
 }
 
 fn invalid(message: &str) -> TaskError {

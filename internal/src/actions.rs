@@ -1,7 +1,7 @@
 //! The arguments of the built-in actions. The compiler checks files against this table. Tests compare it with the
 //! types that execute the actions, with the JSON Schema and with the manual.
 
-use orc_api::repo_actions::{COMMENT, GET_ISSUE, MERGE, PULL_REQUEST};
+use orc_api::repo_actions::{COMMENT, GET_ISSUE, LAND, MERGE, PULL_REQUEST};
 use serde::de::{self, DeserializeOwned, Visitor};
 
 pub const HTTP: &str = "http";
@@ -60,6 +60,17 @@ pub const ALL: &[BuiltIn] = &[
             ("approval", Kind::Approval),
             ("method", Kind::Choice(&["fastForward", "merge", "squash"])),
             ("allowMovedBase", Kind::Boolean),
+        ],
+        required_count: 1,
+    },
+    BuiltIn {
+        name: LAND,
+        arguments: &[
+            ("change", Kind::Map),
+            ("title", Kind::Text),
+            ("body", Kind::Text),
+            ("branch", Kind::Text),
+            ("method", Kind::Choice(&["fastForward", "merge", "squash"])),
         ],
         required_count: 1,
     },

@@ -1,6 +1,7 @@
 //! Code that nodes, workers and bridges share. It is no part of the API, and may change in any release.
 
 pub mod actions;
+pub mod commit_order;
 pub mod commit_status;
 pub mod git_host;
 pub mod git_protocol;

@@ -1,26 +1,41 @@
-//! Builds the commit of a change. The patch goes only to git's index, so none of its files is written or executed.
+//! Builds the commit of a change or of a merge. Both stay inside git, so none of their files is written or executed.
 
 use std::io;
 use std::path::Path;
 
 use orc_api::Change;
 use orc_client::{TaskCtx, TaskError};
+use orc_internal::commit_order::CommitOrder;
 
-use super::{Commit, fetch::Fetch, git, source::Source};
+use super::{
+    Commit,
+    fetch::Fetch,
+    git,
+    merge::{DEPTHS, has_merge_base},
+    source::Source,
+};
 
-/// Returns the id of the commit, and a pack with its new objects. Each attempt of a run gets the same id.
+const AUTHOR_DEFAULT: &str = "orc <orc@noreply.invalid>";
+const CONFLICTS_MAX: usize = 50;
+
+pub(crate) enum Built {
+    /// The pack has the commit's new objects.
+    Commit { sha: String, pack: Vec<u8> },
+    /// The first files with a conflict. Git names none for some conflicts of folders.
+    Conflicts(Vec<String>),
+}
+
+/// Builds the commit with the tree of `change`. At most one parent is not the base of that change.
 pub(crate) async fn build(
     ctx: &TaskCtx,
     change: &Change,
     patch: &[u8],
-    author: &str,
-    message: &str,
-) -> Result<(String, Vec<u8>), TaskError> {
-    let failed =
-        |error: io::Error| TaskError::new("CHECKOUT_FAILED", format!("cannot build the commit: {error}"));
+    order: &CommitOrder,
+) -> Result<Built, TaskError> {
     let temporary = tempfile::tempdir().map_err(failed)?;
-    let (folder, base) =
-        (temporary.path(), Commit { sha: change.base.clone(), url: ".".to_owned(), ..Commit::default() });
+    let target = order.parents.iter().find(|parent| **parent != change.base).cloned();
+    let base = Commit { sha: change.base.clone(), target, url: ".".to_owned(), ..Commit::default() };
+    let folder = temporary.path();
     Fetch { source: Source::Node(ctx), commit: &base, depth: 1, folder }
         .without_files()
         .await
@@ -29,25 +44,69 @@ pub(crate) async fn build(
     if tree != change.tree {
         return Err(mismatch(&format!("it gives the tree {tree}")));
     }
-    let seconds = ctx.setup().and_then(|setup| setup.requested_at).unwrap_or_default().0 / 1000;
-    let (person, base, message) =
-        (format!("{author} {seconds} +0000"), &change.base, message.trim().replace('\0', ""));
-    let object = format!("tree {tree}\nparent {base}\nauthor {person}\ncommitter {person}\n\n{message}\n");
-    pack(folder, base, &object).await.map_err(failed)
+    pack(folder, &tree, order).await.map_err(failed)
+}
+
+/// Builds the merge of the order's two parents.
+pub(crate) async fn merge(ctx: &TaskCtx, order: &CommitOrder) -> Result<Built, TaskError> {
+    let temporary = tempfile::tempdir().map_err(failed)?;
+    merge_in(Source::Node(ctx), temporary.path(), order).await.map_err(failed)
+}
+
+async fn merge_in(source: Source<'_>, folder: &Path, order: &CommitOrder) -> io::Result<Built> {
+    let [head, tip] = order.parents.as_slice() else {
+        return Err(io::Error::other("a merge needs two parents"));
+    };
+    let commit =
+        Commit { sha: head.clone(), target: Some(tip.clone()), url: ".".to_owned(), ..Commit::default() };
+    let mut fetch = Fetch { source, commit: &commit, depth: DEPTHS[0], folder };
+    fetch.without_files().await?;
+    for depth in DEPTHS {
+        if fetch.depth < depth && !has_merge_base(folder, head, tip).await? {
+            fetch.depth = depth;
+            fetch.download().await?;
+        }
+    }
+    let mut command =
+        git::command(folder, &["merge-tree", "--write-tree", "--name-only", "--no-messages", "-z"]);
+    let output = command.arg(head).arg(tip).output().await?;
+    let mut entries: Vec<String> = git::entries(&output.stdout)
+        .take(1 + CONFLICTS_MAX)
+        .map(|entry| String::from_utf8_lossy(entry).into_owned())
+        .collect();
+    match (output.status.code(), entries.is_empty()) {
+        (Some(0), false) => pack(folder, &entries[0], order).await,
+        (Some(1), false) => Ok(Built::Conflicts(entries.split_off(1))),
+        _ => Err(io::Error::other(format!(
+            "the merge needs git 2.38 or newer, and a common ancestor: {}",
+            String::from_utf8_lossy(&output.stderr).trim()
+        ))),
+    }
 }
 
 async fn apply(folder: &Path, base: &str, patch: &[u8]) -> io::Result<String> {
     git::run(folder, &["read-tree", base]).await?;
-    git::feed(git::command(folder, &["apply", "--cached", "--whitespace=nowarn"]), patch).await?;
+    if !patch.is_empty() {
+        git::feed(git::command(folder, &["apply", "--cached", "--whitespace=nowarn"]), patch).await?;
+    }
     Ok(id(&git::run(folder, &["write-tree"]).await?))
 }
 
-async fn pack(folder: &Path, base: &str, object: &str) -> io::Result<(String, Vec<u8>)> {
+async fn pack(folder: &Path, tree: &str, order: &CommitOrder) -> io::Result<Built> {
+    let lines = |prefix: &str| order.parents.iter().map(|sha| format!("{prefix}{sha}\n")).collect::<String>();
+    let (parents, known) = (lines("parent "), lines("^"));
+    let person = format!("{} {} +0000", order.author.as_deref().unwrap_or(AUTHOR_DEFAULT), order.seconds);
+    let message = order.message.trim().replace('\0', "");
+    let object = format!("tree {tree}\n{parents}author {person}\ncommitter {person}\n\n{message}\n");
     let store = git::command(folder, &["hash-object", "-w", "-t", "commit", "--stdin"]);
     let sha = id(&git::feed(store, object.as_bytes()).await?);
     let pack = git::command(folder, &["pack-objects", "--quiet", "--revs", "--thin", "--stdout"]);
-    let pack = git::feed(pack, format!("{sha}\n^{base}\n").as_bytes()).await?;
-    Ok((sha, pack))
+    let pack = git::feed(pack, format!("{sha}\n{known}").as_bytes()).await?;
+    Ok(Built::Commit { sha, pack })
+}
+
+fn failed(error: io::Error) -> TaskError {
+    TaskError::new("CHECKOUT_FAILED", format!("cannot build the commit: {error}"))
 }
 
 fn id(output: &[u8]) -> String {

@@ -7,7 +7,7 @@ use futures::{StreamExt, stream};
 use orc_api::{ReadRepository, codes, repo_actions::RepoAction};
 use orc_domain::{GitOrigin, Rejection, Repository, Rights, Task, Token};
 use orc_internal::git_host::HostError;
-use orc_services::repositories::{BuiltCommit, RepositoryError, host_address};
+use orc_services::repositories::{BuiltCommit, RepositoryError, WorkerReport, host_address};
 use serde_json::{Map, Value, json};
 use warp::{Reply as _, http::header};
 
@@ -57,7 +57,8 @@ pub async fn act(gateway: Arc<Gateway>, call: Call) -> Answered {
     let task = gateway.current_attempt(&call, Token(request.token)).await?;
     let pack = request.pack.and_then(|pack| STANDARD.decode(pack).ok());
     let commit = request.commit.zip(pack).map(|(sha, pack)| BuiltCommit { sha, pack });
-    Ok(Reply::json(&gateway.repositories.act(&task, commit).await?))
+    let report = WorkerReport { commit, parents: request.parents, conflicts: request.conflicts };
+    Ok(Reply::json(&gateway.repositories.act(&task, report).await?))
 }
 
 impl Gateway {

@@ -29,7 +29,7 @@ use orc_internal::{
 use orc_raft::error::ReadError;
 
 use crate::{replica::Cluster, secrets::RepositoryCredentials};
-pub use actions::{BuiltCommit, check_pull_request};
+pub use actions::{BuiltCommit, WorkerReport, check_pull_request};
 pub use connect::{ConnectRequest, Connection, name_in_hook, ssh_advice};
 pub use statuses::{Render, Reporter};
 pub use submodules::host_address;

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use orc_api::repo_actions::{LAND, MERGE};
 use orc_domain::{StepOptions, Text};
 
 use super::{
@@ -244,7 +245,7 @@ pub(super) fn read_plain(reader: &mut Reader<'_>, node: &Node) -> StepOptions {
     let cancel_grace = reader.duration_within(node, "cancelGrace", Duration::ZERO..=CANCEL_GRACE_MAX);
     // A stopped merge needs time to learn its outcome. It may also close the issue of its own run.
     let merges = reader.report.is_of_repository
-        && node.get("action").and_then(Node::text) == Some(orc_api::repo_actions::MERGE);
+        && matches!(node.get("action").and_then(Node::text), Some(MERGE | LAND));
     let cancel_grace = cancel_grace.or(merges.then_some(Duration::from_secs(90)));
     let is_uninterruptible = !reader.boolean(node, "interruptible").unwrap_or(!merges);
     let has_effects = reader.boolean(node, "effects").unwrap_or(false);

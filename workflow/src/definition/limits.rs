@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use orc_api::repo_actions::LAND;
 use orc_domain::{Definition, StepDef, StepKind};
 
 use super::{
@@ -11,11 +12,13 @@ use super::{
     read::Reader,
     repository::TIMEOUT,
     step::Draft,
-    tree::Node,
+    tree::{Node, Value},
 };
 
 /// The time that a suggested limit leaves for the other steps, in minutes.
 const SPARE_MINUTES: u64 = 30;
+/// The default limit of `repo.land` and of its run. The step waits for people, but as a task, so the run's clock goes on.
+pub(super) const LANDING_TIMEOUT: Duration = Duration::from_hours(30 * 24);
 
 /// Returns the time limit for a run in whole milliseconds, and whether the document sets it. The default
 /// limit excludes time spent waiting for approvals, events, signals or delays.
@@ -24,9 +27,25 @@ pub(super) fn of_run(reader: &mut Reader<'_>, root: &Node) -> (Duration, bool) {
     if given.is_none() {
         reader.revisions.insert("the default timeout stands while a run waits");
     }
-    let least = if reader.report.is_of_repository { TIMEOUT } else { Duration::ZERO };
+    let mut least = if reader.report.is_of_repository { TIMEOUT } else { Duration::ZERO };
+    if reader.report.is_of_repository && has_landing(root) {
+        reader.revisions.insert("landings have a longer default timeout");
+        least = LANDING_TIMEOUT;
+    }
     let millis = given.unwrap_or(reader.config.run_timeout.max(least)).as_millis();
     (Duration::from_millis(u64::try_from(millis).unwrap_or(u64::MAX)), given.is_some())
+}
+
+pub(super) fn is_landing(step: &Node) -> bool {
+    step.get("action").and_then(Node::text) == Some(LAND)
+}
+
+fn has_landing(node: &Node) -> bool {
+    match &node.value {
+        Value::List(items) => items.iter().any(has_landing),
+        Value::Map(entries) => is_landing(node) || entries.iter().any(|entry| has_landing(&entry.value)),
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::Text(_) => false,
+    }
 }
 
 /// Warns about steps that may wait longer than the run's explicit time limit.

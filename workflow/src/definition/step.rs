@@ -13,6 +13,7 @@ use super::{
     foreach, form,
     graph::Mark,
     inherit::{Defaults, passed_names},
+    limits::{LANDING_TIMEOUT, is_landing},
     names::Use,
     read::Reader,
     setup::Setup,
@@ -390,6 +391,9 @@ fn read_options(reader: &mut Reader<'_>, node: &Node, form: Form, defaults: &Def
     if form == Form::Agent && !has_timeout && default_timeout < AGENT_TIMEOUT {
         reader.revisions.insert("agents have a longer default timeout");
         default_timeout = AGENT_TIMEOUT;
+    }
+    if reader.report.is_of_repository && !has_timeout && is_landing(node) {
+        default_timeout = LANDING_TIMEOUT;
     }
     let timeout = reader.time_limit(node, "timeout");
     let retry = reader.retry(node, &defaults.retry);

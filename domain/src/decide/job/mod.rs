@@ -21,8 +21,9 @@ const FAULT_PAUSE: Duration = Duration::from_secs(1);
 /// The pause for a busy model doubles from the first of these to the second.
 const MODEL_PAUSES: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(300));
 const MODEL_RETRY_AFTER_MAX: Duration = Duration::from_hours(1);
-/// The action and the error code of a merge that the host does not allow.
-const REFUSED_MERGE: (&str, &str) = ("repo.merge", "MERGE_REFUSED");
+/// The actions that merge, and their error code while the host does not allow that.
+const MERGE_ACTIONS: [&str; 2] = ["repo.merge", "repo.land"];
+const MERGE_REFUSED: &str = "MERGE_REFUSED";
 /// The pause of a merge is a fifth of the time that it has waited, within these bounds.
 const MERGE_PAUSES: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));
 
@@ -111,7 +112,8 @@ pub(super) fn await_model(state: &State, task: &Task, failed: &task::Failed<'_>)
 pub(super) fn await_merge(state: &State, task: &Task, failed: &task::Failed<'_>) -> Option<Event> {
     let waited = state.meta.now.since(task.started_at?);
     let pause = failed.retry_after?.max(waited / 5).clamp(MERGE_PAUSES.0, MERGE_PAUSES.1);
-    let may_wait = (&*task.action, &*failed.failure.code) == REFUSED_MERGE
+    let may_wait = MERGE_ACTIONS.contains(&&*task.action)
+        && &*failed.failure.code == MERGE_REFUSED
         && state.has(RuleChange::MergesWaitWithoutSlot)
         && !task.is_stopping()
         && task.time_left.is_none()

@@ -56,11 +56,7 @@ impl Action<'_> {
             match self.check_and_merge(&arguments, *method, &subject).await? {
                 Tried::MethodRefused(cause) => causes.push(cause),
                 Tried::Merged(output) => {
-                    // A branch that stays does no harm, so the step succeeds anyway.
-                    let deleted = timeout(DELETE_WITHIN, self.delete_branch(&subject)).await;
-                    if !matches!(deleted, Ok(Ok(()))) {
-                        tracing::warn!(repo = %self.git.repo, number = subject.number, ?deleted, "a merged branch stays");
-                    }
+                    self.remove_merged_branch(subject.number, &subject.commit).await;
                     return Ok(output);
                 }
             }
@@ -109,18 +105,26 @@ impl Action<'_> {
         }
     }
 
+    /// A branch that stays does no harm, so the step succeeds anyway.
+    pub(super) async fn remove_merged_branch(&self, number: u64, head: &str) {
+        let deleted = timeout(DELETE_WITHIN, self.delete_branch(number, head)).await;
+        if !matches!(deleted, Ok(Ok(()))) {
+            tracing::warn!(repo = %self.git.repo, number, ?deleted, "a merged branch stays");
+        }
+    }
+
     /// Waits until the host has marked the pull request as merged. Without its branch, the host would close it.
-    async fn delete_branch(&self, subject: &Subject) -> Result<(), HostError> {
-        let mut proposal = self.hosts.proposal(&self.remote, subject.number).await?;
+    async fn delete_branch(&self, number: u64, head: &str) -> Result<(), HostError> {
+        let mut proposal = self.hosts.proposal(&self.remote, number).await?;
         while proposal.is_open {
             sleep(MARK_PAUSE).await;
-            proposal = self.hosts.proposal(&self.remote, subject.number).await?;
+            proposal = self.hosts.proposal(&self.remote, number).await?;
         }
         let request = &proposal.request;
         if request.is_fork || !request.branch.starts_with(GitOrigin::AGENT_BRANCHES) {
             return Ok(());
         }
-        self.hosts.delete_branch(&self.remote, &request.branch, &subject.commit).await
+        self.hosts.delete_branch(&self.remote, &request.branch, head).await
     }
 
     /// A host that makes the commit does not compare the base, so a push can arrive after the node's check.
@@ -153,14 +157,18 @@ impl Action<'_> {
 
     /// The delivery that would cancel the run may be late.
     async fn check_issue(&self) -> Result<(), Failed> {
-        let Some(number) = self.own_issue() else { return Ok(()) };
-        if self.hosts.issue(&self.remote, number).await?.is_some_and(|issue| issue.open) {
-            return Ok(());
-        }
+        let Some(number) = self.closed_issue().await? else { return Ok(()) };
         Err(Failed::new(
             "ISSUE_CLOSED",
             format!("issue #{number} is closed: to merge anyway, reopen it and retry the run"),
         ))
+    }
+
+    /// The number of the run's issue, if that is closed or deleted.
+    pub(super) async fn closed_issue(&self) -> Result<Option<u64>, HostError> {
+        let Some(number) = self.own_issue() else { return Ok(None) };
+        let is_open = self.hosts.issue(&self.remote, number).await?.is_some_and(|issue| issue.open);
+        Ok((!is_open).then_some(number))
     }
 }
 

@@ -3,15 +3,17 @@
 
 mod approval;
 mod issues;
+mod land;
 mod merge;
 mod pull_request;
 mod readiness;
 
 use std::{iter::successors, sync::Arc, time::Duration};
 
+use futures::FutureExt;
 use orc_api::{
     ErrorBody, codes,
-    repo_actions::{COMMENT, GET_ISSUE, HOST_UNAVAILABLE, MERGE, PULL_REQUEST, RepoActionResult},
+    repo_actions::{COMMENT, GET_ISSUE, HOST_UNAVAILABLE, LAND, MERGE, PULL_REQUEST, RepoActionResult},
 };
 use orc_domain::{
     Failure, GitEvent, GitOrigin, HostKind, NOT_GRANTED, Repeat, Role, Run, RunId, Task, Trust,
@@ -49,6 +51,14 @@ struct Action<'a> {
     began_confidential: bool,
 }
 
+/// The commit that a worker has built for its call, if any.
+pub struct WorkerReport {
+    pub commit: Option<BuiltCommit>,
+    /// The parents that `repo.land` has ordered. Without a commit, they have a conflict.
+    pub parents: Vec<String>,
+    pub conflicts: Vec<String>,
+}
+
 /// The error of a step, and the output that it leaves.
 struct Failed {
     error: ErrorBody,
@@ -64,11 +74,7 @@ pub fn check_pull_request(task: &Task, run: &Run) -> Option<Failure> {
 }
 
 impl Repositories {
-    pub async fn act(
-        &self,
-        task: &Task,
-        commit: Option<BuiltCommit>,
-    ) -> Result<RepoActionResult, RepositoryError> {
+    pub async fn act(&self, task: &Task, report: WorkerReport) -> Result<RepoActionResult, RepositoryError> {
         let own = task.id.step().and_then(|(run, _)| self.cluster.run(&run));
         let runs: Vec<Arc<Run>> =
             successors(own, |run| self.cluster.run(&run.parent.as_ref()?.run)).collect();
@@ -99,7 +105,7 @@ impl Repositories {
                         roles,
                         began_confidential,
                     }
-                    .perform(commit)
+                    .perform(report)
                     .await
                 };
                 let ended = tokio::time::timeout(TIMEOUT, Box::pin(performed)).await;
@@ -129,12 +135,13 @@ impl Repositories {
 }
 
 impl Action<'_> {
-    async fn perform(&self, commit: Option<BuiltCommit>) -> Result<Value, Failed> {
+    async fn perform(&self, report: WorkerReport) -> Result<Value, Failed> {
         match &*self.task.action {
             GET_ISSUE => self.get_issue().await,
             _ if self.git.trust != Trust::Trusted => Err(Failed::new(NOT_GRANTED, UNTRUSTED)),
             COMMENT => self.comment().await,
-            PULL_REQUEST => self.pull_request(commit).await,
+            PULL_REQUEST => self.pull_request(report.commit).await,
+            LAND => self.land(report).boxed().await,
             MERGE => self.merge().await,
             other => {
                 Err(Failed::new(codes::ACTION_UNKNOWN, format!("`{other}` is no action of a repository")))
@@ -232,6 +239,7 @@ mod tests {
         assert!(is_read_by::<issues::Lookup>(GET_ISSUE));
         assert!(is_read_by::<issues::NewComment>(COMMENT));
         assert!(is_read_by::<pull_request::Arguments>(PULL_REQUEST));
+        assert!(is_read_by::<land::Arguments>(LAND));
         assert!(is_read_by::<merge::Arguments>(MERGE));
         let (_, method) = BuiltIn::named(MERGE).unwrap().arguments[1];
         assert!(matches!(method, Kind::Choice(words) if names_of::<MergeMethod>() == words));

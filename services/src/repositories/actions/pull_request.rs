@@ -9,7 +9,7 @@ use super::{Action, Failed, marked, marker};
 use crate::repositories::reference;
 
 const NAME_BYTES_MAX: usize = 60;
-const TITLE_CHARS_MAX: usize = 200;
+pub(super) const TITLE_CHARS_MAX: usize = 200;
 
 pub struct BuiltCommit {
     pub sha: String,
@@ -88,7 +88,7 @@ impl Action<'_> {
     }
 
     /// Rounds and retries share a branch. Other runs and the items of a `foreach` do not.
-    fn branch(&self, name: Option<String>) -> Result<String, Failed> {
+    pub(super) fn branch(&self, name: Option<String>) -> Result<String, Failed> {
         let name = name.or(self.own_issue().map(|number| format!("issue-{number}")));
         let name = name.as_deref().unwrap_or("change");
         let is_legal = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));

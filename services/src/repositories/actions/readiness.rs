@@ -70,7 +70,7 @@ impl Action<'_> {
 
     /// The workflow files of the commit `sha` that the pull request starts. Its delivery may be late, so a commit
     /// without statuses has not passed them.
-    async fn files_that_test(&self, proposal: &Proposal, sha: &str) -> Result<Vec<Text>, Failed> {
+    pub(super) async fn files_that_test(&self, proposal: &Proposal, sha: &str) -> Result<Vec<Text>, Failed> {
         let source = Source { cluster: self.cluster, hosts: self.hosts, remote: &self.remote };
         let files = source.read(sha).await?;
         let request = &proposal.request;
@@ -78,10 +78,14 @@ impl Action<'_> {
         Ok(files.iter().filter(|file| file.has_trigger(&change)).map(|file| file.path.clone()).collect())
     }
 
+    pub(super) fn pending(&self, number: u64, cause: &str) -> Failed {
+        self.waiting(format!("#{number} cannot be merged yet ({cause})"))
+    }
+
     /// With `retryable`, the worker frees its slot and tries again later. Without it, and if it is an older worker,
     /// it waits for a minute.
-    pub(super) fn pending(&self, number: u64, cause: &str) -> Failed {
-        let mut failed = Failed::new(MERGE_REFUSED, format!("#{number} cannot be merged yet ({cause})"));
+    pub(super) fn waiting(&self, message: String) -> Failed {
+        let mut failed = Failed::new(MERGE_REFUSED, message);
         failed.error.retryable = self.cluster.rules().has(RuleChange::MergesWaitWithoutSlot).then_some(true);
         failed
     }
@@ -96,7 +100,7 @@ impl Action<'_> {
     }
 }
 
-fn names_in(statuses: &[CommitStatus], states: &[SentState]) -> Option<String> {
+pub(super) fn names_in(statuses: &[CommitStatus], states: &[SentState]) -> Option<String> {
     let found = statuses.iter().filter(|status| states.contains(&status.state));
     let mut names: Vec<String> = found.take(NAMES_MAX).map(|status| format!("`{}`", status.name)).collect();
     names.dedup();

@@ -87,7 +87,11 @@ fn is_broken(run: &Run) -> bool {
 }
 
 /// The value of `trigger.failure`.
-async fn describe(cluster: &Cluster, run: &Run, file: &str) -> Result<Value, ReadError> {
+pub(in crate::repositories) async fn describe(
+    cluster: &Cluster,
+    run: &Run,
+    file: &str,
+) -> Result<Value, ReadError> {
     let definition = cluster.find_definition(run.definition).await?;
     let failed = definition.and_then(|definition| run.highlights(definition.block(run.block)).failed);
     let report = match &failed {

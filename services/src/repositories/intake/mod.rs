@@ -4,7 +4,7 @@
 mod agents;
 mod compare;
 mod deployments;
-mod failures;
+pub(super) mod failures;
 pub(super) mod files;
 mod forks;
 mod issue_text;

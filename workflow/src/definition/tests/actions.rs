@@ -41,6 +41,21 @@ fn a_mistake_in_a_built_in_action_gets_a_warning_that_names_the_right_form() {
 }
 
 #[test]
+fn a_landing_waits_for_days_and_survives_the_closing_of_its_issue() {
+    let landing = "action: repo.land, with: { change: {} }";
+    let (hour, month) = (Duration::from_hours(1), Duration::from_hours(30 * 24));
+    for (top, step, of_run, of_step) in [
+        ("", landing.to_owned(), month, month),
+        ("", format!("{landing}, timeout: 1h"), month, hour),
+        ("timeout: 1h", landing.to_owned(), hour, month),
+    ] {
+        let definition = file(top, &step).unwrap().definition;
+        assert_eq!((definition.timeout.as_secs(), definition.steps[0].timeout), (of_run.as_secs(), of_step));
+        assert!(definition.steps[0].options.is_uninterruptible);
+    }
+}
+
+#[test]
 fn the_schema_and_the_manual_list_the_arguments_of_each_action() {
     let schema: Value = serde_json::from_str(crate::definition::SCHEMA).unwrap();
     let step = &schema["$defs"]["stepFields"];

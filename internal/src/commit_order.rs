@@ -1,0 +1,21 @@
+//! The commit that a node asks a worker to build, because nodes have no git.
+
+use serde::{Deserialize, Serialize};
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct CommitOrder {
+    pub parents: Vec<String>,
+    /// Whether the tree is the merge of the two parents. Otherwise, it is that of the step's `change`.
+    pub is_merge: bool,
+    /// In the form `NAME <ADDRESS>`. `None` if the token may not read its account.
+    pub author: Option<String>,
+    /// The commit's time since 1970. Equal orders give the same commit.
+    pub seconds: u64,
+    pub message: String,
+}
+
+impl CommitOrder {
+    /// The field of a node's output that has the order.
+    pub const OUTPUT: &str = "order";
+}

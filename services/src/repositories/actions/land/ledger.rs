@@ -1,0 +1,157 @@
+//! The facts that a landing keeps between its attempts and rounds. They are hidden in the description of the pull
+//! request, which only writers can edit. A commit is listed before it is pushed.
+
+use orc_domain::RunId;
+use serde::{Deserialize, Serialize};
+
+use super::super::Failed;
+
+const STATE_START: &str = "<!-- orc:state -->";
+const LEDGER_START: &str = "<!-- orc:land ";
+const LEDGER_END: &str = " -->";
+/// GitHub accepts 65,536 characters, which must also hold the agent's answer.
+const BYTES_MAX: usize = 20_000;
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(super) struct Ledger {
+    pub(super) round: String,
+    /// The agent's commit of that round.
+    pub(super) commit: String,
+    /// The head that this commit follows.
+    pub(super) previous: Option<String>,
+    /// The commit to review, and then its clean merges with the target. An approval of one counts for all.
+    pub(super) heads: Vec<String>,
+    /// Whether a person has pushed the first of `heads`.
+    pub(super) is_adopted: bool,
+    /// The newest commit of the target that the landing has put into the branch.
+    pub(super) base: String,
+    /// The keys of the remarks that the feedback of earlier rounds had.
+    pub(super) seen: Vec<u32>,
+    /// Those in the feedback of this round. Its result may still be lost, so they count as new until the next round.
+    pub(super) given: Vec<u32>,
+    pub(super) entry: Option<Entry>,
+    pub(super) is_handed_over: bool,
+    /// The tip onto which the host was asked to make a commit.
+    pub(super) merged_onto: Option<String>,
+}
+
+/// A place in the queue.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Entry {
+    /// The place is void once this run has ended.
+    pub(super) run: RunId,
+    /// In milliseconds since 1970.
+    pub(super) until: u64,
+}
+
+impl Ledger {
+    /// A missing or damaged ledger is empty. The head of the branch then counts as a person's push.
+    pub(super) fn read(body: &str) -> Ledger {
+        let text = body.rsplit_once(LEDGER_START).and_then(|(_, rest)| rest.split_once(LEDGER_END));
+        text.and_then(|(json, _)| serde_json::from_str(json).ok()).unwrap_or_default()
+    }
+
+    /// Returns the new description, or `None` if `body` is up to date. It keeps the text that people have written.
+    pub(super) fn write(&self, body: &str, state: &str) -> Result<Option<String>, Failed> {
+        let json = serde_json::to_string(self).expect("the ledger has no map");
+        if json.len() > BYTES_MAX {
+            let message =
+                "the pull request has too many comments and merges to keep track of: finish it by hand";
+            return Err(Failed::new("LIMIT_EXCEEDED", message));
+        }
+        let section =
+            format!("{STATE_START}\n\n**orc:** {}\n\n{LEDGER_START}{json}{LEDGER_END}", defused(state));
+        let (before, rest) = body.rsplit_once(STATE_START).unwrap_or((body, ""));
+        let end = rest.split_once(LEDGER_START).and_then(|(_, rest)| rest.split_once(LEDGER_END));
+        let after = end.map_or("", |(_, after)| after);
+        let is_current = body.contains(&section) && Ledger::read(body) == *self;
+        Ok((!is_current).then(|| format!("{}\n\n{section}{}", before.trim_end(), defused(after))))
+    }
+
+    pub(super) fn has_pushed(&self, round: &str, head: &str) -> bool {
+        self.round == round && self.previous.as_deref() != Some(head)
+    }
+
+    /// Whether the agent's workspace has all edits of this head, apart from those of the target.
+    pub(super) fn is_own(&self, head: &str) -> bool {
+        self.previous.as_deref() == Some(head)
+            || (!self.is_adopted && self.heads.iter().any(|own| own == head))
+    }
+
+    pub(super) fn with_round(
+        mut self,
+        round: &str,
+        commit: &str,
+        base: &str,
+        previous: Option<String>,
+    ) -> Ledger {
+        if self.round != round {
+            self.seen.append(&mut self.given);
+        }
+        Ledger {
+            round: round.to_owned(),
+            commit: commit.to_owned(),
+            previous,
+            heads: vec![commit.to_owned()],
+            base: base.to_owned(),
+            seen: self.seen,
+            ..Ledger::default()
+        }
+    }
+
+    /// A person's commit needs a review of its own.
+    pub(super) fn adopt(&mut self, head: String) {
+        (self.heads, self.is_adopted) = (vec![head], true);
+        (self.previous, self.entry, self.is_handed_over) = (None, None, false);
+    }
+}
+
+/// An agent's answer is posted by the token's account, so it must hold neither a ledger nor a blocking review.
+pub(super) fn defused(text: &str) -> String {
+    text.replace("<!-- orc", "&lt;!-- orc")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn written(ledger: &Ledger, body: &str, state: &str) -> Option<String> {
+        ledger.write(body, state).ok().unwrap()
+    }
+
+    #[test]
+    fn a_description_keeps_the_text_of_people_and_one_ledger() {
+        let first = Ledger::default().with_round("one", "c1", "b", None);
+        let body = written(&first, "Answer", "Waits").unwrap();
+        assert_eq!((Ledger::read(&body), written(&first, &body, "Waits")), (first.clone(), None));
+
+        let second = first.with_round("two", "c2", "b", Some("c1".to_owned()));
+        let edited = format!("Note\n{body}\nFooter").replace('\n', "\r\n");
+        let body = written(&second, &edited, "`<!-- orc:land {} -->` is red").unwrap();
+        assert!(body.starts_with("Note\r\nAnswer\n\n") && body.ends_with("\r\nFooter"), "{body}");
+        assert_eq!((Ledger::read(&body), body.matches(LEDGER_START).count()), (second, 1));
+    }
+
+    #[test]
+    fn an_answer_cannot_forge_a_ledger() {
+        let forged = written(&Ledger::default().with_round("one", "c1", "b", None), "", "").unwrap();
+        assert_eq!(Ledger::read(&defused(&forged)), Ledger::default());
+    }
+
+    #[test]
+    fn feedback_counts_as_delivered_only_in_the_next_round() {
+        let first = Ledger { given: vec![7], ..Ledger::default().with_round("one", "c1", "b", None) };
+        assert!(first.clone().with_round("one", "c1", "b", None).seen.is_empty());
+        assert_eq!(first.with_round("two", "c2", "b", None).seen, [7]);
+    }
+
+    #[test]
+    fn a_listed_commit_is_pushed_again_until_the_branch_has_moved() {
+        let mut ledger = Ledger::default().with_round("two", "c2", "b", Some("c1".to_owned()));
+        assert!(!ledger.has_pushed("two", "c1") && ledger.is_own("c1"));
+        assert!(ledger.has_pushed("two", "c2") && !ledger.has_pushed("three", "c2") && ledger.is_own("c2"));
+        ledger.adopt("pushed".to_owned());
+        assert!(!ledger.is_own("pushed") && !ledger.is_own("c1"));
+    }
+}

@@ -1,0 +1,309 @@
+//! `repo.land`: keeps a pull request until it is merged or closed, or until its agent gets feedback. Each call reads
+//! the host, and takes at most one step. See decision 101.
+
+mod checks;
+mod ledger;
+mod queue;
+mod rounds;
+mod talk;
+
+use orc_domain::GitOrigin;
+use orc_internal::{
+    commit_order::CommitOrder,
+    commit_status::one_line,
+    git_host::{Draft, HostError, MergeMethod, Proposal, PullRequest, QueueRequest, QueueState},
+};
+use serde::{Deserialize, de::IgnoredAny};
+use serde_json::{Value, json};
+
+use super::{Action, Failed, HOST_REFUSED, WorkerReport};
+use crate::repositories::reference;
+use ledger::Ledger;
+use talk::Talk;
+
+const STATE_CHARS_MAX: usize = 1_000;
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Arguments {
+    change: Change,
+    title: Option<String>,
+    #[serde(default)]
+    body: String,
+    branch: Option<String>,
+    method: Option<MergeMethod>,
+}
+
+/// The fields of an agent's change that the node reads. The worker checks the others.
+#[derive(Deserialize)]
+struct Change {
+    base: String,
+    tree: String,
+    files: Vec<IgnoredAny>,
+    /// The commits that the agent's workspace has taken in.
+    #[serde(default)]
+    parents: Vec<String>,
+}
+
+struct Landing<'a> {
+    action: &'a Action<'a>,
+    arguments: Arguments,
+    report: WorkerReport,
+    branch: String,
+    target: &'a str,
+    /// The head of the target branch when the call began.
+    tip: String,
+    /// All attempts of a round have this id.
+    round: String,
+    /// The open pull requests from the branches of agents.
+    open: Vec<PullRequest>,
+}
+
+struct Pull {
+    number: u64,
+    proposal: Proposal,
+    /// The head of its branch. The host's answer about the pull request may be older.
+    head: String,
+    ledger: Ledger,
+}
+
+impl Action<'_> {
+    /// Returns the output of the step, or an order for the worker. A wait is an error that frees the slot.
+    pub(super) async fn land(&self, report: WorkerReport) -> Result<Value, Failed> {
+        let arguments: Arguments = self.arguments()?;
+        let (branch, target) = (self.branch(arguments.branch.clone())?, self.target()?);
+        if self.task.withdrawn_count > 0 && !self.hosts.may_poll(&self.remote).await? {
+            return Err(self.paused("the rest of the token's quota is kept for deliveries and statuses"));
+        }
+        // A merge closes the issue, so the pull request is read after it.
+        let is_wanted = self.closed_issue().await?.is_none();
+        let (head, tip) = (self.head_of(&branch).await?, self.head_of(target).await?);
+        let tip =
+            tip.ok_or_else(|| HostError::NotFound(format!("the target branch {target} does not exist")))?;
+        let mut open = self.hosts.pull_requests(&self.remote).await?;
+        open.retain(|request| !request.is_fork && request.branch.starts_with(GitOrigin::AGENT_BRANCHES));
+        let round =
+            self.fingerprint(&json!([self.roles, arguments.change.base, arguments.change.tree]).to_string());
+        let mut landing = Landing { action: self, arguments, report, branch, target, tip, round, open };
+        match landing.find().await? {
+            Some(proposal) => {
+                let (number, ledger) = (proposal.request.number, Ledger::read(&proposal.body));
+                landing
+                    .advance(Pull { number, proposal, head: head.unwrap_or_default(), ledger }, is_wanted)
+                    .await
+            }
+            None if is_wanted => landing.begin(head).await,
+            None => Ok(ended(None, None)),
+        }
+    }
+
+    async fn head_of(&self, branch: &str) -> Result<Option<String>, HostError> {
+        let name = reference::of_branch(branch);
+        Ok(self.hosts.heads(&self.remote, &[&*name]).await?.refs.remove(&*name))
+    }
+
+    /// With an output, the worker knows that the call has left nothing in doubt.
+    fn paused(&self, message: &str) -> Failed {
+        Failed { output: json!({"done": false}), ..self.waiting(message.to_owned()) }
+    }
+}
+
+impl Landing<'_> {
+    async fn find(&self) -> Result<Option<Proposal>, Failed> {
+        let Action { hosts, remote, .. } = self.action;
+        let listed =
+            self.open.iter().find(|request| request.branch == self.branch && request.base == self.target);
+        let number = match listed {
+            Some(request) => Some(request.number),
+            None => hosts.find_proposal(remote, &self.branch, self.target).await?,
+        };
+        let Some(number) = number else { return Ok(None) };
+        let proposal = hosts.proposal(remote, number).await?;
+        // Any reader can propose the branch, and could then write its ledger. A GitHub App is no collaborator.
+        let author = &proposal.request.author;
+        if !author.ends_with("[bot]") && !hosts.may_write(remote, author).await? {
+            let message = format!(
+                "{author} has opened #{number} for this run's branch, without write access: start a new run"
+            );
+            return Err(Failed::new(HOST_REFUSED, message));
+        }
+        Ok(Some(proposal))
+    }
+
+    async fn advance(&mut self, mut pull: Pull, is_wanted: bool) -> Result<Value, Failed> {
+        if let Some(commit) = pull.proposal.merged_as.clone() {
+            return self.merged(pull, commit).await;
+        }
+        // After a push to the target, the host needs a moment to mark the pull request.
+        if pull.ledger.heads.contains(&pull.head) && self.contains(&self.tip, &pull.head).await? {
+            let commit = pull.head.clone();
+            return self.merged(pull, commit).await;
+        }
+        if !pull.proposal.is_open || !is_wanted {
+            return self.give_up(pull).await;
+        }
+        if pull.head.is_empty() {
+            return Err(self
+                .leave(pull, "its branch is deleted: restore it, or close the pull request")
+                .await);
+        }
+        if !pull.ledger.has_pushed(&self.round, &pull.head) {
+            return self.add_round(pull).await;
+        }
+        if !pull.ledger.heads.contains(&pull.head) {
+            // A forced push has dropped the agent's commit.
+            if !self.contains(&pull.head, &pull.ledger.commit).await? {
+                return Ok(self.take_in(&pull));
+            }
+            pull.ledger.adopt(pull.head.clone());
+        }
+        pull.ledger.merged_onto.take_if(|tip| *tip != self.tip);
+        self.follow(pull).await
+    }
+
+    /// The branch has the commit of this round.
+    async fn follow(&mut self, mut pull: Pull) -> Result<Value, Failed> {
+        let talk = Talk::read(self.action, &pull).await?;
+        let statuses =
+            self.action.hosts.commit_statuses(&self.action.remote, &pull.head, Some(pull.number)).await?;
+        let failure = self.failure(&pull, &statuses).await?;
+        let objection = talk.objection(&pull.head);
+        if failure.is_some() || talk.calls_agent() || objection.is_some() {
+            self.take_back(&mut pull).await?;
+        }
+        if failure.is_some() || talk.calls_agent() {
+            return self.give_back(pull, talk, failure).await;
+        }
+        match objection {
+            Some(cause) => Err(self.leave(pull, &cause).await),
+            None => self.queue(pull, talk, &statuses).await,
+        }
+    }
+
+    async fn give_back(&self, mut pull: Pull, talk: Talk, cause: Option<String>) -> Result<Value, Failed> {
+        let (feedback, given) = talk.into_feedback(self.action, cause).await?;
+        (pull.ledger.given, pull.ledger.entry, pull.ledger.is_handed_over) = (given, None, false);
+        self.save(&mut pull, "The agent is working on the feedback.").await?;
+        Ok(self.feedback(&pull, &feedback, pull.ledger.is_adopted))
+    }
+
+    /// `onto` always ends with the tip, so the next change has a base that the branch's history allows.
+    fn feedback(&self, pull: &Pull, text: &str, has_pushes: bool) -> Value {
+        let onto = if has_pushes { json!([pull.head, self.tip]) } else { json!([self.tip]) };
+        json!({"done": false, "merged": false, "commit": null, "number": pull.number, "feedback": text, "onto": onto})
+    }
+
+    async fn give_up(&self, mut pull: Pull) -> Result<Value, Failed> {
+        self.take_back(&mut pull).await?;
+        if pull.ledger.round != self.round {
+            self.answer_on(&pull).await?;
+        }
+        self.finish(&mut pull, "The pull request or its issue is closed, so the run has ended.").await;
+        Ok(ended(Some(pull.number), None))
+    }
+
+    /// A host that makes the commit does not compare the target, so a push can arrive after the node's check.
+    async fn merged(&self, mut pull: Pull, commit: String) -> Result<Value, Failed> {
+        let output = ended(Some(pull.number), Some(commit.as_str()));
+        if let Some(tested) = pull.ledger.merged_onto.clone().filter(|_| !pull.ledger.heads.contains(&commit))
+        {
+            let parent = self.action.hosts.first_parent(&self.action.remote, &commit).await?;
+            if parent.as_ref() != Some(&tested) {
+                let message = format!(
+                    "#{} is merged, but {} had moved from {tested:.12}, so the result is not the tested one: test \
+                     or revert {commit:.12}",
+                    pull.number, self.target
+                );
+                self.finish(&mut pull, &message).await;
+                return Err(Failed { output, ..Failed::new("MERGED_UNAPPROVED", message) });
+            }
+        }
+        self.action.remove_merged_branch(pull.number, &pull.proposal.request.sha).await;
+        self.finish(&mut pull, &format!("Merged as {commit}.")).await;
+        Ok(output)
+    }
+
+    /// Takes the pull request out of the host's queue, which would merge it over a new objection.
+    async fn take_back(&self, pull: &mut Pull) -> Result<(), Failed> {
+        if pull.ledger.is_handed_over {
+            let state =
+                self.action.hosts.host_queue(&self.action.remote, pull.number, QueueRequest::Leave).await?;
+            if let QueueState::Refused(cause) = state {
+                return Err(self
+                    .action
+                    .paused(&format!("#{} cannot leave the host's queue ({cause})", pull.number)));
+            }
+            pull.ledger.is_handed_over = false;
+        }
+        Ok(())
+    }
+
+    /// Waits without a place in the queue.
+    async fn leave(&self, mut pull: Pull, cause: &str) -> Failed {
+        pull.ledger.entry = None;
+        self.wait(pull, cause).await
+    }
+
+    async fn wait(&self, mut pull: Pull, cause: &str) -> Failed {
+        match self.save(&mut pull, &format!("This pull request waits, because {cause}.")).await {
+            Ok(()) => self.action.paused(&format!("#{} waits, because {cause}", pull.number)),
+            Err(failed) => failed,
+        }
+    }
+
+    /// The step has its result, even if the description keeps an older state.
+    async fn finish(&self, pull: &mut Pull, state: &str) {
+        pull.ledger.entry = None;
+        if let Err(failed) = self.save(pull, state).await {
+            tracing::warn!(number = pull.number, cause = %failed.error.message, "a description keeps its state");
+        }
+    }
+
+    /// Writes the ledger and the state that people see, unless the description has both.
+    async fn save(&self, pull: &mut Pull, state: &str) -> Result<(), Failed> {
+        let Some(body) = pull.ledger.write(&pull.proposal.body, &one_line(state, STATE_CHARS_MAX))? else {
+            return Ok(());
+        };
+        self.action.check_wanted()?;
+        let title = &pull.proposal.request.title;
+        let draft =
+            Draft { number: Some(pull.number), branch: &self.branch, base: self.target, title, body: &body };
+        self.action.hosts.propose(&self.action.remote, draft).await?;
+        pull.proposal.body = body;
+        Ok(())
+    }
+
+    /// Asks the worker for a commit. Its next call has the result.
+    async fn order(&self, order: CommitOrder) -> Result<Value, Failed> {
+        let author = self.action.hosts.author(&self.action.remote).await?;
+        let mut output = json!({});
+        output[CommitOrder::OUTPUT] = json!(CommitOrder { author, ..order });
+        Ok(output)
+    }
+
+    async fn contains(&self, sha: &str, ancestor: &str) -> Result<bool, HostError> {
+        self.action.hosts.contains(&self.action.remote, sha, ancestor).await
+    }
+
+    /// A base that the target lacks would bring along commits that the diff does not show.
+    async fn check_base(&self, base: &str) -> Result<(), Failed> {
+        if self.contains(&self.tip, base).await? {
+            return Ok(());
+        }
+        let message = format!(
+            "the change builds on {base:.12}, which is not in the history of {}: check out no other commit. After a \
+             forced push, start a new run",
+            self.target
+        );
+        Err(Failed::new("BASE_MOVED", message))
+    }
+}
+
+fn ended(number: Option<u64>, commit: Option<&str>) -> Value {
+    json!({"done": true, "merged": commit.is_some(), "commit": commit, "number": number, "feedback": "", "onto": null})
+}
+
+fn cut(text: &str, bytes_max: usize) -> String {
+    let note = if text.len() > bytes_max { "\n[cut]" } else { "" };
+    format!("{}{note}", &text[..text.floor_char_boundary(bytes_max)])
+}

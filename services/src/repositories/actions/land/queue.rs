@@ -1,0 +1,237 @@
+//! The merge queue. The first approved pull request gets the target merged into its branch, where its tests run again.
+//! Only a green head that contains the tip is merged, so the order of the queue saves tests but decides nothing else.
+
+use std::time::Duration;
+
+use orc_api::repo_actions::{HOST_UNAVAILABLE, LAND, MERGE_REFUSED};
+use orc_domain::{State, TaskId, Token};
+use orc_internal::{
+    commit_order::CommitOrder,
+    git_host::{CommitStatus, Merge, MergeMethod, MergeResult, QueueRequest, QueueState, SentState},
+};
+use serde_json::Value;
+use tokio::time::sleep;
+
+use super::{
+    super::{Failed, readiness::names_in},
+    Landing, Pull,
+    ledger::{Entry, Ledger},
+    talk::Talk,
+};
+
+/// A pull request whose tests take longer no longer delays the others.
+const PLACE_MS: u64 = 3_600_000;
+/// Each of these costs a call to the host. The nearest ones are read.
+const OLDER_MAX: usize = 50;
+const TURN_PAUSE: Duration = Duration::from_millis(100);
+const TURN_PAUSES_MAX: usize = 100;
+const IN_HOST_QUEUE: &str = "it is in the host's merge queue";
+const LAGGING: &str = "the host has not read its newest commit yet";
+const TIP_MOVED: &str = "its target has just moved";
+
+impl Landing<'_> {
+    /// The pull request is approved, and has no red status.
+    pub(super) async fn queue(
+        &mut self,
+        mut pull: Pull,
+        talk: Talk,
+        statuses: &[CommitStatus],
+    ) -> Result<Value, Failed> {
+        let action = self.action;
+        let place = action.hosts.host_queue(&action.remote, pull.number, QueueRequest::Read).await?;
+        if place == QueueState::Inside {
+            pull.ledger.is_handed_over = true;
+            return Err(self.leave(pull, IN_HOST_QUEUE).await);
+        }
+        if place == QueueState::Outside && pull.ledger.is_handed_over {
+            return self.ejected(pull, talk).await;
+        }
+        if let Some(names) = names_in(statuses, &[SentState::Cancelled]) {
+            return Err(self
+                .leave(pull, &format!("{names} has ended without a verdict: run it again"))
+                .await);
+        }
+        if let Some(names) = names_in(statuses, &[SentState::Pending]) {
+            return Err(self.wait(pull, &format!("it has no result of {names} yet")).await);
+        }
+        if pull.proposal.request.sha != pull.head {
+            return Err(self.wait(pull, LAGGING).await);
+        }
+        self.check_base(&pull.ledger.base).await?;
+        let is_current = self.contains(&pull.head, &self.tip).await?;
+        if !is_current && place == QueueState::Absent {
+            return self.update(pull, talk).await;
+        }
+        if let Some(cause) = self.missing_result(&pull, statuses, is_current).await? {
+            return Err(self.wait(pull, &cause).await);
+        }
+        if place == QueueState::Absent { self.merge(pull).await } else { self.hand_over(pull, talk).await }
+    }
+
+    async fn hand_over(&self, mut pull: Pull, talk: Talk) -> Result<Value, Failed> {
+        self.action.check_wanted()?;
+        let request = QueueRequest::Enter(&pull.head);
+        let state = self.action.hosts.host_queue(&self.action.remote, pull.number, request).await?;
+        pull.ledger.is_handed_over = state == QueueState::Inside;
+        let cause = if let QueueState::Refused(cause) = state { cause } else { IN_HOST_QUEUE.to_owned() };
+        // The host's queue does not take a pull request with a conflict.
+        if !pull.ledger.is_handed_over && pull.proposal.obstacle.as_deref() == Some("dirty") {
+            let cause = self.conflict(&[]);
+            return self.give_back(pull, talk, Some(cause)).await;
+        }
+        Err(self.leave(pull, &cause).await)
+    }
+
+    async fn ejected(&self, pull: Pull, talk: Talk) -> Result<Value, Failed> {
+        // A merge also takes a pull request out of the queue.
+        let proposal = self.action.hosts.proposal(&self.action.remote, pull.number).await?;
+        if !proposal.is_open {
+            return Err(self.action.paused(&format!("#{} has left the host's merge queue", pull.number)));
+        }
+        let cause = format!(
+            "The host's merge queue has removed the pull request. The newest commit of {} is now merged into your \
+             folder. Resolve any conflict markers, run the tests, and fix the failures.",
+            self.target
+        );
+        self.give_back(pull, talk, Some(cause)).await
+    }
+
+    /// Merges the tip into the branch, once no older pull request is in the queue.
+    async fn update(&mut self, mut pull: Pull, talk: Talk) -> Result<Value, Failed> {
+        let now = self.action.cluster.now().0;
+        let entry = self.action.runs.first().map(|run| Entry { run: run.id, until: now + PLACE_MS });
+        let is_fresh = pull.ledger.entry.is_some_and(|own| self.holds_place(own, now + PLACE_MS / 2));
+        if !is_fresh {
+            pull.ledger.entry = entry;
+        }
+        let parents = vec![pull.head.clone(), self.tip.clone()];
+        if self.report.parents != parents {
+            if self.is_behind_others(pull.number, now).await? {
+                return Err(self.wait(pull, "an older pull request is ahead of it in the merge queue").await);
+            }
+            let message = format!("Merge {} into {}", self.target, self.branch);
+            return self
+                .order(CommitOrder { parents, is_merge: true, author: None, seconds: now / 1000, message })
+                .await;
+        }
+        let Some(commit) = self.take_built(&parents) else {
+            let cause = self.conflict(&self.report.conflicts);
+            return self.give_back(pull, talk, Some(cause)).await;
+        };
+        pull.ledger.heads.push(commit.sha.clone());
+        (pull.ledger.base, pull.ledger.entry) = (self.tip.clone(), entry);
+        Err(self.add_commit(pull, commit).await)
+    }
+
+    fn conflict(&self, paths: &[String]) -> String {
+        let place = if paths.is_empty() { String::new() } else { format!(" in {}", paths.join(", ")) };
+        format!(
+            "The pull request conflicts with {}{place}. That branch is now merged into your folder. Resolve the \
+             conflict markers, and keep the intent of both sides.",
+            self.target
+        )
+    }
+
+    async fn is_behind_others(&self, own: u64, now: u64) -> Result<bool, Failed> {
+        for number in self.older_than(own) {
+            let proposal = self.action.hosts.proposal(&self.action.remote, number).await?;
+            let entry = Ledger::read(&proposal.body).entry;
+            if proposal.is_open && entry.is_some_and(|entry| self.holds_place(entry, now)) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    fn older_than(&self, own: u64) -> Vec<u64> {
+        let older = self.open.iter().filter(|request| request.number < own && request.base == self.target);
+        let mut numbers: Vec<u64> = older.map(|request| request.number).collect();
+        numbers.sort_unstable();
+        numbers.into_iter().rev().take(OLDER_MAX).collect()
+    }
+
+    fn holds_place(&self, entry: Entry, at_ms: u64) -> bool {
+        at_ms < entry.until && self.action.cluster.run(&entry.run).is_some_and(|run| run.ended_at.is_none())
+    }
+
+    /// The head contains the tip, so each method gives the tested tree.
+    async fn merge(&self, mut pull: Pull) -> Result<Value, Failed> {
+        let action = self.action;
+        self.await_turn().await?;
+        let methods = match self.arguments.method {
+            Some(method) => vec![method],
+            None => vec![MergeMethod::FastForward, MergeMethod::Merge, MergeMethod::Squash],
+        };
+        let mut causes = Vec::new();
+        for method in methods {
+            if method != MergeMethod::FastForward && pull.ledger.merged_onto.is_none() {
+                pull.ledger.merged_onto = Some(self.tip.clone());
+                self.save(&mut pull, "The host is merging this pull request.").await?;
+            }
+            self.check_tip().await?;
+            action.check_wanted()?;
+            let merge = Merge { proposal: &pull.proposal, commit: &pull.head, parent: &self.tip, method };
+            let result = action.hosts.merge(&action.remote, merge).await?;
+            match result {
+                MergeResult::Merged => return self.confirm(pull, method).await,
+                MergeResult::MethodRefused(cause) => causes.push(cause),
+                MergeResult::Pending(cause) => return Err(self.leave(pull, &cause).await),
+                MergeResult::Refused(cause) => return Err(self.wait(pull, &cause).await),
+            }
+        }
+        // A fast-forward is also refused if it loses a race.
+        self.check_tip().await?;
+        let message = format!(
+            "#{} cannot be merged ({}): allow a `method` on the host",
+            pull.number,
+            causes.join("; ")
+        );
+        self.finish(&mut pull, &message).await;
+        Err(Failed::new(MERGE_REFUSED, message))
+    }
+
+    async fn confirm(&self, pull: Pull, method: MergeMethod) -> Result<Value, Failed> {
+        let commit = match method {
+            MergeMethod::FastForward => Some(pull.head.clone()),
+            MergeMethod::Merge | MergeMethod::Squash => {
+                self.action.hosts.proposal(&self.action.remote, pull.number).await?.merged_as
+            }
+        };
+        let commit =
+            commit.ok_or_else(|| Failed::new(HOST_UNAVAILABLE, "the host has not finished the merge"))?;
+        self.merged(pull, commit).await
+    }
+
+    async fn check_tip(&self) -> Result<(), Failed> {
+        let tip = self.action.head_of(self.target).await?;
+        if tip.as_ref() == Some(&self.tip) { Ok(()) } else { Err(self.action.paused(TIP_MOVED)) }
+    }
+
+    /// A host that makes the commit does not compare the tip, so two landings must not merge at once. Each waits for
+    /// the attempts with a lower fencing token. It then reads the tip again.
+    async fn await_turn(&self) -> Result<(), Failed> {
+        let (cluster, repo_id) = (self.action.cluster, self.action.git.repo_id);
+        let own = self.action.task.assignment.as_ref().map(|assignment| assignment.token).unwrap_or_default();
+        let found = cluster.inspect(move |state: &State| earlier_attempts(state, repo_id, own)).await;
+        let mut earlier =
+            found.map_err(|error| Failed::new(HOST_UNAVAILABLE, format!("the node cannot read: {error}")))?;
+        for _ in 0..TURN_PAUSES_MAX {
+            earlier.retain(|(id, token)| cluster.task(id).is_some_and(|task| task.is_current(*token)));
+            if earlier.is_empty() {
+                return Ok(());
+            }
+            sleep(TURN_PAUSE).await;
+        }
+        Err(self.action.paused("another landing of the repository is busy"))
+    }
+}
+
+fn earlier_attempts(state: &State, repo_id: u64, own: Token) -> Vec<(TaskId, Token)> {
+    let attempt = |id: &TaskId| {
+        let task = state.tasks.get(id).filter(|task| &*task.action == LAND)?;
+        let git = state.runs.get(&id.step()?.0)?.origin.repository_file()?;
+        let token = task.assignment.as_ref()?.token;
+        (git.repo_id == repo_id && token < own).then_some((*id, token))
+    };
+    state.running().values().flatten().filter_map(attempt).collect()
+}

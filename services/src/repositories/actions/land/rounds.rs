@@ -1,0 +1,172 @@
+//! Puts the change of a round on the branch. The first one opens the pull request, and each later one adds a commit.
+
+use orc_domain::Role;
+use orc_internal::{
+    commit_order::CommitOrder,
+    git_host::{Draft, HostError, Push, Thread},
+    json_text,
+};
+use serde_json::Value;
+
+use super::{
+    super::{BuiltCommit, Failed, marked, marker, pull_request::TITLE_CHARS_MAX},
+    Landing, Pull, cut, ended,
+    ledger::{Ledger, defused},
+};
+
+const ANSWER_BYTES_MAX: usize = 40_000;
+const TITLE_DEFAULT: &str = "Apply an agent's change";
+const NEW_COMMIT: &str = "it has a new commit";
+
+impl Landing<'_> {
+    /// `head` is set if an earlier attempt has pushed the branch, but has opened no pull request.
+    pub(super) async fn begin(&mut self, head: Option<String>) -> Result<Value, Failed> {
+        let action = self.action;
+        if let Some(other) = self.open.iter().find(|request| request.branch == self.branch) {
+            let message = format!(
+                "#{} no longer targets {}: change it back, and retry the run",
+                other.number, self.target
+            );
+            return Err(Failed::new("BASE_MOVED", message));
+        }
+        action.check_publishable().await?;
+        if self.arguments.change.files.is_empty() {
+            if let Some(number) = action.own_issue() {
+                self.post_answer(Thread::Issue(number)).await?;
+            }
+            return Ok(ended(None, None));
+        }
+        let (base, title) = (self.arguments.change.base.clone(), self.title());
+        self.check_base(&base).await?;
+        let parents = vec![base.clone()];
+        let Some(commit) = self.take_built(&parents) else {
+            // The retries of a run share this time, and so build the same commit.
+            let seconds = action.runs.last().map_or(0, |top| top.age().at.0 / 1000);
+            return self
+                .order(CommitOrder { parents, is_merge: false, author: None, seconds, message: title })
+                .await;
+        };
+        let ledger = Ledger::default().with_round(&self.round, &commit.sha, &base, None);
+        match head {
+            None => self.push(None, commit).await?,
+            Some(head) if head == commit.sha => {}
+            Some(head) => {
+                let message = format!(
+                    "{} has another commit, {head:.12}: delete that branch, and retry the run",
+                    self.branch
+                );
+                return Err(Failed::new("HEAD_MOVED", message));
+            }
+        }
+        let closes = action.own_issue().map(|number| format!("Closes #{number}\n\n")).unwrap_or_default();
+        let text = format!("{closes}{}", self.answer());
+        let body =
+            ledger.write(&text, &format!("This pull request waits, because {NEW_COMMIT}."))?.unwrap_or(text);
+        action.check_wanted()?;
+        let draft =
+            Draft { number: None, branch: &self.branch, base: self.target, title: &title, body: &body };
+        let (_, url) = action.hosts.propose(&action.remote, draft).await?;
+        Err(action.paused(&format!("the pull request is open at {url}")))
+    }
+
+    /// The new commit gets the change's tree as it is. It would undo any commit that the workspace has not taken in.
+    pub(super) async fn add_round(&mut self, mut pull: Pull) -> Result<Value, Failed> {
+        let change = &self.arguments.change;
+        let is_later =
+            self.action.roles.iter().any(|role| matches!(role, Role::Round { index, .. } if *index > 0));
+        if is_later && change.parents.is_empty() && pull.ledger.round != self.round {
+            return Err(Failed::invalid(
+                "the change has not taken in the last round's commits: pass that round's `onto` to `change.onto`",
+            ));
+        }
+        let base = change.base.clone();
+        self.check_base(&base).await?;
+        if !pull.ledger.is_own(&pull.head) && !change.parents.contains(&pull.head) {
+            return Ok(self.take_in(&pull));
+        }
+        if !pull.ledger.base.is_empty() && !self.contains(&base, &pull.ledger.base).await? {
+            self.check_base(&pull.ledger.base).await?;
+            return Ok(self.take_in(&pull));
+        }
+        self.action.check_publishable().await?;
+        let mut parents = vec![pull.head.clone()];
+        if !self.contains(&pull.head, &base).await? {
+            parents.push(base.clone());
+        }
+        let Some(commit) = self.take_built(&parents) else {
+            let (seconds, message) =
+                (self.action.task.created_at.0 / 1000, format!("Revise: {}", self.title()));
+            return self
+                .order(CommitOrder { parents, is_merge: false, author: None, seconds, message })
+                .await;
+        };
+        self.answer_on(&pull).await?;
+        pull.ledger =
+            pull.ledger.clone().with_round(&self.round, &commit.sha, &base, Some(pull.head.clone()));
+        Err(self.add_commit(pull, commit).await)
+    }
+
+    /// Saves the ledger, which must list the commit, and pushes. The landing then waits for the commit's tests.
+    pub(super) async fn add_commit(&self, pull: Pull, commit: BuiltCommit) -> Failed {
+        let head = pull.head.clone();
+        let waiting = self.wait(pull, NEW_COMMIT).await;
+        // Only a wait has an output. Without one, the ledger is not saved.
+        if waiting.output.is_null() {
+            return waiting;
+        }
+        self.push(Some(head.as_str()), commit).await.err().unwrap_or(waiting)
+    }
+
+    pub(super) fn take_in(&self, pull: &Pull) -> Value {
+        let text = "The pull request has commits that your last change lacks. They are now merged into your folder. \
+            Resolve any conflict markers, and keep the intent of both sides.";
+        self.feedback(pull, text, true)
+    }
+
+    /// The worker's commit is void if a branch has moved since its order.
+    pub(super) fn take_built(&mut self, parents: &[String]) -> Option<BuiltCommit> {
+        if self.report.parents == parents { self.report.commit.take() } else { None }
+    }
+
+    async fn push(&self, old: Option<&str>, commit: BuiltCommit) -> Result<(), Failed> {
+        self.action.check_wanted()?;
+        let BuiltCommit { sha, pack } = commit;
+        let push = Push { branch: &self.branch, old, new: &sha, pack };
+        let Err(error) = self.action.hosts.push(&self.action.remote, push).await else { return Ok(()) };
+        if matches!(error, HostError::Invalid(_)) {
+            let head = self.action.head_of(&self.branch).await?;
+            if head.as_deref() != old {
+                return Err(self.action.paused("the branch has moved during the push"));
+            }
+        }
+        Err(error.into())
+    }
+
+    pub(super) async fn answer_on(&self, pull: &Pull) -> Result<(), Failed> {
+        self.post_answer(Thread::PullRequest(pull.number)).await
+    }
+
+    async fn post_answer(&self, thread: Thread) -> Result<(), Failed> {
+        let (action, answer, marker) = (self.action, self.answer(), marker(&self.round));
+        if answer.is_empty() || !action.hosts.comments(&action.remote, thread, &marker).await?.is_empty() {
+            return Ok(());
+        }
+        action.check_wanted()?;
+        action.hosts.add_comment(&action.remote, thread, &marked(&answer, &marker)).await?;
+        Ok(())
+    }
+
+    fn answer(&self) -> String {
+        cut(&defused(self.arguments.body.trim()), ANSWER_BYTES_MAX)
+    }
+
+    /// The default is the issue's title at the time of its label.
+    fn title(&self) -> String {
+        let trigger = self.action.runs.last().and_then(|top| top.origin.trigger.as_ref());
+        let trigger: Value =
+            trigger.and_then(|text| json_text::parse_stored(text.as_str()).ok()).unwrap_or_default();
+        let titles = [self.arguments.title.as_deref(), trigger["issue"]["title"].as_str()];
+        let line = titles.into_iter().flatten().find_map(|title| title.trim().lines().next());
+        line.unwrap_or(TITLE_DEFAULT).chars().take(TITLE_CHARS_MAX).collect()
+    }
+}

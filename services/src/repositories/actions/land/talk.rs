@@ -1,0 +1,359 @@
+//! Reads the reviews and comments of a pull request. Only writers count, and the token's own account counts only with
+//! a blocking review.
+
+use std::collections::BTreeMap;
+
+use orc_internal::git_host::{Comment, HostError, LineComment, Review, ReviewVerdict, Thread};
+use sha2::{Digest, Sha256};
+
+use super::{super::Action, Pull, cut, ledger::Ledger};
+
+const COMMAND: &str = "/orc";
+/// `repo.review` puts this into a review that the agent must answer.
+const BLOCKING: &str = "<!-- orc:blocking -->";
+/// After this many blocking reviews, a person decides.
+const BLOCKS_MAX: usize = 2;
+/// An agent could search for a commit with a shorter prefix.
+const DIGITS_MIN: usize = 12;
+/// Each of these costs a call to the host.
+const AUTHORS_MAX: usize = 50;
+const REMARK_BYTES_MAX: usize = 8_000;
+/// Further remarks stay for the next round.
+const FEEDBACK_BYTES_MAX: usize = 48_000;
+
+/// Whether each account that was looked up may write.
+type Rights = BTreeMap<String, bool>;
+
+#[derive(Default)]
+struct Discussion {
+    /// The author of the pull request, which is the token's account.
+    own: String,
+    reviews: Vec<Review>,
+    lines: Vec<LineComment>,
+    comments: Vec<Comment>,
+}
+
+pub(super) struct Talk {
+    is_approved: bool,
+    /// The account that has requested changes.
+    veto: Option<String>,
+    /// The remarks that no earlier feedback had, including those of strangers.
+    news: Vec<Remark>,
+    rights: Rights,
+}
+
+struct Remark {
+    key: u32,
+    author: String,
+    /// Follows the author's name, such as `on src/a.py, line 7`.
+    context: String,
+    body: String,
+    /// Whether it starts a round if its author may write.
+    is_call: bool,
+}
+
+impl Talk {
+    pub(super) async fn read(action: &Action<'_>, pull: &Pull) -> Result<Talk, HostError> {
+        let (hosts, remote) = (action.hosts, &action.remote);
+        let reviews = hosts.reviews(remote, pull.number).await?;
+        let comments = hosts.comments(remote, Thread::PullRequest(pull.number), "").await?;
+        let is_silent = reviews.is_empty() && comments.is_empty();
+        let lines = if is_silent { Vec::new() } else { hosts.line_comments(remote, pull.number).await? };
+        let discussion = Discussion { own: pull.proposal.request.author.clone(), reviews, lines, comments };
+        let mut rights = discussion.known_rights();
+        look_up(action, discussion.deciders(), &mut rights).await?;
+        Ok(discussion.into_talk(&pull.ledger, rights))
+    }
+
+    pub(super) fn calls_agent(&self) -> bool {
+        self.news.iter().any(|remark| remark.is_call && may_write(&self.rights, &remark.author))
+    }
+
+    /// Why the reviews do not allow the merge.
+    pub(super) fn objection(&self, head: &str) -> Option<String> {
+        match &self.veto {
+            Some(author) => Some(format!("{author} has requested changes, and has not approved since")),
+            None if self.is_approved => None,
+            None => Some(format!(
+                "it needs a writer's approving review, or the comment `{COMMAND} merge {head:.12}`"
+            )),
+        }
+    }
+
+    /// Returns the text for the agent, and the keys of its remarks.
+    pub(super) async fn into_feedback(
+        mut self,
+        action: &Action<'_>,
+        cause: Option<String>,
+    ) -> Result<(String, Vec<u32>), HostError> {
+        let authors: Vec<String> = self.news.iter().map(|remark| remark.author.clone()).collect();
+        look_up(action, authors, &mut self.rights).await?;
+        Ok(self.feedback(cause))
+    }
+
+    fn feedback(&self, cause: Option<String>) -> (String, Vec<u32>) {
+        let mut text =
+            cause.unwrap_or_else(|| "The pull request has new comments. Address each of them.".to_owned());
+        let mut keys = Vec::new();
+        for Remark { key, author, context, body, .. } in &self.news {
+            if may_write(&self.rights, author) && (keys.is_empty() || text.len() < FEEDBACK_BYTES_MAX) {
+                let remark = cut(&format!("{author} {context}:\n{}", body.trim()), REMARK_BYTES_MAX);
+                text.push_str(&format!("\n\n{}", remark.trim_end_matches(['\n', ':'])));
+                keys.push(*key);
+            }
+        }
+        (text, keys)
+    }
+}
+
+impl Discussion {
+    /// Of the own account, only blocking reviews become remarks.
+    fn known_rights(&self) -> Rights {
+        let official = self.reviews.iter().filter(|review| review.is_official).map(|review| &review.author);
+        official.chain([&self.own]).map(|author| (author.clone(), true)).collect()
+    }
+
+    /// The accounts whose rights decide the next step.
+    fn deciders(&self) -> Vec<String> {
+        let decides = |review: &&Review| review.verdict != ReviewVerdict::Commented || has_call(&review.body);
+        let reviews = self.reviews.iter().filter(decides).map(|review| &review.author);
+        let lines = self.lines.iter().filter(|line| has_call(&line.body)).map(|line| &line.author);
+        let comments = self.comments.iter().filter(|comment| commands(&comment.body).next().is_some());
+        reviews.chain(lines).chain(comments.map(|comment| &comment.author)).cloned().collect()
+    }
+
+    fn into_talk(self, ledger: &Ledger, rights: Rights) -> Talk {
+        let counts = |author: &str| author != self.own && may_write(&rights, author);
+        let mut verdicts = BTreeMap::new();
+        for review in self.reviews.iter().filter(|review| review.verdict != ReviewVerdict::Commented) {
+            verdicts.insert(review.author.as_str(), review);
+        }
+        // An account beyond the limit may be a writer.
+        let vetoes: Vec<&str> = verdicts
+            .values()
+            .filter(|review| review.verdict == ReviewVerdict::ChangesRequested)
+            .map(|review| review.author.as_str())
+            .filter(|author| counts(author) || !rights.contains_key(*author))
+            .collect();
+        let has_review = verdicts.values().any(|review| {
+            let is_of_head = review.commit.as_ref().is_some_and(|commit| ledger.heads.contains(commit));
+            review.verdict == ReviewVerdict::Approved && is_of_head && counts(&review.author)
+        });
+        let has_command = self
+            .comments
+            .iter()
+            .any(|comment| counts(&comment.author) && names_head(&comment.body, &ledger.heads));
+        let mut news = self.remarks(&vetoes);
+        news.extend(self.blocking(ledger));
+        news.retain(|remark| !ledger.seen.contains(&remark.key));
+        let veto = vetoes.first().map(|author| (*author).to_owned());
+        Talk { is_approved: has_review || has_command, veto, news, rights }
+    }
+
+    /// While a veto stands, each new line comment of its author starts a round.
+    fn remarks(&self, vetoes: &[&str]) -> Vec<Remark> {
+        let mut all = Vec::new();
+        for review in self.reviews.iter().filter(|review| review.verdict != ReviewVerdict::Dismissed) {
+            let is_veto =
+                review.verdict == ReviewVerdict::ChangesRequested && vetoes.contains(&review.author.as_str());
+            if is_veto || !review.body.trim().is_empty() {
+                let context = if is_veto { "has requested changes" } else { "has reviewed" };
+                all.push(of_review(review, context, is_veto || has_call(&review.body)));
+            }
+        }
+        for line in &self.lines {
+            all.push(of_line(line, has_call(&line.body) || vetoes.contains(&line.author.as_str())));
+        }
+        for comment in &self.comments {
+            let is_listed = self.lines.iter().any(|line| line.id == comment.id && line.body == comment.body);
+            let is_merge = commands(&comment.body).next().is_some() && !has_call(&comment.body);
+            if !is_listed && !is_merge {
+                all.push(of_comment(comment, has_call(&comment.body)));
+            }
+        }
+        all.retain(|remark| remark.author != self.own);
+        all
+    }
+
+    /// The new blocking reviews of the current commit, with their line comments. On GitLab, they are comments.
+    fn blocking(&self, ledger: &Ledger) -> Vec<Remark> {
+        let blocks = |author: &str, body: &str| author == self.own && body.contains(BLOCKING);
+        let mut all = Vec::new();
+        for review in self.reviews.iter().filter(|review| blocks(&review.author, &review.body)) {
+            let is_of_head = review.commit.as_ref().is_none_or(|commit| ledger.heads.contains(commit));
+            all.push(of_review(
+                review,
+                "has reviewed",
+                is_of_head && review.verdict != ReviewVerdict::Dismissed,
+            ));
+        }
+        let comments = self.comments.iter().filter(|comment| blocks(&comment.author, &comment.body));
+        all.extend(comments.map(|comment| of_comment(comment, true)));
+        let seen_count = all.iter().filter(|remark| ledger.seen.contains(&remark.key)).count();
+        all.retain(|remark| remark.is_call && seen_count < BLOCKS_MAX && !ledger.seen.contains(&remark.key));
+        let belongs = |line: &&LineComment| {
+            line.author == self.own
+                && all.iter().any(|remark| line.review_body.as_ref().is_none_or(|body| *body == remark.body))
+        };
+        let lines: Vec<Remark> = self.lines.iter().filter(belongs).map(|line| of_line(line, false)).collect();
+        all.extend(lines);
+        all
+    }
+}
+
+async fn look_up(action: &Action<'_>, authors: Vec<String>, rights: &mut Rights) -> Result<(), HostError> {
+    let count_max = rights.len() + AUTHORS_MAX;
+    for author in authors {
+        let is_known = rights.contains_key(&author) || rights.len() >= count_max;
+        if is_known {
+            continue;
+        }
+        let is_writer = action.hosts.may_write(&action.remote, &author).await?;
+        rights.insert(author, is_writer);
+    }
+    Ok(())
+}
+
+fn may_write(rights: &Rights, author: &str) -> bool {
+    rights.get(author) == Some(&true)
+}
+
+/// The words of each line that begins with the command, without the command itself.
+fn commands(body: &str) -> impl Iterator<Item = Vec<&str>> {
+    body.lines().filter_map(|line| {
+        let mut words = line.split_whitespace();
+        (words.next() == Some(COMMAND)).then(|| words.collect::<Vec<&str>>())
+    })
+}
+
+/// `/orc merge` is no request to the agent, unless a sentence follows.
+fn has_call(body: &str) -> bool {
+    commands(body).any(|words| !matches!(words.as_slice(), ["merge"] | ["merge", _]))
+}
+
+fn names_head(body: &str, heads: &[String]) -> bool {
+    commands(body).any(|words| match words.as_slice() {
+        ["merge", digits] => digits.len() >= DIGITS_MIN && heads.iter().any(|head| head.starts_with(*digits)),
+        _ => false,
+    })
+}
+
+/// A review has no id.
+fn of_review(review: &Review, context: &str, is_call: bool) -> Remark {
+    let Review { author, commit, body, .. } = review;
+    let key = key_of(&format!("{author} {} {body}", commit.as_deref().unwrap_or_default()));
+    Remark { key, author: author.clone(), context: context.to_owned(), body: body.clone(), is_call }
+}
+
+fn of_line(comment: &LineComment, is_call: bool) -> Remark {
+    let LineComment { id, author, body, path, line, .. } = comment;
+    let context = line.map_or_else(|| format!("on {path}"), |line| format!("on {path}, line {line}"));
+    Remark {
+        key: key_of(&format!("line {id}")),
+        author: author.clone(),
+        context,
+        body: body.clone(),
+        is_call,
+    }
+}
+
+fn of_comment(comment: &Comment, is_call: bool) -> Remark {
+    let Comment { id, author, body, .. } = comment;
+    let (key, context) = (key_of(&format!("comment {id}")), "has commented".to_owned());
+    Remark { key, author: author.clone(), context, body: body.clone(), is_call }
+}
+
+fn key_of(identity: &str) -> u32 {
+    let digest = Sha256::digest(identity);
+    u32::from_be_bytes([digest[0], digest[1], digest[2], digest[3]])
+}
+
+#[cfg(test)]
+mod tests {
+    use orc_api::Timestamp;
+
+    use super::*;
+
+    const HEAD: &str = "0123456789abcdef";
+
+    fn review(author: &str, verdict: ReviewVerdict, commit: Option<&str>, body: &str) -> Review {
+        let (author, body, commit) = (author.to_owned(), body.to_owned(), commit.map(str::to_owned));
+        Review { author, verdict, commit, body, is_official: false }
+    }
+
+    /// `bot` is the own account, `ann` may write, and `guest` may not.
+    fn talk(reviews: Vec<Review>, comments: &[(&str, &str)], seen: &[u32]) -> Talk {
+        let mut discussion = Discussion { own: "bot".to_owned(), reviews, ..Discussion::default() };
+        for (id, (author, body)) in (1..).zip(comments.iter().copied()) {
+            discussion.comments.push(Comment {
+                id,
+                author: author.to_owned(),
+                body: body.to_owned(),
+                at: Timestamp(0),
+            });
+        }
+        let mut rights = discussion.known_rights();
+        rights.extend([("ann".to_owned(), true), ("guest".to_owned(), false)]);
+        let ledger = Ledger { heads: vec![HEAD.to_owned()], seen: seen.to_vec(), ..Ledger::default() };
+        discussion.into_talk(&ledger, rights)
+    }
+
+    #[test]
+    fn only_a_writer_approves_and_only_the_current_commit() {
+        for (author, commit, approves) in [
+            ("ann", Some(HEAD), true),
+            ("ann", Some("older"), false),
+            ("ann", None, false),
+            ("guest", Some(HEAD), false),
+            ("bot", Some(HEAD), false),
+        ] {
+            let reviews = vec![review(author, ReviewVerdict::Approved, commit, "")];
+            assert_eq!(talk(reviews, &[], &[]).objection(HEAD).is_none(), approves, "{author} {commit:?}");
+        }
+        for (author, body, approves) in [
+            ("ann", "Fine.\r\n/orc merge 0123456789ab\r\n", true),
+            ("ann", "/orc merge 0123456", false),
+            ("ann", "/orc merge", false),
+            ("ann", "> /orc merge 0123456789ab", false),
+            ("guest", "/orc merge 0123456789ab", false),
+            ("bot", "/orc merge 0123456789ab", false),
+        ] {
+            let talk = talk(Vec::new(), &[(author, body)], &[]);
+            assert_eq!(
+                (talk.objection(HEAD).is_none(), talk.calls_agent()),
+                (approves, false),
+                "{author} {body}"
+            );
+        }
+    }
+
+    #[test]
+    fn feedback_has_each_remark_of_a_writer_once() {
+        let veto = || vec![review("ann", ReviewVerdict::ChangesRequested, Some(HEAD), "Rename it")];
+        let comments = [("guest", "/orc leak"), ("bot", "/orc again"), ("ann", "And test it")];
+        assert!(!talk(Vec::new(), &comments, &[]).calls_agent());
+
+        let first = talk(veto(), &comments, &[]);
+        let (text, keys) = first.feedback(Some("Red.".to_owned()));
+        assert!(first.calls_agent());
+        assert_eq!(text, "Red.\n\nann has requested changes:\nRename it\n\nann has commented:\nAnd test it");
+
+        let second = talk(veto(), &comments, &keys);
+        assert!(
+            !second.calls_agent() && second.objection(HEAD).unwrap().contains("ann has requested changes")
+        );
+    }
+
+    #[test]
+    fn the_third_blocking_review_is_left_to_a_person() {
+        let (mut reviews, mut seen) =
+            (vec![review("bot", ReviewVerdict::Commented, Some("older"), BLOCKING)], Vec::new());
+        assert!(!talk(reviews.clone(), &[], &seen).calls_agent());
+        for (count, calls) in [(1, true), (2, true), (3, false)] {
+            reviews.push(review("bot", ReviewVerdict::Commented, Some(HEAD), &format!("{count} {BLOCKING}")));
+            let talk = talk(reviews.clone(), &[], &seen);
+            assert_eq!(talk.calls_agent(), calls, "{count}");
+            seen.extend(talk.feedback(None).1);
+        }
+    }
+}
