@@ -38,8 +38,17 @@ async function connectGitea(t, cluster, files) {
     branchOf: async (number) => (await repository.call("GET", `/pulls/${number}`)).head.ref,
     hasBranch: async (name) => (await repository.git("ls-remote", "origin", `refs/heads/${name}`)) !== "",
     setStatus: (sha, state) => repository.call("POST", `/statuses/${sha}`, { context: "other", state }),
-    review: (number, author, isVeto) =>
-      repository.call("POST", `/pulls/${number}/reviews`, { event: isVeto ? "REQUEST_CHANGES" : "APPROVED", body: "Read" }, reviewers[author]),
+    review(number, author, isVeto, { commit, body = "Read", lines = [] } = {}) {
+      const event = { true: "REQUEST_CHANGES", false: "APPROVED", null: "COMMENT" }[isVeto];
+      const comments = lines.map(({ path, line, body }) => ({ path, body, new_position: line }));
+      return repository.call("POST", `/pulls/${number}/reviews`, { event, body, comments, commit_id: commit }, reviewers[author]);
+    },
+    pulls: async () =>
+      (await repository.call("GET", "/pulls?state=all&limit=50")).map(({ number, body, head }) => ({ number, body, branch: head.label, sha: head.sha })),
+    pullComments: (number) => repository.call("GET", `/issues/${number}/comments`),
+    say: (number, author, body) => repository.call("POST", `/issues/${number}/comments`, { body }, reviewers[author]),
+    closePull: (number) => repository.call("PATCH", `/pulls/${number}`, { state: "closed" }),
+    mergePull: (number) => repository.call("POST", `/pulls/${number}/merge`, { Do: "merge" }, reviewers.ann),
     allowFastForward: (isAllowed) =>
       repository.call("PATCH", "", { has_pull_requests: true, allow_fast_forward_only_merge: isAllowed }),
     git: (...args) => fetch().then(() => repository.git(...args)),
@@ -74,7 +83,19 @@ async function connectDouble(double, name, cluster, files) {
       if (!double.jobs) return double.state.statuses.push({ sha, context: "other", state });
       return double.jobs.push({ id: double.jobs.length + 1, sha, name: "other", status: state.replace("failure", "failed") });
     },
-    review: (number, author, isVeto) => (pulls[number - 1].reviews ??= []).push({ author, isVeto }),
+    review(number, author, isVeto, { commit = pulls[number - 1].sha, body, lines = [] } = {}) {
+      const isGitLab = double.jobs !== undefined;
+      if (!isGitLab || isVeto !== null) (pulls[number - 1].reviews ??= []).push({ author, isVeto, commit, body, lines });
+      // GitLab keeps the texts of a review as notes.
+      for (const { body: text, ...place } of isGitLab ? [{ body }, ...lines] : []) {
+        if (text) repository.addPullComment(number, text, author, place);
+      }
+    },
+    pulls: () => pulls.map((pull) => ({ ...pull })),
+    pullComments: (number) => pulls[number - 1].comments ?? [],
+    say: (number, author, body) => repository.addPullComment(number, body, author),
+    closePull: (number) => (pulls[number - 1].isClosed = true),
+    mergePull: (number) => repository.merge(pulls[number - 1]),
     allowFastForward: (isAllowed) => repository.git("config", "receive.denyCurrentBranch", isAllowed ? "ignore" : "refuse"),
     git: (...args) => repository.git(...args),
     push: (changed, branch = "main") => repository.commit(changed, `refs/heads/${branch}`).after,

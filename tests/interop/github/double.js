@@ -12,7 +12,7 @@ import { operation } from "./openapi.js";
 import { pageOfGitHub } from "./pages.js";
 import { refusePush } from "./protection.js";
 import { Quota } from "./quota.js";
-import { REPOSITORY_ROUTES, deliverIssue, deliverPull, deliverPush, issueEdits } from "./repository-routes.js";
+import { REPOSITORY_ROUTES, deliverIssue, deliverPull, deliverPush, graphql } from "./repository-routes.js";
 import { patternOf, refusal, serve } from "./server.js";
 
 const APP_ID = 1234;
@@ -50,6 +50,8 @@ export async function startGitHub(t) {
     quota: new Quota(5000, 3600),
     /** See protection.js. */
     protection: undefined,
+    /** With a `Set`, `main` has a merge queue with these numbers. The test merges or removes them. */
+    mergeQueue: undefined,
     refusePush: (push) => refusePush(github, push),
     violations: [],
     deliverPush: (change) => deliverPush(github, change),
@@ -81,7 +83,7 @@ function metered(github, request) {
 
 function answer(github, request) {
   const { method, path, pathname, query, headers, body } = request;
-  if (pathname === "/api/graphql") return issueEdits(github, body.variables);
+  if (pathname === "/api/graphql") return graphql(github, body);
   const route = ROUTES.find(({ pattern }) => pattern.test(`${method} ${path}`));
   if (!route) return refusal(404, "Not Found", { "x-github-request-id": randomUUID() });
   const parameters = route.pattern.exec(`${method} ${path}`).groups ?? {};

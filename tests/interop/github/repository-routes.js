@@ -39,22 +39,30 @@ export const REPOSITORY_ROUTES = Object.entries({
       .slice(0, COMPARED_FILES_MAX)
       .map((filename) => ({ ...example.files[0], filename })),
   }),
-  "GET /pulls": ({ repository }, { example }) => repository.listedPulls.map((pull) => pullView(example[0], pull)),
+  "GET /pulls": ({ repository }, { query, example }) => repository.pullsFor(query).map((pull) => pullView(example[0], pull)),
   "GET /pulls/{pull_number}": readPull,
   "GET /pulls/{pull_number}/files": ({ repository }, { pull_number, example }) =>
     repository
       .changed(`main...${repository.pulls[pull_number - 1].sha}`)
       .map((filename) => ({ ...example[0], filename })),
   "GET /pulls/{pull_number}/reviews": ({ repository }, { pull_number, example }) =>
-    (repository.pulls[pull_number - 1].reviews ?? []).map(({ author, isVeto }, id) => ({
-      ...textView(example[0], { id, body: "", author }),
-      state: isVeto ? "CHANGES_REQUESTED" : "APPROVED",
+    (repository.pulls[pull_number - 1].reviews ?? []).map(({ author, isVeto, commit = null, body = "" }, id) => ({
+      ...textView(example[0], { id, body, author }),
+      state: { true: "CHANGES_REQUESTED", false: "APPROVED", null: "COMMENTED" }[isVeto],
+      commit_id: commit,
     })),
+  "GET /pulls/{pull_number}/comments": ({ repository }, { pull_number, example }) =>
+    (repository.pulls[pull_number - 1].reviews ?? []).flatMap(({ author, lines = [] }, review) =>
+      lines.map(({ path, line, body }, index) => ({
+        ...textView(example[0], { id: 100 * review + index, body, author }),
+        ...{ path, line, pull_request_review_id: review },
+      })),
+    ),
   "POST /pulls": ({ repository }, { body, example }) => pullView(example, repository.addPull(body.head, body.body)),
   "PATCH /pulls/{pull_number}": ({ repository }, { pull_number, body, example }) =>
     pullView(example, Object.assign(repository.pulls[pull_number - 1], body)),
   "PUT /pulls/{pull_number}/merge": mergePull,
-  "GET /issues": ({ repository }) => repository.issues.map((issue) => issueView(ISSUE, issue)),
+  "GET /issues": ({ repository }) => repository.issues.flat().map((issue) => issueView(ISSUE, issue)),
   "GET /issues/{issue_number}": ({ repository }, { issue_number }) =>
     issueView(ISSUE, repository.issues[issue_number - 1]),
   "GET /issues/{issue_number}/events": ({ repository }, { issue_number, example: [event] }) => {
@@ -62,10 +70,11 @@ export const REPOSITORY_ROUTES = Object.entries({
     const actor = { ...event.actor, login: sender };
     return [{ ...event, event: "labeled", label: { name: "agent", color: "red" }, actor, created_at: at }];
   },
-  "GET /issues/{issue_number}/comments": ({ repository }, { issue_number, example }) =>
-    repository.issues[issue_number - 1].comments.map((comment) => textView(example[0], comment)),
+  // The double numbers issues and pull requests separately. A number that no issue has names a pull request.
+  "GET /issues/{issue_number}/comments": ({ repository: { issues, pulls } }, { issue_number, example }) =>
+    ((issues[issue_number - 1] ?? pulls[issue_number - 1]).comments ?? []).map((comment) => textView(example[0], comment)),
   "POST /issues/{issue_number}/comments": ({ repository }, { issue_number, body, example }) =>
-    textView(example, repository.addComment(issue_number, body.body)),
+    textView(example, repository[repository.issues[issue_number - 1] ? "addComment" : "addPullComment"](issue_number, body.body)),
   "GET /collaborators/{username}/permission": ({ repository }, { username }) => ({
     permission: repository.writers.includes(username) ? "write" : "read",
     user: null,
@@ -121,14 +130,29 @@ function issueView(example, issue) {
   return { ...textView(example, issue), number: issue.number, labels, state, html_url, updated_at, pull_request: undefined };
 }
 
-/** Answers the only GraphQL query. Its text is not checked. */
-export function issueEdits({ repository }, { url }) {
+/** Answers the calls of GraphQL. Their text is not checked. */
+export function graphql(github, { query, variables }) {
+  if (variables.url) return issueEdits(github, variables);
+  const { repository, mergeQueue } = github;
+  const number = Number(variables.number ?? variables.id);
+  if (query.includes("enqueuePullRequest")) {
+    const pull = repository.pulls[number - 1];
+    const isReady = variables.head === pull.sha && mergeableState(github, pull) === "clean";
+    if (!isReady) return { status: 200, body: { errors: [{ message: "Pull request is not mergeable" }] } };
+    mergeQueue.add(number);
+  }
+  if (query.includes("dequeuePullRequest")) mergeQueue.delete(number);
+  const pullRequest = { id: String(number), isMergeQueueEnabled: !!mergeQueue, isInMergeQueue: !!mergeQueue?.has(number) };
+  return { status: 200, body: { data: { repository: { pullRequest } } } };
+}
+
+function issueEdits({ repository }, { url }) {
   const { editedAt = null, renamedAt } = repository.issues[url.split("/").at(-1) - 1];
   const nodes = renamedAt ? [{ createdAt: renamedAt }] : [];
   return { status: 200, body: { data: { resource: { lastEditedAt: editedAt, timelineItems: { nodes } } } } };
 }
 
-function pullView(example, { number, sha, branch, author, isFork, body = "", mergedAs = null }) {
+function pullView(example, { number, sha, branch, author, isFork, isClosed, body = "", mergedAs = null }) {
   const repo = { ...example.head.repo, id: example.base.repo.id + Number(isFork) };
   const [head, base] = [
     { ...example.head, sha, ref: branch, repo },
@@ -136,7 +160,7 @@ function pullView(example, { number, sha, branch, author, isFork, body = "", mer
   ];
   return {
     ...textView(example, { body, author }),
-    ...{ number, head, base, state: mergedAs ? "closed" : "open" },
+    ...{ number, head, base, state: mergedAs || isClosed ? "closed" : "open" },
     ...{ merged: mergedAs !== null, merge_commit_sha: mergedAs, mergeable: null, mergeable_state: "unknown" },
   };
 }

@@ -11,7 +11,10 @@ const ENV = { PATH: process.env.PATH, GIT_CONFIG_NOSYSTEM: "1" };
 export class Repository {
   folder = temporaryFolder();
   hooks = [];
-  /** Each has `number`, `sha`, `branch`, `author` and `isFork`, and may have `reviews` with `author` and `isVeto`. */
+  /**
+   * Each has `number`, `sha`, `branch`, `author` and `isFork`, and may have `isClosed`, `comments` and `reviews`.
+   * A review has `author` and `isVeto`, which is null for a mere comment, and may have `commit`, `body` and `lines`.
+   */
   pulls = [];
   /** Each has `number`, `body`, `author`, `at`, `comments` and `isClosed`. Its `sender` has added the label `agent`. */
   issues = [];
@@ -27,7 +30,12 @@ export class Repository {
   }
 
   get listedPulls() {
-    return this.hidesPulls ? [] : this.pulls;
+    return this.hidesPulls ? [] : this.pulls.filter(({ isClosed }) => !isClosed);
+  }
+
+  /** Answers a request for the list of pull requests. */
+  pullsFor(query) {
+    return query.get("state") === "all" ? this.pulls : this.listedPulls;
   }
 
   git(...args) {
@@ -123,6 +131,13 @@ export class Repository {
   addComment(number, body, author = "dev") {
     const { comments, at } = this.issues[number - 1];
     comments.push({ id: comments.length + 1, body, author, at });
+    return comments.at(-1);
+  }
+
+  /** A comment on a line has `path` and `line` in `place`. */
+  addPullComment(number, body, author = "dev", place = {}) {
+    const comments = (this.pulls[number - 1].comments ??= []);
+    comments.push({ id: comments.length + 1, body, author, at: new Date().toISOString(), ...place });
     return comments.at(-1);
   }
 

@@ -41,7 +41,8 @@ export const REPOSITORY_ROUTES = {
     diffs: diffs(repository.changed(`${query.get("from")}..${query.get("to")}`)),
   }),
   "GET /merge_requests": ({ repository }, { query }) =>
-    repository.listedPulls
+    repository
+      .pullsFor(query)
       .filter(({ branch }) => [null, branch].includes(query.get("source_branch")))
       .map(requestView),
   "GET /merge_requests/{merge_request_iid}": readRequest,
@@ -56,7 +57,7 @@ export const REPOSITORY_ROUTES = {
   "PUT /merge_requests/{merge_request_iid}": ({ repository }, { merge_request_iid, body }) =>
     linkView(Object.assign(repository.pulls[merge_request_iid - 1], { body: body.description })),
   "PUT /merge_requests/{merge_request_iid}/merge": mergeRequest,
-  "GET /issues": ({ repository }) => repository.issues.map(issueView),
+  "GET /issues": ({ repository }) => repository.issues.flat().map(issueView),
   "GET /issues/{issue_iid}": ({ repository }, { issue_iid }) => issueView(repository.issues[issue_iid - 1]),
   "GET /issues/{eventable_id}/resource_label_events": ({ repository }, { eventable_id }) => {
     const { sender, at } = repository.issues[eventable_id - 1];
@@ -72,11 +73,8 @@ export const REPOSITORY_ROUTES = {
     noteView(repository.addComment(noteable_id, body.body)),
   "GET /merge_requests/{noteable_id}/notes": ({ repository }, { noteable_id }) =>
     (repository.pulls[noteable_id - 1].comments ?? []).map(noteView),
-  "POST /merge_requests/{noteable_id}/notes": ({ repository }, { noteable_id, body }) => {
-    const comments = (repository.pulls[noteable_id - 1].comments ??= []);
-    comments.push({ id: comments.length + 1, body: body.body, author: "dev", at: new Date().toISOString() });
-    return noteView(comments.at(-1));
-  },
+  "POST /merge_requests/{noteable_id}/notes": ({ repository }, { noteable_id, body }) =>
+    noteView(repository.addPullComment(noteable_id, body.body)),
   "GET /members/all": ({ repository }, { query }) =>
     repository.writers
       .filter((name) => name.includes(query.get("query")))
@@ -111,7 +109,10 @@ function mergeRequest(gitlab, { merge_request_iid, body }) {
 }
 
 const linkView = ({ number }) => ({ iid: number, web_url: `https://gitlab.example.test/${number}` });
-const noteView = ({ id, body, author, at }) => ({ id, body, author: { username: author }, created_at: at });
+const noteView = ({ id, body, author, at, path, line }) => ({
+  ...{ id, body, author: { username: author }, created_at: at },
+  position: path && { new_path: path, new_line: line },
+});
 
 function issueView({ number, body, author, at, changedAt = at, isClosed, confidential = false }) {
   const state = isClosed ? "closed" : "opened";
@@ -119,11 +120,11 @@ function issueView({ number, body, author, at, changedAt = at, isClosed, confide
   return { iid: number, ...texts, author: { username: author }, state, confidential, updated_at: changedAt };
 }
 
-function requestView({ number, sha, branch, author, isFork, mergedAs }) {
+function requestView({ number, sha, branch, author, isFork, isClosed, mergedAs }) {
   return {
     iid: number,
     sha,
-    state: mergedAs ? "merged" : "opened",
+    state: mergedAs ? "merged" : isClosed ? "closed" : "opened",
     title: `Merge ${branch}`,
     author: { username: author },
     source_branch: branch,
