@@ -1,16 +1,28 @@
 //! The facts that a landing keeps between its attempts and rounds. They are hidden in the description of the pull
-//! request, which only writers can edit. A commit is listed before it is pushed.
+//! request, and signed, because accounts that may not merge can edit it. A commit is listed before it is pushed.
 
+use aws_lc_rs::hmac;
 use orc_domain::RunId;
 use serde::{Deserialize, Serialize};
 
 use super::super::Failed;
+use crate::replica::Cluster;
 
 const STATE_START: &str = "<!-- orc:state -->";
 const LEDGER_START: &str = "<!-- orc:land ";
 const LEDGER_END: &str = " -->";
 /// GitHub accepts 65,536 characters, which must also hold the agent's answer.
 const BYTES_MAX: usize = 20_000;
+const KEY_PURPOSE: &str = "landings";
+/// A waiting landing signs its ledger again within this time after a rotation of the cluster's key.
+const RETIRED_KEY_MS: u64 = 24 * 3_600_000;
+
+/// Signs the ledgers of a repository. A signature covers the branch, so a copy is void on another pull request.
+pub(super) struct Signer {
+    /// The first one signs.
+    keys: Vec<hmac::Key>,
+    repo_id: u64,
+}
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
@@ -45,27 +57,63 @@ pub(super) struct Entry {
     pub(super) until: u64,
 }
 
+impl Signer {
+    /// `None` if the node has no cluster key.
+    pub(super) fn of(cluster: &Cluster, repo_id: u64) -> Option<Signer> {
+        let (all, now) = (cluster.replica().trust()?.key(), cluster.now().0);
+        let keys: Vec<hmac::Key> = all
+            .derive_all(KEY_PURPOSE)
+            .filter(|key| key.retired_at_ms.is_none_or(|at| now < at + RETIRED_KEY_MS))
+            .map(|key| hmac::Key::new(hmac::HMAC_SHA256, &key.bytes))
+            .collect();
+        Some(Signer { keys, repo_id })
+    }
+
+    fn sign(&self, branch: &str, json: &str) -> String {
+        let tag = hmac::sign(&self.keys[0], self.message(branch, json).as_bytes());
+        format!("{} {json}", hex::encode(tag.as_ref()))
+    }
+
+    /// Returns the JSON of an authentic text.
+    fn verify<'t>(&self, branch: &str, signed: &'t str) -> Option<&'t str> {
+        let (tag, json) = signed.split_once(' ')?;
+        let (tag, message) = (hex::decode(tag).ok()?, self.message(branch, json));
+        self.keys.iter().any(|key| hmac::verify(key, message.as_bytes(), &tag).is_ok()).then_some(json)
+    }
+
+    fn message(&self, branch: &str, json: &str) -> String {
+        format!("{} {branch} {json}", self.repo_id)
+    }
+}
+
 impl Ledger {
-    /// A missing or damaged ledger is empty. The head of the branch then counts as a person's push.
-    pub(super) fn read(body: &str) -> Ledger {
+    /// A missing or edited ledger is empty. The head of the branch then counts as a person's push.
+    pub(super) fn read(body: &str, signer: &Signer, branch: &str) -> Ledger {
         let text = body.rsplit_once(LEDGER_START).and_then(|(_, rest)| rest.split_once(LEDGER_END));
-        text.and_then(|(json, _)| serde_json::from_str(json).ok()).unwrap_or_default()
+        let json = text.and_then(|(signed, _)| signer.verify(branch, signed));
+        json.and_then(|json| serde_json::from_str(json).ok()).unwrap_or_default()
     }
 
     /// Returns the new description, or `None` if `body` is up to date. It keeps the text that people have written.
-    pub(super) fn write(&self, body: &str, state: &str) -> Result<Option<String>, Failed> {
+    pub(super) fn write(
+        &self,
+        body: &str,
+        state: &str,
+        signer: &Signer,
+        branch: &str,
+    ) -> Result<Option<String>, Failed> {
         let json = serde_json::to_string(self).expect("the ledger has no map");
         if json.len() > BYTES_MAX {
             let message =
                 "the pull request has too many comments and merges to keep track of: finish it by hand";
             return Err(Failed::new("LIMIT_EXCEEDED", message));
         }
-        let section =
-            format!("{STATE_START}\n\n**orc:** {}\n\n{LEDGER_START}{json}{LEDGER_END}", defused(state));
+        let (state, signed) = (defused(state), signer.sign(branch, &json));
+        let section = format!("{STATE_START}\n\n**orc:** {state}\n\n{LEDGER_START}{signed}{LEDGER_END}");
         let (before, rest) = body.rsplit_once(STATE_START).unwrap_or((body, ""));
         let end = rest.split_once(LEDGER_START).and_then(|(_, rest)| rest.split_once(LEDGER_END));
         let after = end.map_or("", |(_, after)| after);
-        let is_current = body.contains(&section) && Ledger::read(body) == *self;
+        let is_current = body.contains(&section) && Ledger::read(body, signer, branch) == *self;
         Ok((!is_current).then(|| format!("{}\n\n{section}{}", before.trim_end(), defused(after))))
     }
 
@@ -116,27 +164,50 @@ pub(super) fn defused(text: &str) -> String {
 mod tests {
     use super::*;
 
+    fn signer(keys: &[u8], repo_id: u64) -> Signer {
+        let keys = keys.iter().map(|byte| hmac::Key::new(hmac::HMAC_SHA256, &[*byte; 32])).collect();
+        Signer { keys, repo_id }
+    }
+
     fn written(ledger: &Ledger, body: &str, state: &str) -> Option<String> {
-        ledger.write(body, state).ok().unwrap()
+        ledger.write(body, state, &signer(&[1], 1), "own").ok().unwrap()
+    }
+
+    fn read(body: &str) -> Ledger {
+        Ledger::read(body, &signer(&[1], 1), "own")
     }
 
     #[test]
     fn a_description_keeps_the_text_of_people_and_one_ledger() {
         let first = Ledger::default().with_round("one", "c1", "b", None);
         let body = written(&first, "Answer", "Waits").unwrap();
-        assert_eq!((Ledger::read(&body), written(&first, &body, "Waits")), (first.clone(), None));
+        assert_eq!((read(&body), written(&first, &body, "Waits")), (first.clone(), None));
 
         let second = first.with_round("two", "c2", "b", Some("c1".to_owned()));
         let edited = format!("Note\n{body}\nFooter").replace('\n', "\r\n");
         let body = written(&second, &edited, "`<!-- orc:land {} -->` is red").unwrap();
         assert!(body.starts_with("Note\r\nAnswer\n\n") && body.ends_with("\r\nFooter"), "{body}");
-        assert_eq!((Ledger::read(&body), body.matches(LEDGER_START).count()), (second, 1));
+        assert_eq!((read(&body), body.matches(LEDGER_START).count()), (second, 1));
     }
 
     #[test]
-    fn an_answer_cannot_forge_a_ledger() {
-        let forged = written(&Ledger::default().with_round("one", "c1", "b", None), "", "").unwrap();
-        assert_eq!(Ledger::read(&defused(&forged)), Ledger::default());
+    fn an_edited_or_copied_ledger_is_void() {
+        let ledger = Ledger::default().with_round("one", "c1", "b", None);
+        let body = written(&ledger, "", "").unwrap();
+        let unsigned = format!("{LEDGER_START}{}{LEDGER_END}", serde_json::to_string(&ledger).unwrap());
+        for text in [body.replace(r#"["c1"]"#, r#"["c1","c2"]"#), defused(&body), unsigned] {
+            assert_eq!(read(&text), Ledger::default(), "{text}");
+        }
+        for (other, branch) in
+            [(signer(&[1], 1), "other"), (signer(&[1], 2), "own"), (signer(&[2], 1), "own")]
+        {
+            assert_eq!(Ledger::read(&body, &other, branch), Ledger::default());
+        }
+
+        let rotated = signer(&[2, 1], 1);
+        assert_eq!(Ledger::read(&body, &rotated, "own"), ledger);
+        let renewed = ledger.write(&body, "", &rotated, "own").ok().flatten().unwrap();
+        assert_eq!(Ledger::read(&renewed, &signer(&[2], 1), "own"), ledger);
     }
 
     #[test]

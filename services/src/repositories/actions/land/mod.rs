@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 
 use super::{Action, Failed, HOST_REFUSED, WorkerReport};
 use crate::repositories::reference;
-use ledger::Ledger;
+use ledger::{Ledger, Signer};
 use talk::Talk;
 
 const STATE_CHARS_MAX: usize = 1_000;
@@ -57,6 +57,7 @@ struct Landing<'a> {
     round: String,
     /// The open pull requests from the branches of agents.
     open: Vec<PullRequest>,
+    signer: Signer,
 }
 
 struct Pull {
@@ -84,10 +85,15 @@ impl Action<'_> {
         open.retain(|request| !request.is_fork && request.branch.starts_with(GitOrigin::AGENT_BRANCHES));
         let round =
             self.fingerprint(&json!([self.roles, arguments.change.base, arguments.change.tree]).to_string());
-        let mut landing = Landing { action: self, arguments, report, branch, target, tip, round, open };
+        let signer = Signer::of(self.cluster, self.git.repo_id).ok_or_else(|| {
+            Failed::new(HOST_REFUSED, "the node has no cluster key: start it with `cluster.pem`")
+        })?;
+        let mut landing =
+            Landing { action: self, arguments, report, branch, target, tip, round, open, signer };
         match landing.find().await? {
             Some(proposal) => {
-                let (number, ledger) = (proposal.request.number, Ledger::read(&proposal.body));
+                let number = proposal.request.number;
+                let ledger = Ledger::read(&proposal.body, &landing.signer, &landing.branch);
                 landing
                     .advance(Pull { number, proposal, head: head.unwrap_or_default(), ledger }, is_wanted)
                     .await
@@ -119,7 +125,7 @@ impl Landing<'_> {
         };
         let Some(number) = number else { return Ok(None) };
         let proposal = hosts.proposal(remote, number).await?;
-        // Any reader can propose the branch, and could then write its ledger. A GitHub App is no collaborator.
+        // Any reader can propose the branch, and would then count as the own account. A GitHub App is no collaborator.
         let author = &proposal.request.author;
         if !author.ends_with("[bot]") && !hosts.may_write(remote, author).await? {
             let message = format!(
@@ -261,7 +267,8 @@ impl Landing<'_> {
 
     /// Writes the ledger and the state that people see, unless the description has both.
     async fn save(&self, pull: &mut Pull, state: &str) -> Result<(), Failed> {
-        let Some(body) = pull.ledger.write(&pull.proposal.body, &one_line(state, STATE_CHARS_MAX))? else {
+        let state = one_line(state, STATE_CHARS_MAX);
+        let Some(body) = pull.ledger.write(&pull.proposal.body, &state, &self.signer, &self.branch)? else {
             return Ok(());
         };
         self.action.check_wanted()?;

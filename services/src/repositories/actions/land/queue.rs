@@ -135,7 +135,7 @@ impl Landing<'_> {
     async fn is_behind_others(&self, own: u64, now: u64) -> Result<bool, Failed> {
         for number in self.older_than(own) {
             let proposal = self.action.hosts.proposal(&self.action.remote, number).await?;
-            let entry = Ledger::read(&proposal.body).entry;
+            let entry = Ledger::read(&proposal.body, &self.signer, &proposal.request.branch).entry;
             if proposal.is_open && entry.is_some_and(|entry| self.holds_place(entry, now)) {
                 return Ok(true);
             }

@@ -60,8 +60,8 @@ impl Landing<'_> {
         }
         let closes = action.own_issue().map(|number| format!("Closes #{number}\n\n")).unwrap_or_default();
         let text = format!("{closes}{}", self.answer());
-        let body =
-            ledger.write(&text, &format!("This pull request waits, because {NEW_COMMIT}."))?.unwrap_or(text);
+        let state = format!("This pull request waits, because {NEW_COMMIT}.");
+        let body = ledger.write(&text, &state, &self.signer, &self.branch)?.unwrap_or(text);
         action.check_wanted()?;
         let draft =
             Draft { number: None, branch: &self.branch, base: self.target, title: &title, body: &body };
