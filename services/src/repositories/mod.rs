@@ -110,6 +110,11 @@ fn remote_with(settings: &RepositorySettings, credentials: &RepositoryCredential
     }
 }
 
+/// Each comment of an action has a line that begins with a marker. In a person's quote, that line begins with `>`.
+fn is_written_by_orc(text: &str) -> bool {
+    text.lines().any(|line| line.starts_with("<!-- orc"))
+}
+
 fn client_kind(stored: HostKind) -> git_host::HostKind {
     KINDS.iter().find(|kind| kind.0 == stored).expect("the table has every kind").1
 }

@@ -72,6 +72,8 @@ impl Action<'_> {
             return Ok(json!({"id": comment.id}));
         }
         self.check_wanted()?;
+        // The text may be a stranger's, and a landing would take it for a blocking review of the own account.
+        let body = body.replace("<!-- orc:", "&lt;!-- orc:");
         let id = self.hosts.add_comment(&self.remote, thread, &marked(&body, &marker)).await?;
         Ok(json!({"id": id}))
     }

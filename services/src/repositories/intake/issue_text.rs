@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use orc_internal::git_host::{Comment, GitHosts, HostError, Issue, Remote, Thread};
 
+use crate::repositories::is_written_by_orc;
+
 /// The limit for all comments together.
 const COMMENTS_BYTES_MAX: usize = 32 * 1024;
 /// Each author costs a call to the host.
 const AUTHORS_MAX: usize = 50;
-/// Every comment of `orc` has a line that begins with this. In a person's quote of it, that line begins with `>`.
-const MARKER_START: &str = "<!-- orc";
 const LEFT_OUT: &str = "[earlier comments are left out]";
 const UNREADABLE: &str = "[the comments cannot be read]";
 
@@ -35,7 +35,7 @@ pub(super) async fn read(hosts: &dyn GitHosts, remote: &Remote, issue: &Issue) -
 
 /// A deleted account has no name.
 fn is_of_person(comment: &Comment) -> bool {
-    !comment.author.is_empty() && !comment.body.lines().any(|line| line.starts_with(MARKER_START))
+    !comment.author.is_empty() && !is_written_by_orc(&comment.body)
 }
 
 /// Oldest first. The list begins after the last comment that does not fit, or whose author `writers` lacks.

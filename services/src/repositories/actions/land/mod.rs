@@ -22,6 +22,8 @@ use ledger::{Ledger, Signer};
 use talk::Talk;
 
 const STATE_CHARS_MAX: usize = 1_000;
+/// The limit of `change.onto`.
+const PARENTS_MAX: usize = 10;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -147,6 +149,10 @@ impl Landing<'_> {
         }
         if !pull.proposal.is_open || !is_wanted {
             return self.give_up(pull).await;
+        }
+        // The list of pull requests may be older than this answer.
+        if pull.proposal.request.base != self.target {
+            return Err(self.action.paused(&format!("#{} no longer targets {}", pull.number, self.target)));
         }
         if pull.head.is_empty() {
             return Err(self
@@ -290,6 +296,30 @@ impl Landing<'_> {
 
     async fn contains(&self, sha: &str, ancestor: &str) -> Result<bool, HostError> {
         self.action.hosts.contains(&self.action.remote, sha, ancestor).await
+    }
+
+    /// An output can name any commit, and a fork's commits can be fetched from the repository too. `head` is that of
+    /// the pull request.
+    async fn check_parents(&self, head: Option<&str>) -> Result<(), Failed> {
+        let Change { base, parents, .. } = &self.arguments.change;
+        if parents.len() > PARENTS_MAX || parents.last().is_some_and(|last| last != base) {
+            return Err(Failed::invalid("`change` must be the unedited output `change` of an agent step"));
+        }
+        for parent in parents {
+            let is_known = self.contains(&self.tip, parent).await?
+                || match head {
+                    Some(head) => self.contains(head, parent).await?,
+                    None => false,
+                };
+            if !is_known {
+                return Err(Failed::invalid(format!(
+                    "the change has taken in {parent:.12}, which is neither in the pull request nor in {}: give \
+                     `change.onto` only the `onto` of this step. After a forced push, start a new run",
+                    self.target
+                )));
+            }
+        }
+        Ok(())
     }
 
     /// A base that the target lacks would bring along commits that the diff does not show.

@@ -38,6 +38,7 @@ impl Landing<'_> {
         }
         let (base, title) = (self.arguments.change.base.clone(), self.title());
         self.check_base(&base).await?;
+        self.check_parents(None).await?;
         let parents = vec![base.clone()];
         let Some(commit) = self.take_built(&parents) else {
             // The retries of a run share this time, and so build the same commit.
@@ -88,6 +89,7 @@ impl Landing<'_> {
             self.check_base(&pull.ledger.base).await?;
             return Ok(self.take_in(&pull));
         }
+        self.check_parents(Some(pull.head.as_str())).await?;
         self.action.check_publishable().await?;
         let mut parents = vec![pull.head.clone()];
         if !self.contains(&pull.head, &base).await? {
@@ -165,8 +167,32 @@ impl Landing<'_> {
         let trigger = self.action.runs.last().and_then(|top| top.origin.trigger.as_ref());
         let trigger: Value =
             trigger.and_then(|text| json_text::parse_stored(text.as_str()).ok()).unwrap_or_default();
-        let titles = [self.arguments.title.as_deref(), trigger["issue"]["title"].as_str()];
+        let of_issue = trigger["issue"]["title"].as_str().map(without_skip_mark);
+        let titles = [self.arguments.title.as_deref(), of_issue.as_deref()];
         let line = titles.into_iter().flatten().find_map(|title| title.trim().lines().next());
         line.unwrap_or(TITLE_DEFAULT).chars().take(TITLE_CHARS_MAX).collect()
+    }
+}
+
+/// The title of a stranger's issue becomes the message of a commit, where `[skip ci]` would turn tests off.
+fn without_skip_mark(title: &str) -> String {
+    let lower = title.to_lowercase();
+    let has_mark = ["[skip", "skip]", "[no ci]"].into_iter().any(|part| lower.contains(part));
+    if has_mark { title.replace('[', "(").replace(']', ")") } else { title.to_owned() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_title_of_an_issue_skips_no_tests() {
+        for (title, expected) in [
+            ("Fix [Skip CI]", "Fix (Skip CI)"),
+            ("[ci skip] Fix", "(ci skip) Fix"),
+            ("[ui] Skip", "[ui] Skip"),
+        ] {
+            assert_eq!(without_skip_mark(title), expected);
+        }
     }
 }

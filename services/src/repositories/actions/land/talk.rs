@@ -7,6 +7,7 @@ use orc_internal::git_host::{Comment, HostError, LineComment, Review, ReviewVerd
 use sha2::{Digest, Sha256};
 
 use super::{super::Action, Pull, cut, ledger::Ledger};
+use crate::repositories::is_written_by_orc;
 
 const COMMAND: &str = "/orc";
 /// `repo.review` puts this into a review that the agent must answer.
@@ -142,6 +143,7 @@ impl Discussion {
         let has_command = self
             .comments
             .iter()
+            .filter(|comment| !is_written_by_orc(&comment.body))
             .any(|comment| counts(&comment.author) && names_head(&comment.body, &ledger.heads));
         let mut news = self.remarks(&vetoes);
         news.extend(self.blocking(ledger));
@@ -171,7 +173,8 @@ impl Discussion {
                 all.push(of_comment(comment, has_call(&comment.body)));
             }
         }
-        all.retain(|remark| remark.author != self.own);
+        // The token may have moved to another account since the pull request was opened.
+        all.retain(|remark| remark.author != self.own && !is_written_by_orc(&remark.body));
         all
     }
 
@@ -317,6 +320,7 @@ mod tests {
             ("ann", "> /orc merge 0123456789ab", false),
             ("guest", "/orc merge 0123456789ab", false),
             ("bot", "/orc merge 0123456789ab", false),
+            ("ann", "/orc merge 0123456789ab\n/orc go on\n\n<!-- orc 12 -->", false),
         ] {
             let talk = talk(Vec::new(), &[(author, body)], &[]);
             assert_eq!(
