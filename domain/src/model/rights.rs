@@ -79,6 +79,13 @@ impl<'a> Rights<'a> {
         }
     }
 
+    /// Checks an action that no pattern grants, because it allows more than the patterns' authors could know.
+    pub fn check_named_action(self, action: &str) -> Result<(), Failure> {
+        let is_granted = self.grants()?.actions.iter().any(|granted| **granted == *action);
+        let what = format!("use the action `{action}`, which no wildcard grants");
+        self.require(is_granted, &what, &format!("actions 'agent,{action}'"))
+    }
+
     /// Checks a state key, or a pattern of keys.
     pub fn check_state(self, keys: &str) -> Result<(), Failure> {
         self.check(&self.grants()?.state, keys, "state key", "state")

@@ -2,7 +2,8 @@
 
 use std::{sync::Arc, time::Duration};
 
-use orc_domain::{ClusterConfig, Definition, DefinitionId, GitOrigin, Repository, Rights, Run};
+use orc_api::repo_actions::LAND;
+use orc_domain::{ClusterConfig, Definition, DefinitionId, GitOrigin, Repository, Rights, Run, StepKind};
 use orc_raft::error::ReadError;
 use orc_workflow::{BoundedCache, definition::Compiler};
 use parking_lot::Mutex;
@@ -94,7 +95,11 @@ fn missing_grants(git: &GitOrigin, repository: &Repository, definition: &Definit
     let (rights, permissions) =
         (Rights::of(git, Some(repository)), definition.options.permissions.as_deref());
     let refused = definition.all_steps().filter_map(|step| {
-        let failure = rights.check_step(step, permissions).err()?;
+        let named = match &step.kind {
+            StepKind::Task { action, .. } if &**action == LAND => rights.check_named_action(LAND),
+            _ => Ok(()),
+        };
+        let failure = named.and_then(|()| rights.check_step(step, permissions)).err()?;
         Some(format!("step `{}` cannot run: {}", step.id, failure.message))
     });
     refused.take(WARNINGS_MAX).collect()
@@ -145,5 +150,13 @@ mod tests {
         assert_eq!(of(Trust::Fork, &repository), [""; 0]);
         repository.settings.grants.actions.push("http".into());
         assert_eq!(of(Trust::Trusted, &repository), [""; 0]);
+
+        let text = "name: Land\nsteps: [{ action: repo.land, with: { change: {} } }]";
+        let landing = Compiler::new(&ClusterConfig::default()).text(text).unwrap().definition;
+        let git = GitOrigin { repo: "shop".into(), trust: Trust::Trusted, ..GitOrigin::default() };
+        for (grant, count) in [("repo.*", 1), ("**", 1), ("repo.land", 0)] {
+            repository.settings.grants.actions.push(grant.into());
+            assert_eq!(missing_grants(&git, &repository, &landing).len(), count, "{grant}");
+        }
     }
 }

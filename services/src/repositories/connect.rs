@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
-use orc_api::{paths, repo_actions::PULL_REQUEST};
+use orc_api::{
+    paths,
+    repo_actions::{LAND, PULL_REQUEST},
+};
 use orc_domain::{
     DeliverySource, DeliveryVia, HostKind, Rejection, Repository, RepositoryRejection, RepositorySettings,
     Text, pattern::covers,
@@ -184,16 +187,16 @@ impl Repositories {
     /// Warns if runs may open pull requests, but the token may not push. The first push comes after a paid agent.
     pub async fn push_warning(&self, repository: &Repository) -> Option<String> {
         let RepositorySettings { host, grants, .. } = &repository.settings;
-        if *host == HostKind::Git || !grants.actions.iter().any(|pattern| covers(pattern, PULL_REQUEST)) {
+        let is_granted = |action: &&str| grants.actions.iter().any(|pattern| covers(pattern, action));
+        let action = [PULL_REQUEST, LAND].into_iter().find(is_granted)?;
+        if *host == HostKind::Git {
             return None;
         }
         let (hosts, remote) = (self.hosts().ok()?, self.remote(repository).ok()?);
         let checked = tokio::time::timeout(PUSH_CHECK_WITHIN, hosts.check_push(&remote)).await;
         let Ok(Err(HostError::Permission(cause))) = checked else { return None };
         let name = &repository.name;
-        Some(format!(
-            "{PULL_REQUEST} will fail, because {cause}. Store such a token with `orc repo repair {name}`"
-        ))
+        Some(format!("{action} will fail, because {cause}. Store such a token with `orc repo repair {name}`"))
     }
 
     /// Deletes the hook.

@@ -8,7 +8,7 @@ import { startGitHub } from "../github/double.js";
 import { Repository } from "../github/repository.js";
 import { startGitLab } from "../gitlab/double.js";
 
-const GRANTS = "--grant-actions=agent,repo.*";
+const GRANTS = "--grant-actions=agent,repo.*,repo.land";
 
 export const HOSTS = {
   gitea: connectGitea,

@@ -7,7 +7,8 @@ mod queue;
 mod rounds;
 mod talk;
 
-use orc_domain::GitOrigin;
+use orc_api::repo_actions::LAND;
+use orc_domain::{GitOrigin, Rights};
 use orc_internal::{
     commit_order::CommitOrder,
     commit_status::one_line,
@@ -73,6 +74,9 @@ struct Pull {
 impl Action<'_> {
     /// Returns the output of the step, or an order for the worker. A wait is an error that frees the slot.
     pub(super) async fn land(&self, report: WorkerReport) -> Result<Value, Failed> {
+        let repository = self.cluster.repository(&self.git.repo);
+        let granted = Rights::of(self.git, repository.as_deref()).check_named_action(LAND);
+        granted.map_err(|failure| Failed::new(&failure.code, failure.message.to_string()))?;
         let arguments: Arguments = self.arguments()?;
         let (branch, target) = (self.branch(arguments.branch.clone())?, self.target()?);
         if self.task.withdrawn_count > 0 && !self.hosts.may_poll(&self.remote).await? {
