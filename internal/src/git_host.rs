@@ -206,6 +206,8 @@ pub struct Remote {
     pub token: String,
     /// The GitHub App whose private key is `token`.
     pub app_id: Option<u64>,
+    /// Whether the caller repeats its reads. On GitHub, an unchanged answer then uses no quota.
+    pub is_polling: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -273,6 +273,22 @@ function testRestart() {
 }
 
 function testHostQueue() {
+  test("an idle landing gets its answers for free", async (t) => {
+    const [pull, statuses] = [await propose("echo new > idle"), new Set()];
+    await waits(pull, UNREVIEWED);
+    await until("the commit is tested", async () => verdicts.has((await read(pull)).sha));
+    await polled(pull);
+    t.after(() => (host.double.intercept = undefined));
+    host.double.intercept = (request, handle) => {
+      const answer = handle(request);
+      if (new RegExp(`/${pull.number}/(reviews|comments)$`).test(request.path)) statuses.add(answer.status);
+      return answer;
+    };
+    await polled(pull);
+    assert.deepEqual([...statuses], [304]);
+    await land(pull);
+  });
+
   test("the host's queue gets the pull request, loses it to a veto, and returns it to the agent", async (t) => {
     const queue = (host.double.mergeQueue = new Set());
     t.after(() => (host.double.mergeQueue = undefined));

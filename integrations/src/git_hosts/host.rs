@@ -17,7 +17,11 @@ use reqwest::{Method, Request, RequestBuilder, Response, StatusCode, Url, header
 use serde_json::Value;
 use tokio::time::Instant;
 
-use super::{commit::Service, selection::Target};
+use super::{
+    commit::Service,
+    conditions::{Download, KnownAnswers},
+    selection::Target,
+};
 use crate::{Error, http};
 
 /// A list of changed files includes their patches.
@@ -97,6 +101,8 @@ pub(super) struct Api {
     pub(super) url: Url,
     http: reqwest::Client,
     holds: Holds,
+    /// With these, each read is conditional.
+    known: Option<Arc<KnownAnswers>>,
 }
 
 impl Api {
@@ -116,7 +122,11 @@ impl Api {
         };
         let wrong = "--api-url must begin with https:// or http://, and have no user, password or query";
         let url = Url::parse(url).ok().filter(is_plain).ok_or_else(|| Error::Usage(wrong.to_owned()))?;
-        Ok(Api { service, url, http, holds })
+        Ok(Api { service, url, http, holds, known: None })
+    }
+
+    pub(super) fn reusing(self, known: Arc<KnownAnswers>) -> Api {
+        Api { known: Some(known), ..self }
     }
 
     /// Each segment is escaped, including its slashes.
@@ -151,17 +161,22 @@ impl Api {
         budget: &str,
         request: RequestBuilder,
         bytes_max: usize,
-    ) -> Result<(StatusCode, HeaderMap, Vec<u8>), Failure> {
+    ) -> Result<Download, Failure> {
         if let Some(remaining) = self.remaining_hold(budget) {
             return Err(Failure::Limited(remaining));
         }
         let outage = |error| Failure::Outage(http::describe(error));
-        let request = request.build().map_err(outage)?;
+        let mut request = request.build().map_err(outage)?;
+        let condition = match &self.known {
+            Some(known) => known.add_condition(&format!("{budget} {bytes_max}"), &mut request),
+            None => None,
+        };
         let authorization = request.headers().get("authorization").cloned();
         let response = self.follow(request).await.map_err(outage)?;
         let (status, headers) = (response.status(), response.headers().clone());
         let body = http::body(response, bytes_max).await.map_err(outage)?;
-        let answer = if status.is_success() {
+        let is_unchanged = condition.as_ref().is_some_and(|condition| condition.is_unchanged(status));
+        let answer = if status.is_success() || is_unchanged {
             Ok(())
         } else {
             interpret(status, &headers, &http::without_token(&body, authorization.as_ref())).map(drop)
@@ -176,7 +191,10 @@ impl Api {
         if let Some(hold) = time_to_reset(&headers, RESERVED_PERCENT) {
             self.holds.lock().insert(polls_of(budget), Instant::now() + hold);
         }
-        answer.map(|()| (status, headers, body))
+        answer.map(|()| match condition {
+            Some(condition) => condition.settle((status, headers, body)),
+            None => (status, headers, body),
+        })
     }
 
     /// Repeats a request at the new address of a renamed repository. Unlike a browser, it keeps the method.

@@ -7,6 +7,7 @@
 mod account;
 mod bridge;
 mod commit;
+mod conditions;
 mod github;
 mod gitlab;
 mod host;

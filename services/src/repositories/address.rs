@@ -38,6 +38,16 @@ impl Repositories {
         Ok(remote_with(&self.located(&repository.settings, &credentials).await?, &credentials))
     }
 
+    /// Like [`Repositories::confirmed_remote`], for a caller that repeats its reads.
+    pub(super) async fn polling_remote(&self, repository: &Repository) -> Result<Remote, RepositoryError> {
+        let stored = Remote { is_polling: true, ..self.remote(repository)? };
+        let found = self.hosts()?.identify(&stored, repository.settings.id_on_host).await?;
+        if found.path.eq_ignore_ascii_case(&stored.path) {
+            return Ok(stored);
+        }
+        Ok(Remote { is_polling: true, ..self.confirmed_remote(repository).await? })
+    }
+
     /// Answers a request of a worker that checks out the commit of `git`.
     pub async fn read(
         &self,

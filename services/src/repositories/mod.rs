@@ -107,6 +107,7 @@ fn remote_with(settings: &RepositorySettings, credentials: &RepositoryCredential
         api_url: settings.api_url.to_string(),
         token: credentials.token.clone(),
         app_id: credentials.app_id,
+        is_polling: false,
     }
 }
 

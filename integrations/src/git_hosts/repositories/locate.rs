@@ -39,6 +39,7 @@ pub(super) async fn locate(
             api_url,
             token: String::new(),
             app_id: None,
+            is_polling: false,
         }
     };
     match (kind, origin.as_str()) {
@@ -117,6 +118,7 @@ fn plain(address: &str, kind: Option<HostKind>) -> Result<Remote, HostError> {
         api_url: String::new(),
         token: String::new(),
         app_id: None,
+        is_polling: false,
     })
 }
 

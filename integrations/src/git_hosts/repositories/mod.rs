@@ -45,6 +45,7 @@ use orc_internal::{
 use super::{
     account::Account,
     commit::{Service, is_sha},
+    conditions::KnownAnswers,
     host::{Api, Holds, is_token},
 };
 use crate::http;
@@ -69,6 +70,7 @@ pub struct Hosts {
     apps: apps::Apps,
     pull_requests: Polled<PullRequest>,
     issues: Polled<Issue>,
+    known: Arc<KnownAnswers>,
 }
 
 impl Hosts {
@@ -82,6 +84,7 @@ impl Hosts {
             apps: apps::Apps::default(),
             pull_requests: Polled::default(),
             issues: Polled::default(),
+            known: Arc::default(),
         }
     }
 
@@ -100,7 +103,13 @@ impl Hosts {
 
     fn api(&self, service: Service, remote: &Remote) -> Result<Api, HostError> {
         let api = Api::sharing(service, &remote.api_url, self.http()?.clone(), self.holds.clone());
-        api.map_err(|error| HostError::Invalid(error.to_string()))
+        let api = api.map_err(|error| HostError::Invalid(error.to_string()))?;
+        // The other hosts count every answer, or have no limit.
+        Ok(if remote.is_polling && service == Service::GitHub {
+            api.reusing(self.known.clone())
+        } else {
+            api
+        })
     }
 
     async fn hosted<'a>(&self, remote: &'a Remote) -> Result<Repository<'a>, HostError> {

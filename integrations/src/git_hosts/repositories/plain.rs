@@ -304,7 +304,10 @@ pub(super) mod tests {
             .env("PATH", std::env::var("PATH").unwrap());
         assert!(shell.output().await.unwrap().status.success());
         let ((path, api_url, token), clone_url) = (Default::default(), folder.display().to_string());
-        (folder, Remote { kind: HostKind::Git, path, clone_url, api_url, token, app_id: None })
+        (
+            folder,
+            Remote { kind: HostKind::Git, path, clone_url, api_url, token, app_id: None, is_polling: false },
+        )
     }
 
     #[tokio::test]

@@ -87,7 +87,11 @@ impl Repositories {
                 let (hosts, cluster) = (&**self.hosts()?, &self.cluster);
                 let began_confidential = is_of_confidential_issue(top);
                 let performed = async {
-                    let remote = self.confirmed_remote(&repository).await.map_err(|error| {
+                    let remote = match &*task.action {
+                        LAND => self.polling_remote(&repository).await,
+                        _ => self.confirmed_remote(&repository).await,
+                    };
+                    let remote = remote.map_err(|error| {
                         let failed = match error {
                             RepositoryError::Host(error) => error.into(),
                             other => Failed::new(HOST_REFUSED, other.to_string()),

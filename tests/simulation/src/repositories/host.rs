@@ -186,7 +186,15 @@ impl GitHosts for Host {
             if self.lock().paths[&path].0.is_multiple_of(2) { HostKind::Gitea } else { HostKind::GitHub };
         let (clone_url, api_url) = (format!("{url}.git"), format!("{URL}api"));
         Box::pin(async move {
-            Ok(Remote { kind, path, clone_url, api_url, token: token.to_owned(), app_id: None })
+            Ok(Remote {
+                kind,
+                path,
+                clone_url,
+                api_url,
+                token: token.to_owned(),
+                app_id: None,
+                is_polling: false,
+            })
         })
     }
 

@@ -84,7 +84,9 @@ impl Action<'_> {
         }
         // A merge closes the issue, so the pull request is read after it.
         let is_wanted = self.closed_issue().await?.is_none();
-        let (head, tip) = (self.head_of(&branch).await?, self.head_of(target).await?);
+        let names = [reference::of_branch(&branch), reference::of_branch(target)];
+        let mut refs = self.hosts.heads(&self.remote, &[&*names[0], &*names[1]]).await?.refs;
+        let (head, tip) = (refs.remove(&*names[0]), refs.remove(&*names[1]));
         let tip =
             tip.ok_or_else(|| HostError::NotFound(format!("the target branch {target} does not exist")))?;
         let mut open = self.hosts.pull_requests(&self.remote).await?;
