@@ -135,6 +135,8 @@ function testQueue() {
     assert.match((await read(pull)).body, new RegExp(`^Closes #${pull.issue}\n\nDone`));
     assert.deepEqual([await land(pull), await main()], [head, head]);
     assert.equal(await host.hasBranch(pull.branch), false);
+    const { text } = await cluster.request("GET", "/access/log?what=approval.onHost");
+    assert.ok(new RegExp(`host:ann \\S+#${pull.number} ${head}`).test(text), text);
   });
 
   test("two changes land on a moved branch with one review each, also if the host makes the commits", async (t) => {

@@ -78,6 +78,8 @@ pub struct Note {
 impl Note {
     /// The first record of a restored cluster. Its subject is the id of that cluster.
     pub const RESTORE: &str = "cluster.restore";
+    /// The decision of an account on a repository's host. Its subject begins with `host:` and the login.
+    pub const ON_HOST: &str = "approval.onHost";
 }
 
 /// The calls that one node has refused since its last report.
@@ -187,6 +189,7 @@ impl AccessFact {
             }
             AccessFact::Changed(Operation::SetVars | Operation::ActForRun, ..) => AuditSeries::Routine,
             AccessFact::Changed(..) | AccessFact::Decided(..) => AuditSeries::Workflows,
+            AccessFact::Noted(note) if &*note.what == Note::ON_HOST => AuditSeries::Workflows,
             AccessFact::Did(..) | AccessFact::Refused(_) => AuditSeries::Routine,
             AccessFact::Added(token) if token.kind == TokenKind::Session => AuditSeries::Routine,
             AccessFact::Revoked { kind: TokenKind::Session, .. } => AuditSeries::Routine,

@@ -58,7 +58,7 @@ pub async fn act(gateway: Arc<Gateway>, call: Call) -> Answered {
     let pack = request.pack.and_then(|pack| STANDARD.decode(pack).ok());
     let commit = request.commit.zip(pack).map(|(sha, pack)| BuiltCommit { sha, pack });
     let report = WorkerReport { commit, parents: request.parents, conflicts: request.conflicts };
-    Ok(Reply::json(&gateway.repositories.act(&task, report).await?))
+    Ok(Reply::json(&gateway.repositories.act(&task, report, &gateway.actors()?.proposer).await?))
 }
 
 impl Gateway {

@@ -19,8 +19,8 @@ use std::sync::Arc;
 
 use orc_actors::plan::PlanError;
 use orc_domain::{
-    Command, DeliveryCommand, HostKind, IntakeCommand, Rejection, Repository, RepositorySettings, Text,
-    Unavailable,
+    AccessCommand, Command, DeliveryCommand, HostKind, IntakeCommand, Note, Rejection, Repository,
+    RepositorySettings, Text, Unavailable,
 };
 use orc_internal::{
     git_host::{self, GitHosts, HostError, Remote},
@@ -28,7 +28,7 @@ use orc_internal::{
 };
 use orc_raft::error::ReadError;
 
-use crate::{replica::Cluster, secrets::RepositoryCredentials};
+use crate::{Proposer, replica::Cluster, secrets::RepositoryCredentials};
 pub use actions::{BuiltCommit, WorkerReport, check_pull_request};
 pub use connect::{ConnectRequest, Connection, name_in_hook, ssh_advice};
 pub use statuses::{Render, Reporter};
@@ -109,6 +109,12 @@ fn remote_with(settings: &RepositorySettings, credentials: &RepositoryCredential
         app_id: credentials.app_id,
         is_polling: false,
     }
+}
+
+/// Records that an account of the host has decided about `subject`. Call it before the decision takes effect.
+async fn audit_decision(proposer: &Proposer, login: &str, subject: &str) -> Result<(), Unavailable> {
+    let note = Note { what: Note::ON_HOST.into(), subject: format!("host:{login} {subject}").into() };
+    proposer.propose(Command::from(AccessCommand::Note(note))).await.map(drop)
 }
 
 /// Each comment of an action has a line that begins with a marker. In a person's quote, that line begins with `>`.

@@ -24,7 +24,7 @@ use serde_json::Value;
 use sha2::{Digest, Sha256};
 
 use super::{Repositories, RepositoryError};
-use crate::replica::Cluster;
+use crate::{Proposer, replica::Cluster};
 pub use pull_request::BuiltCommit;
 
 const HOST_REFUSED: &str = "HOST_REFUSED";
@@ -37,6 +37,7 @@ const TEXT_BYTES_MAX: usize = 60_000;
 
 struct Action<'a> {
     cluster: &'a Cluster,
+    proposer: &'a Proposer,
     hosts: &'a dyn GitHosts,
     remote: Remote,
     task: &'a Task,
@@ -74,7 +75,12 @@ pub fn check_pull_request(task: &Task, run: &Run) -> Option<Failure> {
 }
 
 impl Repositories {
-    pub async fn act(&self, task: &Task, report: WorkerReport) -> Result<RepoActionResult, RepositoryError> {
+    pub async fn act(
+        &self,
+        task: &Task,
+        report: WorkerReport,
+        proposer: &Proposer,
+    ) -> Result<RepoActionResult, RepositoryError> {
         let own = task.id.step().and_then(|(run, _)| self.cluster.run(&run));
         let runs: Vec<Arc<Run>> =
             successors(own, |run| self.cluster.run(&run.parent.as_ref()?.run)).collect();
@@ -100,6 +106,7 @@ impl Repositories {
                     })?;
                     Action {
                         cluster,
+                        proposer,
                         hosts,
                         remote,
                         task,

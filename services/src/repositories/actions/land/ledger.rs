@@ -36,6 +36,8 @@ pub(super) struct Ledger {
     pub(super) heads: Vec<String>,
     /// Whether a person has pushed the first of `heads`.
     pub(super) is_adopted: bool,
+    /// Whether the audit log has the approval of `heads`.
+    pub(super) is_audited: bool,
     /// The newest commit of the target that the landing has put into the branch.
     pub(super) base: String,
     /// The keys of the remarks that the feedback of earlier rounds had.
@@ -150,7 +152,7 @@ impl Ledger {
 
     /// A person's commit needs a review of its own.
     pub(super) fn adopt(&mut self, head: String) {
-        (self.heads, self.is_adopted) = (vec![head], true);
+        (self.heads, self.is_adopted, self.is_audited) = (vec![head], true, false);
         (self.previous, self.entry, self.is_handed_over) = (None, None, false);
     }
 }

@@ -18,6 +18,7 @@ use super::{
     ledger::{Entry, Ledger},
     talk::Talk,
 };
+use crate::repositories::audit_decision;
 
 /// A pull request whose tests take longer no longer delays the others.
 const PLACE_MS: u64 = 3_600_000;
@@ -38,6 +39,7 @@ impl Landing<'_> {
         statuses: &[CommitStatus],
     ) -> Result<Value, Failed> {
         let action = self.action;
+        self.audit(&mut pull, &talk).await?;
         let place = action.hosts.host_queue(&action.remote, pull.number, QueueRequest::Read).await?;
         if place == QueueState::Inside {
             pull.ledger.is_handed_over = true;
@@ -66,6 +68,15 @@ impl Landing<'_> {
             return Err(self.wait(pull, &cause).await);
         }
         if place == QueueState::Absent { self.merge(pull).await } else { self.hand_over(pull, talk).await }
+    }
+
+    async fn audit(&self, pull: &mut Pull, talk: &Talk) -> Result<(), Failed> {
+        let (Some(login), false) = (&talk.approver, pull.ledger.is_audited) else { return Ok(()) };
+        let subject = format!("{}#{} {}", self.action.git.repo, pull.number, pull.head);
+        let recorded = audit_decision(self.action.proposer, login, &subject).await;
+        recorded.map_err(|error| self.action.paused(&format!("the audit log is unavailable: {error}")))?;
+        pull.ledger.is_audited = true;
+        self.save(pull, &format!("{login} has approved this pull request.")).await
     }
 
     async fn hand_over(&self, mut pull: Pull, talk: Talk) -> Result<Value, Failed> {

@@ -35,7 +35,8 @@ struct Discussion {
 }
 
 pub(super) struct Talk {
-    is_approved: bool,
+    /// The first account that has approved the current commit.
+    pub(super) approver: Option<String>,
     /// The account that has requested changes.
     veto: Option<String>,
     /// The remarks that no earlier feedback had, including those of strangers.
@@ -74,7 +75,7 @@ impl Talk {
     pub(super) fn objection(&self, head: &str) -> Option<String> {
         match &self.veto {
             Some(author) => Some(format!("{author} has requested changes, and has not approved since")),
-            None if self.is_approved => None,
+            None if self.approver.is_some() => None,
             None => Some(format!(
                 "it needs a writer's approving review, or the comment `{COMMAND} merge {head:.12}`"
             )),
@@ -136,20 +137,22 @@ impl Discussion {
             .map(|review| review.author.as_str())
             .filter(|author| counts(author) || !rights.contains_key(*author))
             .collect();
-        let has_review = verdicts.values().any(|review| {
+        let review = verdicts.values().find(|review| {
             let is_of_head = review.commit.as_ref().is_some_and(|commit| ledger.heads.contains(commit));
             review.verdict == ReviewVerdict::Approved && is_of_head && counts(&review.author)
         });
-        let has_command = self
+        let command = self
             .comments
             .iter()
             .filter(|comment| !is_written_by_orc(&comment.body))
-            .any(|comment| counts(&comment.author) && names_head(&comment.body, &ledger.heads));
+            .find(|comment| counts(&comment.author) && names_head(&comment.body, &ledger.heads));
+        let approver =
+            review.map(|review| &review.author).or(command.map(|comment| &comment.author)).cloned();
         let mut news = self.remarks(&vetoes);
         news.extend(self.blocking(ledger));
         news.retain(|remark| !ledger.seen.contains(&remark.key));
         let veto = vetoes.first().map(|author| (*author).to_owned());
-        Talk { is_approved: has_review || has_command, veto, news, rights }
+        Talk { approver, veto, news, rights }
     }
 
     /// While a veto stands, each new line comment of its author starts a round.
