@@ -109,6 +109,15 @@ pub trait GitHosts: Send + Sync {
     /// Returns the id of the new comment.
     fn add_comment<'a>(&'a self, remote: &'a Remote, thread: Thread, body: &'a str) -> Answer<'a, u64>;
 
+    /// Fails with [`HostError::NotFound`] if the comment is deleted.
+    fn edit_comment<'a>(
+        &'a self,
+        remote: &'a Remote,
+        thread: Thread,
+        id: u64,
+        body: &'a str,
+    ) -> Answer<'a, ()>;
+
     /// Fails with [`HostError::Invalid`] if the host refuses the update.
     fn push<'a>(&'a self, remote: &'a Remote, push: Push<'a>) -> Answer<'a, ()>;
 

@@ -253,7 +253,7 @@ function testTalk() {
   test("an answer without a change is posted on the issue", async () => {
     const started = await open("echo This is no bug");
     assert.equal((await result(started)).number, null);
-    assert.match((await host.comments(started.issue))[0].body, /^This is no bug/);
+    assert.ok((await host.comments(started.issue)).some(({ body }) => body.startsWith("This is no bug")));
   });
 }
 

@@ -23,6 +23,7 @@ use orc_services::{
     events::{EventNames, view},
     notifications,
     replica::{Catalog, Cluster},
+    repositories::COMMENTS_KEY,
     secrets::SecretStore,
 };
 use orc_workflow::{definition::Definitions, expression::WorkflowCall};
@@ -213,7 +214,10 @@ impl TriggerSource for ReplicaAdapter {
 
     fn event_type<'e>(&self, event: &'e Event) -> Option<&'e str> {
         let is_internal = |key: &str| {
-            key == POSITION_KEY || key.starts_with(KEY_PREFIX) || key.starts_with(notifications::KEY_PREFIX)
+            key == POSITION_KEY
+                || key == COMMENTS_KEY
+                || key.starts_with(KEY_PREFIX)
+                || key.starts_with(notifications::KEY_PREFIX)
         };
         match event {
             Event::StateChanged(change) if is_internal(change.key.as_str()) => None,

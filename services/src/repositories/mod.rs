@@ -31,7 +31,7 @@ use orc_raft::error::ReadError;
 use crate::{Proposer, replica::Cluster, secrets::RepositoryCredentials};
 pub use actions::{BuiltCommit, WorkerReport, check_pull_request};
 pub use connect::{ConnectRequest, Connection, name_in_hook, ssh_advice};
-pub use statuses::{Render, Reporter};
+pub use statuses::{COMMENTS_KEY, Render, Reporter};
 pub use submodules::host_address;
 
 const KINDS: [(HostKind, git_host::HostKind); 4] = [

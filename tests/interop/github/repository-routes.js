@@ -75,6 +75,10 @@ export const REPOSITORY_ROUTES = Object.entries({
     ((issues[issue_number - 1] ?? pulls[issue_number - 1]).comments ?? []).map((comment) => textView(example[0], comment)),
   "POST /issues/{issue_number}/comments": ({ repository }, { issue_number, body, example }) =>
     textView(example, repository[repository.issues[issue_number - 1] ? "addComment" : "addPullComment"](issue_number, body.body)),
+  "PATCH /issues/comments/{comment_id}": ({ repository }, { comment_id, body, example }) => {
+    const comment = repository.editComment(comment_id, body.body);
+    return comment && textView(example, comment);
+  },
   "GET /collaborators/{username}/permission": ({ repository }, { username }) => ({
     permission: repository.writers.includes(username) ? "write" : "read",
     user: null,

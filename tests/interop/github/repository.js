@@ -130,8 +130,17 @@ export class Repository {
 
   addComment(number, body, author = "dev") {
     const { comments, at } = this.issues[number - 1];
-    comments.push({ id: comments.length + 1, body, author, at });
+    comments.push({ id: this.#issueComments().length + 1, body, author, at });
     return comments.at(-1);
+  }
+
+  editComment(id, body) {
+    const comment = this.#issueComments().find((comment) => comment.id === Number(id));
+    return comment && Object.assign(comment, { body });
+  }
+
+  #issueComments() {
+    return this.issues.flatMap(({ comments = [] }) => comments);
   }
 
   /** A comment on a line has `path` and `line` in `place`. */

@@ -71,6 +71,10 @@ export const REPOSITORY_ROUTES = {
   ],
   "POST /issues/{noteable_id}/notes": ({ repository }, { noteable_id, body }) =>
     noteView(repository.addComment(noteable_id, body.body)),
+  "PUT /issues/{noteable_id}/notes/{note_id}": ({ repository }, { note_id, body }) => {
+    const comment = repository.editComment(note_id, body.body);
+    return comment && noteView(comment);
+  },
   "GET /merge_requests/{noteable_id}/notes": ({ repository }, { noteable_id }) =>
     (repository.pulls[noteable_id - 1].comments ?? []).map(noteView),
   "POST /merge_requests/{noteable_id}/notes": ({ repository }, { noteable_id, body }) =>

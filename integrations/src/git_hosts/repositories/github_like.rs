@@ -207,6 +207,10 @@ pub(super) fn comments_url(repository: &Repository<'_>, thread: Thread, query: &
     repository.url(&["issues", &number.to_string(), "comments"], query)
 }
 
+pub(super) fn comment_url(repository: &Repository<'_>, _: Thread, id: &str) -> Url {
+    repository.url(&["issues", "comments", id], &[])
+}
+
 #[derive(Deserialize)]
 struct CommentAnswer {
     id: u64,

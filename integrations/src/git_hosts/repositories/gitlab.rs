@@ -281,6 +281,12 @@ pub(super) fn comments_url(repository: &Repository<'_>, thread: Thread, query: &
     repository.url(&[kind, &number.to_string(), "notes"], query)
 }
 
+pub(super) fn comment_url(repository: &Repository<'_>, thread: Thread, id: &str) -> Url {
+    let mut url = comments_url(repository, thread, &[]);
+    url.path_segments_mut().expect("an HTTP URL has a path").push(id);
+    url
+}
+
 #[derive(Deserialize)]
 struct Note {
     id: u64,

@@ -132,6 +132,15 @@ impl Repository<'_> {
             .map_err(|_| HostError::Invalid(format!("{} gave the comment no id", self.service)))
     }
 
+    pub(super) async fn edit_comment(&self, thread: Thread, id: u64, body: &str) -> Result<(), HostError> {
+        let text = by_host!(self.service, inert(body));
+        let url = by_host!(self.service, comment_url(self, thread, &id.to_string()));
+        let request =
+            self.account.request(by_host!(self.service, EDIT_METHOD), url).json(&json!({"body": text}));
+        let edited = self.account.api.send(&self.account.budget, request).await;
+        edited.map(drop).map_err(|failure| self.explain_in(thread, failure))
+    }
+
     fn explain_in(&self, thread: Thread, failure: Failure) -> HostError {
         let (Thread::Issue(number) | Thread::PullRequest(number)) = thread;
         match failure {

@@ -333,6 +333,16 @@ impl GitHosts for Hosts {
         Box::pin(async move { self.hosted(remote).await?.add_comment(thread, body).await })
     }
 
+    fn edit_comment<'a>(
+        &'a self,
+        remote: &'a Remote,
+        thread: Thread,
+        id: u64,
+        body: &'a str,
+    ) -> Answer<'a, ()> {
+        Box::pin(async move { self.hosted(remote).await?.edit_comment(thread, id, body).await })
+    }
+
     fn push<'a>(&'a self, remote: &'a Remote, push: Push<'a>) -> Answer<'a, ()> {
         Box::pin(async move { self.hosted(remote).await?.push(self.http()?, push).await })
     }

@@ -2,15 +2,17 @@
 //! a new leader needs nothing from the old one. This file decides which status has its turn.
 
 mod choice;
+mod comments;
 mod lost;
 mod marks;
+mod replies;
 mod send;
 
 use std::{collections::HashMap, pin::pin, sync::Arc, time::Duration};
 
 use futures::{
     StreamExt,
-    future::{BoxFuture, join},
+    future::{BoxFuture, join3},
     stream,
 };
 use orc_actors::while_leader;
@@ -28,6 +30,7 @@ use tokio::{
 
 use super::Repositories;
 use crate::Proposer;
+pub use comments::COMMENTS_KEY;
 use send::Unsent;
 
 const SCAN_PAUSE: Duration = Duration::from_millis(200);
@@ -85,7 +88,10 @@ struct Tracked {
 impl Reporter {
     pub async fn run(self) {
         let leadership = self.service.cluster.replica().leadership();
-        while_leader(leadership, |_| join(self.lead(), self.end_lost_statuses())).await;
+        while_leader(leadership, |_| {
+            join3(self.lead(), self.end_lost_statuses(), Box::pin(self.comment_on_issues()))
+        })
+        .await;
     }
 
     async fn lead(&self) {

@@ -384,6 +384,7 @@ impl GitHosts for Host {
         is_edited(&'a Issue, Timestamp) -> bool;
         comments(Thread, &'a str) -> Vec<Comment>;
         add_comment(Thread, &'a str) -> u64;
+        edit_comment(Thread, u64, &'a str) -> ();
         push(Push<'a>) -> ();
         proposal(u64) -> Proposal;
         find_proposal(&'a str, &'a str) -> Option<u64>;

@@ -1,0 +1,365 @@
+//! Keeps one comment on the issue of each run that has a landing, with the run's state, cost and question. A state key
+//! lists the unfinished comments, so a new leader needs nothing from the old one. See decision 101.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
+
+use orc_api::{Timestamp, repo_actions::LAND};
+use orc_domain::{
+    Command, Event, Expect, GitEvent, GitOrigin, Json, Repository, Rights, Run, RunId, State, StateKey,
+    StepDef, StepKind, Trust,
+};
+use orc_internal::{
+    commit_status::{Status, one_line},
+    git_host::{GitHosts, HostError, Remote, Thread},
+};
+use serde::{Deserialize, Serialize};
+use tokio::{
+    sync::broadcast::error::TryRecvError,
+    time::{Instant, sleep},
+};
+use tracing::warn;
+
+use super::{
+    Reporter,
+    replies::{Asked, COMMAND, QuestionId},
+    send::Unsent,
+};
+use crate::{replica::Cluster, repositories::RepositoryError};
+
+pub const COMMENTS_KEY: &str = "orc.commented";
+/// Further runs get their comment when others have ended.
+const RUNS_MAX: usize = 500;
+const TURN_PAUSE: Duration = Duration::from_secs(1);
+/// Only the cost and the reason of a wait change without a new stage.
+const REFRESH_INTERVAL: Duration = Duration::from_secs(60);
+const RETRY_PAUSE_MAX: Duration = Duration::from_hours(1);
+const DESCRIPTION_CHARS_MAX: usize = 500;
+const PROMPT_CHARS_MAX: usize = 8_000;
+
+/// The run's status, and its open question.
+type Stage = (Option<&'static str>, Option<QuestionId>);
+
+/// The issue of a run, and the means to reach it.
+pub(super) struct Place<'a> {
+    pub(super) hosts: &'a dyn GitHosts,
+    pub(super) remote: Remote,
+    pub(super) thread: Thread,
+}
+
+#[derive(Clone, Copy, Default, Serialize, Deserialize)]
+struct Saved {
+    comment: Option<u64>,
+    /// The shown question, and the id of the newest command before it. Only a later one is a reply.
+    asked: Option<(QuestionId, u64)>,
+}
+
+#[derive(Default)]
+struct Tracked {
+    saved: Saved,
+    shown: String,
+    stage: Stage,
+    due_at: Option<Instant>,
+    failure_count: u32,
+}
+
+#[derive(Default)]
+struct Backlog {
+    runs: BTreeMap<RunId, Tracked>,
+    /// The runs of issues whose files are not examined yet.
+    candidates: BTreeSet<RunId>,
+    /// Whether each live run of an issue has been a candidate.
+    is_complete: bool,
+    /// The value of [`COMMENTS_KEY`].
+    stored: Option<Json>,
+}
+
+impl Reporter {
+    /// Returns only when the node stops.
+    pub(super) async fn comment_on_issues(&self) -> Option<()> {
+        let cluster = &self.service.cluster;
+        let mut access = cluster.watch_access();
+        while !grants_landings(cluster) {
+            access.changed().await.ok()?;
+        }
+        let mut events = cluster.events();
+        while cluster.read_barrier().await.is_err() {
+            sleep(TURN_PAUSE).await;
+        }
+        let mut backlog = Backlog::stored_in(cluster);
+        loop {
+            match events.try_recv() {
+                Ok(batch) if !batch.is_empty() => {
+                    backlog.candidates.extend(batch.iter().filter_map(|recorded| started(&recorded.event)));
+                }
+                Ok(_) | Err(TryRecvError::Lagged(_)) => backlog.is_complete = false,
+                Err(TryRecvError::Closed) => return None,
+                Err(TryRecvError::Empty) => {
+                    // If the cluster cannot answer, the next turn finds the same work.
+                    self.take_turn(&mut backlog).await.ok();
+                    sleep(TURN_PAUSE).await;
+                }
+            }
+        }
+    }
+
+    async fn take_turn(&self, backlog: &mut Backlog) -> Result<(), Unsent> {
+        let cluster = &self.service.cluster;
+        backlog.admit(cluster).await?;
+        self.store(backlog).await?;
+        if backlog.runs.is_empty() {
+            return Ok(());
+        }
+        let (questions, mut finished) = (self.open_questions().await?, Vec::<RunId>::new());
+        for (id, one) in &mut backlog.runs {
+            let question = questions.get(id);
+            let stage = (cluster.run(id).map(|run| run.shown_status()), question.map(|asked| asked.id));
+            if stage == one.stage && one.due_at.is_some_and(|due_at| Instant::now() < due_at) {
+                continue;
+            }
+            let pause = match self.update(*id, one, question).await {
+                Ok(is_final) => {
+                    finished.extend(is_final.then_some(*id));
+                    one.failure_count = 0;
+                    question.map_or(REFRESH_INTERVAL, |asked| asked.pause.min(REFRESH_INTERVAL))
+                }
+                Err(_) => {
+                    one.failure_count = one.failure_count.saturating_add(1);
+                    (TURN_PAUSE * 2_u32.pow(one.failure_count.min(12))).min(RETRY_PAUSE_MAX)
+                }
+            };
+            (one.stage, one.due_at) = (stage, Some(Instant::now() + pause));
+        }
+        backlog.runs.retain(|id, _| !finished.contains(id));
+        self.store(backlog).await
+    }
+
+    /// Returns whether the comment needs no further update.
+    async fn update(&self, id: RunId, one: &mut Tracked, question: Option<&Asked>) -> Result<bool, Unsent> {
+        let cluster = &self.service.cluster;
+        // A replaced leader must send nothing old.
+        cluster.read_barrier().await.map_err(|_| Unsent::Unready)?;
+        let Some(run) = cluster.find_run(id).await? else { return Ok(true) };
+        let Some((repository, number)) = issue_of(cluster, &run) else { return Ok(true) };
+        let status = self.status_of(id).await?;
+        let (text, question) = (text_of(&status, question), question.filter(|asked| asked.takes_reply));
+        if text == one.shown && question.is_none() {
+            return Ok(status.phase.is_final());
+        }
+        let hosts = &**self.service.hosts().map_err(|_| Unsent::Unready)?;
+        let remote = self.service.polling_remote(&repository).await;
+        let sent = match remote {
+            Ok(remote) => {
+                let place = Place { hosts, remote, thread: Thread::Issue(number) };
+                self.exchange(&place, id, one, text, question).await
+            }
+            Err(RepositoryError::Host(error)) => Err(Unsent::Host(error)),
+            Err(_) => Err(Unsent::Unready),
+        };
+        if let Err(Unsent::Host(error)) = &sent {
+            warn!(repository = %repository.name, run = %id, %error, "cannot update the comment of a run");
+            if status.is_hopeless(error, Timestamp(run.created_at.0)) {
+                return Ok(true);
+            }
+        }
+        sent.map(|()| status.phase.is_final())
+    }
+
+    async fn exchange(
+        &self,
+        place: &Place<'_>,
+        id: RunId,
+        one: &mut Tracked,
+        text: String,
+        question: Option<&Asked>,
+    ) -> Result<(), Unsent> {
+        if let Some(asked) = question
+            && one.saved.asked.is_none_or(|(known, _)| known != asked.id)
+        {
+            let earlier = place.hosts.comments(&place.remote, place.thread, COMMAND).await?;
+            one.saved.asked = Some((asked.id, earlier.iter().map(|comment| comment.id).max().unwrap_or(0)));
+        }
+        if text != one.shown {
+            one.saved.comment = Some(place.show(one.saved.comment, &marker_of(id), &text).await?);
+            one.shown = text;
+        }
+        match (question, one.saved.asked) {
+            (Some(asked), Some((_, after))) => self.take_reply(place, asked, after).await,
+            _ => Ok(()),
+        }
+    }
+
+    async fn store(&self, backlog: &mut Backlog) -> Result<(), Unsent> {
+        let all: Vec<(RunId, Saved)> = backlog.runs.iter().map(|(id, one)| (*id, one.saved)).collect();
+        let value =
+            (!all.is_empty()).then(|| Json::from(serde_json::to_string(&all).expect("it has no map")));
+        if value != backlog.stored {
+            let command = Command::SetState { key: state_key(), value: value.clone(), expect: Expect::Any };
+            let outcome = self.proposer.propose(command).await.map_err(|_| Unsent::Unready)?;
+            if let Err(rejection) = outcome.result {
+                warn!(%rejection, "the next leader may leave the comments of runs unfinished");
+            }
+            backlog.stored = value;
+        }
+        Ok(())
+    }
+}
+
+impl Backlog {
+    fn stored_in(cluster: &Cluster) -> Backlog {
+        let stored = cluster.key(&state_key()).and_then(|record| record.value.clone());
+        let all: Vec<(RunId, Saved)> =
+            stored.as_ref().and_then(|json| serde_json::from_str(json.as_str()).ok()).unwrap_or_default();
+        let runs = all.into_iter().map(|(id, saved)| (id, Tracked { saved, ..Tracked::default() })).collect();
+        Backlog { runs, stored, ..Backlog::default() }
+    }
+
+    /// Tracks the candidates that have a landing.
+    async fn admit(&mut self, cluster: &Cluster) -> Result<(), Unsent> {
+        if !self.is_complete {
+            let live = cluster.inspect(live_runs).await?;
+            self.candidates.extend(live);
+            self.is_complete = true;
+        }
+        if self.runs.len() >= RUNS_MAX {
+            self.candidates.retain(|id| cluster.run(id).is_some_and(|run| run.ended_at.is_none()));
+            return Ok(());
+        }
+        while let Some(id) = self.candidates.first().copied().filter(|_| self.runs.len() < RUNS_MAX) {
+            if !self.runs.contains_key(&id) && has_landing(cluster, id).await? {
+                self.runs.insert(id, Tracked::default());
+            }
+            self.candidates.remove(&id);
+        }
+        Ok(())
+    }
+}
+
+impl Place<'_> {
+    /// Returns the id of the comment. The marker finds a comment whose id was lost.
+    async fn show(&self, known: Option<u64>, marker: &str, text: &str) -> Result<u64, HostError> {
+        let (hosts, body) = (self.hosts, format!("{text}\n\n{marker}"));
+        let known = match known {
+            Some(id) => Some(id),
+            None => {
+                hosts.comments(&self.remote, self.thread, marker).await?.first().map(|comment| comment.id)
+            }
+        };
+        if let Some(id) = known {
+            match hosts.edit_comment(&self.remote, self.thread, id, &body).await {
+                Err(HostError::NotFound(_)) => {}
+                edited => return edited.map(|()| id),
+            }
+        }
+        hosts.add_comment(&self.remote, self.thread, &body).await
+    }
+}
+
+fn state_key() -> StateKey {
+    COMMENTS_KEY.parse().expect("the key is valid")
+}
+
+fn marker_of(run: RunId) -> String {
+    format!("<!-- orc:run {run} -->")
+}
+
+fn grants_landings(cluster: &Cluster) -> bool {
+    let rows = cluster.access();
+    rows.repositories.values().flat_map(|row| &row.settings.grants.actions).any(|action| &**action == LAND)
+}
+
+fn is_of_issue(git: &GitOrigin) -> bool {
+    matches!(git.event, GitEvent::Issue(_)) && git.trust == Trust::Trusted
+}
+
+fn started(event: &Event) -> Option<RunId> {
+    let Event::RunCreated(run) = event else { return None };
+    (run.parent.is_none() && run.origin.repository_file().is_some_and(is_of_issue)).then_some(run.id)
+}
+
+fn live_runs(state: &State) -> Vec<RunId> {
+    let top_level = state.runs_with_commit().filter(|run| run.parent.is_none());
+    top_level.filter(|run| run.origin.repository_file().is_some_and(is_of_issue)).map(|run| run.id).collect()
+}
+
+async fn has_landing(cluster: &Cluster, id: RunId) -> Result<bool, Unsent> {
+    // The event of a new run can precede its row.
+    cluster.read_barrier().await.map_err(|_| Unsent::Unready)?;
+    let Some(run) = cluster.find_run(id).await? else { return Ok(false) };
+    let Some(definition) = cluster.find_definition(run.definition).await? else { return Ok(false) };
+    let lands = |step: &StepDef| matches!(&step.kind, StepKind::Task { action, .. } if &**action == LAND);
+    Ok(issue_of(cluster, &run).is_some() && definition.all_steps().any(lands))
+}
+
+/// `None` unless the repository grants landings, which is the operator's consent to the comment and its replies.
+fn issue_of(cluster: &Cluster, run: &Run) -> Option<(Arc<Repository>, u64)> {
+    let git = run.origin.repository_file()?;
+    let GitEvent::Issue(number) = git.event else { return None };
+    let repository = cluster.repository(&git.repo)?;
+    Rights::of(git, Some(&*repository)).check_named_action(LAND).ok()?;
+    Some((repository, number))
+}
+
+/// The issue may be public, so an error has its step and its code, but not its message.
+fn text_of(status: &Status, question: Option<&Asked>) -> String {
+    let (id, mut state) = (&status.run_id, status.description.clone());
+    let mut heading = status.url().map_or_else(|| format!("`{id}`"), |url| format!("[{id}]({url})"));
+    if let Some(report) = &status.report {
+        let of_step = report.failed_step.as_ref().and_then(|step| step.code.as_ref());
+        if let Some(error) = &report.run.error {
+            state = format!("{state} ({})", of_step.unwrap_or(&error.code));
+        }
+        if let Some(cost) = report.cost_usd {
+            let note = if report.is_cost_guessed() { ", which is a guess" } else { "" };
+            heading = format!("{heading} has cost ${cost:.2}{note}");
+        }
+    }
+    let text = format!("**orc:** the run {heading}\n\n{}", as_code(&one_line(&state, DESCRIPTION_CHARS_MAX)));
+    match question.filter(|_| !status.phase.is_final()) {
+        Some(asked) if asked.takes_reply => {
+            let prompt: String = asked.prompt.chars().take(PROMPT_CHARS_MAX).collect();
+            format!(
+                "{text}\n\nThe agent asks:\n\n{}\n\nTo answer, write a new comment that begins with `{COMMAND}`. \
+                 You need write access.",
+                as_code(&prompt)
+            )
+        }
+        Some(_) => format!("{text}\n\nIt waits for a decision in the dashboard, or with `orc approval`."),
+        None => text,
+    }
+}
+
+/// An indented text has no links, mentions or markup, and cannot end its block.
+fn as_code(text: &str) -> String {
+    let lines: Vec<String> = text.trim().split(['\n', '\r']).map(|line| format!("    {line}")).collect();
+    lines.join("\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_comment_has_the_cost_and_the_code_of_an_error_but_not_its_message() {
+        let report = json!({
+            "id": "run_1", "workflow": "ci", "status": "failed", "createdAt": "2026-01-01T00:00:00.000Z",
+            "error": { "code": "STEP_FAILED", "message": "private" }, "costUsd": 1.5,
+            "failedStep": { "path": "work.code", "runId": "run_2", "stepId": "code", "code": "AGENT_FAILED" },
+        });
+        let status =
+            Status::new("run_1".to_owned(), Some(serde_json::from_str(&report.to_string()).unwrap()));
+        let expected =
+            "**orc:** the run `run_1` has cost $1.50\n\n    Failed at step work.code (AGENT_FAILED)";
+        assert_eq!(text_of(&status, None), expected);
+    }
+
+    #[test]
+    fn a_question_stays_inside_its_block() {
+        assert_eq!(as_code("a\r@all\n<!-- orc -->"), "    a\n    @all\n    <!-- orc -->");
+    }
+}

@@ -1,0 +1,158 @@
+//! Answers an agent's question with a writer's reply on the run's issue. Permissions, budgets, and questions that
+//! restrict their approvers need an approver of the cluster.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    iter::successors,
+    time::Duration,
+};
+
+use orc_api::questions::Question;
+use orc_domain::{Command, Json, Run, RunId, ShownDecision, State, StepIx, Text};
+use orc_internal::json_text;
+use serde_json::{Value, json};
+
+use super::{Reporter, comments::Place, send::Unsent};
+use crate::{
+    render,
+    repositories::{audit_decision, is_written_by_orc},
+};
+
+pub(super) const COMMAND: &str = "/orc";
+/// The limit for the comment of any decision.
+const REPLY_BYTES_MAX: usize = 4_096;
+/// Each of these costs a call to the host.
+const STRANGERS_MAX: usize = 50;
+const WAITING_STEPS_MAX: usize = 2_000;
+
+/// The run and the step that wait, and the number of the question. An approval step has none.
+pub(super) type QuestionId = (RunId, StepIx, Option<u32>);
+
+pub(super) struct Asked {
+    pub(super) id: QuestionId,
+    pub(super) takes_reply: bool,
+    /// Secrets and masked values are hidden.
+    pub(super) prompt: String,
+    /// The time until the next search for a reply. It grows with the wait.
+    pub(super) pause: Duration,
+    digest: Text,
+}
+
+impl Reporter {
+    /// One waiting step of each top-level run of a repository.
+    pub(super) async fn open_questions(&self) -> Result<BTreeMap<RunId, Asked>, Unsent> {
+        let (cluster, mut all) = (&self.service.cluster, BTreeMap::<RunId, Asked>::new());
+        let waiting = cluster.inspect(waiting_steps).await?;
+        for (id, step) in waiting {
+            let Some(run) = cluster.run(&id) else { continue };
+            let top = successors(Some(run.clone()), |run| cluster.run(&run.parent.as_ref()?.run)).last();
+            let top = top.map_or(id, |top| top.id);
+            if all.get(&top).is_none_or(|asked| !asked.takes_reply) {
+                let asked = self.asked(&run, step).await?;
+                all.insert(top, asked);
+            }
+        }
+        Ok(all)
+    }
+
+    async fn asked(&self, run: &Run, step: StepIx) -> Result<Asked, Unsent> {
+        let cluster = &self.service.cluster;
+        let found = run.steps.get(usize::from(step)).and_then(|step| step.open_questions().next());
+        let Some((number, open)) = found else {
+            let (id, prompt, digest) = ((run.id, step, None), String::new(), Text::default());
+            return Ok(Asked { id, takes_reply: false, prompt, pause: Duration::MAX, digest });
+        };
+        let mut request = render::raw(&open.request);
+        let masks = cluster.masks_of(run).await?;
+        masks.hide_in_json([&mut request]);
+        let request: Value = json_text::parse_stored(request.get()).unwrap_or_default();
+        let is_plain = request["kind"] == Question::KIND_DEFAULT && request["form"].is_null();
+        let takes_reply =
+            is_plain && open.approvers.is_empty() && open.self_approval && open.budget.is_none();
+        Ok(Asked {
+            id: (run.id, step, Some(number)),
+            takes_reply,
+            prompt: request["prompt"].as_str().unwrap_or_default().to_owned(),
+            pause: if takes_reply { cluster.now().since(open.since) / 5 } else { Duration::MAX },
+            digest: open.request.digest(),
+        })
+    }
+
+    /// Takes the first reply of a writer among the comments with an id above `after`.
+    pub(super) async fn take_reply(
+        &self,
+        place: &Place<'_>,
+        asked: &Asked,
+        after: u64,
+    ) -> Result<(), Unsent> {
+        let (hosts, remote) = (place.hosts, &place.remote);
+        if !hosts.may_poll(remote).await? {
+            return Ok(());
+        }
+        let (comments, mut strangers) =
+            (hosts.comments(remote, place.thread, COMMAND).await?, BTreeSet::new());
+        for comment in &comments {
+            let Some(reply) = reply_in(&comment.body) else { continue };
+            if comment.id <= after || strangers.contains(&comment.author) || strangers.len() >= STRANGERS_MAX
+            {
+                continue;
+            }
+            if hosts.may_write(remote, &comment.author).await? {
+                return self.answer(asked, &comment.author, reply).await;
+            }
+            strangers.insert(comment.author.clone());
+        }
+        Ok(())
+    }
+
+    /// The rules refuse the answer if an approver was quicker.
+    async fn answer(&self, asked: &Asked, login: &str, reply: &str) -> Result<(), Unsent> {
+        let ((run, step, question), by) = (asked.id, format!("host:{login}"));
+        audit_decision(&self.proposer, login, &run.to_string()).await.map_err(|_| Unsent::Unready)?;
+        let at = render::time(self.service.cluster.now());
+        let output = json!({"approved": true, "by": by, "comment": reply, "data": null, "at": at});
+        let decision = ShownDecision {
+            run,
+            step,
+            question,
+            digest: asked.digest.clone(),
+            approved: true,
+            by: by.into(),
+            comment: Some(reply.into()),
+            output: Json::from(output.to_string()),
+        };
+        let outcome = self.proposer.propose(Command::DecideShown(Box::new(decision))).await;
+        outcome.ok().and_then(|outcome| outcome.result.ok()).map(drop).ok_or(Unsent::Unready)
+    }
+}
+
+fn waiting_steps(state: &State) -> Vec<(RunId, StepIx)> {
+    state.approvals_with_commit().take(WAITING_STEPS_MAX).collect()
+}
+
+fn reply_in(body: &str) -> Option<&str> {
+    let rest =
+        body.trim_start().strip_prefix(COMMAND).filter(|rest| rest.starts_with(char::is_whitespace))?;
+    let reply = rest.trim();
+    (!reply.is_empty() && !is_written_by_orc(body))
+        .then(|| &reply[..reply.floor_char_boundary(REPLY_BYTES_MAX)])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_reply_begins_with_the_command_and_is_not_written_by_orc() {
+        for (body, expected) in [
+            ("/orc Blue,\r\nplease\r\n", Some("Blue,\r\nplease")),
+            ("/orc\nBlue", Some("Blue")),
+            ("/orc ", None),
+            ("/orchid", None),
+            ("> /orc Blue", None),
+            ("/orc Blue\n\n<!-- orc 12 -->", None),
+        ] {
+            assert_eq!(reply_in(body), expected, "{body}");
+        }
+    }
+}

@@ -1,0 +1,76 @@
+// The comment of a run on its issue, and the replies to it, on a real Gitea and on the doubles of GitHub and GitLab.
+// The agent is the unmodified Claude Code CLI, which calls a stand-in for its API.
+
+import assert from "node:assert/strict";
+import { after, before, describe, test } from "node:test";
+
+import { HOSTS } from "./changes/hosts.js";
+import { claudeEnvironment, startClaudeApi } from "./claude/api.js";
+import { eventually, scope, startCluster } from "./cluster.js";
+
+const WITHIN_MS = 180_000;
+const FILE = JSON.stringify({
+  name: "Ask",
+  triggers: { issue: { label: "agent" } },
+  steps: [
+    { id: "guard", run: 'echo private; [ "$BODY" != fail ]', env: { BODY: "${{ trigger.issue.body }}" } },
+    {
+      ...{ id: "code", sandbox: false },
+      agent: { provider: "claude-code", prompt: "${{ trigger.issue.text }}", allowedTools: ["Read"], ask: true, change: true },
+    },
+    { id: "land", action: "repo.land", with: { change: "${{ steps.code.outputs.change }}" } },
+  ],
+});
+const OPTIONS = ["a", "b"].map((label) => ({ label, description: `Choice ${label}` }));
+const QUESTION = { question: "Colour?", header: "Colour", options: OPTIONS, multiSelect: false };
+
+const file = scope();
+let cluster, api;
+
+before(async () => {
+  const started = await startCluster(file, { access: true });
+  api = await startClaudeApi(file, ({ toolResults }) =>
+    toolResults.length > 0 ? { text: "Done." } : { tool: "AskUserQuestion", input: { questions: [QUESTION] } },
+  );
+  started.start(file, ["worker", "--allow=agent,repo,run"], { ...claudeEnvironment(api), ORC_TOKEN: await started.token("worker") });
+  cluster = started;
+});
+after(() => file.close());
+
+for (const [name, connectHost] of Object.entries(HOSTS)) {
+  describe(name, () => {
+    const suite = scope();
+    let host;
+    before(async () => {
+      await eventually("the cluster runs", () => cluster);
+      host = await connectHost(suite, cluster, { ".orc/ask.yaml": FILE });
+    });
+    after(() => suite.close());
+
+    /** Waits until the run's only comment fits the pattern, and returns its text. */
+    async function shows(issue, pattern) {
+      const probe = async () => {
+        const own = (await host.comments(issue)).filter(({ body }) => body.includes("<!-- orc:run "));
+        assert.equal(own.length, 1);
+        assert.match(own[0].body, pattern);
+        return own[0].body;
+      };
+      return eventually(`#${issue} shows ${pattern}`, probe, WITHIN_MS);
+    }
+
+    test("only a writer's reply answers the question, and the comment ends with the cost", async () => {
+      const issue = await host.open("Paint it");
+      await shows(issue, /The agent asks:\n\n {4}Colour\?/);
+      await host.reply(issue, "guest", "/orc black");
+      await host.reply(issue, "ann", "/orc mauve");
+      await shows(issue, /has cost \$.*Completed/s);
+      assert.match(api.requests.at(-1).toolResults[0], /"Colour\?"="mauve"/);
+      assert.match((await cluster.request("GET", "/access/log?what=approval.onHost")).text, /host:ann run_/);
+    });
+
+    test("a failure names its step, and not its output", async () => {
+      assert.doesNotMatch(await shows(await host.open("fail"), /Failed at step guard \(EXIT_1\)/), /private/);
+      assert.deepEqual(host.double?.violations ?? [], []);
+    });
+  });
+}
