@@ -181,7 +181,15 @@ impl Landing<'_> {
 
     /// The branch has the commit of this round.
     async fn follow(&mut self, mut pull: Pull) -> Result<Value, Failed> {
-        let talk = Talk::read(self.action, &pull).await?;
+        let talk = Talk::read(self.action, &pull).await;
+        let talk = match talk {
+            // A stranger must not be able to fail the run with a flood of comments or reviews.
+            Err(HostError::Invalid(cause)) => {
+                self.take_back(&mut pull).await?;
+                return Err(self.leave(pull, &format!("its discussion cannot be read ({cause})")).await);
+            }
+            talk => talk?,
+        };
         let statuses =
             self.action.hosts.commit_statuses(&self.action.remote, &pull.head, Some(pull.number)).await?;
         let failure = self.failure(&pull, &statuses).await?;
