@@ -8,6 +8,7 @@ use orc_client::{
 };
 use serde::Deserialize;
 
+use super::details::Items;
 use crate::{
     Failure, Out,
     output::{
@@ -50,20 +51,27 @@ fn titled_summary(step: &StepView, title: &str) -> Option<String> {
 }
 
 /// The summaries in the first items of a run. Those that cannot be read in time are left out.
-pub(super) async fn item_summaries(client: &Client, report: &RunReport) -> Vec<String> {
+pub(super) async fn item_summaries(client: &Client, items: &Items) -> Vec<String> {
     let mut texts = Vec::new();
     let read = async {
-        let Ok(items) = super::items_of(client, report).await else { return };
-        for (path, item) in items.shown.into_iter().take(SUMMARY_ITEMS_MAX) {
+        for (path, item) in items.shown.iter().take(SUMMARY_ITEMS_MAX) {
             let Some(id) = &item.run_id else { continue };
             let Ok(child) = client.runs().report(id).await else { continue };
             for step in child.steps() {
-                texts.extend(titled_summary(step, &path_in_item(&path, item.index, &step.id)));
+                texts.extend(titled_summary(step, &path_in_item(path, item.index, &step.id)));
             }
         }
     };
     tokio::time::timeout(SUMMARY_WAIT_MAX, Box::pin(read)).await.ok();
     texts
+}
+
+/// Like [`item_summaries`], for a caller that has not read the items.
+pub(super) async fn item_summaries_of(client: &Client, report: &RunReport) -> Vec<String> {
+    match tokio::time::timeout(SUMMARY_WAIT_MAX, Box::pin(super::items_of(client, report))).await {
+        Ok(Ok(items)) => item_summaries(client, &items).await,
+        Ok(Err(_)) | Err(_) => Vec::new(),
+    }
 }
 
 /// The run of an item may repeat the id of the step that has the items.

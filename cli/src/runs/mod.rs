@@ -359,8 +359,7 @@ async fn get(out: &Out, client: &Client, id: &str) -> Result<(), Failure> {
         true => folders::of_failed_step(client, &report).await,
         false => None,
     };
-    let summaries =
-        if items.shown.is_empty() { Vec::new() } else { highlights::item_summaries(client, &report).await };
+    let summaries = highlights::item_summaries(client, &items).await;
     out.item(&report, &report.run.id, || {
         let parts = std::iter::once(run_text(out, &report, &items)).chain(summaries).chain(folders);
         parts.collect::<Vec<_>>().join("\n")

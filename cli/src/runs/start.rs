@@ -263,7 +263,7 @@ pub(crate) async fn watch_run(
         }
     };
     if let Some(report) = &ended {
-        for text in super::highlights::item_summaries(client, report).await {
+        for text in super::highlights::item_summaries_of(client, report).await {
             note(&text);
         }
     }
