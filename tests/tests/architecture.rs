@@ -23,7 +23,7 @@ const ALLOWED_DEPENDENCIES: [(&str, &[&str], &[&str]); 19] = [
     ("raft", &["orc-domain", "orc-runtime"], &[]),
     ("workflow", &["orc-api", "orc-domain", "orc-internal"], &[]),
     ("api", &[], &[]),
-    ("internal", &["orc-api"], &[]),
+    ("internal", &["orc-api", "orc-domain"], &[]),
     ("actors", &["orc-domain", "orc-runtime", "orc-workflow"], &[]),
     (
         "services",
