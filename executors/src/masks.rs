@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use orc_client::TaskCtx;
+use orc_internal::redaction::{MaskFinder, SECRET_BYTES_MIN};
 use serde_json::{Map, Value, json};
 
 use crate::exports;
@@ -16,8 +17,6 @@ pub(crate) const COMMAND: &str = "::add-mask::";
 pub(crate) const OUTPUT: &str = "orc.masked";
 const COUNT_MAX: usize = 256;
 const BYTES_MAX: usize = 64 * 1024;
-/// The redactor ignores shorter values.
-const VALUE_BYTES_MIN: usize = 4;
 /// How many runs keep their values between their steps.
 const IDLE_RUNS_MAX: usize = 256;
 
@@ -41,7 +40,7 @@ pub(crate) struct Masks {
 /// Why a value is not hidden everywhere.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum NotMasked {
-    #[error("a value of {COMMAND} stays visible, because it has fewer than {VALUE_BYTES_MIN} bytes")]
+    #[error("a value of {COMMAND} stays visible, because it has fewer than {SECRET_BYTES_MIN} bytes")]
     Short,
     #[error("a value of {COMMAND} stays visible, because its line is too long: hide each of its parts")]
     Long,
@@ -116,7 +115,7 @@ impl Masks {
             if values.contains(form) {
                 continue;
             }
-            if form.len() < VALUE_BYTES_MIN {
+            if form.len() < SECRET_BYTES_MIN {
                 return Err(NotMasked::Short);
             }
             if values.len() >= COUNT_MAX
@@ -130,7 +129,7 @@ impl Masks {
     }
 
     /// Adds [`OUTPUT`] if the output or the JSON text `vars` has a masked value, and returns whether it did.
-    /// It lists each value in the form that it has there.
+    /// It lists each value in the form that it has there. Of a value that is written in parts, it lists these parts.
     pub(crate) fn mark(&self, vars: &str, output: &mut Map<String, Value>) -> bool {
         let values = self.values().clone();
         if values.is_empty() {
@@ -141,7 +140,7 @@ impl Masks {
             let quoted = json!(text).to_string();
             written.contains(&quoted[1..quoted.len() - 1])
         };
-        let mut found: Vec<String> = Vec::new();
+        let (mut found, mut others) = (Vec::<String>::new(), Vec::new());
         for value in values {
             // Reading a line parses its JSON, and takes the padding of base64 for the `=` after a name.
             let parsed = match crate::json::parse(&value) {
@@ -152,10 +151,20 @@ impl Masks {
                 _ if is_written(value.as_str()) => None,
                 _ => Some(value.trim_end_matches('=').to_owned()).filter(|text| is_written(text.as_str())),
             };
+            if parsed.is_none() && !is_written(value.as_str()) {
+                others.push(value);
+                continue;
+            }
             for form in is_written(value.as_str()).then_some(value).into_iter().chain(parsed) {
-                if form.len() >= VALUE_BYTES_MIN && !found.contains(&form) {
+                if form.len() >= SECRET_BYTES_MIN && !found.contains(&form) {
                     found.push(form);
                 }
+            }
+        }
+        let finder = MaskFinder::new(&others);
+        for form in finder.found_in(&written).into_iter().map(str::to_owned) {
+            if !found.contains(&form) {
+                found.push(form);
             }
         }
         let is_passed_on = !found.is_empty();
@@ -221,7 +230,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_value_is_listed_in_the_form_that_parsing_gave_it() {
+    fn a_value_is_listed_if_it_is_parsed_encoded_or_written_in_parts() {
         for (value, written, listed) in [
             (r#""t0ken""#, json!("t0ken"), "t0ken"),
             (
@@ -232,6 +241,9 @@ pub(crate) mod tests {
             (r#"{"key": "first-key"}"#, json!({"key": "first-key"}), r#"{"key":"first-key"}"#),
             ("dDBrZW4=", json!({"dDBrZW4": ""}), "dDBrZW4"),
             ("dDBrZW4=", json!("dDBrZW4="), "dDBrZW4="),
+            ("t0ken", json!("dDBrZW4="), "t0ken"),
+            ("a/b c", json!("?k=a%2Fb+c"), "a/b c"),
+            (r#"{"user": "root", "pin": 4711}"#, json!(4711), "4711"),
         ] {
             let (masks, mut output) = (Masks::default(), Map::from_iter([("a".to_owned(), written)]));
             masks.add(value).unwrap();

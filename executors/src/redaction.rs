@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use orc_client::TaskCtx;
 use orc_client::wire::setup::TaskSecrets;
-use orc_internal::redaction::{Cuts, End, Part, Redacted, Redactor, ScreenRedactor, Wanted};
+use orc_internal::redaction::{Cuts, End, Part, Redacted, Redactor, ScreenRedactor, Wanted, of_mask};
 use serde::de::IgnoredAny;
 
 use crate::masks::{self, Masks};
@@ -50,14 +50,17 @@ impl Redaction {
         let credentials = credentials.iter().map(|(name, value)| (name.as_str(), value.as_str()));
         let secrets = ctx.secrets().into_iter().flat_map(TaskSecrets::iter).chain(credentials);
         let is_script = ctx.action() == "run";
-        let secrets: Vec<_> = secrets
-            .filter(|(name, value)| {
-                value.len() >= VALUE_BYTES_MIN || (is_script && TaskSecrets::is_mask(name))
-            })
-            .collect();
-        let redactor = Arc::new(Redactor::new(secrets.iter().copied()));
-        let secrets = secrets.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
-        Self { known: Arc::new(Known { secrets, redactor }), ..Self::default() }
+        let mut named: Vec<(String, String)> = Vec::new();
+        for (name, value) in secrets {
+            if is_script && TaskSecrets::is_mask(name) {
+                named.extend(of_mask(value).into_iter().map(|form| (name.to_owned(), form)));
+            } else if value.len() >= VALUE_BYTES_MIN {
+                named.push((name.to_owned(), value.to_owned()));
+            }
+        }
+        let redactor =
+            Arc::new(Redactor::new(named.iter().map(|(name, value)| (name.as_str(), value.as_str()))));
+        Self { known: Arc::new(Known { secrets: named, redactor }), ..Self::default() }
     }
 
     /// Also hides the present and future values of `masks`.
@@ -81,8 +84,11 @@ impl Redaction {
             (masked.masks.values(), masked.built.lock().unwrap_or_else(PoisonError::into_inner));
         if built.0 != values.len() {
             let known = self.known.secrets.iter().map(|(name, value)| (name.as_str(), value.as_str()));
-            let added = values.iter().filter(|value| !self.keeps_json || value.len() >= VALUE_BYTES_MIN);
-            let redactor = Redactor::new(known.chain(added.map(|value| (MASK_NAME, value.as_str()))));
+            let added: Vec<String> = match self.keeps_json {
+                true => values.iter().filter(|value| value.len() >= VALUE_BYTES_MIN).cloned().collect(),
+                false => values.iter().map(String::as_str).flat_map(of_mask).collect(),
+            };
+            let redactor = Redactor::new(known.chain(added.iter().map(|value| (MASK_NAME, value.as_str()))));
             *built = (values.len(), Arc::new(redactor));
         }
         Arc::clone(&built.1)
@@ -171,6 +177,14 @@ mod tests {
             redaction.line("2345 sk-0123456789 user:sk-0123456789@host", End::Complete),
             "*** *** ***"
         );
+    }
+
+    #[test]
+    fn the_short_fields_of_a_masked_json_value_are_hidden() {
+        let masks = Masks::default();
+        masks.add(r#"{"user": "root", "pin": 4711, "admin": true}"#).unwrap();
+        let redaction = Redaction::default().with_masks(Some(masks));
+        assert_eq!(redaction.output("root 4711 true", End::Complete), "*** *** true");
     }
 
     #[test]

@@ -145,7 +145,7 @@ impl<'t> PrintedTextShortener<'t> {
 }
 
 /// Position of the `"` that ends a string.
-pub(super) fn end_of_string(bytes: &[u8], begin: usize) -> Option<usize> {
+pub(crate) fn end_of_string(bytes: &[u8], begin: usize) -> Option<usize> {
     let mut at = begin + 1;
     loop {
         match bytes.get(at)? {

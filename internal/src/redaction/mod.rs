@@ -1,7 +1,6 @@
 //! Finds secrets and tokens in text, even if a program has encoded or coloured them. Nodes and the built-in
 //! actions apply it before they cut a text. It is no part of the client library's interface. See decision 050.
 
-mod decode;
 mod patterns;
 mod screen;
 #[cfg(test)]
@@ -10,18 +9,17 @@ mod tests;
 use std::{collections::BTreeSet, fmt, ops::Range};
 
 use orc_api::credential;
+use orc_domain::secret_forms::{DecodedText, ESC, Encodings, Form, colour_codes, of_secret, read_string};
 use serde::de::IgnoredAny;
 
-use decode::{DecodedText, ESC, colour_codes, read_string};
-use patterns::{Matcher, PIECE_BYTES, Pattern, SECRET_BYTES_MIN, as_parsed, fields, in_base64};
+pub use orc_domain::secret_forms::{MaskFinder, SECRET_BYTES_MIN, of_mask};
+use patterns::{Matcher, PIECE_BYTES, Pattern, rewritten};
 pub use screen::ScreenRedactor;
 
 /// Marks the place at which a log line or an error message was cut.
 pub const CUT_MARK: &str = "…";
 /// The text that replaces a secret.
 const HIDDEN: &str = "***";
-/// Shorter lines of a multi-line secret are not searched for.
-const LINE_BYTES_MIN: usize = 8;
 /// The minimum number of digits for a number to be redacted. Shorter numbers are likely to be harmless values
 /// such as ports and years.
 const DIGITS_MIN: usize = 6;
@@ -99,7 +97,8 @@ struct Found {
 impl Redactor {
     /// Takes pairs of a name and a value. Ignores values that are too short.
     pub fn new<'s>(secrets: impl IntoIterator<Item = (&'s str, &'s str)>) -> Redactor {
-        let (mut redactor, mut plain, mut unquoted) = (Redactor::default(), Vec::new(), Vec::new());
+        let mut redactor = Redactor::default();
+        let (mut plain, mut unquoted) = (Vec::<Pattern>::new(), Vec::<Pattern>::new());
         // A secret that came from a file often ends in a line break, which programs strip before use.
         let secrets = secrets.into_iter().map(|(name, value)| (name, value.trim_matches(['\r', '\n'])));
         for (secret, (name, value)) in
@@ -110,19 +109,12 @@ impl Redactor {
             if value.len() >= DIGITS_MIN && value.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.') {
                 redactor.numbers.insert(value.to_owned());
             }
-            let mut texts = fields(value);
-            texts.extend(
-                [value.to_owned()].into_iter().chain(as_parsed(value)).map(|text| (text, Part::Whole)),
-            );
-            for (text, part) in texts.iter().flat_map(|(text, part)| with_lines(text, *part)) {
+            for Form { text, is_whole } in of_secret(value).into_iter().chain(rewritten(value)) {
+                let part = if is_whole { Part::Whole } else { Part::Line };
                 let pattern = |bytes| Pattern { bytes, secret, part };
-                plain.push(pattern(text.as_bytes().to_vec()));
-                unquoted.push(pattern(DecodedText::of(text).unescaped().bytes));
-                for form in in_base64(text) {
-                    // `+` is the only escape that base64 can contain.
-                    unquoted.push(pattern(form.replace('+', " ").into_bytes()));
-                    plain.push(pattern(form.into_bytes()));
-                }
+                let encodings = Encodings::of(&text);
+                plain.extend(encodings.plain.into_iter().map(pattern));
+                unquoted.extend(encodings.decoded.into_iter().map(pattern));
             }
         }
         redactor.has_space = unquoted.iter().any(|pattern| pattern.bytes.contains(&b' '));
@@ -292,14 +284,6 @@ impl Redacted {
         let secrets: Vec<String> = self.names.iter().map(describe).collect();
         format!("{place} contained {}, so later steps read {HIDDEN} there", secrets.join(" and "))
     }
-}
-
-/// Returns a text and its lines, as far as they are long enough to be searched for.
-fn with_lines(text: &str, part: Part) -> impl Iterator<Item = (&str, Part)> {
-    let lines =
-        text.split(['\r', '\n']).filter(|line| line.len() < text.len()).map(|line| (line.trim(), Part::Line));
-    let bytes_min = |part| if part == Part::Line { LINE_BYTES_MIN } else { SECRET_BYTES_MIN };
-    lines.chain([(text, part)]).filter(move |(text, part)| text.len() >= bytes_min(*part))
 }
 
 /// Returns the occurrence at `start` if it is a whole object or array of `json`.

@@ -1,31 +1,11 @@
-//! The forms in which a secret is searched for, and the search itself.
+//! Searches a text for the forms of secrets.
 
 use aho_corasick::AhoCorasick;
-use base64::{Engine, engine::general_purpose::STANDARD_NO_PAD};
-use serde_json::Value;
+use orc_domain::secret_forms::{Form, SECRET_BYTES_MIN};
 
 use super::{Cuts, End, Found, Part};
 use crate::json_text;
 
-/// Secrets shorter than this are not redacted, because they would match ordinary text.
-pub(super) const SECRET_BYTES_MIN: usize = 4;
-/// A field of a JSON secret counts as a credential if its name ends with one of these words, or their plural.
-const CREDENTIAL_NAMES: [&str; 10] = [
-    "auth",
-    "authorization",
-    "credential",
-    "key",
-    "pass",
-    "passphrase",
-    "passwd",
-    "password",
-    "secret",
-    "token",
-];
-/// Base64 fragments shorter than this are not redacted, because long texts contain them by chance.
-const BASE64_MIN: usize = 6;
-/// The columns at which programs wrap lines of base64.
-const BASE64_COLUMNS: [usize; 2] = [64, 76];
 /// Patterns of up to this total size get an automaton. A large one would take seconds to build.
 const AUTOMATON_BYTES_MAX: usize = 4 << 10;
 /// A cut can leave this many bytes of an incomplete escape.
@@ -160,60 +140,10 @@ fn slot(bytes: &[u8], slots: usize) -> usize {
     (word.wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 32) as usize & (slots - 1)
 }
 
-/// Returns the form that a value has after a worker has parsed it as an output, if that form differs. JSON is
-/// written again, and the padding of base64 is read as the `=` after a name.
-pub(super) fn as_parsed(value: &str) -> Option<String> {
-    let parsed = match json_text::parse(value) {
-        Ok(document @ (Value::Object(_) | Value::Array(_))) => document.to_string(),
-        Ok(Value::String(text)) => text,
-        _ => value.trim_end_matches('=').to_owned(),
-    };
-    (parsed != value && parsed.len() >= PIECE_BYTES).then_some(parsed)
-}
-
-/// Returns the texts within a value that is a JSON object or array. Only credentials count as whole secrets,
-/// because other fields, such as the name of a project, also appear in ordinary results.
-pub(super) fn fields(value: &str) -> Vec<(String, Part)> {
-    let Ok(document @ (Value::Object(_) | Value::Array(_))) = json_text::parse(value) else {
-        return Vec::new();
-    };
-    let part_of = |name: &str| {
-        let name = name.to_ascii_lowercase();
-        let forms = [name.as_str(), name.trim_end_matches('s')];
-        let is_credential = CREDENTIAL_NAMES.iter().any(|word| forms.iter().any(|form| form.ends_with(word)));
-        if is_credential { Part::Whole } else { Part::Line }
-    };
-    let (mut pending, mut texts) = (vec![(document, Part::Line)], Vec::new());
-    while let Some((value, part)) = pending.pop() {
-        match value {
-            Value::Object(object) => {
-                pending.extend(object.into_iter().map(|(name, value)| (value, part_of(&name))))
-            }
-            Value::Array(items) => pending.extend(items.into_iter().map(|item| (item, part))),
-            Value::String(text) => texts.push((text.trim().to_owned(), part)),
-            Value::Null | Value::Bool(_) | Value::Number(_) => {}
-        }
-    }
-    texts
-}
-
-/// Returns all base64 forms of a value. They cover the three possible alignments within a longer text, the
-/// standard and URL-safe alphabets, and line wrapping.
-pub(super) fn in_base64(value: &str) -> Vec<String> {
-    let whole = STANDARD_NO_PAD.encode(value);
-    let mut forms = vec![whole.clone()];
-    for before in 0..3 {
-        let text = STANDARD_NO_PAD.encode([&[0; 3][..before], value.as_bytes()].concat());
-        // Drop the base64 characters at both ends that depend on the surrounding bytes.
-        let (start, end) = ((before * 8).div_ceil(6), (before + value.len()) * 8 / 6);
-        forms.push(text[start..end].to_owned());
-    }
-    for columns in BASE64_COLUMNS.into_iter().filter(|columns| whole.len() > *columns) {
-        forms.extend(whole.as_bytes().chunks(columns).map(|line| String::from_utf8_lossy(line).into_owned()));
-    }
-    let url_safe = forms.iter().filter(|form| form.contains('+') || form.contains('/'));
-    let url_safe: Vec<String> = url_safe.map(|form| form.replace('+', "-").replace('/', "_")).collect();
-    forms.extend(url_safe);
-    forms.retain(|form| form.len() >= BASE64_MIN);
-    forms
+/// Returns a JSON object or array as a worker writes it after parsing an output. Its escapes, numbers and the
+/// order of its fields may have changed.
+pub(super) fn rewritten(value: &str) -> Option<Form> {
+    let document = json_text::parse(value).ok().filter(|parsed| parsed.is_object() || parsed.is_array())?;
+    let text = document.to_string();
+    (text.len() >= PIECE_BYTES).then_some(Form { text, is_whole: true })
 }

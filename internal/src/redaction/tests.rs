@@ -268,6 +268,6 @@ fn a_secret_is_hidden_after_it_was_parsed_as_an_output() {
 #[test]
 fn a_secret_with_the_reserved_key_is_hidden_but_not_parsed() {
     let value = r#"{"$serde_json::private::RawValue": "[\"a long enough text\"]"}"#;
-    assert!(super::patterns::as_parsed(value).is_none() && super::patterns::fields(value).is_empty());
+    assert!(rewritten(value).is_none());
     check(value, &[value]);
 }

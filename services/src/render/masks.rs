@@ -4,20 +4,17 @@
 use orc_api::{
     AttemptView, ErrorBody, ItemView, PipelineView, Raw, RunReport, StepView, TaskView, WaitingFor,
 };
-use orc_domain::Json;
-use orc_internal::redaction::Redactor;
+use orc_domain::{Json, secret_forms::MaskFinder};
 use serde_json::value::RawValue;
 
 /// The masked values of a top-level run, which also apply to its child runs.
 #[derive(Default)]
-pub struct RunMasks(Option<Redactor>);
+pub struct RunMasks(Option<MaskFinder>);
 
 impl RunMasks {
     /// Takes the values as JSON strings.
     pub fn new(masks: &[Json]) -> RunMasks {
-        let values: Vec<String> =
-            masks.iter().filter_map(|mask| serde_json::from_str(mask.as_str()).ok()).collect();
-        RunMasks((!values.is_empty()).then(|| Redactor::new(values.iter().map(|value| ("", value.as_str())))))
+        RunMasks((!masks.is_empty()).then(|| MaskFinder::of_run(masks)))
     }
 
     pub fn hide_in_report(&self, report: &mut RunReport) {
@@ -73,19 +70,19 @@ impl RunMasks {
     }
 
     pub fn hide_in_json<'a>(&self, values: impl IntoIterator<Item = &'a mut Raw>) {
-        let Some(redactor) = &self.0 else { return };
+        let Some(finder) = &self.0 else { return };
         for value in values {
-            if let Some(redacted) = redactor.redact_json(value.get(), &|_, _| true) {
-                *value = RawValue::from_string(redacted.text).unwrap_or_else(|_| orc_api::raw_null());
+            if let Some(hidden) = finder.hidden_in_json(value.get()) {
+                *value = RawValue::from_string(hidden).unwrap_or_else(|_| orc_api::raw_null());
             }
         }
     }
 
     pub fn hide_in_texts<'a>(&self, texts: impl IntoIterator<Item = &'a mut String>) {
-        let Some(redactor) = &self.0 else { return };
+        let Some(finder) = &self.0 else { return };
         for text in texts {
-            if let Some(redacted) = redactor.redact(text.as_str(), &|_, _| true) {
-                *text = redacted.text;
+            if let Some(hidden) = finder.hidden(text.as_str()) {
+                *text = hidden;
             }
         }
     }

@@ -9,7 +9,7 @@ use std::{
 
 use orc_api::{Change, LOG_LINE_BYTES_MAX};
 use orc_domain::{GitOrigin, Json, Rights, Run, StepKind, TaskId, Trust, WorkflowName};
-use orc_internal::redaction::{Cuts, End, Part, Redacted, Redactor};
+use orc_internal::redaction::{Cuts, End, Part, Redacted, Redactor, of_mask};
 use orc_workflow::expression::fill_secrets;
 use serde_json::value::{RawValue, to_raw_value};
 
@@ -62,7 +62,8 @@ impl Redaction<'_> {
     pub fn text(&self, text: String) -> String {
         let text = self.without_secrets(text);
         let redactor = self.masks.get_or_init(|| {
-            let values = masks::of_task(self.cluster, self.task?);
+            let masked = masks::of_task(self.cluster, self.task?);
+            let values: Vec<String> = masked.iter().map(String::as_str).flat_map(of_mask).collect();
             (!values.is_empty()).then(|| Redactor::new(values.iter().map(|value| ("", value.as_str()))))
         });
         let end = if may_be_cut(&text) { End::Cut } else { End::Complete };

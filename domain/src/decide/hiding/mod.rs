@@ -18,6 +18,7 @@ use crate::{
         step::StepOutcome,
         workflow::TITLE_LABEL,
     },
+    secret_forms::MaskFinder,
     state::State,
 };
 
@@ -57,14 +58,12 @@ impl Run {
 
 /// Like [`has_masked_value`], for plain text.
 pub(crate) fn has_masked_text(masks: &[Json], text: &str) -> bool {
-    MaskedValues::new(masks).hidden(text).is_some()
+    MaskFinder::of_run(masks).hidden(text).is_some()
 }
 
 /// Whether an event would show less of this data.
 pub(super) fn has_masked_value(masks: &[Json], data: &Json) -> bool {
-    let mut shown = data.clone();
-    MaskedValues::new(masks).hide_in_json(&mut shown);
-    shown.as_str() != data.as_str()
+    MaskFinder::of_run(masks).hidden_in_json(data.as_str()).is_some()
 }
 
 /// Covers the data and messages that the API shows. Ids, names and statuses stay as they are.

@@ -1,9 +1,10 @@
 //! Removes escapes and colour codes from a text, and remembers where each remaining byte came from.
 
-use std::ops::Range;
+use alloc::{string::String, vec::Vec};
+use core::ops::Range;
 
 /// The first byte of a terminal code.
-pub(super) const ESC: u8 = 0x1b;
+pub const ESC: u8 = 0x1b;
 /// The first bytes of the escape sequences that [`decode_escape`] decodes.
 const ESCAPE_START: [u8; 5] = [b'\\', b'%', b'&', b'+', b'\''];
 /// Nested escapes are decoded up to this depth.
@@ -11,19 +12,19 @@ const NESTED_ESCAPES_MAX: usize = 4;
 
 /// A text whose escapes can be decoded. Examples are `\"` and `\u0022` in JSON, `%22` and `+` in URLs,
 /// `&quot;` in XML, and `'\''` in shells.
-pub(super) struct DecodedText {
-    pub(super) bytes: Vec<u8>,
+pub struct DecodedText {
+    pub bytes: Vec<u8>,
     /// The offset of each decoded byte in the original text. A final entry holds the length of the original
     /// text.
     starts: Vec<usize>,
 }
 
 impl DecodedText {
-    pub(super) fn of(text: &str) -> DecodedText {
+    pub fn of(text: &str) -> DecodedText {
         DecodedText { bytes: text.as_bytes().to_vec(), starts: (0..=text.len()).collect() }
     }
 
-    pub(super) fn unescaped(mut self) -> DecodedText {
+    pub fn unescaped(mut self) -> DecodedText {
         for _ in 0..NESTED_ESCAPES_MAX {
             if !self.read_once() {
                 break;
@@ -33,7 +34,7 @@ impl DecodedText {
     }
 
     /// Removes colours and the other codes that a terminal does not show.
-    pub(super) fn without_colours(self) -> DecodedText {
+    pub fn without_colours(self) -> DecodedText {
         let (mut bytes, mut starts, mut at) = (Vec::new(), Vec::new(), 0);
         for (index, piece) in self.bytes.split(|byte| *byte == ESC).enumerate() {
             let code = if index == 0 { 0 } else { code_length(piece) };
@@ -74,7 +75,7 @@ impl DecodedText {
     }
 
     /// Maps a range of decoded bytes to the original text. `None` if the range contains no escape.
-    pub(super) fn place(&self, text: &str, place: Range<usize>) -> Option<Range<usize>> {
+    pub fn place(&self, text: &str, place: Range<usize>) -> Option<Range<usize>> {
         let mut end = place.end;
         // Extend the range to the end of a decoded character. All bytes of such a character map to the same
         // offset in the original text.
@@ -104,7 +105,7 @@ fn code_length(text: &[u8]) -> usize {
 }
 
 /// The codes in `text` that set a colour or a style.
-pub(super) fn colour_codes(text: &str) -> impl DoubleEndedIterator<Item = &str> {
+pub fn colour_codes(text: &str) -> impl DoubleEndedIterator<Item = &str> {
     text.match_indices(char::from(ESC)).filter_map(|(at, _)| {
         let parameters = text[at + 1..].strip_prefix('[')?;
         let rest = parameters.trim_start_matches(|sign| matches!(sign, '0'..=';')).strip_prefix('m')?;
@@ -116,7 +117,7 @@ pub(super) fn colour_codes(text: &str) -> impl DoubleEndedIterator<Item = &str> 
 /// bytes, which are stored in `letter`.
 fn decode_escape<'l>(text: &[u8], letter: &'l mut [u8; 4]) -> Option<(usize, &'l [u8])> {
     let number = |digits: &[u8], radix| {
-        let digits = std::str::from_utf8(digits).ok().filter(|digits| !digits.starts_with('+'))?;
+        let digits = core::str::from_utf8(digits).ok().filter(|digits| !digits.starts_with('+'))?;
         u32::from_str_radix(digits, radix).ok()
     };
     let hex = |digits: &[u8]| number(digits, 16);
@@ -174,12 +175,13 @@ fn decode_escape<'l>(text: &[u8], letter: &'l mut [u8; 4]) -> Option<(usize, &'l
 }
 
 /// Decodes a JSON string. A lone surrogate, which UTF-8 cannot represent, becomes U+FFFD.
-pub(super) fn read_string(token: &str) -> String {
-    if let Ok(text) = serde_json::from_str(token) {
-        return text;
-    }
+pub fn read_string(token: &str) -> String {
     let inside = token.strip_prefix('"').unwrap_or(token);
-    let inside = inside.strip_suffix('"').unwrap_or(inside).as_bytes();
+    let inside = inside.strip_suffix('"').unwrap_or(inside);
+    if !inside.contains('\\') {
+        return String::from(inside);
+    }
+    let inside = inside.as_bytes();
     let (mut bytes, mut at) = (Vec::new(), 0);
     while at < inside.len() {
         let (mut letter, rest) = ([0; 4], &inside[at..]);
