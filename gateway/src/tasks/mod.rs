@@ -79,8 +79,9 @@ pub async fn list(gateway: Arc<Gateway>, call: Call) -> Answered {
     gateway.await_consistency(&call).await?;
     let (found, total) = gateway.cluster.list_tasks(search).await?;
     let wait_context = gateway.wait_context().await?;
+    let masked = gateway.cluster.row_masker();
     parameters.page(&call, found, total, |task| -> TaskView {
-        gateway.cluster.masked_row(task.id, view(task, Some(&wait_context), false))
+        masked(task.id, view(task, Some(&wait_context), false))
     })
 }
 

@@ -1,6 +1,6 @@
 //! Reads the values of `::add-mask::` that the steps of a run have passed on. See decision 096.
 
-use std::{iter::successors, sync::Arc};
+use std::{cell::RefCell, collections::BTreeMap, iter::successors, sync::Arc};
 
 use orc_api::{TaskView, setup::TaskSecrets};
 use orc_domain::{Run, RunId, TaskId};
@@ -8,6 +8,9 @@ use orc_raft::error::ReadError;
 
 use super::SecretStore;
 use crate::{render::masks::RunMasks, replica::Cluster};
+
+/// How many runs keep their prepared masks while a list of tasks is rendered.
+const PREPARED_RUNS_MAX: usize = 64;
 
 impl SecretStore {
     /// Adds the masked values of the run to the secrets of a task, if its action cuts texts or writes summaries.
@@ -46,14 +49,22 @@ impl Cluster {
         Ok(RunMasks::new(&run.masks))
     }
 
-    /// Hides masked values in a row of a list of tasks. An attempt may have failed before the run knew a value.
-    pub fn masked_row(&self, task: TaskId, mut row: TaskView) -> TaskView {
-        if row.error.is_some()
-            && let Some(top) = top_run(self, task)
-        {
-            RunMasks::new(&top.masks).hide_in_task(&mut row);
+    /// Returns a function that hides masked values in the rows of one list of tasks. An attempt may have failed before
+    /// the run knew a value.
+    pub fn row_masker(&self) -> impl Fn(TaskId, TaskView) -> TaskView + '_ {
+        let prepared = RefCell::new(BTreeMap::<RunId, RunMasks>::new());
+        move |task: TaskId, mut row: TaskView| {
+            if row.error.is_some()
+                && let Some(top) = top_run(self, task).filter(|top| !top.masks.is_empty())
+            {
+                let mut prepared = prepared.borrow_mut();
+                if prepared.len() > PREPARED_RUNS_MAX {
+                    prepared.clear();
+                }
+                prepared.entry(top.id).or_insert_with(|| RunMasks::new(&top.masks)).hide_in_task(&mut row);
+            }
+            row
         }
-        row
     }
 }
 
