@@ -3,7 +3,7 @@
 //! an output lists in the whole run.
 
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use orc_client::TaskCtx;
 use orc_internal::redaction::{MaskFinder, SECRET_BYTES_MIN};
@@ -15,6 +15,8 @@ use crate::workdir::AttemptDir;
 pub(crate) const COMMAND: &str = "::add-mask::";
 /// The field of an output that lists the masked values in that output and in the step's variables.
 pub(crate) const OUTPUT: &str = "orc.masked";
+/// The error code of a script that has printed a value that cannot be hidden.
+pub(crate) const REFUSED: &str = "MASK_REFUSED";
 const COUNT_MAX: usize = 256;
 const BYTES_MAX: usize = 64 * 1024;
 /// How many runs keep their values between their steps.
@@ -35,21 +37,26 @@ pub(crate) struct Masks {
     values: Arc<Mutex<Vec<String>>>,
     /// The file with the exports of the workspace. Checkpoints carry it to other workers.
     file: Option<PathBuf>,
+    /// Why a value of this attempt cannot be hidden. Any later output may have that value.
+    refusal: Arc<OnceLock<String>>,
 }
 
 /// Why a value is not hidden everywhere.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum NotMasked {
-    #[error("a value of {COMMAND} stays visible, because it has fewer than {SECRET_BYTES_MIN} bytes")]
+    #[error(
+        "a value of {COMMAND} cannot be hidden, because it has fewer than {SECRET_BYTES_MIN} bytes, or is true, false \
+         or null. Ordinary text has such values too: hide a longer text around it"
+    )]
     Short,
-    #[error("a value of {COMMAND} stays visible, because its line is too long: hide each of its parts")]
+    #[error("a value of {COMMAND} cannot be hidden, because its line is too long: hide each of its parts")]
     Long,
     #[error(
-        "a value of {COMMAND} stays visible, because a workspace hides at most {COUNT_MAX} values with {BYTES_MAX} \
+        "a value of {COMMAND} cannot be hidden, because a workspace hides at most {COUNT_MAX} values with {BYTES_MAX} \
          bytes: hide fewer values"
     )]
     Full,
-    #[error("later steps do not hide a value of {COMMAND}, because the workspace cannot keep it: {0}")]
+    #[error("later steps cannot hide a value of {COMMAND}, because the workspace cannot keep it: {0}")]
     Unsaved(std::io::Error),
 }
 
@@ -85,7 +92,7 @@ impl Masks {
             lists.remove(oldest);
         }
         lists.push((owner, masks.clone()));
-        masks
+        Self { refusal: Arc::default(), ..masks }
     }
 
     fn with_file(self, file: Option<PathBuf>) -> Self {
@@ -109,13 +116,15 @@ impl Masks {
     pub(crate) fn hide(&self, text: &str) -> Result<Vec<String>, NotMasked> {
         // The libraries for GitHub Actions escape line breaks, and `echo` does not.
         let unescaped = text.replace("%0D", "\r").replace("%0A", "\n").replace("%25", "%");
-        let forms = if text.is_empty() { Vec::new() } else { vec![text.to_owned(), unescaped] };
+        // A line such as `},` of a value with several lines reveals nothing.
+        let is_blank = text.len() < SECRET_BYTES_MIN && !text.contains(char::is_alphanumeric);
+        let forms = if is_blank { Vec::new() } else { vec![text.to_owned(), unescaped] };
         let mut values = self.values();
         for form in &forms {
             if values.contains(form) {
                 continue;
             }
-            if form.len() < SECRET_BYTES_MIN {
+            if form.len() < SECRET_BYTES_MIN || matches!(form.as_str(), "true" | "false" | "null") {
                 return Err(NotMasked::Short);
             }
             if values.len() >= COUNT_MAX
@@ -172,6 +181,15 @@ impl Masks {
             output.insert(OUTPUT.to_owned(), found.into());
         }
         is_passed_on
+    }
+
+    /// Stops the log of the attempt, and makes a script fail.
+    pub(crate) fn refuse(&self, why: &NotMasked) {
+        self.refusal.get_or_init(|| why.to_string());
+    }
+
+    pub(crate) fn refusal(&self) -> Option<&str> {
+        self.refusal.get().map(String::as_str)
     }
 
     /// The list only grows.
@@ -255,7 +273,10 @@ pub(crate) mod tests {
     #[test]
     fn a_value_beyond_the_limits_is_reported() {
         let masks = Masks::default();
-        assert!(matches!(masks.add("abc"), Err(NotMasked::Short)));
+        for value in ["abc", "7", "null"] {
+            assert!(matches!(masks.add(value), Err(NotMasked::Short)), "{value}");
+        }
+        masks.add("},").unwrap();
         assert!(matches!(masks.add(&"x".repeat(BYTES_MAX + 1)), Err(NotMasked::Full)));
         for number in 0..COUNT_MAX {
             masks.add(&format!("value-{number}")).unwrap();

@@ -215,17 +215,11 @@ async fn run(ctx: TaskCtx, mut run: Run, scripts: Scripts) -> Result<Value, Task
         folder: &folder,
         path_front: &path_front,
     };
-    let on_stop = |partial: Option<&Finished>| {
-        let mut output = output::read_so_far(&files.output);
-        if let Some(masks) = redaction.masks() {
-            masks.mark("", &mut output);
-        }
-        summary::add(&files.summary, &redaction, &mut output).ok();
-        leave(&ctx, partial, true, &output);
-    };
+    let on_stop = |partial: Option<&Finished>| leave_so_far(&ctx, partial, &files, &redaction);
     let ended =
         Box::pin(place.run_reporting_stop(program, None, |_closed| std::future::ready(Ok(())), &on_stop))
             .await;
+    check_refusal(&redaction, &ended)?;
     if let Some(baseline) = baseline.filter(|_| ended.is_ok()) {
         Box::pin(baseline.store_changes(&ctx, folder.path())).await;
     }
@@ -239,6 +233,30 @@ fn show_script(ctx: &TaskCtx, run: &Run, redaction: &Redaction) {
     if ctx.setup().is_some_and(|setup| setup.step.contains_key("checkout")) && run.script != ":" {
         run.shown(redaction).iter().for_each(|line| ctx.log_to(&wire::LogStream::System, line));
     }
+}
+
+/// Keeps the results of a script that is being stopped.
+fn leave_so_far(ctx: &TaskCtx, partial: Option<&Finished>, files: &Files, redaction: &Redaction) {
+    if redaction.masks().and_then(Masks::refusal).is_some() {
+        return;
+    }
+    let mut output = output::read_so_far(&files.output);
+    if let Some(masks) = redaction.masks() {
+        masks.mark("", &mut output);
+    }
+    summary::add(&files.summary, redaction, &mut output).ok();
+    leave(ctx, partial, true, &output);
+}
+
+/// Fails a script whose mask was refused. All that it has written may have the value, so the caller keeps none of it.
+fn check_refusal(redaction: &Redaction, ended: &Result<Finished, Stopped>) -> Result<(), TaskError> {
+    let Some(why) = redaction.masks().and_then(Masks::refusal) else { return Ok(()) };
+    Err(match ended {
+        Err(Stopped { error, .. }) if is_stop(error) => {
+            TaskError { message: why.to_owned(), ..error.clone() }
+        }
+        _ => TaskError::permanent(masks::REFUSED, why.to_owned()),
+    })
 }
 
 /// Reads what the script has written, and stores its files.
@@ -524,6 +542,17 @@ mod tests {
         outcome_of(ctx.clone(), json!({ "run": script })).await.unwrap();
         let printed = ctx.logged().into_iter().filter(|line| line.stream != wire::LogStream::System);
         assert_eq!(printed.map(|line| line.text).collect::<Vec<_>>(), ["***"; 40]);
+    }
+
+    #[tokio::test]
+    async fn a_value_that_cannot_be_hidden_fails_the_script_and_is_shown_nowhere() {
+        let (ctx, _stop) = of_new_run();
+        let script = "echo ::add-mask::q7z; echo got q7z; echo got q7z >&2; echo pin=q7z >$ORC_OUTPUT";
+        let error = outcome_of(ctx.clone(), json!({ "run": script })).await.unwrap_err();
+        assert_eq!(error.code, masks::REFUSED);
+        assert!(!error.message.contains("q7z") && ctx.left().is_none(), "{}", error.message);
+        assert!(ctx.logged().iter().all(|line| !line.text.contains("q7z")));
+        assert!(Masks::in_memory(&ctx).refusal().is_none(), "a later step would fail too");
     }
 
     #[tokio::test]

@@ -95,7 +95,9 @@ impl Lines {
         }
         let complete = text.split_inclusive(['\n', '\r']).filter(|line| line.ends_with(['\n', '\r']));
         for value in complete.filter_map(masks::value_at_end) {
-            masks.hide(value).ok();
+            if let Err(why) = masks.hide(value) {
+                masks.refuse(&why);
+            }
         }
     }
 
@@ -165,14 +167,20 @@ impl Lines {
         let Some((masks, value)) = self.redaction.masks().zip(value) else { return false };
         let added = if self.is_cut { Err(NotMasked::Long) } else { masks.add(value) };
         if let Err(why) = added {
-            self.ctx.log_to(&LogStream::System, format!("Warning: {why}"));
+            masks.refuse(&why);
+            self.ctx.log_to(&LogStream::System, format!("The rest of the output is not logged: {why}"));
         }
         masks::value_in(&line).is_some()
     }
 
+    /// Whether the line may have a value whose mask was refused. The messages of a protocol must still arrive.
+    fn is_withheld(&self) -> bool {
+        !self.is_parsed() && self.redaction.masks().is_some_and(|masks| masks.refusal().is_some())
+    }
+
     async fn log(&mut self, exit: Exit) {
         (self.is_held, self.held_since) = (false, None);
-        if self.add_mask() {
+        if self.add_mask() || self.is_withheld() {
             return self.clear();
         }
         let mut raw = String::from_utf8_lossy(&self.line);
