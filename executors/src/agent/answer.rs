@@ -8,7 +8,9 @@ use serde_json::{Map, Value, json};
 
 use super::account::Account;
 use super::stream::{self, ResultMessage};
+use crate::masks::Masks;
 use crate::process::Finished;
+use crate::redaction::Redaction;
 use crate::{RESULT_BYTES_MAX, cut, too_large};
 
 /// The maximum number of schema errors listed in one message.
@@ -61,6 +63,14 @@ impl Answer {
         let text = result.map_or_else(|| finished.stdout.text().trim_end().to_owned(), ResultMessage::text);
         let truncated = result.is_none() && finished.stdout.is_longer_than(usize::MAX);
         Self { text, truncated, metadata: result.map(ResultMessage::metadata).unwrap_or_default() }
+    }
+
+    /// Hides the masked values that are too short to search for in the messages of a protocol.
+    pub(super) fn hide(&mut self, masks: Masks) {
+        let redactor = Redaction::default().with_masks(Some(masks)).redactor();
+        if let Some(redacted) = redactor.redact(&self.text, &|_, _| true) {
+            self.text = redacted.text;
+        }
     }
 
     /// Like [`Answer::of`], but the agent's messages so far stand in for a missing final answer.
@@ -194,6 +204,14 @@ mod tests {
     fn answer(text: &str) -> Answer {
         let metadata = Map::from_iter([("turns".to_owned(), json!(2))]);
         Answer { text: text.to_owned(), truncated: false, metadata }
+    }
+
+    #[test]
+    fn a_short_masked_value_is_hidden() {
+        let (masks, mut given) = (Masks::default(), answer("the pin is 4711"));
+        masks.add("4711").unwrap();
+        given.hide(masks);
+        assert_eq!(given.text, "the pin is ***");
     }
 
     #[test]

@@ -40,6 +40,7 @@ use serde_json::{Map, Value};
 use tokio::time::Instant;
 
 use crate::exports::Exports;
+use crate::masks::Masks;
 use crate::place::{Place, no_folder};
 use crate::process::Folder;
 use crate::proxy::Models;
@@ -228,6 +229,7 @@ async fn run_program(
     let ended = Box::pin(attempt.work(schema.as_ref(), &mut outcome)).await;
     let ended = Box::pin(save_progress(attempt, ended, &mut outcome)).await;
     checkpoints.end().await;
+    outcome.answer.hide(Masks::of(ctx, &dir));
     conclude(ctx, ended, outcome, schema, &prepared).await
 }
 
