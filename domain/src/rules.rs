@@ -65,6 +65,8 @@ pub enum RuleChange {
     HeadsHaveChecks,
     /// A masked value in an output or a variable stays hidden in the whole run.
     RunsKeepMasks,
+    /// A block with an `environment` is no deployment if all its steps are skipped.
+    SkippedBlocksDeployNothing,
     /// An attempt that fails with `MODEL_BUSY` does not count towards `retry.limit`, and continues after a pause.
     BusyModelsAreAwaited,
     /// A worker that runs agents also takes the sandboxed tests of their commits.
@@ -95,6 +97,7 @@ impl RuleChange {
             | RuleChange::BusyModelsAreAwaited
             | RuleChange::AgentWorkersTestCommits
             | RuleChange::MergesWaitWithoutSlot
+            | RuleChange::SkippedBlocksDeployNothing
             | RuleChange::RunsKeepMasks => Rules::V6,
         }
     }

@@ -2,9 +2,15 @@
 
 use alloc::vec::Vec;
 
+use super::run::{step_def, step_defs};
 use crate::{
     Conclusion, Deployment, DeploymentOrder, DeploymentStatus, Environment, Protection, Run, RunId, State,
-    Text,
+    StepIx, Text,
+    model::{
+        definition::{StepDef, StepKind},
+        step::StepOutcome,
+    },
+    rules::RuleChange,
 };
 
 const ROLLED_BACK_MAX: usize = 16;
@@ -29,12 +35,61 @@ pub(super) fn repository_removed(state: &mut State, repo: &str) {
     }
 }
 
-/// Follows the start of a deployment's child run.
+/// Follows the start of a deployment's child run. If all its steps may be skipped, the first one that works records it.
 pub(super) fn started(state: &mut State, id: RunId) {
     let Some(run) = state.runs.get(&id).filter(|run| run.open_steps > 0) else { return };
+    let Some((_, new)) = deployment(state, run, DeploymentStatus::Running) else { return };
+    let is_certain = !state.has(RuleChange::SkippedBlocksDeployNothing)
+        || step_defs(state, run).iter().any(|step| step.only_if.is_none() && may_deploy(step));
+    state.change_run(new.run, |top| top.is_uninterruptible = true);
+    if is_certain {
+        record(state, id);
+    }
+}
+
+/// A step with a cached output completes without a start.
+pub(super) fn step_ended(state: &mut State, id: RunId, place: StepIx, outcome: &StepOutcome) {
+    if matches!(outcome, StepOutcome::Completed(_)) {
+        step_works(state, id, place);
+    }
+}
+
+/// Precedes the start of any step. An environment has one deployment at a time, so a running one is the step's own.
+pub(super) fn step_works(state: &mut State, id: RunId, place: StepIx) {
+    let Some(run) = state.runs.get(&id).filter(|run| run.origin.git.is_some()) else { return };
+    if !state.has(RuleChange::SkippedBlocksDeployNothing) || !may_deploy(step_def(state, run, place)) {
+        return;
+    }
+    let is_unrecorded = |around: &&Run| {
+        let row = around.origin.git.as_deref().zip(around.environment());
+        let row = row.and_then(|(git, name)| state.environment_for(git, name));
+        row.is_some_and(|row| row.latest.as_ref().is_none_or(|last| last.status != DeploymentStatus::Running))
+    };
+    // A run whose steps are all reused deploys nothing.
+    let open = state.with_ancestors(run).filter(|around| around.open_steps > 0 && !around.is_compensation());
+    let unrecorded: Vec<RunId> = open.filter(is_unrecorded).map(|around| around.id).collect();
+    for around in unrecorded {
+        record(state, around);
+    }
+}
+
+/// The other steps only choose or contain steps.
+fn may_deploy(step: &StepDef) -> bool {
+    !matches!(
+        step.kind,
+        StepKind::Condition { .. }
+            | StepKind::Parallel { .. }
+            | StepKind::ForEach { .. }
+            | StepKind::Block(_)
+            | StepKind::Stop(_)
+    )
+}
+
+/// Makes a child run the latest deployment of its environment.
+fn record(state: &mut State, id: RunId) {
+    let Some(run) = state.runs.get(&id) else { return };
     let Some((key, mut new)) = deployment(state, run, DeploymentStatus::Running) else { return };
     let order = run.origin.git.as_ref().map(|git| git.order).unwrap_or_default();
-    state.change_run(new.run, |top| top.is_uninterruptible = true);
     state.environments.update(&key, |row| {
         if let Some(latest) = row.latest.take() {
             // A descendant can follow a newer run, whose age must not outdate the descendant's successors.

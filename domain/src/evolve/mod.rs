@@ -79,8 +79,12 @@ pub(crate) fn evolve(state: &mut State, event: &Event) {
         Event::StepDecided { run, step, decision } => {
             state.change_run(*run, |run| run.steps[*step as usize].decision = Some(decision.clone()));
         }
-        Event::StepStarted { run, step, config } => run::step_started(state, *run, *step, config.as_ref()),
+        Event::StepStarted { run, step, config } => {
+            environment::step_works(state, *run, *step);
+            run::step_started(state, *run, *step, config.as_ref());
+        }
         Event::StepEnded { run, step, outcome } => {
+            environment::step_ended(state, *run, *step, outcome);
             approval::step_ended(state, *run, *step, outcome);
             run::step_ended(state, *run, *step, outcome);
         }

@@ -45,7 +45,7 @@ pub(super) fn wrap(reader: &mut Reader<'_>, draft: &mut Draft<'_>) {
     draft.body = Body::Block(body);
 }
 
-/// Warns about a block that is recorded as a deployment although one condition skips all its steps that deploy.
+/// Warns about a block that enters its environment although one condition skips all its steps that deploy.
 fn warn_of_dry_run(report: &mut Report, block: &Node) {
     let Some(Value::List(steps)) = block.get("steps").map(|steps| &steps.value) else { return };
     let mut deploying = steps.iter().filter(|step| may_deploy(step));
@@ -57,8 +57,9 @@ fn warn_of_dry_run(report: &mut Report, block: &Node) {
         && !uses_status_function(condition)
         && !condition_of(block).is_some_and(|outer| outer.contains(condition))
     {
-        let warning = "the block counts as a deployment also when this `if` is false: move the `if` to the block, \
-                       and the steps of a dry run to a block without `environment`";
+        let warning = "when this `if` is false, the block still asks for its approval, and counts as a deployment if \
+                       another step runs: move the `if` to the block, and the steps of a dry run to a block without \
+                       `environment`";
         report.advise(node, warning);
     }
 }

@@ -306,6 +306,26 @@ fn one_approval_covers_a_block_and_its_wait_is_not_timed() {
 }
 
 #[test]
+fn a_block_whose_steps_are_all_skipped_is_no_deployment() {
+    for steps in [
+        "{ action: pass, if: WANTED }",
+        "{ steps: [{ action: pass, if: WANTED }] }",
+        "{ foreach: { items: [1, 2] }, steps: [{ action: pass, if: WANTED }] }",
+    ] {
+        let file = |wanted: &str| {
+            format!("steps: [{{ id: all, environment: prod, steps: [{steps}] }}]").replace("WANTED", wanted)
+        };
+        let mut shop = Shop::new("", "");
+        shop.push(1, on("main"), &file("1 < 2"));
+        shop.push(2, on("main"), &file("2 < 1"));
+        assert_eq!(shop.deployments(), ["1 completed", "1 completed"], "{steps}");
+        // The skipped block has not made the first commit outdated.
+        shop.rerun(1, 3, false);
+        shop.check(&["success", "success", "success"]);
+    }
+}
+
+#[test]
 fn a_step_never_works_in_another_environment_than_it_names() {
     let (mut shop, change) = (Shop::new("", ""), ProtectionChange::default());
     shop.send(RepositoryCommand::SetEnvironment { name: REPO.into(), environment: "test".into(), change });
