@@ -3,6 +3,7 @@
 /// How to write a version, for error messages.
 pub const VERSION_RULE: &str = "write a number such as 22, 3.12 or 1.85.1";
 const PARTS_MAX: usize = 4;
+const EXACT_PARTS_MIN: usize = 3;
 const DIGITS_MAX: usize = 6;
 
 /// A toolchain that workers install. The set is closed, so a workflow cannot name a package.
@@ -47,6 +48,12 @@ pub fn version(text: &str) -> Option<&str> {
     let is_number =
         |part: &str| (1..=DIGITS_MAX).contains(&part.len()) && part.bytes().all(|byte| byte.is_ascii_digit());
     (version.split('.').count() <= PARTS_MAX && version.split('.').all(is_number)).then_some(version)
+}
+
+/// Whether a version names one release. A shorter one also matches releases that do not exist yet.
+#[must_use]
+pub fn is_exact(text: &str) -> bool {
+    version(text).is_some_and(|version| version.split('.').count() >= EXACT_PARTS_MIN)
 }
 
 #[cfg(test)]

@@ -143,7 +143,9 @@ impl Installer<'_> {
         for (option, path) in [("--prefix", &toolchain.folder), ("--relocate-prefix", &toolchain.seen)] {
             argv.extend([OsString::from(option), OsString::from(path)]);
         }
-        argv.push(format!("{}={}", package(toolchain.tool), toolchain.version).into());
+        // With one sign, 17.0.4 would also match 17.0.4.1.
+        let sign = if orc_internal::toolchains::is_exact(&toolchain.version) { "==" } else { "=" };
+        argv.push(format!("{}{sign}{}", package(toolchain.tool), toolchain.version).into());
         argv.extend((toolchain.tool == Tool::Python).then(|| OsString::from("pip")));
         let mut variables: Vec<(OsString, OsString)> = env::vars_os()
             .filter(|(name, _)| INHERITED.split(' ').any(|known| name.eq_ignore_ascii_case(known)))

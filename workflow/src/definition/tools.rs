@@ -8,6 +8,7 @@ use serde_json::Value as JsonValue;
 
 use super::{
     error::code,
+    file_cache::keeps_files,
     inherit::Defaults,
     read::{Reader, is_extension},
     size::stored_bytes,
@@ -84,6 +85,16 @@ pub(super) fn of_task(
             "this step has both `tools` and an `image`, but a container has only its image's programs";
         reader.report.at(step.get("tools").or(step.get("image")).unwrap_or(step), code::CONFLICT, message);
         reader.report.hint("set `tools: false` or `image: false` on the step or its block");
+    }
+    let is_open = |version: &Text| !template::has_any(version) && !toolchains::is_exact(version);
+    if let Some(cache) = step.get("cache").filter(|cache| !keeps_files(cache))
+        && let Some((name, version)) = own.tools.iter().find(|(_, version)| is_open(version))
+    {
+        let warning = format!(
+            "this output is not cached, because a new release can match {name} {version}: give `tools` a version with \
+             three numbers"
+        );
+        reader.report.advise(cache, &warning);
     }
     let tools: JsonValue = own.tools.iter().map(|(name, version)| (*name, version.to_string())).collect();
     reader.growth.add("tools", stored_bytes(&tools));

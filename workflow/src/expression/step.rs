@@ -7,6 +7,7 @@ use orc_domain::{
     Decision, EvalPoint, Evaluation, Json, RunId, Scheduling, StepDef, StepIx, StepKind, Text, Timestamp,
     provider_label,
 };
+use orc_internal::toolchains;
 use serde_json::{Map, Value};
 
 use super::{
@@ -136,13 +137,11 @@ fn of_task(
     {
         scheduling.get_or_insert_default().labels.insert(provider_label(provider), "true".into());
     }
+    let key = key.and_then(|key| {
+        Some(format!("{}{}", key.as_str(), exact_tools(config.as_ref().unwrap_or(written))?))
+    });
     let found = match key {
         Some(key) => {
-            // An expression in `tools` changes the programs, although the config as written is the same.
-            let tools = config
-                .as_ref()
-                .and_then(|filled| parsed(filled)[SETUP_FIELD].get("tools").map(Value::to_string));
-            let key = format!("{}{}", key.as_str(), tools.unwrap_or_default());
             let key = output_key::of(family, [&step.id, action, written.as_str(), key.as_str()]);
             Evaluation::Cacheable { key, config }
         }
@@ -154,6 +153,15 @@ fn of_task(
         }
         None => found,
     })
+}
+
+/// The versions of a task's tools, for the key of its output. Returns `None` if only the worker knows one of them, so
+/// that no release gets the output of another.
+fn exact_tools(config: &Json) -> Option<String> {
+    let config = parsed(config);
+    let Some(tools) = config[SETUP_FIELD]["tools"].as_object() else { return Some(String::new()) };
+    let is_exact = |version: &Value| version.as_str().is_some_and(toolchains::is_exact);
+    tools.values().all(is_exact).then(|| config[SETUP_FIELD]["tools"].to_string())
 }
 
 /// Fills in the label values and the keys. The state machine checks their lengths.

@@ -60,6 +60,17 @@ fn tools_that_cannot_be_installed_are_refused() {
 }
 
 #[test]
+fn a_cached_output_asks_for_exact_versions() {
+    for (version, cache, is_warned) in
+        [("22", "key: k", true), ("22.1.0", "key: k", false), ("22", "key: k, paths: [a]", false)]
+    {
+        let step = format!("run: x, tools: {{ node: {version} }}, cache: {{ {cache} }}");
+        let warnings = compiled(&file("", &step)).warnings;
+        assert_eq!(warnings.concat().contains("is not cached"), is_warned, "{step}");
+    }
+}
+
+#[test]
 fn tools_wait_until_every_node_can_read_them() {
     let text = file("tools: { node: 22 }", "run: x");
     let errors =

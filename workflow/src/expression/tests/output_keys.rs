@@ -42,18 +42,31 @@ fn the_attempts_of_a_round_share_a_cached_output() {
     assert_eq!(key(&[round(0, 1, 0), run()], &[]), key(&[round(0, 1, 2), run()], &[]));
 }
 
+/// The key of a step that has this version of Node, and the input `v`.
+fn key_with_node(node: &str, input: &str) -> Option<CacheKey> {
+    let text = format!("name: W\nsteps: [{{ run: x, cache: {{ key: k }}, tools: {{ node: '{node}' }} }}]");
+    let compiled = crate::definition::Compiler::new(&Default::default()).text(&text).expect(&text);
+    let inputs = Json::from(json!({ "v": input }).to_string());
+    let create = CreateRun { inputs, ..CreateRun::new(run().id, compiled.definition.id) };
+    let run = Run::created(&create, &compiled.definition, Timestamp(1), 1);
+    match at_step(&run, &compiled.definition, 0) {
+        Evaluation::Cacheable { key, .. } => Some(key),
+        Evaluation::Proceed { .. } => None,
+        other => panic!("{other:?}"),
+    }
+}
+
 #[test]
 fn each_computed_version_of_a_tool_has_its_own_cached_output() {
-    let text = "name: W\nsteps: [{ run: x, cache: { key: k }, tools: { node: '${{ inputs.v }}' } }]";
-    let compiled = crate::definition::Compiler::new(&Default::default()).text(text).expect(text);
-    let key_of = |version: &str| {
-        let inputs = Json::from(json!({ "v": version }).to_string());
-        let create = CreateRun { inputs, ..CreateRun::new(run().id, compiled.definition.id) };
-        let run = Run::created(&create, &compiled.definition, Timestamp(1), 1);
-        let found = at_step(&run, &compiled.definition, 0);
-        let Evaluation::Cacheable { key, .. } = found else { panic!("{found:?}") };
-        key
-    };
-    assert_eq!(key_of("20"), key_of("20"));
-    assert_ne!(key_of("20"), key_of("22"));
+    let key_of = |version| key_with_node("${{ inputs.v }}", version).unwrap();
+    assert_eq!(key_of("22.1.0"), key_of("22.1.0"));
+    assert_ne!(key_of("22.1.0"), key_of("22.2.0"));
+}
+
+#[test]
+fn no_output_is_cached_if_a_new_release_can_match_a_tool() {
+    assert!(key_with_node("22.1.0", "").is_some());
+    for (node, input) in [("22", ""), ("22.1.x", ""), ("${{ inputs.v }}", "22.1")] {
+        assert_eq!(key_with_node(node, input), None, "{node}");
+    }
 }
