@@ -51,12 +51,14 @@ pub(super) fn changed(state: &mut State, event: &DeliveryEvent) {
             heads.iter().for_each(|(reference, head)| set_head(state, repo, reference, Some(head.clone())));
         }
         DeliveryEvent::SchedulesSet { repo, sha, schedules } => change_intake(state, repo, |intake| {
-            intake.schedules.clone_from(schedules);
-            intake.schedules_sha.clone_from(sha);
             // A renamed default branch has no commit for a moment.
             if sha.is_some() {
-                intake.paused_schedules.retain(|key| schedules.iter().any(|kept| kept.key == *key));
+                let paused = intake.paused_schedules.iter();
+                let kept = paused.filter_map(|key| key.successor(&intake.schedules, schedules)).collect();
+                intake.paused_schedules = kept;
             }
+            intake.schedules.clone_from(schedules);
+            intake.schedules_sha.clone_from(sha);
         }),
         DeliveryEvent::SchedulePaused { repo, schedule } => change_intake(state, repo, |intake| {
             intake.paused_schedules.insert(schedule.clone());

@@ -292,6 +292,32 @@ impl FileScheduleKey {
     pub fn name(&self, repo: &str) -> Text {
         format!("{repo}/{}:{}", self.path, self.trigger).into()
     }
+
+    /// The key of this schedule after a commit. An id such as `cron-2` is a place in a list, which another trigger may
+    /// take, so such a schedule is recognized by its times.
+    pub(crate) fn successor(&self, old: &[FileSchedule], new: &[FileSchedule]) -> Option<FileScheduleKey> {
+        let in_place = new.iter().find(|schedule| schedule.key == *self);
+        let is_place = self.trigger.strip_prefix("cron-").is_some_and(|place| place.parse::<u32>().is_ok());
+        let Some(own) = old.iter().find(|schedule| is_place && schedule.key == *self && !schedule.is_in(new))
+        else {
+            return in_place.map(|schedule| schedule.key.clone());
+        };
+        let moved = new.iter().find(|schedule| schedule.has_times_of(own) && !schedule.is_in(old));
+        let is_edited = |schedule: &&FileSchedule| {
+            !old.iter().any(|other| other.has_times_of(schedule) && !other.is_in(new))
+        };
+        moved.or(in_place.filter(is_edited)).map(|schedule| schedule.key.clone())
+    }
+}
+
+impl FileSchedule {
+    fn has_times_of(&self, other: &FileSchedule) -> bool {
+        self.key.path == other.key.path && self.cron == other.cron && self.timezone == other.timezone
+    }
+
+    fn is_in(&self, list: &[FileSchedule]) -> bool {
+        list.iter().any(|other| other.key == self.key && other.has_times_of(self))
+    }
 }
 
 impl State {

@@ -350,6 +350,48 @@ fn a_paused_schedule_outlasts_commits_and_skips_what_it_has_missed() {
 }
 
 #[test]
+fn a_pause_stays_with_its_trigger_when_the_list_changes() {
+    for (after, expected) in [
+        ("1 2", "cron-1"),
+        ("3 1 2", "cron-2"),
+        ("2 1", "cron-2"),
+        ("3 2", "cron-1"),
+        ("2 2", "cron-1"),
+        ("2", ""),
+    ] {
+        let mut cluster = Cluster::new();
+        connect(&mut cluster);
+        let instant = cluster.clock + Duration::from_secs(60);
+        for (sha, hours) in [("a", "1 2"), ("b", after)] {
+            let schedules = hours.split(' ').zip(1..).map(|(hour, place): (&str, u32)| FileSchedule {
+                key: FileScheduleKey {
+                    path: ".orc/ci.yaml".into(),
+                    trigger: alloc::format!("cron-{place}").into(),
+                },
+                cron: alloc::format!("0 {hour} * * *").into(),
+                timezone: "UTC".into(),
+                overlap: Overlap::Skip,
+                catch_up: Duration::ZERO,
+                jitter: Duration::ZERO,
+                next: Occurrence { instant, due_at: instant },
+                last_run: None,
+            });
+            send(
+                &mut cluster,
+                IntakeCommand::SetSchedules { sha: Some(sha.into()), schedules: schedules.collect() },
+            );
+            if sha == "a" {
+                let schedule = "acme/shop/.orc/ci.yaml:cron-1".into();
+                cluster.ok(Command::from(RepositoryCommand::PauseSchedule { schedule }));
+            }
+        }
+        let intake = cluster.state.intakes.get(&REPO.into()).expect("it is read");
+        let paused: Vec<&str> = intake.paused_schedules.iter().map(|key| &*key.trigger).collect();
+        assert_eq!(paused.concat(), expected, "{after}");
+    }
+}
+
+#[test]
 fn a_hook_keeps_its_last_deliveries_until_its_workflow_is_deleted() {
     let mut cluster = Cluster::new();
     cluster.ok(applied("deploy", 1));
