@@ -278,13 +278,16 @@ pub struct ListedRun {
     /// What the run's agents have spent, in US dollars. Absent if they spent nothing.
     #[serde(default, rename = "costUsd", skip_serializing_if = "Option::is_none")]
     pub cost_usd: Option<f64>,
+    /// Whether `costUsd` includes a guess for a model without a price. `orc worker --model-prices` adds prices.
+    #[serde(default, rename = "isCostGuessed", skip_serializing_if = "std::ops::Not::not")]
+    pub is_cost_guessed: bool,
 }
 
 impl ListedRun {
     /// Combines a run with its commit.
     #[must_use]
     pub fn new(run: RunSummary, git: Option<GitView>) -> Self {
-        Self { run, git, cost_usd: None }
+        Self { run, git, cost_usd: None, is_cost_guessed: false }
     }
 
     /// The value by which the filter `trigger` finds this run.

@@ -1,6 +1,6 @@
 //! The complete answer to `GET /runs/{id}`, which adds blocks, workspaces and variables to a [`RunView`].
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Deserializer, Serialize, de::Error};
 
@@ -44,10 +44,16 @@ pub struct RunReport {
     /// What the agents of the run and its child runs have spent, in US dollars. Absent if they spent nothing.
     #[serde(rename = "costUsd", skip_serializing_if = "Option::is_none")]
     pub cost_usd: Option<f64>,
+    /// Whether `costUsd` includes a guess for a model without a price. `orc worker --model-prices` adds prices.
+    #[serde(default, rename = "isCostGuessed", skip_serializing_if = "std::ops::Not::not")]
+    pub is_cost_guessed: bool,
     /// The cost of each step that has one, keyed by path. A block includes all its rounds, and its inner steps
     /// show the latest round.
     #[serde(default, rename = "stepCostsUsd", skip_serializing_if = "BTreeMap::is_empty")]
     pub step_costs_usd: BTreeMap<String, f64>,
+    /// The paths in `stepCostsUsd` whose cost includes a guess.
+    #[serde(default, rename = "guessedSteps", skip_serializing_if = "BTreeSet::is_empty")]
+    pub guessed_steps: BTreeSet<String>,
     /// Up to 20 probable mistakes in the run's workflow, and steps that its repository may not use. Only
     /// `GET /runs/{id}` has them, and a busy node may leave them out of its first answers. If a part of
     /// `costUsd` is a guess, a further one begins with `the cost is a guess`.
@@ -100,6 +106,8 @@ impl RunReport {
             git: None,
             cost_usd: None,
             step_costs_usd: BTreeMap::new(),
+            is_cost_guessed: false,
+            guessed_steps: BTreeSet::new(),
             warnings: Vec::new(),
         }
     }
@@ -111,12 +119,6 @@ impl RunReport {
             let own = inner.filter(|inner| inner.id.split('.').next() == Some(&step.id));
             std::iter::once(step).chain(own)
         })
-    }
-
-    /// Whether the warnings say that a part of the cost is a guess.
-    #[must_use]
-    pub fn is_cost_guessed(&self) -> bool {
-        self.warnings.iter().any(|warning| warning.starts_with(crate::spending::GUESSED_COST))
     }
 
     /// The details of the step with this path, such as `build` or `tests.unit`.
@@ -149,6 +151,10 @@ impl<'de> Deserialize<'de> for RunReport {
             cost_usd: Option<f64>,
             #[serde(default, rename = "stepCostsUsd")]
             step_costs_usd: BTreeMap<String, f64>,
+            #[serde(default, rename = "isCostGuessed")]
+            is_cost_guessed: bool,
+            #[serde(default, rename = "guessedSteps")]
+            guessed_steps: BTreeSet<String>,
             #[serde(default)]
             warnings: Vec<String>,
         }
@@ -167,6 +173,8 @@ impl<'de> Deserialize<'de> for RunReport {
             git: added.git,
             cost_usd: added.cost_usd,
             step_costs_usd: added.step_costs_usd,
+            is_cost_guessed: added.is_cost_guessed,
+            guessed_steps: added.guessed_steps,
             warnings: added.warnings,
         })
     }

@@ -18,6 +18,10 @@ pub struct ReportSpending {
     /// The model that has caused the increase. Send it only after an answer with `runUsd`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub model: Option<String>,
+    /// Whether the increase is a guess, because `model` has no price. Send it only after an answer with
+    /// `marksGuesses`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_guess: bool,
 }
 
 /// The answer to `POST /tasks/{id}/spending`. It includes the reported amount.
@@ -42,6 +46,13 @@ pub struct Spending {
     /// Whether the attempt has ended. Its report still counts, but it must spend no more.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_ended: bool,
+    /// Whether a report may have `isGuess`. Absent before version 6 of the rules.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub marks_guesses: bool,
+    /// Whether the failure `MODEL_BUSY` pauses the task without using an attempt. Absent before version 6 of
+    /// the rules.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub awaits_models: bool,
 }
 
 /// A limit on what agents may spend.
@@ -60,6 +71,9 @@ pub struct Budget {
     pub limit_usd: f64,
     /// The amount that counts towards the limit so far.
     pub spent_usd: f64,
+    /// Whether `spentUsd` includes a guess for a model without a price. `orc worker --model-prices` adds prices.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_cost_guessed: bool,
     /// When the period of a workflow's budget ends. Absent if no period has begun.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until: Option<Timestamp>,
@@ -92,6 +106,9 @@ pub struct BudgetAccount {
     pub raised_usd: f64,
     /// The amount that counts towards the limit so far.
     pub spent_usd: f64,
+    /// Whether `spentUsd` includes a guess for a model without a price. `orc worker --model-prices` adds prices.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_cost_guessed: bool,
     /// When the period of a workflow's budget ends. Absent if no period has begun.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until: Option<Timestamp>,
@@ -118,16 +135,16 @@ pub struct RaiseBudget {
 pub struct TaskCost {
     /// What all attempts of the task have reported.
     pub cost_usd: f64,
+    /// Whether `costUsd` includes a guess for a model without a price. `orc worker --model-prices` adds prices.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_cost_guessed: bool,
 }
-
-/// The dashboard also recognizes the warning by this beginning.
-pub(crate) const GUESSED_COST: &str = "the cost is a guess";
 
 /// Explains that the worker has no prices for `models`, and how to add them.
 #[must_use]
 pub fn guessed_cost_warning(models: &[String]) -> String {
     format!(
-        "{GUESSED_COST}, because the worker has no price for {}: add it with `orc worker --model-prices FILE`",
+        "the cost is a guess, because the worker has no price for {}: add it with `orc worker --model-prices FILE`",
         models.join(", ")
     )
 }

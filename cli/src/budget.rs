@@ -34,7 +34,7 @@ pub enum BudgetCommand {
 
 const COLUMNS: [Column<BudgetAccount>; 6] = [
     column("KEY", |row, _| row.key.clone()),
-    column("SPENT", |row, _| dollars(row.spent_usd)),
+    column("SPENT", |row, _| cell(row.spent_usd, row.is_cost_guessed)),
     column("LIMIT", |row, _| values::or_dash(row.limit_usd.map(dollars))),
     column("LEFT", |row, _| values::or_dash(left(row))),
     optional_column("RESETS", |row, _| row.until.map(|until| until.to_string()).unwrap_or_default()),
@@ -47,12 +47,16 @@ pub(crate) async fn run(global: &Global, out: &Out, command: BudgetCommand) -> R
         BudgetCommand::List { limit, cursor } => {
             let query = PageQuery { limit, cursor };
             let page = with_timeout(global, async { Ok(budgets.list(&query).await?) }).await?;
-            out.page(&page, &COLUMNS, |row| row.key.clone())
+            out.page(&page, &COLUMNS, |row| row.key.clone())?;
+            explain_guesses(out, page.items.iter().any(|row| row.is_cost_guessed));
+            Ok(())
         }
         BudgetCommand::Raise { key, usd } => {
             let row = with_timeout(global, async { Ok(budgets.raise(&key, usd).await?) }).await?;
             let left = left(&row).map(|left| format!(", and has {left} left")).unwrap_or_default();
-            out.item(&row, &key, || format!("{key} is raised by {}{left}", dollars(usd)))
+            out.item(&row, &key, || format!("{key} is raised by {}{left}", dollars(usd)))?;
+            explain_guesses(out, row.is_cost_guessed);
+            Ok(())
         }
     }
 }
@@ -63,8 +67,20 @@ fn left(row: &BudgetAccount) -> Option<String> {
 
 /// Formats the cost of a run, if it has one.
 pub(crate) fn run_cost(report: &orc_client::wire::RunReport) -> Option<String> {
-    let mark = if report.is_cost_guessed() { " (a guess: see `orc worker --model-prices`)" } else { "" };
+    let mark = if report.is_cost_guessed { " (a guess: see `orc worker --model-prices`)" } else { "" };
     Some(format!("{}{mark}", dollars(report.cost_usd?)))
+}
+
+/// Formats a cost for a table, below which [`explain_guesses`] explains the mark.
+pub(crate) fn cell(usd: f64, is_guessed: bool) -> String {
+    format!("{}{}", dollars(usd), if is_guessed { " (guess)" } else { "" })
+}
+
+pub(crate) fn explain_guesses(out: &Out, has_guess: bool) {
+    // A list that follows changes would repeat the note.
+    if has_guess && !out.shows_changes() {
+        out.hint("note: the cost of a model without a price is a guess: see `orc worker --model-prices`");
+    }
 }
 
 /// Formats an amount. Less than a cent gets more digits, so that it does not look free.

@@ -53,8 +53,8 @@ pub use crate::model::audit::{
     AccessEvent, AccessFact, AuditSeries, Author, Note, Refusals, RefusedCalls, Subject,
 };
 pub use crate::model::budget::{
-    Account, Balance, BudgetCommand, BudgetEvent, BudgetScope, BudgetTerms, CarriedBalance, Cost, Meter,
-    MicroUsd,
+    Account, Balance, BudgetCommand, BudgetEvent, BudgetScope, BudgetTerms, CarriedBalance, Cost, Guess,
+    Meter, MicroUsd,
 };
 pub use crate::model::cache::{CACHE_SCOPE_LABEL, CacheEvent, CacheKey, CacheScope, CachedOutput};
 pub use crate::model::check::{Check, Checks};

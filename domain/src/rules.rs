@@ -69,6 +69,8 @@ pub enum RuleChange {
     SkippedBlocksDeployNothing,
     /// An attempt that fails with `MODEL_BUSY` does not count towards `retry.limit`, and continues after a pause.
     BusyModelsAreAwaited,
+    /// Runs, steps and budgets record that their cost includes a guess.
+    GuessesAreMarked,
     /// A worker that runs agents also takes the sandboxed tests of their commits.
     AgentWorkersTestCommits,
     /// `repo.merge` and `repo.land` wait for statuses and reviews until their `timeout`, and hold no slot meanwhile.
@@ -95,6 +97,7 @@ impl RuleChange {
             | RuleChange::HeadsKeepStatuses
             | RuleChange::HeadsHaveChecks
             | RuleChange::BusyModelsAreAwaited
+            | RuleChange::GuessesAreMarked
             | RuleChange::AgentWorkersTestCommits
             | RuleChange::MergesWaitWithoutSlot
             | RuleChange::SkippedBlocksDeployNothing

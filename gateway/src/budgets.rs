@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use orc_api::{PageQuery, RaiseBudget, ReportSpending, TaskCost, codes, to_micro_usd, to_usd};
+use orc_api::{PageQuery, RaiseBudget, ReportSpending, TaskCost, codes, to_micro_usd};
 use orc_domain::{Rejection, StateKey, Token};
 use orc_services::budgets::{self, BudgetError};
 
@@ -21,7 +21,7 @@ const COST_USD_MAX: f64 = 1_000_000.0;
 
 /// `POST /tasks/{id}/spending`
 pub async fn report(gateway: Arc<Gateway>, call: Call) -> Answered {
-    let (id, body): (_, ReportSpending) = (call.task_id()?, call.json()?);
+    let (id, mut body): (_, ReportSpending) = (call.task_id()?, call.json()?);
     if !(0.0..=COST_USD_MAX).contains(&body.cost_usd) {
         return Err(Refusal::invalid("/costUsd", format!("a cost is from 0 to {COST_USD_MAX} US dollars")));
     }
@@ -30,6 +30,7 @@ pub async fn report(gateway: Arc<Gateway>, call: Call) -> Answered {
     gateway.confirm(&call.caller)?;
     let worker = budgets::reporter(&gateway.cluster, id, token);
     gateway.check_owner(&call.caller, &worker.ok_or(Rejection::StaleAttempt { task: id, token })?)?;
+    body.model = body.model.map(|name| gateway.secrets.redaction(Some(id)).text(name));
     Ok(Reply::json(&budgets::report(&gateway.cluster, &gateway.actors()?.proposer, id, &body).await?))
 }
 
@@ -37,13 +38,11 @@ pub async fn report(gateway: Arc<Gateway>, call: Call) -> Answered {
 pub async fn cost(gateway: Arc<Gateway>, call: Call) -> Answered {
     let id = call.task_id()?;
     gateway.await_consistency(&call).await?;
-    let mut view = TaskCost::default();
-    match gateway.cluster.cost(&id) {
-        Some(cost) => view.cost_usd = to_usd(cost.spent),
+    match budgets::task_cost(&gateway.cluster, id) {
+        Some(cost) => Ok(Reply::json(&cost)),
         // Only a task that exists has the cost 0.
-        None => _ = gateway.task(id).await?,
+        None => gateway.task(id).await.map(|_| Reply::json(&TaskCost::default())),
     }
-    Ok(Reply::json(&view))
 }
 
 /// `GET /budgets`

@@ -99,6 +99,7 @@ pub enum Kind {
     Account = 90,
     Cost = 91,
     RunCost = 92,
+    Guess = 93,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -151,6 +152,7 @@ stored! {
     DeadMessage => DeadMessage, Workspace => Workspace, SchedulerRow => Scheduler,
     DeliveryLog => DeliveryLog, Intake => Intake, CommitStatus => CommitStatus,
     orc_domain::Account => Account, orc_domain::Cost => Cost, orc_domain::MicroUsd => RunCost,
+    orc_domain::Guess => Guess,
     BackupManifest => Backup, BackupEnd => BackupEnd, Gone => Gone, RunLabels => RunLabels,
     DebouncedRun => DebouncedRun, Artifact => Artifact, ArtifactHold => ArtifactHold,
     AccessSettings => AccessSettings, AccessToken => Token, StoredSecret => Secret, Repository => Repository,

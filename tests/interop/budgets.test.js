@@ -78,13 +78,44 @@ test("the cost of a model without a price is marked as a guess, also for the run
   await startAgents(t, "recent", () => ({ text: "Done" }), ["--allow=agent", `--agent=guesser=${caller}`]);
   const steps = [{ id: "work", agent: { provider: "guesser", prompt: "Work" } }];
   const { id } = await runToEnd({ sandbox: true, steps: [{ id: "block", steps }] });
-  const { warnings } = await cluster.call("GET", `/runs/${id}`);
+  const { warnings, isCostGuessed, guessedSteps } = await cluster.call("GET", `/runs/${id}`);
+  assert.deepEqual([isCostGuessed, guessedSteps], [true, ["block", "block.work"]]);
   assert.match(String(warnings), /a guess, because the worker has no price for mine: .*--model-prices/);
   assert.match(await orc("runs", "get", id), /cost: \$0\.66 \(a guess/);
 
   await cluster.call("POST", "/workflows", { name: "guessing", sandbox: true, steps: [{ ...steps[0], foreach: { items: [1] } }] });
   const parent = await runToEnd({ steps: [{ id: "call", workflow: "guessing" }] });
   assert.match(await orc("runs", "get", parent.id), /cost: \$[\d.]+ \(a guess/);
+});
+
+test("a budget that a guess uses up says so in its question and in its error", async (t) => {
+  const caller = CALLER.replace("$ANTHROPIC_MODEL", "mine");
+  await startAgents(t, "recent", () => ({ text: "Done" }), ["--allow=agent", `--agent=guesser=${caller}`]);
+  const steps = [{ id: "work", agent: { provider: "guesser", prompt: "Work", budget: 0.1 } }];
+  const runId = await startRun({ sandbox: true, budget: { onExceeded: "ask" }, steps });
+  const { id, request } = await approvalOf(runId);
+  assert.match(request.prompt, /a guess: see `orc worker --model-prices`/);
+  await cluster.call("POST", `/approvals/${id}/reject`, {});
+  assert.match((await cluster.ended(runId)).steps[0].error.message, /includes a guess: see `orc worker --model-prices`/);
+});
+
+test("lists, events and metrics mark a guess, even if it arrives after the end of its run", async () => {
+  const { runId, taskId, report } = await manualAttempt(cluster, "priceless", { budget: { workflow: 10, per: "1h" } });
+  assert.equal((await report(0.25, "small")).budgets[0].isCostGuessed, undefined);
+  await cluster.call("POST", `/runs/${runId}/terminate`, {});
+  await cluster.ended(runId);
+  assert.equal((await report(1, "mine", true)).budgets[0].isCostGuessed, true);
+
+  assert.deepEqual(await cluster.call("GET", `/tasks/${taskId}/spending`), { costUsd: 1, isCostGuessed: true });
+  for (const noun of ["runs", "budget"]) {
+    const { output } = await cluster.orc([noun, "list"]);
+    assert.match(output, /priceless .*\$1\.00 \(guess\)/);
+    assert.match(output, /--model-prices/);
+  }
+  const { items } = await cluster.call("GET", `/events?types=budget.spent&run=${taskId.replace(/^task_(\w+)-.*/, "run_$1")}`);
+  assert.deepEqual(items.map(({ data }) => data.isGuess), [undefined, true]);
+  const series = 'orc_agent_guessed_cost_usd_total{model="mine",workflow="priceless"} 0.75';
+  await eventually(series, async () => (await cluster.request("GET", "/../../metrics")).text.includes(series));
 });
 
 test("an approval lets a stopped agent continue, and a rejection fails it", async (t) => {
@@ -160,6 +191,6 @@ async function manualAttempt(target, name, fields) {
   const { runId } = await target.call("POST", "/runs", { definition });
   const poll = async () => (await target.call("POST", `/components/${name}/poll`, { wait: 1000 })).tasks[0];
   const { taskId, token } = await eventually("the task is delivered", poll);
-  const report = (costUsd, model) => target.call("POST", `/tasks/${taskId}/spending`, { token, costUsd, model });
+  const report = (costUsd, model, isGuess) => target.call("POST", `/tasks/${taskId}/spending`, { token, costUsd, model, isGuess });
   return { runId, taskId, report };
 }

@@ -63,8 +63,8 @@ test('an approval shows all 2,000 lines of its change, and its decision carries 
   await page.getByTestId('review').click();
 
   const subject = page.getByTestId('subject');
-  await subject.getByText('$0.48').waitFor();
-  await subject.getByText(/a guess, because the worker has no price for mine/).waitFor();
+  await subject.getByText('$0.48 (a guess: see orc worker --model-prices)').waitFor();
+  await page.getByText(/a guess, because the worker has no price for mine/).waitFor({ state: 'attached' });
   expect(await subject.locator('.diff-line').count()).toBe(2000);
   expect(await subject.innerText()).toMatch(
     /2 files \+1,000 −1,000.*Passed on try 2\s+make test.*local\.env.*binary files: logo.*old 1000.*new 1000/s,
@@ -156,8 +156,8 @@ async function propose(text: string, pullRequest = PULL_REQUEST): Promise<string
     check,
     pullRequest,
   };
-  await post('spending', { costUsd: 0.48 });
-  await post('complete', { output: { change, agent: { guessedModels: ['mine'] } } });
+  await post('spending', { costUsd: 0.48, model: 'mine', isGuess: true });
+  await post('complete', { output: { change } });
   return runId;
 }
 

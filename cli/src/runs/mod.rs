@@ -265,7 +265,9 @@ const COLUMNS: [Column<ListedRun>; 12] = [
         values::time(run.started_at.or(Some(run.created_at)), out)
     }),
     column("DURATION", |ListedRun { run, .. }, _| values::millis(run.duration_ms)),
-    optional_column("COST", |listed, _| listed.cost_usd.map(crate::budget::dollars).unwrap_or_default()),
+    optional_column("COST", |listed, _| {
+        listed.cost_usd.map(|usd| crate::budget::cell(usd, listed.is_cost_guessed)).unwrap_or_default()
+    }),
     wide("PRIORITY", |ListedRun { run, .. }, _| run.priority.level().to_string()),
     wide("LABELS", |ListedRun { run, .. }, _| {
         run.labels.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join(",")
@@ -348,7 +350,9 @@ async fn list(out: &Out, client: &Client, args: &ListArgs) -> Result<(), Failure
         page.items.extend(more.items);
         page.next_cursor = more.next_cursor;
     }
-    out.page(&page, &COLUMNS, |listed| listed.run.id.clone())
+    out.page(&page, &COLUMNS, |listed| listed.run.id.clone())?;
+    crate::budget::explain_guesses(out, page.items.iter().any(|listed| listed.is_cost_guessed));
+    Ok(())
 }
 
 async fn get(out: &Out, client: &Client, id: &str) -> Result<(), Failure> {

@@ -525,6 +525,7 @@ impl Command {
                 crate::BudgetCommand::Raise { key, .. } => {
                     Operation::RaiseBudget.on(key).since(Rules::V5, "raising a budget")
                 }
+                crate::BudgetCommand::SpendGuess { .. } => unaudited().since(Rules::V6, "a guessed cost"),
                 _ => unaudited().since(Rules::V5, "a recorded cost"),
             },
             Command::RaiseRules { .. } => Operation::RaiseRules.on_cluster(),

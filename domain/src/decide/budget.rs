@@ -14,13 +14,20 @@ pub(super) fn decide(state: &State, command: &BudgetCommand) -> Decided {
         BudgetCommand::OpenMeter { task, token, ref budgets, spent } => {
             open(state, task, token, budgets, spent)
         }
-        BudgetCommand::Spend { task, token, total, ref model } => {
+        BudgetCommand::Spend { task, token, total, ref model }
+        | BudgetCommand::SpendGuess { task, token, total, ref model } => {
             let meter = state.meter(task, token).ok_or(Rejection::StaleAttempt { task, token })?;
             if total <= meter.spent {
                 return Ok(Vec::new());
             }
-            let (amount, workflow) = (total - meter.spent, meter.workflow.clone());
-            Ok(vec![BudgetEvent::Spent { task, token, amount, workflow, model: model.clone() }.into()])
+            let (amount, workflow, model) = (total - meter.spent, meter.workflow.clone(), model.clone());
+            let event = match command {
+                BudgetCommand::SpendGuess { .. } => {
+                    BudgetEvent::SpentGuess { task, token, amount, workflow, model }
+                }
+                _ => BudgetEvent::Spent { task, token, amount, workflow, model },
+            };
+            Ok(vec![event.into()])
         }
         BudgetCommand::Raise { ref key, amount, carried } => {
             let mut events = Vec::from_iter(carry_over(state, key, carried)?);

@@ -3,7 +3,8 @@
 use alloc::{collections::BTreeSet, vec::Vec};
 
 use crate::{
-    Account, Balance, BudgetEvent, Cost, Meter, MicroUsd, RunId, State, StateKey, StepIx, Task, TaskId, Token,
+    Account, Balance, BudgetEvent, Cost, Guess, Meter, MicroUsd, RunId, State, StateKey, StepIx, Task,
+    TaskId, Text, Token,
 };
 
 pub(super) fn changed(state: &mut State, event: &BudgetEvent) {
@@ -13,6 +14,10 @@ pub(super) fn changed(state: &mut State, event: &BudgetEvent) {
         }
         BudgetEvent::MeterOpened { task, meter } => opened(state, *task, meter),
         BudgetEvent::Spent { task, token, amount, .. } => spent(state, *task, *token, *amount),
+        BudgetEvent::SpentGuess { task, token, amount, model, .. } => {
+            spent(state, *task, *token, *amount);
+            mark_guess(state, *task, *token, model.as_ref());
+        }
         BudgetEvent::Raised { key, amount } => {
             change_account(state, key, |account| add(&mut account.balance.raised, *amount));
         }
@@ -55,6 +60,23 @@ fn spent(state: &mut State, task: TaskId, token: Token, amount: MicroUsd) {
     add_to_totals(state, task, &meter, amount);
 }
 
+fn mark_guess(state: &mut State, task: TaskId, token: Token, model: Option<&Text>) {
+    let Some(meter) = state.meter(task, token).cloned() else { return };
+    for terms in &meter.budgets {
+        change_account(state, &terms.key, |account| account.balance.has_guess = true);
+    }
+    for (run, step) in meter.runs {
+        let mut guess = state.guesses.get(&run).cloned().unwrap_or_default();
+        guess.steps.extend(step);
+        if guess.models.len() < Guess::MODELS_MAX {
+            guess.models.extend(model.cloned());
+        }
+        if state.guesses.get(&run) != Some(&guess) {
+            state.guesses.insert(run, guess);
+        }
+    }
+}
+
 fn add_to_totals(state: &mut State, task: TaskId, meter: &Meter, amount: MicroUsd) {
     let outer_steps = meter.runs.iter().skip(1).filter_map(|&(run, step)| Some(TaskId::Step(run, step?)));
     for step in outer_steps.chain([task]) {
@@ -68,6 +90,7 @@ fn add_to_totals(state: &mut State, task: TaskId, meter: &Meter, amount: MicroUs
 
 pub(super) fn run_deleted(state: &mut State, run: RunId) {
     state.run_costs.remove(&run);
+    state.guesses.remove(&run);
     let steps = state.costs.range(TaskId::Step(run, 0)..=TaskId::Step(run, StepIx::MAX));
     for task in Vec::from_iter(steps.map(|(task, _)| *task)) {
         task_deleted(state, task);

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     Command, ComponentId, Event, Expect, RunId, State, StateKey, StepIx, TaskId, Text, Timestamp, Token,
+    stored::layout,
 };
 
 /// An amount in millionths of a US dollar.
@@ -27,13 +28,21 @@ impl Account {
     pub const RETENTION: Duration = Duration::from_hours(90 * 24);
 }
 
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Balance {
     pub spent: MicroUsd,
     /// The amount that people have added to the limit.
     pub raised: MicroUsd,
     /// The end of the period, which begins with the first spending.
     pub until: Option<Timestamp>,
+    /// Whether `spent` includes a guess.
+    pub has_guess: bool,
+}
+
+layout! {
+    Balance;
+    fixed: spent raised [until];
+    4 since V6: has_guess;
 }
 
 impl Balance {
@@ -109,6 +118,19 @@ impl Cost {
     }
 }
 
+/// Marks the cost of a run, with its child runs, as a guess.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Guess {
+    /// The first [`Guess::MODELS_MAX`] models for which a worker had no price.
+    pub models: BTreeSet<Text>,
+    /// The steps whose cost includes a guess.
+    pub steps: BTreeSet<StepIx>,
+}
+
+impl Guess {
+    pub const MODELS_MAX: usize = 8;
+}
+
 /// What one attempt has reported, and where that amount counts.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Meter {
@@ -154,6 +176,13 @@ pub enum BudgetCommand {
         amount: MicroUsd,
         carried: CarriedBalance,
     },
+    /// Like `Spend`, for a model without a price.
+    SpendGuess {
+        task: TaskId,
+        token: Token,
+        total: MicroUsd,
+        model: Option<Text>,
+    },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -163,12 +192,15 @@ pub enum BudgetEvent {
     Spent { task: TaskId, token: Token, amount: MicroUsd, workflow: Option<Text>, model: Option<Text> },
     Raised { key: StateKey, amount: MicroUsd },
     Expired { key: StateKey },
+    SpentGuess { task: TaskId, token: Token, amount: MicroUsd, workflow: Option<Text>, model: Option<Text> },
 }
 
 impl BudgetEvent {
     pub(crate) fn run(&self) -> Option<RunId> {
         match self {
-            BudgetEvent::MeterOpened { task, .. } | BudgetEvent::Spent { task, .. } => Some(task.step()?.0),
+            BudgetEvent::MeterOpened { task, .. }
+            | BudgetEvent::Spent { task, .. }
+            | BudgetEvent::SpentGuess { task, .. } => Some(task.step()?.0),
             BudgetEvent::CarriedOver { .. } | BudgetEvent::Raised { .. } | BudgetEvent::Expired { .. } => {
                 None
             }

@@ -123,6 +123,8 @@ pub struct State {
     pub costs: Table<TaskId, crate::Cost>,
     /// The cost of each live or archived run that has one, with its child runs.
     pub run_costs: Table<RunId, crate::MicroUsd>,
+    /// The live or archived runs whose cost includes a guess.
+    pub guesses: Table<RunId, crate::Guess>,
     /// Events and answers that the store has not taken yet.
     pub journal: Journal,
     /// The dead-letter list: standalone tasks that failed permanently.
@@ -291,6 +293,7 @@ impl State {
             + self.accounts.waiting()
             + self.costs.waiting()
             + self.run_costs.waiting()
+            + self.guesses.waiting()
             + self.artifacts.waiting()
             + self.artifact_holds.waiting()
             + self.snapshots.waiting()

@@ -7,8 +7,10 @@ use crate::tests::{
 
 const HOUR: Duration = Duration::from_hours(1);
 const LIMIT: MicroUsd = 1_000_000;
-const NOTHING: CarriedBalance =
-    CarriedBalance { balance: Balance { spent: 0, raised: 0, until: None }, expect: Expect::Absent };
+const NOTHING: CarriedBalance = CarriedBalance {
+    balance: Balance { spent: 0, raised: 0, until: None, has_guess: false },
+    expect: Expect::Absent,
+};
 
 type Reporter = (TaskId, Token);
 
@@ -52,6 +54,10 @@ fn open((task, token): Reporter, terms: &BudgetTerms, carried: CarriedBalance, s
 
 fn spend((task, token): Reporter, total: MicroUsd) -> Command {
     BudgetCommand::Spend { task, token, total, model: Some("model".into()) }.into()
+}
+
+fn guess((task, token): Reporter, total: MicroUsd) -> Command {
+    BudgetCommand::SpendGuess { task, token, total, model: Some(format!("model-{total}").into()) }.into()
 }
 
 fn raise(amount: MicroUsd) -> Command {
@@ -111,10 +117,40 @@ fn spending_and_raises_end_with_their_period() {
     let (mut cluster, [first, _]) = metered(&terms());
     cluster.ok(spend(first, 10));
     cluster.ok(raise(5));
-    assert_eq!(balance(&cluster), Balance { spent: 10, raised: 5, until: Some(cluster.clock + HOUR) });
+    assert_eq!(
+        balance(&cluster),
+        Balance { spent: 10, raised: 5, until: Some(cluster.clock + HOUR), has_guess: false }
+    );
     cluster.pass(HOUR);
     cluster.ok(spend(first, 13));
-    assert_eq!(balance(&cluster), Balance { spent: 3, raised: 0, until: Some(cluster.clock + HOUR) });
+    assert_eq!(
+        balance(&cluster),
+        Balance { spent: 3, raised: 0, until: Some(cluster.clock + HOUR), has_guess: false }
+    );
+}
+
+#[test]
+fn a_guess_marks_its_run_and_its_budget_until_the_period_ends() {
+    let (mut cluster, [first, second]) = metered(&terms());
+    cluster.ok(spend(second, 5));
+    assert!(!balance(&cluster).has_guess);
+    for total in 1..=20 {
+        cluster.ok(guess(first, total));
+    }
+    cluster.ok(spend(first, 30));
+    assert_eq!((costs(&cluster), balance(&cluster).has_guess), ([30, 5], true));
+    assert!(!cluster.state.guesses.contains(&run_id(2)));
+    cluster.pass(HOUR);
+    assert!(!balance(&cluster).has_guess);
+    let marked = cluster.state.guesses.get(&run_id(1)).expect("the run is marked");
+    assert_eq!(marked.models.len(), Guess::MODELS_MAX);
+    assert!(marked.steps.iter().eq(&[0]));
+}
+
+#[test]
+fn a_guess_needs_rules_that_all_nodes_understand() {
+    let (_, [attempt, _]) = running();
+    assert_eq!(guess(attempt, 10).describe().feature.rules_min, Rules::V6);
 }
 
 #[test]

@@ -28,6 +28,7 @@ pub(super) struct Store {
     accounts: BTreeMap<StateKey, Arc<crate::Account>>,
     costs: BTreeMap<TaskId, Arc<crate::Cost>>,
     run_costs: BTreeMap<RunId, Arc<crate::MicroUsd>>,
+    guesses: BTreeMap<RunId, Arc<crate::Guess>>,
     heads: BTreeMap<crate::Text, Arc<crate::Head>>,
     statuses: BTreeMap<crate::Text, Arc<crate::CommitStatus>>,
     workspaces: BTreeMap<WorkspaceKey, Arc<Workspace>>,
@@ -84,6 +85,7 @@ impl Store {
         write(&mut self.accounts, &mut state.accounts);
         write(&mut self.costs, &mut state.costs);
         write(&mut self.run_costs, &mut state.run_costs);
+        write(&mut self.guesses, &mut state.guesses);
         write(&mut self.heads, &mut state.heads);
         write(&mut self.statuses, &mut state.statuses);
         write(&mut self.workspaces, &mut state.workspaces);
@@ -120,6 +122,7 @@ impl Store {
         restore(&self.accounts, &mut state.accounts);
         restore(&self.costs, &mut state.costs);
         restore(&self.run_costs, &mut state.run_costs);
+        restore(&self.guesses, &mut state.guesses);
         restore(&self.heads, &mut state.heads);
         restore(&self.statuses, &mut state.statuses);
         restore(&self.workspaces, &mut state.workspaces);

@@ -86,12 +86,12 @@ impl Account {
         let mut tally = self.tally();
         let (model, amount) =
             (tally.model.clone(), to_micro_usd(usd).saturating_sub(tally.cost.unwrap_or(0)));
-        self.add(&mut tally, model, amount);
+        self.add(&mut tally, Cause { model, is_guess: false }, amount);
     }
 
-    fn add(&self, tally: &mut Tally, model: Option<String>, amount: u64) {
+    fn add(&self, tally: &mut Tally, cause: Cause, amount: u64) {
         let was_idle = tally.waiting.is_empty();
-        tally.add(model, amount);
+        tally.add(cause, amount);
         if was_idle && !tally.waiting.is_empty() {
             let reporter = Arc::clone(&self.reporter);
             // A failed report stays in the queue, so the next caller gets its error.
@@ -188,19 +188,21 @@ impl Account {
         };
         let message = format!(
             "the budget of {} is used up, with {spent_usd:.4} of {limit_usd} USD spent: {wait}{remedy}, and \
-             retry the run",
-            owner(budget)
+             retry the run{}",
+            owner(budget),
+            guess_note(budget)
         );
         Some(TaskError::permanent("BUDGET_EXCEEDED", message))
     }
 
-    /// The question whose approval raises a used-up budget. It stays the same until the limit or the period changes.
+    /// The question whose approval raises a used-up budget. Only a new limit, period or first guess changes it.
     pub(super) fn question(&self) -> Option<Question> {
         let tally = self.tally();
         let budget = tally.used_up()?;
         let (owner, limit, further) = (owner(budget), budget.limit_usd, budget.ask_usd?);
         let prompt = format!(
-            "The budget of {owner}, {limit} USD, is used up. May its agents spend another {further} USD?"
+            "The budget of {owner}, {limit} USD, is used up{}. May its agents spend another {further} USD?",
+            guess_note(budget)
         );
         let mut question =
             Question::new(budget.until.map(|until| until.to_string()).unwrap_or_default(), prompt);
@@ -235,15 +237,12 @@ impl crate::proxy::Meter for Account {
         .boxed()
     }
 
-    fn charge(&self, model: &str, micros: u64) {
-        self.add(&mut self.tally(), Some(model.to_owned()), micros);
-    }
-
-    fn note_guess(&self, model: &str) {
+    fn charge(&self, model: &str, micros: u64, is_guess: bool) {
         let mut tally = self.tally();
-        if tally.guessed_models.len() < GUESSED_MODELS_MAX {
+        if is_guess && tally.guessed_models.len() < GUESSED_MODELS_MAX {
             tally.guessed_models.insert(model.to_owned());
         }
+        self.add(&mut tally, Cause { model: Some(model.to_owned()), is_guess }, micros);
     }
 }
 
@@ -252,6 +251,10 @@ fn owner(budget: &Budget) -> String {
         "run" => format!("this run of `{}`", budget.name),
         scope => format!("the {scope} `{}`", budget.name),
     }
+}
+
+fn guess_note(budget: &Budget) -> &'static str {
+    if budget.is_cost_guessed { " (its cost includes a guess: see `orc worker --model-prices`)" } else { "" }
 }
 
 /// Sends the reports of one attempt. It outlives the attempt until they have arrived.
@@ -279,9 +282,10 @@ impl Reporter {
     async fn flush(&self) -> Result<(), TaskError> {
         let _turn = self.sending.lock().await;
         loop {
-            let (total, model) = self.tally().next_report();
+            let (total, Cause { model, is_guess }) = self.tally().next_report();
             let mut report = ReportSpending::default();
             (report.token, report.cost_usd, report.model) = (self.token, to_usd(total), model);
+            report.is_guess = is_guess;
             let answer = Box::pin(self.send(&report)).await?;
             let mut tally = self.tally();
             (tally.answer, tally.answered_at, tally.reported) = (Some(answer), Some(Instant::now()), total);
@@ -332,8 +336,8 @@ struct Tally {
     cost: Option<u64>,
     /// The part of the cost that `answer` includes.
     reported: u64,
-    /// The totals to report, each with the model that has caused its increase.
-    waiting: VecDeque<(u64, Option<String>)>,
+    /// The totals to report, each with the cause of its increase.
+    waiting: VecDeque<(u64, Cause)>,
     model: Option<String>,
     /// `None` if the cluster does not record spending.
     answer: Option<Spending>,
@@ -342,24 +346,34 @@ struct Tally {
     guessed_models: BTreeSet<String>,
 }
 
+#[derive(Clone, Debug, Default, PartialEq)]
+struct Cause {
+    model: Option<String>,
+    is_guess: bool,
+}
+
 impl Tally {
-    fn add(&mut self, model: Option<String>, amount: u64) {
+    fn add(&mut self, cause: Cause, amount: u64) {
         let total = self.cost.unwrap_or(0).saturating_add(amount);
         self.cost = Some(total);
         if amount == 0 || self.answer.is_none() {
             return;
         }
         let is_full = self.waiting.len() == WAITING_MAX;
-        match self.waiting.back_mut().filter(|last| is_full || last.1 == model) {
+        match self.waiting.back_mut().filter(|last| is_full || last.1 == cause) {
+            // A sum with a guess is a guess.
+            Some(last) if cause.is_guess => *last = (total, cause),
             Some(last) => last.0 = total,
-            None => self.waiting.push_back((total, model)),
+            None => self.waiting.push_back((total, cause)),
         }
     }
 
-    fn next_report(&self) -> (u64, Option<String>) {
-        let (total, model) = self.waiting.front().cloned().unwrap_or((self.reported, None));
-        // An older node refuses a report with a model.
-        (total, model.filter(|_| self.has_meter()))
+    fn next_report(&self) -> (u64, Cause) {
+        let (total, mut cause) = self.waiting.front().cloned().unwrap_or((self.reported, Cause::default()));
+        // An older node refuses a report with these fields.
+        cause.model = cause.model.filter(|_| self.has_meter());
+        cause.is_guess &= self.answer.as_ref().is_some_and(|answer| answer.marks_guesses);
+        (total, cause)
     }
 
     /// Whether the cluster records spending in its rules, and not in state keys.
@@ -375,5 +389,24 @@ impl Tally {
     fn used_up(&self) -> Option<&Budget> {
         let used_up = self.budgets().filter(|budget| to_micro_usd(budget.left_usd()) < LEFT_MIN);
         used_up.min_by_key(|budget| budget.ask_usd.is_some())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_guess_is_reported_by_itself_and_only_to_a_cluster_that_marks_it() {
+        for marks_guesses in [false, true] {
+            let mut answer = Spending::default();
+            (answer.run_usd, answer.marks_guesses) = (Some(0.0), marks_guesses);
+            let mut tally = Tally { answer: Some(answer), ..Tally::default() };
+            let cause = |is_guess| Cause { model: Some("model".to_owned()), is_guess };
+            for is_guess in [true, true, false] {
+                tally.add(cause(is_guess), 10);
+            }
+            assert_eq!(tally.next_report(), (20, cause(marks_guesses)));
+        }
     }
 }

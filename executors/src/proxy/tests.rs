@@ -25,12 +25,9 @@ impl Meter for Spent {
         Box::pin(std::future::ready(has_money.then_some(()).ok_or_else(|| TaskError::new("A", "used up"))))
     }
 
-    fn charge(&self, _model: &str, micros: u64) {
+    fn charge(&self, model: &str, micros: u64, is_guess: bool) {
         self.0.fetch_add(micros, Ordering::SeqCst);
-    }
-
-    fn note_guess(&self, model: &str) {
-        self.1.lock().unwrap().push(model.to_owned());
+        self.1.lock().unwrap().extend(is_guess.then(|| model.to_owned()));
     }
 }
 

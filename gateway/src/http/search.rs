@@ -467,7 +467,7 @@ mod tests {
             awaits_worker: true,
         };
         let mut listed = orc_api::ListedRun::new(summary, Some(orc_api::GitView::default()));
-        listed.cost_usd = Some(1.0);
+        (listed.cost_usd, listed.is_cost_guessed) = (Some(1.0), true);
         let Ok(Value::Object(map)) = serde_json::to_value(listed) else { panic!("the summary is an object") };
         let shown: BTreeSet<&str> = map.keys().map(String::as_str).collect();
         assert_eq!(shown, Run::FIELDS.iter().copied().collect());

@@ -51,6 +51,7 @@ impl Searched for Run {
         "startedBy",
         "awaitsWorker",
         "costUsd",
+        "isCostGuessed",
         "git",
     ];
 

@@ -63,7 +63,7 @@ pub async fn get(gateway: Arc<Gateway>, call: Call) -> Answered {
     let run = gateway.run(id).await?;
     let mut report = gateway.report(&run).await?;
     report.warnings = gateway.cluster.run_warnings(&run).await?;
-    report.warnings.extend(gateway.cluster.cost_warning(run).await?);
+    report.warnings.extend(orc_services::budgets::cost_warning(&gateway.cluster, id));
     Ok(Reply::json(&report))
 }
 
@@ -127,6 +127,7 @@ pub async fn list(gateway: Arc<Gateway>, call: Call) -> Answered {
         let shown = RunSummary { awaits_worker: idle.contains(&run.id), ..summary(run, now) };
         let mut listed = ListedRun::new(shown, render::repository::git(&gateway.cluster, run));
         listed.cost_usd = gateway.cluster.run_cost(&run.id).map(orc_api::to_usd);
+        listed.is_cost_guessed = gateway.cluster.guess(&run.id).is_some();
         listed
     })
 }

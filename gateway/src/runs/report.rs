@@ -144,15 +144,21 @@ impl Gateway {
     fn add_costs(&self, report: &mut RunReport, details: &RunDetails<'_>) {
         let run = details.run;
         let Some(total) = self.cluster.run_cost(&run.id) else { return };
-        report.cost_usd = Some(to_usd(total));
+        let guess = self.cluster.guess(&run.id);
+        (report.cost_usd, report.is_cost_guessed) = (Some(to_usd(total)), guess.is_some());
         let Some(definition) = details.definition else { return };
         for (place, def) in (0..).zip(definition.block(run.block)) {
             let cost = self.cluster.cost(&orc_domain::TaskId::Step(run.id, place));
             let Some(cost) = cost.filter(|cost| cost.spent > 0) else { continue };
             if let Some((_, child)) = details.blocks.get(&place) {
-                for (path, usd) in &child.step_costs_usd {
-                    report.step_costs_usd.insert(pipeline_view::inner_path(def, child, path), *usd);
-                }
+                let inner = |path: &String| pipeline_view::inner_path(def, child, path);
+                report
+                    .step_costs_usd
+                    .extend(child.step_costs_usd.iter().map(|(path, usd)| (inner(path), *usd)));
+                report.guessed_steps.extend(child.guessed_steps.iter().map(inner));
+            }
+            if guess.as_ref().is_some_and(|guess| guess.steps.contains(&place)) {
+                report.guessed_steps.insert(def.id.to_string());
             }
             report.step_costs_usd.insert(def.id.to_string(), to_usd(cost.spent));
         }

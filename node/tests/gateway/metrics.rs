@@ -139,6 +139,7 @@ fn every_metric_is_documented(metrics: &Exposition) {
     let absent = [
         ABSENT_ALONE,
         "orc_agent_cost_usd_total",
+        "orc_agent_guessed_cost_usd_total",
         "orc_access_refused_total",
         "orc_tls_ends_seconds",
         "orc_integration_failing",

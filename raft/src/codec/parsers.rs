@@ -62,7 +62,7 @@ pub fn row(bytes: &[u8]) {
     rows!(AccessSettings, AccessToken, StoredSecret, Repository);
     rows!(EventRow, AnswerRow, Manifest, Owner, ForEachItems, DeadTask, Workflow, WorkflowVersion, Schedule);
     rows!(CommitStatus, DeliveryLog, Intake, orc_domain::Head);
-    rows!(orc_domain::Account, orc_domain::Cost, orc_domain::MicroUsd);
+    rows!(orc_domain::Account, orc_domain::Cost, orc_domain::MicroUsd, orc_domain::Guess);
     rows!(
         CachedOutput,
         Snapshot,

@@ -67,6 +67,7 @@ pub struct Changes {
     pub accounts: Vec<Change<StateKey, orc_domain::Account>>,
     pub costs: Vec<Change<TaskId, orc_domain::Cost>>,
     pub run_costs: Vec<Change<RunId, orc_domain::MicroUsd>>,
+    pub guesses: Vec<Change<RunId, orc_domain::Guess>>,
     pub heads: Vec<Change<Text, orc_domain::Head>>,
     pub statuses: Vec<Change<Text, CommitStatus>>,
     pub access_settings: Vec<Change<u64, AccessSettings>>,
@@ -112,6 +113,7 @@ impl Changes {
             accounts: state.accounts.drain(),
             costs: state.costs.drain(),
             run_costs: state.run_costs.drain(),
+            guesses: state.guesses.drain(),
             heads: state.heads.drain(),
             statuses: state.statuses.drain(),
             access_settings: state.access_settings.drain(),
@@ -235,6 +237,7 @@ impl Encoder {
         self.table(disk, &mut batch, keys::ACCOUNTS, &changes.accounts)?;
         self.table(disk, &mut batch, keys::COSTS, &changes.costs)?;
         self.table(disk, &mut batch, keys::RUN_COSTS, &changes.run_costs)?;
+        self.table(disk, &mut batch, keys::GUESSES, &changes.guesses)?;
         self.table(disk, &mut batch, keys::HEADS, &changes.heads)?;
         self.table(disk, &mut batch, keys::STATUSES, &changes.statuses)?;
         self.key.clear();

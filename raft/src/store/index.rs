@@ -94,6 +94,7 @@ impl Indexed for orc_domain::Head {}
 impl Indexed for orc_domain::Account {}
 impl Indexed for orc_domain::Cost {}
 impl Indexed for orc_domain::MicroUsd {}
+impl Indexed for orc_domain::Guess {}
 impl Indexed for CommitStatus {}
 impl Indexed for AccessSettings {}
 impl Indexed for AccessToken {}

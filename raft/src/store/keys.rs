@@ -88,6 +88,7 @@ pub const STATUSES: Rows = Rows { live: 0x9a, archive: 0x9b, index: None };
 pub const ACCOUNTS: Rows = Rows { live: 0xa0, archive: 0xa1, index: None };
 pub const COSTS: Rows = Rows { live: 0xa2, archive: 0xa3, index: None };
 pub const RUN_COSTS: Rows = Rows { live: 0xa4, archive: 0xa5, index: None };
+pub const GUESSES: Rows = Rows { live: 0xa6, archive: 0xa7, index: None };
 pub const WORKSPACES: Rows = Rows { live: b'4', archive: b'5', index: None };
 pub const SCHEDULER: Rows = Rows { live: b'6', archive: b'7', index: None };
 pub const ARTIFACTS: Rows = Rows { live: b'2', archive: b'3', index: None };
@@ -134,6 +135,7 @@ pub const TABLES: &[Rows] = &[
     ACCOUNTS,
     COSTS,
     RUN_COSTS,
+    GUESSES,
 ];
 
 pub trait RowKey: Ord + Clone + Send + Sync + 'static {

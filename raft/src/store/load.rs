@@ -112,6 +112,7 @@ impl Pass<'_> {
         self.table(keys::ACCOUNTS, &mut state.accounts, view.map(|view| &view.accounts))?;
         self.table(keys::COSTS, &mut state.costs, view.map(|view| &view.costs))?;
         self.table(keys::RUN_COSTS, &mut state.run_costs, view.map(|view| &view.run_costs))?;
+        self.table(keys::GUESSES, &mut state.guesses, view.map(|view| &view.guesses))?;
         self.table(keys::HEADS, &mut state.heads, None)?;
         self.table(keys::STATUSES, &mut state.statuses, None)?;
         self.table(keys::ARTIFACTS, &mut state.artifacts, None)?;

@@ -5,7 +5,7 @@ use std::{ops::Bound, sync::Arc};
 
 use orc_domain::{
     Account, ClusterConfig, Component, ComponentId, Cost, DeadMessage, DeadTask, Definition, DefinitionId,
-    EventPage, ForEachItems, ForEachItemsKey, KeyRecord, Listed, MessageId, MicroUsd, QueuedMessage,
+    EventPage, ForEachItems, ForEachItemsKey, Guess, KeyRecord, Listed, MessageId, MicroUsd, QueuedMessage,
     Recorded, RetentionCursor, RetentionLimits, Rules, Run, RunId, Schedule, ScheduleId, Snapshot,
     SnapshotId, StateKey, Task, TaskId, VersionRecord, Workflow, WorkflowName, WorkflowVersion,
 };
@@ -102,6 +102,11 @@ impl StateReader {
 
     pub fn run_cost(&self, id: &RunId) -> Option<MicroUsd> {
         self.view().run_costs.get(id).as_deref().copied()
+    }
+
+    /// `None` unless the cost of the run includes a guess.
+    pub fn guess(&self, id: &RunId) -> Option<Arc<Guess>> {
+        self.view().guesses.get(id)
     }
 
     /// The entry of a task on the dead-letter list.

@@ -332,6 +332,7 @@ pub struct View {
     pub accounts: Shards<StateKey, orc_domain::Account>,
     pub costs: Shards<TaskId, orc_domain::Cost>,
     pub run_costs: Shards<RunId, orc_domain::MicroUsd>,
+    pub guesses: Shards<RunId, orc_domain::Guess>,
 }
 
 impl View {
@@ -367,6 +368,7 @@ impl View {
         self.accounts.set(state.accounts.take_fresh());
         self.costs.set(state.costs.take_fresh());
         self.run_costs.set(state.run_costs.take_fresh());
+        self.guesses.set(state.guesses.take_fresh());
     }
 
     /// Publishes a new state.
@@ -391,6 +393,7 @@ impl View {
         self.accounts.replace(&state.accounts);
         self.costs.replace(&state.costs);
         self.run_costs.replace(&state.run_costs);
+        self.guesses.replace(&state.guesses);
     }
 }
 

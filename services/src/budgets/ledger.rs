@@ -46,7 +46,8 @@ pub(super) fn carried(cluster: &Cluster, key: &StateKey) -> Result<CarriedBalanc
         None => read(cluster, key, Timestamp(cluster.now().0))?,
     };
     let until = stored.until.map(|until| orc_domain::Timestamp(until.0));
-    let balance = orc_domain::Balance { spent: to_micro_usd(stored.spent_usd), raised: 0, until };
+    let balance =
+        orc_domain::Balance { spent: to_micro_usd(stored.spent_usd), raised: 0, until, has_guess: false };
     Ok(CarriedBalance { balance, expect })
 }
 

@@ -6,15 +6,15 @@ mod view;
 
 use orc_api::{ReportSpending, Spending, to_micro_usd};
 use orc_domain::{
-    BudgetCommand, BudgetTerms, Command, ComponentId, Failure, MicroUsd, NodeId, Rejection, Rules, StateKey,
-    Task, TaskId, Token,
+    BudgetCommand, BudgetTerms, Command, ComponentId, Failure, MicroUsd, NodeId, Rejection, RuleChange,
+    Rules, StateKey, Task, TaskId, Token,
 };
 use orc_raft::error::ReadError;
 use orc_workflow::definition::{BUDGET_FIELD, BadAmount};
 
 use crate::{CommandError, Proposer, replica::Cluster};
 use ledger::Report;
-pub use view::{find, list};
+pub use view::{cost_warning, find, list, task_cost};
 
 /// The beginning of the keys of accounts.
 pub const KEY_PREFIX: &str = "orc.budget.";
@@ -90,7 +90,11 @@ async fn progress(cluster: &Cluster, task: TaskId, body: &ReportSpending) -> Res
             return view::of_meter(cluster, task, meter).map(Progress::Recorded);
         }
         let model = body.model.as_ref().map(|name| name[..name.floor_char_boundary(MODEL_BYTES_MAX)].into());
-        return Ok(Progress::Needs(Box::new(BudgetCommand::Spend { task, token, total, model }.into())));
+        let command = match body.is_guess && cluster.rules().has(RuleChange::GuessesAreMarked) {
+            true => BudgetCommand::SpendGuess { task, token, total, model },
+            false => BudgetCommand::Spend { task, token, total, model },
+        };
+        return Ok(Progress::Needs(Box::new(command.into())));
     }
     let running = cluster.task(&task).filter(|task| task.is_current(token));
     let running = running.ok_or(CommandError::Rejected(Rejection::StaleAttempt { task, token }))?;

@@ -1,9 +1,11 @@
-//! Accounts as the API shows them to workers and to people.
+//! Accounts and costs as the API shows them to workers and to people.
 
 use std::collections::BTreeSet;
 
-use orc_api::{Budget, BudgetAccount, Spending, to_usd};
-use orc_domain::{Account, Balance, BudgetTerms, KeyRecord, Meter, MicroUsd, StateKey, TaskId};
+use orc_api::{Budget, BudgetAccount, Spending, TaskCost, to_usd};
+use orc_domain::{
+    Account, Balance, BudgetTerms, KeyRecord, Meter, MicroUsd, RuleChange, RunId, StateKey, TaskId,
+};
 
 use super::{BudgetError, KEY_PREFIX, ledger};
 use crate::{render::time, replica::Cluster};
@@ -35,6 +37,8 @@ pub(super) fn spending(
     accounts: &[BudgetTerms],
 ) -> Result<Spending, BudgetError> {
     let mut view = Spending::default();
+    view.marks_guesses = cluster.rules().has(RuleChange::GuessesAreMarked);
+    view.awaits_models = cluster.rules().has(RuleChange::BusyModelsAreAwaited);
     view.step_usd = to_usd(balance(cluster, &accounts[0].key)?.spent);
     for terms in accounts {
         view.budgets.extend(budget(terms, balance(cluster, &terms.key)?));
@@ -52,6 +56,7 @@ fn budget(terms: &BudgetTerms, balance: Balance) -> Option<Budget> {
     view.limit_usd = to_usd(limit.saturating_add(balance.raised));
     (view.spent_usd, view.until) = (to_usd(balance.spent), balance.until.map(time));
     view.ask_usd = terms.asks.then_some(to_usd(limit));
+    view.is_cost_guessed = balance.has_guess;
     Some(view)
 }
 
@@ -80,10 +85,38 @@ pub fn find(cluster: &Cluster, key: &StateKey) -> Option<BudgetAccount> {
     view.key = key.to_string();
     view.limit_usd = limit.map(|limit| to_usd(limit.saturating_add(balance.raised)));
     (view.raised_usd, view.spent_usd) = (to_usd(balance.raised), to_usd(balance.spent));
-    view.until = balance.until.map(time);
+    (view.until, view.is_cost_guessed) = (balance.until.map(time), balance.has_guess);
     Some(view)
 }
 
 fn is_budget(account: &Account) -> bool {
     account.terms.as_ref().is_none_or(|terms| terms.limit.is_some())
+}
+
+/// `None` if no attempt of the task has reported.
+pub fn task_cost(cluster: &Cluster, task: TaskId) -> Option<TaskCost> {
+    let mut view = TaskCost::default();
+    (view.cost_usd, view.is_cost_guessed) = (to_usd(cluster.cost(&task)?.spent), is_guessed(cluster, task));
+    Some(view)
+}
+
+fn is_guessed(cluster: &Cluster, task: TaskId) -> bool {
+    if let Some((run, step)) = task.step() {
+        return cluster.guess(&run).is_some_and(|guess| guess.steps.contains(&step));
+    }
+    // A task without a run has only its own account.
+    let account =
+        cluster.cost(&task).and_then(|cost| cluster.account(&cost.meters.last()?.budgets.first()?.key));
+    account.is_some_and(|account| account.balance.has_guess)
+}
+
+/// Names the models without a price that the run or its child runs have paid for.
+pub fn cost_warning(cluster: &Cluster, run: RunId) -> Option<String> {
+    let mut models: Vec<String> = cluster.guess(&run)?.models.iter().map(ToString::to_string).collect();
+    // An agent chooses these names.
+    models.retain(|name| name.bytes().all(|byte| byte.is_ascii_graphic()));
+    if models.is_empty() {
+        models.push("a model".to_owned());
+    }
+    Some(orc_api::guessed_cost_warning(&models))
 }

@@ -10,7 +10,7 @@ pub(super) fn kind(event: &BudgetEvent) -> &'static str {
     match event {
         BudgetEvent::CarriedOver { .. } => "budget.carriedOver",
         BudgetEvent::MeterOpened { .. } => "budget.meterOpened",
-        BudgetEvent::Spent { .. } => "budget.spent",
+        BudgetEvent::Spent { .. } | BudgetEvent::SpentGuess { .. } => "budget.spent",
         BudgetEvent::Raised { .. } => "budget.raised",
         BudgetEvent::Expired { .. } => "budget.expired",
     }
@@ -23,8 +23,13 @@ pub(super) fn describe(event: &BudgetEvent, names: &dyn Names) -> EventContent {
             of_account(key).and(|data| data.with("usd", to_usd(balance.spent)))
         }
         BudgetEvent::MeterOpened { task, .. } => of_task(*task, names),
-        BudgetEvent::Spent { task, amount, model, .. } => of_task(*task, names)
-            .and(|data| data.with("usd", to_usd(*amount)).with("model", model.as_deref())),
+        BudgetEvent::Spent { task, amount, model, .. }
+        | BudgetEvent::SpentGuess { task, amount, model, .. } => {
+            let mark = matches!(event, BudgetEvent::SpentGuess { .. }).then_some(true);
+            of_task(*task, names).and(|data| {
+                data.with("usd", to_usd(*amount)).with("model", model.as_deref()).maybe("isGuess", mark)
+            })
+        }
         BudgetEvent::Raised { key, amount } => of_account(key).and(|data| data.with("usd", to_usd(*amount))),
         BudgetEvent::Expired { key } => of_account(key),
     }

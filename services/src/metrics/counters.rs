@@ -23,6 +23,7 @@ pub(super) struct EventCounters {
     recoveries: IntCounterVec,
     state_writes: IntCounter,
     cost: CounterVec,
+    guessed_cost: CounterVec,
     paying_workflows: LabelValues,
     models: LabelValues,
     missed: IntCounter,
@@ -62,6 +63,11 @@ impl EventCounters {
             cost: make.fractional_counters(
                 "orc_agent_cost_usd_total",
                 "US dollars that coding agents have spent.",
+                &["workflow", "model"],
+            ),
+            guessed_cost: make.fractional_counters(
+                "orc_agent_guessed_cost_usd_total",
+                "The part of the agents' cost that is a guess: add prices with `orc worker --model-prices`.",
                 &["workflow", "model"],
             ),
             paying_workflows: LabelValues::default(),
@@ -117,10 +123,17 @@ impl EventCounters {
     }
 
     pub(super) fn budget_changed(&self, event: &BudgetEvent) {
-        let BudgetEvent::Spent { amount, workflow, model, .. } = event else { return };
+        let (BudgetEvent::Spent { amount, workflow, model, .. }
+        | BudgetEvent::SpentGuess { amount, workflow, model, .. }) = event
+        else {
+            return;
+        };
         let workflow = self.paying_workflows.label(workflow.as_deref().unwrap_or_default());
         let model = self.models.label(model.as_deref().unwrap_or("unknown"));
         self.cost.with_label_values(&[workflow, model]).inc_by(orc_api::to_usd(*amount));
+        if matches!(event, BudgetEvent::SpentGuess { .. }) {
+            self.guessed_cost.with_label_values(&[workflow, model]).inc_by(orc_api::to_usd(*amount));
+        }
     }
 
     pub(super) fn missed(&self, entries: u64) {

@@ -6,7 +6,6 @@ mod catalog;
 mod census;
 mod cluster;
 mod failed_tests;
-mod guessed_costs;
 pub(crate) mod rules;
 mod run_warnings;
 mod scheduling;

@@ -41,12 +41,13 @@ export function bytes(size: number): string {
 }
 
 /** `$1.50`. Less than a dollar has up to four decimals. */
-export function dollars(usd: number): string {
-  return usd.toLocaleString('en-US', {
+export function dollars(usd: number, isGuess?: boolean): string {
+  const amount = usd.toLocaleString('en-US', {
     style: 'currency',
     currency: 'USD',
     maximumFractionDigits: usd < 1 ? 4 : 2,
   });
+  return isGuess ? `${amount} (a guess: see orc worker --model-prices)` : amount;
 }
 
 /** Names the characters that have no shape or that reorder text, so that a reviewer sees them. */

@@ -119,6 +119,7 @@ fn rules_min(command: &Command) -> Rules {
             Rules::V5
         }
         Command::FailTaskWithOutput { .. } => Rules::V1,
+        Command::Budget(command) if matches!(**command, crate::BudgetCommand::SpendGuess { .. }) => Rules::V6,
         Command::Budget(_) => Rules::V5,
         Command::CreateRun(create) => create.body.as_ref().map_or(Rules::V0, |body| body.rules_min()),
         Command::ApplyWorkflow(apply) => apply.definition.rules_min(),

@@ -89,11 +89,11 @@ impl Bill {
             return;
         };
         let (name, micros) = (cost.name_of(&self.model), cost.micros());
-        if self.models.prices.of(&name).is_none() {
+        let is_guess = self.models.prices.of(&name).is_none();
+        if is_guess {
             self.server.log(&orc_api::guessed_cost_warning(std::slice::from_ref(&name)));
-            self.models.meter.note_guess(&name);
         }
-        self.models.meter.charge(&name, micros - self.charged_micros);
+        self.models.meter.charge(&name, micros - self.charged_micros, is_guess);
         self.charged_micros = micros;
     }
 }

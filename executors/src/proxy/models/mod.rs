@@ -48,10 +48,8 @@ const ABANDONED_GRACE: Duration = Duration::from_secs(2);
 pub(crate) trait Meter: Send + Sync {
     /// Waits until a paid request may start. Fails if a budget is used up.
     fn admit(&self) -> BoxFuture<'_, Result<(), TaskError>>;
-    /// Adds millionths of a US dollar to the attempt's cost.
-    fn charge(&self, model: &str, micros: u64);
-    /// Notes that the worker has no price for a charged model.
-    fn note_guess(&self, model: &str);
+    /// Adds millionths of a US dollar to the attempt's cost. They are a guess if the model has no price.
+    fn charge(&self, model: &str, micros: u64, is_guess: bool);
 }
 
 /// The APIs that one attempt may call.

@@ -313,7 +313,11 @@ fn text_of(status: &Status, question: Option<&Asked>) -> String {
             state = format!("{state} ({})", of_step.unwrap_or(&error.code));
         }
         if let Some(cost) = report.cost_usd {
-            let note = if report.is_cost_guessed() { ", which is a guess" } else { "" };
+            let note = if report.is_cost_guessed {
+                ", which is a guess: see `orc worker --model-prices`"
+            } else {
+                ""
+            };
             heading = format!("{heading} has cost ${cost:.2}{note}");
         }
     }
@@ -356,6 +360,17 @@ mod tests {
         let expected =
             "**orc:** the run `run_1` has cost $1.50\n\n    Failed at step work.code (AGENT_FAILED)";
         assert_eq!(text_of(&status, None), expected);
+    }
+
+    #[test]
+    fn a_comment_marks_a_guessed_cost() {
+        let report = json!({
+            "id": "run_1", "workflow": "ci", "status": "completed", "createdAt": "2026-01-01T00:00:00.000Z",
+            "costUsd": 1.5, "isCostGuessed": true,
+        });
+        let status =
+            Status::new("run_1".to_owned(), Some(serde_json::from_str(&report.to_string()).unwrap()));
+        assert!(text_of(&status, None).contains("$1.50, which is a guess: see `orc worker --model-prices`"));
     }
 
     #[test]

@@ -35,7 +35,6 @@ export async function loadSubject(id: string, signal: AbortSignal): Promise<Load
 export function Subject({ runId, digest, subject, files }: LoadedSubject) {
   const top = useAncestry(runId)?.top;
   const { pullRequest, check, base, commit, ignored } = objectOf(files && subject);
-  const guess = top?.warnings?.find((warning) => warning.startsWith('the cost is a guess'));
   const facts = {
     'Pull request': isObject(pullRequest) && (
       <HostLink url={String(pullRequest.url)}>#{String(pullRequest.number)}</HostLink>
@@ -46,7 +45,7 @@ export function Subject({ runId, digest, subject, files }: LoadedSubject) {
       </>
     ),
     Check: files && (isObject(check) ? <Check check={check} /> : 'None'),
-    'Cost of the run': top?.costUsd !== undefined && dollars(top.costUsd),
+    'Cost of the run': top?.costUsd !== undefined && dollars(top.costUsd, top.isCostGuessed),
     Agent: files && top && <a href={link(['runs', top.id], { tab: 'transcript' })}>Transcript</a>,
     Base: shortHash(base),
     Commit: shortHash(commit),
@@ -55,7 +54,6 @@ export function Subject({ runId, digest, subject, files }: LoadedSubject) {
   return (
     <div class="stack" data-testid="subject">
       <Facts inline facts={facts} />
-      {guess && <Notice tone="warn">{guess}</Notice>}
       {Array.isArray(ignored) && ignored.length > 0 && (
         <Notice tone="warn">
           The agent also made files that git ignores. They are not in the change, but a check may have used

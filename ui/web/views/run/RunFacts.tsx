@@ -31,7 +31,7 @@ export function RunFacts({ run }: { run: Report }) {
     ),
     [run.startedAt ? 'Started' : 'Created']: <Time at={run.startedAt ?? run.createdAt} />,
     Duration: run.startedAt && <Elapsed from={run.startedAt} to={run.endedAt} />,
-    Cost: run.costUsd !== undefined && dollars(run.costUsd),
+    Cost: run.costUsd !== undefined && dollars(run.costUsd, run.isCostGuessed),
     Trigger: triggerOf(run),
     User: run.labels['orc.user'],
     'Edited step': run.labels['orc.edited'],

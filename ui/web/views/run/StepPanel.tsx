@@ -109,7 +109,7 @@ function StepBody({ owner: run, step, item, isInBanner }: Row & { step: Step; is
         inline
         facts={{
           ...factsOf(step, report.data),
-          Cost: cost !== undefined && dollars(cost),
+          Cost: cost !== undefined && dollars(cost, run.guessedSteps?.includes(step.id)),
           Tests: tests && testCounts(tests),
           'Run of the item': item && <RunLink id={run.id} />,
         }}
