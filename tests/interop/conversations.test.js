@@ -5,10 +5,10 @@ import { readFileSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { beforeEach, test } from "node:test";
 
-import { claudeEnvironment } from "./claude/api.js";
+import { claudeEnvironment, startClaudeApi } from "./claude/api.js";
 import { NEVER, agent, approvalOf, bash, cluster, folderWith, log, orc, runToEnd, shareCluster } from "./claude/harness.js";
 import { startAgents, startRun, startWorker, usd, workerToken } from "./claude/harness.js";
-import { eventually, temporaryFolder } from "./cluster.js";
+import { eventually, startCluster, temporaryFolder } from "./cluster.js";
 
 shareCluster();
 // A worker that the previous test has killed must not get the first task, and with it the workspace.
@@ -94,6 +94,18 @@ test("an overloaded model pauses a step without using its only attempt", async (
     assert.equal(text.match(/Do work/g).length, 1);
     assert.match(toolResults.at(-1), /^kept/);
   }
+});
+
+test("under older rules, a filter for AGENT_FAILED retries an overload", async (t) => {
+  const older = await startCluster(t, { env: { ORC_RULES: "5" } });
+  const answers = [{ status: 529 }, { text: "Done" }];
+  const api = await startClaudeApi(t, () => answers.shift());
+  older.start(t, ["worker", "--allow=agent"], claudeEnvironment(api, "recent"));
+  const steps = [{ ...agent("work", { session: "dev" }), retry: { limit: 2, delay: "1ms", on: ["AGENT_FAILED"] } }];
+  const { runId } = await older.call("POST", "/runs", { definition: { name: "older", steps } });
+  const run = await older.ended(runId);
+  assertCompleted(run);
+  assert.equal(run.steps[0].attempts, 2);
 });
 
 test("a change is refused if it has the secret that an earlier step wrote to a file", async (t) => {

@@ -60,6 +60,11 @@ impl Account {
         self.tally().answer.as_ref().map_or(0, |answer| answer.lost_attempts)
     }
 
+    /// Whether the cluster's rules know `MODEL_BUSY`.
+    pub(super) fn awaits_models(&self) -> bool {
+        self.tally().answer.as_ref().is_some_and(|answer| answer.awaits_models)
+    }
+
     pub(super) fn cost_usd(&self) -> Option<f64> {
         self.tally().cost.map(to_usd)
     }

@@ -62,6 +62,10 @@ pub(super) fn verdict(
 impl Attempt<'_> {
     /// Returns `error` to give up the slot. Without a whole checkpoint, that would lose work, so it waits here.
     pub(super) async fn wait_for_model(&self, error: TaskError, wait_count: u32) -> Result<(), TaskError> {
+        // Under older rules, files retry an overload as an ordinary failure of the agent.
+        if !self.account.awaits_models() {
+            return Err(TaskError::new(AGENT_FAILED, error.message));
+        }
         self.checkpoints.note_outage();
         if self.checkpoints.is_stored() && self.save().await.is_ok() && self.checkpoints.keeps_folder() {
             self.ctx.log_to(&LogStream::System, format!("Giving up the slot, because {}", error.message));

@@ -243,6 +243,7 @@ async fn lasting_agent_failures_are_final_and_show_their_cost() {
         let failure = failure.expect_err("a failure");
         assert_eq!(failure.retryable, retryable, "{value}");
         assert!(failure.message.contains("cost 0.2500 USD"), "{failure}");
+        assert!(!retryable || failure.code == "AGENT_FAILED", "{failure}");
         assert!(ctx.left().expect("an output").get().contains(r#""costUsd":0.25"#));
     }
 }
