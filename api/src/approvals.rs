@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Raw, RunStatus, Timestamp};
+use super::{AddedQuery, Raw, RunStatus, Timestamp};
 
 /// A pending approval, as listed by `GET /approvals`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -114,4 +114,59 @@ pub struct ApprovalsQuery {
     /// The `nextCursor` of the previous page. Absent for the first page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cursor: Option<String>,
+}
+
+/// The query parameters of `GET /approvals/{id}`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct ApprovalQuery {
+    /// Asks the git host for the statuses and reviews of a change, which takes at most 5 seconds.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub readiness: bool,
+}
+
+impl AddedQuery for ApprovalQuery {
+    const NAMES: &[&str] = &["readiness"];
+}
+
+/// What the git host shows now for the commit of a change. The digest of the approval does not cover it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct ChangeReadiness {
+    /// Up to 50 statuses of the commit. Those that prevent a merge come first.
+    pub statuses: Vec<ChangeStatus>,
+    /// The last verdicts of up to 20 reviewers with write access. Requests for changes come first.
+    pub reviews: Vec<ChangeReview>,
+    /// Why the lists are incomplete, such as an outage of the host.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub incomplete: Option<String>,
+}
+
+/// The result of one check of a commit, which may come from another CI system.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[non_exhaustive]
+pub struct ChangeStatus {
+    /// The name of the status on the host.
+    pub name: String,
+    /// `failure`, `cancelled`, `pending` or `success`.
+    pub state: String,
+}
+
+/// A reviewer's verdict on a pull request.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct ChangeReview {
+    /// The reviewer's account on the host.
+    pub author: String,
+    /// `false` if the reviewer has requested changes.
+    pub approved: bool,
+    /// Whether the review is of another commit. GitLab does not tell that.
+    pub is_outdated: bool,
 }

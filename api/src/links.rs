@@ -3,7 +3,7 @@
 
 use serde::{Deserialize, Deserializer, Serialize, de::Error};
 
-use super::{ApprovalView, Raw, RunStarted};
+use super::{ApprovalView, ChangeReadiness, Raw, RunStarted};
 
 /// The answer to `POST /runs` and `POST /runs/{id}/retry|rerun`. The HTTP status is 201, or 200 if a run with
 /// the same deduplication key was active already.
@@ -43,13 +43,17 @@ pub struct LinkedApproval {
     /// The SHA-256 hash of the request, to be sent with the decision. Absent before version 5 of the rules.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub digest: Option<String>,
+    /// The statuses and reviews of a subject that is a change with a pull request. Only
+    /// `GET /approvals/{id}?readiness=true` has them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub readiness: Option<ChangeReadiness>,
 }
 
 impl LinkedApproval {
     /// Combines an approval with its link.
     #[must_use]
     pub fn new(approval: ApprovalView, url: Option<String>) -> Self {
-        Self { approval, url, digest: None }
+        Self { approval, url, digest: None, readiness: None }
     }
 }
 
@@ -60,9 +64,15 @@ impl<'de> Deserialize<'de> for LinkedApproval {
         struct Added {
             url: Option<String>,
             digest: Option<String>,
+            readiness: Option<ChangeReadiness>,
         }
         let text = Raw::deserialize(deserializer)?;
-        let Added { url, digest } = serde_json::from_str(text.get()).map_err(D::Error::custom)?;
-        Ok(Self { approval: serde_json::from_str(text.get()).map_err(D::Error::custom)?, url, digest })
+        let Added { url, digest, readiness } = serde_json::from_str(text.get()).map_err(D::Error::custom)?;
+        Ok(Self {
+            approval: serde_json::from_str(text.get()).map_err(D::Error::custom)?,
+            url,
+            digest,
+            readiness,
+        })
     }
 }

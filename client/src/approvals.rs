@@ -1,7 +1,9 @@
 //! API methods that manage approvals.
 
 use crate::http::Call;
-use crate::wire::{ApprovalView, Decide, Decided, LinkedApproval, Page, PageQuery, Verdict, paths};
+use crate::wire::{
+    ApprovalQuery, ApprovalView, Decide, Decided, LinkedApproval, Page, PageQuery, Verdict, paths,
+};
 use crate::{Client, Error};
 
 /// API methods that manage approvals. See [`Client::approvals`].
@@ -55,6 +57,16 @@ impl Approvals {
     /// Returns an [`Error`] if the call fails. The code is `NOT_FOUND` once the approval is decided.
     pub async fn get(&self, id: &str) -> Result<LinkedApproval, Error> {
         self.client.call(Call::get(paths::fill(paths::APPROVAL, id))).await
+    }
+
+    /// Like [`Approvals::get`], with the statuses and reviews of a change.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`Approvals::get`]. An outage of the git host is none.
+    pub async fn get_with_readiness(&self, id: &str) -> Result<LinkedApproval, Error> {
+        let mut query = ApprovalQuery::default();
+        query.readiness = true;
+        self.client.call(Call::get(paths::fill(paths::APPROVAL, id)).query(&query)).await
     }
 
     /// Grants or rejects the request that a user saw. See [`Decide::with_digest`].

@@ -146,7 +146,13 @@ function testMerge(kind) {
 function testRefusedMerge(kind) {
   test("repo.merge fails if the required status is red", async (t) => {
     const site = await protect(t, kind, PULL, { pullRequest: {} }, FAIL);
-    const run = await approveChange(site);
+    const run = await approveChange(site, async (id) => {
+      site.host.intercept = (request, handle) => (request.method === "GET" ? refusal(502, "Bad Gateway") : handle(request));
+      const { code, stdout } = await cluster.orc(["approval", "get", id]);
+      site.host.intercept = undefined;
+      assert.equal(code, 0);
+      assert.match(stdout, /INCOMPLETE .*\+new.*orc approval approve/s, "a host that is down hides no approval");
+    });
     await waitsFor(run, `reports the state \`${STATES[kind].untested}\``);
     // A failed read leaves no doubt about the merge.
     site.host.intercept = (request, handle) => (request.method === "GET" ? refusal(502, "Bad Gateway") : handle(request));
@@ -284,12 +290,12 @@ function agent(mergeOptions, timeout) {
 }
 
 /** Opens an issue, approves the agent's change, and returns the id of its run. */
-async function approveChange({ host, repository, first }) {
+async function approveChange({ host, repository, first }, inspect) {
   repository.hidesPulls = true;
   repository.issues.push({ number: 1, body: "", author: "dev", sender: "dev", at: new Date().toISOString(), comments: [] });
   await host.deliverIssue(repository.issues[0]);
   const { id } = await runOf(cluster, repository, first, { file: ".orc/agent.yaml" });
-  await approve(id);
+  await approve(id, inspect);
   return id;
 }
 
@@ -301,9 +307,10 @@ async function startTests({ host, repository }) {
   return pull;
 }
 
-async function approve(run) {
+async function approve(run, inspect) {
   const find = async () => (await cluster.call("GET", "/approvals")).items.find(({ runId }) => runId === run);
   const { id, digest } = await eventually(`${run} asks`, find);
+  await inspect?.(id);
   await cluster.call("POST", `/approvals/${id}/approve`, { digest, by: "ann" });
 }
 

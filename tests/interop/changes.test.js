@@ -38,14 +38,19 @@ const handled = (ref, reason) =>
     return reason.test(items.find((delivery) => delivery.ref === ref).reason);
   });
 
-/** Answers the next approval of a run, and returns its subject. */
-async function decide(run, verdict, comment) {
-  const { id, digest, request, error } = await eventually(`${run} asks`, async () => {
+async function nextApproval(run) {
+  const approval = await eventually(`${run} asks`, async () => {
     const { error } = await report(run);
     const { items } = await cluster.call("GET", "/approvals");
     return error ? { error } : items.find((approval) => approval.request.subject);
   });
-  assert.equal(error, undefined);
+  assert.equal(approval.error, undefined);
+  return approval;
+}
+
+/** Answers the next approval of a run, and returns its subject. */
+async function decide(run, verdict, comment) {
+  const { id, digest, request } = await nextApproval(run);
   await cluster.call("POST", `/approvals/${id}/${verdict}`, { digest, comment });
   return request.subject;
 }
@@ -168,9 +173,17 @@ function testEveryHost() {
     assert.equal(await host.git("rev-parse", "main"), change.commit);
   });
 
-  test("a writer's veto prevents the merge, but a reader's does not", async () => {
-    const { run, change, pull } = await approved("vetoed");
+  test("a writer's veto is shown in the approval and prevents the merge, but a reader's does not", async () => {
+    const run = await runOfIssue(await host.open("echo new > vetoed"));
+    const { id, request } = await nextApproval(run);
+    const [change, pull] = [request.subject, request.subject.pullRequest.number];
     for (const author of ["guest", "ann"]) await host.review(pull, author, true);
+    await host.setStatus(change.commit, "failure");
+    const { stdout } = await cluster.orc(["approval", "get", id]);
+    assert.match(stdout, /failure +other\n.*review +ann has REQUESTED CHANGES\n/s);
+    assert.doesNotMatch(stdout, /guest/);
+    await host.setStatus(change.commit, "success");
+    await decide(run, "approve");
     const { error, output } = await merge(run);
     assert.deepEqual([error?.code, output], ["CHANGES_REQUESTED", { merged: false }]);
     assert.match(error.message, /^ann has requested changes/);

@@ -91,6 +91,27 @@ test('a change is only text, also on a phone', async () => {
   await expectAccessible(page, 'change-phone');
 });
 
+test('an approval shows the statuses and reviews of its commit as text, and works without its host', async () => {
+  const runId = await propose(patchOf({ code: 'a\n' }, { code: 'b\n' }));
+  const page = await dashboard.open('');
+  let readiness: object = {
+    statuses: [{ name: MARKUP, state: 'failure' }],
+    reviews: [{ author: 'ann', approved: false, isOutdated: true }],
+  };
+  await page.route(/readiness=true/, (route) => route.fulfill({ json: { readiness } }));
+  await page.goto(new URL(`runs/${runId}`, page.url()).href);
+  await page.getByText('by ann (at another commit)').waitFor();
+  expect(await page.getByTestId('readiness').innerText()).toMatch(/Failure.*Changes requested/s);
+  await expectMarkupAsText(page);
+
+  readiness = { statuses: [], reviews: [], incomplete: 'the host is too slow' };
+  await page.reload();
+  await page.getByText('the host is too slow').waitFor();
+  expect(await page.getByTestId('readiness').innerText()).not.toContain('None');
+  await page.getByTestId('approve').click();
+  await submit(page, 'Approved by');
+});
+
 test('a change that cannot be shown can only be rejected', async () => {
   const page = await dashboard.open(`runs/${await propose('no patch\n')}`);
   await page.getByText('the change cannot be shown').waitFor();

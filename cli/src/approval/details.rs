@@ -2,7 +2,7 @@
 
 use orc_client::{
     Client,
-    wire::{Change, LinkedApproval, questions::Question},
+    wire::{Change, ChangeReadiness, LinkedApproval, questions::Question},
 };
 use serde_json::Value;
 
@@ -13,7 +13,7 @@ use crate::{
 };
 
 pub(super) async fn show(out: &Out, client: &Client, id: &str) -> Result<(), Failure> {
-    let linked = client.approvals().get(id).await?;
+    let linked = client.approvals().get_with_readiness(id).await?;
     if !out.is_human_readable() {
         return out.item(&linked, id, String::new);
     }
@@ -29,6 +29,7 @@ pub(super) async fn show(out: &Out, client: &Client, id: &str) -> Result<(), Fai
             None => format!("{name}:\n{}", plain(value)),
         }));
     }
+    parts.extend(linked.readiness.as_ref().map(statuses_and_reviews));
     parts.retain(|part| !part.is_empty());
     out.text(&revealed(&parts.join("\n\n")))?;
     // The digest comes last, so that it is not shown if the diff cannot be read.
@@ -110,6 +111,24 @@ fn summary(change: &Change, subject: &Value) -> String {
     lines.join("\n")
 }
 
+fn statuses_and_reviews(readiness: &ChangeReadiness) -> String {
+    let mut lines = vec!["Statuses and reviews on the host:".to_owned()];
+    lines.extend(readiness.statuses.iter().map(|status| field(&status.state, &status.name)));
+    for review in &readiness.reviews {
+        let verdict = if review.approved { "has approved" } else { "has REQUESTED CHANGES" };
+        let note = if review.is_outdated { " (at another commit)" } else { "" };
+        lines.push(field("review", &format!("{} {verdict}{note}", review.author)));
+    }
+    match &readiness.incomplete {
+        Some(reason) => lines.push(field("INCOMPLETE", &format!("{reason}: look at the pull request"))),
+        None => {
+            lines.extend(readiness.statuses.is_empty().then(|| field("statuses", "none")));
+            lines.extend(readiness.reviews.is_empty().then(|| field("reviews", "none")));
+        }
+    }
+    lines.join("\n")
+}
+
 /// Further lines of a value are indented, so that they cannot pass for fields.
 fn field(name: &str, value: &str) -> String {
     format!("  {name:<13} {}", value.replace('\n', &format!("\n{:16}", "")))
@@ -162,6 +181,15 @@ fn revealed(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_outage_of_the_host_does_not_look_like_a_commit_without_statuses() {
+        let mut readiness = ChangeReadiness::default();
+        assert!(statuses_and_reviews(&readiness).contains("statuses      none"));
+        readiness.incomplete = Some("the host is too slow".to_owned());
+        let text = statuses_and_reviews(&readiness);
+        assert!(text.contains("INCOMPLETE    the host is too slow") && !text.contains("none"), "{text}");
+    }
 
     #[test]
     fn a_diff_cannot_hide_code_from_its_reader() {

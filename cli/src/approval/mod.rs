@@ -27,7 +27,7 @@ pub enum ApprovalCommand {
     /// Lists pending approvals, oldest run first
     #[command(visible_alias = "ls", after_help = "Example:\n  orc approval list -o wide")]
     List(ListArgs),
-    /// Shows a whole request, with the diff, checks and cost of a change
+    /// Shows a whole request, with the diff, checks, reviews and cost of a change
     #[command(after_help = "Example:\n  orc approval get appr_01JD2…-3")]
     Get {
         /// The approval's id

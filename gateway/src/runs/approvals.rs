@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use orc_api::{
-    self, ApprovalsQuery, Decided, LinkedApproval, Page, Raw, Verdict, headers, questions::Question,
+    self, ApprovalQuery, ApprovalsQuery, Decided, LinkedApproval, Page, Raw, Verdict, headers,
+    questions::Question,
 };
 use orc_domain::{
     AccessRejection, Answer, BadId, Command, Json, Rejection, Rules, RunId, ShownDecision, State, StepIx,
@@ -91,13 +92,17 @@ async fn of_workflows(
 
 /// `GET /approvals/{id}`
 pub async fn get(gateway: Arc<Gateway>, call: Call) -> Answered {
-    let id = id_of(&call)?;
+    let (id, query): (_, ApprovalQuery) = (id_of(&call)?, call.added_query()?);
     gateway.await_consistency(&call).await?;
     let ended = || {
         Refusal::not_found(format!("{id} awaits no decision"))
             .hint("GET /api/v1/approvals lists those that do")
     };
-    Ok(Reply::json(&gateway.approval(id).await?.ok_or_else(ended)?))
+    let mut linked = gateway.approval(id).await?.ok_or_else(ended)?;
+    if query.readiness {
+        linked.readiness = gateway.repositories.readiness_of(id.0, linked.approval.request.get()).await;
+    }
+    Ok(Reply::json(&linked))
 }
 
 /// `POST /approvals/{id}/approve`

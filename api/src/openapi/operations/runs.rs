@@ -160,6 +160,7 @@ pub fn decisions() -> Area {
             .reads()
             .ok::<Page<LinkedApproval>>("One page of approvals, those of older runs first."),
         get(APPROVAL, "getApproval", "Get a pending approval")
+            .query::<ApprovalQuery>()
             .reads()
             .ok::<LinkedApproval>("The whole request and its digest."),
         decided(post(APPROVAL_APPROVE, "approve", "Approve"), r#"{"comment": "looks good"}"#),

@@ -80,7 +80,7 @@ fn approves(step: &Step, subject: &Subject) -> bool {
             .is_ok_and(|request| subject_of(&request["subject"]).as_ref() == Some(subject))
 }
 
-fn subject_of(change: &Value) -> Option<Subject> {
+pub(super) fn subject_of(change: &Value) -> Option<Subject> {
     Some(Subject {
         base: change["base"].as_str()?.to_owned(),
         commit: change["commit"].as_str()?.to_owned(),

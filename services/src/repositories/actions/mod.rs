@@ -7,6 +7,7 @@ mod land;
 mod merge;
 mod pull_request;
 mod readiness;
+mod readiness_view;
 
 use std::{iter::successors, sync::Arc, time::Duration};
 

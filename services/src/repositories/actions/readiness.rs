@@ -55,7 +55,7 @@ impl Action<'_> {
 
     async fn check_reviews(&self, number: u64) -> Result<(), Failed> {
         let reviews = self.hosts.reviews(&self.remote, number).await?;
-        let vetoes = vetoes(&reviews);
+        let vetoes = in_force(&reviews, ReviewVerdict::ChangesRequested);
         for (count, review) in vetoes.into_iter().enumerate() {
             let author = &review.author;
             if review.is_official || count >= VETOES_MAX || self.hosts.may_write(&self.remote, author).await?
@@ -107,13 +107,13 @@ pub(super) fn names_in(statuses: &[CommitStatus], states: &[SentState]) -> Optio
     (!names.is_empty()).then(|| names.join(", "))
 }
 
-/// As on the hosts, a request for changes outlasts a new commit.
-fn vetoes(reviews: &[Review]) -> Vec<&Review> {
+/// The last verdict of each author, if it is the wanted one. As on the hosts, it outlasts a new commit.
+pub(super) fn in_force(reviews: &[Review], wanted: ReviewVerdict) -> Vec<&Review> {
     let mut last = BTreeMap::new();
     for review in reviews.iter().filter(|review| review.verdict != ReviewVerdict::Commented) {
         last.insert(review.author.as_str(), review);
     }
-    last.into_values().filter(|review| review.verdict == ReviewVerdict::ChangesRequested).collect()
+    last.into_values().filter(|review| review.verdict == wanted).collect()
 }
 
 #[cfg(test)]
@@ -136,7 +136,11 @@ mod tests {
             ("ann", ReviewVerdict::Dismissed, 0),
         ] {
             let reviews = [review("ann", ReviewVerdict::ChangesRequested), review(author, verdict)];
-            assert_eq!(vetoes(&reviews).len(), count, "{author} {verdict:?}");
+            assert_eq!(
+                in_force(&reviews, ReviewVerdict::ChangesRequested).len(),
+                count,
+                "{author} {verdict:?}"
+            );
         }
     }
 }

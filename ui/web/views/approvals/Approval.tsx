@@ -1,6 +1,5 @@
 // A question that a run waits on, with the buttons that answer it.
 
-import { useMemo } from 'preact/hooks';
 import { useLoad, useQuery } from '../../api/query';
 import { identity, may } from '../../api/session';
 import type { Api } from '../../api/types';
@@ -15,19 +14,28 @@ import { scopeOf } from '../runs/permissions';
 import { Decision } from './Decision';
 import { ItemName } from './ItemName';
 import { requestOf, type Verdict } from './request';
-import { loadSubject, Subject } from './Subject';
 import './approvals.css';
+
+const loadCode = () => import('./Subject');
+// The node that served the page may be gone by the time a subject is shown.
+setTimeout(() => loadCode().catch(() => {}), 2000);
+
+/** The element is made once, because the run is refreshed every few seconds and a diff is large. */
+async function loadView(id: string, signal: AbortSignal) {
+  const { loadSubject, Subject } = await loadCode();
+  const loaded = await loadSubject(id, signal);
+  return { digest: loaded.digest, element: <Subject {...loaded} /> };
+}
 
 /** With `isBrief`, an approval with a subject has only a link to the page that shows the subject. */
 export function Approval({ approval, isBrief }: { approval: Api<'ApprovalView'>; isBrief: boolean }) {
   const { id, request, runId, step, workflow, stepName, approvers, since, until } = approval;
   const { prompt, details, selfApproval, hasSubject, wording } = requestOf(approval);
   const showsSubject = hasSubject && !isBrief;
-  const shown = useLoad(showsSubject && [id, request], (signal) => loadSubject(id, signal), {
+  const shown = useLoad(showsSubject && [id, request], (signal) => loadView(id, signal), {
     everyMs: Infinity,
   });
-  // The run is refreshed every few seconds, and a diff has thousands of elements.
-  const subject = useMemo(() => shown.data && <Subject {...shown.data} />, [shown.data]);
+  const subject = shown.data?.element;
   const caller = identity.value;
   // Only the run has its user, and the stored workflow that the limits of a token apply to.
   const needsRun = caller?.mode === 'on' && (selfApproval === false || !may('read'));

@@ -13,8 +13,10 @@ import { LineCounts, PatchView } from '../diff/PatchView';
 import { filesOf, type PatchedFile } from '../diff/patch';
 import { HostLink } from '../repositories/change';
 import { useAncestry } from '../run/ancestry';
+import { Readiness } from './Readiness';
 
 interface LoadedSubject {
+  id: string;
   runId: string;
   digest?: string;
   subject: unknown;
@@ -29,10 +31,10 @@ export async function loadSubject(id: string, signal: AbortSignal): Promise<Load
   const { tree, patch } = objectOf(subject);
   const patchId = tree && objectOf(patch).id;
   const files = patchId ? filesOf(await readLines(String(patchId), signal)) : undefined;
-  return { runId, digest, subject, files };
+  return { id, runId, digest, subject, files };
 }
 
-export function Subject({ runId, digest, subject, files }: LoadedSubject) {
+export function Subject({ id, runId, digest, subject, files }: LoadedSubject) {
   const top = useAncestry(runId)?.top;
   const { pullRequest, check, base, commit, ignored } = objectOf(files && subject);
   const facts = {
@@ -54,6 +56,7 @@ export function Subject({ runId, digest, subject, files }: LoadedSubject) {
   return (
     <div class="stack" data-testid="subject">
       <Facts inline facts={facts} />
+      {isObject(pullRequest) && <Readiness id={id} />}
       {Array.isArray(ignored) && ignored.length > 0 && (
         <Notice tone="warn">
           The agent also made files that git ignores. They are not in the change, but a check may have used
