@@ -47,15 +47,7 @@ pub(super) async fn extract(
         &[".git/HEAD", ".git/packed-refs", ".git/refs", ".git/objects", "!.git/objects/info"];
     git::run(scratch, INIT).await?;
     fs::remove_file(scratch.join(".git/HEAD"))?;
-    let listing =
-        Arc::new(until_dropped(move |is_cancelled| Listing::of(source, PARTS, is_cancelled)).await?);
-    let files = listing
-        .entries
-        .iter()
-        .filter(|(_, entry)| entry.kind.is_file())
-        .map(|(path, _)| path.clone())
-        .collect();
-    copy_all(&listing, files, scratch).await?;
+    copy_parts(source, PARTS, COPY_BYTES_MAX, scratch).await?;
 
     // With an explicit Git directory, a damaged copy cannot make Git search the folders above it.
     let command = |arguments: &[&str]| {
@@ -127,21 +119,10 @@ pub(super) async fn stage(own: &Path, source: File, since: SystemTime) -> io::Re
 /// Reads the paths in a copy of the agent's index.
 async fn find_staged(own: &Path, source: File) -> io::Result<BTreeSet<PathBuf>> {
     const PARTS: &[&str] = &[".git/index", ".git/sharedindex.*"];
-    let listing =
-        Arc::new(until_dropped(move |is_cancelled| Listing::of(source, PARTS, is_cancelled)).await?);
-    if listing.bytes() > INDEX_BYTES_MAX {
-        return Ok(BTreeSet::new());
-    }
     let copy = own.with_file_name("staged");
     fs::create_dir_all(&copy)?;
     git::run(&copy, INIT).await?;
-    let files = listing
-        .entries
-        .iter()
-        .filter(|(_, entry)| entry.kind.is_file())
-        .map(|(path, _)| path.clone())
-        .collect();
-    copy_all(&listing, files, &copy).await?;
+    copy_parts(source, PARTS, INDEX_BYTES_MAX, &copy).await?;
     let command = git::command(&copy, &["--git-dir=.git", "ls-files", "-z"]);
     let paths = output_head(command, INDEX_BYTES_MAX).await?;
     Ok(git::entries(&paths).map(path_of).collect())
@@ -213,6 +194,23 @@ async fn restore_lfs_pointers(own: &Path, listing: &Listing) -> io::Result<BTree
 fn hash_in_pointer(blob: &[u8]) -> Option<String> {
     let text = std::str::from_utf8(blob).ok().filter(|text| text.len() as u64 <= LFS_POINTER_BYTES_MAX)?;
     text.lines().skip(1).find_map(|line| line.strip_prefix("oid sha256:")).map(str::to_owned)
+}
+
+/// Copies the regular files that `parts` select in the folder's `.git`.
+async fn copy_parts(
+    source: File,
+    parts: &'static [&'static str],
+    bytes_max: u64,
+    into: &Path,
+) -> io::Result<()> {
+    let listing = until_dropped(move |is_cancelled| Listing::of(source, parts, is_cancelled)).await?;
+    if listing.bytes() > bytes_max {
+        let limit = bytes_max >> 20;
+        return Err(invalid(format!("the folder's .git has more than {limit} MiB: use a shallow clone")));
+    }
+    let files = listing.entries.iter().filter(|(_, entry)| entry.kind.is_file());
+    let files: BTreeSet<PathBuf> = files.map(|(path, _)| path.clone()).collect();
+    copy_all(&Arc::new(listing), files, into).await
 }
 
 async fn copy_all(listing: &Arc<Listing>, paths: BTreeSet<PathBuf>, into: &Path) -> io::Result<()> {
