@@ -137,18 +137,23 @@ test("a change goes back to its agent, and its verdict describes the commit", as
   // The first line of a prompt is the agent's work. The second is its reaction to a message.
   const folder = folderWith({ agent: 'read -r work; read -r reaction; if grep -q .; then eval "$reaction"; else eval "$work"; fi' });
   startWorker(t, {}, ["--allow=agent,run", `--agent=lines=sh ${folder}/agent`]);
-  const install = "mkdir node_modules; echo 1 >node_modules/a.log; echo 1 >notes.log; echo 1 >one";
+  const [install, patch] = ["mkdir -p node_modules; echo 1 >node_modules/a.log", "echo 2 >node_modules/a.log"];
   for (const [work, reaction, run, expected] of [
     ["echo 1 >a.log", "git add -f a.log", "cat a.log", [["a.log"], true]],
     ["echo 1 >a.log", "true", "cat a.log", [[], false]],
-    [install, "exit 1", "cat node_modules/a.log", [["one"], true]],
+    ["echo 1 | tee one >notes.log", "exit 1", "cat node_modules/a.log", [["one"], true]],
+    [patch, "true", "grep 2 node_modules/a.log", [[], false, "node_modules"]],
+    [patch, `${install}; echo 2 >one`, "grep -s 2 node_modules/a.log || grep 2 one", [["one"], true]],
+    ["echo 1 >node_modules/b.log", "exit 1", `${install}; cat node_modules/a.log`, [[], true]],
     ["echo 1 | tee one >>.gitignore", "git checkout .gitignore", "true", [["one"], true]],
     ["echo 1 >>.gitignore", "true", "true", "CHANGE_PROTECTED"],
   ]) {
     const fields = { prompt: `${work}\n${reaction}\n`, check: { run, max: 1 }, change: { protect: [".gitignore"] } };
-    const steps = [{ run: CLONE }, { agent: { provider: "lines", ...fields } }];
-    const { error, output } = (await runToEnd({ workspace: true, steps })).steps[1];
-    const found = error?.code ?? [output.change.files.map(({ path }) => path), output.change.check.passed];
+    const steps = [{ run: CLONE }, { run: install }, { agent: { provider: "lines", ...fields } }];
+    const { error, output } = (await runToEnd({ workspace: true, steps })).steps[2];
+    const { files, check } = output?.change ?? {};
+    const needed = check?.unverified?.match(/only with (\w+)/).slice(1) ?? [];
+    const found = error?.code ?? [files.map(({ path }) => path), check.passed, ...needed];
     assert.deepEqual(found, expected, `${work}; ${reaction}: ${error?.message}`);
   }
 });

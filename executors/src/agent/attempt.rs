@@ -78,7 +78,7 @@ pub(super) struct Notes {
     pub(super) check_count: u32,
     /// How often the change has gone back to the agent.
     pub(super) refusal_count: u32,
-    /// Whether the agent was told that its check needs ignored files.
+    /// Whether the agent was told that its check may need files that its change leaves out.
     pub(super) knows_of_ignored: bool,
 }
 

@@ -8,7 +8,7 @@ use orc_client::wire::LogStream;
 use serde_json::json;
 
 use super::attempt::{Attempt, Outcome};
-use crate::change::{self, Baseline};
+use crate::change::{self, Baseline, LeftOut};
 
 /// How often a change that the agent can correct goes back to it.
 const REFUSALS_MAX: u32 = 2;
@@ -16,11 +16,12 @@ const NAMED_PATHS_MAX: usize = 20;
 
 /// The result of the check for the files of the commit.
 enum Verdict {
+    /// It does not depend on work that the change leaves out.
     Passed,
-    /// Has the end of the check's output.
+    /// Has the message that asks the agent for a correction.
     Failed(String),
-    /// Has the reason why the check could not run without the ignored files.
-    Unknown(String),
+    /// The check could not run on the commit with the dependencies and submodules that the agent found.
+    Unknown { reason: String, message: Option<String> },
 }
 
 impl Attempt<'_> {
@@ -30,29 +31,25 @@ impl Attempt<'_> {
         baseline: &Baseline,
         outcome: &mut Outcome,
     ) -> Result<bool, TaskError> {
-        let (change, written) = match baseline.change(self.ctx, &self.environment.credentials).await {
+        let (change, left_out) = match baseline.change(self.ctx, &self.environment.credentials).await {
             Ok(found) => found,
             Err(error) => return self.refuse_change(error).map(|()| false),
         };
-        let verdict = Box::pin(self.check_without(baseline, &written)).await?;
+        let verdict = Box::pin(self.check_without(baseline, &left_out)).await?;
         let mut notes = self.notes();
-        if let Verdict::Failed(text) = &verdict
+        if let Verdict::Failed(message) | Verdict::Unknown { message: Some(message), .. } = &verdict
             && !notes.knows_of_ignored
         {
             notes.knows_of_ignored = true;
-            notes.send_back(format!(
-                "The check passes in your folder, but fails without these paths, which git ignores and which are \
-                 not part of your change: {}. Add those that belong to the project with `git add --force`. Do \
-                 not add dependencies or generated files. Without them, the check's output ends with:\n\n{text}",
-                names(&written)
-            ));
+            notes.send_back(message.clone());
             return Ok(false);
         }
         let mut change = json!(change);
         if let Some(check) = outcome.fields.get("check") {
             change["check"] = check.clone();
             change["check"]["passed"] = matches!(verdict, Verdict::Passed).into();
-            if let Verdict::Unknown(reason) = verdict {
+            if let Verdict::Unknown { reason, .. } = verdict {
+                self.ctx.log_to(&LogStream::System, format!("Warning: {reason}"));
                 change["check"]["unverified"] = reason.into();
             }
         }
@@ -74,12 +71,18 @@ impl Attempt<'_> {
         Err(error)
     }
 
-    /// Runs the check without the ignored files that the agent has written.
-    async fn check_without(&self, baseline: &Baseline, written: &[PathBuf]) -> Result<Verdict, TaskError> {
-        let Some(check) = self.request.check.as_ref().filter(|_| !written.is_empty()) else {
+    /// Runs the check without the work that the change leaves out.
+    async fn check_without(&self, baseline: &Baseline, left_out: &LeftOut) -> Result<Verdict, TaskError> {
+        let LeftOut { written, dependencies, submodules } = left_out;
+        let Some(check) = &self.request.check else { return Ok(Verdict::Passed) };
+        // Without a submodule, a check could pass because it finds no tests.
+        if !submodules.is_empty() {
+            return Ok(with_changed_submodules(&names(submodules)));
+        }
+        if written.is_empty() {
             return Ok(Verdict::Passed);
-        };
-        let names = names(written);
+        }
+        let moved = names(written);
         let is_shared =
             self.place.dir.workspace.as_ref().is_some_and(|workspace| workspace.overlap.is_ongoing());
         let aside = if is_shared {
@@ -91,16 +94,46 @@ impl Attempt<'_> {
             Ok(aside) => aside,
             Err(error) => {
                 let reason =
-                    format!("the check may need the ignored {names}, which cannot be moved: {error}");
-                self.ctx.log_to(&LogStream::System, format!("Warning: {reason}"));
-                return Ok(Verdict::Unknown(reason));
+                    format!("the check may need the ignored {moved}, which cannot be moved: {error}");
+                return Ok(Verdict::Unknown { reason, message: None });
             }
         };
-        self.ctx.log_to(&LogStream::System, format!("Running the check again without the ignored {names}"));
+        self.ctx.log_to(&LogStream::System, format!("Running the check again without the ignored {moved}"));
         let failure = check.failure(self).await;
         aside.end().await.map_err(change::failed)?;
-        Ok(failure?.map_or(Verdict::Passed, Verdict::Failed))
+        Ok(failure?.map_or(Verdict::Passed, |output| after_failure(&moved, dependencies, &output)))
     }
+}
+
+fn with_changed_submodules(folders: &str) -> Verdict {
+    let reason = format!(
+        "the check ran with changed files in the submodules {folders}, which the commit does not have: push them \
+         to the submodule's repository first"
+    );
+    let message = format!(
+        "The check passes in your folder, but files have changed in these submodules, which are not part of your \
+         change: {folders}. Undo that, and make the check pass with the project's own files."
+    );
+    Verdict::Unknown { reason, message: Some(message) }
+}
+
+/// Any check may fail without its `dependencies`, so that failure says nothing about the commit.
+fn after_failure(moved: &str, dependencies: &[PathBuf], output: &str) -> Verdict {
+    let message = format!(
+        "The check passes in your folder, but fails without these paths, which git ignores and which are not part \
+         of your change: {moved}. Add those that belong to the project with `git add --force`. Do not add \
+         dependencies or generated files. If you have edited any of those by hand, undo that, and make the check \
+         pass with the project's own files. Without the paths, the check's output ends with:\n\n{output}"
+    );
+    if dependencies.is_empty() {
+        return Verdict::Failed(message);
+    }
+    let reason = format!(
+        "the check passes only with {}, where the agent has installed or edited files that the commit does not \
+         have: install the dependencies in an earlier step, or in the check",
+        names(dependencies)
+    );
+    Verdict::Unknown { reason, message: Some(message) }
 }
 
 fn names(paths: &[PathBuf]) -> String {

@@ -1,66 +1,22 @@
-//! Finds the ignored files that an agent has written, and takes them out of its folder for a run of the check.
-//! See decision 098.
+//! Takes ignored files out of an agent's folder for a run of the check. See decision 098.
 
-use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::fs::{File, TryLockError};
 use std::io::{self, Read, Write};
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
-use std::time::SystemTime;
 
 use rustix::fs::{AtFlags, Dir, Mode, OFlags, fchmod, openat, renameat, statat, unlinkat};
 
 use super::repository::path_of;
 use crate::checkout::git;
-use crate::files::{DEPTH_MAX, Listing, about, invalid, open_below, open_file, until_dropped};
+use crate::files::{DEPTH_MAX, about, invalid, open_below, open_file, until_dropped};
 
 /// Holds each moved path under its index in [`LIST`]. It shares the disk and the checkpoints of the repository. A step
 /// can write there, so all access goes through open folders.
 const STORE: &str = ".git/orc-aside";
 const LIST: &str = "paths";
 const LIST_BYTES_MAX: u64 = 64 << 20;
-/// The endings of the names of folders that hold dependencies or caches.
-const INSTALLED: [&str; 5] = ["node_modules", "vendor", "__pycache__", ".gradle", ".egg-info"];
-/// The endings of the names that mark the folder around them as such a folder.
-const MARKERS: [&str; 4] = ["pyvenv.cfg", "conda-meta", ".dist-info", "CACHEDIR.TAG"];
-
-/// Returns the `ignored` files that were written `since` a time, or whole folders of them. The result covers no
-/// dependencies, and none of the paths in `kept`.
-pub(super) fn written(
-    listing: &Listing,
-    ignored: &BTreeSet<PathBuf>,
-    kept: &BTreeSet<PathBuf>,
-    since: SystemTime,
-) -> Vec<PathBuf> {
-    let markers = listing.entries.keys().filter(|path| has_ending(path, &MARKERS));
-    let marked: BTreeSet<&Path> =
-        markers.filter_map(|path| path.parent()).filter(|folder| folder.file_name().is_some()).collect();
-    let (mut staying, mut new) = (BTreeSet::<&Path>::new(), Vec::<&Path>::new());
-    for path in ignored {
-        let installed =
-            path.ancestors().filter(|part| marked.contains(*part) || has_ending(part, &INSTALLED));
-        match installed.last() {
-            None if listing.entries[path].changed_at >= since => new.push(path),
-            folder => {
-                staying.insert(folder.unwrap_or(path.as_path()));
-            }
-        }
-    }
-    let staying = kept.iter().map(PathBuf::as_path).chain(staying).chain([Path::new("")]);
-    let used: BTreeSet<&Path> = staying.flat_map(Path::ancestors).collect();
-    let wholes: BTreeSet<&Path> = new
-        .into_iter()
-        .filter_map(|path| path.ancestors().take_while(|part| !used.contains(*part)).last())
-        .collect();
-    wholes.into_iter().map(Path::to_path_buf).collect()
-}
-
-fn has_ending(path: &Path, endings: &[&str]) -> bool {
-    path.file_name()
-        .and_then(OsStr::to_str)
-        .is_some_and(|name| endings.iter().any(|end| name.ends_with(*end)))
-}
 
 /// Files that are absent from a repository until this value ends. They then replace any file at their paths.
 pub(crate) struct Aside {

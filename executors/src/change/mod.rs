@@ -2,6 +2,7 @@
 
 mod aside;
 mod diff;
+mod inventory;
 mod journal;
 mod onto;
 mod repository;
@@ -21,13 +22,15 @@ use serde::{Deserialize, Serialize};
 
 use crate::checkout::{Checkout, source::Source};
 use crate::checkpoint::{read_optional, store, write_whole};
-use crate::files::{Patterns, invalid, open_below};
+use crate::files::{Patterns, invalid, open_below, until_dropped};
 use crate::process::Folder;
 use crate::setup::{StepSetup, files_failed, transfer_failed, turn_to_unpack, unless_cancelled};
 use crate::store_outage::{Work, wait_out};
 use crate::workdir::AttemptDir;
 pub(crate) use aside::Aside;
 use diff::{Diff, Entry};
+use inventory::Digests;
+pub(crate) use inventory::LeftOut;
 use onto::Lineage;
 use repository::Staged;
 
@@ -62,11 +65,14 @@ struct Start {
     at: Option<SystemTime>,
     #[serde(default)]
     lineage: Lineage,
+    /// The dependencies and submodules that the first agent found.
+    #[serde(default)]
+    prepared: Digests,
 }
 
 impl Start {
     fn new(base: &str) -> Self {
-        Self { base: base.to_owned(), at: None, lineage: Lineage::default() }
+        Self { base: base.to_owned(), at: None, lineage: Lineage::default(), prepared: Digests::new() }
     }
 
     fn read_all(private: &Path) -> io::Result<BTreeMap<PathBuf, Self>> {
@@ -92,6 +98,7 @@ pub(crate) struct Baseline {
     /// The step's `onto`.
     parents: Vec<String>,
     began_at: SystemTime,
+    prepared: Digests,
     /// The objects of the base commit.
     pack: PathBuf,
     protected: Patterns,
@@ -102,7 +109,7 @@ struct Difference {
     tree: String,
     files: Vec<ChangedFile>,
     ignored: Vec<String>,
-    written: Vec<PathBuf>,
+    left_out: LeftOut,
     patch: Vec<u8>,
     /// The patch with binary files as text, in which a secret can be found.
     text: Vec<u8>,
@@ -172,14 +179,22 @@ impl Baseline {
                 start.write(private, &inside)?;
                 journal::discard(repository)?;
             }
-            let began_at = *start.at.get_or_insert(now);
             let prefix = private.join("base");
             if !prefix.with_extension(&start.base).exists() {
                 let source = open_below(root.try_clone()?, &inside, false)?;
                 start.base = repository::extract(source, scratch.path(), &start.base, &prefix).await?;
             }
-            start.write(private, &inside)?;
             let (pack, protected) = (prefix.with_extension(&start.base), Patterns::new(&options.protect)?);
+            if start.at.is_none() {
+                let (own, source) =
+                    (scratch.path().join("own"), open_below(root.try_clone()?, &inside, false)?);
+                repository::create(&own, &pack, &start.base).await?;
+                let inventory = Box::pin(repository::take_inventory(&own, source)).await?;
+                start.prepared =
+                    until_dropped(move |is_cancelled| Ok(inventory.digests(is_cancelled))).await?;
+            }
+            let began_at = *start.at.get_or_insert(now);
+            start.write(private, &inside)?;
             let patch_bytes_max =
                 options.max_bytes.unwrap_or(DEFAULT_PATCH_BYTES).min(Change::PATCH_BYTES_MAX);
             Ok::<_, io::Error>(Self {
@@ -190,6 +205,7 @@ impl Baseline {
                 lineage: start.lineage,
                 parents: options.onto.clone().unwrap_or_default(),
                 began_at,
+                prepared: start.prepared,
                 pack,
                 protected,
                 patch_bytes_max,
@@ -199,13 +215,12 @@ impl Baseline {
     }
 
     /// Compares the folder with the base, and stores the patch. `credentials` are those of the worker.
-    /// Also returns the ignored paths that were written since the first agent began, apart from dependencies.
     pub(crate) async fn change(
         &self,
         ctx: &TaskCtx,
         credentials: &[(String, String)],
-    ) -> Result<(Change, Vec<PathBuf>), TaskError> {
-        let Difference { tree, files, ignored, written, patch, text } =
+    ) -> Result<(Change, LeftOut), TaskError> {
+        let Difference { tree, files, ignored, left_out, patch, text } =
             unless_cancelled(ctx, self.compare()).await??;
         check_secrets(ctx, credentials, &text)?;
         if files.iter().any(|file| file.binary) {
@@ -221,7 +236,7 @@ impl Baseline {
         );
         self.remember((!files.is_empty()).then_some(change.tree.as_str())).await.map_err(failed)?;
         (change.files, change.ignored, change.parents) = (files, ignored, self.parents.clone());
-        Ok((change, written))
+        Ok((change, left_out))
     }
 
     async fn remember(&self, tree: Option<&str>) -> io::Result<()> {
@@ -246,7 +261,7 @@ impl Baseline {
         let own = scratch.path().join("own");
         repository::create(&own, &self.pack, &self.base).await.map_err(failed)?;
         let source = self.open().map_err(failed)?;
-        let Staged { tree, ignored, written, plain_lfs } =
+        let Staged { tree, ignored, inventory, plain_lfs } =
             repository::stage(&own, source, self.began_at).await.map_err(failed)?;
         let diff = Diff { own: &own, base: &self.base, tree: &tree };
         let paths = diff.paths().await.map_err(failed)?;
@@ -273,7 +288,11 @@ impl Baseline {
             return Err(too_large(format!("the changed files have more than {limit} MiB: divide the task")));
         }
         self.check_sizes(0, added_lines(&text).map(|line| line.len() as u64).sum())?;
-        Ok(Difference { tree, files, ignored, written, patch, text })
+        let (prepared, since) = (self.prepared.clone(), self.began_at);
+        let left_out =
+            until_dropped(move |is_cancelled| Ok(inventory.left_out(&prepared, since, is_cancelled)));
+        let left_out = left_out.await.map_err(failed)?;
+        Ok(Difference { tree, files, ignored, left_out, patch, text })
     }
 
     fn check_paths(&self, paths: &[Entry], plain_lfs: &BTreeSet<PathBuf>) -> Result<(), TaskError> {

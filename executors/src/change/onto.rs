@@ -110,7 +110,8 @@ impl Baseline {
         }
         let edits = Diff { own: &folder, base: &ours, tree: &tree };
         Box::pin(self.write_journal(&edits, base, &output)).await.map_err(failed)?;
-        let start = Start { base: base.clone(), at: Some(self.began_at), lineage };
+        let start =
+            Start { base: base.clone(), at: Some(self.began_at), lineage, prepared: self.prepared.clone() };
         start.write(&self.private, &self.inside).map_err(failed)?;
         Ok(true)
     }

@@ -14,7 +14,7 @@ use sha2::{Digest, Sha256};
 use tokio::io::AsyncReadExt;
 use tokio::process::Command;
 
-use super::aside;
+use super::inventory::Inventory;
 use crate::checkout::git;
 use crate::files::{Listing, invalid, until_dropped};
 
@@ -30,8 +30,7 @@ pub(super) struct Staged {
     pub(super) tree: String,
     /// The names of the paths that have changed since the work began, but are left out.
     pub(super) ignored: Vec<String>,
-    /// The ignored paths that the agent has written, apart from dependencies.
-    pub(super) written: Vec<PathBuf>,
+    pub(super) inventory: Inventory,
     /// The files that should be pointers of Git LFS, but have their content.
     pub(super) plain_lfs: BTreeSet<PathBuf>,
 }
@@ -81,6 +80,26 @@ pub(super) async fn create(own: &Path, pack: &Path, base: &str) -> io::Result<()
 
 /// Puts the files of `source` into the index. `since` is the start of the first agent.
 pub(super) async fn stage(own: &Path, source: File, since: SystemTime) -> io::Result<Staged> {
+    let inventory = Box::pin(take_inventory(own, source)).await?;
+    let Inventory { listing, kept, ignored, submodules, in_submodules } = &inventory;
+    copy_all(listing, kept.clone(), own).await?;
+    for folder in submodules {
+        if listing.entries.get(folder).is_some_and(|entry| entry.kind.is_dir()) {
+            fs::create_dir_all(own.join(folder))?;
+        }
+    }
+    let plain_lfs = restore_lfs_pointers(own, listing).await?;
+    git::run(own, &["add", "--all", "--force"]).await?;
+    let mut left_out = ignored | in_submodules;
+    left_out.retain(|path| listing.entries.get(path).is_some_and(|entry| entry.changed_at >= since));
+    let tree = git::run(own, &["write-tree"]).await?;
+    let tree = String::from_utf8_lossy(&tree).trim().to_owned();
+    let ignored = summarize(&left_out, kept);
+    Ok(Staged { tree, ignored, inventory, plain_lfs })
+}
+
+/// Sorts the files of `source` by whether a change includes them. The index of `own` must have the base.
+pub(super) async fn take_inventory(own: &Path, source: File) -> io::Result<Inventory> {
     // The agent may have removed or damaged its `.git`, which a change does not need.
     let staged = find_staged(own, source.try_clone()?).await.unwrap_or_default();
     let listing = until_dropped(move |is_cancelled| Listing::of(source, &["*", "!**/.git"], is_cancelled));
@@ -91,29 +110,20 @@ pub(super) async fn stage(own: &Path, source: File, since: SystemTime) -> io::Re
         let paths = if entry.starts_with(b"160000") { &mut submodules } else { &mut tracked };
         paths.extend(entry.splitn(2, |byte| *byte == b'\t').nth(1).map(path_of));
     }
-    let (mut left_out, files): (BTreeSet<PathBuf>, BTreeSet<PathBuf>) = listing
+    let (inner, files): (BTreeSet<PathBuf>, BTreeSet<PathBuf>) = listing
         .entries
         .iter()
         .filter(|(_, entry)| !entry.kind.is_dir())
         .map(|(path, _)| path.clone())
         .partition(|path| path.ancestors().skip(1).any(|folder| submodules.contains(folder)));
-    let mut ignored = find_ignored(own, &listing, &files).await?;
+    let mut ignored = find_ignored(&own.with_file_name("rules"), &listing, &files).await?;
     ignored.retain(|path| !tracked.contains(path) && !staged.contains(path));
-    let kept = &files - &ignored;
-    let written = aside::written(&listing, &ignored, &(&kept | &submodules), since);
-    left_out.extend(ignored);
-    copy_all(&listing, kept.clone(), own).await?;
-    for folder in submodules {
-        if listing.entries.get(&folder).is_some_and(|entry| entry.kind.is_dir()) {
-            fs::create_dir_all(own.join(folder))?;
-        }
+    if !inner.is_empty() {
+        // The rules of a repository do not apply to its submodules.
+        ignored.extend(find_ignored(&own.with_file_name("inner-rules"), &listing, &inner).await?);
     }
-    let plain_lfs = restore_lfs_pointers(own, &listing).await?;
-    git::run(own, &["add", "--all", "--force"]).await?;
-    left_out.retain(|path| listing.entries.get(path).is_some_and(|entry| entry.changed_at >= since));
-    let tree = git::run(own, &["write-tree"]).await?;
-    let tree = String::from_utf8_lossy(&tree).trim().to_owned();
-    Ok(Staged { tree, ignored: summarize(&left_out, &kept), written, plain_lfs })
+    let (kept, in_submodules) = (&files - &ignored, &inner - &ignored);
+    Ok(Inventory { listing, kept, ignored, submodules, in_submodules })
 }
 
 /// Reads the paths in a copy of the agent's index.
@@ -128,18 +138,17 @@ async fn find_staged(own: &Path, source: File) -> io::Result<BTreeSet<PathBuf>> 
     Ok(git::entries(&paths).map(path_of).collect())
 }
 
-/// Asks Git in a folder that has only the `.gitignore` files, so that ignored files need no copy.
+/// Asks Git in the new folder `rules`, which gets only the `.gitignore` files, so that ignored files need no copy.
 async fn find_ignored(
-    own: &Path,
+    rules: &Path,
     listing: &Arc<Listing>,
     files: &BTreeSet<PathBuf>,
 ) -> io::Result<BTreeSet<PathBuf>> {
-    let rules = own.with_file_name("rules");
     fs::create_dir_all(rules.join(".git/info"))?;
-    git::run(&rules, INIT).await?;
+    git::run(rules, INIT).await?;
     let is_rule = |path: &&PathBuf| path.ends_with(".gitignore") && listing.entries[*path].kind.is_file();
     let lists = files.iter().filter(is_rule).cloned().collect();
-    copy_all(listing, lists, &rules).await?;
+    copy_all(listing, lists, rules).await?;
     // Git fails unless a path matches. `./` keeps a leading colon from being read as a keyword.
     fs::write(rules.join(".git/info/exclude"), "/.git\n")?;
     let mut input = b".git\0".to_vec();
@@ -147,7 +156,7 @@ async fn find_ignored(
         input.extend([&b"./"[..], path.as_os_str().as_bytes(), b"\0"].concat());
     }
     // Each match has a file, a line, a pattern and a path. A negated pattern counts as a match too.
-    let command = git::command(&rules, &["check-ignore", "--no-index", "--verbose", "--stdin", "-z"]);
+    let command = git::command(rules, &["check-ignore", "--no-index", "--verbose", "--stdin", "-z"]);
     let output = git::feed(command, &input).await?;
     let fields = Vec::from_iter(output.split(|byte| *byte == 0));
     let ignored = fields.as_chunks::<4>().0.iter().filter(|found| !found[2].starts_with(b"!"));

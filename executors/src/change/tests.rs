@@ -189,15 +189,16 @@ async fn new_content_for_git_lfs_is_refused() {
 }
 
 #[tokio::test]
-async fn the_agents_ignored_files_are_set_aside_but_dependencies_stay() {
+async fn the_agents_ignored_files_are_set_aside_but_prepared_ones_stay() {
     let parent = tempfile::tempdir().unwrap();
     let (private, work) = (parent.path(), parent.path().join("work"));
-    let before = "printf '*\\n!.gitignore\\n' >.gitignore; mkdir prepared; touch prepared/old";
+    let before = "printf '*\\n!.gitignore\\n' >.gitignore; mkdir -p prepared env/bin; \
+                  touch prepared/old env/pyvenv.cfg env/bin/c";
     // The time of a file can lag by a tick of the clock.
-    let script = "sleep 0.02; mkdir -p lib/__pycache__ out/deep node_modules/a env/bin; echo agent >out/deep/a; \
-                  touch lib/util.py lib/__pycache__/util.pyc node_modules/a/b env/pyvenv.cfg env/bin/c prepared/new";
+    let script = "sleep 0.02; mkdir -p lib/__pycache__ out/deep; echo agent >out/deep/a; \
+                  touch lib/util.py lib/__pycache__/util.pyc prepared/new";
     let baseline = worked(private, before, script).await;
-    let written = baseline.compare().await.unwrap().written;
+    let written = baseline.compare().await.unwrap().left_out.written;
     assert_eq!(written, ["lib/util.py", "out", "prepared/new"].map(PathBuf::from));
 
     let aside = baseline.set_aside(&written).unwrap();
@@ -207,6 +208,39 @@ async fn the_agents_ignored_files_are_set_aside_but_dependencies_stay() {
     let look =
         "test -e lib/util.py; test -e env/bin/c; test ! -e out/of-check; ls .git/orc-aside; cat out/deep/a";
     assert_eq!(shell(&work, look), "agent");
+}
+
+#[tokio::test]
+async fn an_edit_of_a_dependency_or_a_submodule_is_noticed() {
+    let before = format!(
+        "printf 'node_modules\\nenv\\n*.c\\n' >.gitignore; mkdir -p node_modules/a; echo 1 >node_modules/a/b; \
+         ln -s a/b node_modules/link; git init -q sub; (cd sub; echo 1 >a.c; echo '*.o' >.gitignore; {COMMIT})"
+    );
+    let modules = ["node_modules", "node_modules", ""];
+    for (script, expected) in [
+        ("echo 2 >node_modules/a/b", modules),
+        ("rm node_modules/a/b", modules),
+        ("touch node_modules/a/new", modules),
+        ("chmod +x node_modules/a/b", modules),
+        ("ln -sf other node_modules/link", modules),
+        ("mkdir env; touch env/pyvenv.cfg", ["env", "env", ""]),
+        ("mkdir node_modules/.cache; touch node_modules/.cache/a", ["node_modules/.cache", "", ""]),
+        ("echo 2 >sub/a.c", ["", "", "sub"]),
+        ("rm -rf sub/.gitignore sub/a.c", ["", "", "sub"]),
+        ("rm -rf sub", ["", "", ""]),
+        ("touch sub/new.c", ["", "", "sub"]),
+        ("touch sub/a.o", ["sub/a.o", "", ""]),
+        ("for n in 2 1; do echo $n | tee sub/a.c >node_modules/a/b; done", ["", "", ""]),
+    ] {
+        let parent = tempfile::tempdir().unwrap();
+        // The time of a file can lag by a tick of the clock.
+        worked(parent.path(), &before, &format!("sleep 0.02; {script}")).await;
+        let (work, options) = (parent.path().join("work"), ChangeOptions::default());
+        let next_attempt = Baseline::read(&work, Path::new(""), None, parent.path(), &options).await.unwrap();
+        let LeftOut { written, dependencies, submodules } = next_attempt.compare().await.unwrap().left_out;
+        let found = [written, dependencies, submodules].map(|paths| names(paths.iter()));
+        assert_eq!(found, expected, "{script}");
+    }
 }
 
 #[tokio::test]

@@ -1,6 +1,7 @@
 //! Lists all entries of a folder, so that a later list shows what changed.
 
 use std::collections::BTreeMap;
+use std::ffi::CString;
 use std::fs::File;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io::{self, Read, Write};
@@ -80,14 +81,18 @@ impl Listing {
             let listed = self.entries.get(path).ok_or(io::ErrorKind::NotFound)?;
             let target = open_inside(into, folder, true)?;
             if listed.kind.is_symlink() {
-                let link = readlinkat(open_below(self.root.try_clone()?, folder, false)?, name, Vec::new())?;
-                return Ok(symlinkat(link, &target, name)?);
+                return Ok(symlinkat(self.read_link(path)?, &target, name)?);
             }
             let (source, mut copy) = (self.open(path)?, File::create_new(into.join(path))?);
             fchmod(&copy, Mode::from_raw_mode((fstat(&source)?.st_mode & 0o100) | 0o600))?;
             io::copy(&mut source.take(listed.bytes), &mut copy).map(drop)
         };
         copy().map_err(about(path))
+    }
+
+    pub(crate) fn read_link(&self, path: &Path) -> io::Result<CString> {
+        let (folder, name) = path.parent().zip(path.file_name()).ok_or(io::ErrorKind::InvalidInput)?;
+        Ok(readlinkat(open_below(self.root.try_clone()?, folder, false)?, name, Vec::new())?)
     }
 
     /// Opens a regular file without following a link.
