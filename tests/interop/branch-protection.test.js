@@ -134,8 +134,21 @@ function testMerge(kind) {
     assert.deepEqual((await mergeStep(run)).output, { merged: true, commit: sha, number: 1 });
   });
 
-  test("a container with a network still needs an approval to test an agent's commit", async (t) => {
+  test("a container tests an agent's commit without an approval", async (t) => {
     const site = await protect(t, kind, PULL, { pullRequest: {} }, { ...TEST, image: "debian" });
+    const run = await approveChange(site);
+    const { sha } = await startTests(site);
+    const { id } = await runOf(cluster, site.repository, sha);
+    await eventually("the test waits for a worker with containers", async () => {
+      const { steps } = await cluster.call("GET", `/runs/${id}`);
+      assert.match(JSON.stringify(steps[0].waitingFor), /can start containers/);
+      return true;
+    });
+    for (const each of [run, id]) await cluster.call("POST", `/runs/${each}/cancel`, {});
+  });
+
+  test("a container that keeps its network needs an approval to test an agent's commit", async (t) => {
+    const site = await protect(t, kind, PULL, { pullRequest: {} }, { ...TEST, image: "debian", sandbox: false });
     const run = await approveChange(site);
     const { sha } = await startTests(site);
     await site.shows(sha, PULL, /Waiting for approval/);

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use orc_api::abilities::{CONTAINER, CONTAINER_SANDBOX};
 use orc_domain::GitOrigin;
 use orc_internal::git_host::HostError;
-use orc_workflow::definition::{Compiled, Compiler};
+use orc_workflow::definition::Compiler;
 
 use super::{
     files::{WorkflowFile, off_thread},
@@ -36,24 +36,23 @@ impl Turn<'_> {
 impl WorkflowFile {
     /// Whether a container of the file has no sandbox. It could send the repository's code to any server.
     pub(super) fn has_open_network(&self) -> bool {
-        self.compiled.as_ref().is_ok_and(has_open_network)
+        self.compiled.as_ref().is_ok_and(|compiled| {
+            compiled.definition.all_steps().any(|step| {
+                step.labels.contains_key(CONTAINER.label)
+                    && !step.labels.contains_key(CONTAINER_SANDBOX.label)
+            })
+        })
     }
 
-    /// A file with an open network stays as it is, because its containers may need that network. So does a file that
-    /// no sandbox fits. The rules refuse its scripts, as for a fork.
+    /// A file that no sandbox fits stays as it is. Its containers then need an approval, and the rules refuse its
+    /// other scripts, as for a fork.
     fn in_sandbox(&self, compiler: &Compiler<'_>) -> WorkflowFile {
-        let written = self.compiled.as_ref().ok().filter(|written| !has_open_network(written));
+        let written = self.compiled.as_ref().ok();
         let sandboxed =
             written.and_then(|written| compiler.sandboxed(written.definition.source.as_str()).ok());
         let compiled = sandboxed.map_or_else(|| self.compiled.clone(), Ok);
         WorkflowFile { path: self.path.clone(), sources: self.sources.clone(), compiled }
     }
-}
-
-fn has_open_network(compiled: &Compiled) -> bool {
-    compiled.definition.all_steps().any(|step| {
-        step.labels.contains_key(CONTAINER.label) && !step.labels.contains_key(CONTAINER_SANDBOX.label)
-    })
 }
 
 #[cfg(test)]
@@ -64,21 +63,25 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_script_gets_a_sandbox_and_a_container_keeps_its_network() {
+    fn scripts_and_containers_get_a_sandbox_unless_the_file_excludes_it() {
         let config = ClusterConfig::default();
         let compiler = Compiler::new(&config);
         for (step, has_sandbox, is_open) in [
             ("run: x", true, false),
             ("run: x, sandbox: false", false, false),
             ("run: x, services: { db: { image: postgres, port: 5432 } }", false, false),
-            ("run: x, image: a", false, true),
-            ("run: x, image: a, sandbox: { hosts: [a] }", false, false),
+            ("run: x, image: a", true, false),
+            ("run: x, image: a, sandbox: false", false, true),
+            ("run: x, image: a, services: { db: { image: postgres } }", false, true),
+            ("run: x, image: a, sandbox: { hosts: [a] }", true, false),
         ] {
             let compiled = compiler.text(&format!("name: CI\ncheckout: true\nsteps: [{{ {step} }}]"));
             let written = WorkflowFile { path: ".orc/ci.yaml".into(), sources: Vec::new(), compiled };
             let file = written.in_sandbox(&compiler);
             let labels = &file.compiled.as_ref().unwrap().definition.steps[0].labels;
-            assert_eq!(labels.contains_key(SANDBOX.label), has_sandbox, "{step}");
+            let is_confined =
+                labels.contains_key(SANDBOX.label) || labels.contains_key(CONTAINER_SANDBOX.label);
+            assert_eq!(is_confined, has_sandbox, "{step}");
             assert_eq!(file.has_open_network(), is_open, "{step}");
         }
     }
