@@ -7,6 +7,7 @@ use orc_client::wire::codes;
 use orc_internal::transcript::Event;
 use serde_json::{Value, json};
 
+use super::progress::append_bounded;
 use crate::agent::tools;
 
 const FIELDS: [&str; 8] =
@@ -17,6 +18,8 @@ const OTHER_KINDS: [&str; 4] = ["execute", "fetch", "think", "other"];
 #[derive(Default)]
 pub(super) struct Call {
     fields: Value,
+    /// Codex sends the output of a command only in pieces.
+    printed: String,
     is_announced: bool,
 }
 
@@ -26,6 +29,7 @@ impl Call {
         for name in FIELDS.into_iter().filter(|name| !update[*name].is_null()) {
             self.fields[name] = update[name].clone();
         }
+        append_bounded(&mut self.printed, text(&update["_meta"]["terminal_output_delta"]["data"]));
     }
 
     pub(super) fn id(&self) -> &str {
@@ -76,7 +80,7 @@ impl Call {
     /// The event for the end of the call, if it has ended.
     pub(super) fn result(&self) -> Option<Event> {
         let status @ ("completed" | "failed") = text(&self.fields["status"]) else { return None };
-        let content = Some(self.content()).filter(|content| !content.is_empty());
+        let content = [self.content(), self.printed.clone()].into_iter().find(|content| !content.is_empty());
         let text = content.unwrap_or_else(|| crate::text(self.fields["rawOutput"].clone()));
         Some(Event::ToolResult { id: self.id().to_owned(), text, is_error: status == "failed" })
     }
@@ -170,6 +174,15 @@ mod tests {
             assert_eq!(allowed.covers(&call, Path::new("/a"), true), kind != "delete", "{kind} {path:?}");
         }
         assert!(AllowedKinds::of("Bash(git *)").is_err());
+    }
+
+    #[test]
+    fn the_result_of_a_command_of_codex_has_its_output() {
+        let mut call = Call::default();
+        for (status, data) in [("in_progress", "one "), ("completed", "two")] {
+            call.apply(&json!({ "status": status, "_meta": { "terminal_output_delta": { "data": data } } }));
+        }
+        assert!(matches!(call.result(), Some(Event::ToolResult { text, .. }) if text == "one two"));
     }
 
     #[test]

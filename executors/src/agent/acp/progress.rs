@@ -14,9 +14,10 @@ use crate::agent::attempt::Attempt;
 use crate::agent::request::Setting;
 use crate::cut;
 use crate::masks::Masks;
+use crate::proxy::Models;
 use crate::redaction::Redaction;
 
-/// A longer message keeps its end.
+/// A longer message or output keeps its end.
 const TEXT_BYTES_MAX: usize = 1024 * 1024;
 const OPEN_CALLS_MAX: usize = 64;
 
@@ -35,7 +36,8 @@ pub(super) struct Progress<'a> {
     last_message: String,
     open_calls: VecDeque<Call>,
     first_denial: Option<String>,
-    usage: Option<Value>,
+    /// The input and output tokens that the agent has reported.
+    tokens: Option<(u64, u64)>,
 }
 
 impl<'a> Progress<'a> {
@@ -52,7 +54,7 @@ impl<'a> Progress<'a> {
             last_message: String::new(),
             open_calls: VecDeque::new(),
             first_denial: None,
-            usage: None,
+            tokens: None,
         })
     }
 
@@ -69,12 +71,7 @@ impl<'a> Progress<'a> {
                 if update["_meta"]["reset"] == true {
                     self.end_message();
                 }
-                self.text += update["content"]["text"].as_str().unwrap_or_default();
-                if self.text.len() > TEXT_BYTES_MAX {
-                    let kept =
-                        &self.text[self.text.ceil_char_boundary(self.text.len() - TEXT_BYTES_MAX / 2)..];
-                    self.text = cut::from_boundary(kept).to_owned();
-                }
+                append_bounded(&mut self.text, update["content"]["text"].as_str().unwrap_or_default());
             }
             Some("tool_call" | "tool_call_update") => {
                 let mut call = self.take_call(update);
@@ -140,8 +137,7 @@ impl<'a> Progress<'a> {
     }
 
     pub(super) fn set_usage(&mut self, usage: &Value) {
-        let tokens = usage["inputTokens"].as_u64().zip(usage["outputTokens"].as_u64());
-        self.usage = tokens.map(|(input, output)| json!({ "input_tokens": input, "output_tokens": output }));
+        self.tokens = usage["inputTokens"].as_u64().zip(usage["outputTokens"].as_u64());
     }
 
     /// The reason why a turn that the agent has ended is no success.
@@ -168,7 +164,12 @@ impl<'a> Progress<'a> {
             .with_masks(Some(Masks::in_memory(self.attempt.ctx)));
         let mut answer = Answer::from_text(redaction.output(self.last_message.trim(), End::Complete));
         answer.metadata.extend(self.session.map(|id| ("sessionId".to_owned(), id.into())));
-        answer.metadata.extend(self.usage.map(|usage| ("usage".to_owned(), usage)));
+        // OpenCode reports only the tokens of its last request, so the count of the proxy comes first.
+        let counted = self.attempt.environment.models.as_ref().and_then(Models::take_tokens);
+        let usage = counted
+            .or(self.tokens)
+            .map(|(input, output)| json!({ "input_tokens": input, "output_tokens": output }));
+        answer.metadata.extend(usage.map(|usage| ("usage".to_owned(), usage)));
         answer
     }
 
@@ -210,5 +211,13 @@ impl<'a> Progress<'a> {
         if let Some(event) = event {
             self.attempt.transcript.record(event);
         }
+    }
+}
+
+pub(super) fn append_bounded(text: &mut String, piece: &str) {
+    text.push_str(piece);
+    if text.len() > TEXT_BYTES_MAX {
+        let kept = &text[text.ceil_char_boundary(text.len() - TEXT_BYTES_MAX / 2)..];
+        *text = cut::from_boundary(kept).to_owned();
     }
 }

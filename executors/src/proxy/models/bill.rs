@@ -80,6 +80,7 @@ impl Bill {
                 self.model
             ));
         }
+        self.models.count(cost.usage().tokens());
         self.charge();
         self.cost = None;
     }

@@ -35,6 +35,7 @@ use setbacks::Work;
 pub(crate) use setbacks::{Setback, is_busy};
 use upstream::Upstream;
 pub(crate) use upstream::withhold_keys;
+use usage::Tokens;
 
 const REQUEST_BYTES_MAX: usize = 32 * 1024 * 1024;
 const ERROR_BYTES_MAX: usize = 64 * 1024;
@@ -61,6 +62,8 @@ pub(crate) struct Models {
     in_flight: Arc<Semaphore>,
     pauses: Arc<Pauses>,
     work: Arc<Mutex<Work>>,
+    /// The input and output tokens of the settled requests.
+    tokens: Arc<Mutex<Option<(u64, u64)>>>,
 }
 
 impl Models {
@@ -77,12 +80,24 @@ impl Models {
             in_flight: Arc::new(Semaphore::new(IN_FLIGHT_MAX)),
             pauses: Arc::clone(&network.pauses),
             work: Arc::default(),
+            tokens: Arc::default(),
         })
     }
 
     /// The failed request on which the work of a process has ended. The next process starts without one.
     pub(crate) fn take_setback(&self) -> Option<Setback> {
         std::mem::take(&mut *self.work.lock().unwrap_or_else(PoisonError::into_inner)).setback
+    }
+
+    /// The input and output tokens of a process, if it has called a model. The next process starts without any.
+    pub(crate) fn take_tokens(&self) -> Option<(u64, u64)> {
+        self.tokens.lock().unwrap_or_else(PoisonError::into_inner).take()
+    }
+
+    fn count(&self, added: Tokens) {
+        let mut tokens = self.tokens.lock().unwrap_or_else(PoisonError::into_inner);
+        let (input, output) = tokens.unwrap_or_default();
+        *tokens = Some((input.saturating_add(added.prompt()), output.saturating_add(added.output)));
     }
 
     fn note(&self, model: Option<&str>, request_bytes: usize, setback: Option<Setback>) {
