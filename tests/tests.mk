@@ -71,6 +71,17 @@ interop: test-programs ## nodes with the systems around them: nginx, PostgreSQL,
 	$(WITH_ORC) $(IN_PYTHON_ENV) tools/with_docker.sh timeout 30m npm --prefix tests/interop test -- \
 	  $(REPORT:%=--test-reporter-destination=stdout --test-reporter=junit --test-reporter-destination=%) $(ONLY:%=%.test.js)
 
+OPTIONAL := tests/interop/optional
+
+test-agents: test-programs ## the real Codex and OpenCode in a sandbox, with scripted answers; not part of CI
+	npm --prefix $(OPTIONAL) ci --no-audit --no-fund
+	$(WITH_ORC) timeout 15m node --test --test-reporter=spec $(OPTIONAL)/agents.js
+
+test-model: test-programs ## Claude Code and the proxy with a small real model; needs micromamba; not part of CI
+	npm --prefix tests/interop ci --no-audit --no-fund
+	$(WITH_ORC) folder=$$(PYTHON=$(PYTHON) $(OPTIONAL)/prepare_model.sh); \
+	  ORC_TEST_MODEL=$$folder timeout 30m node --test --test-reporter=spec $(OPTIONAL)/model.js
+
 test-ci: test-programs ## whether CI fails for a failed test, and for a suite that did not run
 	$(WITH_ORC) $(IN_PYTHON_ENV) timeout 10m $(PYTEST) tests/ci
 
