@@ -1,7 +1,7 @@
 //! `orc worker`: runs a worker with the built-in actions and the user's own programs.
 
 pub(crate) mod isolation;
-mod network;
+pub(crate) mod network;
 
 use std::{
     fs, io,

@@ -206,7 +206,8 @@ impl Place<'_> {
         }
         // The operator's private hosts are closed to the services of a fork too.
         let network = &self.workdir.isolation.network;
-        let network = if self.setup.confined { &network.without_private_hosts() } else { network };
+        let is_fork = self.setup.confined && !sandbox.is_of_agent;
+        let network = if is_fork { &network.without_private_hosts() } else { network };
         Exit::open(self.ctx, network, exits, program).map(Some)
     }
 

@@ -141,7 +141,9 @@ impl StepSetup {
 
     /// The setup of a service that runs as a process beside this step. It has a sandbox if the step is isolated.
     pub(crate) fn of_service(&self, hosts: &[String]) -> Self {
-        let sandbox = self.is_isolated().then(|| SandboxSetup { hosts: hosts.to_vec(), access: false });
+        let is_of_agent = self.sandbox.as_ref().is_some_and(|sandbox| sandbox.is_of_agent);
+        let sandbox =
+            self.is_isolated().then(|| SandboxSetup { hosts: hosts.to_vec(), access: false, is_of_agent });
         Self { sandbox, confined: self.confined, toolchains: self.toolchains.clone(), ..Self::default() }
     }
 

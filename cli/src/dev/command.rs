@@ -3,9 +3,10 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use orc_executors::Isolation;
 
 use super::{Access, DevError, DevOptions};
-use crate::{Failure, Global, args::values, stop_requested};
+use crate::{Failure, Global, args::values, stop_requested, worker::network::NetworkArgs};
 
 /// Starts a cluster on this machine, in the foreground: one process per node, and a worker with the built-in
 /// actions.
@@ -38,6 +39,8 @@ pub struct DevArgs {
     /// Program that runs containers [default: docker, or else podman]
     #[arg(long, value_name = "PROGRAM", requires = "containers")]
     container_engine: Option<String>,
+    #[command(flatten)]
+    network: NetworkArgs,
     /// Does not start the built-in worker
     #[arg(long)]
     no_worker: bool,
@@ -91,7 +94,8 @@ pub(crate) async fn run(global: &Global, args: DevArgs) -> Result<(), Failure> {
         true => Some(crate::worker::connect_engine(args.container_engine.as_deref()).await?),
         false => None,
     };
-    super::run(options, engine, stop_requested()).await.map_err(|error| match error {
+    let isolation = Isolation { engine, network: args.network.network(&[])?, ..Isolation::default() };
+    super::run(options, isolation, stop_requested()).await.map_err(|error| match error {
         DevError::Plan(message) => Failure::Usage(message),
         DevError::Folder { .. } | DevError::Access(_) | DevError::Program(_) | DevError::Node { .. } => {
             Failure::Unexpected(error.to_string())

@@ -12,7 +12,7 @@ use orc_client::{
     Client, Worker,
     wire::{ClusterStatus, NodeRole},
 };
-use orc_executors::{ContainerEngine, Isolation, Workdir, Workspaces};
+use orc_executors::{Isolation, Workdir, Workspaces};
 use tokio::{sync::watch, task::JoinSet};
 
 use crate::worker::isolation;
@@ -73,7 +73,7 @@ pub enum DevError {
 /// Runs the cluster until `shutdown` completes or a node fails permanently.
 pub(crate) async fn run(
     options: DevOptions,
-    engine: Option<ContainerEngine>,
+    means: Isolation,
     shutdown: impl Future<Output = ()>,
 ) -> Result<(), DevError> {
     let plan = Plan::make(&options)?;
@@ -95,7 +95,7 @@ pub(crate) async fn run(
     let announce = async {
         let credentials = access::prepare(&plan, options.access).await?;
         let (client, worker_client) = clients(&plan, credentials.as_ref())?;
-        worker.spawn(work(worker_client, options.clone(), plan.folder.join("workspaces"), engine, draining));
+        worker.spawn(work(worker_client, options.clone(), plan.folder.join("workspaces"), means, draining));
         let status = formed(&client, plan.nodes.len()).await;
         // Data from an older release may still use an older version of the cluster's rules. Upgrading the
         // rules is safe, because all nodes run the same executable.
@@ -170,7 +170,7 @@ async fn work(
     client: Client,
     options: DevOptions,
     workspaces: PathBuf,
-    engine: Option<ContainerEngine>,
+    means: Isolation,
     mut stopped: watch::Receiver<bool>,
 ) {
     if options.worker_slots == 0 {
@@ -185,7 +185,7 @@ async fn work(
         Err(error) => tracing::warn!(%error, "the built-in worker gets no steps with a workspace"),
     }
     let sandbox = isolation::or_logged(isolation::probe_sandbox(&[], &workdir).await);
-    let workdir = workdir.with_isolation(Isolation { engine, sandbox, ..Isolation::default() });
+    let workdir = workdir.with_isolation(Isolation { sandbox, ..means });
     let worker = Worker::new(client).id("dev-worker").name("built-in worker").slots(options.worker_slots);
     let worker = worker.drain_timeout(Duration::from_secs(2));
     let worker = match orc_executors::builtin_in(worker, &orc_executors::BUILTIN, &workdir) {

@@ -77,7 +77,10 @@ impl Hosts {
             let url = Url::parse(node).ok()?;
             format!("{}:{}", url.host_str()?, url.port_or_known_default()?).parse::<HostPattern>().ok()
         });
-        let is_fork = ctx.setup().is_some_and(|setup| setup.step.contains_key("confined"));
+        let is_fork = ctx.setup().is_some_and(|setup| {
+            let is_of_agent = setup.step.get("sandbox").is_some_and(|sandbox| sandbox["ofAgent"] == true);
+            setup.step.contains_key("confined") && !is_of_agent
+        });
         Ok(Self {
             listed: listed.collect::<Result<_, _>>()?,
             private: (!is_fork).then(|| network.private_hosts.clone()),

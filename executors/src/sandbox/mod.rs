@@ -46,6 +46,9 @@ pub(crate) struct SandboxSetup {
     pub(crate) hosts: Vec<String>,
     /// Whether the workflow has `permissions`, so that the step may call the cluster.
     pub(crate) access: bool,
+    /// Whether the step tests an agent's commit. The target branch has then listed `hosts`, and not the commit.
+    #[serde(rename = "ofAgent")]
+    pub(crate) is_of_agent: bool,
 }
 
 /// An installation of bubblewrap that works on the worker's machine.

@@ -5,7 +5,7 @@ use std::{io, sync::Arc};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use futures::{StreamExt, stream};
 use orc_api::{ReadRepository, codes, repo_actions::RepoAction};
-use orc_domain::{GitOrigin, Rejection, Repository, Rights, Task, Token};
+use orc_domain::{GitEvent, GitOrigin, Rejection, Repository, Rights, Task, Token};
 use orc_internal::git_host::HostError;
 use orc_services::repositories::{BuiltCommit, RepositoryError, WorkerReport, host_address};
 use serde_json::{Map, Value, json};
@@ -76,6 +76,12 @@ impl Gateway {
     pub(super) fn add_commit(&self, setup: &mut Map<String, Value>, git: &GitOrigin) {
         if git.is_fork() {
             setup.insert("confined".to_owned(), true.into());
+        }
+        if git.tests_agent_commit
+            && git.event == GitEvent::PullRequest
+            && let Some(Value::Object(sandbox)) = setup.get_mut("sandbox")
+        {
+            sandbox.insert("ofAgent".to_owned(), true.into());
         }
         if let Some(Value::Object(checkout)) = setup.get_mut("checkout") {
             let repository = self.repository_of_commit(git);
