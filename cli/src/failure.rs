@@ -40,6 +40,9 @@ pub enum Failure {
     /// The current status does not allow this action.
     #[error("{0}")]
     Conflict(String),
+    /// A file that the command would create exists already.
+    #[error("{0}")]
+    FileExists(String),
     /// A workflow file is invalid. The errors have been printed already.
     #[error("the workflow is not valid")]
     Definition,
@@ -183,7 +186,7 @@ impl Failure {
             Failure::Untrusted(_) => 4,
             Failure::Worker(WorkerError::Refused(problem)) if matches!(problem.status, 401 | 403) => 4,
             Failure::NotFound(_) => 5,
-            Failure::Conflict(_) => 6,
+            Failure::Conflict(_) | Failure::FileExists(_) => 6,
             Failure::Definition => 8,
             Failure::NotCompleted => 3,
             Failure::Timeout(_) => 124,
@@ -223,6 +226,7 @@ impl Failure {
             Failure::Untrusted(message) => headline("UNTRUSTED", message),
             Failure::NotFound(message) => headline("NOT_FOUND", message),
             Failure::Conflict(message) => headline("INVALID_TRANSITION", message),
+            Failure::FileExists(message) => headline("FILE_EXISTS", message),
             Failure::Timeout(_) => headline("TIMEOUT", &self.to_string()),
             Failure::NotReady(message) => headline("NOT_READY", message),
             Failure::Worker(error) => {

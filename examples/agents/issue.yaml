@@ -1,29 +1,20 @@
 name: Resolve an issue
+strict: true
 triggers: { issue: { label: agent } }
 budget: { run: 5, onExceeded: ask }
+sandbox: { hosts: [registry.npmjs.org] }
 steps:
-  - id: review
-    repeat: { until: output.ask.approved, max: 3 }
+  - id: work
+    repeat: { until: output.land.done, max: 10 }
     steps:
       - id: code
         agent:
           provider: claude-code
           session: dev
           prompt: |
-            Resolve this issue: ${{ trigger.issue.title }}
-            ${{ trigger.issue.body }}
-            ${{ repeat.index > 0 ? 'The reviewer rejected your change. ' + repeat.previous.ask.comment : '' }}
+            ${{ trigger.issue.text }}
+            ${{ repeat.previous.land.feedback }}
           allowedTools: [Read, Edit, Write, Bash]
           ask: true
-          check: make -f Makefile test
-          change: { protect: [".*", ".*/**", Makefile] }
-      - id: pr
-        action: repo.pull_request
-        with:
-          change: ${{ steps.code.outputs.change }}
-          title: "Resolve: ${{ trigger.issue.title }}"
-          body: "Closes #${{ trigger.issue.number }}. Review it at ${{ run.url }}"
-      - id: ask
-        approval: { prompt: "Merge this change?", subject: "${{ steps.pr.outputs.change }}" }
-        continueOnError: true
-  - { id: merge, action: repo.merge, with: { approval: "${{ steps.review.outputs.ask }}" } }
+          change: { protect: [".*", ".*/**"], onto: "${{ repeat.previous.land.onto }}" }
+      - { id: land, action: repo.land, with: { change: "${{ steps.code.outputs.change }}", body: "${{ steps.code.outputs.text }}" } }

@@ -1,19 +1,22 @@
 name: Repair the build
+strict: true
 triggers: { failure: { file: .orc/ci.yaml } }
 budget: { run: 2, workflow: 10, per: 1d }
+sandbox: { hosts: [registry.npmjs.org] }
 steps:
-  - id: code
-    agent:
-      provider: claude-code
-      prompt: |
-        The build of ${{ git.branch }} is red. Fix the cause, and do not weaken a test.
-        ${{ trigger.failure.message }}
-      allowedTools: [Read, Edit, Write, Bash]
-      check: make -f Makefile test
-      change: { protect: [".*", ".*/**", Makefile, "tests/**"] }
-  - { id: changed, condition: size(steps.code.outputs.change.files) > 0 }
-  - id: pr
-    action: repo.pull_request
-    with: { change: "${{ steps.code.outputs.change }}", title: Repair the build, body: "Review it at ${{ run.url }}" }
-  - { id: ask, approval: { prompt: "Merge this repair?", subject: "${{ steps.pr.outputs.change }}" } }
-  - { id: merge, action: repo.merge, with: { approval: "${{ steps.ask.outputs }}" } }
+  - id: work
+    repeat: { until: output.land.done, max: 5 }
+    steps:
+      - id: code
+        agent:
+          provider: claude-code
+          session: dev
+          prompt: |
+            The build of ${{ git.branch }} is red. Fix the cause, and do not weaken a test.
+            ${{ trigger.failure.message }}
+            ${{ repeat.previous.land.feedback }}
+          allowedTools: [Read, Edit, Write, Bash]
+          change: { protect: [".*", ".*/**", "tests/**"], onto: "${{ repeat.previous.land.onto }}" }
+      - id: land
+        action: repo.land
+        with: { title: Repair the build, change: "${{ steps.code.outputs.change }}", body: "${{ steps.code.outputs.text }}" }

@@ -1,8 +1,10 @@
 //! `orc init`: writes a first workflow file that installs and tests the project in a folder.
 
+mod agent;
 mod node;
 mod project;
 mod python;
+mod registries;
 
 use std::{
     fs,
@@ -18,47 +20,69 @@ use crate::{Failure, Out, output::note};
 use project::{Project, Recipe};
 
 #[derive(Debug, Args)]
-#[command(after_help = "Examples:\n  orc init\n  orc init ../shop")]
+#[command(after_help = "Examples:\n  orc init\n  orc init --agent\n  orc init ../shop")]
 pub struct InitArgs {
     /// The root of the repository [default: the current folder]
     #[arg(value_name = "DIR")]
     folder: Option<PathBuf>,
+    /// Also writes .orc/issue.yaml, which lets an agent resolve issues, and runs the tests in a sandbox
+    #[arg(long)]
+    agent: bool,
 }
 
 pub(crate) fn run(out: &Out, args: InitArgs) -> Result<(), Failure> {
     let root = args.folder.unwrap_or_default();
+    if args.agent {
+        return agent::run(out, &root);
+    }
     let (path, recipes) = write(&root)?;
     let file = path.display().to_string();
     let languages: Vec<&str> = recipes.iter().map(|recipe| recipe.language).collect();
     let line = format!("Wrote {file} for {}", languages.join(" and "));
     out.item(&json!({ "file": file, "languages": languages }), &file, || line)?;
-    for warning in recipes.iter().filter_map(|recipe| recipe.warning) {
-        note(&format!("warning: {warning}"));
-    }
-    if !root.join(".git").exists() {
-        note("warning: this folder is not the root of a git clone, and only the `.orc` of a root runs");
-    }
+    warn(&root, &recipes);
     out.hint(&format!("next, while `orc dev` runs in another terminal: orc run {file} --watch"));
     out.hint("to test every push, commit the file and connect the repository: orc repo add URL");
     Ok(())
 }
 
 fn write(root: &Path) -> Result<(PathBuf, Vec<Recipe>), Failure> {
-    let folder = root.join(FOLDER);
-    let path = folder.join("ci.yaml");
-    let exists = |path: &Path| {
-        let text = "exists already, so nothing was written: check it with `orc validate`, or move it away";
-        Failure::Conflict(format!("{} {text}", path.display()))
-    };
-    if let Some(found) = [&path, &path.with_extension("yml")].into_iter().find(|path| path.exists()) {
-        return Err(exists(found));
+    let path = root.join(FOLDER).join("ci.yaml");
+    if let Some(found) = existing(&path) {
+        return Err(exists(&found));
     }
     let recipes = recipes(&Project { root })?;
-    fs::create_dir_all(&folder).map_err(|error| Failure::file(&folder, &error))?;
-    match fs::File::create_new(&path).and_then(|mut file| file.write_all(render(&recipes).as_bytes())) {
-        Ok(()) => Ok((path, recipes)),
-        Err(error) if error.kind() == ErrorKind::AlreadyExists => Err(exists(&path)),
-        Err(error) => Err(Failure::file(&path, &error)),
+    create(&path, &render(&recipes, None))?;
+    Ok((path, recipes))
+}
+
+fn warn(root: &Path, recipes: &[Recipe]) {
+    for warning in recipes.iter().filter_map(|recipe| recipe.warning) {
+        note(&format!("warning: {warning}"));
+    }
+    if !root.join(".git").exists() {
+        note("warning: this folder is not the root of a git clone, and only the `.orc` of a root runs");
+    }
+}
+
+/// Finds the file with either ending of YAML.
+fn existing(path: &Path) -> Option<PathBuf> {
+    [path.to_owned(), path.with_extension("yml")].into_iter().find(|path| path.exists())
+}
+
+fn exists(path: &Path) -> Failure {
+    let text = "exists already, so nothing was written: check it with `orc validate`, or move it away";
+    Failure::FileExists(format!("{} {text}", path.display()))
+}
+
+fn create(path: &Path, text: &str) -> Result<(), Failure> {
+    if let Some(folder) = path.parent() {
+        fs::create_dir_all(folder).map_err(|error| Failure::file(folder, &error))?;
+    }
+    match fs::File::create_new(path).and_then(|mut file| file.write_all(text.as_bytes())) {
+        Ok(()) => Ok(()),
+        Err(error) if error.kind() == ErrorKind::AlreadyExists => Err(exists(path)),
+        Err(error) => Err(Failure::file(path, &error)),
     }
 }
 
@@ -80,16 +104,23 @@ fn recipes(project: &Project<'_>) -> Result<Vec<Recipe>, Failure> {
 
 fn rust(project: &Project<'_>) -> Option<Recipe> {
     let locked = if project.has("Cargo.lock") { " --locked" } else { "" };
-    project.has("Cargo.toml").then(|| Recipe::new("Rust", format!("cargo test --workspace{locked}")))
+    project.has("Cargo.toml").then(|| Recipe {
+        hosts: registries::of_rust(project),
+        ..Recipe::new("Rust", format!("cargo test --workspace{locked}"))
+    })
 }
 
 fn go(project: &Project<'_>) -> Option<Recipe> {
-    project.has("go.mod").then(|| Recipe::new("Go", "go test ./...".to_owned()))
+    project
+        .has("go.mod")
+        .then(|| Recipe { hosts: registries::of_go(), ..Recipe::new("Go", "go test ./...".to_owned()) })
 }
 
-fn render(recipes: &[Recipe]) -> String {
+/// `sandbox` is a whole line.
+fn render(recipes: &[Recipe], sandbox: Option<&str>) -> String {
     let mut lines: Vec<String> =
         ["name: CI", "strict: true", "triggers: { push: {}, pullRequest: {} }"].map(str::to_owned).into();
+    lines.extend(sandbox.map(str::to_owned));
     if recipes.iter().any(|recipe| recipe.needs_tags) {
         lines.push("checkout: { depth: 0 } # The version of the package comes from the tags.".to_owned());
     }
@@ -126,7 +157,7 @@ mod tests {
 
     const PACKAGE: (&str, &str) = ("package.json", "\u{feff}{\"scripts\": {\"test\": \"jest\"}}\r\n");
 
-    fn folder_with(files: &[(&str, &str)]) -> tempfile::TempDir {
+    pub(super) fn folder_with(files: &[(&str, &str)]) -> tempfile::TempDir {
         let folder = tempfile::tempdir().unwrap();
         for (name, text) in files {
             fs::write(folder.path().join(name), text).unwrap();
@@ -142,6 +173,12 @@ mod tests {
         assert!(parts.iter().all(|part| text.contains(part)), "{parts:?} are not all in:\n{text}");
         let compiled = Compiler::new(&ClusterConfig::default()).file_of_clone(&path, text.as_bytes());
         assert_eq!(compiled.unwrap().warnings, [""; 0], "{text}");
+    }
+
+    #[test]
+    fn a_first_file_has_no_sandbox() {
+        let file = "name: CI\nstrict: true\ntriggers: { push: {}, pullRequest: {} }\nsteps:\n  - id: test\n";
+        check(&[("go.mod", "")], &[file]);
     }
 
     #[test]
@@ -203,7 +240,7 @@ mod tests {
         let folder = folder_with(&[PACKAGE]);
         let (path, _) = write(folder.path()).unwrap();
         fs::write(&path, "mine").unwrap();
-        assert!(matches!(write(folder.path()), Err(Failure::Conflict(_))));
+        assert!(matches!(write(folder.path()), Err(Failure::FileExists(_))));
         assert_eq!(fs::read_to_string(&path).unwrap(), "mine");
         for (file, reason) in [(("notes.txt", ""), "found no"), (("package.json", "{"), "package.json: EOF")]
         {

@@ -2,7 +2,10 @@
 
 use serde_json::Value;
 
-use super::project::{Project, Recipe, version_in};
+use super::{
+    project::{Project, Recipe, version_in},
+    registries,
+};
 use crate::Failure;
 
 pub(super) fn recipe(project: &Project<'_>) -> Result<Option<Recipe>, Failure> {
@@ -16,6 +19,7 @@ pub(super) fn recipe(project: &Project<'_>) -> Result<Option<Recipe>, Failure> {
     Ok(Some(Recipe {
         install: vec![format!("{program} {install}")],
         tool: Some(format!("node: {major}")),
+        hosts: registries::of_node(project),
         warning: (!has_tests)
             .then_some("package.json has no script `test`: add one, or edit the step `test`"),
         ..Recipe::new("Node", format!("{program} test"))

@@ -30,6 +30,12 @@ impl Project<'_> {
         parsed.map(Some).map_err(|error| Failure::Usage(format!("{}: {error}", path.display())))
     }
 
+    /// The text of a file of settings. It is empty if the file cannot be read.
+    pub(super) fn text(&self, name: &str) -> String {
+        let text = self.has(name).then(|| values::read_text(&self.root.join(name)).ok());
+        text.flatten().unwrap_or_default()
+    }
+
     /// The beginning of a file, if it can be read.
     pub(super) fn head(&self, name: &str) -> Option<String> {
         let mut bytes = Vec::new();
@@ -48,6 +54,8 @@ pub(super) struct Recipe {
     pub(super) junit: Option<&'static str>,
     /// An example of an entry in `tools`.
     pub(super) tool: Option<String>,
+    /// The servers from which `install` and `test` download packages.
+    pub(super) hosts: Vec<String>,
     pub(super) needs_tags: bool,
     /// Why `test` cannot pass yet.
     pub(super) warning: Option<&'static str>,

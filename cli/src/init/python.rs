@@ -2,7 +2,10 @@
 
 use serde_json::Value;
 
-use super::project::{Project, Recipe, version_in};
+use super::{
+    project::{Project, Recipe, version_in},
+    registries,
+};
 use crate::Failure;
 
 /// The usual names of the extra or dependency group that tests need, the narrowest first.
@@ -55,7 +58,8 @@ pub(super) fn recipe(project: &Project<'_>) -> Result<Option<Recipe>, Failure> {
     let minors =
         range.split_once("3.").map(|(operator, rest)| format!("{operator}{rest}")).unwrap_or_default();
     let tool = Some(format!("python: \"3.{}\"", version_in(&minors, 12)));
-    Ok(Some(Recipe { install, junit, tool, needs_tags, ..Recipe::new("Python", test.to_owned()) }))
+    let hosts = registries::of_python(project, &manifest, &TEST_LISTS);
+    Ok(Some(Recipe { install, junit, tool, hosts, needs_tags, ..Recipe::new("Python", test.to_owned()) }))
 }
 
 fn test_packages(manifest: &Value) -> Option<TestPackages> {

@@ -15,5 +15,5 @@ steps:
             cat <<'END'
             ${{ repeat.index == 0 ? 'Done' : repeat.previous.land.feedback }}
             END
-          change: { onto: "${{ repeat.index == 0 ? null : repeat.previous.land.onto }}" }
+          change: { onto: "${{ repeat.previous.land.onto }}" }
       - { id: land, action: repo.land, with: { change: "${{ steps.code.outputs.change }}", body: "${{ steps.code.outputs.text }}" } }

@@ -1,0 +1,142 @@
+//! `orc init --agent`: writes the file that resolves issues, and tests that also run for an agent's commit.
+
+use std::path::{Path, PathBuf};
+
+use orc_workflow::definition::repository::FOLDER;
+use serde_json::json;
+
+use super::{
+    create, existing, exists,
+    project::{Project, Recipe},
+    recipes, render, warn,
+};
+use crate::{Failure, Out, output::note};
+
+/// The example of the README. Its `sandbox` is that of a Node project.
+const FLOW: &str = include_str!("issue.yaml");
+
+struct Written {
+    /// The file for issues comes first.
+    paths: Vec<PathBuf>,
+    /// The file with tests that the project has already.
+    kept: Option<PathBuf>,
+    recipes: Vec<Recipe>,
+}
+
+pub(super) fn run(out: &Out, root: &Path) -> Result<(), Failure> {
+    let Written { paths, kept, recipes } = write(root)?;
+    let files: Vec<String> = paths.iter().map(|path| path.display().to_string()).collect();
+    let languages: Vec<&str> = recipes.iter().map(|recipe| recipe.language).collect();
+    let line = format!("Wrote {} for {}", files.join(" and "), languages.join(" and "));
+    let result = json!({ "file": files[0], "files": files, "languages": languages });
+    out.item(&result, &files.join("\n"), || line)?;
+    if let Some(path) = kept {
+        note(&format!(
+            "warning: {} was kept. To test an agent's commit, it needs the trigger `pullRequest` and: {}",
+            path.display(),
+            sandbox(&recipes)
+        ));
+    }
+    warn(root, &recipes);
+    out.hint("next: git add .orc && git commit -m 'Let an agent resolve issues' && git push");
+    out.hint("then, while `orc dev` runs in another terminal: orc repo add URL --agent --poll 5s");
+    Ok(())
+}
+
+fn write(root: &Path) -> Result<Written, Failure> {
+    let [flow, tests] = ["issue.yaml", "ci.yaml"].map(|name| root.join(FOLDER).join(name));
+    if let Some(found) = existing(&flow) {
+        return Err(exists(&found));
+    }
+    let (recipes, kept) = (recipes(&Project { root })?, existing(&tests));
+    let sandbox = sandbox(&recipes);
+    let lines: Vec<&str> =
+        FLOW.lines().map(|line| if line.starts_with("sandbox:") { sandbox.as_str() } else { line }).collect();
+    create(&flow, &(lines.join("\n") + "\n"))?;
+    let mut paths = vec![flow];
+    if kept.is_none() {
+        create(&tests, &render(&recipes, Some(&sandbox)))?;
+        paths.push(tests);
+    }
+    Ok(Written { paths, kept, recipes })
+}
+
+/// The line that lets the steps of a file download the project's packages.
+fn sandbox(recipes: &[Recipe]) -> String {
+    let mut entries: Vec<String> = Vec::new();
+    for host in recipes.iter().flat_map(|recipe| &recipe.hosts) {
+        let entry = if host.contains(':') { format!("\"{host}\"") } else { host.clone() };
+        if !entries.contains(&entry) {
+            entries.push(entry);
+        }
+    }
+    format!("sandbox: {{ hosts: [{}] }}", entries.join(", "))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use orc_domain::ClusterConfig;
+    use orc_workflow::definition::Compiler;
+
+    use super::{super::tests::folder_with, *};
+
+    const PACKAGE: (&str, &str) = ("package.json", r#"{"scripts": {"test": "jest"}}"#);
+    const PYPI: &str = "pypi.org, files.pythonhosted.org";
+
+    /// Both files must list exactly `hosts`, and must compile without a warning.
+    fn check(files: &[(&str, &str)], hosts: &str) {
+        let folder = folder_with(files);
+        let paths = write(folder.path()).unwrap().paths;
+        assert_eq!(paths.len(), 2);
+        for path in paths {
+            let text = fs::read_to_string(&path).unwrap();
+            assert!(text.contains(&format!("\nsandbox: {{ hosts: [{hosts}] }}\n")), "{text}");
+            let compiled = Compiler::new(&ClusterConfig::default()).file_of_clone(&path, text.as_bytes());
+            assert_eq!(compiled.unwrap().warnings, [""; 0], "{text}");
+        }
+    }
+
+    #[test]
+    fn the_sandbox_reaches_the_usual_registry_of_each_language() {
+        check(&[PACKAGE], "registry.npmjs.org");
+        check(&[PACKAGE, ("yarn.lock", "")], "registry.npmjs.org, registry.yarnpkg.com");
+        check(&[("requirements.txt", "flask")], PYPI);
+        check(&[("go.mod", "")], "proxy.golang.org, sum.golang.org, storage.googleapis.com");
+        check(&[PACKAGE, ("Cargo.toml", "")], "registry.npmjs.org, index.crates.io, static.crates.io");
+    }
+
+    #[test]
+    fn the_registry_that_a_project_names_is_listed_without_its_credentials() {
+        for (settings, hosts) in [
+            ("\u{feff}registry = https://ann:secret@NPM.example.test/all\r\n", "npm.example.test"),
+            ("registry=http://[2001:db8::7]:4873\r\n", r#""[2001:db8::7]:4873""#),
+            ("@a:registry=https://a.test\n@b:registry=https://a.test/b", "a.test, registry.npmjs.org"),
+            ("#registry=https://a.test\n; registry=https://b.test", "registry.npmjs.org"),
+            ("registry=https://${HOST}/\n@a:registry=https://*.test", "registry.npmjs.org"),
+        ] {
+            check(&[PACKAGE, (".npmrc", settings)], hosts);
+        }
+        let own = format!("{PYPI}, a.test");
+        check(&[("requirements.txt", "--extra-index-url https://a.test/simple\nflask")], &own);
+        check(&[("pyproject.toml", "[project]\n[[tool.uv.index]]\nurl = 'https://a.test/simple'")], &own);
+    }
+
+    #[test]
+    fn existing_tests_are_kept_and_an_existing_flow_prevents_all_writes() {
+        for (own, other, is_written) in [("ci.yml", "issue.yaml", true), ("issue.yml", "ci.yaml", false)] {
+            let folder = folder_with(&[PACKAGE]);
+            let files = folder.path().join(FOLDER);
+            fs::create_dir(&files).unwrap();
+            fs::write(files.join(own), "mine").unwrap();
+            match write(folder.path()) {
+                Ok(written) => assert_eq!(written.kept, Some(files.join(own))),
+                Err(error) => assert!(matches!(error, Failure::FileExists(_)), "{error}"),
+            }
+            assert_eq!(files.join(other).exists(), is_written, "{own}");
+            assert_eq!(fs::read_dir(&files).unwrap().count(), 1 + usize::from(is_written));
+            assert_eq!(fs::read_to_string(files.join(own)).unwrap(), "mine");
+        }
+    }
+}
