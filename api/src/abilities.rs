@@ -7,6 +7,10 @@
 pub const UNFIT_LABEL: &str = "orc.unfit";
 /// Says when a worker exits by itself: after one `job`, or when it is `idle`.
 pub const EXIT_LABEL: &str = "orc.exit";
+/// The worker's version of git, such as `2.47.3`, or `none`.
+pub const GIT_LABEL: &str = "orc.git";
+/// The APIs of models for which the worker has a key, such as `anthropic,openai`, or `none`.
+pub const MODELS_LABEL: &str = "orc.models";
 /// The field of a setup that holds the stored artifacts of a repeated step.
 pub const RESTORED_FIELD: &str = "restored";
 
@@ -68,6 +72,16 @@ abilities! {
     // A worker has these two unless it sets them to `false`.
     HOST "orc.host" = "true" [] "runs scripts without an `image` (`orc worker --allow run`)";
     HOST_AGENTS "orc.host.agents" = "true" [] "runs agents without a `sandbox` (remove `--require-sandbox`)";
+}
+
+/// Completes the sentence "no worker that offers this action" for the label of an ability or a provider.
+#[must_use]
+pub fn advice(label: &str) -> Option<String> {
+    Some(match label.strip_prefix("orc.provider.") {
+        Some("claude-code") => "has the provider `claude-code` (`orc worker --allow agent`)".to_owned(),
+        Some(name) => format!("has the provider `{name}` (`orc worker --agent {name}=COMMAND`)"),
+        None => Ability::of_label(label)?.advice.to_owned(),
+    })
 }
 
 impl Ability {

@@ -101,6 +101,7 @@ pub mod questions;
 mod queue;
 mod related_runs;
 pub mod repo_actions;
+mod repo_checks;
 mod repo_files;
 mod repos;
 #[doc(hidden)]
@@ -148,6 +149,7 @@ pub use problem::*;
 pub use query::*;
 pub use queue::*;
 pub use related_runs::*;
+pub use repo_checks::*;
 pub use repo_files::*;
 pub use repos::*;
 pub use run_report::*;

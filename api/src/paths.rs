@@ -157,6 +157,8 @@ routes! {
     REPO = "/api/v1/repos/{repo}": GET [Read], PATCH [Operate], DELETE [Operate];
     /// `POST` checks or replaces the token of a repository, and creates its hook again.
     REPO_REPAIR = "/api/v1/repos/{repo}/repair": POST [Operate];
+    /// `POST` checks that the files of a repository's default branch can run.
+    REPO_CHECK = "/api/v1/repos/{repo}/check": POST [Operate];
     /// `POST` runs the workflow files of a branch or tag.
     REPO_RUNS = "/api/v1/repos/{repo}/runs": POST [Write] @adds;
     /// `GET` lists the last deliveries of a repository.

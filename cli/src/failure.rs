@@ -49,7 +49,7 @@ pub enum Failure {
     /// A watched run or task did not complete. The result has been printed already.
     #[error("not completed")]
     NotCompleted,
-    /// `orc doctor` found a problem, which has been printed already.
+    /// `orc doctor` or `orc repo check` found a problem, which has been printed already.
     #[error("a check failed")]
     ChecksFailed,
     /// `--timeout` expired.
@@ -88,7 +88,7 @@ pub(super) const START_LOCAL_NODE: &str =
 /// The exit codes of all commands. The codes of `orc server` are defined in the `node` package.
 pub(super) const EXIT_CODES: [(&str, &str); 16] = [
     ("0", "success"),
-    ("1", "an unexpected error, or `orc healthcheck` or `orc doctor` found a problem"),
+    ("1", "an unexpected error, or `orc healthcheck`, `orc doctor` or `orc repo check` found a problem"),
     ("2", "the command line or the configuration is invalid"),
     ("3", "the run or task that the command waited for did not complete"),
     ("4", "not allowed"),

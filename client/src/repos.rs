@@ -6,8 +6,8 @@ use reqwest::Method;
 
 use crate::http::Call;
 use crate::wire::{
-    AddRepo, DeliveryView, Page, PageQuery, RepairRepo, RepoFileView, RepoFilesQuery, RepoReport,
-    RepoSettings, RepoView, RunRepo, VerdictView, paths,
+    AddRepo, CheckRepo, DeliveryView, Page, PageQuery, RepairRepo, RepoChecks, RepoFileView, RepoFilesQuery,
+    RepoReport, RepoSettings, RepoView, RunRepo, VerdictView, paths,
 };
 use crate::{Client, Error};
 
@@ -67,6 +67,15 @@ impl Repos {
     /// Returns an [`Error`] if the call fails, or if the host refuses the token.
     pub async fn repair(&self, name: &str, repair: &RepairRepo) -> Result<RepoReport, Error> {
         let call = Call::post(paths::fill(paths::REPO_REPAIR, name), repair)?;
+        self.client.call(call.server_wait(HOST_WAIT)).await
+    }
+
+    /// Checks that the files of the default branch can run: the token, the hook, the grants and the workers.
+    ///
+    /// # Errors
+    /// Returns an [`Error`] if the call fails. A failed check is part of the answer.
+    pub async fn check(&self, name: &str, request: &CheckRepo) -> Result<RepoChecks, Error> {
+        let call = Call::post(paths::fill(paths::REPO_CHECK, name), request)?;
         self.client.call(call.server_wait(HOST_WAIT)).await
     }
 

@@ -18,17 +18,20 @@ use crate::{Workdir, Workspaces};
 /// The step's own work has not begun, or its job can start again without a loss.
 const WORKER_UNFIT: &str = "WORKER_UNFIT";
 const DISK_FULL: &str = "DISK_FULL";
+const VERSION_CHARS_MAX: usize = 32;
 /// What git and the worker report if the machine is out of processes or memory.
 const NO_RESOURCES: [&str; 2] = ["resource temporarily unavailable", "cannot allocate memory"];
 const NO_SPACE: [&str; 4] = ["no space left on device", "disk quota exceeded", "out of diskspace", "enospc"];
 
-static HAS_GIT: LazyLock<bool> = LazyLock::new(|| {
-    let version = Command::new("git").arg("--version").stdin(Stdio::null()).output();
-    let has_git = version.is_ok_and(|output| output.status.success());
-    if !has_git {
+/// `None` without git.
+pub(crate) static GIT_VERSION: LazyLock<Option<String>> = LazyLock::new(|| {
+    let output = Command::new("git").arg("--version").stdin(Stdio::null()).output();
+    let Some(output) = output.ok().filter(|output| output.status.success()) else {
         tracing::warn!("this worker gets no steps with a checkout: install git, and start it again");
-    }
-    has_git
+        return None;
+    };
+    let printed = String::from_utf8_lossy(&output.stdout);
+    Some(printed.split_whitespace().nth(2).unwrap_or("unknown").chars().take(VERSION_CHARS_MAX).collect())
 });
 
 /// A folder that cannot be made before the step's program starts is the worker's fault.
@@ -116,7 +119,7 @@ impl TaskHandler for Guarded {
 
     fn worker_labels(&self) -> Vec<(String, String)> {
         let mut labels = self.inner.worker_labels();
-        labels.retain(|(name, _)| name != abilities::CHECKOUT.label || *HAS_GIT);
+        labels.retain(|(name, _)| name != abilities::CHECKOUT.label || GIT_VERSION.is_some());
         if self.workspaces.is_some() && crate::toolchains::MICROMAMBA.is_some() {
             labels.push(abilities::TOOLS.pair());
         }

@@ -122,7 +122,7 @@ pub fn builtin_in(worker: Worker, allow: &[&str], workdir: &Workdir) -> Result<W
         let labels = [abilities::CHECKPOINT.pair::<&str>(), abilities::JOB.pair()];
         worker.labels(labels).unfit_while(workspaces.space().fault.subscribe())
     });
-    let worker = worker.labels(workdir.isolation.labels());
+    let worker = worker.labels(workdir.isolation.labels()).labels(equipment(allow, workdir));
     allow.iter().try_fold(worker, |worker, &name| {
         let handler: Arc<dyn TaskHandler> = match name {
             "agent" => agent_handler(Agents::default().working_in(workdir.clone())),
@@ -135,6 +135,22 @@ pub fn builtin_in(worker: Worker, allow: &[&str], workdir: &Workdir) -> Result<W
         };
         Ok(worker.handler(name, handler))
     })
+}
+
+/// The labels from which `orc repo check` learns whether the worker has git and the key of a model.
+fn equipment(allow: &[&str], workdir: &Workdir) -> Vec<(&'static str, String)> {
+    let mut labels = Vec::new();
+    if allow.iter().any(|name| ["agent", "repo"].contains(name)) {
+        labels.push((abilities::GIT_LABEL, faults::GIT_VERSION.as_deref().unwrap_or("none").to_owned()));
+    }
+    if allow.contains(&"agent") {
+        let apis = proxy::apis_with_key(&workdir.isolation.network);
+        labels.push((
+            abilities::MODELS_LABEL,
+            if apis.is_empty() { "none".to_owned() } else { apis.join(",") },
+        ));
+    }
+    labels
 }
 
 /// The error for a result larger than [`RESULT_BYTES_MAX`].

@@ -170,6 +170,14 @@ pub trait GitHosts: Send + Sync {
     /// Fails with [`HostError::Permission`] if the token may push to no branch.
     fn check_push<'a>(&'a self, remote: &'a Remote) -> Answer<'a, ()>;
 
+    /// Fails with [`HostError::Permission`] if the token lacks the right. It changes nothing on the host.
+    fn check_right<'a>(&'a self, remote: &'a Remote, right: Right) -> Answer<'a, ()>;
+
+    /// Whether an issue can get the label. It may belong to the repository's organization.
+    fn has_label<'a>(&'a self, remote: &'a Remote, name: &'a str) -> Answer<'a, bool>;
+
+    fn create_label<'a>(&'a self, remote: &'a Remote, name: &'a str) -> Answer<'a, ()>;
+
     /// The token's account as the author of a commit, in the form `NAME <ADDRESS>`. `None` if the token may not
     /// read its account.
     fn author<'a>(&'a self, remote: &'a Remote) -> Answer<'a, Option<String>>;
@@ -217,6 +225,15 @@ pub struct Remote {
     pub app_id: Option<u64>,
     /// Whether the caller repeats its reads. On GitHub, an unchanged answer then uses no quota.
     pub is_polling: bool,
+}
+
+/// What a token needs for the work of agents, besides pushing.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Right {
+    WriteIssues,
+    WritePullRequests,
+    /// Without it, the labels and reviews of all other accounts look like those of strangers.
+    LookUpWriters,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]

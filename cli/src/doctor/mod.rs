@@ -197,10 +197,13 @@ fn millis_between(earlier: SystemTime, later: SystemTime) -> i64 {
 }
 
 fn text(findings: &[Finding]) -> String {
-    let line = |finding: &Finding| {
-        let symbol = style::status_style(finding.status.name()).glyph();
-        let fix = finding.fix.as_ref().map(|fix| format!("\n{:14}fix: {fix}", "")).unwrap_or_default();
-        format!("{symbol} {:<11} {}{fix}", finding.name, finding.message)
-    };
-    findings.iter().map(line).collect::<Vec<_>>().join("\n")
+    let of = |found: &Finding| line(found.status.name(), found.name, &found.message, found.fix.as_deref());
+    findings.iter().map(of).collect::<Vec<_>>().join("\n")
+}
+
+/// The result of one check, with its fix below it.
+pub(crate) fn line(status: &str, name: &str, message: &str, fix: Option<&str>) -> String {
+    let symbol = style::status_style(status).glyph();
+    let fixes = fix.into_iter().flat_map(str::lines).map(|fix| format!("\n{:14}fix: {fix}", ""));
+    format!("{symbol} {name:<11} {message}{}", fixes.collect::<Vec<_>>().concat())
 }

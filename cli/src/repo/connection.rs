@@ -6,10 +6,10 @@ use clap::Args;
 use console::Term;
 use orc_client::{
     Client,
-    wire::{AddRepo, RepairRepo, RepoReport},
+    wire::{AddRepo, RepairRepo, RepoReport, repo_actions::LAND},
 };
 
-use super::{settings::SettingsArgs, text};
+use super::{check, settings::SettingsArgs, text};
 use crate::{
     Failure, Global, Out,
     args::{ids, values},
@@ -33,6 +33,9 @@ pub struct AddArgs {
     /// The address of the host's API, if it is not the usual one
     #[arg(long, value_name = "URL")]
     api_url: Option<String>,
+    /// Sets up the files of `orc init --agent`: grants agent and repo.land, creates the label, and checks everything
+    #[arg(long)]
+    agent: bool,
     #[command(flatten)]
     access: HostArgs,
     #[command(flatten)]
@@ -57,9 +60,16 @@ pub struct HostArgs {
 
 pub(super) async fn add(global: &Global, out: &Out, client: &Client, args: AddArgs) -> Result<(), Failure> {
     let is_http = args.url.starts_with("https://") || args.url.starts_with("http://");
-    let question = "Token that can read the code, manage hooks and write statuses (hidden): ";
+    let mut question = "Token that can read the code, manage hooks and write statuses (hidden): ";
+    let mut settings = args.settings.request()?;
+    if args.agent {
+        question = "Token that can write the code, pull requests, issues and statuses (hidden): ";
+        let actions = settings.grant_actions.get_or_insert_default();
+        actions.retain(|action| action != "agent" && action != LAND);
+        actions.extend(["agent", LAND].map(str::to_owned));
+    }
     let mut body = AddRepo::default();
-    body.settings = Some(args.settings.request()?);
+    body.settings = Some(settings);
     body.token = args.access.token(is_http.then_some(question))?;
     // The node has another working directory.
     body.url = std::fs::canonicalize(&args.url).map_or(args.url, |folder| folder.display().to_string());
@@ -70,6 +80,9 @@ pub(super) async fn add(global: &Global, out: &Out, client: &Client, args: AddAr
     if let Some(run) = report.delivery.as_ref().and_then(|delivery| delivery.runs.first()) {
         ids::remember(client, run);
         out.hint("to follow it: orc runs watch @last");
+    }
+    if args.agent {
+        return check::after_adding(global, out, client, &report.repo.name).await;
     }
     Ok(())
 }

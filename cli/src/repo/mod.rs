@@ -1,5 +1,6 @@
 //! `orc repo`: connects repositories, whose commits then run their own workflow files.
 
+mod check;
 mod connection;
 mod env;
 pub(crate) mod files;
@@ -35,6 +36,15 @@ pub enum RepoCommand {
     Get {
         /// The repository's name
         name: String,
+    },
+    /// Checks the files, grants, token, labels, hook and workers of a repository, and names each fix
+    #[command(after_help = "Example:\n  orc repo check acme/shop")]
+    Check {
+        /// The repository's name
+        name: String,
+        /// Creates the labels of `issue` triggers that the host lacks
+        #[arg(long)]
+        create_labels: bool,
     },
     /// Lists the verdicts of a repository's open pull requests and branches
     #[command(after_help = "Example:\n  orc repo verdicts acme/shop")]
@@ -121,6 +131,9 @@ pub(crate) async fn run(global: &Global, out: &Out, command: RepoCommand) -> Res
     let repos = client.repos();
     match command {
         RepoCommand::Add(args) => connection::add(global, out, &client, *args).await,
+        RepoCommand::Check { name, create_labels } => {
+            check::run(global, out, &client, &name, create_labels).await
+        }
         RepoCommand::List => {
             let listed = with_timeout(global, async { Ok(all(&client).await?) }).await?;
             let notes = text::verdict_notes(listed.iter().filter_map(|repo| repo.verdict.as_ref()));

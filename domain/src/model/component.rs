@@ -220,7 +220,8 @@ impl Component {
         self.fits(&task.action, &task.labels) && self.serves(task.workflow.as_ref())
     }
 
-    pub(crate) fn fits(&self, action: &str, demanded: &Labels) -> bool {
+    /// Like [`Component::accepts`], for an action and labels that no task has yet.
+    pub fn fits(&self, action: &str, demanded: &Labels) -> bool {
         let lacks = |label: &str| self.labels.get(label).is_some_and(|value| &**value == "false");
         let lacks_host =
             (action == "run" && lacks(HOST_LABEL)) || (action == "agent" && lacks(HOST_AGENTS_LABEL));

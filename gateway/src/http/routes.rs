@@ -159,6 +159,7 @@ static HANDLERS: &[((&str, &str), Handler)] = handlers! {
     REPOS => GET repos::list, POST repos::connection::add;
     REPO => GET repos::get, PATCH repos::settings::change, DELETE repos::connection::remove;
     REPO_REPAIR => POST repos::connection::repair;
+    REPO_CHECK => POST repos::check;
     REPO_RUNS => POST repos::run;
     REPO_DELIVERIES => GET repos::deliveries;
     REPO_FILES => GET repos::files;

@@ -143,24 +143,6 @@ fn checked_base(given: Option<String>) -> Result<Option<Text>, Refusal> {
     }
 }
 
-fn unreachable_hook(row: &Repository, url: &str) -> String {
-    let setting = match row.settings.host {
-        HostKind::Gitea => {
-            "\nGitea delivers to a private address only if its [webhook] ALLOWED_HOST_LIST has it."
-        }
-        HostKind::GitLab => {
-            "\nGitLab delivers to a private address only if its outbound requests allow that."
-        }
-        HostKind::GitHub | HostKind::Git => "",
-    };
-    format!(
-        "the host's test delivery did not reach {url}, so runs will start late.\n\
-         If the host knows the cluster by another address: orc repo repair {name} --hook-base URL\n\
-         If it cannot reach the cluster, or does not trust its certificate: orc repo set {name} --poll 1m{setting}",
-        name = row.name
-    )
-}
-
 impl Gateway {
     fn hook_base(&self, given: Option<&str>) -> String {
         given.map_or_else(|| self.links.to(""), str::to_owned)
@@ -197,13 +179,7 @@ impl Gateway {
 
     async fn test_connection(&self, row: Arc<Repository>) -> Result<RepoReport, Refusal> {
         let mut report = RepoReport::default();
-        if let Some(url) = &row.settings.hook_url {
-            match self.repositories.test_hook(&row).await {
-                Ok(true) => {}
-                Ok(false) => report.warnings.push(unreachable_hook(&row, url)),
-                Err(error) => report.warnings.push(format!("the hook was not tested: {error}")),
-            }
-        }
+        report.warnings.extend(self.repositories.hook_warning(&row).await);
         report.warnings.extend(self.repositories.push_warning(&row).await);
         report.repo = self.show_repository(row).await?;
         Ok(report)

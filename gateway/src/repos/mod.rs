@@ -6,7 +6,7 @@ pub mod settings;
 
 use std::sync::Arc;
 
-use orc_api::{DeliveryView, Page, PageQuery, RepoFilesQuery, RepoView, RunRepo, codes, paths};
+use orc_api::{CheckRepo, DeliveryView, Page, PageQuery, RepoFilesQuery, RepoView, RunRepo, codes, paths};
 use orc_domain::{DeliverySource, Idempotency, Rejection, Repository, RepositoryRejection, State, Text};
 use orc_internal::git_host::HostError;
 use orc_services::{render::repository as render, repositories::RepositoryError};
@@ -59,6 +59,13 @@ pub async fn files(gateway: Arc<Gateway>, call: Call) -> Answered {
     let row = gateway.repository(&call).await?;
     let items = gateway.repositories.list_files(&row, query.reference.as_deref()).await?;
     Ok(Reply::json(&Page { items, next_cursor: None, total: None, total_is_exact: None }))
+}
+
+/// `POST /repos/{repo}/check`
+pub async fn check(gateway: Arc<Gateway>, call: Call) -> Answered {
+    let body: CheckRepo = call.json_or_default()?;
+    let row = gateway.repository(&call).await?;
+    Ok(Reply::json(&gateway.repositories.diagnose(&row, body.create_labels).await?))
 }
 
 /// `GET /repos/{repo}/verdicts`

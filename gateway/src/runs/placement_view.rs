@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use orc_api::{
     WaitingFor,
-    abilities::{Ability, DISK, HOST, HOST_AGENTS, SETUP},
+    abilities::{DISK, HOST, HOST_AGENTS, SETUP, advice},
 };
 use orc_domain::{Component, Labels, Obstacle, Task};
 
@@ -57,7 +57,7 @@ pub fn missing(task: &Task, workers: &[&Component]) -> String {
     });
     let bound =
         task.workspace().and_then(|workspace| Some((&workspace.key.name, workspace.worker.as_ref()?)));
-    let abilities: Vec<String> = lacking.filter_map(|(name, _)| ability(name)).collect();
+    let abilities: Vec<String> = lacking.filter_map(|(name, _)| advice(name)).collect();
     let action = &task.action;
     let wanted = task.labels.iter().filter(|(name, _)| ![DISK.label, SETUP.label].contains(&&***name));
     let wanted = wanted.map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join(", ");
@@ -79,12 +79,4 @@ pub fn missing(task: &Task, workers: &[&Component]) -> String {
         }
         (None, None) => format!("no component that offers `{action}` has the labels {wanted}"),
     }
-}
-
-fn ability(label: &str) -> Option<String> {
-    Some(match label.strip_prefix("orc.provider.") {
-        Some("claude-code") => "has the provider `claude-code` (`orc worker --allow agent`)".to_owned(),
-        Some(name) => format!("has the provider `{name}` (`orc worker --agent {name}=COMMAND`)"),
-        None => Ability::of_label(label)?.advice.to_owned(),
-    })
 }

@@ -88,7 +88,11 @@ fn shortened<'w>(warnings: impl Iterator<Item = &'w String>) -> Vec<String> {
 
 /// A grant is enforced when its step begins, so a handler would be refused only at the first failure. A fork has no
 /// grants, and files skip its steps with `if`.
-fn missing_grants(git: &GitOrigin, repository: &Repository, definition: &Definition) -> Vec<String> {
+pub(crate) fn missing_grants(
+    git: &GitOrigin,
+    repository: &Repository,
+    definition: &Definition,
+) -> Vec<String> {
     if git.is_fork() || !git.is_of(repository) {
         return Vec::new();
     }

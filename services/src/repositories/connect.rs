@@ -8,7 +8,7 @@ use orc_api::{
 };
 use orc_domain::{
     DeliverySource, DeliveryVia, HostKind, Rejection, Repository, RepositoryRejection, RepositorySettings,
-    Text, pattern::covers,
+    Text, Timestamp, pattern::covers,
 };
 use orc_internal::git_host::HostError;
 
@@ -173,11 +173,28 @@ impl Repositories {
         Ok(connection)
     }
 
-    /// Asks the host for a delivery. Returns false if the repository has a hook and none arrives.
-    pub async fn test_hook(&self, repository: &Repository) -> Result<bool, RepositoryError> {
+    /// Warns if the hook of a repository that was just stored delivers nothing.
+    pub async fn hook_warning(&self, repository: &Repository) -> Option<String> {
+        let url = repository.settings.hook_url.as_ref()?;
+        match self.test_hook(repository, repository.updated_at).await {
+            Ok(true) => None,
+            Ok(false) => Some(format!(
+                "the host's test delivery did not reach {url}, so runs will start late.\n{}",
+                hook_advice(repository)
+            )),
+            Err(error) => Some(format!("the hook was not tested: {error}")),
+        }
+    }
+
+    /// Asks the host for a delivery. Returns false if the repository has a hook and none has arrived `since`.
+    pub(super) async fn test_hook(
+        &self,
+        repository: &Repository,
+        since: Timestamp,
+    ) -> Result<bool, RepositoryError> {
         let Some(id) = hook_id(&repository.settings) else { return Ok(true) };
         self.hosts()?.test_hook(&self.remote(repository)?, id).await?;
-        let (source, since) = (DeliverySource::Repository(repository.name.clone()), repository.updated_at);
+        let source = DeliverySource::Repository(repository.name.clone());
         let found = self.wait_for(&source, TEST_DELIVERY_WITHIN, move |delivery| {
             delivery.via == DeliveryVia::Hook && delivery.received_at >= since
         });
@@ -206,6 +223,24 @@ impl Repositories {
         }
         Ok(())
     }
+}
+
+/// The remedies for a hook that delivers nothing, each on a line.
+pub(super) fn hook_advice(row: &Repository) -> String {
+    let setting = match row.settings.host {
+        HostKind::Gitea => {
+            "\nGitea delivers to a private address only if its [webhook] ALLOWED_HOST_LIST has it."
+        }
+        HostKind::GitLab => {
+            "\nGitLab delivers to a private address only if its outbound requests allow that."
+        }
+        HostKind::GitHub | HostKind::Git => "",
+    };
+    format!(
+        "If the host knows the cluster by another address: orc repo repair {name} --hook-base URL\n\
+         If it cannot reach the cluster, or does not trust its certificate: orc repo set {name} --poll 1m{setting}",
+        name = row.name
+    )
 }
 
 fn hook_id(settings: &RepositorySettings) -> Option<u64> {

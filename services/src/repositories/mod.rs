@@ -6,6 +6,7 @@ mod address;
 mod badge;
 mod connect;
 mod deliveries;
+mod diagnosis;
 mod inputs;
 pub mod intake;
 mod reference;

@@ -15,6 +15,10 @@ const [ISSUE] = operation("GET /repos/{owner}/{repo}/issues").example;
 
 export const REPOSITORY_ROUTES = Object.entries({
   "GET ": ({ repository }) => ({ full_name: repository.name }),
+  "GET /labels": ({ repository }, { example }) => repository.labels.map((name) => ({ ...example[0], name })),
+  "POST /labels": ({ repository }, { body }) => repository.labels.push(body.name) && body,
+  // Only requests without a title arrive, which the description refuses.
+  "POST /issues": () => undefined,
   "GET /hooks": ({ repository }, { example }) => repository.hooks.map((hook) => ({ ...example[0], ...hook })),
   "POST /hooks": ({ repository }, { body }) => repository.addHook(body),
   "DELETE /hooks/{hook_id}": ({ repository }, { hook_id }) => repository.removeHook(hook_id),

@@ -19,6 +19,8 @@ export class Repository {
   /** Each has `number`, `body`, `author`, `at`, `comments` and `isClosed`. Its `sender` has added the label `agent`. */
   issues = [];
   writers = ["dev"];
+  /** The names of the labels that were created. */
+  labels = [];
   /** While this is set, the list of pull requests is empty, so a poll cannot replace a delivery. */
   hidesPulls = false;
   #hookCount = 0;

@@ -2,7 +2,7 @@
 
 import { randomUUID } from "node:crypto";
 
-import { post } from "../github/server.js";
+import { post, refusal } from "../github/server.js";
 import { headPipeline, isPreparing, mergeStatus, refuseMerge } from "./protection.js";
 
 export const PROJECT_ID = 1;
@@ -16,6 +16,9 @@ export const REPOSITORY_ROUTES = {
     merge_requests_enabled: true,
     only_allow_merge_if_pipeline_succeeds: pipelineMustSucceed,
   }),
+  "GET /labels": ({ repository }) => repository.labels.map((name) => ({ name })),
+  "POST /labels": ({ repository }, { body }) => repository.labels.push(body.name) && { name: body.name },
+  "POST /issues": () => refusal(400, "title is missing"),
   "GET /hooks": ({ repository }) => repository.hooks.map(({ id, url }) => ({ id, url })),
   "POST /hooks": ({ repository }, { body }) => ({ id: repository.addHook(body).id, url: body.url }),
   "DELETE /hooks/{hook_id}": ({ repository }, { hook_id }) => repository.removeHook(hook_id) && {},
@@ -53,7 +56,7 @@ export const REPOSITORY_ROUTES = {
     return [...last].map(([username, isVeto]) => ({ user: { username }, state: isVeto ? "requested_changes" : "approved" }));
   },
   "POST /merge_requests": ({ repository }, { body }) =>
-    linkView(repository.addPull(body.source_branch, body.description)),
+    body.title ? linkView(repository.addPull(body.source_branch, body.description)) : refusal(400, "title is missing"),
   "PUT /merge_requests/{merge_request_iid}": ({ repository }, { merge_request_iid, body }) =>
     linkView(Object.assign(repository.pulls[merge_request_iid - 1], { body: body.description })),
   "PUT /merge_requests/{merge_request_iid}/merge": mergeRequest,

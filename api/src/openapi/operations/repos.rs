@@ -37,6 +37,11 @@ fn connections() -> Vec<Operation> {
             .writes()
             .optional_body::<RepairRepo>("")
             .ok::<RepoReport>("The repository."),
+        post(REPO_CHECK, "checkRepo", "Check the set-up")
+            .about("Tests the token and the hook, and compares the files of the default branch with the grants and workers.")
+            .optional_body::<CheckRepo>("")
+            .fails(&[409, 422])
+            .ok::<RepoChecks>("The result of each check, also if one has failed."),
         post(REPO_RUNS, "runRepo", "Run a branch or tag")
             .about("The status is 422 if the inputs do not fit `file`. No run starts then.")
             .writes()

@@ -82,6 +82,14 @@ pub(super) fn take_all(network: &Network, env: &mut Environment) -> Result<Vec<U
     Ok(upstreams)
 }
 
+/// The names of the APIs for which the worker itself has a key.
+pub(crate) fn apis_with_key(network: &Network) -> Vec<&'static str> {
+    let found = KEYS.into_iter().filter(|(_, variable, _)| network.variable(variable).is_some());
+    let mut names: Vec<&'static str> = found.map(|(api, ..)| api.name()).collect();
+    names.dedup();
+    names
+}
+
 /// Removes the worker's credentials for models, and its own proxies, from the environment of a sandbox.
 pub(crate) fn withhold_keys(network: &Network, env: &mut Environment) {
     let proxies = crate::proxy::variables();

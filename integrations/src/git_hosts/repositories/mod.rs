@@ -15,6 +15,7 @@ mod gitlab;
 mod hooks;
 mod identity;
 mod issues;
+mod labels;
 mod line_comments;
 mod locate;
 mod pages;
@@ -24,6 +25,7 @@ mod pushes;
 mod refs;
 mod rest;
 mod reviews;
+mod rights;
 mod statuses;
 
 use std::{
@@ -38,7 +40,7 @@ use orc_internal::{
     git_host::{
         Answer, Comment, CommitInfo, CommitStatus, Delivery, Diff, Draft, GitHosts, Heads, HostError,
         HostKind, Identity, Issue, Labeling, LineComment, Merge, MergeResult, Proposal, PullRequest, Push,
-        QueueRequest, QueueState, Remote, Review, SentStatus, StatusPlace, Thread, Transfer,
+        QueueRequest, QueueState, Remote, Review, Right, SentStatus, StatusPlace, Thread, Transfer,
     },
 };
 
@@ -411,6 +413,18 @@ impl GitHosts for Hosts {
 
     fn check_push<'a>(&'a self, remote: &'a Remote) -> Answer<'a, ()> {
         Box::pin(async move { self.hosted(remote).await?.check_push(self.http()?).await })
+    }
+
+    fn check_right<'a>(&'a self, remote: &'a Remote, right: Right) -> Answer<'a, ()> {
+        Box::pin(async move { self.hosted(remote).await?.check_right(right).await })
+    }
+
+    fn has_label<'a>(&'a self, remote: &'a Remote, name: &'a str) -> Answer<'a, bool> {
+        Box::pin(async move { self.hosted(remote).await?.has_label(name).await })
+    }
+
+    fn create_label<'a>(&'a self, remote: &'a Remote, name: &'a str) -> Answer<'a, ()> {
+        Box::pin(async move { self.hosted(remote).await?.create_label(name).await })
     }
 
     fn author<'a>(&'a self, remote: &'a Remote) -> Answer<'a, Option<String>> {

@@ -35,7 +35,7 @@ impl Turn<'_> {
 
 impl WorkflowFile {
     /// Whether a container of the file has no sandbox. It could send the repository's code to any server.
-    pub(super) fn has_open_network(&self) -> bool {
+    pub(in crate::repositories) fn has_open_network(&self) -> bool {
         self.compiled.as_ref().is_ok_and(|compiled| {
             compiled.definition.all_steps().any(|step| {
                 step.labels.contains_key(CONTAINER.label)
@@ -46,7 +46,7 @@ impl WorkflowFile {
 
     /// A file that no sandbox fits stays as it is. Its containers then need an approval, and the rules refuse its
     /// other scripts, as for a fork.
-    fn in_sandbox(&self, compiler: &Compiler<'_>) -> WorkflowFile {
+    pub(in crate::repositories) fn in_sandbox(&self, compiler: &Compiler<'_>) -> WorkflowFile {
         let written = self.compiled.as_ref().ok();
         let sandboxed =
             written.and_then(|written| compiler.sandboxed(written.definition.source.as_str()).ok());

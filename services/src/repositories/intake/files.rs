@@ -137,7 +137,7 @@ fn compile(
     without_pieces(paths, files).into_iter().map(compile).collect()
 }
 
-pub(super) async fn off_thread<T: Send + 'static>(
+pub(in crate::repositories) async fn off_thread<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, HostError> {
     let aborted = |_| {

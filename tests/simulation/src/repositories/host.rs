@@ -206,6 +206,18 @@ impl GitHosts for Host {
         self.answer(remote, |_| Ok(()))
     }
 
+    fn check_right<'a>(&'a self, remote: &'a Remote, _: orc_internal::git_host::Right) -> Answer<'a, ()> {
+        self.answer(remote, |_| Ok(()))
+    }
+
+    fn has_label<'a>(&'a self, remote: &'a Remote, _: &'a str) -> Answer<'a, bool> {
+        self.answer(remote, |_| Ok(true))
+    }
+
+    fn create_label<'a>(&'a self, remote: &'a Remote, _: &'a str) -> Answer<'a, ()> {
+        self.answer(remote, |_| Ok(()))
+    }
+
     fn identify<'a>(&'a self, remote: &'a Remote, id: Option<u64>) -> Answer<'a, Identity> {
         self.answer(remote, move |Request { repository, is_foreign, .. }| {
             let own = repository.history as u64;

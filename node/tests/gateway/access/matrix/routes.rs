@@ -79,7 +79,7 @@ operate      -   POST       tasks/dead/requeue tasks/dead/drop messages/dead/req
 operate      -   POST       state/snapshots state/snapshots/:snapshot/restore budgets/raise
 operate      -   DELETE     runs/:run state/snapshots/:snapshot cluster/nodes/:node caches/:artifact
 operate      -   PUT,DELETE actions/:none/limit secrets/:secret
-operate      -   POST       repos repos/:none/repair
+operate      -   POST       repos repos/:none/repair repos/:none/check
 operate      -   PATCH      repos/:none
 operate      -   DELETE     repos/:none
 operate      -   PUT,DELETE repos/:none/environments/:none

@@ -1,0 +1,60 @@
+//! `orc repo check`: prints whether a repository's files can run, and the fix for each problem.
+
+use orc_client::{
+    Client,
+    wire::{CheckRepo, RepoChecks},
+};
+
+use crate::{Failure, Global, Out, connect::with_timeout, doctor, output::note};
+
+pub(super) async fn run(
+    global: &Global,
+    out: &Out,
+    client: &Client,
+    name: &str,
+    create_labels: bool,
+) -> Result<(), Failure> {
+    let report = request(global, client, name, create_labels).await?;
+    Failure::ignoring_closed_stdout(out.item(&report, &report.status, || text(&report)))?;
+    verdict(&report)
+}
+
+/// For `orc repo add --agent`, whose stdout has the new repository.
+pub(super) async fn after_adding(
+    global: &Global,
+    out: &Out,
+    client: &Client,
+    name: &str,
+) -> Result<(), Failure> {
+    let again = || {
+        format!("the repository stays connected; to check it again: orc repo check {name} --create-labels")
+    };
+    let report = request(global, client, name, true).await.map_err(|failure| failure.advise(again()))?;
+    note(&text(&report));
+    verdict(&report).map_err(|failure| failure.advise(again()))?;
+    out.hint("next: add the label of the trigger to an issue");
+    Ok(())
+}
+
+async fn request(
+    global: &Global,
+    client: &Client,
+    name: &str,
+    create_labels: bool,
+) -> Result<RepoChecks, Failure> {
+    let mut body = CheckRepo::default();
+    body.create_labels = create_labels;
+    with_timeout(global, async { Ok(client.repos().check(name, &body).await?) }).await
+}
+
+fn text(report: &RepoChecks) -> String {
+    let lines = report
+        .checks
+        .iter()
+        .map(|check| doctor::line(&check.status, &check.name, &check.message, check.fix.as_deref()));
+    lines.collect::<Vec<_>>().join("\n")
+}
+
+fn verdict(report: &RepoChecks) -> Result<(), Failure> {
+    if report.status == "error" { Err(Failure::ChecksFailed) } else { Ok(()) }
+}

@@ -1,0 +1,179 @@
+// `orc repo check` on a real Gitea. Each test breaks a part of a complete set-up, and expects that part with its fix.
+
+import assert from "node:assert/strict";
+import { readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { after, before, test } from "node:test";
+
+import { eventually, scope, startCluster, temporaryFolder } from "./cluster.js";
+import { connect } from "./gitea/connect.js";
+import { startCourier } from "./gitea/courier.js";
+import { startGitea } from "./gitea/server.js";
+import { startGitHub } from "./github/double.js";
+import { Repository } from "./github/repository.js";
+import { startGitLab } from "./gitlab/double.js";
+
+const ISSUE = readFileSync(new URL("../../examples/agents/issue.yaml", import.meta.url), "utf8");
+const TESTS = "name: CI\ntriggers: { pullRequest: {} }\n";
+const FILES = {
+  ".orc/issue.yaml": ISSUE,
+  ".orc/ci.yaml": `${TESTS}sandbox: { hosts: [packages.example.test] }\nsteps: [{ id: test, run: make }]\n`,
+};
+const SCOPES = ["write:repository", "write:issue", "read:user"];
+const KEY = { ANTHROPIC_API_KEY: "not-a-key" };
+
+const file = scope();
+let cluster, gitea, courier, repo, bot;
+
+before(async () => {
+  [cluster, gitea] = await Promise.all([startCluster(file), startGitea(file)]);
+  [courier, repo, bot] = await Promise.all([startCourier(file, cluster), gitea.repository("shop", FILES), gitea.user("bot", SCOPES)]);
+  await repo.allow(bot, "admin");
+  await startWorker(file, "complete", ["--allow=agent,repo,run"], { ...KEY, PATH: `${programs({ claude: "" })}:${process.env.PATH}` });
+  await connect(cluster, { url: repo.url, owner: bot }, ["--agent", ...courier.flags]);
+});
+after(() => file.close());
+
+test("`repo add --agent` leaves a set-up that passes every check, and starts no run", async () => {
+  const { status, checks } = await check();
+  assert.equal(status, "ok", JSON.stringify(checks));
+  const names = "account files git grants hook key label sandbox tests token workers";
+  assert.equal(checks.map(({ name }) => name).sort().join(" "), names);
+  assert.deepEqual((await cluster.call("GET", "/runs")).items, []);
+  assert.deepEqual(await repo.call("GET", "/issues?state=all"), []);
+});
+
+test("the fix for a grant keeps the other grants, and no wildcard grants repo.land", async (t) => {
+  await set(t, "--grant-actions=http,repo.*", "--grant-actions=agent,repo.land");
+  await finds({ grants: /agent, repo\.land.*orc repo set dev\/shop --grant-actions 'http,repo\.\*,agent,repo\.land'/ });
+});
+
+test("a missing label is named, and is created only on request", async () => {
+  const [{ id }] = await repo.call("GET", "/labels");
+  await repo.call("DELETE", `/labels/${id}`);
+  await finds({ label: /no label `agent`.*--create-labels/ });
+  assert.equal((await check(repo.name, "--create-labels")).status, "ok");
+});
+
+test("each missing right of the token is named", async (t) => {
+  const store = (token) => orc(["repo", "repair", repo.name, "--yes"], { ORC_REPO_TOKEN: token });
+  t.after(() => repo.allow(bot, "admin").then(() => store(bot.token)));
+  await store(await gitea.token("dev", ["write:repository", "read:issue", "read:user"]));
+  await finds({ token: /`write:issue`.*orc repo repair/ }, { account: /belongs to the owner dev/ });
+  await store(bot.token);
+  await repo.allow(bot, "write");
+  await finds({ account: /must be an administrator/, hook: /manage the hooks/ });
+  await repo.allow(bot, "read");
+  await finds({ token: /write the branches and pull requests/, account: /administrator/, hook: /hooks/ });
+});
+
+test("pull requests that are turned off are named", async (t) => {
+  t.after(() => repo.call("PATCH", "", { has_pull_requests: true }));
+  await repo.call("PATCH", "", { has_pull_requests: false });
+  await finds({ token: /turned off `pulls`/ });
+});
+
+test("a hook that has stopped delivering or is deleted fails, unless the repository is polled", async (t) => {
+  courier.isHolding = true;
+  await finds({ hook: /did not reach.*--poll/s });
+  courier.isHolding = false;
+  const [{ id }] = await repo.call("GET", "/hooks");
+  await repo.call("DELETE", `/hooks/${id}`);
+  await finds({ hook: /deleted.*orc repo repair dev\/shop/ });
+  await set(t, "--poll=1m", "--poll=0");
+  await finds({});
+  await orc(["repo", "repair", repo.name, "--yes"]);
+});
+
+test("the files of the default branch must be valid, land, and test an agent's commit", async (t) => {
+  t.after(() => repo.push(FILES));
+  await repo.push({ ".orc/ci.yaml": `${TESTS}steps: [{ id: test, run: make, sandbox: false }]\n` });
+  await finds({ tests: /step `test` of \.orc\/ci\.yaml cannot run for an agent's commit/ }, { tests: /no network/ });
+  await repo.push({ ".orc/ci.yaml": "name: CI\nsteps: 1\n" });
+  await finds({ files: /ci\.yaml is invalid.*orc validate/s, tests: /never lands/ });
+  await repo.push({ ".orc/ci.yaml": null, ".orc/issue.yaml": null });
+  await finds({ files: /no valid file of main uses it.*orc init --agent/ });
+});
+
+test("missing workers are named, and so is each part that a worker lacks", async (t) => {
+  await set(t, "--grant-workers=pool=bare", "--grant-workers=");
+  await finds({ workers: /--label pool=bare/ });
+  const oldGit = programs({ git: "echo git version 2.30.2" });
+  await startWorker(t, "bare", ["--allow=agent,repo,run", "--label=pool=bare"], { PATH: oldGit });
+  await finds({ git: /bare has git 2\.30\.2.*2\.38/, workers: /one worker with all of these labels.*orc\.sandbox=true/ });
+
+  const PATH = programs({}, ["bwrap", "git", "perl", "sh", "prlimit"]);
+  await startWorker(t, "keyless", ["--allow=agent,repo,run", "--label=pool=keyless", "--label=orc.agent.commits=false"], { PATH });
+  await set(t, "--grant-workers=pool=keyless", "--grant-workers=");
+  const { checks } = await finds({ key: /keyless has no key.*ANTHROPIC_API_KEY/, workers: /`claude` on its PATH/ });
+  assert.match(JSON.stringify(checks), /can run \.orc\/ci\.yaml for an agent's commit/);
+});
+
+test("a cluster without workers or sandboxes is named, and so is a plain repository", async (t) => {
+  const empty = await startCluster(t);
+  const { code, output } = await empty.orc(["repo", "add", repo.folder, "--name=plain", "--poll=1m", "--agent"]);
+  assert.equal(code, 1, output);
+  assert.match(output, /plain git repository lacks/);
+  assert.match(output, /offers `repo\.land`\s+fix: orc worker --allow repo.*orc repo check plain/s);
+  empty.start(t, ["worker", "--allow=agent,run"], { PATH: programs({}, ["git"]) });
+  await eventually("the sandbox is named", async () =>
+    /sandbox .*\s+fix: .*install bubblewrap/.test((await empty.orc(["repo", "check", "plain"])).stdout),
+  );
+});
+
+for (const [name, start] of Object.entries({ "hub/shop": startGitHub, "lab/web/shop": startGitLab })) {
+  test(`the double of ${name} passes the checks, and gets the label once`, async (t) => {
+    const double = await start(t);
+    double.repository = new Repository(name);
+    double.repository.commit(FILES);
+    await connect(cluster, { url: new URL(`/${name}`, double.url).href, owner: double }, ["--agent", "--poll=1m"]);
+    assert.equal((await check(name, "--create-labels")).status, "ok");
+    assert.deepEqual([double.repository.labels, double.repository.pulls], [["agent"], []]);
+    // The requests that test the token's rights are incomplete on purpose.
+    assert.deepEqual(double.violations.filter((text) => !/^POST \S+\/(issues|pulls): /.test(text)), []);
+  });
+}
+
+async function orc(args, env) {
+  const { code, output } = await cluster.orc(args, env);
+  assert.equal(code, 0, output);
+}
+
+async function set(t, flag, undo) {
+  t.after(() => orc(["repo", "set", repo.name, undo]));
+  await orc(["repo", "set", repo.name, flag]);
+}
+
+async function check(name = repo.name, ...flags) {
+  const { code, stdout, output } = await cluster.orc(["repo", "check", name, "-o", "json", ...flags]);
+  assert.ok(stdout, output);
+  const report = JSON.parse(stdout);
+  assert.equal(code, report.status === "error" ? 1 : 0, output);
+  return report;
+}
+
+/** Exactly these checks must fail or warn. Each pattern describes a message together with its fix. */
+async function finds(error, warning = {}) {
+  const report = await check();
+  for (const [status, expected] of Object.entries({ error, warning })) {
+    const [found, all] = [report.checks.filter((each) => each.status === status), JSON.stringify(report)];
+    assert.deepEqual(new Set(found.map(({ name }) => name)), new Set(Object.keys(expected)), all);
+    for (const [name, pattern] of Object.entries(expected)) {
+      assert.ok(found.some((each) => each.name === name && pattern.test(`${each.message} ${each.fix}`)), `${pattern} in ${all}`);
+    }
+  }
+  return report;
+}
+
+/** A folder for the `PATH` with these scripts, and with links to these programs of the machine. */
+function programs(scripts, links = []) {
+  const folder = temporaryFolder();
+  for (const [name, script] of Object.entries(scripts)) writeFileSync(join(folder, name), `#!/bin/sh\n${script}\n`, { mode: 0o755 });
+  for (const name of links) symlinkSync(`/usr/bin/${name}`, join(folder, name));
+  return folder;
+}
+
+async function startWorker(t, name, flags, env) {
+  const worker = cluster.start(t, ["worker", `--name=${name}`, ...flags], env);
+  await eventually(`${name} is connected`, () => worker.output.includes("Connected to"));
+}
