@@ -1,19 +1,24 @@
-// Runs the files of examples/agents with the real Claude Code in its sandbox, a real Gitea, and three nodes that
-// require tokens. Only the model is a stand-in.
+// Follows docs/agents/issue-to-merge.md with the real Claude Code in its sandbox and a real Gitea. The file with an
+// approval in `orc` runs on three nodes that require tokens. Only the model and the package registry are stand-ins.
 
 import assert from "node:assert/strict";
-import { readFileSync, readdirSync, rmSync } from "node:fs";
+import { readFileSync, readdirSync, rmSync, symlinkSync } from "node:fs";
+import { join, resolve } from "node:path";
 import { after, before, test } from "node:test";
 
+import { startRegistry } from "./changes/registry.js";
 import { claudeEnvironment, startClaudeApi } from "./claude/api.js";
 import { approvalOf, bash, cluster, log, orc, shareCluster, startWorker, usd } from "./claude/harness.js";
-import { eventually, scope } from "./cluster.js";
+import { eventually, scope, startProgram, temporaryFolder } from "./cluster.js";
 import { connect, runOf } from "./gitea/connect.js";
 import { startGitea } from "./gitea/server.js";
+import { freePorts } from "./servers.js";
 
 const WITHIN_MS = 240_000;
 const source = (path) => readFileSync(new URL(`../../${path}`, import.meta.url), "utf8");
 const [ISSUE, REPAIR] = ["issue", "repair"].map((name) => source(`examples/agents/${name}.yaml`));
+const WITH_APPROVAL = source("tests/interop/changes/approval.yaml");
+const PAGE = source("docs/agents/issue-to-merge.md");
 const PROJECT = {
   Makefile: "test:\n\t@sh tests/total.sh\n",
   "tests/total.sh": 'total=$(sh total.sh 2 3); [ "$total" = 5 ] || { echo "expected 5, got $total"; exit 1; }\n',
@@ -28,15 +33,62 @@ const QUESTION = {
 };
 
 const file = scope();
-let gitea, approverToken;
+let gitea, ann, approverToken;
 shareCluster({ size: 3 });
-before(async () => (gitea = await startGitea(file)));
+before(async () => {
+  gitea = await startGitea(file);
+  ann = await gitea.user("ann");
+});
 after(() => file.close());
 
 test("the manual shows the files that these tests run", () => {
-  assert.ok(ISSUE.trimEnd().split("\n").length <= 30);
+  assert.ok(ISSUE.trimEnd().split("\n").length <= 20);
+  assert.equal(source("cli/src/init/issue.yaml"), ISSUE);
   assert.ok(source("README.md").includes(ISSUE));
-  for (const example of [ISSUE, REPAIR]) assert.ok(source("docs/agents/issue-to-merge.md").includes(example));
+  for (const example of [ISSUE, REPAIR]) assert.ok(PAGE.includes(example));
+});
+
+test("the six steps lead to a pull request of a project with a dependency, and a review to a second round", async (t) => {
+  const steps = PAGE.match(/^\d+\. .*/gm);
+  assert.equal(steps.length, 6);
+  const command = (number) => steps[number - 1].match(/: `([^`]+)`$/)[1];
+  const registry = await startRegistry(t, "add", "module.exports = (a, b) => a + b;\n");
+  const repo = await gitea.repository("first", {
+    "package.json": JSON.stringify({ dependencies: { add: "1.0.0" }, scripts: { test: "node test.js" } }),
+    ".npmrc": `registry=http://${registry}/\naudit=false\nupdate-notifier=false\npackage-lock=false\n`,
+    ".gitignore": "node_modules\n",
+    "test.js": 'require("assert").equal(require("./total")(2, 3), 5); console.log("total-is", 5);\n',
+    "total.js": "module.exports = (a, b) => a - b;\n",
+  });
+  const model = await startModel(t, {
+    fix: bash(`echo 'module.exports = require("add");' > total.js && npm install && npm test`),
+    propose: { text: "The total adds its arguments." },
+    revise: bash("echo 1.0.1 > VERSION"),
+    finish: { text: "The version is new." },
+  });
+
+  const shell = await startDev(t, command(1).replace("=KEY", "=not-a-key"), model, registry, repo);
+  const token = await gitea.token("dev", ["write:repository", "write:issue", "read:user"]);
+  assert.ok((await shell(command(3))).includes(command(4)));
+  assert.equal(readFileSync(join(repo.folder, ".orc/issue.yaml"), "utf8"), ISSUE.replace("registry.npmjs.org", `"${registry}"`));
+  await shell(command(4));
+  assert.doesNotMatch(await shell(command(5).replace("URL", repo.url), { ORC_REPO_TOKEN: token }), /no network/);
+  assert.deepEqual(model.paid, []);
+  const labels = (await repo.call("GET", "/labels")).map(({ id }) => id);
+  await repo.call("POST", "/issues", { title: "The total is wrong", body: "2 and 3 give -1.", labels });
+
+  const first = await pullOf(repo);
+  assert.match(model.received.fix, /The total is wrong.*2 and 3 give -1/);
+  assert.match(model.received.propose, /total-is 5/);
+  assert.match(first.body, /Closes #1.*The total adds its arguments/s);
+  await repo.status(first.head.sha, "orc/ci.yaml (pull request)", "success");
+
+  await review(repo, first, "REQUEST_CHANGES", "Raise the version.");
+  const second = await pullOf(repo, ({ head }) => head.sha !== first.head.sha);
+  assert.match(model.received.revise, /Raise the version/);
+  await repo.git("fetch", "origin", second.head.ref);
+  assert.equal(await repo.git("diff", "--name-only", "main", second.head.sha), "VERSION\ntotal.js");
+  assert.deepEqual(model.paid, ["fix", "propose", "revise", "finish"]);
 });
 
 test("an issue becomes the approved commit, although a worker and the leader are lost", async (t) => {
@@ -143,18 +195,68 @@ test("an agent repairs a red build of the default branch", async (t) => {
   const model = await startModel(t, { fix: FIX, propose: { text: "Done." } });
   startAgentWorker(t, model, "fourth");
   startRepoWorker(t);
-  const ci = "name: CI\ntriggers: { push: {} }\nsteps: [{ id: test, run: make test }]\n";
+  const ci = "name: CI\ntriggers: { push: {}, pullRequest: {} }\nsteps: [{ id: test, run: make test }]\n";
   const repo = await connected("red", { ".orc/ci.yaml": ci, ".orc/repair.yaml": REPAIR });
   const { id } = await runOf(cluster, repo, repo.head, { event: "failure" });
 
-  const change = await changeOf(id);
+  const pull = await pullOf(repo);
   assert.match(model.received.fix, /expected 5, got -1/);
-  await asApprover("approve", change.id, `--digest=${change.digest}`);
+  assert.equal(pull.title, "Repair the build");
+  const commit = await approveAndLand(repo, pull);
 
   assert.equal((await cluster.ended(id)).status, "completed");
-  assert.deepEqual(await headOfMain(repo), [change.commit, change.tree]);
-  await repo.status(change.commit, "orc/ci.yaml (push)", "success");
+  await repo.status(commit, "orc/ci.yaml (push)", "success");
 });
+
+/** Runs the command of the first step, and returns a function that runs a line in the user's second terminal. */
+async function startDev(t, command, { api }, registry, repo) {
+  const [[port], programs, machine] = [await freePorts(1), temporaryFolder(), claudeEnvironment(api)];
+  symlinkSync(resolve(process.env.ORC_BIN), join(programs, "orc"));
+  const common = { HOME: machine.HOME, PATH: `${programs}:${machine.PATH}`, ORC_CONTEXT: "none" };
+  const disk = ["low-percent", "low-bytes", "full-percent"].map((name) => `--set=disk.${name}=0`);
+  const flags = [`--allow-private-host=${registry}`, `--port=${port}`, ...disk].join(" ");
+  const env = { ...machine, ...common, ANTHROPIC_API_KEY: "" };
+  // This comes before the SIGKILL of `startProgram`, which would leave the node behind.
+  t.after(() => dev.kill("SIGTERM"));
+  const dev = startProgram(t, "sh", ["-c", `exec env ${command} ${flags}`], { env });
+  const [, ORC_ADDR] = await eventually("the node has started", () => dev.stdout.match(/pid \d+ (\S+)/));
+
+  const settings = {
+    "user.name": "dev",
+    "user.email": "dev@example.test",
+    "push.default": "current",
+    "http.extraHeader": `Authorization: ${gitea.authorization(repo.owner)}`,
+  };
+  const GIT_CONFIG_GLOBAL = join(programs, "gitconfig");
+  for (const setting of Object.entries(settings)) await repo.git("config", `--file=${GIT_CONFIG_GLOBAL}`, ...setting);
+  const terminal = { ...common, ORC_ADDR, GIT_CONFIG_GLOBAL };
+  const shell = async (line, variables = {}) => {
+    const program = startProgram(t, "sh", ["-c", line], { env: { ...terminal, ...variables }, cwd: repo.folder });
+    assert.equal(await program.exited, 0, program.output);
+    return program.output;
+  };
+  await eventually("the worker is connected", async () => /dev-worker/.test(await shell("orc component list")));
+  return shell;
+}
+
+function pullOf(repo, matches = () => true) {
+  return eventually("the agent has proposed a commit", async () => (await repo.call("GET", "/pulls")).find(matches), WITHIN_MS);
+}
+
+async function review(repo, { number, head }, event, body) {
+  await repo.allow(ann, "write");
+  await repo.call("POST", `/pulls/${number}/reviews`, { event, body, commit_id: head.sha }, ann);
+}
+
+/** Returns the new commit of the default branch, which must have the approved tree. */
+async function approveAndLand(repo, pull) {
+  await review(repo, pull, "APPROVED", "Good.");
+  await eventually("the pull request is merged", async () => (await repo.call("GET", `/pulls/${pull.number}`)).merged, WITHIN_MS);
+  const [commit, tree] = await headOfMain(repo);
+  await repo.git("fetch", "origin", `refs/pull/${pull.number}/head`);
+  assert.equal(tree, await repo.git("rev-parse", `${pull.head.sha}^{tree}`));
+  return commit;
+}
 
 /**
  * Starts a model that gives the first of `answers` that the conversation lacks. It has no memory of its own, so a
@@ -198,12 +300,12 @@ function startRepoWorker(t) {
 
 async function connected(name, workflows) {
   const repo = await gitea.repository(name, { ...PROJECT, ...workflows });
-  await connect(cluster, repo, ["--grant-actions=agent,repo.*"]);
+  await connect(cluster, repo, ["--grant-actions=agent,repo.*,repo.land"]);
   return repo;
 }
 
 async function openIssue(name) {
-  const repo = await connected(name, { ".orc/issue.yaml": ISSUE });
+  const repo = await connected(name, { ".orc/issue.yaml": WITH_APPROVAL });
   const label = await repo.call("POST", "/labels", { name: "agent", color: "#3b4cca" });
   const { number } = await repo.call("POST", "/issues", { title: "The total is wrong", body: "2 and 3 give -1." });
   await repo.call("POST", `/issues/${number}/labels`, { labels: [label.id] });
