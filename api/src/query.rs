@@ -126,7 +126,7 @@ pub struct RunCauseQuery {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub branch: Option<String>,
     /// Selects the runs whose trigger is in this comma-separated list. The trigger is `startedBy`, except that a
-    /// repository's runs have `push`, `pull_request`, `cron`, `manual`, `issue` or `failure`.
+    /// repository's runs have `push`, `pull_request`, `cron`, `manual`, `issue`, `failure`, `review` or `comment`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trigger: Option<String>,
 }

@@ -13,6 +13,8 @@ pub const MERGE: &str = "repo.merge";
 pub const LAND: &str = "repo.land";
 /// The action that comments on an issue or a pull request.
 pub const COMMENT: &str = "repo.comment";
+/// The action that posts a review with comments on lines of a pull request.
+pub const REVIEW: &str = "repo.review";
 /// The action that reads an issue with its comments.
 pub const GET_ISSUE: &str = "repo.get_issue";
 

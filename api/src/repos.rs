@@ -231,7 +231,7 @@ pub struct GitView {
     pub repo: String,
     /// The workflow file, such as `.orc/ci.yaml`.
     pub file: String,
-    /// `push`, `pull_request`, `schedule`, `manual`, `issue` or `failure`.
+    /// `push`, `pull_request`, `schedule`, `manual`, `issue`, `failure`, `review` or `comment`.
     pub event: String,
     /// The id of the commit.
     pub sha: String,

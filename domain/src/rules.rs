@@ -75,6 +75,8 @@ pub enum RuleChange {
     AgentWorkersTestCommits,
     /// `repo.merge` and `repo.land` wait for statuses and reviews until their `timeout`, and hold no slot meanwhile.
     MergesWaitWithoutSlot,
+    /// The triggers `review` and `comment` run a file of the default branch on a pull request.
+    PullRequestsGetReviews,
 }
 
 impl RuleChange {
@@ -101,6 +103,7 @@ impl RuleChange {
             | RuleChange::AgentWorkersTestCommits
             | RuleChange::MergesWaitWithoutSlot
             | RuleChange::SkippedBlocksDeployNothing
+            | RuleChange::PullRequestsGetReviews
             | RuleChange::RunsKeepMasks => Rules::V6,
         }
     }

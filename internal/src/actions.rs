@@ -1,7 +1,7 @@
 //! The arguments of the built-in actions. The compiler checks files against this table. Tests compare it with the
 //! types that execute the actions, with the JSON Schema and with the manual.
 
-use orc_api::repo_actions::{COMMENT, GET_ISSUE, LAND, MERGE, PULL_REQUEST};
+use orc_api::repo_actions::{COMMENT, GET_ISSUE, LAND, MERGE, PULL_REQUEST, REVIEW};
 use serde::de::{self, DeserializeOwned, Visitor};
 
 pub const HTTP: &str = "http";
@@ -77,6 +77,11 @@ pub const ALL: &[BuiltIn] = &[
     BuiltIn {
         name: COMMENT,
         arguments: &[("body", Kind::Text), ("issue", Kind::Count), ("pullRequest", Kind::Count)],
+        required_count: 1,
+    },
+    BuiltIn {
+        name: REVIEW,
+        arguments: &[("summary", Kind::Text), ("blocking", Kind::Boolean), ("comments", Kind::Any)],
         required_count: 1,
     },
     BuiltIn { name: GET_ISSUE, arguments: &[("issue", Kind::Count)], required_count: 0 },

@@ -58,6 +58,9 @@ fn group_of(state: &State, git: &GitOrigin) -> Group {
         GitEvent::Issue(number) => (format!("issue-{number}").into(), true),
         // The repair of an older commit can no longer be merged.
         GitEvent::Failure => ("failure".into(), false),
+        GitEvent::Review => ("review".into(), false),
+        // No command replaces another, and one for an older commit delays none for a newer one.
+        GitEvent::Comment => (format!("comment {}", git.sha).into(), true),
         // These runs must not cancel the one whose status the head of the ref needs.
         GitEvent::Manual if state.has(RuleChange::StatusesStandForPushes) => {
             (format!("manual {}", git.reference()).into(), queues)

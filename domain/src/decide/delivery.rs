@@ -187,7 +187,10 @@ fn finish(
     match (head, delivery.reference.as_deref()) {
         (HeadChange::Set { sha, .. }, _) => delivery.sha = Some(sha.clone()),
         (HeadChange::Remove, Some(reference)) if reference.starts_with("refs/pull/") => {
-            let is_of_it = |_: &Run, git: &GitOrigin| git.repo == repo && *git.reference() == *reference;
+            // The run of a command may itself have merged the pull request.
+            let is_of_it = |_: &Run, git: &GitOrigin| {
+                git.repo == repo && *git.reference() == *reference && git.event != GitEvent::Comment
+            };
             events = cancel_runs(state, is_of_it, "the pull request was closed");
         }
         (HeadChange::Remove, Some(reference)) if state.has(RuleChange::DeletedRefsCancelRuns) => {

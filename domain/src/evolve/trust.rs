@@ -5,7 +5,10 @@ use alloc::format;
 use super::scheduling::refuse;
 use crate::{
     FORKS_LABEL, Failure, GitOrigin, Labels, NOT_GRANTED, Placement, Rights, State, TaskId,
-    model::{component::AGENT_COMMITS_LABEL, job::CHECKOUT_LABEL},
+    model::{
+        component::{AGENT_COMMITS_LABEL, REVIEW_LABEL},
+        job::CHECKOUT_LABEL,
+    },
 };
 
 /// Call this whenever a task has received scheduling settings from its step.
@@ -16,7 +19,7 @@ pub(super) fn confine(state: &mut State, id: &TaskId) {
     };
     let Some(task) = state.tasks.get(id) else { return };
     let has_own_keys = run.origin.repository_file().is_some() && task.is_paced();
-    let demanded = match demanded_labels(state, &git, &task.labels) {
+    let demanded = match demanded_labels(state, &git, &task.action, &task.labels) {
         Ok(labels) => labels,
         Err(failure) => return refuse(state, id, failure),
     };
@@ -33,12 +36,14 @@ pub(super) fn confine(state: &mut State, id: &TaskId) {
     });
 }
 
-fn demanded_labels(state: &State, git: &GitOrigin, own: &Labels) -> Result<Labels, Failure> {
+fn demanded_labels(state: &State, git: &GitOrigin, action: &str, own: &Labels) -> Result<Labels, Failure> {
     let mut labels = Rights::of(git, state.repositories.get(&git.repo)).grants()?.workers.clone();
-    if git.is_fork() {
+    // The other actions of a review execute nothing of its commit.
+    if git.is_fork() && (!git.event.is_review() || matches!(action, "run" | "agent")) {
         let consent = if git.tests_agent_commit { AGENT_COMMITS_LABEL } else { FORKS_LABEL };
         // An older worker could have the first label, but would not confine the script.
         labels.extend([(consent, "true"), CHECKOUT_LABEL].map(|(name, value)| (name.into(), value.into())));
+        labels.extend(git.event.is_review().then(|| (REVIEW_LABEL.0.into(), REVIEW_LABEL.1.into())));
     }
     let conflict = labels.iter().find(|(name, value)| own.get(*name).is_some_and(|own| own != *value));
     let Some((name, value)) = conflict else { return Ok(labels) };

@@ -17,6 +17,7 @@ pub(crate) const DISK_LABEL: &str = "orc.disk";
 pub(crate) const ANY_DISK: &str = "*";
 pub(crate) const CONTAINER_LABEL: &str = "orc.container";
 pub(crate) const SANDBOX_LABEL: &str = "orc.sandbox";
+pub(crate) const CONTAINER_SANDBOX_LABEL: &str = "orc.container.sandbox";
 /// `false` on a worker that runs agents only in containers or sandboxes.
 pub(crate) const HOST_AGENTS_LABEL: &str = "orc.host.agents";
 /// `false` on a worker that runs scripts only in containers or sandboxes.
@@ -29,6 +30,8 @@ pub(crate) const WORKFLOWS_LABEL: &str = "orc.workflows";
 pub const FORKS_LABEL: &str = "orc.forks";
 /// Replaces [`FORKS_LABEL`] for the tests of an agent's commit. A worker that runs agents already executes such code.
 pub(crate) const AGENT_COMMITS_LABEL: &str = "orc.agent.commits";
+/// The worker fetches the merge base of a review, and confines its agent.
+pub(crate) const REVIEW_LABEL: (&str, &str) = ("orc.review", "1");
 const PROVIDER_PREFIX: &str = "orc.provider.";
 /// The value of a provider label if the worker did not find the program. A step may still install it.
 const FALLBACK: &str = "fallback";

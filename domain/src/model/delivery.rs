@@ -152,15 +152,15 @@ impl Intake {
     }
 }
 
-/// The last known commit of a branch, tag or open pull request. Issues and failures that have started a run have
-/// a head, too.
+/// The last known commit of a branch, tag or open pull request. Issues, failures and commands that have started a run
+/// have a head, too.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Head {
     pub sha: Text,
     /// False for a commit of the baseline, whose delivery may still arrive.
     pub is_handled: bool,
     /// The branch that a pull request targets. Its triggers and changed files depend on it. For an issue, the
-    /// host's id of the last event that added a label and was handled.
+    /// host's id of the last event that added a label and was handled. For commands, the id and time of the last one.
     pub base: Option<Text>,
     /// Only branches and pull requests have them.
     pub checks: Checks,
@@ -212,7 +212,14 @@ impl PendingDelivery {
     pub fn covers_all_files(&self) -> bool {
         self.file.is_none()
             && !self.is_pinned
-            && !matches!(self.change, RefChange::Due { .. } | RefChange::Issue(_) | RefChange::Failed(_))
+            && !matches!(
+                self.change,
+                RefChange::Due { .. }
+                    | RefChange::Issue(_)
+                    | RefChange::Failed(_)
+                    | RefChange::Unreviewed(_)
+                    | RefChange::Commented(_)
+            )
     }
 
     pub fn new(delivery: Delivery, change: RefChange) -> PendingDelivery {
@@ -260,6 +267,10 @@ pub enum RefChange {
         run: RunId,
         base: Option<Text>,
     },
+    /// The delivery's commit of the pull request with this number needs its reviews.
+    Unreviewed(u64),
+    /// The pull request with this number may have a new command.
+    Commented(u64),
 }
 
 impl RefChange {

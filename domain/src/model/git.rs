@@ -33,7 +33,8 @@ pub struct GitOrigin {
     pub target: Option<Text>,
     /// The commit is the merge that the host's queue has prepared for the pull request.
     pub is_of_merge_queue: bool,
-    /// The run tests an agent's commit with a file of the target branch, and all its scripts need a sandbox.
+    /// The run tests an agent's commit, or reviews a commit of the repository itself. Its file comes from another
+    /// branch, and all its scripts need a sandbox.
     pub tests_agent_commit: bool,
 }
 
@@ -59,6 +60,11 @@ impl GitOrigin {
 
     pub fn is_fork(&self) -> bool {
         self.trust == Trust::Fork
+    }
+
+    /// The value of `git.fork`. The run of a review has the trust of a fork for every pull request.
+    pub fn is_shown_as_fork(&self) -> bool {
+        self.is_fork() && !(self.event.is_review() && self.tests_agent_commit)
     }
 
     /// After a removal, the name of the commit's repository may belong to another one.
@@ -99,6 +105,10 @@ pub enum GitEvent {
     Issue(u64),
     /// Another file has failed on the default branch.
     Failure,
+    /// A pull request has a new commit, which a file of the default branch reviews.
+    Review,
+    /// A writer's comment on a pull request has the command of a file of the default branch.
+    Comment,
 }
 
 impl GitEvent {
@@ -111,7 +121,14 @@ impl GitEvent {
             GitEvent::Manual => "manual",
             GitEvent::Issue(_) => "issue",
             GitEvent::Failure => "failure",
+            GitEvent::Review => "review",
+            GitEvent::Comment => "comment",
         }
+    }
+
+    /// Whether a file of the default branch runs on the head of a pull request. See decision 103.
+    pub fn is_review(self) -> bool {
+        matches!(self, GitEvent::Review | GitEvent::Comment)
     }
 
     /// Whether the run has the event and the inputs that its commit gives it.

@@ -1,10 +1,12 @@
-//! What the file of a commit may use: the grants of its repository, or nothing in a fork. See decision 066.
+//! What the file of a commit may use: the grants of its repository, or nothing in a fork. A review has only some
+//! actions. See decisions 066 and 103.
 
 use alloc::format;
 
 use crate::{
-    Failure, GitOrigin, Grants, Permissions, Repository, StepDef, StepKind, Text, Transaction,
-    model::component::needs_host, pattern::covers,
+    Failure, GitEvent, GitOrigin, Grants, Permissions, Repository, StepDef, StepKind, Text, Transaction,
+    model::component::{CONTAINER_SANDBOX_LABEL, SANDBOX_LABEL, needs_host},
+    pattern::covers,
 };
 
 /// The code of a step that the table of trust refuses.
@@ -69,6 +71,9 @@ impl<'a> Rights<'a> {
     }
 
     fn check_action(self, action: &str, step: &StepDef) -> Result<(), Failure> {
+        if self.git.event.is_review() {
+            return self.check_action_of_review(action, step);
+        }
         match (action, self.git.is_fork()) {
             ("run", true) if needs_host(action, &step.labels) => Err(Failure::new(
                 NOT_GRANTED,
@@ -79,11 +84,31 @@ impl<'a> Rights<'a> {
         }
     }
 
+    fn check_action_of_review(self, action: &str, step: &StepDef) -> Result<(), Failure> {
+        let has_sandbox =
+            [SANDBOX_LABEL, CONTAINER_SANDBOX_LABEL].iter().any(|name| step.labels.contains_key(*name));
+        let what = format!("use the action `{action}`");
+        match action {
+            "run" | "agent" if !has_sandbox => self.require(false, &format!("{what} without a sandbox"), ""),
+            "run" | "echo" | "sleep" => Ok(()),
+            "repo.land" => self.check_named_action(action),
+            "agent" | "repo.review" | "repo.comment" => {
+                let is_granted = self.grants()?.actions.iter().any(|pattern| covers(pattern, action));
+                self.require_grant(is_granted, &what, "actions PATTERN")
+            }
+            _ => self.require(false, &what, ""),
+        }
+    }
+
     /// Checks an action that no pattern grants, because it allows more than the patterns' authors could know.
     pub fn check_named_action(self, action: &str) -> Result<(), Failure> {
         let is_granted = self.grants()?.actions.iter().any(|granted| **granted == *action);
         let what = format!("use the action `{action}`, which no wildcard grants");
-        self.require(is_granted, &what, &format!("actions 'agent,{action}'"))
+        let flag = format!("actions 'agent,{action}'");
+        match self.git.event {
+            GitEvent::Comment => self.require_grant(is_granted, &what, &flag),
+            _ => self.require(is_granted, &what, &flag),
+        }
     }
 
     /// Checks a state key, or a pattern of keys.
@@ -110,14 +135,25 @@ impl<'a> Rights<'a> {
     }
 
     fn require(self, is_granted: bool, what: &str, flag: &str) -> Result<(), Failure> {
-        let repo = &self.git.repo;
-        let message = match (self.git.is_fork(), is_granted) {
-            (false, true) => return Ok(()),
-            (false, false) => {
-                format!("{repo} may not {what}: allow it with `orc repo set {repo} --grant-{flag}`")
-            }
-            (true, _) => format!("a fork may not {what}: skip the step with `if: \"!git.fork\"`"),
+        let message = if self.git.event.is_review() {
+            let trigger = self.git.event.name();
+            format!(
+                "a run of the trigger `{trigger}` may not {what}, because it works on a commit that is not merged"
+            )
+        } else if self.git.is_fork() {
+            format!("a fork may not {what}: skip the step with `if: \"!git.fork\"`")
+        } else {
+            return self.require_grant(is_granted, what, flag);
         };
+        Err(Failure::new(NOT_GRANTED, message))
+    }
+
+    fn require_grant(self, is_granted: bool, what: &str, flag: &str) -> Result<(), Failure> {
+        if is_granted {
+            return Ok(());
+        }
+        let repo = &self.git.repo;
+        let message = format!("{repo} may not {what}: allow it with `orc repo set {repo} --grant-{flag}`");
         Err(Failure::new(NOT_GRANTED, message))
     }
 }

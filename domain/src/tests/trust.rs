@@ -227,6 +227,52 @@ fn a_worker_of_agents_tests_their_commits_but_not_those_of_forks() {
 }
 
 #[test]
+fn a_review_has_only_sandboxes_and_the_actions_for_its_pull_request() {
+    let (review, comment, sandbox) = (GitEvent::Review, GitEvent::Comment, "orc.sandbox");
+    for (event, granted, action, label, is_allowed) in [
+        (review, "agent", "agent", sandbox, true),
+        (review, "agent", "agent", "pool", false),
+        (review, "http", "agent", sandbox, false),
+        (review, "http", "run", "orc.container.sandbox", true),
+        (review, "**", "run", "orc.container", false),
+        (review, "repo.*", "repo.review", "pool", true),
+        (comment, "repo.*", "repo.comment", "pool", true),
+        (comment, "**", "http", "pool", false),
+        (comment, "**", "repo.get_issue", "pool", false),
+        (comment, "**", "repo.merge", "pool", false),
+        (comment, "**", "repo.land", "pool", false),
+        (comment, "repo.land", "repo.land", "pool", true),
+        (review, "repo.land", "repo.land", "pool", false),
+    ] {
+        let state = vec!["**".into()];
+        let cluster = connected(Grants { actions: vec![granted.into()], state, ..Grants::default() });
+        let repository = cluster.state.repositories.get(&REPO.into());
+        let git = GitOrigin { repo_id: repository.unwrap().id, event, ..GitOrigin::default() };
+        let work = StepDef { labels: labels(&[(label, "true")]), ..step("work", &[], does(action)) };
+        let rights = Rights::of(&git, repository);
+        assert_eq!(
+            rights.check_step(&work, None).is_ok(),
+            is_allowed,
+            "{event:?} {granted} {action} {label}"
+        );
+        assert!(rights.check_state("key").is_err());
+    }
+}
+
+#[test]
+fn only_the_scripts_of_a_review_need_a_worker_that_confines_them() {
+    for (action, is_confined) in [("run", true), ("repo.review", false)] {
+        let mut cluster = connected(Grants { actions: vec!["repo.*".into()], ..Grants::default() });
+        let work = StepDef { labels: labels(&[("orc.sandbox", "true")]), ..step("work", &[], does(action)) };
+        let mut create = commit(&cluster, 1, Trust::Fork, work);
+        Arc::make_mut(create.origin.git.as_mut().unwrap()).event = GitEvent::Review;
+        cluster.ok(Command::CreateRun(create.into()));
+        let demanded = &cluster.state.tasks.get(&step_task(1, 0)).unwrap().labels;
+        assert_eq!(["orc.review", FORKS_LABEL].map(|name| demanded.contains_key(name)), [is_confined; 2]);
+    }
+}
+
+#[test]
 fn a_merge_waits_without_a_slot_until_its_timeout() {
     let (mut cluster, id) = (Cluster::new(), step_task(1, 0));
     cluster.ok(put(Grants { actions: vec!["repo.*".into()], ..Grants::default() }, Expect::Absent));

@@ -23,7 +23,7 @@ const CLOCK_SKEW_MS: u64 = 2_000;
 /// The values of the filter `startedBy`.
 const STARTERS: [&str; 7] = ["api", "cli", "cron", "webhook", "workflow", "event", "after"];
 /// The further values of the filter `trigger`.
-const GIT_TRIGGERS: [&str; 5] = ["push", "pull_request", "manual", "issue", "failure"];
+const GIT_TRIGGERS: [&str; 7] = ["push", "pull_request", "manual", "issue", "failure", "review", "comment"];
 /// The sort orders, with the letter that represents each in a cursor.
 const SORTS: [(&str, char, Order); 4] = [
     ("-createdAt", 'n', Order::Newest),

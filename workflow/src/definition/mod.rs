@@ -265,6 +265,7 @@ impl<'c> Compiler<'c> {
             expansion: uses::Expansion::default(),
             growth: growth::Growth::default(),
             is_strict: false,
+            forces_sandbox: false,
         }
     }
 }

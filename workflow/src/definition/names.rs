@@ -8,8 +8,8 @@ use std::{
 };
 
 use crate::expression::{
-    TRIGGER_FIELDS, github, uses_status_function,
-    vocabulary::{STEP, names_of},
+    github, uses_status_function,
+    vocabulary::{STEP, TRIGGER, names_of},
 };
 use orc_domain::{StepKind, Text, WorkspaceUse};
 
@@ -367,8 +367,8 @@ impl NameScope<'_> {
                     check_env(reader, node, name);
                     self.check_exported(&mut reader.report, node, name);
                 }
-                ("trigger", Some(field)) if !TRIGGER_FIELDS.contains(&field.as_str()) => {
-                    let suggestion = did_you_mean(field, TRIGGER_FIELDS);
+                ("trigger", Some(field)) if !names_of(&TRIGGER).contains(&field.as_str()) => {
+                    let suggestion = did_you_mean(field, names_of(&TRIGGER));
                     let message = format!("no `trigger` has `{field}`{suggestion}");
                     reader.report.at_unless_stored(node, code::UNKNOWN_NAME, message);
                 }

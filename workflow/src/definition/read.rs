@@ -99,6 +99,8 @@ pub(super) struct Reader<'c> {
     pub(super) growth: Growth,
     /// Whether the document has `strict: true`.
     pub(super) is_strict: bool,
+    /// Whether the document has the trigger `review` or `comment`.
+    pub(super) forces_sandbox: bool,
 }
 
 impl Reader<'_> {

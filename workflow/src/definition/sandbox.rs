@@ -26,6 +26,10 @@ pub(super) enum Sandbox {
 pub(super) fn read(reader: &mut Reader<'_>, node: &Node) -> Sandbox {
     reader.uses_pipeline_forms = true;
     match node.value {
+        Value::Bool(false) if reader.forces_sandbox => {
+            let message = "a file with `review` or `comment` always has a sandbox: list the servers that it needs in `hosts`";
+            reader.report.at(node, code::CONFLICT, message);
+        }
         Value::Bool(false) => return Sandbox::Off,
         Value::Bool(true) => {}
         Value::Map(_) => {

@@ -43,6 +43,9 @@ pub struct Triggers {
     pub takes_confidential_issues: bool,
     /// The workflow file whose failure on the default branch starts this one.
     pub failed_file: Option<String>,
+    pub review: Option<ChangeTrigger>,
+    /// The words that start the file from a comment on a pull request.
+    pub command: Option<String>,
 }
 
 impl Triggers {
@@ -145,7 +148,18 @@ pub(super) fn read(reader: &mut Reader<'_>, root: &Node, inputs: &InputSchema, o
     if !reader.fields(
         node,
         "`triggers`",
-        &["cron", "webhook", "event", "workflow", "push", "pullRequest", "issue", "failure"],
+        &[
+            "cron",
+            "webhook",
+            "event",
+            "workflow",
+            "push",
+            "pullRequest",
+            "issue",
+            "failure",
+            "review",
+            "comment",
+        ],
         &[],
     ) {
         reader.report.hint("write `triggers: { push: {}, pullRequest: {} }`, or `triggers: {}` for none");
@@ -163,7 +177,10 @@ pub(super) fn read(reader: &mut Reader<'_>, root: &Node, inputs: &InputSchema, o
     for (place, item) in items(reader, node, "workflow").iter().enumerate() {
         triggers.ends.extend(end(reader, item, place, own));
     }
-    let follows_host = triggers.issue_label.is_some() || triggers.failed_file.is_some();
+    let follows_host = triggers.issue_label.is_some()
+        || triggers.failed_file.is_some()
+        || triggers.review.is_some()
+        || triggers.command.is_some();
     if (triggers.follow_events() || follows_host) && inputs.resolve(&JsonValue::Null).is_err() {
         let message =
             "an event gives no inputs, and this workflow has some that are required: give them defaults";

@@ -8,8 +8,9 @@ use super::{
     vocabulary::{TRIGGER, names_of},
 };
 
-/// All possible fields of `trigger`. The fields that are actually present depend on how the run was started.
-pub const TRIGGER_FIELDS: [&str; 25] = names_of(&TRIGGER);
+/// The possible fields of `trigger`, except `comment`: the length is part of this public type. The fields that are
+/// actually present depend on how the run was started.
+pub const TRIGGER_FIELDS: [&str; 25] = *names_of(&TRIGGER).first_chunk().expect("no field is ever removed");
 
 /// The value of `trigger` for a run that was started manually.
 pub(super) fn manual_trigger() -> Value {
@@ -20,5 +21,5 @@ pub(super) fn manual_trigger() -> Value {
 /// with a webhook has no `trigger.body` when it is started manually.
 pub(super) fn is_absent_trigger(path: &Path, gap: &MissingSegment<'_>) -> bool {
     let is_absent = gap.index == 1 || (gap.index == 2 && gap.parent.is_null());
-    path.root() == "trigger" && is_absent && TRIGGER_FIELDS.contains(&path.names[1].as_str())
+    path.root() == "trigger" && is_absent && names_of(&TRIGGER).contains(&path.names[1].as_str())
 }

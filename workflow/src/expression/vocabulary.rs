@@ -72,7 +72,10 @@ const RUN: [Field; 10] = [
 
 pub(crate) const GIT: [Field; 13] = [
     ("repo", Scalar),
-    ("event", OneOf(&["push", "pull_request", "schedule", "manual", "issue", "failure"])),
+    (
+        "event",
+        OneOf(&["push", "pull_request", "schedule", "manual", "issue", "failure", "review", "comment"]),
+    ),
     ("sha", Scalar),
     ("branch", GitRef),
     ("tag", GitRef),
@@ -117,7 +120,7 @@ const FAILURE: Shape = Fields(&[
     ("tests", Free),
 ]);
 
-pub(super) const TRIGGER: [Field; 25] = [
+pub(crate) const TRIGGER: [Field; 26] = [
     ("type", OneOf(&["manual", "cron", "webhook", "event", "git", "workflow"])),
     ("hook", Scalar),
     // For hooks and commits, this is a text.
@@ -144,6 +147,7 @@ pub(super) const TRIGGER: [Field; 25] = [
     ("clone", Free),
     ("issue", ISSUE),
     ("failure", FAILURE),
+    ("comment", Fields(&[("id", Scalar), ("author", Scalar), ("body", Scalar)])),
 ];
 
 pub(crate) const REPEAT: [Field; 2] = [("index", Scalar), ("previous", Free)];

@@ -56,6 +56,8 @@ impl Turn<'_> {
             }
             (RefChange::Issue(number), _) => self.resolve_issue(*number).await,
             (RefChange::Failed(run), _) => self.resolve_failure(*run).await,
+            (RefChange::Unreviewed(number), _) => self.resolve_review(pending, *number).await,
+            (RefChange::Commented(number), _) => self.resolve_comment(pending, *number).await,
             (_, Some(number)) => self.resolve_pull_request(pending, number, head).await,
             (RefChange::Due { schedule, occurrence, .. }, None) => {
                 self.resolve_occurrence(pending, schedule, *occurrence).await

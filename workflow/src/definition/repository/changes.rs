@@ -15,7 +15,7 @@ use crate::definition::{
 const PATTERNS_MAX: usize = 100;
 const PATTERN_BYTES_MAX: usize = 256;
 
-/// The filters of `push` or `pullRequest`.
+/// The filters of `push`, `pullRequest` or `review`.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct ChangeTrigger {
     branches: Option<Patterns>,
@@ -42,6 +42,14 @@ impl Triggers {
             .as_ref()
             .map_or(takes_all, |patterns| patterns.select_any(name.as_slice()))
             .then_some(trigger)
+    }
+
+    /// The trigger `review`, if it accepts this target branch. Its `paths` are still to be checked.
+    pub fn of_review(&self, base: &str) -> Option<&ChangeTrigger> {
+        let names = [base.to_owned()];
+        self.review
+            .as_ref()
+            .filter(|trigger| trigger.branches.as_ref().is_none_or(|all| all.select_any(&names)))
     }
 }
 
@@ -121,6 +129,7 @@ pub(in crate::definition) fn read(reader: &mut Reader<'_>, root: &Node, triggers
             "`file` must be a path such as .orc/ci.yaml",
         );
     }
+    super::reviews::read(reader, root, node, triggers);
     for kind in ["webhook", "event", "workflow"] {
         if let Some(other) = node.get(kind) {
             reader.report.at(
@@ -136,7 +145,12 @@ pub(in crate::definition) fn read(reader: &mut Reader<'_>, root: &Node, triggers
 }
 
 /// Reads the first of the `known` fields of a trigger, which is a name.
-fn read_name(reader: &mut Reader<'_>, triggers: &Node, kind: &str, known: &[&str]) -> Option<String> {
+pub(super) fn read_name(
+    reader: &mut Reader<'_>,
+    triggers: &Node,
+    kind: &str,
+    known: &[&str],
+) -> Option<String> {
     let (node, what, field) = (triggers.get(kind)?, format!("`{kind}`"), known[0]);
     if !reader.fields(node, &what, known, &[]) {
         return None;
@@ -149,7 +163,12 @@ fn read_name(reader: &mut Reader<'_>, triggers: &Node, kind: &str, known: &[&str
     Some(name.to_owned())
 }
 
-fn read_one(reader: &mut Reader<'_>, triggers: &Node, kind: &str, known: &[&str]) -> Option<ChangeTrigger> {
+pub(super) fn read_one(
+    reader: &mut Reader<'_>,
+    triggers: &Node,
+    kind: &str,
+    known: &[&str],
+) -> Option<ChangeTrigger> {
     let node = triggers.get(kind).filter(|node| node.value != Value::Bool(false))?;
     if !matches!(node.value, Value::Null | Value::Bool(true)) {
         reader.fields(node, &format!("`{kind}`"), known, &[]);

@@ -16,7 +16,7 @@ const TEXT_MAX: usize = 1_000;
 #[serde(default)]
 pub struct Git {
     pub repo: String,
-    /// `push`, `pull_request`, `schedule`, `manual`, `issue` or `failure`.
+    /// `push`, `pull_request`, `schedule`, `manual`, `issue`, `failure`, `review` or `comment`.
     pub event: String,
     pub sha: String,
     /// `None` for tags and pull requests.

@@ -3,6 +3,7 @@
 
 mod changes;
 mod git;
+mod reviews;
 
 use std::{collections::BTreeMap, path::Path, time::Duration};
 
@@ -155,6 +156,10 @@ pub(super) fn normalize(root: &mut Node) {
     let kinds = ["push", "pullRequest", "issue", "failure"];
     if root.get("triggers").is_some_and(|all| kinds.iter().any(|kind| all.get(kind).is_some())) {
         mark(root);
+    }
+    if root.get("triggers").is_some_and(|all| reviews::KINDS.iter().any(|kind| all.get(kind).is_some())) {
+        mark(root);
+        bundle::field(root, "sandbox", Value::Bool(true));
     }
     if root.get("checkout").is_none() {
         return;

@@ -172,6 +172,28 @@ fn an_issue_needs_a_label_and_a_failure_a_workflow_file() {
 }
 
 #[test]
+fn a_review_has_a_sandbox_no_secret_and_no_other_trigger() {
+    let top = "triggers: { review: { branches: [main] }, comment: { command: /orc review } }";
+    let Compiled { triggers, definition, .. } = file(top, "run: x").unwrap();
+    assert!(definition.steps[0].labels.contains_key("orc.sandbox"));
+    assert_eq!(["main", "next"].map(|base| triggers.of_review(base).is_some()), [true, false]);
+    assert_eq!(triggers.arguments_in(" /orc  review the tests\r"), Some(vec!["the", "tests"]));
+    for line in ["/orc", "/orc reviews", "> /orc review", ""] {
+        assert_eq!(triggers.arguments_in(line), None, "{line}");
+    }
+    for (trigger, step, expected) in [
+        ("review: {}", "run: x, sandbox: false", "always has a sandbox"),
+        ("review: {}", "run: x, env: { A: '${{ secrets.A }}' }", "gets no secrets"),
+        ("review: {}, pullRequest: {}", "run: x", "no other trigger"),
+        ("comment: {}", "run: x", "needs `command`"),
+        ("comment: { command: review }", "run: x", "like /review"),
+    ] {
+        let error = file(&format!("triggers: {{ {trigger} }}"), step).map(drop).unwrap_err();
+        assert!(error.contains(expected), "{error}");
+    }
+}
+
+#[test]
 fn a_comparison_with_an_unknown_event_gets_a_warning() {
     for (condition, count) in [
         ("git.event == 'pullRequest'", 1),

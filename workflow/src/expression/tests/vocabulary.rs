@@ -69,7 +69,8 @@ fn the_closed_sets_are_those_of_the_rules() {
         S::Cancelled,
         S::TimedOut,
     ];
-    let events = [G::Push, G::PullRequest, G::Schedule, G::Manual, G::Issue(1), G::Failure];
+    let events =
+        [G::Push, G::PullRequest, G::Schedule, G::Manual, G::Issue(1), G::Failure, G::Review, G::Comment];
     for (path, mut values) in [
         ("run.status", of_runs.map(R::name).to_vec()),
         ("run.conclusion", conclusions.to_vec()),
