@@ -74,6 +74,7 @@ pub enum RuleChange {
     /// A worker that runs agents also takes the sandboxed tests of their commits.
     AgentWorkersTestCommits,
     /// `repo.merge` and `repo.land` wait for statuses and reviews until their `timeout`, and hold no slot meanwhile.
+    /// The leader can end such a pause early.
     MergesWaitWithoutSlot,
     /// The triggers `review` and `comment` run a file of the default branch on a pull request.
     PullRequestsGetReviews,

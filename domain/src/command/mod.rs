@@ -628,7 +628,8 @@ impl DeliveryCommand {
                     IntakeCommand::Mark { .. }
                     | IntakeCommand::ReportLineage { .. }
                     | IntakeCommand::LeaveQueue { .. }
-                    | IntakeCommand::EndStatusCheck,
+                    | IntakeCommand::EndStatusCheck
+                    | IntakeCommand::WakeMerges { .. },
                 ..
             } => unaudited().since(Rules::V6, "this call"),
             DeliveryCommand::Intake { .. }

@@ -9,7 +9,7 @@ use crate::{
     Occurrence, PendingDelivery, RefChange, Rejection, Repository, RepositoryRejection, RuleChange, Run,
     RunStatus, State, Step, StepStatus, Text, USER_LABEL,
     command::description::shortened,
-    decide::{Decided, lineage, run, signal, workflow},
+    decide::{Decided, job, lineage, run, signal, workflow},
 };
 
 pub(super) fn decide(state: &State, command: &DeliveryCommand, user: Option<&Text>) -> Decided {
@@ -69,6 +69,7 @@ pub(super) fn decide(state: &State, command: &DeliveryCommand, user: Option<&Tex
             Ok(Vec::from_iter(blocker.map(|run| event(DeliveryEvent::QueueLeft { repo, run: run.id }))))
         }
         IntakeCommand::EndStatusCheck => Ok(vec![event(DeliveryEvent::StatusCheckEnded { repo })]),
+        IntakeCommand::WakeMerges { tasks } => Ok(job::wake_merges(state, tasks)),
     }
 }
 

@@ -409,6 +409,10 @@ pub enum IntakeCommand {
     },
     /// Clears [`Intake::may_have_lost_runs`].
     EndStatusCheck,
+    /// Ends the pause of each of these tasks that [awaits its host](crate::Task::awaits_host).
+    WakeMerges {
+        tasks: Vec<crate::TaskId>,
+    },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -34,6 +34,8 @@ pub(crate) const WORKER_UNFIT: &str = "WORKER_UNFIT";
 pub(crate) const DISK_FULL: &str = "DISK_FULL";
 /// The attempt has stored its work, and waits for an overloaded model.
 pub(crate) const MODEL_BUSY: &str = "MODEL_BUSY";
+/// The actions that wait for their host without a slot.
+pub(crate) const MERGE_ACTIONS: [&str; 2] = ["repo.merge", "repo.land"];
 /// An attempt with effects outside its workspace was interrupted.
 pub(crate) const OUTCOME_UNKNOWN: &str = "OUTCOME_UNKNOWN";
 
@@ -202,6 +204,13 @@ impl Task {
 
     pub fn awaits_rebuild(&self) -> bool {
         self.job.as_ref().is_some_and(|job| job.turn == JobTurn::Waits)
+    }
+
+    /// Whether a merge pauses between two reads of its host. The pause after a failed attempt is another one.
+    pub fn awaits_host(&self) -> bool {
+        self.status == crate::TaskStatus::Retrying
+            && MERGE_ACTIONS.contains(&&*self.action)
+            && self.history.last().is_none_or(|attempt| attempt.ended_at < self.queued_at)
     }
 
     /// Whether the task stays out of its queue.

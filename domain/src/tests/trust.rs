@@ -272,9 +272,8 @@ fn only_the_scripts_of_a_review_need_a_worker_that_confines_them() {
     }
 }
 
-#[test]
-fn a_merge_waits_without_a_slot_until_its_timeout() {
-    let (mut cluster, id) = (Cluster::new(), step_task(1, 0));
+fn with_merge(retry_limit: u32) -> Cluster {
+    let mut cluster = Cluster::new();
     cluster.ok(put(Grants { actions: vec!["repo.*".into()], ..Grants::default() }, Expect::Absent));
     let Command::RegisterComponent(mut info) = registration(ANN, 1) else { unreachable!("it registers") };
     info.capabilities.push("repo.merge".into());
@@ -282,9 +281,37 @@ fn a_merge_waits_without_a_slot_until_its_timeout() {
     cluster.ok(Command::RegisterComponent(info));
     cluster.ok(Command::ConnectComponent { component, session, node: NodeId(1), held: vec![] });
     let mut work = StepDef { timeout: Duration::from_secs(200), ..step("merge", &[], does("repo.merge")) };
-    work.retry.limit = 1;
+    work.retry.limit = retry_limit;
     start(&mut cluster, 1, Trust::Trusted, work);
+    cluster
+}
 
+#[test]
+fn only_the_wait_for_the_host_ends_early() {
+    for (code, is_woken) in [("MERGE_REFUSED", true), ("HOST_UNAVAILABLE", false)] {
+        let (mut cluster, id) = (with_merge(3), step_task(1, 0));
+        let (token, failure) = (cluster.token(id), Failure::new(code, "not now"));
+        let retry_after = Some(Duration::from_secs(30));
+        cluster.ok(Command::FailTask { task: id, token, failure, retryable: true, retry_after });
+        let (repo, repo_id) =
+            cluster.state.repositories.iter().map(|(name, row)| (name.clone(), row.id)).next().unwrap();
+        // The second command meets a running attempt.
+        for _ in 0..2 {
+            let command = crate::IntakeCommand::WakeMerges { tasks: vec![id, id, step_task(2, 0)] };
+            cluster.ok(Command::from(crate::DeliveryCommand::Intake {
+                repo: repo.clone(),
+                repo_id,
+                command,
+            }));
+            let task = cluster.state.tasks.get(&id).unwrap();
+            assert_eq!((task.assignment.is_some(), task.attempts), (is_woken, 1), "{code}");
+        }
+    }
+}
+
+#[test]
+fn a_merge_waits_without_a_slot_until_its_timeout() {
+    let (mut cluster, id) = (with_merge(1), step_task(1, 0));
     let (began, mut pause_count) = (cluster.clock, 0);
     loop {
         let (token, failure) = (cluster.token(id), Failure::new("MERGE_REFUSED", "a status is pending"));

@@ -2,13 +2,13 @@
 
 pub(crate) mod slots;
 
-use alloc::{format, vec, vec::Vec};
+use alloc::{collections::BTreeSet, format, vec, vec::Vec};
 use core::time::Duration;
 
 use crate::{
-    Event, Failure, JobEvent, Json, RuleChange, State, StepOutcome, Task, WORKSPACE_LOST,
+    Event, Failure, JobEvent, Json, RuleChange, State, StepOutcome, Task, TaskId, WORKSPACE_LOST,
     decide::task,
-    model::job::{DISK_FULL, MODEL_BUSY, OUTCOME_UNKNOWN, WORKER_UNFIT},
+    model::job::{DISK_FULL, MERGE_ACTIONS, MODEL_BUSY, OUTCOME_UNKNOWN, WORKER_UNFIT},
     shorten_printed,
 };
 
@@ -21,8 +21,7 @@ const FAULT_PAUSE: Duration = Duration::from_secs(1);
 /// The pause for a busy model doubles from the first of these to the second.
 const MODEL_PAUSES: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(300));
 const MODEL_RETRY_AFTER_MAX: Duration = Duration::from_hours(1);
-/// The actions that merge, and their error code while the host does not allow that.
-const MERGE_ACTIONS: [&str; 2] = ["repo.merge", "repo.land"];
+/// The error code of a merge that the host does not allow yet.
 const MERGE_REFUSED: &str = "MERGE_REFUSED";
 /// The pause of a merge is a fifth of the time that it has waited, within these bounds.
 const MERGE_PAUSES: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));
@@ -122,6 +121,12 @@ pub(super) fn await_merge(state: &State, task: &Task, failed: &task::Failed<'_>)
         let (reason, retry_at) = (failed.failure.message.clone(), state.meta.now + pause);
         JobEvent::AttemptWithdrawn { task: task.id, reason, retry_at }.into()
     })
+}
+
+pub(super) fn wake_merges(state: &State, tasks: &[TaskId]) -> Vec<Event> {
+    let paused: BTreeSet<TaskId> =
+        tasks.iter().copied().filter(|id| state.tasks.get(id).is_some_and(Task::awaits_host)).collect();
+    paused.into_iter().map(|task| Event::TaskRequeued { task }).collect()
 }
 
 /// A folder that is neither empty nor can be rebuilt stays with its worker.

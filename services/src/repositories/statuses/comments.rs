@@ -266,7 +266,7 @@ fn marker_of(run: RunId) -> String {
     format!("<!-- orc:run {run} -->")
 }
 
-fn grants_landings(cluster: &Cluster) -> bool {
+pub(super) fn grants_landings(cluster: &Cluster) -> bool {
     let rows = cluster.access();
     rows.repositories.values().flat_map(|row| &row.settings.grants.actions).any(|action| &**action == LAND)
 }

@@ -7,12 +7,13 @@ mod lost;
 mod marks;
 mod replies;
 mod send;
+mod wakes;
 
 use std::{collections::HashMap, pin::pin, sync::Arc, time::Duration};
 
 use futures::{
     StreamExt,
-    future::{BoxFuture, join3},
+    future::{BoxFuture, join4},
     stream,
 };
 use orc_actors::while_leader;
@@ -89,7 +90,8 @@ impl Reporter {
     pub async fn run(self) {
         let leadership = self.service.cluster.replica().leadership();
         while_leader(leadership, |_| {
-            join3(self.lead(), self.end_lost_statuses(), Box::pin(self.comment_on_issues()))
+            let (comments, wakes) = (Box::pin(self.comment_on_issues()), Box::pin(self.wake_landings()));
+            join4(self.lead(), self.end_lost_statuses(), comments, wakes)
         })
         .await;
     }
