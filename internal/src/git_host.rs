@@ -143,6 +143,11 @@ pub trait GitHosts: Send + Sync {
         request: QueueRequest<'a>,
     ) -> Answer<'a, QueueState>;
 
+    /// What the host's queue for a branch tests before it merges. Without an answer, it counts as testing nothing.
+    fn queue_tests<'a>(&'a self, _remote: &'a Remote, _branch: &'a str) -> Answer<'a, QueueTests> {
+        Box::pin(async { Ok(QueueTests::Statuses(Vec::new())) })
+    }
+
     /// Opens or edits a pull request, and returns its number and its page.
     fn propose<'a>(&'a self, remote: &'a Remote, draft: Draft<'a>) -> Answer<'a, (u64, String)>;
 
@@ -424,6 +429,14 @@ pub enum QueueState {
     Inside,
     /// Has the host's reason for refusing the request.
     Refused(String),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum QueueTests {
+    /// GitHub waits only for the required statuses, which have these names.
+    Statuses(Vec<String>),
+    /// GitLab runs only its own jobs. `first` is the merge request at the front of the train.
+    Pipeline { first: Option<u64> },
 }
 
 /// Moves a branch, but only from the commit `old`. Without `old`, the branch must not exist.

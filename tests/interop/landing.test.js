@@ -122,9 +122,11 @@ for (const [name, connectHost] of Object.entries(HOSTS)) {
     after(() => suite.close());
     testQueue();
     testTalk();
-    if (name === "github") testHostQueue();
-    if (name === "gitea") testRestart();
-    else testDouble();
+    if (name === "gitea") return testRestart();
+    if (name === "github") testQuota();
+    testHostQueue();
+    if (name === "gitlab") testTrain();
+    testDouble();
   });
 }
 
@@ -274,7 +276,7 @@ function testRestart() {
   });
 }
 
-function testHostQueue() {
+function testQuota() {
   test("an idle landing gets its answers for free", async (t) => {
     const [pull, statuses] = [await propose("echo new > idle"), new Set()];
     await waits(pull, UNREVIEWED);
@@ -290,10 +292,12 @@ function testHostQueue() {
     assert.deepEqual([...statuses], [304]);
     await land(pull);
   });
+}
 
+function testHostQueue() {
   test("the host's queue gets the pull request, loses it to a veto, and returns it to the agent", async (t) => {
     const queue = (host.double.mergeQueue = new Set());
-    t.after(() => (host.double.mergeQueue = undefined));
+    t.after(() => Object.assign(host.double, { mergeQueue: undefined, protection: undefined }));
     const [tip, pull] = [await main(), await propose("echo $round > handed")];
     const handOver = async (head) => {
       await approve(pull, head);
@@ -301,6 +305,12 @@ function testHostQueue() {
       assert.deepEqual([[...queue], await main()], [[pull.number], tip]);
     };
     const first = await waits(pull, UNREVIEWED);
+    if (kind === "github") {
+      await approve(pull, first);
+      await waits(pull, /would merge it untested: require the status of your tests/);
+      assert.equal(queue.size, 0);
+      host.double.protection = { contexts: ["other"] };
+    }
     await handOver(first);
     await host.review(pull.number, "ann", true);
     const second = await waits(pull, /ann has requested changes/, first);
@@ -309,6 +319,31 @@ function testHostQueue() {
     queue.clear();
     await handOver(await waits(pull, UNREVIEWED, second));
     assert.match((await answers(pull))[1], /merge queue has removed the pull request/);
+    host.mergePull(pull.number);
+    await landed(pull);
+  });
+}
+
+function testTrain() {
+  test("a train runs no file of the repository, so it only gets a tested head with nothing ahead", async (t) => {
+    const train = (host.double.mergeQueue = new Set([999]));
+    t.after(() => (host.double.mergeQueue = undefined));
+    t.after(() => host.push({ ".orc/ci.yaml": "name: CI\ntriggers: { push: { branches: [none] } }\nsteps: [{ run: x }]\n" }));
+    const pull = await propose("echo new > train");
+    const first = await waits(pull, UNREVIEWED);
+    await host.push({ ".orc/ci.yaml": CI });
+    await approve(pull, first);
+    await waits(pull, /the merge train has other merge requests/);
+    train.clear();
+    let head = first;
+    for (const isLast of [false, true]) {
+      head = await waits(pull, /waits, because/, head);
+      await host.double.deliverPull(host.repository.pulls[pull.number - 1]);
+      await until("the train has the merge request", () => train.has(pull.number));
+      assert.ok(host.repository.contains(head, "main"));
+      assert.ok(host.double.statuses(head).some(({ name, status }) => name.startsWith("orc/ci.yaml") && status === "success"));
+      if (!isLast) await host.push({ ahead: "" });
+    }
     host.mergePull(pull.number);
     await landed(pull);
   });

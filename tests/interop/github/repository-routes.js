@@ -36,6 +36,12 @@ export const REPOSITORY_ROUTES = Object.entries({
   "GET /git/trees/{tree_sha}": ({ repository }, { tree_sha: sha, example }) =>
     repository.typeOf(sha) && { sha, tree: repository.tree(sha).map((entry) => ({ ...example.tree[0], ...entry })) },
   "GET /contents/{path}": contents,
+  "GET /branches/{branch}": ({ protection }) => {
+    const contexts = protection?.contexts ?? [];
+    const required_status_checks = { enforcement_level: protection ? "everyone" : "off", contexts, checks: [] };
+    return { protection: { enabled: protection !== undefined, required_status_checks } };
+  },
+  "GET /rules/branches/{branch}": () => [],
   "GET /compare/{basehead}": ({ repository }, { basehead, example }) => ({
     status: repository.contains(...basehead.split("...").reverse()) ? "ahead" : "diverged",
     files: repository

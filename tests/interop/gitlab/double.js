@@ -39,6 +39,8 @@ export async function startGitLab(t) {
     role: MAINTAINER,
     protection: undefined,
     pipelineMustSucceed: false,
+    /** With a `Set`, `main` has a merge train with these numbers. The test merges or removes them. */
+    mergeQueue: undefined,
     refusePush: (push) => refusePush(gitlab, push),
     jobs: [],
     pipelines: [],
@@ -96,7 +98,7 @@ function answer(gitlab, request) {
   const body = found.handler(gitlab, { ...request, ...parameters, project }) ?? refusal(404, "404 Not found");
   if (body.status >= 400) return body;
   gitlab.violations.push(...findings(found.route, request, body));
-  return Array.isArray(body)
+  return Array.isArray(body) && method === "GET"
     ? pageOfGitLab(body, request)
     : { status: { GET: 200, PUT: 200, POST: 201, DELETE: 204 }[method], body };
 }

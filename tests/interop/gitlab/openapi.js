@@ -1,13 +1,14 @@
 // Checks the names in requests and answers against GitLab's OpenAPI description. No package has that file, so
 // `checked.json` lists the names that have passed. Before you add one, run the tests with `GITLAB_OPENAPI` set to
 // the file `doc/api/openapi/openapi_v2.yaml` of GitLab's sources.
-// The names in `from-sdk.json` were compared only with the types of `@gitbeaker/rest`.
+// The names in `from-sdk.json` were compared only with the types of `@gitbeaker/rest`, and those in
+// `from-docs.json` only with GitLab's manual and with published answers.
 
 import { readFileSync } from "node:fs";
 
 import yaml from "js-yaml";
 
-const lists = ["checked.json", "from-sdk.json"].map((name) =>
+const lists = ["checked.json", "from-sdk.json", "from-docs.json"].map((name) =>
   JSON.parse(readFileSync(new URL(name, import.meta.url), "utf8")),
 );
 const file = process.env.GITLAB_OPENAPI;

@@ -10,11 +10,12 @@ export const PROJECT_ID = 1;
 const diffs = (paths) => paths.map((path) => ({ old_path: path, new_path: path }));
 
 export const REPOSITORY_ROUTES = {
-  "GET ": ({ repository, pipelineMustSucceed }) => ({
+  "GET ": ({ repository, pipelineMustSucceed, mergeQueue }) => ({
     id: PROJECT_ID,
     path_with_namespace: repository.name,
     merge_requests_enabled: true,
     only_allow_merge_if_pipeline_succeeds: pipelineMustSucceed,
+    ...(mergeQueue && { merge_pipelines_enabled: true, merge_trains_enabled: true }),
   }),
   "GET /labels": ({ repository }) => repository.labels.map((name) => ({ name })),
   "POST /labels": ({ repository }, { body }) => repository.labels.push(body.name) && { name: body.name },
@@ -60,6 +61,10 @@ export const REPOSITORY_ROUTES = {
   "PUT /merge_requests/{merge_request_iid}": ({ repository }, { merge_request_iid, body }) =>
     linkView(Object.assign(repository.pulls[merge_request_iid - 1], { body: body.description })),
   "PUT /merge_requests/{merge_request_iid}/merge": mergeRequest,
+  "GET /merge_trains": ({ mergeQueue }) => (mergeQueue ? [...mergeQueue].map(carView) : refusal(403, "403 Forbidden")),
+  "POST /merge_trains/merge_requests/{merge_request_iid}": enterTrain,
+  "POST /merge_requests/{merge_request_iid}/cancel_merge_when_pipeline_succeeds": ({ mergeQueue }, { merge_request_iid }) =>
+    mergeQueue?.delete(Number(merge_request_iid)) ? {} : refusal(406, "Can't cancel the automatic merge"),
   "GET /issues": ({ repository }) => repository.issues.flat().map(issueView),
   "GET /issues/{issue_iid}": ({ repository }, { issue_iid }) => issueView(repository.issues[issue_iid - 1]),
   "GET /issues/{eventable_id}/resource_label_events": ({ repository }, { eventable_id }) => {
@@ -115,6 +120,14 @@ function mergeRequest(gitlab, { merge_request_iid, body }) {
   return {};
 }
 
+function enterTrain(gitlab, { merge_request_iid, body }) {
+  const pull = gitlab.repository.pulls[merge_request_iid - 1];
+  const refused = refuseMerge(gitlab, pull, body.sha);
+  if (refused) return refused.status === 405 ? refusal(400, "Failed to merge") : refused;
+  return [...gitlab.mergeQueue.add(pull.number)].map(carView);
+}
+
+const carView = (iid) => ({ merge_request: { iid }, target_branch: "main", status: "fresh" });
 const linkView = ({ number }) => ({ iid: number, web_url: `https://gitlab.example.test/${number}` });
 const noteView = ({ id, body, author, at, path, line }) => ({
   ...{ id, body, author: { username: author }, created_at: at },

@@ -27,6 +27,7 @@ mod rest;
 mod reviews;
 mod rights;
 mod statuses;
+mod trains;
 
 use std::{
     collections::BTreeSet,
@@ -40,7 +41,8 @@ use orc_internal::{
     git_host::{
         Answer, Comment, CommitInfo, CommitStatus, Delivery, Diff, Draft, GitHosts, Heads, HostError,
         HostKind, Identity, Issue, Labeling, LineComment, Merge, MergeResult, Proposal, PullRequest, Push,
-        QueueRequest, QueueState, Remote, Review, Right, SentStatus, StatusPlace, Thread, Transfer,
+        QueueRequest, QueueState, QueueTests, Remote, Review, Right, SentStatus, StatusPlace, Thread,
+        Transfer,
     },
 };
 
@@ -373,12 +375,25 @@ impl GitHosts for Hosts {
         request: QueueRequest<'a>,
     ) -> Answer<'a, QueueState> {
         Box::pin(async move {
-            if remote.kind != HostKind::GitHub {
-                return Ok(QueueState::Absent);
-            }
             let repository = self.hosted(remote).await?;
-            let state = github::queue::ask(&repository, number, request).await;
+            let state = match repository.service {
+                Service::Gitea => Ok(QueueState::Absent),
+                Service::GitHub => github::queue::ask(&repository, number, request).await,
+                Service::GitLab => trains::ask(&repository, number, request).await,
+            };
             state.map_err(|failure| repository.explain(rest::Need::Changes, failure))
+        })
+    }
+
+    fn queue_tests<'a>(&'a self, remote: &'a Remote, branch: &'a str) -> Answer<'a, QueueTests> {
+        Box::pin(async move {
+            let repository = self.hosted(remote).await?;
+            let tests = match repository.service {
+                Service::Gitea => Ok(QueueTests::Statuses(Vec::new())),
+                Service::GitHub => github::queue::tests(&repository, branch).await,
+                Service::GitLab => trains::tests(&repository, branch).await,
+            };
+            tests.map_err(|failure| repository.explain(rest::Need::Code, failure))
         })
     }
 

@@ -1,13 +1,14 @@
-//! GitHub's merge queue, which only GraphQL can reach.
+//! GitHub's merge queue, which only GraphQL can reach, and the statuses that it waits for.
 
-use orc_internal::git_host::{QueueRequest, QueueState};
-use serde_json::json;
+use orc_internal::git_host::{QueueRequest, QueueState, QueueTests};
+use reqwest::StatusCode;
+use serde_json::{Value, json};
 
 use super::{
     super::{answers::at, first_line, rest::Repository},
     graphql,
 };
-use crate::git_hosts::host::Failure;
+use crate::git_hosts::host::{Failure, items};
 
 const READ: &str = "query($owner: String!, $name: String!, $number: Int!) { repository(owner: $owner, name: $name) \
     { pullRequest(number: $number) { id isMergeQueueEnabled isInMergeQueue } } }";
@@ -44,4 +45,53 @@ pub(in crate::git_hosts::repositories) async fn ask(
         Some(message) => QueueState::Refused(format!("GitHub answered `{}`", first_line(message))),
         None => result,
     })
+}
+
+/// A branch can require statuses in its protection and in rulesets.
+pub(in crate::git_hosts::repositories) async fn tests(
+    repository: &Repository<'_>,
+    branch: &str,
+) -> Result<QueueTests, Failure> {
+    let about = repository.get(&["branches", branch], &[]).await?;
+    let url = repository.url(&["rules", "branches", branch], &[]);
+    let rules = match repository.list(url, Value::clone).await {
+        // An older Enterprise Server has no rulesets, and neither has every plan.
+        Err(Failure::Denied { status: StatusCode::FORBIDDEN | StatusCode::NOT_FOUND, .. }) => Vec::new(),
+        rules => rules?,
+    };
+    Ok(QueueTests::Statuses(required_names(&about, &rules)))
+}
+
+fn required_names(branch: &Value, rules: &[Value]) -> Vec<String> {
+    let mut names: Vec<&Value> = Vec::new();
+    let protected = at(branch, "protection.required_status_checks");
+    if protected["enforcement_level"] != "off" {
+        names.extend(items(&protected["contexts"]));
+    }
+    for rule in rules {
+        names.extend(
+            items(at(rule, "parameters.required_status_checks")).iter().map(|check| &check["context"]),
+        );
+    }
+    names.into_iter().filter_map(Value::as_str).map(str::to_owned).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn statuses_are_required_by_an_enforced_protection_and_by_rulesets() {
+        let rules = [
+            json!({"type": "merge_queue"}),
+            json!({"type": "required_status_checks", "parameters": {"required_status_checks": [{"context": "b"}]}}),
+        ];
+        for (level, expected) in [("everyone", vec!["a", "b"]), ("off", vec!["b"])] {
+            let checks = json!({"enforcement_level": level, "contexts": ["a"]});
+            assert_eq!(
+                required_names(&json!({"protection": {"required_status_checks": checks}}), &rules),
+                expected
+            );
+        }
+    }
 }

@@ -81,12 +81,7 @@ impl Landing<'_> {
             let earlier = action.files_that_test(&pull.proposal, &pull.ledger.base).await?;
             files.retain(|path| earlier.contains(path));
         }
-        let mut expected = Vec::new();
-        for path in files {
-            let (sha, file) = (pull.head.clone(), path.to_string());
-            expected
-                .push(StatusPlace { sha, file, reference: None, pull_request: Some(pull.number) }.context());
-        }
+        let mut expected: Vec<String> = files.iter().map(|path| pull.status_of(path)).collect();
         // Each other system that has tested the reviewed commit must also test its merge.
         if let Some(reviewed) = pull.ledger.heads.first().filter(|reviewed| **reviewed != pull.head) {
             let earlier = action.hosts.commit_statuses(&action.remote, reviewed, None).await?;

@@ -2,6 +2,7 @@
 //! the host, and takes at most one step. See decision 101.
 
 mod checks;
+mod host_queue;
 mod ledger;
 mod queue;
 mod rounds;
@@ -12,7 +13,7 @@ use orc_domain::{GitOrigin, Rights};
 use orc_internal::{
     commit_order::CommitOrder,
     commit_status::one_line,
-    git_host::{Draft, HostError, MergeMethod, Proposal, PullRequest, QueueRequest, QueueState},
+    git_host::{Draft, HostError, MergeMethod, Proposal, PullRequest, StatusPlace},
 };
 use serde::{Deserialize, de::IgnoredAny};
 use serde_json::{Value, json};
@@ -69,6 +70,14 @@ struct Pull {
     /// The head of its branch. The host's answer about the pull request may be older.
     head: String,
     ledger: Ledger,
+}
+
+impl Pull {
+    /// The name of the status that a `pullRequest` file sets.
+    fn status_of(&self, path: &str) -> String {
+        let (sha, file) = (self.head.clone(), path.to_owned());
+        StatusPlace { sha, file, reference: None, pull_request: Some(self.number) }.context()
+    }
 }
 
 impl Action<'_> {
@@ -247,21 +256,6 @@ impl Landing<'_> {
         self.action.remove_merged_branch(pull.number, &pull.proposal.request.sha).await;
         self.finish(&mut pull, &format!("Merged as {commit}.")).await;
         Ok(output)
-    }
-
-    /// Takes the pull request out of the host's queue, which would merge it over a new objection.
-    async fn take_back(&self, pull: &mut Pull) -> Result<(), Failed> {
-        if pull.ledger.is_handed_over {
-            let state =
-                self.action.hosts.host_queue(&self.action.remote, pull.number, QueueRequest::Leave).await?;
-            if let QueueState::Refused(cause) = state {
-                return Err(self
-                    .action
-                    .paused(&format!("#{} cannot leave the host's queue ({cause})", pull.number)));
-            }
-            pull.ledger.is_handed_over = false;
-        }
-        Ok(())
     }
 
     /// Waits without a place in the queue.

@@ -15,6 +15,7 @@ use tokio::time::sleep;
 use super::{
     super::{Failed, readiness::names_in},
     Landing, Pull,
+    host_queue::{IN_HOST_QUEUE, Route},
     ledger::{Entry, Ledger},
     talk::Talk,
 };
@@ -26,8 +27,8 @@ const PLACE_MS: u64 = 3_600_000;
 const OLDER_MAX: usize = 50;
 const TURN_PAUSE: Duration = Duration::from_millis(100);
 const TURN_PAUSES_MAX: usize = 100;
-const IN_HOST_QUEUE: &str = "it is in the host's merge queue";
 const LAGGING: &str = "the host has not read its newest commit yet";
+const TRAIN_BUSY: &str = "the merge train has other merge requests, and runs no `pullRequest` file";
 const TIP_MOVED: &str = "its target has just moved";
 
 impl Landing<'_> {
@@ -41,12 +42,25 @@ impl Landing<'_> {
         let action = self.action;
         self.audit(&mut pull, &talk).await?;
         let place = action.hosts.host_queue(&action.remote, pull.number, QueueRequest::Read).await?;
+        let route = self.route(&pull, &place).await?;
         if place == QueueState::Inside {
             pull.ledger.is_handed_over = true;
-            return Err(self.leave(pull, IN_HOST_QUEUE).await);
+            let stays = match route {
+                Route::Train { is_clear } => is_clear && self.contains(&pull.head, &self.tip).await?,
+                Route::Own | Route::Host | Route::Unguarded(_) => true,
+            };
+            if !stays {
+                self.take_back(&mut pull).await?;
+            }
+            return Err(self.leave(pull, if stays { IN_HOST_QUEUE } else { TIP_MOVED }).await);
         }
         if place == QueueState::Outside && pull.ledger.is_handed_over {
             return self.ejected(pull, talk).await;
+        }
+        match &route {
+            Route::Unguarded(cause) => return Err(self.leave(pull, cause).await),
+            Route::Train { is_clear: false } => return Err(self.wait(pull, TRAIN_BUSY).await),
+            Route::Own | Route::Host | Route::Train { .. } => {}
         }
         if let Some(names) = names_in(statuses, &[SentState::Cancelled]) {
             return Err(self
@@ -61,13 +75,13 @@ impl Landing<'_> {
         }
         self.check_base(&pull.ledger.base).await?;
         let is_current = self.contains(&pull.head, &self.tip).await?;
-        if !is_current && place == QueueState::Absent {
+        if !is_current && route != Route::Host {
             return self.update(pull, talk).await;
         }
         if let Some(cause) = self.missing_result(&pull, statuses, is_current).await? {
             return Err(self.wait(pull, &cause).await);
         }
-        if place == QueueState::Absent { self.merge(pull).await } else { self.hand_over(pull, talk).await }
+        if route == Route::Own { self.merge(pull).await } else { self.hand_over(pull, talk, &route).await }
     }
 
     async fn audit(&self, pull: &mut Pull, talk: &Talk) -> Result<(), Failed> {
@@ -77,34 +91,6 @@ impl Landing<'_> {
         recorded.map_err(|error| self.action.paused(&format!("the audit log is unavailable: {error}")))?;
         pull.ledger.is_audited = true;
         self.save(pull, &format!("{login} has approved this pull request.")).await
-    }
-
-    async fn hand_over(&self, mut pull: Pull, talk: Talk) -> Result<Value, Failed> {
-        self.action.check_wanted()?;
-        let request = QueueRequest::Enter(&pull.head);
-        let state = self.action.hosts.host_queue(&self.action.remote, pull.number, request).await?;
-        pull.ledger.is_handed_over = state == QueueState::Inside;
-        let cause = if let QueueState::Refused(cause) = state { cause } else { IN_HOST_QUEUE.to_owned() };
-        // The host's queue does not take a pull request with a conflict.
-        if !pull.ledger.is_handed_over && pull.proposal.obstacle.as_deref() == Some("dirty") {
-            let cause = self.conflict(&[]);
-            return self.give_back(pull, talk, Some(cause)).await;
-        }
-        Err(self.leave(pull, &cause).await)
-    }
-
-    async fn ejected(&self, pull: Pull, talk: Talk) -> Result<Value, Failed> {
-        // A merge also takes a pull request out of the queue.
-        let proposal = self.action.hosts.proposal(&self.action.remote, pull.number).await?;
-        if !proposal.is_open {
-            return Err(self.action.paused(&format!("#{} has left the host's merge queue", pull.number)));
-        }
-        let cause = format!(
-            "The host's merge queue has removed the pull request. The newest commit of {} is now merged into your \
-             folder. Resolve any conflict markers, run the tests, and fix the failures.",
-            self.target
-        );
-        self.give_back(pull, talk, Some(cause)).await
     }
 
     /// Merges the tip into the branch, once no older pull request is in the queue.
@@ -126,21 +112,21 @@ impl Landing<'_> {
                 .await;
         }
         let Some(commit) = self.take_built(&parents) else {
-            let cause = self.conflict(&self.report.conflicts);
-            return self.give_back(pull, talk, Some(cause)).await;
+            return self.conflict(pull, talk, &self.report.conflicts).await;
         };
         pull.ledger.heads.push(commit.sha.clone());
         (pull.ledger.base, pull.ledger.entry) = (self.tip.clone(), entry);
         Err(self.add_commit(pull, commit).await)
     }
 
-    fn conflict(&self, paths: &[String]) -> String {
+    pub(super) async fn conflict(&self, pull: Pull, talk: Talk, paths: &[String]) -> Result<Value, Failed> {
         let place = if paths.is_empty() { String::new() } else { format!(" in {}", paths.join(", ")) };
-        format!(
+        let cause = format!(
             "The pull request conflicts with {}{place}. That branch is now merged into your folder. Resolve the \
              conflict markers, and keep the intent of both sides.",
             self.target
-        )
+        );
+        self.give_back(pull, talk, Some(cause)).await
     }
 
     async fn is_behind_others(&self, own: u64, now: u64) -> Result<bool, Failed> {
@@ -175,9 +161,8 @@ impl Landing<'_> {
         };
         let mut causes = Vec::new();
         for method in methods {
-            if method != MergeMethod::FastForward && pull.ledger.merged_onto.is_none() {
-                pull.ledger.merged_onto = Some(self.tip.clone());
-                self.save(&mut pull, "The host is merging this pull request.").await?;
+            if method != MergeMethod::FastForward {
+                self.expect_merge(&mut pull).await?;
             }
             self.check_tip().await?;
             action.check_wanted()?;
@@ -201,6 +186,15 @@ impl Landing<'_> {
         Err(Failed::new(MERGE_REFUSED, message))
     }
 
+    /// Records the tip that the host's commit must follow.
+    pub(super) async fn expect_merge(&self, pull: &mut Pull) -> Result<(), Failed> {
+        if pull.ledger.merged_onto.is_some() {
+            return Ok(());
+        }
+        pull.ledger.merged_onto = Some(self.tip.clone());
+        self.save(pull, "The host is merging this pull request.").await
+    }
+
     async fn confirm(&self, pull: Pull, method: MergeMethod) -> Result<Value, Failed> {
         let commit = match method {
             MergeMethod::FastForward => Some(pull.head.clone()),
@@ -213,7 +207,7 @@ impl Landing<'_> {
         self.merged(pull, commit).await
     }
 
-    async fn check_tip(&self) -> Result<(), Failed> {
+    pub(super) async fn check_tip(&self) -> Result<(), Failed> {
         let tip = self.action.head_of(self.target).await?;
         if tip.as_ref() == Some(&self.tip) { Ok(()) } else { Err(self.action.paused(TIP_MOVED)) }
     }
