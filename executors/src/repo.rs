@@ -44,6 +44,7 @@ async fn handle(ctx: TaskCtx, payload: Value) -> Result<Value, TaskError> {
             author: ctx.alive_while(Box::pin(author(&ctx, client, &request))).await?,
             seconds: ctx.setup().and_then(|setup| setup.requested_at).unwrap_or_default().0 / 1000,
             message: payload["title"].as_str().unwrap_or_default().to_owned(),
+            existing: None,
         };
         request = ctx.alive_while(Box::pin(fulfil(&ctx, client, &payload, &order))).await?;
     }

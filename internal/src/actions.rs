@@ -72,7 +72,7 @@ pub const ALL: &[BuiltIn] = &[
             ("branch", Kind::Text),
             ("method", Kind::Choice(&["fastForward", "merge", "squash"])),
         ],
-        required_count: 1,
+        required_count: 0,
     },
     BuiltIn {
         name: COMMENT,

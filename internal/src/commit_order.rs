@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct CommitOrder {
     pub parents: Vec<String>,
@@ -13,6 +13,9 @@ pub struct CommitOrder {
     /// The commit's time since 1970. Equal orders give the same commit.
     pub seconds: u64,
     pub message: String,
+    /// A commit that should already be this merge. If it has the same parents and tree, it is the result.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub existing: Option<String>,
 }
 
 impl CommitOrder {

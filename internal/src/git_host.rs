@@ -148,6 +148,12 @@ pub trait GitHosts: Send + Sync {
         Box::pin(async { Ok(QueueTests::Statuses(Vec::new())) })
     }
 
+    /// Asks the host to merge the target into the branch of a pull request, which is at `head`. Fails with
+    /// [`HostError::Invalid`] or [`HostError::Permission`] if it refuses.
+    fn update_branch<'a>(&'a self, _remote: &'a Remote, _number: u64, _head: &'a str) -> Answer<'a, ()> {
+        Box::pin(async { Err(HostError::Invalid("the host cannot update a branch".to_owned())) })
+    }
+
     /// Opens or edits a pull request, and returns its number and its page.
     fn propose<'a>(&'a self, remote: &'a Remote, draft: Draft<'a>) -> Answer<'a, (u64, String)>;
 

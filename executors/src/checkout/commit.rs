@@ -21,7 +21,8 @@ const CONFLICTS_MAX: usize = 50;
 pub(crate) enum Built {
     /// The pack has the commit's new objects.
     Commit { sha: String, pack: Vec<u8> },
-    /// The first files with a conflict. Git names none for some conflicts of folders.
+    /// The first files with a conflict. Git names none for some conflicts of folders. An existing commit that is
+    /// not the ordered merge has none either.
     Conflicts(Vec<String>),
 }
 
@@ -57,10 +58,15 @@ async fn merge_in(source: Source<'_>, folder: &Path, order: &CommitOrder) -> io:
     let [head, tip] = order.parents.as_slice() else {
         return Err(io::Error::other("a merge needs two parents"));
     };
-    let commit =
-        Commit { sha: head.clone(), target: Some(tip.clone()), url: ".".to_owned(), ..Commit::default() };
+    let sha = order.existing.as_ref().unwrap_or(head).clone();
+    let commit = Commit { sha, target: Some(tip.clone()), url: ".".to_owned(), ..Commit::default() };
     let mut fetch = Fetch { source, commit: &commit, depth: DEPTHS[0], folder };
     fetch.without_files().await?;
+    if let Some(sha) = &order.existing
+        && resolve(folder, &format!("{sha}^@")).await? != format!("{head}\n{tip}")
+    {
+        return Ok(Built::Conflicts(Vec::new()));
+    }
     for depth in DEPTHS {
         if fetch.depth < depth && !has_merge_base(folder, head, tip).await? {
             fetch.depth = depth;
@@ -74,14 +80,25 @@ async fn merge_in(source: Source<'_>, folder: &Path, order: &CommitOrder) -> io:
         .take(1 + CONFLICTS_MAX)
         .map(|entry| String::from_utf8_lossy(entry).into_owned())
         .collect();
-    match (output.status.code(), entries.is_empty()) {
-        (Some(0), false) => pack(folder, &entries[0], order).await,
-        (Some(1), false) => Ok(Built::Conflicts(entries.split_off(1))),
+    match (output.status.code(), entries.is_empty(), &order.existing) {
+        (Some(0), false, None) => pack(folder, &entries[0], order).await,
+        (Some(0), false, Some(sha)) => {
+            Ok(if resolve(folder, &format!("{sha}^{{tree}}")).await? == entries[0] {
+                Built::Commit { sha: sha.clone(), pack: Vec::new() }
+            } else {
+                Built::Conflicts(Vec::new())
+            })
+        }
+        (Some(1), false, _) => Ok(Built::Conflicts(entries.split_off(1))),
         _ => Err(io::Error::other(format!(
             "the merge needs git 2.38 or newer, and a common ancestor: {}",
             String::from_utf8_lossy(&output.stderr).trim()
         ))),
     }
+}
+
+async fn resolve(folder: &Path, revision: &str) -> io::Result<String> {
+    Ok(id(&git::run(folder, &["rev-parse", revision]).await?))
 }
 
 async fn apply(folder: &Path, base: &str, patch: &[u8]) -> io::Result<String> {

@@ -1,5 +1,6 @@
 //! Warns about a task that does nothing, and about the names and arguments of built-in actions.
 
+use orc_api::repo_actions::LAND;
 use orc_internal::actions::{self, BuiltIn, HTTP, Kind};
 
 use super::{
@@ -15,10 +16,14 @@ use super::{
 const METHODS: [&str; 7] = ["GET", "POST", "PUT", "PATCH", "DELETE", "HEAD", "OPTIONS"];
 const REPO_PREFIX: &str = "repo.";
 
-pub(super) fn check(report: &mut Report, step: &Node, action: &str) {
+/// With `has_pull_request`, the trigger of the file names the pull request of a landing.
+pub(super) fn check(report: &mut Report, step: &Node, action: &str, has_pull_request: bool) {
     let mut given = ["http", "config", "with"].into_iter().filter_map(|field| step.get(field));
     let arguments = given.find(|node| node.value != Value::Null);
     let named = step.get("action").or_else(|| arguments?.get("action"));
+    if action == LAND && !has_pull_request && arguments.and_then(|given| given.get("change")).is_none() {
+        report.advise(step, "`repo.land` needs the argument `change`, or the trigger `comment`");
+    }
     match (BuiltIn::named(action), named) {
         (Some(action), _) => check_arguments(report, action, arguments.unwrap_or(&step.place())),
         (None, Some(node)) if report.is_of_repository => check_name(report, node, action),

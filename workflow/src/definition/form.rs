@@ -72,7 +72,7 @@ pub(super) fn read_body<'n>(
             draft.options.is_unconfined =
                 matches!(defaults.sandbox, Sandbox::Unset) && defaults.container.is_none();
         }
-        action_warnings::check(&mut reader.report, node, action);
+        action_warnings::check(&mut reader.report, node, action, reader.forces_sandbox);
         setup::read(reader, node, action, defaults, &mut draft.options);
         setup::check_workdir(reader, node, action, config);
     }

@@ -397,6 +397,10 @@ impl GitHosts for Hosts {
         })
     }
 
+    fn update_branch<'a>(&'a self, remote: &'a Remote, number: u64, head: &'a str) -> Answer<'a, ()> {
+        Box::pin(async move { self.hosted(remote).await?.update_branch(number, head).await })
+    }
+
     fn propose<'a>(&'a self, remote: &'a Remote, draft: Draft<'a>) -> Answer<'a, (u64, String)> {
         Box::pin(async move { self.hosted(remote).await?.propose(draft).await })
     }

@@ -86,6 +86,31 @@ impl Repository<'_> {
         Ok((number, field::<String>(&saved, link).unwrap_or_default()))
     }
 
+    pub(super) async fn update_branch(&self, number: u64, head: &str) -> Result<(), HostError> {
+        let number = number.to_string();
+        let request = match self.service {
+            Service::Gitea => self
+                .account
+                .request(Method::POST, self.url(&["pulls", &number, "update"], &[("style", "merge")])),
+            Service::GitHub => {
+                let url = self.url(&["pulls", &number, "update-branch"], &[]);
+                self.account.request(Method::PUT, url).json(&json!({"expected_head_sha": head}))
+            }
+            Service::GitLab => {
+                return Err(HostError::Invalid(
+                    "GitLab can only rebase a branch, which replaces its commits".to_owned(),
+                ));
+            }
+        };
+        match self.account.api.download(&self.account.budget, request, ANSWER_BYTES_MAX).await {
+            Ok(_) => Ok(()),
+            Err(Failure::Outage(message)) if message.starts_with("409") => {
+                Err(self.explain(Need::Changes, Failure::Refused(message)))
+            }
+            Err(failure) => Err(self.explain(Need::Changes, failure)),
+        }
+    }
+
     pub(super) async fn merge(&self, http: &Client, merge: Merge<'_>) -> Result<MergeResult, HostError> {
         let (request, sha) = (&merge.proposal.request, merge.commit);
         // The token of an administrator could otherwise pass the host's own rules.

@@ -150,6 +150,7 @@ impl Action<'_> {
     async fn perform(&self, report: WorkerReport) -> Result<Value, Failed> {
         match &*self.task.action {
             GET_ISSUE => self.get_issue().await,
+            LAND if self.git.event == GitEvent::Comment => self.land(report).boxed().await,
             _ if self.git.trust != Trust::Trusted => Err(Failed::new(NOT_GRANTED, UNTRUSTED)),
             COMMENT => self.comment().await,
             PULL_REQUEST => self.pull_request(report.commit).await,

@@ -54,18 +54,23 @@ impl Action<'_> {
     }
 
     async fn check_reviews(&self, number: u64) -> Result<(), Failed> {
+        let Some(author) = self.objector(number).await? else { return Ok(()) };
+        let fix = "once that review is dismissed or its author approves, retry the run";
+        Err(Failed::new("CHANGES_REQUESTED", format!("{author} has requested changes to #{number}: {fix}")))
+    }
+
+    /// A writer whose request for changes stands.
+    pub(super) async fn objector(&self, number: u64) -> Result<Option<String>, Failed> {
         let reviews = self.hosts.reviews(&self.remote, number).await?;
         let vetoes = in_force(&reviews, ReviewVerdict::ChangesRequested);
         for (count, review) in vetoes.into_iter().enumerate() {
             let author = &review.author;
             if review.is_official || count >= VETOES_MAX || self.hosts.may_write(&self.remote, author).await?
             {
-                let fix = "once that review is dismissed or its author approves, retry the run";
-                let message = format!("{author} has requested changes to #{number}: {fix}");
-                return Err(Failed::new("CHANGES_REQUESTED", message));
+                return Ok(Some(author.clone()));
             }
         }
-        Ok(())
+        Ok(None)
     }
 
     /// The workflow files of the commit `sha` that the pull request starts. Its delivery may be late, so a commit

@@ -6,7 +6,7 @@ use super::{repositories::file, *};
 
 #[test]
 fn a_mistake_in_a_built_in_action_gets_a_warning_that_names_the_right_form() {
-    let cases: [(&str, &[&str]); 17] = [
+    let cases: [(&str, &[&str]); 18] = [
         ("http: { url: u, method: post, timeout: 5s, maxBytes: 9, expect: [200], x-note: 1 }", &[]),
         ("http: { url: u, method: PROPFIND, expect: '${{ [200] }}' }", &[]),
         ("http: { url: u, json: { a: 1 } }", &["write `body`"]),
@@ -18,6 +18,7 @@ fn a_mistake_in_a_built_in_action_gets_a_warning_that_names_the_right_form() {
         ("action: repo.synchronize", &["none of the built-in actions"]),
         ("action: jira.comment", &[]),
         ("action: repo.get_issue", &[]),
+        ("action: repo.land", &["needs the argument `change`, or the trigger `comment`"]),
         ("action: repo.comment", &["needs the argument `body`"]),
         ("action: repo.comment, with: { body: a, issue: '7', pullRequest: null }", &["a whole number"]),
         (

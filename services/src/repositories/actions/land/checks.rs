@@ -76,8 +76,12 @@ impl Landing<'_> {
     ) -> Result<Option<String>, Failed> {
         let action = self.action;
         let mut files = action.files_that_test(&pull.proposal, &self.tip).await?;
-        // A newer file of the tip has set no status.
-        if !is_current && !files.is_empty() {
+        if self.is_commanded() {
+            // A person's commit runs its own files.
+            let own = action.files_that_test(&pull.proposal, &pull.head).await?;
+            files = if is_current { [files, own].concat() } else { own };
+        } else if !is_current && !files.is_empty() {
+            // A newer file of the tip has set no status.
             let earlier = action.files_that_test(&pull.proposal, &pull.ledger.base).await?;
             files.retain(|path| earlier.contains(path));
         }

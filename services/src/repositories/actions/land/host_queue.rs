@@ -32,7 +32,12 @@ impl Landing<'_> {
         Ok(choose(tests, &expected, pull.number))
     }
 
-    pub(super) async fn hand_over(&self, mut pull: Pull, talk: Talk, route: &Route) -> Result<Value, Failed> {
+    pub(super) async fn hand_over(
+        &self,
+        mut pull: Pull,
+        talk: Option<Talk>,
+        route: &Route,
+    ) -> Result<Value, Failed> {
         if matches!(route, Route::Train { .. }) {
             self.expect_merge(&mut pull).await?;
             self.check_tip().await?;
@@ -51,12 +56,15 @@ impl Landing<'_> {
         Err(self.leave(pull, &cause).await)
     }
 
-    pub(super) async fn ejected(&self, pull: Pull, talk: Talk) -> Result<Value, Failed> {
+    pub(super) async fn ejected(&self, pull: Pull, talk: Option<Talk>) -> Result<Value, Failed> {
         // A merge also takes a pull request out of the queue.
         let proposal = self.action.hosts.proposal(&self.action.remote, pull.number).await?;
         if !proposal.is_open {
             return Err(self.action.paused(&format!("#{} has left the host's merge queue", pull.number)));
         }
+        let Some(talk) = talk else {
+            return self.stop(pull, "the host's merge queue has removed it. The host shows the reason").await;
+        };
         let cause = format!(
             "The host's merge queue has removed the pull request. The newest commit of {} is now merged into your \
              folder. Resolve any conflict markers, run the tests, and fix the failures.",

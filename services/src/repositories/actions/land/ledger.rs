@@ -1,5 +1,6 @@
 //! The facts that a landing keeps between its attempts and rounds. They are hidden in the description of the pull
-//! request, and signed, because accounts that may not merge can edit it. A commit is listed before it is pushed.
+//! request or in a comment, and signed, because accounts that may not merge can edit these. A commit is
+//! listed before it is pushed.
 
 use aws_lc_rs::hmac;
 use orc_domain::RunId;
@@ -9,7 +10,7 @@ use super::super::Failed;
 use crate::replica::Cluster;
 
 const STATE_START: &str = "<!-- orc:state -->";
-const LEDGER_START: &str = "<!-- orc:land ";
+pub(super) const LEDGER_START: &str = "<!-- orc:land ";
 const LEDGER_END: &str = " -->";
 /// GitHub accepts 65,536 characters, which must also hold the agent's answer.
 const BYTES_MAX: usize = 20_000;
@@ -17,7 +18,7 @@ const KEY_PURPOSE: &str = "landings";
 /// A waiting landing signs its ledger again within this time after a rotation of the cluster's key.
 const RETIRED_KEY_MS: u64 = 24 * 3_600_000;
 
-/// Signs the ledgers of a repository. A signature covers the branch, so a copy is void on another pull request.
+/// Signs the ledgers of a repository. A signature covers the branch or the number, so a copy is void on another pull request.
 pub(super) struct Signer {
     /// The first one signs.
     keys: Vec<hmac::Key>,
@@ -48,6 +49,8 @@ pub(super) struct Ledger {
     pub(super) is_handed_over: bool,
     /// The tip onto which the host was asked to make a commit.
     pub(super) merged_onto: Option<String>,
+    /// The tip that the host was asked to merge into the branch of a fork, and the time of that request.
+    pub(super) update: Option<(String, u64)>,
 }
 
 /// A place in the queue.

@@ -1,19 +1,22 @@
 //! `repo.land`: keeps a pull request until it is merged or closed, or until its agent gets feedback. Each call reads
-//! the host, and takes at most one step. See decision 101.
+//! the host, and takes at most one step. This file follows an agent's pull request, and `commands` a person's.
+//! See decision 101.
 
 mod checks;
+mod commands;
+mod forks;
 mod host_queue;
 mod ledger;
+mod notes;
 mod queue;
 mod rounds;
 mod talk;
 
 use orc_api::repo_actions::LAND;
-use orc_domain::{GitOrigin, Rights};
+use orc_domain::{GitEvent, GitOrigin, Rights};
 use orc_internal::{
     commit_order::CommitOrder,
-    commit_status::one_line,
-    git_host::{Draft, HostError, MergeMethod, Proposal, PullRequest, StatusPlace},
+    git_host::{HostError, MergeMethod, Proposal, PullRequest, StatusPlace},
 };
 use serde::{Deserialize, de::IgnoredAny};
 use serde_json::{Value, json};
@@ -21,16 +24,16 @@ use serde_json::{Value, json};
 use super::{Action, Failed, HOST_REFUSED, WorkerReport};
 use crate::repositories::reference;
 use ledger::{Ledger, Signer};
+use notes::Note;
 use talk::Talk;
 
-const STATE_CHARS_MAX: usize = 1_000;
 /// The limit of `change.onto`.
 const PARENTS_MAX: usize = 10;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Arguments {
-    change: Change,
+    change: Option<Change>,
     title: Option<String>,
     #[serde(default)]
     body: String,
@@ -53,6 +56,7 @@ struct Landing<'a> {
     action: &'a Action<'a>,
     arguments: Arguments,
     report: WorkerReport,
+    /// The branch of the pull request, which may be a fork's.
     branch: String,
     target: &'a str,
     /// The head of the target branch when the call began.
@@ -70,6 +74,7 @@ struct Pull {
     /// The head of its branch. The host's answer about the pull request may be older.
     head: String,
     ledger: Ledger,
+    note: Option<Note>,
 }
 
 impl Pull {
@@ -86,38 +91,70 @@ impl Action<'_> {
         let repository = self.cluster.repository(&self.git.repo);
         let granted = Rights::of(self.git, repository.as_deref()).check_named_action(LAND);
         granted.map_err(|failure| Failed::new(&failure.code, failure.message.to_string()))?;
-        let arguments: Arguments = self.arguments()?;
-        let (branch, target) = (self.branch(arguments.branch.clone())?, self.target()?);
+        let mut arguments: Arguments = self.arguments()?;
         if self.task.withdrawn_count > 0 && !self.hosts.may_poll(&self.remote).await? {
             return Err(self.paused("the rest of the token's quota is kept for deliveries and statuses"));
         }
+        match (arguments.change.take(), self.git.event == GitEvent::Comment, repository) {
+            (Some(change), false, _) => self.land_change(&change, arguments, report).await,
+            (None, true, Some(row)) => self.obey(&row.settings.default_branch, arguments, report).await,
+            _ => Err(Failed::invalid(
+                "`repo.land` needs either an agent's `change`, or the trigger `comment` and no `change`",
+            )),
+        }
+    }
+
+    async fn land_change(
+        &self,
+        change: &Change,
+        arguments: Arguments,
+        report: WorkerReport,
+    ) -> Result<Value, Failed> {
+        let (branch, target) = (self.branch(arguments.branch.clone())?, self.target()?);
         // A merge closes the issue, so the pull request is read after it.
         let is_wanted = self.closed_issue().await?.is_none();
-        let names = [reference::of_branch(&branch), reference::of_branch(target)];
-        let mut refs = self.hosts.heads(&self.remote, &[&*names[0], &*names[1]]).await?.refs;
-        let (head, tip) = (refs.remove(&*names[0]), refs.remove(&*names[1]));
-        let tip =
-            tip.ok_or_else(|| HostError::NotFound(format!("the target branch {target} does not exist")))?;
-        let mut open = self.hosts.pull_requests(&self.remote).await?;
-        open.retain(|request| !request.is_fork && request.branch.starts_with(GitOrigin::AGENT_BRANCHES));
-        let round =
-            self.fingerprint(&json!([self.roles, arguments.change.base, arguments.change.tree]).to_string());
-        let signer = Signer::of(self.cluster, self.git.repo_id).ok_or_else(|| {
-            Failed::new(HOST_REFUSED, "the node has no cluster key: start it with `cluster.pem`")
-        })?;
+        let (head, tip) = self.head_and_tip(&branch, target).await?;
+        let (open, signer) = (self.agents_pull_requests().await?, self.signer()?);
+        let round = self.fingerprint(&json!([self.roles, change.base, change.tree]).to_string());
         let mut landing =
             Landing { action: self, arguments, report, branch, target, tip, round, open, signer };
         match landing.find().await? {
             Some(proposal) => {
                 let number = proposal.request.number;
                 let ledger = Ledger::read(&proposal.body, &landing.signer, &landing.branch);
-                landing
-                    .advance(Pull { number, proposal, head: head.unwrap_or_default(), ledger }, is_wanted)
-                    .await
+                let pull = Pull { number, proposal, head: head.unwrap_or_default(), ledger, note: None };
+                landing.advance(change, pull, is_wanted).await
             }
-            None if is_wanted => landing.begin(head).await,
+            None if is_wanted => landing.begin(change, head).await,
             None => Ok(ended(None, None)),
         }
+    }
+
+    async fn head_and_tip(&self, branch: &str, target: &str) -> Result<(Option<String>, String), HostError> {
+        let names = [reference::of_branch(branch), reference::of_branch(target)];
+        let mut refs = self.hosts.heads(&self.remote, &[&*names[0], &*names[1]]).await?.refs;
+        let (head, tip) = (refs.get(&*names[0]).cloned(), refs.remove(&*names[1]));
+        Ok((
+            head,
+            tip.ok_or_else(|| HostError::NotFound(format!("the target branch {target} does not exist")))?,
+        ))
+    }
+
+    async fn agents_pull_requests(&self) -> Result<Vec<PullRequest>, HostError> {
+        let mut open = self.hosts.pull_requests(&self.remote).await?;
+        open.retain(is_of_agent);
+        Ok(open)
+    }
+
+    fn signer(&self) -> Result<Signer, Failed> {
+        Signer::of(self.cluster, self.git.repo_id).ok_or_else(|| {
+            Failed::new(HOST_REFUSED, "the node has no cluster key: start it with `cluster.pem`")
+        })
+    }
+
+    /// Whether this can be the token's account. A GitHub App is no collaborator.
+    async fn may_be_own(&self, login: &str) -> Result<bool, HostError> {
+        Ok(login.ends_with("[bot]") || self.hosts.may_write(&self.remote, login).await?)
     }
 
     async fn head_of(&self, branch: &str) -> Result<Option<String>, HostError> {
@@ -142,9 +179,9 @@ impl Landing<'_> {
         };
         let Some(number) = number else { return Ok(None) };
         let proposal = hosts.proposal(remote, number).await?;
-        // Any reader can propose the branch, and would then count as the own account. A GitHub App is no collaborator.
+        // Any reader can propose the branch, and would then count as the own account.
         let author = &proposal.request.author;
-        if !author.ends_with("[bot]") && !hosts.may_write(remote, author).await? {
+        if !self.action.may_be_own(author).await? {
             let message = format!(
                 "{author} has opened #{number} for this run's branch, without write access: start a new run"
             );
@@ -153,13 +190,8 @@ impl Landing<'_> {
         Ok(Some(proposal))
     }
 
-    async fn advance(&mut self, mut pull: Pull, is_wanted: bool) -> Result<Value, Failed> {
-        if let Some(commit) = pull.proposal.merged_as.clone() {
-            return self.merged(pull, commit).await;
-        }
-        // After a push to the target, the host needs a moment to mark the pull request.
-        if pull.ledger.heads.contains(&pull.head) && self.contains(&self.tip, &pull.head).await? {
-            let commit = pull.head.clone();
+    async fn advance(&mut self, change: &Change, mut pull: Pull, is_wanted: bool) -> Result<Value, Failed> {
+        if let Some(commit) = self.merged_as(&pull).await? {
             return self.merged(pull, commit).await;
         }
         if !pull.proposal.is_open || !is_wanted {
@@ -175,7 +207,7 @@ impl Landing<'_> {
                 .await);
         }
         if !pull.ledger.has_pushed(&self.round, &pull.head) {
-            return self.add_round(pull).await;
+            return self.add_round(change, pull).await;
         }
         if !pull.ledger.heads.contains(&pull.head) {
             // A forced push has dropped the agent's commit.
@@ -211,7 +243,12 @@ impl Landing<'_> {
         }
         match objection {
             Some(cause) => Err(self.leave(pull, &cause).await),
-            None => self.queue(pull, talk, &statuses).await,
+            None => {
+                if let Some(login) = &talk.approver {
+                    self.audit(&mut pull, login).await?;
+                }
+                self.queue(pull, Some(talk), &statuses).await
+            }
         }
     }
 
@@ -237,6 +274,16 @@ impl Landing<'_> {
         Ok(ended(Some(pull.number), None))
     }
 
+    async fn merged_as(&self, pull: &Pull) -> Result<Option<String>, HostError> {
+        if pull.proposal.merged_as.is_some() {
+            return Ok(pull.proposal.merged_as.clone());
+        }
+        // After a push to the target, the host needs a moment to mark the pull request.
+        let is_pushed =
+            pull.ledger.heads.contains(&pull.head) && self.contains(&self.tip, &pull.head).await?;
+        Ok(is_pushed.then(|| pull.head.clone()))
+    }
+
     /// A host that makes the commit does not compare the target, so a push can arrive after the node's check.
     async fn merged(&self, mut pull: Pull, commit: String) -> Result<Value, Failed> {
         let output = ended(Some(pull.number), Some(commit.as_str()));
@@ -253,45 +300,11 @@ impl Landing<'_> {
                 return Err(Failed { output, ..Failed::new("MERGED_UNAPPROVED", message) });
             }
         }
-        self.action.remove_merged_branch(pull.number, &pull.proposal.request.sha).await;
+        if is_of_agent(&pull.proposal.request) {
+            self.action.remove_merged_branch(pull.number, &pull.proposal.request.sha).await;
+        }
         self.finish(&mut pull, &format!("Merged as {commit}.")).await;
         Ok(output)
-    }
-
-    /// Waits without a place in the queue.
-    async fn leave(&self, mut pull: Pull, cause: &str) -> Failed {
-        pull.ledger.entry = None;
-        self.wait(pull, cause).await
-    }
-
-    async fn wait(&self, mut pull: Pull, cause: &str) -> Failed {
-        match self.save(&mut pull, &format!("This pull request waits, because {cause}.")).await {
-            Ok(()) => self.action.paused(&format!("#{} waits, because {cause}", pull.number)),
-            Err(failed) => failed,
-        }
-    }
-
-    /// The step has its result, even if the description keeps an older state.
-    async fn finish(&self, pull: &mut Pull, state: &str) {
-        pull.ledger.entry = None;
-        if let Err(failed) = self.save(pull, state).await {
-            tracing::warn!(number = pull.number, cause = %failed.error.message, "a description keeps its state");
-        }
-    }
-
-    /// Writes the ledger and the state that people see, unless the description has both.
-    async fn save(&self, pull: &mut Pull, state: &str) -> Result<(), Failed> {
-        let state = one_line(state, STATE_CHARS_MAX);
-        let Some(body) = pull.ledger.write(&pull.proposal.body, &state, &self.signer, &self.branch)? else {
-            return Ok(());
-        };
-        self.action.check_wanted()?;
-        let title = &pull.proposal.request.title;
-        let draft =
-            Draft { number: Some(pull.number), branch: &self.branch, base: self.target, title, body: &body };
-        self.action.hosts.propose(&self.action.remote, draft).await?;
-        pull.proposal.body = body;
-        Ok(())
     }
 
     /// Asks the worker for a commit. Its next call has the result.
@@ -308,8 +321,8 @@ impl Landing<'_> {
 
     /// An output can name any commit, and a fork's commits can be fetched from the repository too. `head` is that of
     /// the pull request.
-    async fn check_parents(&self, head: Option<&str>) -> Result<(), Failed> {
-        let Change { base, parents, .. } = &self.arguments.change;
+    async fn check_parents(&self, change: &Change, head: Option<&str>) -> Result<(), Failed> {
+        let Change { base, parents, .. } = change;
         if parents.len() > PARENTS_MAX || parents.last().is_some_and(|last| last != base) {
             return Err(Failed::invalid("`change` must be the unedited output `change` of an agent step"));
         }
@@ -342,6 +355,10 @@ impl Landing<'_> {
         );
         Err(Failed::new("BASE_MOVED", message))
     }
+}
+
+fn is_of_agent(request: &PullRequest) -> bool {
+    !request.is_fork && request.branch.starts_with(GitOrigin::AGENT_BRANCHES)
 }
 
 fn ended(number: Option<u64>, commit: Option<&str>) -> Value {

@@ -1,13 +1,15 @@
 //! The merge queue. The first approved pull request gets the target merged into its branch, where its tests run again.
 //! Only a green head that contains the tip is merged, so the order of the queue saves tests but decides nothing else.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 use orc_api::repo_actions::{HOST_UNAVAILABLE, LAND, MERGE_REFUSED};
 use orc_domain::{State, TaskId, Token};
 use orc_internal::{
     commit_order::CommitOrder,
-    git_host::{CommitStatus, Merge, MergeMethod, MergeResult, QueueRequest, QueueState, SentState},
+    git_host::{
+        CommitStatus, HostError, Merge, MergeMethod, MergeResult, QueueRequest, QueueState, SentState,
+    },
 };
 use serde_json::Value;
 use tokio::time::sleep;
@@ -15,6 +17,8 @@ use tokio::time::sleep;
 use super::{
     super::{Failed, readiness::names_in},
     Landing, Pull,
+    commands::describe_conflict,
+    forks::UPDATING,
     host_queue::{IN_HOST_QUEUE, Route},
     ledger::{Entry, Ledger},
     talk::Talk,
@@ -32,15 +36,14 @@ const TRAIN_BUSY: &str = "the merge train has other merge requests, and runs no 
 const TIP_MOVED: &str = "its target has just moved";
 
 impl Landing<'_> {
-    /// The pull request is approved, and has no red status.
+    /// The pull request is approved, and has no red status. Only that of an agent has `talk`.
     pub(super) async fn queue(
         &mut self,
         mut pull: Pull,
-        talk: Talk,
+        talk: Option<Talk>,
         statuses: &[CommitStatus],
     ) -> Result<Value, Failed> {
         let action = self.action;
-        self.audit(&mut pull, &talk).await?;
         let place = action.hosts.host_queue(&action.remote, pull.number, QueueRequest::Read).await?;
         let route = self.route(&pull, &place).await?;
         if place == QueueState::Inside {
@@ -73,7 +76,9 @@ impl Landing<'_> {
         if pull.proposal.request.sha != pull.head {
             return Err(self.wait(pull, LAGGING).await);
         }
-        self.check_base(&pull.ledger.base).await?;
+        if !pull.ledger.base.is_empty() {
+            self.check_base(&pull.ledger.base).await?;
+        }
         let is_current = self.contains(&pull.head, &self.tip).await?;
         if !is_current && route != Route::Host {
             return self.update(pull, talk).await;
@@ -84,8 +89,10 @@ impl Landing<'_> {
         if route == Route::Own { self.merge(pull).await } else { self.hand_over(pull, talk, &route).await }
     }
 
-    async fn audit(&self, pull: &mut Pull, talk: &Talk) -> Result<(), Failed> {
-        let (Some(login), false) = (&talk.approver, pull.ledger.is_audited) else { return Ok(()) };
+    pub(super) async fn audit(&self, pull: &mut Pull, login: &str) -> Result<(), Failed> {
+        if pull.ledger.is_audited {
+            return Ok(());
+        }
         let subject = format!("{}#{} {}", self.action.git.repo, pull.number, pull.head);
         let recorded = audit_decision(self.action.proposer, login, &subject).await;
         recorded.map_err(|error| self.action.paused(&format!("the audit log is unavailable: {error}")))?;
@@ -94,12 +101,15 @@ impl Landing<'_> {
     }
 
     /// Merges the tip into the branch, once no older pull request is in the queue.
-    async fn update(&mut self, mut pull: Pull, talk: Talk) -> Result<Value, Failed> {
+    async fn update(&mut self, mut pull: Pull, talk: Option<Talk>) -> Result<Value, Failed> {
         let now = self.action.cluster.now().0;
         let entry = self.action.runs.first().map(|run| Entry { run: run.id, until: now + PLACE_MS });
         let is_fresh = pull.ledger.entry.is_some_and(|own| self.holds_place(own, now + PLACE_MS / 2));
         if !is_fresh {
             pull.ledger.entry = entry;
+        }
+        if pull.awaits_update(now) {
+            return Err(self.wait(pull, UPDATING).await);
         }
         let parents = vec![pull.head.clone(), self.tip.clone()];
         if self.report.parents != parents {
@@ -108,18 +118,34 @@ impl Landing<'_> {
             }
             let message = format!("Merge {} into {}", self.target, self.branch);
             return self
-                .order(CommitOrder { parents, is_merge: true, author: None, seconds: now / 1000, message })
+                .order(CommitOrder {
+                    parents,
+                    is_merge: true,
+                    seconds: now / 1000,
+                    message,
+                    ..CommitOrder::default()
+                })
                 .await;
         }
         let Some(commit) = self.take_built(&parents) else {
             return self.conflict(pull, talk, &self.report.conflicts).await;
         };
+        if pull.proposal.request.is_fork {
+            pull.ledger.entry = entry;
+            return self.update_fork(pull, now).await;
+        }
         pull.ledger.heads.push(commit.sha.clone());
         (pull.ledger.base, pull.ledger.entry) = (self.tip.clone(), entry);
         Err(self.add_commit(pull, commit).await)
     }
 
-    pub(super) async fn conflict(&self, pull: Pull, talk: Talk, paths: &[String]) -> Result<Value, Failed> {
+    pub(super) async fn conflict(
+        &self,
+        pull: Pull,
+        talk: Option<Talk>,
+        paths: &[String],
+    ) -> Result<Value, Failed> {
+        let Some(talk) = talk else { return self.stop(pull, &describe_conflict(self.target, paths)).await };
         let place = if paths.is_empty() { String::new() } else { format!(" in {}", paths.join(", ")) };
         let cause = format!(
             "The pull request conflicts with {}{place}. That branch is now merged into your folder. Resolve the \
@@ -134,6 +160,18 @@ impl Landing<'_> {
             let proposal = self.action.hosts.proposal(&self.action.remote, number).await?;
             let entry = Ledger::read(&proposal.body, &self.signer, &proposal.request.branch).entry;
             if proposal.is_open && entry.is_some_and(|entry| self.holds_place(entry, now)) {
+                return Ok(true);
+            }
+        }
+        let commands = self.action.live_commands().await?;
+        let older: BTreeSet<u64> =
+            commands.iter().map(|live| live.number).filter(|number| *number < own).collect();
+        for number in older.into_iter().rev().take(OLDER_MAX) {
+            let notes = match self.notes_on(number).await {
+                Err(HostError::Invalid(_) | HostError::NotFound(_)) => Vec::new(),
+                notes => notes?,
+            };
+            if notes.iter().filter_map(|(_, ledger)| ledger.entry).any(|entry| self.holds_place(entry, now)) {
                 return Ok(true);
             }
         }

@@ -10,17 +10,17 @@ use serde_json::Value;
 
 use super::{
     super::{BuiltCommit, Failed, marked, marker, pull_request::TITLE_CHARS_MAX},
-    Landing, Pull, cut, ended,
+    Change, Landing, Pull, cut, ended,
     ledger::{Ledger, defused},
 };
 
 const ANSWER_BYTES_MAX: usize = 40_000;
 const TITLE_DEFAULT: &str = "Apply an agent's change";
-const NEW_COMMIT: &str = "it has a new commit";
+pub(super) const NEW_COMMIT: &str = "it has a new commit";
 
 impl Landing<'_> {
     /// `head` is set if an earlier attempt has pushed the branch, but has opened no pull request.
-    pub(super) async fn begin(&mut self, head: Option<String>) -> Result<Value, Failed> {
+    pub(super) async fn begin(&mut self, change: &Change, head: Option<String>) -> Result<Value, Failed> {
         let action = self.action;
         if let Some(other) = self.open.iter().find(|request| request.branch == self.branch) {
             let message = format!(
@@ -30,21 +30,21 @@ impl Landing<'_> {
             return Err(Failed::new("BASE_MOVED", message));
         }
         action.check_publishable().await?;
-        if self.arguments.change.files.is_empty() {
+        if change.files.is_empty() {
             if let Some(number) = action.own_issue() {
                 self.post_answer(Thread::Issue(number)).await?;
             }
             return Ok(ended(None, None));
         }
-        let (base, title) = (self.arguments.change.base.clone(), self.title());
+        let (base, title) = (change.base.clone(), self.title());
         self.check_base(&base).await?;
-        self.check_parents(None).await?;
+        self.check_parents(change, None).await?;
         let parents = vec![base.clone()];
         let Some(commit) = self.take_built(&parents) else {
             // The retries of a run share this time, and so build the same commit.
             let seconds = action.runs.last().map_or(0, |top| top.age().at.0 / 1000);
             return self
-                .order(CommitOrder { parents, is_merge: false, author: None, seconds, message: title })
+                .order(CommitOrder { parents, seconds, message: title, ..CommitOrder::default() })
                 .await;
         };
         let ledger = Ledger::default().with_round(&self.round, &commit.sha, &base, None);
@@ -71,8 +71,7 @@ impl Landing<'_> {
     }
 
     /// The new commit gets the change's tree as it is. It would undo any commit that the workspace has not taken in.
-    pub(super) async fn add_round(&mut self, mut pull: Pull) -> Result<Value, Failed> {
-        let change = &self.arguments.change;
+    pub(super) async fn add_round(&mut self, change: &Change, mut pull: Pull) -> Result<Value, Failed> {
         let is_later =
             self.action.roles.iter().any(|role| matches!(role, Role::Round { index, .. } if *index > 0));
         if is_later && change.parents.is_empty() && pull.ledger.round != self.round {
@@ -89,7 +88,7 @@ impl Landing<'_> {
             self.check_base(&pull.ledger.base).await?;
             return Ok(self.take_in(&pull));
         }
-        self.check_parents(Some(pull.head.as_str())).await?;
+        self.check_parents(change, Some(pull.head.as_str())).await?;
         self.action.check_publishable().await?;
         let mut parents = vec![pull.head.clone()];
         if !self.contains(&pull.head, &base).await? {
@@ -98,9 +97,7 @@ impl Landing<'_> {
         let Some(commit) = self.take_built(&parents) else {
             let (seconds, message) =
                 (self.action.task.created_at.0 / 1000, format!("Revise: {}", self.title()));
-            return self
-                .order(CommitOrder { parents, is_merge: false, author: None, seconds, message })
-                .await;
+            return self.order(CommitOrder { parents, seconds, message, ..CommitOrder::default() }).await;
         };
         self.answer_on(&pull).await?;
         pull.ledger =

@@ -1,0 +1,107 @@
+//! Shows the state of a landing to people, together with its ledger. The description of a person's pull request belongs
+//! to its author, so that landing keeps both in a comment.
+
+use std::collections::BTreeMap;
+
+use orc_internal::{
+    commit_status::one_line,
+    git_host::{Draft, HostError, Thread},
+};
+
+use super::{
+    super::Failed,
+    Landing, Pull,
+    ledger::{LEDGER_START, Ledger},
+};
+
+const STATE_CHARS_MAX: usize = 1_000;
+
+/// The comment that has the ledger of a person's pull request.
+pub(super) struct Note {
+    id: u64,
+    body: String,
+}
+
+impl Landing<'_> {
+    /// Waits without a place in the queue.
+    pub(super) async fn leave(&self, mut pull: Pull, cause: &str) -> Failed {
+        pull.ledger.entry = None;
+        self.wait(pull, cause).await
+    }
+
+    pub(super) async fn wait(&self, mut pull: Pull, cause: &str) -> Failed {
+        match self.save(&mut pull, &format!("This pull request waits, because {cause}.")).await {
+            Ok(()) => self.action.paused(&format!("#{} waits, because {cause}", pull.number)),
+            Err(failed) => failed,
+        }
+    }
+
+    /// The step has its result, even if the pull request keeps an older state.
+    pub(super) async fn finish(&self, pull: &mut Pull, state: &str) {
+        pull.ledger.entry = None;
+        if self.is_commanded() && pull.note.is_none() {
+            return;
+        }
+        if let Err(failed) = self.save(pull, state).await {
+            tracing::warn!(number = pull.number, cause = %failed.error.message, "a pull request keeps its state");
+        }
+    }
+
+    /// Writes the ledger and the state that people see, unless the host has both.
+    pub(super) async fn save(&self, pull: &mut Pull, state: &str) -> Result<(), Failed> {
+        let state = one_line(state, STATE_CHARS_MAX);
+        if self.is_commanded() {
+            return self.save_note(pull, &state).await;
+        }
+        let Some(body) = pull.ledger.write(&pull.proposal.body, &state, &self.signer, &self.branch)? else {
+            return Ok(());
+        };
+        self.action.check_wanted()?;
+        let title = &pull.proposal.request.title;
+        let draft =
+            Draft { number: Some(pull.number), branch: &self.branch, base: self.target, title, body: &body };
+        self.action.hosts.propose(&self.action.remote, draft).await?;
+        pull.proposal.body = body;
+        Ok(())
+    }
+
+    async fn save_note(&self, pull: &mut Pull, state: &str) -> Result<(), Failed> {
+        let old = pull.note.as_ref().map_or("", |note| note.body.as_str());
+        let Some(body) = pull.ledger.write(old, state, &self.signer, &subject(pull.number))? else {
+            return Ok(());
+        };
+        self.action.check_wanted()?;
+        let (hosts, remote, thread) =
+            (self.action.hosts, &self.action.remote, Thread::PullRequest(pull.number));
+        let id = match &pull.note {
+            Some(note) => hosts.edit_comment(remote, thread, note.id, &body).await.map(|()| note.id)?,
+            None => hosts.add_comment(remote, thread, &body).await?,
+        };
+        pull.note = Some(Note { id, body });
+        Ok(())
+    }
+
+    /// The comments of a pull request that have a valid ledger, oldest first. A stranger's copy does not count.
+    pub(super) async fn notes_on(&self, number: u64) -> Result<Vec<(Note, Ledger)>, HostError> {
+        let action = self.action;
+        let (mut all, mut authors) = (Vec::new(), BTreeMap::<String, bool>::new());
+        for comment in
+            action.hosts.comments(&action.remote, Thread::PullRequest(number), LEDGER_START).await?
+        {
+            let ledger = Ledger::read(&comment.body, &self.signer, &subject(number));
+            let is_own = match authors.get(&comment.author).copied() {
+                _ if ledger.heads.is_empty() => continue,
+                Some(known) => known,
+                None => action.may_be_own(&comment.author).await?,
+            };
+            authors.insert(comment.author, is_own);
+            all.extend(is_own.then_some((Note { id: comment.id, body: comment.body }, ledger)));
+        }
+        Ok(all)
+    }
+}
+
+/// Takes the place of the branch in a signature, because forks can have branches of the same name.
+fn subject(number: u64) -> String {
+    format!("#{number}")
+}
