@@ -39,6 +39,7 @@ pub fn delivery(bytes: &[u8]) {
             }
             Change::Deleted { reference } => check_reference(reference),
             Change::PullRequest(request) => check_pull_request(kind, request, body),
+            Change::Status { .. } => {}
             Change::Ignored { reason } => check_line(reason),
             Change::Closed { .. } | Change::Issue { .. } => {}
         }

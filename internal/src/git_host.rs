@@ -315,6 +315,10 @@ pub enum Change {
     Issue {
         number: u64,
     },
+    /// A commit has a new status. It is no news if it is pending, or if `orc` has set it.
+    Status {
+        is_news: bool,
+    },
     Ignored {
         reason: String,
     },

@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use orc_api::RunRepo;
+use orc_api::{RunRepo, repo_actions::LAND};
 use orc_domain::{
     Command, Delivery, DeliveryCommand, DeliveryLog, DeliveryResult, DeliverySource, DeliveryVia, GitEvent,
     IntakeCommand, Json, PendingDelivery, RefChange, Rejection, Repository, State, Text,
@@ -22,6 +22,7 @@ use super::{
 
 const HANDLED_WITHIN: Duration = Duration::from_secs(20);
 const WAIT_INTERVAL: Duration = Duration::from_millis(25);
+const OF_STATUS: &str = "a status starts no runs";
 const ID_BYTES_MAX: usize = 255;
 const PATH_BYTES_MAX: usize = 1_024;
 const INPUT_BYTES_MAX: usize = 16_384;
@@ -35,18 +36,24 @@ pub(super) fn new_id() -> Text {
     Uuid::now_v7().to_string().into()
 }
 
+fn record_ignored(repository: &Repository, delivery: Delivery, reason: &str) -> Command {
+    let delivery = Delivery { result: DeliveryResult::Ignored, reason: Some(reason.into()), ..delivery };
+    DeliveryCommand::Record { source: DeliverySource::Repository(repository.name.clone()), delivery }.into()
+}
+
 fn invalid(message: &str) -> RepositoryError {
     Rejection::Invalid(message.to_owned()).into()
 }
 
 impl Repositories {
-    /// The command that stores a delivery whose signature is verified, and the reason if it is ignored.
+    /// The command that stores a delivery whose signature is verified, and the reason if it is ignored. Statuses
+    /// are frequent, so they have a command only if they can wake a landing.
     pub fn plan_delivery(
         &self,
         repository: &Repository,
         header: &dyn Fn(&str) -> Option<String>,
         body: &[u8],
-    ) -> Result<(Command, Option<String>), RepositoryError> {
+    ) -> Result<(Option<Command>, Option<String>), RepositoryError> {
         let parsed = self.hosts()?.parse(client_kind(repository.settings.host), header, body);
         let id =
             parsed.id.filter(|id| (1..=ID_BYTES_MAX).contains(&id.len())).map_or_else(new_id, Text::from);
@@ -70,10 +77,13 @@ impl Repositories {
             }
             Change::Closed { number } => (reference::of_pull_request(number), None, RefChange::Removed),
             Change::Issue { number } => (reference::of_issue(number), None, RefChange::Issue(number)),
+            Change::Status { is_news } => {
+                let lands = repository.settings.grants.actions.iter().any(|action| &**action == LAND);
+                let command = (is_news && lands).then(|| record_ignored(repository, delivery, OF_STATUS));
+                return Ok((command, Some(OF_STATUS.to_owned())));
+            }
             Change::Ignored { reason } => {
-                (delivery.result, delivery.reason) = (DeliveryResult::Ignored, Some(reason.as_str().into()));
-                let source = DeliverySource::Repository(repository.name.clone());
-                return Ok((DeliveryCommand::Record { source, delivery }.into(), Some(reason)));
+                return Ok((Some(record_ignored(repository, delivery, &reason)), Some(reason)));
             }
         };
         (delivery.reference, delivery.sha) = (Some(reference), sha.map(Text::from));
@@ -82,7 +92,7 @@ impl Repositories {
             .map(Text::from)
             .filter(|branch| *branch != repository.settings.default_branch);
         let pending = PendingDelivery { default_branch, ..PendingDelivery::new(delivery, change) };
-        Ok((intake_command(repository, IntakeCommand::Receive(Box::new(pending))), None))
+        Ok((Some(intake_command(repository, IntakeCommand::Receive(Box::new(pending)))), None))
     }
 
     /// The command that runs the current commit of a ref, or else of the default branch.

@@ -30,6 +30,7 @@ pub(super) async fn receive(gateway: &Gateway, call: &Call, name: &str) -> Answe
     let header = |name: &str| Some(call.headers.get(name)?.to_str().ok()?.to_owned());
     let (command, reason) =
         gateway.repositories.plan_delivery(&repository, &header, &call.body).map_err(unusable)?;
+    let Some(command) = command else { return Ok(ignored(&reason.unwrap_or_default()).reply) };
     let accepted = gateway.accepted(call, gateway.propose(None, command).await?).await?;
     if let Some(reason) = reason {
         return Ok(ignored(&reason).reply);

@@ -104,6 +104,7 @@ mod tests {
             Change::PullRequest(request) => if request.is_fork { "fork" } else { "own" }.to_owned(),
             Change::Closed { number } => format!("closed {number}"),
             Change::Issue { number } => format!("issue {number}"),
+            Change::Status { is_news } => format!("status {is_news}"),
             Change::Ignored { .. } => "ignored".to_owned(),
         }
     }
@@ -168,6 +169,22 @@ mod tests {
             let request = json!({"number": 7, "head": head, "base": {"ref": "main", "repo": {"id": 1}}});
             let body = json!({"action": action, "pull_request": request});
             assert_eq!(summary(HostKind::Gitea, "pull_request", &body), expected, "{body}");
+        }
+    }
+
+    #[test]
+    fn only_the_result_of_another_system_is_news() {
+        let pipeline =
+            |status: &str| json!({"object_kind": "pipeline", "object_attributes": {"status": status}});
+        for (kind, event, body, is_news) in [
+            (HostKind::Gitea, "status", json!({"context": "other", "state": "failure"}), true),
+            (HostKind::Gitea, "status", json!({"context": "other", "state": "pending"}), false),
+            (HostKind::GitHub, "status", json!({"context": "orc/ci.yaml (push)", "state": "success"}), false),
+            (HostKind::GitHub, "check_suite", json!({"action": "completed"}), true),
+            (HostKind::GitLab, "Pipeline Hook", pipeline("success"), true),
+            (HostKind::GitLab, "Pipeline Hook", pipeline("running"), false),
+        ] {
+            assert_eq!(summary(kind, event, &body), format!("status {is_news}"), "{body}");
         }
     }
 

@@ -83,7 +83,8 @@ pub(super) async fn may_write(repository: &Repository<'_>, login: &str) -> Resul
 
 pub(super) fn hook(url: &str, secret: &str) -> Value {
     // `pull_request` would include labels, reviews and comments. A deleted branch sends no push.
-    let events = ["push", "delete", "pull_request_only", "pull_request_sync", "issues_only", "issue_label"];
+    let events =
+        ["push", "delete", "pull_request_only", "pull_request_sync", "issues_only", "issue_label", "status"];
     let config = json!({"url": url, "content_type": "json", "secret": secret});
     json!({"type": "gitea", "active": true, "events": events, "config": config})
 }

@@ -239,6 +239,11 @@ pub(super) fn change(event: &str, body: &Value) -> Result<Change, Malformed> {
             let head = if is_tag && has(body, "head_commit.id") { "head_commit.id" } else { "after" };
             deliveries::push(body, head, std::slice::from_ref(at(body, "head_commit")))?
         }
+        "status" => {
+            let (name, state): (String, String) = (field(body, "context")?, field(body, "state")?);
+            Change::Status { is_news: state != "pending" && !name.starts_with("orc/") }
+        }
+        "check_suite" => Change::Status { is_news: field::<String>(body, "action")? == "completed" },
         "delete" => {
             let folder = if field::<String>(body, "ref_type")? == "tag" { "tags" } else { "heads" };
             Change::Deleted { reference: format!("refs/{folder}/{}", field::<String>(body, "ref")?) }

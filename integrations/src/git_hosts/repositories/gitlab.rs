@@ -76,7 +76,7 @@ pub(super) async fn may_write(repository: &Repository<'_>, login: &str) -> Resul
 
 pub(super) fn hook(url: &str, secret: &str) -> Value {
     json!({
-        "url": url, "token": secret,
+        "url": url, "token": secret, "pipeline_events": true,
         "push_events": true, "tag_push_events": true, "merge_requests_events": true,
         "issues_events": true, "confidential_issues_events": true,
     })
@@ -333,6 +333,12 @@ pub(super) fn change(body: &Value) -> Result<Change, Malformed> {
     let has_commits = has(body, "object_attributes.oldrev") || has(body, "changes.target_branch");
     Ok(match field::<String>(body, "object_kind")?.as_str() {
         "push" | "tag_push" => deliveries::push(body, "checkout_sha", items(at(body, "commits")))?,
+        "pipeline" => {
+            let status: String = field(body, "object_attributes.status")?;
+            Change::Status {
+                is_news: matches!(status.as_str(), "success" | "failed" | "canceled" | "skipped"),
+            }
+        }
         "issue" => match (action()?.as_str(), has(body, "changes.labels")) {
             ("open" | "close", _) | (_, true) => Change::Issue { number: number()? },
             (action, false) => deliveries::no_label(action),

@@ -48,7 +48,7 @@ pub(super) fn has_no_requests(about: &Value) -> Result<bool, Malformed> {
 
 pub(super) fn hook(url: &str, secret: &str) -> Value {
     let config = json!({"url": url, "content_type": "json", "secret": secret});
-    json!({"active": true, "events": ["push", "pull_request", "issues"], "config": config})
+    json!({"active": true, "events": ["push", "pull_request", "issues", "status", "check_suite"], "config": config})
 }
 
 pub(super) fn commit_url(repository: &Repository<'_>, sha: &str) -> Url {
