@@ -106,6 +106,11 @@ pub trait GitHosts: Send + Sync {
     /// The last 1,000 comments that contain `part`, oldest first. Fails if the thread is too long to read.
     fn comments<'a>(&'a self, remote: &'a Remote, thread: Thread, part: &'a str) -> Answer<'a, Vec<Comment>>;
 
+    /// The ids of the comments that an account without write access may have edited.
+    fn edited_comments<'a>(&'a self, _remote: &'a Remote, _thread: Thread) -> Answer<'a, BTreeSet<u64>> {
+        Box::pin(async { Ok(BTreeSet::new()) })
+    }
+
     /// Returns the id of the new comment.
     fn add_comment<'a>(&'a self, remote: &'a Remote, thread: Thread, body: &'a str) -> Answer<'a, u64>;
 

@@ -123,7 +123,7 @@ for (const [name, connectHost] of Object.entries(HOSTS)) {
     testQueue();
     testTalk();
     if (name === "gitea") return testRestart();
-    if (name === "github") testQuota();
+    if (name === "github") testGitHub();
     testHostQueue();
     if (name === "gitlab") testTrain();
     testDouble();
@@ -276,7 +276,7 @@ function testRestart() {
   });
 }
 
-function testQuota() {
+function testGitHub() {
   test("an idle landing gets its answers for free", async (t) => {
     const [pull, statuses] = [await propose("echo new > idle"), new Set()];
     await waits(pull, UNREVIEWED);
@@ -291,6 +291,16 @@ function testQuota() {
     await polled(pull);
     assert.deepEqual([...statuses], [304]);
     await land(pull);
+  });
+
+  test("an edited comment approves nothing", async () => {
+    const pull = await propose("echo new > edited");
+    const head = await waits(pull, UNREVIEWED);
+    host.repository.addPullComment(pull.number, `/orc merge ${head}`, "ann", { isEdited: true });
+    await polled(pull);
+    assert.equal(await waits(pull, UNREVIEWED), head);
+    await host.closePull(pull.number);
+    await result(pull);
   });
 }
 

@@ -134,8 +134,8 @@ function mergePull(github, { pull_number, body }) {
   return { sha: pull.mergedAs };
 }
 
-function textView(example, { id = example.id, body, author }) {
-  return { ...example, id, body, user: { ...example.user, login: author } };
+function textView(example, { id = example.id, body, author, isEdited }) {
+  return { ...example, ...(isEdited && { updated_at: "2999-01-01T00:00:00Z" }), id, body, user: { ...example.user, login: author } };
 }
 
 function issueView(example, issue) {

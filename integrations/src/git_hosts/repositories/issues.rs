@@ -1,6 +1,6 @@
 //! Reads issues with their labels and comments, and writes comments.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 use orc_client::wire::Timestamp;
 use orc_internal::git_host::{Comment, HostError, Issue, Labeling, Thread};
@@ -13,7 +13,7 @@ use super::{
     pages::{LIST_MAX, Polled},
     rest::{Need, Repository, by_host},
 };
-use crate::git_hosts::host::Failure;
+use crate::git_hosts::{commit::Service, host::Failure};
 
 const BODY_BYTES_MAX: usize = 64 * 1024;
 const COMMENTS_MAX: usize = 5000;
@@ -123,6 +123,18 @@ impl Repository<'_> {
         )))
     }
 
+    /// GitLab lets only maintainers edit the notes of others. The other hosts have a separate right for that.
+    pub(super) async fn edited_comments(&self, thread: Thread) -> Result<BTreeSet<u64>, HostError> {
+        let mut ids = BTreeSet::new();
+        if self.service != Service::GitLab {
+            let query = by_host!(self.service, OLDEST_COMMENT_FIRST);
+            let url = by_host!(self.service, comments_url(self, thread, query));
+            let visited = self.visit(url, COMMENTS_MAX, |item| ids.extend(id_if_edited(item))).await;
+            visited.map_err(|failure| self.explain_in(thread, failure))?;
+        }
+        Ok(ids)
+    }
+
     pub(super) async fn add_comment(&self, thread: Thread, body: &str) -> Result<u64, HostError> {
         let text = by_host!(self.service, inert(body));
         let url = by_host!(self.service, comments_url(self, thread, &[]));
@@ -174,6 +186,13 @@ fn since_closing(
         }
     }
     Ok(labelings)
+}
+
+/// The two times of a new comment may be a second apart.
+fn id_if_edited(comment: &Value) -> Option<u64> {
+    let [created, updated] =
+        ["created_at", "updated_at"].map(|name| Timestamp::deserialize(&comment[name]).ok());
+    comment["id"].as_u64().filter(|_| created.zip(updated).is_some_and(|(old, new)| new.0 > old.0 + 1_000))
 }
 
 fn cut(mut body: String) -> String {

@@ -333,6 +333,10 @@ impl GitHosts for Hosts {
         Box::pin(async move { self.hosted(remote).await?.comments(thread, part).await })
     }
 
+    fn edited_comments<'a>(&'a self, remote: &'a Remote, thread: Thread) -> Answer<'a, BTreeSet<u64>> {
+        Box::pin(async move { self.hosted(remote).await?.edited_comments(thread).await })
+    }
+
     fn add_comment<'a>(&'a self, remote: &'a Remote, thread: Thread, body: &'a str) -> Answer<'a, u64> {
         Box::pin(async move { self.hosted(remote).await?.add_comment(thread, body).await })
     }

@@ -67,7 +67,7 @@ impl Action<'_> {
         }
         let mut landing =
             Landing { action: self, arguments, report, branch, target, tip, round, open, signer };
-        let result = landing.follow_command(proposal, head, &command.author).await;
+        let result = landing.follow_command(proposal, head, &command).await;
         // The pull request may be public, so it gets the code of an error, but not its message.
         if let Some(failed) = result.as_ref().err().filter(|failed| is_final(failed)) {
             let text = format!(
@@ -120,7 +120,7 @@ impl Landing<'_> {
         &mut self,
         proposal: Proposal,
         head: String,
-        author: &str,
+        command: &Command,
     ) -> Result<Value, Failed> {
         let (action, mut pull) = (self.action, self.with_ledger(proposal, head).await?);
         let targets = [Some(pull.proposal.request.base.as_str()), action.git.base.as_deref()];
@@ -142,6 +142,12 @@ impl Landing<'_> {
             .any(|sha| *sha == pull.head)
         {
             return self.examine_push(pull).await;
+        }
+        let (author, thread) = (&command.author, Thread::PullRequest(pull.number));
+        if !pull.ledger.is_audited
+            && action.hosts.edited_comments(&action.remote, thread).await?.contains(&command.id)
+        {
+            return self.stop(pull, "the comment with the command is edited").await;
         }
         if !action.hosts.may_write(&action.remote, author).await? {
             return self.stop(pull, &format!("{author} has no write access")).await;

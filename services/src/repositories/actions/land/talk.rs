@@ -1,7 +1,7 @@
 //! Reads the reviews and comments of a pull request. Only writers count, and the token's own account counts only with
 //! a blocking review.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use orc_internal::git_host::{Comment, HostError, LineComment, Review, ReviewVerdict, Thread};
 use sha2::{Digest, Sha256};
@@ -32,6 +32,8 @@ struct Discussion {
     reviews: Vec<Review>,
     lines: Vec<LineComment>,
     comments: Vec<Comment>,
+    /// An edited comment approves nothing, because another account may have written its text.
+    edited: BTreeSet<u64>,
 }
 
 pub(super) struct Talk {
@@ -61,7 +63,13 @@ impl Talk {
         let comments = hosts.comments(remote, Thread::PullRequest(pull.number), "").await?;
         let is_silent = reviews.is_empty() && comments.is_empty();
         let lines = if is_silent { Vec::new() } else { hosts.line_comments(remote, pull.number).await? };
-        let discussion = Discussion { own: pull.proposal.request.author.clone(), reviews, lines, comments };
+        let edited = if comments.iter().any(|comment| names_head(&comment.body, &pull.ledger.heads)) {
+            hosts.edited_comments(remote, Thread::PullRequest(pull.number)).await?
+        } else {
+            BTreeSet::new()
+        };
+        let discussion =
+            Discussion { own: pull.proposal.request.author.clone(), reviews, lines, comments, edited };
         let mut rights = discussion.known_rights();
         look_up(action, discussion.deciders(), &mut rights).await?;
         Ok(discussion.into_talk(&pull.ledger, rights))
@@ -144,7 +152,7 @@ impl Discussion {
         let command = self
             .comments
             .iter()
-            .filter(|comment| !is_written_by_orc(&comment.body))
+            .filter(|comment| !is_written_by_orc(&comment.body) && !self.edited.contains(&comment.id))
             .find(|comment| counts(&comment.author) && names_head(&comment.body, &ledger.heads));
         let approver =
             review.map(|review| &review.author).or(command.map(|comment| &comment.author)).cloned();
