@@ -46,6 +46,7 @@ abilities! {
     CACHE "orc.cache" = "2" [] "supports this form of `cache` (a current `orc worker` does)";
     CHECKOUT "orc.checkout" = "1" ["checkout", "confined"] "checks out commits (a current `orc worker` with git does)";
     MERGE "orc.checkout.merge" = "1" [] "checks out merges (a current `orc worker` with git does)";
+    REVIEW "orc.review" = "1" [] "runs reviews (a current `orc worker` with git does)";
     REPORTS "orc.reports" = "1" ["reports"] "reads test reports (a current `orc worker` does)";
     STRICT_REPORTS "orc.reports.strict" = "1" ["strictReports"]
         "fails a step for its test report (a current `orc worker` does)";

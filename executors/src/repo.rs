@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use orc_api::repo_actions::{
-    COMMENT, GET_ISSUE, HOST_UNAVAILABLE, LAND, MERGE, MERGE_REFUSED, PULL_REQUEST, RepoAction,
+    COMMENT, GET_ISSUE, HOST_UNAVAILABLE, LAND, MERGE, MERGE_REFUSED, PULL_REQUEST, REVIEW, RepoAction,
 };
 use orc_api::{Change, ErrorBody, LogStream, codes};
 use orc_client::{Client, TaskCtx, TaskError, Worker};
@@ -25,7 +25,7 @@ const PAUSE_MIN: Duration = Duration::from_secs(1);
 const ORDERS_MAX: usize = 3;
 
 pub(crate) fn register(worker: Worker) -> Worker {
-    [PULL_REQUEST, LAND, MERGE, COMMENT, GET_ISSUE]
+    [PULL_REQUEST, LAND, MERGE, COMMENT, REVIEW, GET_ISSUE]
         .into_iter()
         .fold(worker, |worker, name| worker.task_fn(name, handle))
 }

@@ -70,6 +70,7 @@ impl TaskHandler for Scripts {
             abilities::CACHE,
             abilities::CHECKOUT,
             abilities::MERGE,
+            abilities::REVIEW,
             abilities::SERVICES,
         ]
         .map(Ability::pair)

@@ -113,6 +113,7 @@ impl TaskHandler for Handler {
             abilities::CACHE,
             abilities::CHECKOUT,
             abilities::MERGE,
+            abilities::REVIEW,
             abilities::BUDGET,
             abilities::AGENT,
             abilities::ONTO,
@@ -148,6 +149,8 @@ fn check_support(
     let protocol = if is_server { Protocol::Plain } else { agents.find(name)?.protocol };
     let (code, why) = if is_server && is_sandboxed {
         (codes::INVALID_PAYLOAD, "is a server, which no sandbox can confine: set `sandbox: false`")
+    } else if protocol == Protocol::Acp && setup.confined {
+        (codes::INVALID_PAYLOAD, "would load the settings of the pull request: review with a plain command")
     } else if is_server && !setup.tools.is_empty() {
         (codes::INVALID_PAYLOAD, "is a server, which has its own programs: set `tools: false`")
     } else if is_server && account.left_usd().is_some() {
@@ -185,7 +188,7 @@ async fn run_program(
     let path_front = apply_exports(ctx, &dir, &setup, &mut request)?;
     let _tools = Box::pin(crate::toolchains::install(ctx, workdir, &mut setup, &dir)).await?;
     crate::toolchains::add_variables(&setup.toolchains, &mut request.env);
-    let credentials = workdir.pass_env(&mut request.env);
+    let credentials = request.apply_worker(workdir, setup.confined);
     let _temp = crate::job::add_variables(workdir, &setup, &dir, &mut request.env)?;
     setup.has_own_home = provider.protocol == Protocol::Acp;
     request.is_sandboxed = setup.sandbox.is_some();

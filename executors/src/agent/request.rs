@@ -83,6 +83,24 @@ impl Request {
         self.provider.as_deref().unwrap_or(CLAUDE_CODE)
     }
 
+    /// Adds the worker's variables, and returns the credentials among them. The agent of a review gets only those of
+    /// its model, and no settings from the commit.
+    pub(super) fn apply_worker(
+        &mut self,
+        workdir: &crate::Workdir,
+        is_review: bool,
+    ) -> Vec<(String, String)> {
+        let mut passed = BTreeMap::new();
+        let credentials = workdir.pass_env(&mut passed);
+        if is_review {
+            passed.retain(|name, _| INHERITED_PREFIXES.iter().any(|prefix| name.starts_with(prefix)));
+            self.project_settings = Some(false);
+        }
+        passed.append(&mut self.env);
+        self.env = passed;
+        credentials
+    }
+
     pub(super) fn needs_checkpoints(&self) -> bool {
         self.session.is_some() || self.check.is_some() || self.ask.is_some() || self.change.is_some()
     }

@@ -95,6 +95,9 @@ impl Fetch<'_> {
             branch.as_ref().filter(|_| self.depth > 0).map(|name| format!("refs/remotes/origin/{name}"));
         let mut references: BTreeMap<_, _> =
             tag.iter().chain(&branch).map(|name| (name.clone(), sha.clone())).collect();
+        if let (Some(base), Some(target)) = (&self.commit.base, &self.commit.target) {
+            references.insert(format!("refs/remotes/origin/{base}"), target.clone());
+        }
         let prefixes = match &tag {
             _ if self.depth == 0 => vec!["refs/heads/", "refs/tags/"],
             Some(tag) => vec![tag.as_str()],

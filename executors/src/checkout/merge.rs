@@ -1,4 +1,4 @@
-//! Checks out the merge of a pull request with its target. Every workspace of a run gets the same commit.
+//! Checks out a pull request together with its target. Every workspace of a run gets the same merge.
 
 use std::path::Path;
 use std::{fs, io};
@@ -13,26 +13,39 @@ const PERSON: [(&str, &str); 3] =
 const NO_ATTRIBUTES: &str = "* !merge -text !eol !ident !working-tree-encoding\n";
 const NAMED_FILES_MAX: usize = 20;
 
-pub(super) async fn check_out(mut fetch: Fetch<'_>, target: &str) -> io::Result<()> {
-    if fetch.depth > 0 {
-        fetch.depth = fetch.depth.max(DEPTHS[0]);
-    }
-    fetch.without_files().await?;
+pub(super) async fn check_out(fetch: Fetch<'_>, target: &str) -> io::Result<()> {
+    fetch_to_merge_base(fetch, target).await?;
     let attributes = fetch.folder.join(".git/info/attributes");
     fs::create_dir_all(fetch.folder.join(".git/info"))?;
     fs::write(&attributes, NO_ATTRIBUTES)?;
     git::run(fetch.folder, &["reset", "--quiet", "--hard", &fetch.commit.sha, "--"]).await?;
-    for depth in DEPTHS {
-        if (1..depth).contains(&fetch.depth) && !has_merge_base(fetch.folder, "HEAD", target).await? {
-            fetch.depth = depth;
-            fetch.download().await?;
-        }
-    }
     merge(fetch.folder, &fetch.commit.sha, target).await?;
     fs::remove_file(attributes)?;
     // Without an index, git writes each file again, now with the attributes of the merge.
     git::run(fetch.folder, &["read-tree", "--empty"]).await?;
     git::run(fetch.folder, &["reset", "--quiet", "--hard"]).await.map(drop)
+}
+
+/// Leaves the head unmerged, with the history that `git diff TARGET...HEAD` needs.
+pub(super) async fn check_out_head(fetch: Fetch<'_>, target: &str) -> io::Result<()> {
+    fetch_to_merge_base(fetch, target).await?;
+    git::run(fetch.folder, &["reset", "--quiet", "--hard", &fetch.commit.sha, "--"]).await.map(drop)
+}
+
+async fn fetch_to_merge_base(mut fetch: Fetch<'_>, target: &str) -> io::Result<()> {
+    if fetch.depth > 0 {
+        fetch.depth = fetch.depth.max(DEPTHS[0]);
+    }
+    fetch.without_files().await?;
+    for depth in DEPTHS {
+        if (1..depth).contains(&fetch.depth)
+            && !has_merge_base(fetch.folder, &fetch.commit.sha, target).await?
+        {
+            fetch.depth = depth;
+            fetch.download().await?;
+        }
+    }
+    Ok(())
 }
 
 /// A common ancestor in a shallow history may be the wrong one, unless each side is complete down to it.

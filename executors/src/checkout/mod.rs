@@ -50,6 +50,8 @@ struct Commit {
     tag: Option<String>,
     /// The commit of the branch that a pull request is to be merged into.
     target: Option<String>,
+    /// The name of that branch, if the run reviews the pull request.
+    base: Option<String>,
     /// Further commits to fetch.
     #[serde(skip)]
     others: Vec<String>,
@@ -109,7 +111,8 @@ impl Checkout {
         let (began, depth) = (Instant::now(), self.depth.unwrap_or(1));
         let (source, commit) = match (&self.commit, &self.clone) {
             (Some(commit), _) => {
-                (Source::Node(ctx), Commit { target: self.target().cloned(), ..commit.clone() })
+                let target = commit.target.clone().filter(|_| self.merge || commit.base.is_some());
+                (Source::Node(ctx), Commit { target, ..commit.clone() })
             }
             (None, Some(clone)) => (Source::Clone(&clone.path), clone.commit(is_isolated).await?),
             (None, None) => {
@@ -120,11 +123,13 @@ impl Checkout {
         };
         ctx.log_to(&LogStream::System, format!("Fetching {}", commit.url));
         let fetch = Fetch { source, commit: &commit, depth, folder };
-        if let Some(target) = &commit.target {
-            ctx.log_to(&LogStream::System, format!("Merging with {target:.12} of the target branch"));
-            Box::pin(merge::check_out(fetch, target)).await?;
-        } else {
-            fetch.run().await?;
+        match &commit.target {
+            Some(target) if self.merge => {
+                ctx.log_to(&LogStream::System, format!("Merging with {target:.12} of the target branch"));
+                Box::pin(merge::check_out(fetch, target)).await?;
+            }
+            Some(target) => Box::pin(merge::check_out_head(fetch, target)).await?,
+            None => fetch.run().await?,
         }
         if self.lfs {
             Box::pin(lfs::fetch(source, folder)).await?;
@@ -167,6 +172,7 @@ impl LocalClone {
             branch: self.branch.clone(),
             tag: self.tag.clone(),
             target: None,
+            base: None,
             others: Vec::new(),
             url,
             grant: None,

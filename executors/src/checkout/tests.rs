@@ -47,6 +47,20 @@ impl Scene {
 }
 
 #[tokio::test]
+async fn a_review_can_compare_its_head_with_a_distant_merge_base() {
+    let scene = Scene::new("");
+    scene.sh("cd clone; git switch -c topic; echo a >own; git add .; git commit -m own; git switch main
+        echo b >file; git add .; for n in $(seq 55); do git commit -q --allow-empty -m $n; done");
+    let [sha, target] = ["topic", "main"].map(|name| scene.sh(&format!("git -C clone rev-parse {name}")));
+    let (base, url) = (Some("main".to_owned()), "/a".to_owned());
+    let commit = Commit { sha, target: Some(target.clone()), base, url, ..Commit::default() };
+    let [clone, folder] = ["clone", "work"].map(|name| scene.0.path().join(name));
+    let fetch = Fetch { source: Source::Clone(&clone), commit: &commit, depth: 1, folder: &folder };
+    merge::check_out_head(fetch, &target).await.unwrap();
+    assert_eq!(scene.sh("cd work; git diff --name-only origin/main...HEAD; cat file"), "own two");
+}
+
+#[tokio::test]
 async fn the_depth_decides_on_history_and_references() {
     for (init, revision, options, expected) in [
         ("", "HEAD", json!({}), "two 1"),

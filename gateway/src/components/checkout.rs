@@ -87,6 +87,9 @@ impl Gateway {
             let repository = self.repository_of_commit(git);
             let url = repository.as_ref().map_or("", |repository| &*repository.settings.clone_url);
             let mut commit = json!({"sha": git.sha, "branch": git.branch, "tag": git.tag, "target": git.target, "url": url});
+            if git.event.is_review() {
+                commit["base"] = json!(git.base);
+            }
             if let Some(host) = repository.as_ref().and_then(|repository| host_address(&repository.settings))
             {
                 let patterns = Rights::of(git, repository.as_deref()).submodules();
