@@ -41,7 +41,7 @@ pub fn delivery(bytes: &[u8]) {
             Change::PullRequest(request) => check_pull_request(kind, request, body),
             Change::Status { .. } => {}
             Change::Ignored { reason } => check_line(reason),
-            Change::Closed { .. } | Change::Issue { .. } => {}
+            Change::Closed { .. } | Change::Issue { .. } | Change::Command { .. } => {}
         }
     }
 }

@@ -140,6 +140,21 @@ pub trait GitHosts: Send + Sync {
     /// At most 1,000 comments on lines of a pull request. On GitLab, [`GitHosts::comments`] has them too.
     fn line_comments<'a>(&'a self, remote: &'a Remote, number: u64) -> Answer<'a, Vec<LineComment>>;
 
+    /// The numbers of at most 1,000 open pull requests that have changed since a time. A comment is a change.
+    fn changed_pull_requests<'a>(&'a self, remote: &'a Remote, since: Timestamp) -> Answer<'a, Vec<u64>>;
+
+    /// Whether the host's history shows that the pull request had its current head before a comment was written.
+    fn is_pushed_before<'a>(
+        &'a self,
+        remote: &'a Remote,
+        request: &'a PullRequest,
+        comment: &'a Comment,
+    ) -> Answer<'a, bool>;
+
+    /// Posts a review that neither approves nor requests changes. Its summary comes last, and another call after a
+    /// failure repeats no comment.
+    fn add_review<'a>(&'a self, remote: &'a Remote, review: NewReview<'a>) -> Answer<'a, ()>;
+
     /// Reads or changes the place of a pull request in the host's own merge queue.
     fn host_queue<'a>(
         &'a self,
@@ -194,7 +209,7 @@ pub trait GitHosts: Send + Sync {
 
     fn create_label<'a>(&'a self, remote: &'a Remote, name: &'a str) -> Answer<'a, ()>;
 
-    /// The token's account as the author of a commit, in the form `NAME <ADDRESS>`. `None` if the token may not
+    /// The token's account as the author of a commit, in the form `LOGIN <ADDRESS>`. `None` if the token may not
     /// read its account.
     fn author<'a>(&'a self, remote: &'a Remote) -> Answer<'a, Option<String>>;
 }
@@ -324,6 +339,10 @@ pub enum Change {
     Status {
         is_news: bool,
     },
+    /// The pull request has a new comment with a line that begins with a slash.
+    Command {
+        number: u64,
+    },
     Ignored {
         reason: String,
     },
@@ -426,6 +445,28 @@ pub struct LineComment {
     pub line: Option<u64>,
     /// The text of the review that it belongs to. GitLab names no review.
     pub review_body: Option<String>,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub struct NewReview<'a> {
+    pub number: u64,
+    /// The reviewed commit, which need not be the head.
+    pub sha: &'a str,
+    pub summary: &'a str,
+    /// Those that the host cannot show on their lines follow the summary.
+    pub comments: &'a [NewLineComment],
+    /// The hidden lines that end the summary.
+    pub footer: &'a str,
+    /// The hidden line that ends each comment.
+    pub marker: &'a str,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NewLineComment {
+    pub path: String,
+    /// Counts in the new file, from 1.
+    pub line: Option<u64>,
+    pub body: String,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

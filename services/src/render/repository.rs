@@ -96,7 +96,7 @@ pub fn git(cluster: &Cluster, run: &Run) -> Option<GitView> {
     view.base = git.base.as_deref().map(str::to_owned);
     view.author = git.author.to_string();
     view.message = git.message.lines().next().unwrap_or_default().into();
-    view.fork = git.is_fork();
+    view.fork = git.is_shown_as_fork();
     view.trust = git.trust.name().into();
     if let Some(row) = cluster.repository(&git.repo).filter(|row| git.is_of(row)) {
         let (commits, requests) = match row.settings.host {

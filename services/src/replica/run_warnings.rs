@@ -93,7 +93,7 @@ pub(crate) fn missing_grants(
     repository: &Repository,
     definition: &Definition,
 ) -> Vec<String> {
-    if git.is_fork() || !git.is_of(repository) {
+    if (git.is_fork() && !git.event.is_review()) || !git.is_of(repository) {
         return Vec::new();
     }
     let (rights, permissions) =

@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use orc_api::{RunRepo, repo_actions::LAND};
 use orc_domain::{
     Command, Delivery, DeliveryCommand, DeliveryLog, DeliveryResult, DeliverySource, DeliveryVia, GitEvent,
-    IntakeCommand, Json, PendingDelivery, RefChange, Rejection, Repository, State, Text,
+    IntakeCommand, Json, PendingDelivery, RefChange, Rejection, Repository, RuleChange, State, Text,
 };
 use orc_internal::git_host::{Change, HostError, Remote};
 use orc_raft::error::ReadError;
@@ -58,7 +58,13 @@ impl Repositories {
         let id =
             parsed.id.filter(|id| (1..=ID_BYTES_MAX).contains(&id.len())).map_or_else(new_id, Text::from);
         let mut delivery = Delivery { id, event: Some(parsed.event.into()), ..Delivery::default() };
-        let (reference, sha, change) = match parsed.change {
+        let change = match parsed.change {
+            Change::Command { .. } if !self.cluster.rules().has(RuleChange::PullRequestsGetReviews) => {
+                Change::Ignored { reason: "commands need newer rules: run `orc cluster upgrade`".to_owned() }
+            }
+            change => change,
+        };
+        let (reference, sha, change) = match change {
             Change::Push { reference, sha, before, commit } => {
                 // The stored first line may lack the mark, so the leader reads such a commit from the host.
                 let commit = commit
@@ -81,6 +87,9 @@ impl Repositories {
                 let lands = repository.settings.grants.actions.iter().any(|action| &**action == LAND);
                 let command = (is_news && lands).then(|| record_ignored(repository, delivery, OF_STATUS));
                 return Ok((command, Some(OF_STATUS.to_owned())));
+            }
+            Change::Command { number } => {
+                (reference::of_comments(number), None, RefChange::Commented(number))
             }
             Change::Ignored { reason } => {
                 return Ok((Some(record_ignored(repository, delivery, &reason)), Some(reason)));

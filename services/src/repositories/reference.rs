@@ -1,4 +1,4 @@
-//! The full names of branches, tags and pull requests, and the similar names of issues and failures.
+//! The full names of branches, tags and pull requests, and the similar names of other causes of runs.
 
 use orc_domain::Text;
 
@@ -7,6 +7,8 @@ pub(super) const TAGS: &str = "refs/tags/";
 pub(super) const PULL_REQUESTS: &str = "refs/pull/";
 const ISSUES: &str = "issues/";
 const FAILURES: &str = "failures/";
+const REVIEWS: &str = "reviews/";
+pub(super) const COMMENTS: &str = "comments/";
 
 pub(super) fn of_branch(name: &str) -> Text {
     format!("{BRANCHES}{name}").into()
@@ -26,6 +28,14 @@ pub(super) fn of_issue(number: u64) -> Text {
 
 pub(super) fn of_failure(file: &str) -> Text {
     format!("{FAILURES}{file}").into()
+}
+
+pub(super) fn of_review(number: u64) -> Text {
+    format!("{REVIEWS}{number}").into()
+}
+
+pub(super) fn of_comments(number: u64) -> Text {
+    format!("{COMMENTS}{number}").into()
 }
 
 /// Whether the host's lists of refs and pull requests can have this name.

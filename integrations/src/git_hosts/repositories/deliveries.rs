@@ -70,6 +70,16 @@ pub(super) fn proposed(request: Option<PullRequest>, head_field: &str) -> Result
     request.map(Change::PullRequest).ok_or_else(|| Malformed(head_field.to_owned()))
 }
 
+/// `number` is `None` for a comment on anything but a pull request.
+pub(super) fn commented(number: Option<u64>, text: &Value) -> Change {
+    let has_command =
+        text.as_str().is_some_and(|text| text.lines().any(|line| line.trim_start().starts_with('/')));
+    match number {
+        Some(number) if has_command => Change::Command { number },
+        _ => ignored("the comment is no new command on a pull request"),
+    }
+}
+
 pub(super) fn hook_test() -> Change {
     ignored("the host tested the hook")
 }
@@ -105,6 +115,7 @@ mod tests {
             Change::Closed { number } => format!("closed {number}"),
             Change::Issue { number } => format!("issue {number}"),
             Change::Status { is_news } => format!("status {is_news}"),
+            Change::Command { number } => format!("command {number}"),
             Change::Ignored { .. } => "ignored".to_owned(),
         }
     }
@@ -185,6 +196,25 @@ mod tests {
             (HostKind::GitLab, "Pipeline Hook", pipeline("running"), false),
         ] {
             assert_eq!(summary(kind, event, &body), format!("status {is_news}"), "{body}");
+        }
+    }
+
+    #[test]
+    fn only_a_command_on_a_pull_request_wakes_the_leader() {
+        for (is_of_request, text, expected) in [
+            (true, "Look.\r\n /review", "command 7"),
+            (true, "> /review", "ignored"),
+            (false, "/review", "ignored"),
+        ] {
+            let body = json!({
+                "action": "created", "comment": {"body": text},
+                "issue": {"number": 7, "pull_request": is_of_request.then(|| json!({}))},
+                "object_kind": "note", "object_attributes": {"note": text},
+                "merge_request": is_of_request.then(|| json!({"iid": 7})),
+            });
+            for kind in [HostKind::Gitea, HostKind::GitLab] {
+                assert_eq!(summary(kind, "issue_comment", &body), expected, "{body}");
+            }
         }
     }
 

@@ -82,9 +82,18 @@ pub(super) async fn may_write(repository: &Repository<'_>, login: &str) -> Resul
 }
 
 pub(super) fn hook(url: &str, secret: &str) -> Value {
-    // `pull_request` would include labels, reviews and comments. A deleted branch sends no push.
-    let events =
-        ["push", "delete", "pull_request_only", "pull_request_sync", "issues_only", "issue_label", "status"];
+    // `pull_request` would include labels and assignees. A deleted branch sends no push. A review wakes a landing.
+    let events = [
+        "push",
+        "delete",
+        "pull_request_only",
+        "pull_request_sync",
+        "pull_request_comment",
+        "pull_request_review",
+        "issues_only",
+        "issue_label",
+        "status",
+    ];
     let config = json!({"url": url, "content_type": "json", "secret": secret});
     json!({"type": "gitea", "active": true, "events": events, "config": config})
 }

@@ -260,6 +260,13 @@ pub(super) fn change(event: &str, body: &Value) -> Result<Change, Malformed> {
             }
             action => deliveries::no_label(action),
         },
+        "issue_comment" => {
+            let is_new = body["action"] == "created" && has(body, "issue.pull_request");
+            deliveries::commented(
+                at(body, "issue.number").as_u64().filter(|_| is_new),
+                at(body, "comment.body"),
+            )
+        }
         event => deliveries::no_runs(event),
     })
 }

@@ -78,7 +78,7 @@ pub(super) fn hook(url: &str, secret: &str) -> Value {
     json!({
         "url": url, "token": secret, "pipeline_events": true,
         "push_events": true, "tag_push_events": true, "merge_requests_events": true,
-        "issues_events": true, "confidential_issues_events": true,
+        "issues_events": true, "confidential_issues_events": true, "note_events": true,
     })
 }
 
@@ -353,6 +353,9 @@ pub(super) fn change(body: &Value) -> Result<Change, Malformed> {
             ("close" | "merge", _) => Change::Closed { number: number()? },
             (action, _) => deliveries::no_commit(action),
         },
+        "note" => {
+            deliveries::commented(at(body, "merge_request.iid").as_u64(), at(body, "object_attributes.note"))
+        }
         event => deliveries::no_runs(event),
     })
 }

@@ -5,6 +5,7 @@ mod ancestry;
 mod answers;
 mod changes;
 mod checkout;
+mod commands;
 mod contents;
 mod deliveries;
 mod fetch;
@@ -18,6 +19,7 @@ mod issues;
 mod labels;
 mod line_comments;
 mod locate;
+mod new_review;
 mod pages;
 mod plain;
 mod proposals;
@@ -40,9 +42,9 @@ use orc_internal::{
     commit_status::{Shown, Status, one_line},
     git_host::{
         Answer, Comment, CommitInfo, CommitStatus, Delivery, Diff, Draft, GitHosts, Heads, HostError,
-        HostKind, Identity, Issue, Labeling, LineComment, Merge, MergeResult, Proposal, PullRequest, Push,
-        QueueRequest, QueueState, QueueTests, Remote, Review, Right, SentStatus, StatusPlace, Thread,
-        Transfer,
+        HostKind, Identity, Issue, Labeling, LineComment, Merge, MergeResult, NewReview, Proposal,
+        PullRequest, Push, QueueRequest, QueueState, QueueTests, Remote, Review, Right, SentStatus,
+        StatusPlace, Thread, Transfer,
     },
 };
 
@@ -74,6 +76,7 @@ pub struct Hosts {
     apps: apps::Apps,
     pull_requests: Polled<PullRequest>,
     issues: Polled<Issue>,
+    changed_requests: Polled<u64>,
     known: Arc<KnownAnswers>,
 }
 
@@ -88,6 +91,7 @@ impl Hosts {
             apps: apps::Apps::default(),
             pull_requests: Polled::default(),
             issues: Polled::default(),
+            changed_requests: Polled::default(),
             known: Arc::default(),
         }
     }
@@ -370,6 +374,25 @@ impl GitHosts for Hosts {
 
     fn line_comments<'a>(&'a self, remote: &'a Remote, number: u64) -> Answer<'a, Vec<LineComment>> {
         Box::pin(async move { self.hosted(remote).await?.line_comments(number).await })
+    }
+
+    fn changed_pull_requests<'a>(&'a self, remote: &'a Remote, since: Timestamp) -> Answer<'a, Vec<u64>> {
+        Box::pin(
+            async move { self.hosted(remote).await?.changed_requests(since, &self.changed_requests).await },
+        )
+    }
+
+    fn is_pushed_before<'a>(
+        &'a self,
+        remote: &'a Remote,
+        request: &'a PullRequest,
+        comment: &'a Comment,
+    ) -> Answer<'a, bool> {
+        Box::pin(async move { self.hosted(remote).await?.is_pushed_before(request, comment).await })
+    }
+
+    fn add_review<'a>(&'a self, remote: &'a Remote, review: NewReview<'a>) -> Answer<'a, ()> {
+        Box::pin(async move { self.hosted(remote).await?.add_review(review).await })
     }
 
     fn host_queue<'a>(

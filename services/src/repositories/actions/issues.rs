@@ -55,8 +55,14 @@ impl Action<'_> {
 
     pub(super) async fn comment(&self) -> Result<Value, Failed> {
         let NewComment { body, issue, pull_request } = self.arguments()?;
+        let own = self.git.pr.filter(|_| self.git.event.is_review());
+        if own.is_some() && (issue.is_some() || (pull_request.is_some() && pull_request != own)) {
+            let message =
+                "this run may comment only on its own pull request: remove `issue` and `pullRequest`";
+            return Err(Failed::new(NOT_GRANTED, message));
+        }
         // Gitea reports the comments of a missing issue as an outage, so the number is checked first.
-        let thread = match (issue, pull_request) {
+        let thread = match (issue, own.or(pull_request)) {
             _ if body.trim().is_empty() => {
                 return Err(Failed::invalid("the `body` of a comment must not be empty"));
             }

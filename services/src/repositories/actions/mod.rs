@@ -8,13 +8,16 @@ mod merge;
 mod pull_request;
 mod readiness;
 mod readiness_view;
+mod review;
 
 use std::{iter::successors, sync::Arc, time::Duration};
 
 use futures::FutureExt;
 use orc_api::{
     ErrorBody, codes,
-    repo_actions::{COMMENT, GET_ISSUE, HOST_UNAVAILABLE, LAND, MERGE, PULL_REQUEST, RepoActionResult},
+    repo_actions::{
+        COMMENT, GET_ISSUE, HOST_UNAVAILABLE, LAND, MERGE, PULL_REQUEST, REVIEW, RepoActionResult,
+    },
 };
 use orc_domain::{
     Failure, GitEvent, GitOrigin, HostKind, NOT_GRANTED, Repeat, Role, Run, RunId, Task, Trust,
@@ -26,6 +29,7 @@ use sha2::{Digest, Sha256};
 
 use super::{Repositories, RepositoryError};
 use crate::{Proposer, replica::Cluster};
+pub(super) use land::reviewers::{has_ledger, is_merge_of_queue};
 pub use pull_request::BuiltCommit;
 
 const HOST_REFUSED: &str = "HOST_REFUSED";
@@ -151,6 +155,8 @@ impl Action<'_> {
         match &*self.task.action {
             GET_ISSUE => self.get_issue().await,
             LAND if self.git.event == GitEvent::Comment => self.land(report).boxed().await,
+            REVIEW => self.review().await,
+            COMMENT if self.git.event.is_review() => self.comment().await,
             _ if self.git.trust != Trust::Trusted => Err(Failed::new(NOT_GRANTED, UNTRUSTED)),
             COMMENT => self.comment().await,
             PULL_REQUEST => self.pull_request(report.commit).await,
@@ -253,6 +259,7 @@ mod tests {
         assert!(is_read_by::<issues::NewComment>(COMMENT));
         assert!(is_read_by::<pull_request::Arguments>(PULL_REQUEST));
         assert!(is_read_by::<land::Arguments>(LAND));
+        assert!(is_read_by::<review::Arguments>(REVIEW));
         assert!(is_read_by::<merge::Arguments>(MERGE));
         let (_, method) = BuiltIn::named(MERGE).unwrap().arguments[1];
         assert!(matches!(method, Kind::Choice(words) if names_of::<MergeMethod>() == words));

@@ -22,7 +22,7 @@ use crate::repositories::{RepositoryError, deliveries::generated, reference};
 const LABEL_AGE_MS_MAX: u64 = 48 * 3_600_000;
 /// How far the host's clock may be behind.
 const SKEW_MS: u64 = 60_000;
-const SAME_REQUEST_FOR: Duration = Duration::from_hours(6);
+pub(super) const SAME_REQUEST_FOR: Duration = Duration::from_hours(6);
 const CHANGED: &str = "the issue has changed since it got its label, and its author has no write access: read it, and add the label again";
 const CONFIDENTIAL: &str =
     "the issue is confidential, and a run could publish it: `confidential: true` in the trigger allows that";
@@ -132,7 +132,7 @@ impl Turn<'_> {
         Ok(found)
     }
 
-    fn oldest_label_ms(&self) -> u64 {
+    pub(super) fn oldest_label_ms(&self) -> u64 {
         let connected = self.repository.created_at.0.saturating_sub(SKEW_MS);
         self.service.cluster.now().0.saturating_sub(LABEL_AGE_MS_MAX).max(connected)
     }

@@ -2,6 +2,7 @@
 //! turn. A repository has a task only during its turn, and never two turns at once.
 
 mod agents;
+mod commands;
 mod compare;
 mod deployments;
 pub(super) mod failures;
@@ -13,6 +14,7 @@ mod pace;
 mod reactions;
 mod refs;
 mod resolve;
+mod reviews;
 pub(super) mod schedules;
 mod select;
 mod skips;

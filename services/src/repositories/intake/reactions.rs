@@ -10,7 +10,7 @@ use serde_json::Value;
 use super::{files::WorkflowFile, starts::Details, turn::Turn};
 use crate::repositories::{RepositoryError, reference};
 
-/// The labels and failures that the files of the default branch wait for.
+/// The labels, failures and commands that the files of the default branch wait for.
 #[derive(Default)]
 pub(super) struct Interests {
     sha: Option<Text>,
@@ -18,6 +18,11 @@ pub(super) struct Interests {
     pub(super) files: BTreeSet<String>,
     /// When the host was last asked for issues with these labels.
     pub(super) issues_read_at: Timestamp,
+    /// Whether a file has the trigger `review`.
+    pub(super) has_reviews: bool,
+    pub(super) commands: BTreeSet<String>,
+    /// When the host was last asked for pull requests with these commands.
+    pub(super) comments_read_at: Timestamp,
 }
 
 /// The runs that an issue or a failure starts.
@@ -31,8 +36,21 @@ pub(super) struct Reaction {
 }
 
 impl Turn<'_> {
-    /// Makes deliveries for a broken default branch and, if `asks_host`, for issues whose delivery was lost.
+    /// Makes deliveries for a broken default branch and, if `asks_host`, for issues and commands whose delivery was
+    /// lost.
     pub(super) async fn find_causes(&mut self, asks_host: bool) -> Result<(), RepositoryError> {
+        let Some(sha) = self.default_sha.clone() else { return Ok(()) };
+        self.read_interests().await?;
+        self.find_failures(&sha).await?;
+        if asks_host {
+            self.find_issues().await?;
+            self.find_commands().await?;
+        }
+        Ok(())
+    }
+
+    /// Asks the host only if the default branch has moved.
+    pub(super) async fn read_interests(&mut self) -> Result<(), RepositoryError> {
         let Some(sha) = self.default_sha.clone() else { return Ok(()) };
         if self.pace.interests.sha.as_ref() != Some(&sha) {
             let files = match self.workflow_files(&sha).await {
@@ -41,16 +59,24 @@ impl Turn<'_> {
             };
             let labels: BTreeSet<String> =
                 triggers_of(&files).filter_map(|(_, of)| of.issue_label.clone()).collect();
+            let commands: BTreeSet<String> =
+                triggers_of(&files).filter_map(|(_, of)| of.command.clone()).collect();
             let known = &self.pace.interests;
             self.pace.interests = Interests {
                 sha: Some(sha.clone()),
                 issues_read_at: if labels == known.labels { known.issues_read_at } else { Timestamp(0) },
                 files: triggers_of(&files).filter_map(|(_, of)| of.failed_file.clone()).collect(),
+                has_reviews: triggers_of(&files).any(|(_, of)| of.review.is_some()),
+                comments_read_at: if commands == known.commands {
+                    known.comments_read_at
+                } else {
+                    Timestamp(0)
+                },
                 labels,
+                commands,
             };
         }
-        self.find_failures(&sha).await?;
-        if asks_host { self.find_issues().await } else { Ok(()) }
+        Ok(())
     }
 
     /// Starts the runs, and returns the entry that keeps their cause from starting them again.

@@ -7,18 +7,20 @@ use orc_domain::{
 };
 use orc_internal::git_host::{HostError, PullRequest};
 
-use super::{reactions::Reaction, turn::Turn};
+use super::{commands::Command, reactions::Reaction, reviews::Review, turn::Turn};
 use crate::repositories::{RepositoryError, reference};
 
 const REPEATED: &str = "this commit was handled before";
-const OUTDATED: &str = "this commit is no longer the newest one";
-const CLOSED: &str = "the pull request is closed";
+pub(super) const OUTDATED: &str = "this commit is no longer the newest one";
+pub(super) const CLOSED: &str = "the pull request is closed";
 const DELETED: &str = "the ref is deleted";
 const AUTHOR_CHARS_MAX: usize = 200;
 
 pub(super) enum Resolved {
     Commit(Box<Commit>),
     Reaction(Box<Reaction>),
+    Review(Box<Review>),
+    Command(Box<Command>),
     Ignored(&'static str),
     Removed(&'static str),
     Waits,
@@ -57,7 +59,7 @@ impl Turn<'_> {
             (RefChange::Issue(number), _) => self.resolve_issue(*number).await,
             (RefChange::Failed(run), _) => self.resolve_failure(*run).await,
             (RefChange::Unreviewed(number), _) => self.resolve_review(pending, *number).await,
-            (RefChange::Commented(number), _) => self.resolve_comment(pending, *number).await,
+            (RefChange::Commented(number), _) => self.resolve_command(*number).await,
             (_, Some(number)) => self.resolve_pull_request(pending, number, head).await,
             (RefChange::Due { schedule, occurrence, .. }, None) => {
                 self.resolve_occurrence(pending, schedule, *occurrence).await

@@ -34,7 +34,7 @@ const MESSAGE_BYTES_MAX: usize = 4_096;
 /// The parts of a run's `trigger` that its origin does not store.
 #[derive(Clone, Default)]
 pub(super) struct Details {
-    /// Describes an issue or a failure.
+    /// Describes an issue, a failure or a comment.
     pub(super) cause: Value,
     pub(super) head: Option<String>,
     pub(super) before: Option<String>,
@@ -162,7 +162,8 @@ fn plan(
     details: &Details,
 ) -> Result<Box<CreateRun>, PlanError> {
     let (change, Details { cause, head, before, changed }) = (&pending.change, details.clone());
-    let trigger = Some(Git { head, before, changed, ..visible(git) }.trigger());
+    let shown = Git { head, before, changed, ..visible(git) };
+    let trigger = Some(shown.trigger());
     let inputs = inputs::typed(compiled, pending.inputs.as_ref())?;
     let mut request = RunRequest { inputs, trigger, ..RunRequest::default() };
     if let RefChange::Due { schedule, occurrence, .. } = change {
@@ -179,7 +180,7 @@ fn plan(
         request.by = StartedBy::Webhook(git.repo.clone());
     }
     if !cause.is_null() {
-        let mut trigger = json!({"type": "git", "event": git.event.name(), "git": visible(git).to_value()});
+        let mut trigger = json!({"type": "git", "event": git.event.name(), "git": shown.to_value()});
         trigger[git.event.name()] = cause.clone();
         request.trigger = Some(Json::from(trigger.to_string()));
     }
@@ -209,7 +210,7 @@ pub(super) fn visible(git: &GitOrigin) -> Git {
         base: owned(&git.base),
         author: git.author.to_string(),
         message: git.message.to_string(),
-        fork: git.is_fork(),
+        fork: git.is_shown_as_fork(),
         ..Git::default()
     }
 }

@@ -160,7 +160,13 @@ impl Turn<'_> {
             Resolved::Ignored(reason) => (Some(reason.into()), HeadChange::Keep),
             Resolved::Removed(reason) => (Some(reason.into()), HeadChange::Remove),
             Resolved::Reaction(reaction) => (None, self.react(pending, *reaction).await?),
+            Resolved::Review(review) => {
+                self.start_review(pending, *review).await?;
+                (None, HeadChange::Keep)
+            }
+            Resolved::Command(command) => self.obey(pending, *command).await?,
             Resolved::Commit(commit) => {
+                self.ask_for_review(pending, &commit).await?;
                 let head = match pending.covers_all_files() {
                     false => HeadChange::Keep,
                     true => HeadChange::Set { sha: commit.git.sha.clone(), base: commit.git.base.clone() },

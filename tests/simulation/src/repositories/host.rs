@@ -388,6 +388,9 @@ impl GitHosts for Host {
     }
 
     unsupported! {
+        changed_pull_requests(Timestamp) -> Vec<u64>;
+        is_pushed_before(&'a PullRequest, &'a Comment) -> bool;
+        add_review(orc_internal::git_host::NewReview<'a>) -> ();
         remove_hook(u64) -> ();
         read(&'a str, &'a ReadRepository) -> Box<dyn Transfer>;
         issue(u64) -> Option<Issue>;

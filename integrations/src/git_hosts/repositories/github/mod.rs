@@ -48,7 +48,9 @@ pub(super) fn has_no_requests(about: &Value) -> Result<bool, Malformed> {
 
 pub(super) fn hook(url: &str, secret: &str) -> Value {
     let config = json!({"url": url, "content_type": "json", "secret": secret});
-    json!({"active": true, "events": ["push", "pull_request", "issues", "status", "check_suite"], "config": config})
+    let events =
+        ["push", "pull_request", "pull_request_review", "issues", "issue_comment", "status", "check_suite"];
+    json!({"active": true, "events": events, "config": config})
 }
 
 pub(super) fn commit_url(repository: &Repository<'_>, sha: &str) -> Url {

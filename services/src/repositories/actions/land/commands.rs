@@ -15,6 +15,7 @@ use super::{
     super::{Action, Failed, WorkerReport, marked, marker, readiness::names_in},
     Arguments, Landing, Pull, ended, is_of_agent,
     ledger::{Ledger, defused},
+    reviewers::UNANSWERED,
 };
 
 pub(super) const PUSHED: &str = "its branch has changed since the command. Read the new commits";
@@ -161,6 +162,13 @@ impl Landing<'_> {
             let is_merge = pull.ledger.heads.first() != Some(&pull.head);
             let subject = if is_merge { format!("its merge with {}", self.target) } else { "it".to_owned() };
             return self.stop(pull, &format!("{subject} fails {names}. Fix the cause")).await;
+        }
+        if self.awaits_review(self.review_progress(&pull).await?).await? {
+            self.take_back(&mut pull).await?;
+            return Err(self.leave(pull, UNANSWERED).await);
+        }
+        if let Some(cause) = self.unread_block(&pull, command.id).await? {
+            return self.stop(pull, &cause).await;
         }
         pull.ledger.merged_onto.take_if(|tip| *tip != self.tip);
         self.audit(&mut pull, author).await?;

@@ -9,6 +9,7 @@ mod host_queue;
 mod ledger;
 mod notes;
 mod queue;
+pub(super) mod reviewers;
 mod rounds;
 mod talk;
 
@@ -222,6 +223,7 @@ impl Landing<'_> {
 
     /// The branch has the commit of this round.
     async fn follow(&mut self, mut pull: Pull) -> Result<Value, Failed> {
+        let progress = self.review_progress(&pull).await?;
         let talk = Talk::read(self.action, &pull).await;
         let talk = match talk {
             // A stranger must not be able to fail the run with a flood of comments or reviews.
@@ -234,7 +236,10 @@ impl Landing<'_> {
         let statuses =
             self.action.hosts.commit_statuses(&self.action.remote, &pull.head, Some(pull.number)).await?;
         let failure = self.failure(&pull, &statuses).await?;
-        let objection = talk.objection(&pull.head);
+        let mut objection = talk.objection(&pull.head);
+        if objection.is_none() && self.awaits_review(progress).await? {
+            objection = Some(reviewers::UNANSWERED.to_owned());
+        }
         if failure.is_some() || talk.calls_agent() || objection.is_some() {
             self.take_back(&mut pull).await?;
         }

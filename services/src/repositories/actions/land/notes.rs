@@ -102,6 +102,6 @@ impl Landing<'_> {
 }
 
 /// Takes the place of the branch in a signature, because forks can have branches of the same name.
-fn subject(number: u64) -> String {
+pub(super) fn subject(number: u64) -> String {
     format!("#{number}")
 }

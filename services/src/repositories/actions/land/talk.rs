@@ -6,12 +6,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use orc_internal::git_host::{Comment, HostError, LineComment, Review, ReviewVerdict, Thread};
 use sha2::{Digest, Sha256};
 
-use super::{super::Action, Pull, cut, ledger::Ledger};
+use super::{
+    super::{
+        Action,
+        review::{BLOCKING, COMMIT_START},
+    },
+    Pull, cut,
+    ledger::Ledger,
+};
 use crate::repositories::is_written_by_orc;
 
 const COMMAND: &str = "/orc";
-/// `repo.review` puts this into a review that the agent must answer.
-const BLOCKING: &str = "<!-- orc:blocking -->";
 /// After this many blocking reviews, a person decides.
 const BLOCKS_MAX: usize = 2;
 /// An agent could search for a commit with a shorter prefix.
@@ -107,7 +112,10 @@ impl Talk {
         let mut keys = Vec::new();
         for Remark { key, author, context, body, .. } in &self.news {
             if may_write(&self.rights, author) && (keys.is_empty() || text.len() < FEEDBACK_BYTES_MAX) {
-                let remark = cut(&format!("{author} {context}:\n{}", body.trim()), REMARK_BYTES_MAX);
+                // The summary of a review also has its comments outside the diff.
+                let bytes_max =
+                    if body.contains(BLOCKING) { FEEDBACK_BYTES_MAX / 2 } else { REMARK_BYTES_MAX };
+                let remark = cut(&format!("{author} {context}:\n{}", without_markers(body)), bytes_max);
                 text.push_str(&format!("\n\n{}", remark.trim_end_matches(['\n', ':'])));
                 keys.push(*key);
             }
@@ -202,17 +210,32 @@ impl Discussion {
             ));
         }
         let comments = self.comments.iter().filter(|comment| blocks(&comment.author, &comment.body));
-        all.extend(comments.map(|comment| of_comment(comment, true)));
+        let is_of_head = |body: &str| {
+            let commit = body.split_once(COMMIT_START).and_then(|(_, rest)| rest.split(' ').next());
+            commit.is_none_or(|commit| ledger.heads.iter().any(|head| head == commit))
+        };
+        all.extend(comments.map(|comment| of_comment(comment, is_of_head(&comment.body))));
         let seen_count = all.iter().filter(|remark| ledger.seen.contains(&remark.key)).count();
         all.retain(|remark| remark.is_call && seen_count < BLOCKS_MAX && !ledger.seen.contains(&remark.key));
         let belongs = |line: &&LineComment| {
-            line.author == self.own
-                && all.iter().any(|remark| line.review_body.as_ref().is_none_or(|body| *body == remark.body))
+            line.author == self.own && all.iter().any(|remark| is_part_of(line, &remark.body))
         };
         let lines: Vec<Remark> = self.lines.iter().filter(belongs).map(|line| of_line(line, false)).collect();
         all.extend(lines);
         all
     }
+}
+
+/// `repo.review` ends a summary and its comments with the same marker.
+fn is_part_of(line: &LineComment, summary: &str) -> bool {
+    match line.body.lines().next_back().filter(|last| is_written_by_orc(last)) {
+        Some(marker) => summary.contains(marker),
+        None => line.review_body.as_deref().is_none_or(|body| body == summary),
+    }
+}
+
+fn without_markers(body: &str) -> &str {
+    body.split("\n<!-- orc").next().unwrap_or_default().trim()
 }
 
 async fn look_up(action: &Action<'_>, authors: Vec<String>, rights: &mut Rights) -> Result<(), HostError> {
@@ -357,6 +380,32 @@ mod tests {
         assert!(
             !second.calls_agent() && second.objection(HEAD).unwrap().contains("ann has requested changes")
         );
+    }
+
+    #[test]
+    fn a_blocking_note_brings_only_its_own_lines_and_only_for_its_commit() {
+        for (commit, expected) in [(HEAD, "bot has commented:\nNo\n\nbot on a, line 1:\nBug"), ("older", "")]
+        {
+            let body = format!("No\n\n{BLOCKING}\n{COMMIT_START}{commit} -->\n<!-- orc 1 -->");
+            let line = |id: u64| LineComment {
+                id,
+                author: "bot".to_owned(),
+                body: format!("Bug\n\n<!-- orc {id} -->"),
+                path: "a".to_owned(),
+                line: Some(id),
+                review_body: None,
+            };
+            let discussion = Discussion {
+                own: "bot".to_owned(),
+                lines: vec![line(1), line(2)],
+                comments: vec![Comment { id: 3, author: "bot".to_owned(), body, at: Timestamp(0) }],
+                ..Discussion::default()
+            };
+            let rights = discussion.known_rights();
+            let talk =
+                discussion.into_talk(&Ledger { heads: vec![HEAD.to_owned()], ..Ledger::default() }, rights);
+            assert_eq!(talk.feedback(Some(String::new())).0.trim(), expected);
+        }
     }
 
     #[test]

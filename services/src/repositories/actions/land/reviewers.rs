@@ -1,0 +1,132 @@
+//! What a landing and the review agents of its pull request know of each other. See decision 103.
+
+use std::collections::BTreeSet;
+
+use orc_api::repo_actions::{HOST_UNAVAILABLE, REVIEW};
+use orc_domain::{GitEvent, GitOrigin, RefChange, Run, State, StepDef, StepKind};
+use orc_internal::git_host::{Comment, Proposal, ReviewVerdict, Thread};
+
+use super::{
+    super::{
+        Failed,
+        review::{BLOCKING, COMMIT_START},
+    },
+    Landing, Pull,
+    ledger::{LEDGER_START, Ledger, Signer},
+    notes::subject,
+};
+use crate::{
+    replica::Cluster,
+    repositories::{intake::files::Source, reference},
+};
+
+pub(super) const UNANSWERED: &str = "a review agent has not answered yet";
+/// Each of these costs a call to the host.
+const AUTHORS_MAX: usize = 10;
+
+#[derive(Clone, Copy)]
+pub(super) enum Progress {
+    /// The leader has not seen the commit, so it has started no review yet.
+    Unseen,
+    Running,
+    Done,
+}
+
+/// Whether a landing has made the commit `sha` by a clean merge with the target. `notes` are the comments of the
+/// pull request, where a person's has its ledger.
+pub(in crate::repositories) fn is_merge_of_queue(
+    cluster: &Cluster,
+    repo_id: u64,
+    proposal: &Proposal,
+    notes: &[Comment],
+    sha: &str,
+) -> bool {
+    let Some(signer) = Signer::of(cluster, repo_id) else { return false };
+    let lists = |text: &str, subject: &str| {
+        Ledger::read(text, &signer, subject).heads.iter().skip(1).any(|head| head == sha)
+    };
+    lists(&proposal.body, &proposal.request.branch)
+        || notes.iter().any(|note| lists(&note.body, &subject(proposal.request.number)))
+}
+
+pub(in crate::repositories) fn has_ledger(proposal: &Proposal) -> bool {
+    proposal.body.contains(LEDGER_START)
+}
+
+impl Landing<'_> {
+    /// Call this before reading the discussion, which then has the answer of each review that is done.
+    pub(super) async fn review_progress(&self, pull: &Pull) -> Result<Progress, Failed> {
+        let (own, number, heads) = (self.action.git.clone(), pull.number, pull.ledger.heads.clone());
+        let read = move |state: &State| {
+            let is_due = state.intakes.get(&own.repo).is_some_and(|intake| {
+                intake.pending.iter().any(|pending| pending.change == RefChange::Unreviewed(number))
+            });
+            let handled = state.head(&own.repo, &reference::of_pull_request(number));
+            if is_due || state.runs_with_commit().any(|run| is_reviewer(state, run, &own, number)) {
+                Progress::Running
+            } else if handled.is_some_and(|head| heads.iter().any(|sha| **sha == *head.sha)) {
+                Progress::Done
+            } else {
+                Progress::Unseen
+            }
+        };
+        let found = self.action.cluster.inspect(read).await;
+        found.map_err(|error| Failed::new(HOST_UNAVAILABLE, format!("the node cannot read: {error}")))
+    }
+
+    pub(super) async fn awaits_review(&self, progress: Progress) -> Result<bool, Failed> {
+        let action = self.action;
+        Ok(match progress {
+            Progress::Unseen => {
+                let source = Source { cluster: action.cluster, hosts: action.hosts, remote: &action.remote };
+                let files = source.read(&self.tip).await?;
+                files.iter().any(|file| {
+                    file.compiled.as_ref().is_ok_and(|file| file.triggers.of_review(self.target).is_some())
+                })
+            }
+            Progress::Running => true,
+            Progress::Done => false,
+        })
+    }
+
+    /// A command may precede a blocking review, so only one that follows this answer overrules it.
+    pub(super) async fn unread_block(&self, pull: &Pull, command_id: u64) -> Result<Option<String>, Failed> {
+        let (action, heads) = (self.action, &pull.ledger.heads);
+        let cause =
+            format!("a review agent blocks {:.12}. Read its review", heads.first().unwrap_or(&pull.head));
+        let comments = action.hosts.comments(&action.remote, Thread::PullRequest(pull.number), "").await?;
+        if comments.iter().any(|comment| comment.id < command_id && comment.body.contains(&cause)) {
+            return Ok(None);
+        }
+        let blocks = |body: &str| {
+            body.contains(BLOCKING)
+                && heads.iter().any(|head| body.contains(&format!("{COMMIT_START}{head} ")))
+        };
+        let mut reviews = action.hosts.reviews(&action.remote, pull.number).await?;
+        reviews.retain(|review| review.verdict != ReviewVerdict::Dismissed && blocks(&review.body));
+        let mut authors: BTreeSet<String> = reviews.into_iter().map(|review| review.author).collect();
+        authors.extend(
+            comments.into_iter().filter(|comment| blocks(&comment.body)).map(|comment| comment.author),
+        );
+        for (count, author) in authors.iter().enumerate() {
+            if count >= AUTHORS_MAX || action.may_be_own(author).await? {
+                return Ok(Some(cause));
+            }
+        }
+        Ok(None)
+    }
+}
+
+/// A later run of the landing's own file may wait for the landing's end.
+fn is_reviewer(state: &State, run: &Run, own: &GitOrigin, number: u64) -> bool {
+    let posts = |step: &StepDef| matches!(&step.kind, StepKind::Task { action, .. } if &**action == REVIEW);
+    let may_post =
+        || state.definitions.get(&run.definition).is_some_and(|definition| definition.all_steps().any(posts));
+    run.parent.is_none()
+        && run.ended_at.is_none()
+        && run.origin.repository_file().is_some_and(|git| {
+            (git.repo_id, git.pr) == (own.repo_id, Some(number))
+                && git.path != own.path
+                && (git.event == GitEvent::Review || (git.event == GitEvent::Comment && may_post()))
+        })
+}

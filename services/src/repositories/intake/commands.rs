@@ -1,0 +1,298 @@
+//! The trigger `comment`. A delivery only names the pull request, and handles its oldest new command. The host says who
+//! wrote what, so a lost, late or repeated delivery has the same result. See decision 103.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use orc_domain::{
+    DeliveryVia, GitEvent, GitOrigin, Head, HeadChange, HostKind, IntakeCommand, PendingDelivery, RefChange,
+    State, Text,
+};
+use orc_internal::git_host::{Comment, HostError, PullRequest, Thread};
+use serde_json::json;
+
+use super::{
+    files::WorkflowFile,
+    issues::SAME_REQUEST_FOR,
+    reactions::triggers_of,
+    resolve::{CLOSED, Resolved},
+    reviews::Review,
+    turn::Turn,
+};
+use crate::repositories::{
+    RepositoryError, actions::has_ledger, deliveries::generated, is_written_by_orc, reference,
+};
+
+/// Covers the host's clock, and the minute in which GitLab does not date a merge request again.
+const SKEW_MS: u64 = 180_000;
+/// Each of these costs a call to the host. A further delivery continues.
+const STRANGERS_MAX: usize = 50;
+const EXPIRED_MAX: usize = 20;
+/// The author of a pull request could search for a commit with a shorter prefix.
+const DIGITS_MIN: usize = 12;
+const OF_LANDING: &str = "/orc";
+
+/// A comment with a command, and its result.
+pub(super) struct Command {
+    number: u64,
+    comment: Comment,
+    verdict: Verdict,
+    /// The head of the pull request, or empty if it is closed.
+    sha: Text,
+    /// Whether a later comment has a command, too.
+    has_more: bool,
+}
+
+enum Verdict {
+    Start(Box<Review>),
+    /// The head may not be the commit that the writer saw. Has the words of the command.
+    Doubt(String),
+    Ignore(&'static str),
+}
+
+/// The longest command of a comment.
+#[derive(Debug, PartialEq)]
+struct Call {
+    command: String,
+    paths: Vec<Text>,
+    /// The digits that follow the command.
+    commit: Option<String>,
+}
+
+impl Turn<'_> {
+    pub(super) async fn find_commands(&mut self) -> Result<(), RepositoryError> {
+        let (repo, oldest) = (self.repository.name.clone(), self.oldest_label_ms());
+        let expired = move |state: &State| {
+            let heads =
+                state.heads_of(&repo, reference::COMMENTS).filter(|(_, head)| handled(head).1 < oldest);
+            let numbers = heads.filter_map(|(name, _)| name.strip_prefix(reference::COMMENTS)?.parse().ok());
+            numbers.take(EXPIRED_MAX).collect::<Vec<u64>>()
+        };
+        for number in self.service.cluster.inspect(expired).await? {
+            self.deliver_command(number, None).await?;
+        }
+        let Some(sha) = self.default_sha.clone() else { return Ok(()) };
+        if self.pace.interests.commands.is_empty()
+            || self.repository.settings.host == HostKind::Git
+            || !self.hosts.may_poll(&self.remote).await?
+        {
+            return Ok(());
+        }
+        let (read_at, now) = (self.pace.interests.comments_read_at, self.service.cluster.now());
+        let since = orc_api::Timestamp(read_at.0.saturating_sub(SKEW_MS).max(oldest));
+        let changed = self.hosts.changed_pull_requests(&self.remote, since).await?;
+        // The request keeps its address while nothing changes, so that the host can answer it for free.
+        let moves_on = !changed.is_empty() || now.since(read_at) > SAME_REQUEST_FOR;
+        for number in changed {
+            let files = self.workflow_files(&sha).await?;
+            if !self.new_calls(number, &files).await?.is_empty() {
+                self.deliver_command(number, None).await?;
+            }
+        }
+        self.pace.interests.comments_read_at = if moves_on { now } else { read_at };
+        Ok(())
+    }
+
+    /// Makes a delivery, unless another one than `own` is pending.
+    async fn deliver_command(&mut self, number: u64, own: Option<&Text>) -> Result<(), RepositoryError> {
+        let change = RefChange::Commented(number);
+        if self.intake.pending.iter().any(|other| other.change == change && Some(&other.delivery.id) != own) {
+            return Ok(());
+        }
+        let delivery = generated(DeliveryVia::Poll, GitEvent::Comment, Some(reference::of_comments(number)));
+        self.send(IntakeCommand::Receive(Box::new(PendingDelivery::new(delivery, change)))).await
+    }
+
+    /// The comments with a command that no delivery has handled, oldest first. Strangers' are included.
+    async fn new_calls(
+        &self,
+        number: u64,
+        files: &[WorkflowFile],
+    ) -> Result<Vec<(Comment, Call)>, RepositoryError> {
+        if triggers_of(files).all(|(_, of)| of.command.is_none()) {
+            return Ok(Vec::new());
+        }
+        let last = self.head(&reference::of_comments(number)).await?.map(|head| handled(&head).0);
+        let mut comments = match self.hosts.comments(&self.remote, Thread::PullRequest(number), "/").await {
+            // A flood of comments on one pull request must not stop the commands of the others.
+            Err(HostError::Invalid(_) | HostError::NotFound(_)) => Vec::new(),
+            comments => comments?,
+        };
+        let oldest = self.oldest_label_ms();
+        comments.retain(|comment| {
+            Some(comment.id) > last && comment.at.0 >= oldest && !is_written_by_orc(&comment.body)
+        });
+        comments.sort_by_key(|comment| comment.id);
+        Ok(comments
+            .into_iter()
+            .filter_map(|comment| call_in(&comment.body, files).map(|call| (comment, call)))
+            .collect())
+    }
+
+    pub(super) async fn resolve_command(&mut self, number: u64) -> Result<Resolved, RepositoryError> {
+        let files = self.default_files().await?;
+        let mut calls = self.new_calls(number, &files).await?;
+        if calls.is_empty() {
+            let head = self.head(&reference::of_comments(number)).await?;
+            if head.is_some_and(|head| handled(&head).1 < self.oldest_label_ms()) {
+                return Ok(Resolved::Removed("the commands of the pull request have expired"));
+            }
+            return Ok(Resolved::Ignored("the pull request has no new command of a trigger `comment`"));
+        }
+        let (place, is_of_writer) = self.first_of_writer(&calls).await?;
+        let (has_more, (comment, call)) = (place + 1 < calls.len(), calls.swap_remove(place));
+        let request = self.hosts.pull_request(&self.remote, number).await?;
+        let sha = request.as_ref().map_or_else(Text::default, |request| request.sha.as_str().into());
+        let verdict = match request {
+            None => Verdict::Ignore(CLOSED),
+            Some(request) if is_of_writer => self.judge(request, &comment, call, files).await?,
+            Some(_) => Verdict::Ignore(
+                "the command is from the token's account, or from a user without write access",
+            ),
+        };
+        Ok(Resolved::Command(Box::new(Command { number, comment, verdict, sha, has_more })))
+    }
+
+    /// Returns the place of the last examined call, and whether it is a writer's.
+    async fn first_of_writer(&self, calls: &[(Comment, Call)]) -> Result<(usize, bool), HostError> {
+        let own = self.hosts.author(&self.remote).await?.unwrap_or_default();
+        let mut strangers = BTreeSet::from([own.split(" <").next().unwrap_or_default()]);
+        for (place, (comment, _)) in calls.iter().enumerate() {
+            let is_writer = strangers.insert(comment.author.as_str())
+                && self.hosts.may_write(&self.remote, &comment.author).await?;
+            if is_writer || strangers.len() > STRANGERS_MAX {
+                return Ok((place, is_writer));
+            }
+        }
+        Ok((calls.len() - 1, false))
+    }
+
+    async fn judge(
+        &self,
+        request: PullRequest,
+        comment: &Comment,
+        call: Call,
+        files: Arc<[WorkflowFile]>,
+    ) -> Result<Verdict, HostError> {
+        let is_for_agent = call.command.split_whitespace().next() == Some(OF_LANDING)
+            && !request.is_fork
+            && request.branch.starts_with(GitOrigin::AGENT_BRANCHES);
+        if is_for_agent && has_ledger(&self.hosts.proposal(&self.remote, request.number).await?) {
+            return Ok(Verdict::Ignore("the landing of this pull request answers `/orc`"));
+        }
+        let is_meant = match &call.commit {
+            Some(digits) => request.sha.starts_with(digits.as_str()),
+            None => self.hosts.is_pushed_before(&self.remote, &request, comment).await?,
+        };
+        if !is_meant {
+            return Ok(Verdict::Doubt(call.command));
+        }
+        let cause = json!({"id": comment.id, "author": comment.author, "body": comment.body});
+        Ok(Verdict::Start(Box::new(Review {
+            event: GitEvent::Comment,
+            request,
+            files,
+            paths: call.paths,
+            cause,
+        })))
+    }
+
+    /// Returns the reason if no run starts, and the entry that keeps the comment from being handled again.
+    pub(super) async fn obey(
+        &mut self,
+        pending: &PendingDelivery,
+        command: Command,
+    ) -> Result<(Option<Text>, HeadChange), RepositoryError> {
+        let Command { number, comment, verdict, sha, has_more } = command;
+        let reason = match verdict {
+            Verdict::Start(review) => {
+                self.start_review(pending, *review).await?;
+                None
+            }
+            Verdict::Doubt(words) => {
+                self.reply(number, &comment, &words, &sha).await?;
+                Some("the pull request may have got a commit after the command".into())
+            }
+            Verdict::Ignore(reason) => Some(reason.into()),
+        };
+        if has_more {
+            self.deliver_command(number, Some(&pending.delivery.id)).await?;
+        }
+        Ok((reason, HeadChange::Set { sha, base: Some(format!("{} {}", comment.id, comment.at.0).into()) }))
+    }
+
+    async fn reply(&self, number: u64, comment: &Comment, words: &str, sha: &str) -> Result<(), HostError> {
+        let (thread, marker) = (Thread::PullRequest(number), format!("<!-- orc:doubt {} -->", comment.id));
+        let text = format!(
+            "@{} Nothing has started, because the pull request may have got a commit after your command. Read \
+             {sha}, and comment `{words} {sha:.12}`.\n\n{marker}",
+            comment.author
+        );
+        if !self.hosts.comments(&self.remote, thread, &marker).await?.is_empty() {
+            return Ok(());
+        }
+        match self.hosts.add_comment(&self.remote, thread, &text).await {
+            // A locked discussion must not hold up the later commands. The delivery has the reason, too.
+            Err(HostError::Invalid(_) | HostError::Permission(_)) => Ok(()),
+            added => added.map(drop),
+        }
+    }
+}
+
+/// The id and the time of the last handled command.
+fn handled(head: &Head) -> (u64, u64) {
+    let (id, at) = head.base.as_deref().and_then(|mark| mark.split_once(' ')).unwrap_or_default();
+    (id.parse().unwrap_or_default(), at.parse().unwrap_or_default())
+}
+
+fn call_in(body: &str, files: &[WorkflowFile]) -> Option<Call> {
+    let length = |command: &str| command.split_whitespace().count();
+    let mut longest: Option<Call> = None;
+    for (path, triggers) in triggers_of(files) {
+        let Some(arguments) = body.lines().find_map(|line| triggers.arguments_in(line)) else { continue };
+        let command = triggers.command.clone().unwrap_or_default();
+        let is_commit =
+            |word: &&str| word.len() >= DIGITS_MIN && word.bytes().all(|digit| digit.is_ascii_hexdigit());
+        let commit = arguments.first().copied().filter(is_commit).map(str::to_ascii_lowercase);
+        match &mut longest {
+            Some(call) if length(&call.command) > length(&command) => {}
+            Some(call) if length(&call.command) == length(&command) && call.commit == commit => {
+                call.paths.push(path.clone())
+            }
+            _ => longest = Some(Call { command, paths: vec![path.clone()], commit }),
+        }
+    }
+    longest
+}
+
+#[cfg(test)]
+mod tests {
+    use orc_domain::ClusterConfig;
+    use orc_workflow::definition::Compiler;
+
+    use super::*;
+
+    #[test]
+    fn the_longest_command_of_a_comment_counts() {
+        let config = ClusterConfig::default();
+        let files = [("a", "/orc"), ("b", "/orc merge"), ("c", "/orc")].map(|(path, command)| {
+            let text =
+                format!("name: A\ntriggers: {{ comment: {{ command: {command} }} }}\nsteps: [{{ run: x }}]");
+            WorkflowFile {
+                path: path.into(),
+                sources: Vec::new(),
+                compiled: Compiler::new(&config).text(&text),
+            }
+        });
+        for (body, paths, commit) in [
+            ("/orc merge", "b", None),
+            ("Fine.\r\n/orc merge 0123456789AB\r\n", "b", Some("0123456789ab")),
+            ("/orc merged it", "ac", None),
+            ("/orc add", "ac", None),
+        ] {
+            let call = call_in(body, &files).unwrap();
+            let started: String = call.paths.iter().map(|path| &**path).collect();
+            assert_eq!((started.as_str(), call.commit.as_deref()), (paths, commit), "{body}");
+        }
+        assert_eq!(call_in("> /orc\n/orca", &files), None);
+    }
+}
