@@ -27,15 +27,16 @@ impl Repository<'_> {
         polled: &Polled<u64>,
     ) -> Result<Vec<u64>, HostError> {
         let since = format!("{:.19}Z", since.to_string());
+        let since = since.as_str();
         let url = match self.service {
             Service::Gitea => {
-                self.url(&["issues"], &[("state", "open"), ("since", &since), ("type", "pulls")])
+                self.url(&["issues"], &[("state", "open"), ("since", since), ("type", "pulls")])
             }
             Service::GitHub => {
-                self.url(&["issues"], &[("state", "open"), ("since", &since), ("sort", "updated")])
+                self.url(&["issues"], &[("state", "open"), ("since", since), ("sort", "updated")])
             }
             Service::GitLab => {
-                let query = [("state", "opened"), ("updated_after", &since), ("order_by", "updated_at")];
+                let query = [("state", "opened"), ("updated_after", since), ("order_by", "updated_at")];
                 self.url(&["merge_requests"], &query)
             }
         };
@@ -69,7 +70,7 @@ impl Repository<'_> {
                 let answer = self.get(&["pulls", &number], &[]).await?;
                 let Some(source) = answer["head"]["repo"]["full_name"].as_str() else { return Ok(false) };
                 let branch = format!("refs/heads/{}", request.branch);
-                let url = self.account.url(source, &["activity"], &[("ref", &branch)]);
+                let url = self.account.url(source, &["activity"], &[("ref", branch.as_str())]);
                 time_of_push(&self.account.get(url).await?, sha, ["after", "timestamp"])
             }
             Service::GitLab => {

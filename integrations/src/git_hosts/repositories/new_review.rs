@@ -17,6 +17,8 @@ use crate::git_hosts::{
 
 /// On GitLab, each of these costs a request.
 const PLACED_MAX: usize = 50;
+/// An administrator also sees the drafts of other accounts.
+const DRAFTS_MAX: usize = 20;
 /// GitHub accepts 65,536 characters, which must also hold the markers.
 const TEXT_BYTES_MAX: usize = 60_000;
 
@@ -120,9 +122,10 @@ impl Repository<'_> {
     /// Gitea keeps the comments of an interrupted request in a draft, and adds them to the account's next review.
     async fn drafts(&self, number: &str) -> Result<Vec<Value>, Failure> {
         let id_of = |review: &Value| (review["state"] == "PENDING").then(|| review["id"].to_string());
-        let ids = self.list(self.url(&["pulls", number, "reviews"], &[]), id_of).await?;
+        let listed = self.list(self.url(&["pulls", number, "reviews"], &[]), id_of).await?;
+        let ids: Vec<String> = listed.into_iter().flatten().rev().take(DRAFTS_MAX).collect();
         let mut all = Vec::new();
-        for id in ids.iter().flatten().rev().take(PLACED_MAX) {
+        for id in ids {
             let answer = self.get(&["pulls", number, "reviews", id.as_str(), "comments"], &[]).await?;
             all.extend_from_slice(items(&answer));
         }

@@ -29,6 +29,8 @@ const STRANGERS_MAX: usize = 50;
 const EXPIRED_MAX: usize = 20;
 /// The author of a pull request could search for a commit with a shorter prefix.
 const DIGITS_MIN: usize = 12;
+const PUSHED: &str = "the pull request may have got a commit after the command";
+const EDITED: &str = "the comment with the command is edited";
 const OF_LANDING: &str = "/orc";
 
 /// A comment with a command, and its result.
@@ -44,12 +46,12 @@ pub(super) struct Command {
 
 enum Verdict {
     Start(Box<Review>),
-    /// The head may not be the commit that the writer saw. Has the words of the command.
-    Doubt(String),
+    /// The writer may have meant another commit or text. Has the cause, and the words of the command.
+    Doubt(&'static str, String),
     Ignore(&'static str),
 }
 
-/// The longest command of a comment.
+/// The first command of a comment, and the files that the comment starts.
 #[derive(Debug, PartialEq)]
 struct Call {
     command: String,
@@ -179,12 +181,16 @@ impl Turn<'_> {
         if is_for_agent && has_ledger(&self.hosts.proposal(&self.remote, request.number).await?) {
             return Ok(Verdict::Ignore("the landing of this pull request answers `/orc`"));
         }
+        let edited = self.hosts.edited_comments(&self.remote, Thread::PullRequest(request.number)).await?;
+        if edited.contains(&comment.id) {
+            return Ok(Verdict::Doubt(EDITED, call.command));
+        }
         let is_meant = match &call.commit {
             Some(digits) => request.sha.starts_with(digits.as_str()),
             None => self.hosts.is_pushed_before(&self.remote, &request, comment).await?,
         };
         if !is_meant {
-            return Ok(Verdict::Doubt(call.command));
+            return Ok(Verdict::Doubt(PUSHED, call.command));
         }
         let cause = json!({"id": comment.id, "author": comment.author, "body": comment.body});
         Ok(Verdict::Start(Box::new(Review {
@@ -208,9 +214,12 @@ impl Turn<'_> {
                 self.start_review(pending, *review).await?;
                 None
             }
-            Verdict::Doubt(words) => {
-                self.reply(number, &comment, &words, &sha).await?;
-                Some("the pull request may have got a commit after the command".into())
+            Verdict::Doubt(cause, words) => {
+                let text = format!(
+                    "Nothing has started, because {cause}. Read {sha}, and comment `{words} {sha:.12}`."
+                );
+                self.reply(number, &comment, &text).await?;
+                Some(cause.into())
             }
             Verdict::Ignore(reason) => Some(reason.into()),
         };
@@ -220,13 +229,9 @@ impl Turn<'_> {
         Ok((reason, HeadChange::Set { sha, base: Some(format!("{} {}", comment.id, comment.at.0).into()) }))
     }
 
-    async fn reply(&self, number: u64, comment: &Comment, words: &str, sha: &str) -> Result<(), HostError> {
+    async fn reply(&self, number: u64, comment: &Comment, text: &str) -> Result<(), HostError> {
         let (thread, marker) = (Thread::PullRequest(number), format!("<!-- orc:doubt {} -->", comment.id));
-        let text = format!(
-            "@{} Nothing has started, because the pull request may have got a commit after your command. Read \
-             {sha}, and comment `{words} {sha:.12}`.\n\n{marker}",
-            comment.author
-        );
+        let text = format!("@{} {text}\n\n{marker}", comment.author);
         if !self.hosts.comments(&self.remote, thread, &marker).await?.is_empty() {
             return Ok(());
         }
@@ -244,24 +249,32 @@ fn handled(head: &Head) -> (u64, u64) {
     (id.parse().unwrap_or_default(), at.parse().unwrap_or_default())
 }
 
+/// On each line, the longest command counts. A line that names another commit than the first one is left out.
 fn call_in(body: &str, files: &[WorkflowFile]) -> Option<Call> {
-    let length = |command: &str| command.split_whitespace().count();
-    let mut longest: Option<Call> = None;
-    for (path, triggers) in triggers_of(files) {
-        let Some(arguments) = body.lines().find_map(|line| triggers.arguments_in(line)) else { continue };
-        let command = triggers.command.clone().unwrap_or_default();
-        let is_commit =
-            |word: &&str| word.len() >= DIGITS_MIN && word.bytes().all(|digit| digit.is_ascii_hexdigit());
-        let commit = arguments.first().copied().filter(is_commit).map(str::to_ascii_lowercase);
-        match &mut longest {
-            Some(call) if length(&call.command) > length(&command) => {}
-            Some(call) if length(&call.command) == length(&command) && call.commit == commit => {
-                call.paths.push(path.clone())
+    let is_commit =
+        |word: &&str| word.len() >= DIGITS_MIN && word.bytes().all(|digit| digit.is_ascii_hexdigit());
+    let mut found: Option<Call> = None;
+    for line in body.lines() {
+        let matching: Vec<_> = triggers_of(files)
+            .filter_map(|(path, of)| Some((path, of.command.as_ref()?, of.arguments_in(line)?)))
+            .collect();
+        let fewest = matching.iter().map(|(_, _, arguments)| arguments.len()).min();
+        for (path, command, arguments) in matching {
+            if Some(arguments.len()) != fewest {
+                continue;
             }
-            _ => longest = Some(Call { command, paths: vec![path.clone()], commit }),
+            let commit = arguments.first().copied().filter(is_commit).map(str::to_ascii_lowercase);
+            let call = found.get_or_insert_with(|| Call {
+                command: command.clone(),
+                paths: Vec::new(),
+                commit: commit.clone(),
+            });
+            if call.commit == commit && !call.paths.contains(path) {
+                call.paths.push(path.clone());
+            }
         }
     }
-    longest
+    found
 }
 
 #[cfg(test)]
@@ -272,7 +285,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_longest_command_of_a_comment_counts() {
+    fn the_longest_command_of_a_line_counts() {
         let config = ClusterConfig::default();
         let files = [("a", "/orc"), ("b", "/orc merge"), ("c", "/orc")].map(|(path, command)| {
             let text =
@@ -287,7 +300,7 @@ mod tests {
             ("/orc merge", "b", None),
             ("Fine.\r\n/orc merge 0123456789AB\r\n", "b", Some("0123456789ab")),
             ("/orc merged it", "ac", None),
-            ("/orc add", "ac", None),
+            ("/orc add\n/orc merge\n/orc", "acb", None),
         ] {
             let call = call_in(body, &files).unwrap();
             let started: String = call.paths.iter().map(|path| &**path).collect();
