@@ -82,14 +82,15 @@ impl Repository<'_> {
     }
 }
 
-/// Gitea numbers pushes and comments together. `None` while the last push is that of another commit.
+/// Gitea numbers pushes and comments together, and may record a head twice. `None` while the last push is that of
+/// another commit.
 fn id_of_push(events: &[Value], sha: &str) -> Option<u64> {
-    let pushes = events.iter().filter(|event| event["type"] == "pull_push");
-    let last = pushes.max_by_key(|event| event["id"].as_u64())?;
-    let push = json_text::parse(last["body"].as_str()?.as_bytes()).ok()?;
-    // A forced push lists the old head first.
-    let mut commits = items(&push["commit_ids"]).iter().skip(usize::from(push["is_force_push"] == true));
-    last["id"].as_u64().filter(|_| commits.any(|commit| *commit == sha))
+    let ends_with_head = |event: &&Value| {
+        let push = json_text::parse(event["body"].as_str().unwrap_or_default()).unwrap_or_default();
+        items(&push["commit_ids"]).last().is_some_and(|commit| *commit == sha)
+    };
+    let pushes = events.iter().rev().filter(|event| event["type"] == "pull_push");
+    pushes.take_while(ends_with_head).filter_map(|event| event["id"].as_u64()).min()
 }
 
 /// The list begins with the newest entry. GitLab repeats the head when the target changes.
@@ -109,7 +110,8 @@ mod tests {
             let body = json!({"is_force_push": is_forced, "commit_ids": commits}).to_string();
             json!({"id": id, "type": "pull_push", "body": body})
         };
-        let events = [push(1, false, &["a", "b"]), Value::Null, push(3, true, &["b", "c"])];
+        let events =
+            [push(1, false, &["a", "b"]), Value::Null, push(3, true, &["b", "c"]), push(4, false, &["c"])];
         assert_eq!(["b", "c", "d"].map(|sha| id_of_push(&events, sha)), [None, Some(3), None]);
         assert_eq!(id_of_push(&events[..2], "b"), Some(1));
 
