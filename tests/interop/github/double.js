@@ -12,7 +12,7 @@ import { operation } from "./openapi.js";
 import { pageOfGitHub } from "./pages.js";
 import { refusePush } from "./protection.js";
 import { Quota } from "./quota.js";
-import { REPOSITORY_ROUTES, deliverIssue, deliverPull, deliverPush, graphql } from "./repository-routes.js";
+import { REPOSITORY_ROUTES, deliverComment, deliverIssue, deliverPull, deliverPush, graphql } from "./repository-routes.js";
 import { patternOf, refusal, serve } from "./server.js";
 
 const APP_ID = 1234;
@@ -56,6 +56,7 @@ export async function startGitHub(t) {
     violations: [],
     deliverPush: (change) => deliverPush(github, change),
     deliverIssue: (issue) => deliverIssue(github, issue),
+    deliverComment: (number, comment) => deliverComment(github, number, comment),
     deliverPull: (pull) => deliverPull(github, pull),
     /** All statuses that a commit has received, oldest first. */
     statuses: (sha) => state.statuses.filter((status) => status.sha === sha),

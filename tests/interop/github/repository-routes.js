@@ -7,7 +7,7 @@ import { sign } from "@octokit/webhooks-methods";
 import { example, push } from "./deliveries.js";
 import { operation } from "./openapi.js";
 import { mergeableState, refuseMerge } from "./protection.js";
-import { post } from "./server.js";
+import { post, refusal } from "./server.js";
 
 const COMPARED_FILES_MAX = 300;
 // The example of a single issue has another shape than the answer.
@@ -54,7 +54,12 @@ export const REPOSITORY_ROUTES = Object.entries({
   "GET /pulls/{pull_number}/files": ({ repository }, { pull_number, example }) =>
     repository
       .changed(`main...${repository.pulls[pull_number - 1].sha}`)
-      .map((filename) => ({ ...example[0], filename })),
+      .map((filename) => ({ ...example[0], filename, patch: repository.hunks(repository.pulls[pull_number - 1], filename) })),
+  "POST /pulls/{pull_number}/reviews": addReview,
+  "GET /activity": ({ repository }, { query, example }) =>
+    repository.pulls
+      .filter(({ branch }) => `refs/heads/${branch}` === query.get("ref"))
+      .map((pull) => ({ ...example[0], after: pull.sha, timestamp: repository.pushedAt(pull) })),
   "GET /pulls/{pull_number}/reviews": ({ repository }, { pull_number, example }) =>
     (repository.pulls[pull_number - 1].reviews ?? []).map(({ author, isVeto, commit = null, body = "" }, id) => ({
       ...textView(example[0], { id, body, author }),
@@ -72,7 +77,10 @@ export const REPOSITORY_ROUTES = Object.entries({
   "PATCH /pulls/{pull_number}": ({ repository }, { pull_number, body, example }) =>
     pullView(example, Object.assign(repository.pulls[pull_number - 1], body)),
   "PUT /pulls/{pull_number}/merge": mergePull,
-  "GET /issues": ({ repository }) => repository.issues.flat().map((issue) => issueView(ISSUE, issue)),
+  "GET /issues": ({ repository }) => [
+    ...repository.issues.flat().map((issue) => issueView(ISSUE, issue)),
+    ...repository.listedPulls.filter(({ comments }) => comments).map(({ number }) => ({ ...ISSUE, number })),
+  ],
   "GET /issues/{issue_number}": ({ repository }, { issue_number }) =>
     issueView(ISSUE, repository.issues[issue_number - 1]),
   "GET /issues/{issue_number}/events": ({ repository }, { issue_number, example: [event] }) => {
@@ -119,8 +127,11 @@ function readPull(github, { pull_number, example }) {
   if (!pull) return undefined;
   const isKnown = !pull.mergedAs && !github.isLate(`${pull.number} ${pull.sha}`);
   const mergeable_state = isKnown ? mergeableState(github, pull) : "unknown";
+  const view = pullView(example, pull);
+  // The double keeps the branches of forks in its one repository.
+  view.head.repo.full_name = github.repository.name;
   return {
-    ...pullView(example, pull),
+    ...view,
     ...{ mergeable_state, mergeable: isKnown ? mergeable_state !== "dirty" : null },
     changed_files: github.repository.changed(`main...${pull.sha}`).length,
   };
@@ -134,8 +145,17 @@ function mergePull(github, { pull_number, body }) {
   return { sha: pull.mergedAs };
 }
 
-function textView(example, { id = example.id, body, author, isEdited }) {
-  return { ...example, ...(isEdited && { updated_at: "2999-01-01T00:00:00Z" }), id, body, user: { ...example.user, login: author } };
+/** The token's account has opened the pull requests of agents, so it can only comment on them. */
+function addReview({ repository }, { pull_number, body: { event, commit_id: commit, body, comments: lines } }) {
+  const pull = repository.pulls[pull_number - 1];
+  if (event !== "COMMENT") return refusal(422, "Can not request changes on your own pull request");
+  if (lines.some(({ path, line }) => !repository.shownLine(pull, path, line))) return refusal(422, "Line could not be resolved");
+  return { id: (pull.reviews ??= []).push({ author: "dev", isVeto: null, commit, body, lines }) - 1 };
+}
+
+function textView(example, { id = example.id, body, author, at, isEdited }) {
+  const times = at && { created_at: at, updated_at: at };
+  return { ...example, ...times, ...(isEdited && { updated_at: "2999-01-01T00:00:00Z" }), id, body, user: { ...example.user, login: author } };
 }
 
 function issueView(example, issue) {
@@ -193,6 +213,12 @@ export function deliverPull(github, pull) {
   const body = example("pull_request", ({ action }) => action === "opened");
   body.sender.login = pull.author;
   return send(github, "pull_request", { ...body, pull_request: pullView(body.pull_request, pull) });
+}
+
+export function deliverComment(github, number, comment) {
+  const body = example("issue_comment", ({ action }) => action === "created");
+  const issue = { ...body.issue, number, pull_request: ISSUE.pull_request };
+  return send(github, "issue_comment", { ...body, issue, comment: textView(body.comment, comment) });
 }
 
 async function send({ repository }, event, body, hooks = repository.hooks) {

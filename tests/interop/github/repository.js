@@ -148,8 +148,30 @@ export class Repository {
   /** A comment on a line has `path` and `line` in `place`. */
   addPullComment(number, body, author = "dev", place = {}) {
     const comments = (this.pulls[number - 1].comments ??= []);
+    this.pushedAt(this.pulls[number - 1]);
     comments.push({ id: comments.length + 1, body, author, at: new Date().toISOString(), ...place });
     return comments.at(-1);
+  }
+
+  /** The time of the last push to a pull request. It is taken at the first comment or question after that push. */
+  pushedAt(pull) {
+    if (pull.pushed?.sha !== pull.sha) pull.pushed = { sha: pull.sha, at: new Date(Date.now() - 1).toISOString() };
+    return pull.pushed.at;
+  }
+
+  /** The changes of a pull request to one file, without git's header. */
+  hunks(pull, path) {
+    return this.git("diff", `main...${pull.sha}`, "--", path).match(/^@@.*/ms)?.[0] ?? "";
+  }
+
+  /** `kept` tells whether the line is unchanged. The result is undefined outside the diff. */
+  shownLine(pull, path, line) {
+    let next;
+    for (const text of this.hunks(pull, path).split("\n")) {
+      if (text.startsWith("@@")) next = Number(text.match(/\+(\d+)/)[1]);
+      else if (/^[+ ]/.test(text) && next++ === line) return { kept: text.startsWith(" ") };
+    }
+    return undefined;
   }
 
   /** Answers a request of git's protocol. A push updates or merges the pull requests. */

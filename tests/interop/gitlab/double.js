@@ -7,7 +7,7 @@ import { Quota } from "../github/quota.js";
 import { patternOf, refusal, serve } from "../github/server.js";
 import { findings } from "./openapi.js";
 import { MAINTAINER, mayUpdateMain, refusePush } from "./protection.js";
-import { PROJECT_ID, REPOSITORY_ROUTES, deliverIssue, deliverPull, deliverPush } from "./repository-routes.js";
+import { PROJECT_ID, REPOSITORY_ROUTES, deliverComment, deliverIssue, deliverPull, deliverPush } from "./repository-routes.js";
 
 const STATES = ["pending", "running", "success", "failed", "canceled", "skipped"];
 const FIELDS = ["state", "ref", "name", "context", "target_url", "description", "coverage", "pipeline_id"];
@@ -47,6 +47,7 @@ export async function startGitLab(t) {
     violations: [],
     deliverPush: (change) => deliverPush(gitlab, change),
     deliverIssue: (issue) => deliverIssue(gitlab, issue),
+    deliverComment: (number, comment) => deliverComment(gitlab, number, comment),
     deliverPull: (pull) => deliverPull(gitlab, pull),
     /** The statuses of a commit, oldest first. GitLab updates an open status, and adds one after a final one. */
     statuses: (sha) => gitlab.jobs.filter((job) => job.sha === sha),

@@ -50,8 +50,15 @@ export const REPOSITORY_ROUTES = {
       .filter(({ branch }) => [null, branch].includes(query.get("source_branch")))
       .map(requestView),
   "GET /merge_requests/{merge_request_iid}": readRequest,
-  "GET /merge_requests/{merge_request_iid}/diffs": (gitlab, { merge_request_iid }) =>
-    diffs(changesOf(gitlab, gitlab.repository.pulls[merge_request_iid - 1]) ?? []),
+  "GET /merge_requests/{merge_request_iid}/diffs": (gitlab, { merge_request_iid }) => {
+    const pull = gitlab.repository.pulls[merge_request_iid - 1];
+    return diffs(changesOf(gitlab, pull) ?? []).map((file) => ({ ...file, diff: gitlab.repository.hunks(pull, file.new_path) }));
+  },
+  "GET /merge_requests/{merge_request_iid}/versions": ({ repository }, { merge_request_iid }) => {
+    const pull = repository.pulls[merge_request_iid - 1];
+    return [{ head_commit_sha: pull.sha, created_at: repository.pushedAt(pull) }];
+  },
+  "POST /merge_requests/{noteable_id}/discussions": addThread,
   "GET /merge_requests/{merge_request_iid}/reviewers": ({ repository }, { merge_request_iid }) => {
     const last = new Map(repository.pulls[merge_request_iid - 1].reviews?.map(({ author, isVeto }) => [author, isVeto]));
     return [...last].map(([username, isVeto]) => ({ user: { username }, state: isVeto ? "requested_changes" : "approved" }));
@@ -103,9 +110,21 @@ function readRequest(gitlab, { merge_request_iid }) {
     description: pull.body,
     merge_commit_sha: pull.mergedAs,
     detailed_merge_status: mergeStatus(gitlab, pull),
-    diff_refs: changes && { head_sha: pull.sha },
+    diff_refs: changes && refsOf(gitlab, pull),
     head_pipeline: headPipeline(gitlab, pull),
   };
+}
+
+function refsOf({ repository }, { sha }) {
+  return { base_sha: repository.git("merge-base", "main", sha), start_sha: repository.git("rev-parse", "main"), head_sha: sha };
+}
+
+/** An unchanged line needs both of its numbers, and an added one must have only the new one. */
+function addThread({ repository }, { noteable_id, body: { body, position } }) {
+  const [pull, { new_path: path, new_line: line }] = [repository.pulls[noteable_id - 1], position];
+  const isValid = position.base_sha && position.start_sha && position.head_sha === pull.sha;
+  if (!isValid || repository.shownLine(pull, path, line)?.kept !== "old_line" in position) return refusal(400, "must be a valid line code");
+  return { id: String(repository.addPullComment(noteable_id, body, "dev", { path, line }).id) };
 }
 
 function changesOf(gitlab, pull) {
@@ -179,6 +198,10 @@ export function deliverIssue(gitlab, { number, isClosed, confidential }) {
   const object_attributes = { iid: number, action: isClosed ? "close" : "open" };
   const hook = confidential ? ["confidential_issues_events", "Confidential Issue Hook"] : ["issues_events", "Issue Hook"];
   return send(gitlab, ...hook, { object_kind: "issue", object_attributes });
+}
+
+export function deliverComment(gitlab, iid, { body }) {
+  return send(gitlab, "note_events", "Note Hook", { object_kind: "note", object_attributes: { note: body }, merge_request: { iid } });
 }
 
 async function send({ repository }, subscription, event, body) {
