@@ -14,6 +14,7 @@ const LAND = readFileSync(new URL("changes/land.yaml", import.meta.url), "utf8")
 // A tree is red if it has the file `broken`, or if it has `caller` without `library`.
 const SCRIPT = "if [ -e broken ] || { [ -e caller ] && [ ! -e library ]; }; then echo the cause; exit 1; fi";
 const CI = JSON.stringify({ name: "CI", triggers: { pullRequest: {} }, steps: [{ id: "test", run: SCRIPT }] });
+const MERGE = JSON.stringify({ name: "Merge", triggers: { comment: { command: "/orc merge" } }, steps: [{ action: "repo.land" }] });
 const UNREVIEWED = /needs a writer's approving review/;
 
 const file = scope();
@@ -110,7 +111,8 @@ for (const [name, connectHost] of Object.entries(HOSTS)) {
     before(async () => {
       await eventually("the cluster runs", () => cluster);
       kind = name;
-      host = await connectHost(suite, cluster, { ".orc/land.yaml": LAND, library: "\n", ...(kind === "gitea" && { ".orc/ci.yaml": CI }) });
+      const files = { ".orc/land.yaml": LAND, ".orc/merge.yaml": MERGE, library: "\n" };
+      host = await connectHost(suite, cluster, { ...files, ...(kind === "gitea" && { ".orc/ci.yaml": CI }) });
       if (kind === "gitea") return;
       // No issue may have the number of a pull request.
       host.repository.issues.length = 100;
@@ -122,8 +124,10 @@ for (const [name, connectHost] of Object.entries(HOSTS)) {
     after(() => suite.close());
     testQueue();
     testTalk();
+    testCommands();
     if (name === "gitea") return testRestart();
     if (name === "github") testGitHub();
+    testForks(name);
     testHostQueue();
     if (name === "gitlab") testTrain();
     testDouble();
@@ -256,6 +260,121 @@ function testTalk() {
     const started = await open("echo This is no bug");
     assert.equal((await result(started)).number, null);
     assert.ok((await host.comments(started.issue)).some(({ body }) => body.startsWith("This is no bug")));
+  });
+}
+
+/** Opens a person's pull request. */
+async function offer(branch, files) {
+  const sha = await host.push(files, branch);
+  const number = host.double ? host.repository.addPull(branch, "Mine").number : await host.repository.pullRequest(branch);
+  return { number, branch, sha };
+}
+
+async function command({ number }, text = "/orc merge") {
+  const comment = await host.say(number, "ann", text);
+  await host.double?.deliverComment(number, comment);
+}
+
+/** Waits until this many commands have ended, and returns the comments that have answered them. */
+async function obeyed(pull, count = 1) {
+  const isOwn = ({ git, status }) => git.pr === pull.number && git.event === "comment" && ["completed", "failed"].includes(status);
+  const runs = await until(`the commands of #${pull.number} end`, async () => {
+    const own = (await runsOf(cluster, host.repository)).filter(isOwn);
+    return own.length === count && own;
+  });
+  for (const { status, error } of runs) assert.equal(status, "completed", error?.message);
+  return answers(pull);
+}
+
+async function assertTested(pull) {
+  const { sha } = await read(pull);
+  assert.equal(await host.git("merge-base", sha, "main"), sha);
+  assert.equal(kind === "gitea" ? (await host.repository.statuses(sha))["orc/ci.yaml (pull request)"].status : verdicts.get(sha), "success");
+}
+
+function testCommands() {
+  test("a person's pull request shares the queue, lands once for two commands, and keeps its branch", async () => {
+    const [mine, theirs] = [await offer("mine", { mine: "" }), await propose("echo new > theirs")];
+    const { body } = await read(mine);
+    await host.push({ moved: "" });
+    await command(mine);
+    await command(mine);
+    await land(theirs);
+    assert.deepEqual(await obeyed(mine, 2), []);
+    await assertTested(mine);
+    assert.notEqual((await read(mine)).sha, mine.sha);
+    assert.deepEqual([await host.isMerged(mine.number), await host.hasBranch("mine"), (await read(mine)).body], [true, true, body]);
+  });
+
+  test("a conflict, a red status, a veto and a later push each end a command with one comment", async () => {
+    const [clash, red, vetoed, late] = [
+      await offer("clash", { disputed: "mine" }),
+      await offer("red", { broken: "" }),
+      await offer("vetoed", { unwanted: "" }),
+      await offer("late", { early: "" }),
+    ];
+    await host.setStatus(late.sha, "pending");
+    verdicts.set(late.sha, "pending");
+    const tip = await host.push({ disputed: "other" });
+    await host.review(vetoed.number, "ann", true);
+    for (const pull of [clash, red, vetoed, late]) await command(pull);
+    const isQueued = ({ body }) => body.includes("it has no result of");
+    await until("the command waits for a status", async () => (await host.pullComments(late.number)).some(isQueued));
+    const pushed = await host.push({ unread: "" }, "late");
+    if (host.double) host.repository.pulls[late.number - 1].sha = pushed;
+    for (const [pull, cause] of [
+      [clash, /conflicts with main in `disputed`/],
+      [red, /it fails `/],
+      [vetoed, /ann has requested changes/],
+      [late, /has changed since the command/],
+    ]) {
+      const [answer, ...further] = await obeyed(pull);
+      assert.match(answer, cause);
+      assert.deepEqual(further, []);
+    }
+    assert.equal(await main(), tip);
+  });
+}
+
+function testForks(name) {
+  async function queueFork(branch, isBehind) {
+    const { repository } = host;
+    const number = repository.pulls.length + 1;
+    const sha = repository.commit({ [branch]: "" }, `refs/pull/${number}/head`).after;
+    repository.pulls.push({ number, sha, branch, body: "", author: "guest", isFork: true });
+    if (isBehind) host.push({ [`after-${branch}`]: "" });
+    await command({ number }, `/orc merge ${sha}`);
+    return { number };
+  }
+
+  test("a fork lands if it is up to date or if the host updates it, and is otherwise told what to do", async () => {
+    const current = await queueFork("current", false);
+    assert.deepEqual(await obeyed(current), []);
+    await assertTested(current);
+    const behind = await queueFork("behind", true);
+    const said = await obeyed(behind);
+    if (kind === "gitlab") return assert.match(said.join(), /Merge main into the branch/);
+    assert.deepEqual(said, []);
+    await assertTested(behind);
+  });
+
+  if (name !== "github") return;
+  test("a fork's commit that only looks like the host's update needs a new command", async (t) => {
+    t.after(() => (host.double.intercept = undefined));
+    host.double.intercept = (request, handle) => {
+      const [answer, { repository }] = [handle(request), host];
+      if (!request.path.endsWith("/update-branch")) return answer;
+      const pull = repository.pulls.at(-1);
+      const ref = `refs/pull/${pull.number}/head`;
+      const edited = repository.commit({ unread: "" }, ref).after;
+      const parents = repository.parents(pull.sha).flatMap((sha) => ["-p", sha]);
+      pull.sha = repository.git("commit-tree", ...parents, "-m", "Merge", `${edited}^{tree}`);
+      repository.git("update-ref", ref, pull.sha);
+      return answer;
+    };
+    const fork = await queueFork("edited-merge", true);
+    assert.match((await obeyed(fork)).join(), /has changed since the command/);
+    assert.equal(host.repository.file("main", "edited-merge"), undefined);
   });
 }
 

@@ -77,6 +77,7 @@ export const REPOSITORY_ROUTES = Object.entries({
   "PATCH /pulls/{pull_number}": ({ repository }, { pull_number, body, example }) =>
     pullView(example, Object.assign(repository.pulls[pull_number - 1], body)),
   "PUT /pulls/{pull_number}/merge": mergePull,
+  "PUT /pulls/{pull_number}/update-branch": updateBranch,
   "GET /issues": ({ repository }) => [
     ...repository.issues.flat().map((issue) => issueView(ISSUE, issue)),
     ...repository.listedPulls.filter(({ comments }) => comments).map(({ number }) => ({ ...ISSUE, number })),
@@ -135,6 +136,16 @@ function readPull(github, { pull_number, example }) {
     ...{ mergeable_state, mergeable: isKnown ? mergeable_state !== "dirty" : null },
     changed_files: github.repository.changed(`main...${pull.sha}`).length,
   };
+}
+
+/** Updates the branch of a fork, which the double knows only as the head of its pull request. */
+function updateBranch({ repository }, { pull_number, body }) {
+  const pull = repository.pulls[pull_number - 1];
+  if (body.expected_head_sha !== pull.sha) return refusal(422, "expected head sha didn't match current head ref.");
+  const tree = repository.git("merge-tree", "--write-tree", pull.sha, "main");
+  pull.sha = repository.git("commit-tree", "-p", pull.sha, "-p", "main", "-m", "Merge branch 'main'", tree);
+  repository.git("update-ref", `refs/pull/${pull.number}/head`, pull.sha);
+  return {};
 }
 
 function mergePull(github, { pull_number, body }) {

@@ -132,24 +132,24 @@ export class Repository {
 
   addComment(number, body, author = "dev") {
     const { comments, at } = this.issues[number - 1];
-    comments.push({ id: this.#issueComments().length + 1, body, author, at });
+    comments.push({ id: this.#allComments().length + 1, body, author, at });
     return comments.at(-1);
   }
 
   editComment(id, body) {
-    const comment = this.#issueComments().find((comment) => comment.id === Number(id));
+    const comment = this.#allComments().find((comment) => comment.id === Number(id));
     return comment && Object.assign(comment, { body });
   }
 
-  #issueComments() {
-    return this.issues.flatMap(({ comments = [] }) => comments);
+  #allComments() {
+    return [this.issues, this.pulls].flat().flatMap(({ comments = [] }) => comments);
   }
 
   /** A comment on a line has `path` and `line` in `place`. */
   addPullComment(number, body, author = "dev", place = {}) {
     const comments = (this.pulls[number - 1].comments ??= []);
     this.pushedAt(this.pulls[number - 1]);
-    comments.push({ id: comments.length + 1, body, author, at: new Date().toISOString(), ...place });
+    comments.push({ id: this.#allComments().length + 1, body, author, at: new Date().toISOString(), ...place });
     return comments.at(-1);
   }
 

@@ -86,10 +86,8 @@ export const REPOSITORY_ROUTES = {
   ],
   "POST /issues/{noteable_id}/notes": ({ repository }, { noteable_id, body }) =>
     noteView(repository.addComment(noteable_id, body.body)),
-  "PUT /issues/{noteable_id}/notes/{note_id}": ({ repository }, { note_id, body }) => {
-    const comment = repository.editComment(note_id, body.body);
-    return comment && noteView(comment);
-  },
+  "PUT /issues/{noteable_id}/notes/{note_id}": editNote,
+  "PUT /merge_requests/{noteable_id}/notes/{note_id}": editNote,
   "GET /merge_requests/{noteable_id}/notes": ({ repository }, { noteable_id }) =>
     (repository.pulls[noteable_id - 1].comments ?? []).map(noteView),
   "POST /merge_requests/{noteable_id}/notes": ({ repository }, { noteable_id, body }) =>
@@ -137,6 +135,11 @@ function mergeRequest(gitlab, { merge_request_iid, body }) {
   if (refused) return refused;
   gitlab.repository.merge(pull, body.squash);
   return {};
+}
+
+function editNote({ repository }, { note_id, body }) {
+  const comment = repository.editComment(note_id, body.body);
+  return comment && noteView(comment);
 }
 
 function enterTrain(gitlab, { merge_request_iid, body }) {
