@@ -1,14 +1,16 @@
 //! Decides whether the statuses and reviews of a pull request allow its merge, whatever the host's rules require.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
-use orc_api::repo_actions::MERGE_REFUSED;
+use orc_api::repo_actions::{HOST_UNAVAILABLE, MERGE_REFUSED};
 use orc_domain::{RuleChange, Text};
-use orc_internal::git_host::{CommitStatus, Proposal, Review, ReviewVerdict, SentState, StatusPlace};
+use orc_internal::git_host::{
+    CommitStatus, HostError, Proposal, Review, ReviewVerdict, SentState, StatusPlace,
+};
 use orc_workflow::definition::repository::Git;
 
 use super::{Action, Failed, approval::Subject};
-use crate::repositories::intake::files::Source;
+use crate::repositories::intake::files::{Source, WorkflowFile};
 
 /// An error names at most this many statuses.
 const NAMES_MAX: usize = 5;
@@ -76,11 +78,19 @@ impl Action<'_> {
     /// The workflow files of the commit `sha` that the pull request starts. Its delivery may be late, so a commit
     /// without statuses has not passed them.
     pub(super) async fn files_that_test(&self, proposal: &Proposal, sha: &str) -> Result<Vec<Text>, Failed> {
-        let source = Source { cluster: self.cluster, hosts: self.hosts, remote: &self.remote };
-        let files = source.read(sha).await?;
+        let files = self.files_at(sha).await?;
         let request = &proposal.request;
         let change = Git { pr: Some(request.number), base: Some(request.base.clone()), ..Git::default() };
         Ok(files.iter().filter(|file| file.has_trigger(&change)).map(|file| file.path.clone()).collect())
+    }
+
+    pub(super) async fn files_at(&self, sha: &str) -> Result<Arc<[WorkflowFile]>, Failed> {
+        let source = Source { cluster: self.cluster, hosts: self.hosts, remote: &self.remote };
+        source.read(sha).await.map_err(|error| match error {
+            // Git shows a new commit before the host's API has it.
+            HostError::NotFound(message) => Failed::new(HOST_UNAVAILABLE, message),
+            other => other.into(),
+        })
     }
 
     pub(super) fn pending(&self, number: u64, cause: &str) -> Failed {

@@ -2,7 +2,7 @@
 
 use orc_api::repo_actions::HOST_UNAVAILABLE;
 use orc_domain::RunId;
-use orc_internal::git_host::{CommitStatus, SentState, StatusPlace};
+use orc_internal::git_host::{CommitStatus, HostError, SentState, StatusPlace};
 use orc_raft::error::ReadError;
 
 use super::{
@@ -36,7 +36,14 @@ impl Landing<'_> {
                 reference: None,
                 pull_request: Some(pull.number),
             };
-            let sent = self.action.hosts.statuses(&self.action.remote, &place).await?;
+            let sent = self.action.hosts.statuses(&self.action.remote, &place).await;
+            let sent = sent.map_err(|error| match error {
+                // The token has just read the statuses, so this server lacks the commit yet.
+                HostError::NotFound(message) | HostError::Permission(message) => {
+                    Failed::new(HOST_UNAVAILABLE, message)
+                }
+                other => other.into(),
+            })?;
             let Some(id) = sent.first().and_then(|sent| sent.run_id.as_deref()?.parse::<RunId>().ok()) else {
                 continue;
             };

@@ -15,10 +15,7 @@ use super::{
     ledger::{LEDGER_START, Ledger, Signer},
     notes::subject,
 };
-use crate::{
-    replica::Cluster,
-    repositories::{intake::files::Source, reference},
-};
+use crate::{replica::Cluster, repositories::reference};
 
 pub(super) const UNANSWERED: &str = "a review agent has not answered yet";
 /// Each of these costs a call to the host.
@@ -75,11 +72,9 @@ impl Landing<'_> {
     }
 
     pub(super) async fn awaits_review(&self, progress: Progress) -> Result<bool, Failed> {
-        let action = self.action;
         Ok(match progress {
             Progress::Unseen => {
-                let source = Source { cluster: action.cluster, hosts: action.hosts, remote: &action.remote };
-                let files = source.read(&self.tip).await?;
+                let files = self.action.files_at(&self.tip).await?;
                 files.iter().any(|file| {
                     file.compiled.as_ref().is_ok_and(|file| file.triggers.of_review(self.target).is_some())
                 })
