@@ -212,6 +212,10 @@ git-histories: simulator ## laws 9 to 11 over HISTORIES=5000 generated histories
 	timeout 7200 $(SIMULATOR) --git $(if $(SEED),--seed $(SEED) --keep,--seeds $$(($(or $(HISTORIES),5000) / 50)) --from $(FROM)) \
 	  --out $(TARGET_DIR)/simulation
 
+landings: simulator ## law 12 over SEEDS=64 seeds, each with 48 issues that agents resolve; SEED=7 for one
+	timeout 7200 $(SIMULATOR) --git --land $(if $(SEED),--seed $(SEED) --keep,--seeds $(SEEDS) --from $(FROM)) \
+	  --out $(TARGET_DIR)/simulation
+
 git-record: simulator ## writes the twenty histories that `make interop` replays on Gitea
 	$(SIMULATOR) --git --calm --seed 1 --keep --out $(TARGET_DIR)/simulation
 	cp $(TARGET_DIR)/simulation/seed-1/histories.jsonl tests/interop/gitea
@@ -222,6 +226,6 @@ sim-ci:
 	timeout --foreground 80m .ci/simulate
 
 # As a prerequisite, `simulator` would be built only once for `make sim mutants`, and without the planted bugs.
-mutants: ## whether the simulation finds 21 planted bugs, each within SEEDS=64, about 15 minutes
+mutants: ## whether the simulation finds 22 planted bugs, each within SEEDS=64, about 15 minutes
 	@$(MAKE) --no-print-directory simulator PATCHED=1
 	timeout 7200 $(SIMULATOR) --mutants $(SEEDS) --from $(FROM) --out $(TARGET_DIR)/simulation $(ARGS)

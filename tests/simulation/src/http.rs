@@ -26,6 +26,8 @@ pub struct ApiRequest<'a> {
     pub headers: Vec<(&'static str, String)>,
     pub body: Option<Value>,
     token: Option<&'a str>,
+    /// The longest wait for the head of the answer.
+    timeout: Duration,
 }
 
 impl<'a> ApiRequest<'a> {
@@ -36,11 +38,16 @@ impl<'a> ApiRequest<'a> {
             headers: Vec::new(),
             body: None,
             token: ADMIN_TOKEN.get().map(String::as_str),
+            timeout: REQUEST_TIMEOUT,
         }
     }
 
     pub fn token(self, token: Option<&'a str>) -> Self {
         ApiRequest { token, ..self }
+    }
+
+    pub fn timeout(self, timeout: Duration) -> Self {
+        ApiRequest { timeout, ..self }
     }
 
     pub fn json(mut self, body: Value) -> Self {
@@ -119,7 +126,7 @@ impl Http {
             Some(open) => open,
             None => connect(node).await?,
         };
-        let sent = timeout(REQUEST_TIMEOUT, async {
+        let sent = timeout(request.timeout, async {
             connection.ready().await.map_err(|_| Failed::NotSent)?;
             connection.send_request(outgoing).await.map_err(|_| Failed::Unknown)
         });

@@ -67,6 +67,9 @@ pub struct Args {
     /// With --git: 20 histories without faults, whose steps wait for their results
     #[arg(long, requires = "git")]
     calm: bool,
+    /// With --git: 8 histories in which `repo.land` merges the pull requests of agents and people
+    #[arg(long, requires = "git", conflicts_with = "calm")]
+    land: bool,
     /// Plant this bug, to see whether the simulation finds it (needs a build of the patched source)
     #[arg(long)]
     bug: Option<String>,

@@ -75,10 +75,9 @@ fn options(args: &Args, bug: Option<&str>, faults: &[Kind]) -> Vec<String> {
     let lasts = (args.lasts != LASTS).then(|| format!("--lasts={}", args.lasts));
     let bug = bug.map(|bug| format!("--bug={bug}"));
     let kinds = (!kinds.is_empty()).then(|| format!("--faults={}", kinds.join(",")));
-    [args.git.then(|| "--git".to_owned()), args.calm.then(|| "--calm".to_owned()), lasts, bug, kinds]
-        .into_iter()
-        .flatten()
-        .collect()
+    let flags = [(args.git, "--git"), (args.calm, "--calm"), (args.land, "--land")];
+    let flags = flags.map(|(is_set, flag)| is_set.then(|| flag.to_owned()));
+    flags.into_iter().chain([lasts, bug, kinds]).flatten().collect()
 }
 
 /// Returns a one-line reason if the seed fails, or `None` if the seed passes.

@@ -8,7 +8,7 @@ use crate::{Args, kinds::Kind, many};
 
 /// The bugs of `bugs.patch` and `git.patch` in `tests/mutants`, each with the faults that reveal it soonest. An
 /// empty list means any mix of faults.
-const BUGS: [(&str, &[Kind]); 21] = [
+const BUGS: [(&str, &[Kind]); 22] = [
     // Log entries are written but not synced.
     ("bug_no_fsync", &[Kind::Power, Kind::PowerAll]),
     // A vote is granted before it is synced to disk.
@@ -51,6 +51,8 @@ const BUGS: [(&str, &[Kind]); 21] = [
     ("bug_git_trusts_address", &[]),
     // A server that lacks a commit yet proves that the commit has no workflow files.
     ("bug_git_trusts_early_answer", &[]),
+    // A landing merges a head that lacks the tip of its target.
+    ("bug_git_lands_untested", &[]),
 ];
 
 /// Whether this program was built from the patched source. The patch changes the value.
@@ -70,7 +72,11 @@ pub fn run(args: &Args, seeds: u64) -> Result<()> {
         BUGS.into_iter().filter(|(bug, _)| args.bug.as_ref().is_none_or(|name| bug == name)).collect();
     let mut caught = 0;
     for &(bug, faults) in &bugs {
-        let args = &Args { git: bug.starts_with("bug_git_"), ..args.clone() };
+        let args = &Args {
+            git: bug.starts_with("bug_git_"),
+            land: bug.starts_with("bug_git_lands_"),
+            ..args.clone()
+        };
         let (began, mut tried, mut found) = (Instant::now(), 0, None);
         while found.is_none() && tried < seeds {
             tried += 1;

@@ -27,7 +27,7 @@ use crate::{
     harness::{Harness, Interrupted},
     nodes::{self, Nodes},
     panics, power,
-    repositories::{self, Host},
+    repositories::{self, Host, landings},
     rules, script, system,
     trace::Trace,
     workflows,
@@ -98,7 +98,7 @@ pub fn run(args: &Args, seed: u64) -> Result<Passed> {
     let trace = trace.end()?;
     let Simulated { faults, lasted: simulated, member, interrupted, steps } = simulated?;
     let (operations, histories) = if args.git {
-        (steps as u64, repositories::count(args.calm))
+        (steps as u64, if args.land { landings::COUNT } else { repositories::count(args.calm) })
     } else {
         (check(&folder, member, &interrupted)?, 0)
     };
@@ -162,20 +162,7 @@ struct Simulated {
 fn simulate(folder: &Path, seed: u64, args: &Args) -> Result<Simulated> {
     system::begin(seed);
     let mut rng = Rng::with_seed(seed);
-    // Histories last for minutes and test the leader's jobs, so they get smaller clusters and longer ticks.
-    let (count, tick, longest) = match (args.git, rng.u32(..4) == 0 && !args.calm) {
-        (false, is_large) => (if is_large { 5 } else { 3 }, 1, LONGEST),
-        (true, is_large) => (if is_large { 3 } else { 1 }, 10, LONGEST * 6),
-    };
-    let mut sim = turmoil::Builder::new()
-        .rng_seed(seed)
-        .enable_random_order()
-        .simulation_duration(longest)
-        .tick_duration(Duration::from_millis(tick))
-        .min_message_latency(Duration::from_millis(0))
-        .max_message_latency(Duration::from_millis(3))
-        .tcp_capacity(if args.git { 1024 } else { 64 })
-        .build();
+    let (mut sim, count) = network(seed, args, &mut rng);
     let (harness, nodes) = (Harness::new(folder, count)?, Rc::new(Nodes::default()));
     nodes.begin(rng.fork());
     let git_host = args.git.then(Arc::<Host>::default);
@@ -191,10 +178,11 @@ fn simulate(folder: &Path, seed: u64, args: &Args) -> Result<Simulated> {
     (1..=count as u64)
         .for_each(|node| nodes::add(&mut sim, &harness, &nodes, node, &[1][..usize::from(node > 1)]));
     let ended = Rc::new(RefCell::new(None));
-    let (result, shared, is_calm, forked) = (ended.clone(), harness.clone(), args.calm, rng.fork());
+    let (result, shared, own, forked) = (ended.clone(), harness.clone(), args.clone(), rng.fork());
     sim.client("load", async move {
         result.replace(Some(match git_host {
-            Some(host) => repositories::run(shared, host, is_calm, forked).await,
+            Some(host) if own.land => landings::run(shared, host, forked).await,
+            Some(host) => repositories::run(shared, host, own.calm, forked).await,
             None => script::run(shared, forked).await.map(|()| 0),
         }));
         Ok(())
@@ -232,4 +220,24 @@ fn simulate(folder: &Path, seed: u64, args: &Args) -> Result<Simulated> {
     serde_json::to_writer(harness.file("plans.json")?, &workflows::plans())?;
     let (member, interrupted) = (harness.members()[0], harness.interrupted.take());
     Ok(Simulated { faults: faults.count, lasted: sim.elapsed(), member, interrupted, steps })
+}
+
+/// Also returns the number of nodes.
+fn network(seed: u64, args: &Args, rng: &mut Rng) -> (turmoil::Sim<'static>, usize) {
+    // Histories last for minutes and test the leader's jobs, so they get smaller clusters and longer ticks.
+    let is_large = if args.land { seed.is_multiple_of(2) } else { rng.u32(..4) == 0 && !args.calm };
+    let (count, tick, longest) = match (args.git, is_large) {
+        (false, is_large) => (if is_large { 5 } else { 3 }, 1, LONGEST),
+        (true, is_large) => (if is_large { 3 } else { 1 }, 10, LONGEST * 6),
+    };
+    let sim = turmoil::Builder::new()
+        .rng_seed(seed)
+        .enable_random_order()
+        .simulation_duration(longest)
+        .tick_duration(Duration::from_millis(tick))
+        .min_message_latency(Duration::from_millis(0))
+        .max_message_latency(Duration::from_millis(3))
+        .tcp_capacity(if args.git { 1024 } else { 64 })
+        .build();
+    (sim, count)
 }

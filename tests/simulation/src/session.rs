@@ -2,7 +2,7 @@
 //! or answers its result. An attempt that remains at the end is therefore a script that would still be running.
 
 use std::{
-    cell::RefCell,
+    cell::{Cell, RefCell},
     collections::{BTreeMap, BTreeSet},
     rc::Rc,
     time::Duration,
@@ -14,7 +14,7 @@ use futures::{SinkExt, StreamExt, future::LocalBoxFuture};
 use orc_runtime::net::TcpStream;
 use serde_json::{Value, json};
 use tokio::{
-    task::spawn_local,
+    task::{JoinHandle, spawn_local},
     time::{Instant, sleep, timeout},
 };
 use tokio_tungstenite::{
@@ -39,17 +39,20 @@ pub struct SessionWorker {
     harness: Rc<Harness>,
     name: &'static str,
     access_token: Option<String>,
-    /// Replaces the usual work. Such a worker has every ability.
+    /// Replaces the usual work. Such a worker has every ability, and takes agents and landings.
     scripts: Option<Scripts>,
     /// The attempts by their fencing tokens.
     held: RefCell<BTreeMap<u64, Attempt>>,
     workspaces: RefCell<BTreeSet<String>>,
+    /// Set by a kill, which takes effect with the next turn of the session.
+    downtime: Cell<Option<Duration>>,
 }
 
 struct Attempt {
     task: String,
     result: Option<Value>,
     send_at: Instant,
+    job: Option<JoinHandle<()>>,
 }
 
 impl SessionWorker {
@@ -62,19 +65,37 @@ impl SessionWorker {
         scripts: Option<Scripts>,
         mut rng: Rng,
     ) -> Rc<Self> {
-        let (held, workspaces) = (RefCell::default(), RefCell::default());
-        let worker =
-            Rc::new(Self { harness: harness.clone(), name, access_token, scripts, held, workspaces });
+        let (held, workspaces, downtime) = (RefCell::default(), RefCell::default(), Cell::default());
+        let worker = Rc::new(Self {
+            harness: harness.clone(),
+            name,
+            access_token,
+            scripts,
+            held,
+            workspaces,
+            downtime,
+        });
         let running = worker.clone();
         spawn_local(async move {
             loop {
                 if let Err(error) = running.serve(&mut rng).await {
                     tracing::info!(name, %error, "a worker has no session");
                 }
+                if let Some(downtime) = running.downtime.take() {
+                    for job in running.held.take().into_values().filter_map(|attempt| attempt.job) {
+                        job.abort();
+                    }
+                    sleep(downtime).await;
+                }
                 sleep(TICK * 4).await;
             }
         });
         worker
+    }
+
+    /// The worker loses its session and its attempts, and starts again with its disk after `downtime`.
+    pub fn kill(&self, downtime: Duration) {
+        self.downtime.set(Some(downtime));
     }
 
     /// Checks that the worker keeps no attempt, after all runs have ended.
@@ -105,6 +126,7 @@ impl SessionWorker {
         let mut socket = timeout(REPEAT_INTERVAL, self.connect(&node)).await??;
         let (mut received_at, mut heartbeat_at, mut is_welcome) = (Instant::now(), Instant::now(), false);
         while received_at.elapsed() < SILENCE_MAX {
+            ensure!(self.downtime.get().is_none(), "it is killed");
             if let Ok(frame) = timeout(TICK, socket.next()).await {
                 received_at = Instant::now();
                 let Message::Text(text) = frame.context("the connection is closed")?? else { continue };
@@ -136,9 +158,13 @@ impl SessionWorker {
             request.headers_mut().insert("authorization", format!("Bearer {token}").parse()?);
         }
         let (mut socket, _) = client_async(request, TcpStream::connect(node).await?).await?;
+        let mut actions = vec!["run", "echo", "hold", "break"];
+        if self.scripts.is_some() {
+            actions.extend(["agent", orc_api::repo_actions::LAND]);
+        }
         let mut hello = json!({
             "type": "hello", "kind": "worker", "slots": 64, "held": self.held(),
-            "capabilities": ["run", "echo", "hold", "break"],
+            "capabilities": actions,
             "labels": {"orc.setup": "1", "orc.checkout": "1", "orc.job": "1", "orc.disk": self.name},
         });
         for ability in
@@ -157,11 +183,13 @@ impl SessionWorker {
             "task" if !is_held => {
                 let task = message["taskId"].as_str().unwrap_or_default().to_owned();
                 self.harness.record_attempt(self.name, task.clone(), token)?;
-                self.held.borrow_mut().insert(token, Attempt { task, result: None, send_at: Instant::now() });
+                let mut attempt = Attempt { task, result: None, send_at: Instant::now(), job: None };
                 if message["action"] != "hold" {
                     let (worker, rng) = (self.clone(), rng.fork());
-                    spawn_local(async move { worker.finish(token, worker.execute(&message, rng).await) });
+                    let job = async move { worker.finish(token, worker.execute(&message, rng).await) };
+                    attempt.job = Some(spawn_local(job));
                 }
+                self.held.borrow_mut().insert(token, attempt);
             }
             // Some cancels get no answer, so that their grace runs out.
             "cancel" if rng.u32(..5) > 0 => self.finish(token, failure("CANCELLED", false)),

@@ -7,12 +7,9 @@ use serde::Serialize;
 
 use super::{
     files::{File, INVALID},
-    git::{BRANCHES, FORKED, Id, MAIN, SKIP_MARK, TAGS},
+    git::{BRANCHES, Changes, FORKED, Id, MAIN, SKIP_MARK, TAGS},
     repository::Repository,
 };
-
-/// `None` deletes a file.
-type Changes = BTreeMap<String, Option<String>>;
 
 #[derive(Debug, Clone, Serialize)]
 #[serde(tag = "do", rename_all = "camelCase")]

@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 pub type Id = usize;
 pub type Files = BTreeMap<String, String>;
+/// `None` deletes a file.
+pub type Changes = BTreeMap<String, Option<String>>;
 
 pub const MAIN: &str = "refs/heads/main";
 pub const BRANCHES: &str = "refs/heads/";
@@ -54,20 +56,20 @@ impl Commits {
     }
 
     /// The paths that differ, with their content in `new`.
-    pub fn diff(&self, old: Id, new: Id) -> BTreeMap<String, Option<String>> {
+    pub fn diff(&self, old: Id, new: Id) -> Changes {
         let (old, new) = (&self.0[old].files, &self.0[new].files);
         let different = old.keys().chain(new.keys()).filter(|path| old.get(*path) != new.get(*path));
         different.map(|path| (path.clone(), new.get(path).cloned())).collect()
     }
 
     /// The changes that a merge of `theirs` makes to `ours`. Every file has one line, so `None` is a conflict.
-    pub fn merge(&self, ours: Id, theirs: Id) -> Option<BTreeMap<String, Option<String>>> {
+    pub fn merge(&self, ours: Id, theirs: Id) -> Option<Changes> {
         let base = self.merge_base(ours, theirs);
         let (own, brought) = (self.diff(base, ours), self.diff(base, theirs));
         brought.iter().all(|(path, text)| own.get(path).is_none_or(|own| own == text)).then_some(brought)
     }
 
-    pub fn add(&mut self, parents: Vec<Id>, changes: &BTreeMap<String, Option<String>>, message: &str) -> Id {
+    pub fn add(&mut self, parents: Vec<Id>, changes: &Changes, message: &str) -> Id {
         let mut files = parents.first().map(|parent| self.0[*parent].files.clone()).unwrap_or_default();
         for (path, text) in changes {
             match text {

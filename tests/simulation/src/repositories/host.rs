@@ -19,7 +19,10 @@ use orc_internal::{
 use tokio::time::sleep;
 
 use super::{
+    files::File,
+    forum::{BOT, COMMANDS, ISSUES, LABEL, STRANGER, WRITERS, number_of, shown},
     git::{BRANCHES, FORKED, Id, MAIN, SKIP_MARK, of_sha, sha},
+    landings::is_tidy,
     repository::{Event, LATE_MAX, Pull, Repository, State, Status},
 };
 use crate::system::elapsed;
@@ -67,6 +70,18 @@ impl Host {
             answer
         })
     }
+
+    /// Carries out a write, whose answer may get lost.
+    fn execute<'a, T: Send + 'a>(
+        &'a self,
+        remote: &'a Remote,
+        work: impl FnOnce(&mut Repository) -> Result<T, HostError> + Send + 'a,
+    ) -> Answer<'a, T> {
+        self.answer(remote, move |Request { repository, .. }| {
+            let result = work(&mut *repository)?;
+            if repository.fails(15) { Err(outage()) } else { Ok(result) }
+        })
+    }
 }
 
 impl Content {
@@ -103,13 +118,21 @@ impl Repository {
             branch: pull.source.trim_start_matches(BRANCHES).trim_start_matches(FORKED).to_owned(),
             base: "main".to_owned(),
             is_fork: pull.source.starts_with(FORKED),
-            author: "guest".to_owned(),
+            author: if self.forum.descriptions.contains_key(&number) { BOT } else { STRANGER }.to_owned(),
             title: "Change".to_owned(),
         }
     }
 }
 
 impl Request<'_> {
+    /// A landing reads refs and ancestry with git's own protocol, and relies on current answers there.
+    fn through_git(mut self) -> Self {
+        if !self.repository.forum.methods.is_empty() {
+            self.state = self.repository.now().clone();
+        }
+        self
+    }
+
     fn find(&self, sha: &str) -> Result<Id, HostError> {
         let is_here = |&(history, id): &(usize, Id)| {
             history == self.repository.history
@@ -123,7 +146,7 @@ impl Request<'_> {
     }
 
     fn changed_paths(&self, diff: Diff<'_>) -> Option<Vec<String>> {
-        let (commits, is_gitea) = (&self.repository.commits, self.repository.history.is_multiple_of(2));
+        let (commits, is_gitea) = (&self.repository.commits, self.repository.is_gitea());
         let (old, new) = match diff {
             Diff::Push { before, sha } => (self.find(before).ok()?, self.find(sha).ok()?),
             Diff::PullRequest { number, sha } => {
@@ -170,7 +193,20 @@ fn outage() -> HostError {
     HostError::Unavailable { message: "the host is unavailable".to_owned(), retry_after: None }
 }
 
-/// The histories have no issues, agents or checkouts.
+fn sent_state(status: &Status) -> SentState {
+    match status.state {
+        "pending" => SentState::Pending,
+        "success" => SentState::Green,
+        "failure" => SentState::Red,
+        _ => SentState::Cancelled,
+    }
+}
+
+fn id_of(sha: &str) -> Id {
+    of_sha(sha).expect("a node names only commits of the host and of the workers").1
+}
+
+/// No history needs these calls.
 macro_rules! unsupported {
     ($($name:ident($($argument:ty),*) -> $answer:ty;)*) => {$(
         fn $name<'a>(&'a self, _: &'a Remote, $(_: $argument),*) -> Answer<'a, $answer> {
@@ -250,6 +286,11 @@ impl GitHosts for Host {
         let repository = &content.repositories[history];
         let number =
             reference.strip_prefix("refs/pull/").and_then(|rest| rest.trim_end_matches("/head").parse().ok());
+        let after_prefix = |prefix: &str| reference.strip_prefix(prefix)?.parse::<u64>().ok();
+        let of_forum = match (after_prefix(ISSUES), after_prefix(COMMANDS)) {
+            (Some(number), _) => Some(Change::Issue { number }),
+            (None, commanded) => commanded.map(|number| Change::Command { number }),
+        };
         let change = match (number, after) {
             (Some(number), Some(head)) => {
                 let pull = Pull { head, ..repository.now().pulls[&number].clone() };
@@ -260,14 +301,15 @@ impl GitHosts for Host {
                 let (before, commit) = (before.map(|id| sha(history, id)), Some(repository.describe(id)));
                 Change::Push { reference, sha: sha(history, id), before, commit }
             }
-            (None, None) => Change::Deleted { reference },
+            (None, None) => of_forum.unwrap_or(Change::Deleted { reference }),
         };
-        let (sender, default_branch) = (Some("guest".to_owned()), Some("main".to_owned()));
+        let (sender, default_branch) = (Some(STRANGER.to_owned()), Some("main".to_owned()));
         Delivery { id: header("x-delivery"), event: "change".to_owned(), sender, default_branch, change }
     }
 
     fn heads<'a>(&'a self, remote: &'a Remote, prefixes: &'a [&'a str]) -> Answer<'a, Heads> {
-        self.answer(remote, |Request { repository, state, .. }| {
+        self.answer(remote, |request| {
+            let Request { repository, state, .. } = request.through_git();
             let wanted =
                 state.refs.iter().filter(|(name, _)| prefixes.iter().any(|prefix| name.starts_with(prefix)));
             let refs = wanted.map(|(name, id)| (name.clone(), sha(repository.history, *id))).collect();
@@ -277,6 +319,7 @@ impl GitHosts for Host {
 
     fn contains<'a>(&'a self, remote: &'a Remote, sha: &'a str, ancestor: &'a str) -> Answer<'a, bool> {
         self.answer(remote, |request| {
+            let request = request.through_git();
             let commit = request.find(sha)?;
             Ok(request
                 .find(ancestor)
@@ -333,8 +376,8 @@ impl GitHosts for Host {
         Box::pin(async { Ok(answer.await.ok().flatten()) })
     }
 
-    fn may_write<'a>(&'a self, remote: &'a Remote, _: &'a str) -> Answer<'a, bool> {
-        self.answer(remote, |_| Ok(false))
+    fn may_write<'a>(&'a self, remote: &'a Remote, login: &'a str) -> Answer<'a, bool> {
+        self.answer(remote, move |_| Ok(login == BOT || WRITERS.contains(&login)))
     }
 
     fn statuses<'a>(&'a self, remote: &'a Remote, place: &'a StatusPlace) -> Answer<'a, Vec<SentStatus>> {
@@ -342,15 +385,7 @@ impl GitHosts for Host {
             let commit =
                 request.find(&place.sha).map_err(|error| HostError::Permission(error.to_string()))?;
             let all = request.repository.statuses_of(commit, &place.file, place.pull_request.is_some());
-            let sent = |status: &Status| SentStatus {
-                run_id: status.run.clone(),
-                state: match status.state {
-                    "pending" => SentState::Pending,
-                    "success" => SentState::Green,
-                    "failure" => SentState::Red,
-                    _ => SentState::Cancelled,
-                },
-            };
+            let sent = |status: &Status| SentStatus { run_id: status.run.clone(), state: sent_state(status) };
             Ok(all.filter(|_| !request.is_foreign).map(sent).collect())
         })
     }
@@ -387,30 +422,174 @@ impl GitHosts for Host {
         self.answer(remote, |request| request.write(place, status).map(|()| wanted))
     }
 
+    fn issue<'a>(&'a self, remote: &'a Remote, number: u64) -> Answer<'a, Option<Issue>> {
+        self.answer(remote, move |request| Ok(request.repository.forum.issues.get(&number).cloned()))
+    }
+
+    fn changed_issues<'a>(&'a self, remote: &'a Remote, since: Timestamp) -> Answer<'a, Vec<Issue>> {
+        self.answer(remote, move |request| {
+            Ok(request
+                .repository
+                .forum
+                .issues
+                .values()
+                .filter(|issue| issue.changed_at >= since)
+                .cloned()
+                .collect())
+        })
+    }
+
+    fn labelings<'a>(&'a self, remote: &'a Remote, number: u64) -> Answer<'a, Vec<Labeling>> {
+        self.answer(remote, move |request| {
+            let open = request.repository.forum.issues.get(&number).filter(|issue| issue.open);
+            Ok(Vec::from_iter(open.map(|issue| Labeling {
+                id: number,
+                label: LABEL.to_owned(),
+                sender: issue.author.clone(),
+                at: issue.changed_at,
+            })))
+        })
+    }
+
+    fn comments<'a>(&'a self, remote: &'a Remote, thread: Thread, part: &'a str) -> Answer<'a, Vec<Comment>> {
+        self.answer(remote, move |request| {
+            let all = shown(&request.repository.forum.comments, number_of(thread));
+            Ok(all.into_iter().filter(|comment| comment.body.contains(part)).collect())
+        })
+    }
+
+    fn add_comment<'a>(&'a self, remote: &'a Remote, thread: Thread, body: &'a str) -> Answer<'a, u64> {
+        self.execute(remote, move |repository| Ok(repository.comment(number_of(thread), BOT, body)))
+    }
+
+    fn edit_comment<'a>(&'a self, remote: &'a Remote, _: Thread, id: u64, body: &'a str) -> Answer<'a, ()> {
+        self.execute(remote, move |repository| {
+            repository.forum.comments[id as usize - 1].item.body = body.to_owned();
+            Ok(())
+        })
+    }
+
+    fn changed_pull_requests<'a>(&'a self, remote: &'a Remote, since: Timestamp) -> Answer<'a, Vec<u64>> {
+        self.answer(remote, move |Request { repository, state, .. }| {
+            let recent = repository.forum.comments.iter().filter(|posted| posted.item.at >= since);
+            let mut numbers: BTreeSet<u64> = recent.map(|posted| posted.number).collect();
+            numbers.retain(|number| state.pulls.get(number).is_some_and(|pull| pull.is_open));
+            Ok(Vec::from_iter(numbers))
+        })
+    }
+
+    fn is_pushed_before<'a>(
+        &'a self,
+        remote: &'a Remote,
+        request: &'a PullRequest,
+        comment: &'a Comment,
+    ) -> Answer<'a, bool> {
+        self.answer(remote, move |Request { repository, .. }| {
+            let written_at = repository.forum.comments[comment.id as usize - 1].at;
+            Ok(repository.head_at(request.number, written_at) == Some(id_of(&request.sha)))
+        })
+    }
+
+    fn line_comments<'a>(&'a self, remote: &'a Remote, _: u64) -> Answer<'a, Vec<LineComment>> {
+        self.answer(remote, |_| Ok(Vec::new()))
+    }
+
+    fn reviews<'a>(&'a self, remote: &'a Remote, number: u64) -> Answer<'a, Vec<Review>> {
+        self.answer(remote, move |request| Ok(shown(&request.repository.forum.reviews, number)))
+    }
+
+    fn author<'a>(&'a self, remote: &'a Remote) -> Answer<'a, Option<String>> {
+        self.answer(remote, |_| Ok(Some(format!("{BOT} <{BOT}@host>"))))
+    }
+
+    fn push<'a>(&'a self, remote: &'a Remote, push: Push<'a>) -> Answer<'a, ()> {
+        let Push { branch, old, new, .. } = push;
+        self.execute(remote, move |repository| {
+            repository.move_branch(branch, old.map(id_of), Some(id_of(new)))
+        })
+    }
+
+    fn delete_branch<'a>(&'a self, remote: &'a Remote, branch: &'a str, sha: &'a str) -> Answer<'a, ()> {
+        self.execute(remote, move |repository| {
+            repository.move_branch(branch, Some(id_of(sha)), None)?;
+            repository.end_lag();
+            Ok(())
+        })
+    }
+
+    fn propose<'a>(&'a self, remote: &'a Remote, draft: Draft<'a>) -> Answer<'a, (u64, String)> {
+        self.execute(remote, move |repository| {
+            repository.propose(draft).map(|number| (number, format!("{URL}pulls/{number}")))
+        })
+    }
+
+    fn find_proposal<'a>(
+        &'a self,
+        remote: &'a Remote,
+        branch: &'a str,
+        _: &'a str,
+    ) -> Answer<'a, Option<u64>> {
+        self.answer(remote, move |request| {
+            let source = format!("{BRANCHES}{branch}");
+            Ok(request.state.pulls.iter().rfind(|(_, pull)| pull.source == source).map(|(number, _)| *number))
+        })
+    }
+
+    fn proposal<'a>(&'a self, remote: &'a Remote, number: u64) -> Answer<'a, Proposal> {
+        self.answer(remote, move |Request { repository, state, .. }| {
+            let pull =
+                state.pulls.get(&number).ok_or_else(|| HostError::NotFound(format!("no #{number}")))?;
+            let merged_as = repository.merged_as(number).filter(|_| pull.is_merged);
+            Ok(Proposal {
+                request: repository.pull_request(number, pull),
+                body: repository.forum.descriptions.get(&number).cloned().unwrap_or_default(),
+                is_open: pull.is_open,
+                merged_as: merged_as.map(|id| sha(repository.history, id)),
+                obstacle: None,
+            })
+        })
+    }
+
+    /// The status `lint` belongs to another CI system, which answers at once.
+    fn commit_statuses<'a>(
+        &'a self,
+        remote: &'a Remote,
+        sha: &'a str,
+        _: Option<u64>,
+    ) -> Answer<'a, Vec<CommitStatus>> {
+        self.answer(remote, move |request| {
+            let commit = request.find(sha).map_err(|_| outage())?;
+            let is_green = is_tidy(&request.repository.commits.0[commit].files);
+            let lint = ("lint", if is_green { SentState::Green } else { SentState::Red });
+            let tests = request.repository.status(commit, File::Ci.path(), true);
+            let tests = tests.map(|status| ("orc/ci.yaml (pull request)", sent_state(status)));
+            let all = tests.into_iter().chain([lint]);
+            Ok(all.map(|(name, state)| CommitStatus { name: name.to_owned(), state }).collect())
+        })
+    }
+
+    fn host_queue<'a>(&'a self, _: &'a Remote, _: u64, _: QueueRequest<'a>) -> Answer<'a, QueueState> {
+        Box::pin(async { Ok(QueueState::Absent) })
+    }
+
+    fn merge<'a>(&'a self, remote: &'a Remote, merge: Merge<'a>) -> Answer<'a, MergeResult> {
+        let (number, head, parent) =
+            (merge.proposal.request.number, id_of(merge.commit), id_of(merge.parent));
+        let method = merge.method;
+        self.execute(remote, move |repository| Ok(repository.land(number, head, parent, method)))
+    }
+
+    fn first_parent<'a>(&'a self, remote: &'a Remote, commit: &'a str) -> Answer<'a, Option<String>> {
+        self.answer(remote, move |request| {
+            let parents = &request.repository.commits.0[request.find(commit)?].parents;
+            Ok(parents.first().map(|id| sha(request.repository.history, *id)))
+        })
+    }
+
     unsupported! {
-        changed_pull_requests(Timestamp) -> Vec<u64>;
-        is_pushed_before(&'a PullRequest, &'a Comment) -> bool;
         add_review(orc_internal::git_host::NewReview<'a>) -> ();
         remove_hook(u64) -> ();
         read(&'a str, &'a ReadRepository) -> Box<dyn Transfer>;
-        issue(u64) -> Option<Issue>;
-        changed_issues(Timestamp) -> Vec<Issue>;
-        labelings(u64) -> Vec<Labeling>;
         is_edited(&'a Issue, Timestamp) -> bool;
-        comments(Thread, &'a str) -> Vec<Comment>;
-        add_comment(Thread, &'a str) -> u64;
-        edit_comment(Thread, u64, &'a str) -> ();
-        push(Push<'a>) -> ();
-        proposal(u64) -> Proposal;
-        find_proposal(&'a str, &'a str) -> Option<u64>;
-        line_comments(u64) -> Vec<LineComment>;
-        host_queue(u64, QueueRequest<'a>) -> QueueState;
-        propose(Draft<'a>) -> (u64, String);
-        first_parent(&'a str) -> Option<String>;
-        merge(Merge<'a>) -> MergeResult;
-        commit_statuses(&'a str, Option<u64>) -> Vec<CommitStatus>;
-        reviews(u64) -> Vec<Review>;
-        delete_branch(&'a str, &'a str) -> ();
-        author() -> Option<String>;
     }
 }

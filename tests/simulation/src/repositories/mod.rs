@@ -3,9 +3,11 @@
 
 mod courier;
 mod files;
+mod forum;
 mod generator;
 mod git;
 mod host;
+pub mod landings;
 mod laws;
 mod record;
 mod repository;
@@ -51,37 +53,28 @@ struct World {
     host: Arc<Host>,
     /// By the number of the history.
     records: RefCell<Vec<Record>>,
+    worker_token: RefCell<Option<String>>,
 }
 
 /// Returns the number of steps.
 pub async fn run(harness: Rc<Harness>, host: Arc<Host>, is_calm: bool, mut rng: Rng) -> Result<usize> {
-    let world = Rc::new(World { harness: harness.clone(), host, records: RefCell::default() });
+    let world = World::new(harness.clone(), host);
     let mut teams: Vec<Team> =
         (0..count(is_calm)).map(|history| world.add(history, is_calm, rng.fork())).collect();
-    let token = access::log_in(&harness).await?;
-    script::wait_for_bootstrap(&harness, &mut Http::default()).await?;
     let executed = world.clone();
     let scripts: Scripts =
         Rc::new(move |order, rng| Box::pin(scripts::execute(executed.clone(), order, rng)));
-    for name in ["w-1", "w-2"] {
-        SessionWorker::start(&harness, name, token.clone(), Some(scripts.clone()), rng.fork());
-    }
-    spawn_local(courier::deliver(world.clone(), rng.fork()));
+    world.start(scripts, &mut rng).await?;
     try_join_all(teams.iter_mut().map(Team::connect)).await?;
     let disturbance = if is_calm { None } else { Some(rng.fork()) };
     tokio::try_join!(try_join_all(teams.iter_mut().map(Team::work)), disturb(&world, disturbance))?;
     harness.enter(Phase::Convergence);
     restore::release(&world, &mut teams).await?;
     let ended = settle(&world, &mut teams).await;
-    let mut file = harness.file("histories.jsonl")?;
-    for (history, team) in teams.iter().enumerate() {
-        for step in &team.log {
-            writeln!(file, "{}", json!([history, step]))?;
-        }
-    }
+    let step_count = world.write_steps(teams.iter())?;
     world.check(|laws| laws.check_safety()).and(ended)?;
     world.check_coverage()?;
-    Ok(teams.iter().map(|team| team.log.len()).sum())
+    Ok(step_count)
 }
 
 pub fn count(is_calm: bool) -> usize {
@@ -120,12 +113,40 @@ async fn settle(world: &World, teams: &mut [Team]) -> Result<()> {
 }
 
 impl World {
+    fn new(harness: Rc<Harness>, host: Arc<Host>) -> Rc<World> {
+        Rc::new(World { harness, host, records: RefCell::default(), worker_token: RefCell::default() })
+    }
+
+    /// Waits for the cluster, and starts the workers and the deliveries.
+    async fn start(self: &Rc<Self>, scripts: Scripts, rng: &mut Rng) -> Result<[Rc<SessionWorker>; 2]> {
+        let token = access::log_in(&self.harness).await?;
+        script::wait_for_bootstrap(&self.harness, &mut Http::default()).await?;
+        let workers = ["w-1", "w-2"].map(|name| {
+            SessionWorker::start(&self.harness, name, token.clone(), Some(scripts.clone()), rng.fork())
+        });
+        self.worker_token.replace(token);
+        spawn_local(courier::deliver(self.clone(), rng.fork()));
+        Ok(workers)
+    }
+
     fn add(self: &Rc<Self>, history: usize, is_calm: bool, mut rng: Rng) -> Team {
         let (repository, mut content) = (Repository::new(history, is_calm, rng.fork()), self.host.lock());
         content.paths.insert(repository.path.clone(), (history, None));
         content.repositories.push(repository);
         self.records.borrow_mut().push(Record::default());
         Team::new(self.clone(), history, rng)
+    }
+
+    /// Returns the number of steps.
+    fn write_steps<'a>(&self, teams: impl Iterator<Item = &'a Team>) -> Result<usize> {
+        let (mut file, mut count) = (self.harness.file("histories.jsonl")?, 0);
+        for (history, team) in teams.enumerate() {
+            for step in &team.log {
+                writeln!(file, "{}", json!([history, step]))?;
+                count += 1;
+            }
+        }
+        Ok(count)
     }
 
     /// Reports the first broken law of each history.

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use super::{files::File, git::Id, verdicts::Verdict};
+use super::{files::File, git::Id, landings::Work, verdicts::Verdict};
 
 #[derive(Default)]
 pub struct Record {
@@ -17,6 +17,8 @@ pub struct Record {
     pub had_faults: bool,
     /// The verdicts that the cluster has shown last.
     pub verdicts: Vec<Verdict>,
+    /// Only a history with landings has it.
+    pub work: Work,
 }
 
 #[derive(Clone, Copy)]

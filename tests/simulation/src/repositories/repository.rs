@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     files::File,
+    forum::Forum,
     git::{Commits, FORKED, Id, MAIN},
 };
 use crate::system::elapsed;
@@ -65,6 +66,7 @@ pub struct Repository {
     pub states: Vec<State>,
     /// Sorted by their times, which may lie ahead for a request that the host executes late.
     pub statuses: Vec<Status>,
+    pub forum: Forum,
     /// The address and the secret.
     pub hook: Option<(String, String)>,
     pub outbox: Vec<Event>,
@@ -107,11 +109,16 @@ impl Repository {
             commits: Commits::default(),
             states: vec![State::default()],
             statuses: Vec::new(),
+            forum: Forum::default(),
             hook: None,
             outbox: Vec::new(),
             down_until: Duration::ZERO,
             rng,
         }
+    }
+
+    pub fn is_gitea(&self) -> bool {
+        self.history.is_multiple_of(2)
     }
 
     pub fn now(&self) -> &State {
@@ -152,6 +159,11 @@ impl Repository {
         (state.since, state.commit_count) = (elapsed(), self.commits.0.len());
         state.settled_at = state.settled_at.max(state.since + lag);
         self.states.push(state);
+    }
+
+    /// From now on, all servers know the current state.
+    pub fn end_lag(&mut self) {
+        self.states.last_mut().expect("a repository begins with a state").settled_at = elapsed();
     }
 
     /// Merges a pull request if the protection of `main` allows it, and returns whether it did.

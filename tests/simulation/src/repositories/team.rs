@@ -58,10 +58,7 @@ impl Team {
         let later = commits[0].changes.extract_if(.., |path, _| path.starts_with(".orc/")).collect();
         self.perform(Step::Push { commits, refs: refs.clone() }).await?;
         let is_polled = self.steps.u32(..7) == 0 && !self.with(|repository| repository.is_calm);
-        let settings = json!({"tags": ["v*"], "poll": if is_polled { "10s" } else { "0s" }});
-        let url = format!("{URL}{}", self.with(|repository| repository.path.clone()));
-        let body = json!({"url": url, "name": self.name(), "token": "token", "hookBase": "http://n1:7420", "settings": settings});
-        self.require(Method::POST, "/repos", body).await?;
+        self.add_repository(json!({"tags": ["v*"], "poll": if is_polled { "10s" } else { "0s" }})).await?;
         let mut environments = json!({"staging": {}, "production": {"tags": ["v*", "!v*-rc*"]}});
         for (name, settings) in environments.as_object_mut().into_iter().flatten() {
             settings["approvers"] = if self.steps.u32(..3) == 0 { json!(["admin"]) } else { json!([]) };
@@ -82,6 +79,12 @@ impl Team {
             vec![NewCommit { parents: vec![0], changes: later, message: "Add workflows".to_owned() }];
         self.perform(Step::Push { commits, refs: refs.into_keys().map(|name| (name, Some(1))).collect() })
             .await
+    }
+
+    pub async fn add_repository(&mut self, settings: Value) -> Result<()> {
+        let url = format!("{URL}{}", self.with(|repository| repository.path.clone()));
+        let body = json!({"url": url, "name": self.name(), "token": "token", "hookBase": "http://n1:7420", "settings": settings});
+        self.require(Method::POST, "/repos", body).await.map(drop)
     }
 
     pub async fn work(&mut self) -> Result<()> {

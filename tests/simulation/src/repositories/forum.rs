@@ -1,0 +1,220 @@
+//! The issues, discussions and merges of a repository on the simulated host.
+
+use std::{
+    collections::BTreeMap,
+    time::{Duration, SystemTime, UNIX_EPOCH},
+};
+
+use orc_api::Timestamp;
+use orc_internal::git_host::{
+    Comment, Draft, HostError, Issue, MergeMethod, MergeResult, Review, ReviewVerdict, Thread,
+};
+
+use super::{
+    git::{BRANCHES, Id, MAIN, sha},
+    repository::{Event, LAG_MAX, Pull, Repository},
+};
+use crate::system::elapsed;
+
+/// The account of the cluster's token.
+pub const BOT: &str = "bot";
+pub const WRITERS: [&str; 2] = ["ann", "bob"];
+pub const STRANGER: &str = "guest";
+pub const LABEL: &str = "agent";
+/// In a delivery, these precede the number of a changed issue, and of a pull request with a new command.
+pub const ISSUES: &str = "issues/";
+pub const COMMANDS: &str = "commands/";
+/// Issues have lower numbers.
+const FIRST_PULL: u64 = 101;
+
+#[derive(Default)]
+pub struct Forum {
+    /// The methods that the host allows. Only a history with landings has any.
+    pub methods: Vec<MergeMethod>,
+    pub issues: BTreeMap<u64, Issue>,
+    /// The descriptions of the pull requests that the cluster has opened.
+    pub descriptions: BTreeMap<u64, String>,
+    /// The id of a comment is its index plus one.
+    pub comments: Vec<Posted<Comment>>,
+    pub reviews: Vec<Posted<Review>>,
+    pub landings: Vec<Landing>,
+}
+
+pub struct Posted<T> {
+    /// The number of the issue or of the pull request.
+    pub number: u64,
+    pub at: Duration,
+    shown_at: Duration,
+    pub item: T,
+}
+
+/// A move of `main` that the cluster has asked for.
+pub struct Landing {
+    pub at: Duration,
+    pub number: u64,
+    pub method: MergeMethod,
+    pub head: Id,
+    /// The commit of `main` before the landing.
+    pub tip: Id,
+    pub result: Id,
+}
+
+pub fn number_of(thread: Thread) -> u64 {
+    let (Thread::Issue(number) | Thread::PullRequest(number)) = thread;
+    number
+}
+
+/// The items of an issue or a pull request that the host shows by now.
+pub fn shown<T: Clone>(all: &[Posted<T>], number: u64) -> Vec<T> {
+    let shown = all.iter().filter(|posted| posted.number == number && posted.shown_at <= elapsed());
+    shown.map(|posted| posted.item.clone()).collect()
+}
+
+fn wall_clock() -> Timestamp {
+    Timestamp(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64)
+}
+
+impl Repository {
+    /// A writer opens the issue with its label.
+    pub fn open_issue(&mut self, number: u64) {
+        let issue = Issue {
+            number,
+            title: format!("Issue {number}"),
+            body: "Resolve it.".to_owned(),
+            author: WRITERS[0].to_owned(),
+            url: String::new(),
+            labels: vec![LABEL.to_owned()],
+            open: true,
+            confidential: false,
+            changed_at: wall_clock(),
+        };
+        self.forum.issues.insert(number, issue);
+        self.announce(format!("{ISSUES}{number}"));
+    }
+
+    pub fn close_issue(&mut self, number: u64) {
+        let issue = self.forum.issues.get_mut(&number).expect("only an existing issue is closed");
+        (issue.open, issue.changed_at) = (false, wall_clock());
+        self.announce(format!("{ISSUES}{number}"));
+    }
+
+    fn announce(&mut self, reference: String) {
+        self.outbox.push(Event { history: self.history, reference, before: None, after: None });
+    }
+
+    /// Returns the id of the comment.
+    pub fn comment(&mut self, number: u64, author: &str, body: &str) -> u64 {
+        let id = self.forum.comments.len() as u64 + 1;
+        let comment = Comment { id, author: author.to_owned(), body: body.to_owned(), at: wall_clock() };
+        let posted = self.post(number, author, comment);
+        self.forum.comments.push(posted);
+        if number >= FIRST_PULL && body.starts_with('/') {
+            self.announce(format!("{COMMANDS}{number}"));
+        }
+        id
+    }
+
+    pub fn review(&mut self, number: u64, author: &str, verdict: ReviewVerdict, commit: Id, body: String) {
+        let commit = Some(sha(self.history, commit));
+        let review = Review { author: author.to_owned(), verdict, commit, body, is_official: false };
+        let posted = self.post(number, author, review);
+        self.forum.reviews.push(posted);
+    }
+
+    /// The token reads its own texts at once.
+    fn post<T>(&mut self, number: u64, author: &str, item: T) -> Posted<T> {
+        let lag = if author == BOT { Duration::ZERO } else { LAG_MAX.mul_f64(self.rng.f64()) };
+        Posted { number, at: elapsed(), shown_at: elapsed() + lag, item }
+    }
+
+    /// Moves or deletes a branch, but only from the commit `old`.
+    pub fn move_branch(&mut self, branch: &str, old: Option<Id>, new: Option<Id>) -> Result<(), HostError> {
+        let name = format!("{BRANCHES}{branch}");
+        assert_ne!(name, MAIN, "law 12: only a merge may move the default branch");
+        if self.now().refs.get(&name).copied() != old {
+            return Err(HostError::Invalid(format!("{branch} has moved")));
+        }
+        self.change(|state| {
+            state.refs.remove(&name);
+            state.refs.extend(new.map(|id| (name, id)));
+        });
+        Ok(())
+    }
+
+    /// Opens or edits a pull request of the cluster, and returns its number.
+    pub fn propose(&mut self, draft: Draft<'_>) -> Result<u64, HostError> {
+        let source = format!("{BRANCHES}{}", draft.branch);
+        let number = match draft.number {
+            Some(number) => number,
+            None if self.now().is_proposed(&source) || !self.now().refs.contains_key(&source) => {
+                return Err(HostError::Invalid(format!("{source} is missing, or has a pull request")));
+            }
+            None => self.open_pull(source),
+        };
+        self.forum.descriptions.insert(number, draft.body.to_owned());
+        Ok(number)
+    }
+
+    pub fn open_pull(&mut self, source: String) -> u64 {
+        let number = FIRST_PULL + self.now().pulls.len() as u64;
+        let pull = Pull { source, head: 0, is_open: true, is_merged: false };
+        self.change(|state| drop(state.pulls.insert(number, pull)));
+        self.end_lag();
+        number
+    }
+
+    /// No rule of the host asks for statuses, reviews or a current branch. `parent` is the tip that the node expects.
+    pub fn land(&mut self, number: u64, head: Id, parent: Id, method: MergeMethod) -> MergeResult {
+        let (tip, pull) = (self.now().refs[MAIN], &self.now().pulls[&number]);
+        let is_head = pull.is_open && pull.head == head;
+        // GitHub has no call for a fast-forward. It is a push, which does not look at the pull request.
+        let is_push = method == MergeMethod::FastForward && !self.is_gitea();
+        if !self.forum.methods.contains(&method) {
+            return MergeResult::MethodRefused("the method is not allowed".to_owned());
+        }
+        if !is_head && !is_push {
+            return MergeResult::Refused("the pull request has changed".to_owned());
+        }
+        let result = if method == MergeMethod::FastForward {
+            if !self.commits.contains(head, tip) || is_push && tip != parent {
+                return MergeResult::MethodRefused("it is no fast-forward".to_owned());
+            }
+            head
+        } else {
+            let Some(changes) = self.commits.merge(tip, head) else {
+                return MergeResult::Refused("the pull request has a conflict".to_owned());
+            };
+            let parents = if method == MergeMethod::Squash { vec![tip] } else { vec![tip, head] };
+            self.commits.add(parents, &changes, "Merge")
+        };
+        self.forum.landings.push(Landing { at: elapsed(), number, method, head, tip, result });
+        self.change(|state| {
+            state.refs.insert(MAIN.to_owned(), result);
+            if let Some(pull) = state.pulls.get_mut(&number).filter(|_| is_head) {
+                (pull.is_open, pull.is_merged) = (false, true);
+            }
+        });
+        if !is_push {
+            self.end_lag();
+        }
+        if let Some(issue) = self.named_issue(number).filter(|_| is_head) {
+            self.close_issue(issue);
+        }
+        MergeResult::Merged
+    }
+
+    /// The head that a pull request had at a time.
+    pub fn head_at(&self, number: u64, at: Duration) -> Option<Id> {
+        Some(self.states.iter().rfind(|state| state.since <= at)?.pulls.get(&number)?.head)
+    }
+
+    /// The issue that a description names after `Closes`.
+    pub fn named_issue(&self, number: u64) -> Option<u64> {
+        self.forum.descriptions.get(&number)?.lines().next()?.strip_prefix("Closes #")?.parse().ok()
+    }
+
+    /// The commit of `main` that has merged a pull request.
+    pub fn merged_as(&self, number: u64) -> Option<Id> {
+        self.forum.landings.iter().rfind(|landing| landing.number == number).map(|landing| landing.result)
+    }
+}
