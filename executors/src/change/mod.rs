@@ -274,7 +274,9 @@ impl Baseline {
         }
         let marked = names(self.lineage.find_markers(&own).await.map_err(failed)?.iter());
         if !marked.is_empty() {
-            let message = format!("these files still have conflict markers: {marked}. Resolve the conflicts");
+            let message = format!(
+                "these files still have conflict markers in their text or name: {marked}. Resolve the conflicts"
+            );
             return Err(TaskError::permanent(CONFLICTED, message));
         }
         let files = diff.files().await.map_err(failed)?;

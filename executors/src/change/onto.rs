@@ -73,7 +73,7 @@ impl Lineage {
         }
     }
 
-    /// Finds the files in the index of `own` that have a marker of one of the merges.
+    /// Finds the files in the index of `own` that have a marker of one of the merges in their text or in their name.
     pub(super) async fn find_markers(&self, own: &Path) -> io::Result<Vec<PathBuf>> {
         if self.commits.is_empty() {
             return Ok(Vec::new());
@@ -81,7 +81,11 @@ impl Lineage {
         let pattern = format!("^(<<<<<<<+ {OURS}|>>>>>>>+ )({})", self.commits.join("|"));
         let found =
             findings(git::command(own, &["grep", "--cached", "-l", "-z", "-E", "-e", &pattern])).await?;
-        Ok(git::entries(&found).map(path_of).collect())
+        // Git renames one side of a conflict between a file and a folder or a link.
+        let mut list = git::command(own, &["ls-files", "-z", "--"]);
+        list.args(self.commits.iter().map(|commit| format!("*~*{commit}*")));
+        let renamed = git::output(list).await?;
+        Ok(git::entries(&found).chain(git::entries(&renamed)).map(path_of).collect())
     }
 }
 
@@ -122,7 +126,8 @@ impl Baseline {
             format!(
                 "New commits were merged into your working directory. These files have conflicts: {}. Resolve them \
                  so that the intent of both sides survives, and remove all conflict markers. A file without markers \
-                 is binary, or one side has deleted or moved it: decide what it must be.",
+                 is binary or a link, or one side has deleted or moved it: decide what it must be. Rename or remove \
+                 a file whose name ends with the id of a commit.",
                 self.lineage.conflicts.join(", ")
             )
         })

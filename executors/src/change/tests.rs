@@ -384,6 +384,22 @@ async fn a_conflict_goes_to_the_agent_until_its_markers_are_gone() {
 }
 
 #[tokio::test]
+async fn a_file_that_a_conflict_has_renamed_is_refused() {
+    for (ours, theirs) in [
+        ("echo ours >new", "mkdir new; echo theirs >new/a"),
+        ("mkdir new; echo ours >new/a", "echo theirs >new"),
+        ("echo ours >new", "ln -s file new"),
+    ] {
+        let landing = Landing::new().await;
+        landing.sh(&format!("cd work; {ours}"));
+        landing.plan(&[landing.push("main", theirs)]).await.unwrap();
+        assert_eq!(landing.change().await, "CHANGE_CONFLICTED", "{ours}; {theirs}");
+        landing.sh("mv work/new~* work/other");
+        assert!(landing.change().await.contains("other"), "{ours}; {theirs}");
+    }
+}
+
+#[tokio::test]
 async fn a_protected_path_must_stay_as_the_merge_has_left_it() {
     let landing = Landing::new().await;
     let onto = [landing.push("pr", "echo person >ci/run"), landing.push("main", "touch one")];
