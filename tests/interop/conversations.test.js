@@ -138,12 +138,15 @@ test("a change goes back to its agent, and its verdict describes the commit", as
   const folder = folderWith({ agent: 'read -r work; read -r reaction; if grep -q .; then eval "$reaction"; else eval "$work"; fi' });
   startWorker(t, {}, ["--allow=agent,run", `--agent=lines=sh ${folder}/agent`]);
   const [install, patch] = ["mkdir -p node_modules; echo 1 >node_modules/a.log", "echo 2 >node_modules/a.log"];
+  const vendor = "mkdir vendor; echo 1 >vendor/a.log";
   for (const [work, reaction, run, expected] of [
     ["echo 1 >a.log", "git add -f a.log", "cat a.log", [["a.log"], true]],
     ["echo 1 >a.log", "true", "cat a.log", [[], false]],
     ["echo 1 | tee one >notes.log", "exit 1", "cat node_modules/a.log", [["one"], true]],
     [patch, "true", "grep 2 node_modules/a.log", [[], false, "node_modules"]],
     [patch, `${install}; echo 2 >one`, "grep -s 2 node_modules/a.log || grep 2 one", [["one"], true]],
+    [vendor, "exit 1", "cat vendor/a.log", [[], false, "vendor"]],
+    [`${vendor}; echo 1 >b.log`, "git add -f b.log", "cat vendor/a.log b.log", [["b.log"], false, "vendor"]],
     ["echo 1 >node_modules/b.log", "exit 1", `${install}; cat node_modules/a.log`, [[], true]],
     ["echo 1 | tee one >>.gitignore", "git checkout .gitignore", "true", [["one"], true]],
     ["echo 1 >>.gitignore", "true", "true", "CHANGE_PROTECTED"],

@@ -8,15 +8,17 @@ use orc_client::wire::LogStream;
 use serde_json::json;
 
 use super::attempt::{Attempt, Outcome};
-use crate::change::{self, Baseline, LeftOut};
+use super::check::Check;
+use crate::change::{self, Baseline, Inventory, LeftOut};
+use crate::setup::unless_cancelled;
 
 /// How often a change that the agent can correct goes back to it.
 const REFUSALS_MAX: u32 = 2;
 const NAMED_PATHS_MAX: usize = 20;
 
-/// The result of the check for the files of the commit.
+/// The result of the check for the files of the commit, with the programs and the home folder that the agent has left.
 enum Verdict {
-    /// It does not depend on work that the change leaves out.
+    /// It does not depend on work in the repository that the change leaves out.
     Passed,
     /// Has the message that asks the agent for a correction.
     Failed(String),
@@ -31,11 +33,11 @@ impl Attempt<'_> {
         baseline: &Baseline,
         outcome: &mut Outcome,
     ) -> Result<bool, TaskError> {
-        let (change, left_out) = match baseline.change(self.ctx, &self.environment.credentials).await {
+        let (change, inventory) = match baseline.change(self.ctx, &self.environment.credentials).await {
             Ok(found) => found,
             Err(error) => return self.refuse_change(error).map(|()| false),
         };
-        let verdict = Box::pin(self.check_without(baseline, &left_out)).await?;
+        let verdict = Box::pin(self.find_verdict(baseline, inventory)).await?;
         let mut notes = self.notes();
         if let Verdict::Failed(message) | Verdict::Unknown { message: Some(message), .. } = &verdict
             && !notes.knows_of_ignored
@@ -71,14 +73,39 @@ impl Attempt<'_> {
         Err(error)
     }
 
-    /// Runs the check without the work that the change leaves out.
-    async fn check_without(&self, baseline: &Baseline, left_out: &LeftOut) -> Result<Verdict, TaskError> {
-        let LeftOut { written, dependencies, submodules } = left_out;
+    async fn find_verdict(&self, baseline: &Baseline, inventory: Inventory) -> Result<Verdict, TaskError> {
         let Some(check) = &self.request.check else { return Ok(Verdict::Passed) };
+        let LeftOut { mut written, dependencies, edited, submodules, outdated } =
+            unless_cancelled(self.ctx, baseline.left_out(inventory)).await??;
         // Without a submodule, a check could pass because it finds no tests.
         if !submodules.is_empty() {
-            return Ok(with_changed_submodules(&names(submodules)));
+            return Ok(with_changed_submodules(&names(&submodules)));
         }
+        let verdict = Box::pin(self.check_without(check, baseline, &written)).await?;
+        Ok(match verdict {
+            Verdict::Passed if !outdated.is_empty() => with_outdated_submodules(&names(&outdated)),
+            Verdict::Failed(message) if !edited.is_empty() => with_dependencies(&dependencies, Some(message)),
+            // The agent cannot do without its installation, so only the other files can be worth a turn.
+            Verdict::Failed(_) if !dependencies.is_empty() => {
+                written.retain(|path| {
+                    !dependencies.iter().any(|folder| folder.starts_with(path) || path.starts_with(folder))
+                });
+                match Box::pin(self.check_without(check, baseline, &written)).await? {
+                    Verdict::Passed => with_dependencies(&dependencies, None),
+                    other => other,
+                }
+            }
+            other => other,
+        })
+    }
+
+    /// Runs a check that has passed once more, without the ignored paths `written`.
+    async fn check_without(
+        &self,
+        check: &Check,
+        baseline: &Baseline,
+        written: &[PathBuf],
+    ) -> Result<Verdict, TaskError> {
         if written.is_empty() {
             return Ok(Verdict::Passed);
         }
@@ -101,7 +128,7 @@ impl Attempt<'_> {
         self.ctx.log_to(&LogStream::System, format!("Running the check again without the ignored {moved}"));
         let failure = check.failure(self).await;
         aside.end().await.map_err(change::failed)?;
-        Ok(failure?.map_or(Verdict::Passed, |output| after_failure(&moved, dependencies, &output)))
+        Ok(failure?.map_or(Verdict::Passed, |output| after_failure(&moved, &output)))
     }
 }
 
@@ -117,23 +144,32 @@ fn with_changed_submodules(folders: &str) -> Verdict {
     Verdict::Unknown { reason, message: Some(message) }
 }
 
-/// Any check may fail without its `dependencies`, so that failure says nothing about the commit.
-fn after_failure(moved: &str, dependencies: &[PathBuf], output: &str) -> Verdict {
+fn with_outdated_submodules(folders: &str) -> Verdict {
+    let reason = format!(
+        "the check may have run with other versions of the submodules {folders} than the commit names, because \
+         `change.onto` has moved them or they are too large to compare: test the commit in a new checkout"
+    );
+    Verdict::Unknown { reason, message: None }
+}
+
+fn after_failure(moved: &str, output: &str) -> Verdict {
     let message = format!(
         "The check passes in your folder, but fails without these paths, which git ignores and which are not part \
          of your change: {moved}. Add those that belong to the project with `git add --force`. Do not add \
          dependencies or generated files. If you have edited any of those by hand, undo that, and make the check \
          pass with the project's own files. Without the paths, the check's output ends with:\n\n{output}"
     );
-    if dependencies.is_empty() {
-        return Verdict::Failed(message);
-    }
+    Verdict::Failed(message)
+}
+
+/// Any check may fail without its `dependencies`, so that failure says nothing about the commit.
+fn with_dependencies(dependencies: &[PathBuf], message: Option<String>) -> Verdict {
     let reason = format!(
         "the check passes only with {}, where the agent has installed or edited files that the commit does not \
          have: install the dependencies in an earlier step, or in the check",
         names(dependencies)
     );
-    Verdict::Unknown { reason, message: Some(message) }
+    Verdict::Unknown { reason, message }
 }
 
 fn names(paths: &[PathBuf]) -> String {

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::SystemTime;
 
+use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
 use crate::files::Listing;
@@ -17,21 +18,34 @@ use crate::files::Listing;
 const INSTALLED: [&str; 4] = ["node_modules", "vendor", ".gradle", ".egg-info"];
 /// The endings of the names that mark the folder around them as such a folder.
 const MARKERS: [&str; 3] = ["pyvenv.cfg", "conda-meta", ".dist-info"];
+/// The endings of the names of files that a package manager writes with each installation.
+const RECEIPTS: [&str; 4] = [".package-lock.json", ".modules.yaml", ".yarn-integrity", "INSTALLER"];
+/// Marks a folder that its tool keeps up to date with the sources, such as Cargo's `target`. It can stay.
+const CACHE_TAG: &str = "CACHEDIR.TAG";
 /// Python uses these files only with their source, so they can stay.
 const BYTECODE: &str = "__pycache__";
 /// The folders that tools write among the dependencies while they merely use them.
 const CACHES: [&str; 6] = [BYTECODE, ".cache", ".tmp", ".vite", ".vite-temp", ".vitest"];
-/// A folder beyond one of these limits has no digest, and counts as changed.
+/// The limits for each kind of folder, and for all folders together. A folder beyond them counts as new.
 const DIGESTS_MAX: usize = 2000;
-const FOLDER_BYTES_MAX: u64 = 8 << 30;
+const HASHED_BYTES_MAX: u64 = 8 << 30;
 
-/// One hash of the paths and contents for each submodule and each folder of dependencies.
-pub(super) type Digests = BTreeSet<String>;
+/// The files outside the base that the first agent found.
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Prepared {
+    submodules: Digests,
+    dependencies: Digests,
+    others: Digests,
+}
+
+/// The size and the hash of each folder.
+type Digests = BTreeMap<String, (u64, String)>;
 /// The files of each folder.
 type Folders<'a> = BTreeMap<&'a Path, Vec<&'a Path>>;
 
 /// The files and links in the folder of a repository.
-pub(super) struct Inventory {
+pub(crate) struct Inventory {
     pub(super) listing: Arc<Listing>,
     /// The files that a change includes.
     pub(super) kept: BTreeSet<PathBuf>,
@@ -43,56 +57,91 @@ pub(super) struct Inventory {
 }
 
 /// The differences from the folder that the first agent found, apart from those in the change.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct LeftOut {
     /// Ignored files, or whole folders of them. They cover `dependencies`.
     pub(crate) written: Vec<PathBuf>,
     /// The folders of dependencies that are new or changed.
     pub(crate) dependencies: Vec<PathBuf>,
+    /// The `dependencies` that the first agent found, and that have changed without a package manager.
+    pub(crate) edited: Vec<PathBuf>,
+    /// The submodules whose files have changed.
     pub(crate) submodules: Vec<PathBuf>,
+    /// The submodules for which the files of the commit are unknown.
+    pub(crate) outdated: Vec<PathBuf>,
+}
+
+impl Prepared {
+    /// Records that the commit names another version of a submodule. An empty one was never checked out.
+    pub(super) fn outdate(&mut self, submodule: &Path) {
+        self.submodules.retain(|folder, (bytes, _)| *bytes == 0 || Path::new(folder) != submodule);
+    }
 }
 
 impl Inventory {
-    pub(super) fn digests(&self, is_cancelled: &dyn Fn() -> bool) -> Digests {
-        let folders = self.submodule_files().into_iter().chain(self.dependency_files());
-        folders
-            .take(DIGESTS_MAX)
-            .filter_map(|(folder, files)| self.digest(folder, &files, is_cancelled))
-            .collect()
+    pub(super) fn prepared(&self, is_cancelled: &dyn Fn() -> bool) -> Prepared {
+        let (dependencies, mut bytes_left) = (self.dependency_files(), HASHED_BYTES_MAX);
+        Prepared {
+            submodules: self.digests(&self.submodule_files(), &mut bytes_left, is_cancelled),
+            dependencies: self.digests(&dependencies, &mut bytes_left, is_cancelled),
+            others: self.digests(&self.other_files(&dependencies), &mut bytes_left, is_cancelled),
+        }
     }
 
-    /// `prepared` has the digests at the time `since`.
+    /// `prepared` describes the time `since`.
     pub(super) fn left_out(
         &self,
-        prepared: &Digests,
+        prepared: &Prepared,
         since: SystemTime,
         is_cancelled: &dyn Fn() -> bool,
     ) -> LeftOut {
-        let dependency_files = self.dependency_files();
-        let dependencies = self.changed(&dependency_files, prepared, is_cancelled);
-        let submodules = self.changed(&self.submodule_files(), prepared, is_cancelled);
-        let is_written = |path: &Path| match path
-            .ancestors()
-            .find(|part| dependency_files.contains_key(*part))
-        {
-            Some(folder) if dependencies.contains(folder) => true,
-            Some(folder) if !is_in_cache(path, folder) => false,
-            _ => !path.iter().any(|name| name == BYTECODE) && self.listing.entries[path].changed_at >= since,
-        };
-        let (new, old): (Vec<&Path>, Vec<&Path>) =
-            self.ignored.iter().map(PathBuf::as_path).partition(|path| is_written(path));
-        let others = self.kept.iter().chain(&self.submodules).chain(&self.in_submodules);
-        let staying = others.map(PathBuf::as_path).chain(old).chain([Path::new("")]);
-        let used: BTreeSet<&Path> = staying.flat_map(Path::ancestors).collect();
-        let wholes: BTreeSet<&Path> = new
-            .into_iter()
-            .filter_map(|path| path.ancestors().take_while(|part| !used.contains(*part)).last())
-            .collect();
-        LeftOut {
-            written: wholes.into_iter().map(Path::to_path_buf).collect(),
-            dependencies: Vec::from_iter(dependencies),
-            submodules: Vec::from_iter(submodules),
+        let mut left_out = LeftOut::default();
+        for (folder, files) in self.submodule_files() {
+            match self.has_changed(folder, &files, &prepared.submodules, is_cancelled) {
+                Some(true) => left_out.submodules.push(folder.to_owned()),
+                Some(false) => {}
+                None => left_out.outdated.push(folder.to_owned()),
+            }
         }
+        let is_recent = |path: &Path| self.listing.entries[path].changed_at >= since;
+        let (dependencies, mut new) = (self.dependency_files(), BTreeSet::<&Path>::new());
+        for (&folder, files) in &dependencies {
+            let has_changed = self.has_changed(folder, files, &prepared.dependencies, is_cancelled);
+            if has_changed == Some(false) {
+                continue;
+            }
+            left_out.dependencies.push(folder.to_owned());
+            new.insert(folder);
+            let is_installed = files.iter().any(|&path| has_ending(path, &RECEIPTS) && is_recent(path));
+            if has_changed.is_some() && !is_installed {
+                left_out.edited.push(folder.to_owned());
+            }
+        }
+        for (folder, files) in self.other_files(&dependencies) {
+            let recent = Vec::from_iter(files.iter().copied().filter(|&path| is_recent(path)));
+            // All files of a workspace that has moved are recent.
+            if !recent.is_empty()
+                && self.has_changed(folder, &files, &prepared.others, is_cancelled) != Some(false)
+            {
+                new.extend(recent);
+            }
+        }
+        let (new, old): (Vec<&Path>, Vec<&Path>) = self
+            .ignored
+            .iter()
+            .map(PathBuf::as_path)
+            .partition(|path| path.ancestors().any(|part| new.contains(part)));
+        let used = self.used_folders(old);
+        let wholes: BTreeSet<&Path> = new.into_iter().filter_map(|path| outermost(path, &used)).collect();
+        left_out.written = wholes.into_iter().map(Path::to_path_buf).collect();
+        left_out
+    }
+
+    /// The paths that are not ignored and the `staying` ones, with the folders around them.
+    fn used_folders<'a>(&'a self, staying: Vec<&'a Path>) -> BTreeSet<&'a Path> {
+        let others = self.kept.iter().chain(&self.submodules).chain(&self.in_submodules);
+        let staying = others.map(PathBuf::as_path).chain(staying).chain([Path::new("")]);
+        staying.flat_map(Path::ancestors).collect()
     }
 
     /// Leaves out a removed submodule, because a change includes that removal.
@@ -127,28 +176,68 @@ impl Inventory {
         folders
     }
 
-    fn changed(
-        &self,
-        folders: &Folders<'_>,
-        prepared: &Digests,
-        is_cancelled: &dyn Fn() -> bool,
-    ) -> BTreeSet<PathBuf> {
-        let mut changed = BTreeSet::new();
-        for (folder, files) in folders {
-            if self.digest(folder, files, is_cancelled).is_none_or(|digest| !prepared.contains(&digest)) {
-                changed.insert(folder.to_path_buf());
+    /// The remaining ignored files by their outermost ignored path, without the caches that can stay.
+    fn other_files(&self, dependencies: &Folders<'_>) -> Folders<'_> {
+        let used = self.used_folders(Vec::new());
+        let tags = self.ignored.iter().filter(|path| path.ends_with(CACHE_TAG));
+        let mut caches: BTreeSet<&Path> = tags.filter_map(|path| path.parent()).collect();
+        caches.retain(|&cache| {
+            !used.contains(cache) && !dependencies.keys().any(|folder| folder.starts_with(cache))
+        });
+        let mut folders = Folders::new();
+        for path in &self.ignored {
+            let stays = path.ancestors().any(|part| {
+                part.ends_with(BYTECODE)
+                    || caches.contains(part)
+                    || (dependencies.contains_key(part) && !is_in_cache(path, part))
+            });
+            if !stays && let Some(folder) = outermost(path, &used) {
+                folders.entry(folder).or_default().push(path.as_path());
             }
         }
-        changed
+        folders
+    }
+
+    fn digests(
+        &self,
+        folders: &Folders<'_>,
+        bytes_left: &mut u64,
+        is_cancelled: &dyn Fn() -> bool,
+    ) -> Digests {
+        let mut digests = Digests::new();
+        for (folder, files) in folders.iter().take(DIGESTS_MAX) {
+            let bytes = self.bytes(files);
+            if bytes <= *bytes_left {
+                *bytes_left -= bytes;
+                if let Some(hash) = self.hash(files, is_cancelled) {
+                    digests.insert(folder.to_string_lossy().into_owned(), (bytes, hash));
+                }
+            }
+        }
+        digests
+    }
+
+    /// `None` if the folder has no digest. Reads no more bytes than that digest did.
+    fn has_changed(
+        &self,
+        folder: &Path,
+        files: &[&Path],
+        digests: &Digests,
+        is_cancelled: &dyn Fn() -> bool,
+    ) -> Option<bool> {
+        let (bytes, hash) = digests.get(&*folder.to_string_lossy())?;
+        Some(self.bytes(files) != *bytes || self.hash(files, is_cancelled).as_ref() != Some(hash))
+    }
+
+    fn bytes(&self, files: &[&Path]) -> u64 {
+        files.iter().map(|&path| self.listing.entries[path].bytes).fold(0, u64::saturating_add)
     }
 
     /// Leaves out the times of the files, which an undone edit and a moved workspace do not keep.
-    fn digest(&self, folder: &Path, files: &[&Path], is_cancelled: &dyn Fn() -> bool) -> Option<String> {
-        let (mut hash, mut bytes_left) =
-            (Sha256::new_with_prefix(folder.as_os_str().as_bytes()), FOLDER_BYTES_MAX);
+    fn hash(&self, files: &[&Path], is_cancelled: &dyn Fn() -> bool) -> Option<String> {
+        let mut hash = Sha256::new();
         for &path in files {
             let entry = self.listing.entries.get(path).filter(|_| !is_cancelled())?;
-            bytes_left = bytes_left.checked_sub(entry.bytes)?;
             hash.update([0_u8]);
             hash.update(path.as_os_str().as_bytes());
             if entry.kind.is_symlink() {
@@ -163,6 +252,10 @@ impl Inventory {
         }
         Some(format!("{:x}", hash.finalize()))
     }
+}
+
+fn outermost<'p>(path: &'p Path, used: &BTreeSet<&Path>) -> Option<&'p Path> {
+    path.ancestors().take_while(|part| !used.contains(*part)).last()
 }
 
 fn is_in_cache(path: &Path, folder: &Path) -> bool {

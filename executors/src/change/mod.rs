@@ -29,8 +29,8 @@ use crate::store_outage::{Work, wait_out};
 use crate::workdir::AttemptDir;
 pub(crate) use aside::Aside;
 use diff::{Diff, Entry};
-use inventory::Digests;
-pub(crate) use inventory::LeftOut;
+use inventory::Prepared;
+pub(crate) use inventory::{Inventory, LeftOut};
 use onto::Lineage;
 use repository::Staged;
 
@@ -65,14 +65,13 @@ struct Start {
     at: Option<SystemTime>,
     #[serde(default)]
     lineage: Lineage,
-    /// The dependencies and submodules that the first agent found.
     #[serde(default)]
-    prepared: Digests,
+    prepared: Prepared,
 }
 
 impl Start {
     fn new(base: &str) -> Self {
-        Self { base: base.to_owned(), at: None, lineage: Lineage::default(), prepared: Digests::new() }
+        Self { base: base.to_owned(), at: None, lineage: Lineage::default(), prepared: Prepared::default() }
     }
 
     fn read_all(private: &Path) -> io::Result<BTreeMap<PathBuf, Self>> {
@@ -98,7 +97,7 @@ pub(crate) struct Baseline {
     /// The step's `onto`.
     parents: Vec<String>,
     began_at: SystemTime,
-    prepared: Digests,
+    prepared: Prepared,
     /// The objects of the base commit.
     pack: PathBuf,
     protected: Patterns,
@@ -109,7 +108,7 @@ struct Difference {
     tree: String,
     files: Vec<ChangedFile>,
     ignored: Vec<String>,
-    left_out: LeftOut,
+    inventory: Inventory,
     patch: Vec<u8>,
     /// The patch with binary files as text, in which a secret can be found.
     text: Vec<u8>,
@@ -191,7 +190,7 @@ impl Baseline {
                 repository::create(&own, &pack, &start.base).await?;
                 let inventory = Box::pin(repository::take_inventory(&own, source)).await?;
                 start.prepared =
-                    until_dropped(move |is_cancelled| Ok(inventory.digests(is_cancelled))).await?;
+                    until_dropped(move |is_cancelled| Ok(inventory.prepared(is_cancelled))).await?;
             }
             let began_at = *start.at.get_or_insert(now);
             start.write(private, &inside)?;
@@ -219,8 +218,8 @@ impl Baseline {
         &self,
         ctx: &TaskCtx,
         credentials: &[(String, String)],
-    ) -> Result<(Change, LeftOut), TaskError> {
-        let Difference { tree, files, ignored, left_out, patch, text } =
+    ) -> Result<(Change, Inventory), TaskError> {
+        let Difference { tree, files, ignored, inventory, patch, text } =
             unless_cancelled(ctx, self.compare()).await??;
         check_secrets(ctx, credentials, &text)?;
         if files.iter().any(|file| file.binary) {
@@ -236,7 +235,14 @@ impl Baseline {
         );
         self.remember((!files.is_empty()).then_some(change.tree.as_str())).await.map_err(failed)?;
         (change.files, change.ignored, change.parents) = (files, ignored, self.parents.clone());
-        Ok((change, left_out))
+        Ok((change, inventory))
+    }
+
+    pub(crate) async fn left_out(&self, inventory: Inventory) -> Result<LeftOut, TaskError> {
+        let (prepared, since) = (self.prepared.clone(), self.began_at);
+        let left_out =
+            until_dropped(move |is_cancelled| Ok(inventory.left_out(&prepared, since, is_cancelled)));
+        left_out.await.map_err(failed)
     }
 
     async fn remember(&self, tree: Option<&str>) -> io::Result<()> {
@@ -290,11 +296,7 @@ impl Baseline {
             return Err(too_large(format!("the changed files have more than {limit} MiB: divide the task")));
         }
         self.check_sizes(0, added_lines(&text).map(|line| line.len() as u64).sum())?;
-        let (prepared, since) = (self.prepared.clone(), self.began_at);
-        let left_out =
-            until_dropped(move |is_cancelled| Ok(inventory.left_out(&prepared, since, is_cancelled)));
-        let left_out = left_out.await.map_err(failed)?;
-        Ok(Difference { tree, files, ignored, left_out, patch, text })
+        Ok(Difference { tree, files, ignored, inventory, patch, text })
     }
 
     fn check_paths(&self, paths: &[Entry], plain_lfs: &BTreeSet<PathBuf>) -> Result<(), TaskError> {

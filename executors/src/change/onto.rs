@@ -113,9 +113,10 @@ impl Baseline {
             lineage.commits.remove(1);
         }
         let edits = Diff { own: &folder, base: &ours, tree: &tree };
-        Box::pin(self.write_journal(&edits, base, &output)).await.map_err(failed)?;
-        let start =
-            Start { base: base.clone(), at: Some(self.began_at), lineage, prepared: self.prepared.clone() };
+        let (entries, mut prepared) = (edits.paths().await.map_err(failed)?, self.prepared.clone());
+        entries.iter().filter(|entry| entry.is_submodule()).for_each(|entry| prepared.outdate(&entry.path));
+        Box::pin(self.write_journal(&edits, entries, base, &output)).await.map_err(failed)?;
+        let start = Start { base: base.clone(), at: Some(self.began_at), lineage, prepared };
         start.write(&self.private, &self.inside).map_err(failed)?;
         Ok(true)
     }
@@ -225,10 +226,16 @@ impl Baseline {
     }
 
     /// The journal has the `edits`, and makes `base` the `HEAD` of the agent's `.git`, with the merge in its index.
-    async fn write_journal(&self, edits: &Diff<'_>, base: &str, output: &Path) -> io::Result<()> {
+    async fn write_journal(
+        &self,
+        edits: &Diff<'_>,
+        entries: Vec<Entry>,
+        base: &str,
+        output: &Path,
+    ) -> io::Result<()> {
         let (folder, inner) = (edits.own, output.join(".git"));
         let (mut paths, mut written) = (BTreeSet::new(), Vec::new());
-        for entry in edits.paths().await? {
+        for entry in entries {
             // The folder of a submodule stays as it is.
             if entry.is_submodule() && entry.status == b'M' {
                 continue;

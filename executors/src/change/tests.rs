@@ -188,6 +188,11 @@ async fn new_content_for_git_lfs_is_refused() {
     }
 }
 
+async fn left_out_of(baseline: &Baseline) -> LeftOut {
+    let inventory = Box::pin(baseline.compare()).await.unwrap().inventory;
+    baseline.left_out(inventory).await.unwrap()
+}
+
 #[tokio::test]
 async fn the_agents_ignored_files_are_set_aside_but_prepared_ones_stay() {
     let parent = tempfile::tempdir().unwrap();
@@ -198,7 +203,7 @@ async fn the_agents_ignored_files_are_set_aside_but_prepared_ones_stay() {
     let script = "sleep 0.02; mkdir -p lib/__pycache__ out/deep; echo agent >out/deep/a; \
                   touch lib/util.py lib/__pycache__/util.pyc prepared/new";
     let baseline = worked(private, before, script).await;
-    let written = baseline.compare().await.unwrap().left_out.written;
+    let written = left_out_of(&baseline).await.written;
     assert_eq!(written, ["lib/util.py", "out", "prepared/new"].map(PathBuf::from));
 
     let aside = baseline.set_aside(&written).unwrap();
@@ -237,10 +242,47 @@ async fn an_edit_of_a_dependency_or_a_submodule_is_noticed() {
         worked(parent.path(), &before, &format!("sleep 0.02; {script}")).await;
         let (work, options) = (parent.path().join("work"), ChangeOptions::default());
         let next_attempt = Baseline::read(&work, Path::new(""), None, parent.path(), &options).await.unwrap();
-        let LeftOut { written, dependencies, submodules } = next_attempt.compare().await.unwrap().left_out;
+        let LeftOut { written, dependencies, submodules, .. } = left_out_of(&next_attempt).await;
         let found = [written, dependencies, submodules].map(|paths| names(paths.iter()));
         assert_eq!(found, expected, "{script}");
     }
+}
+
+#[tokio::test]
+async fn an_installation_is_no_edit_and_a_build_cache_stays() {
+    let before = "printf '*\\n!.gitignore\\n' >.gitignore; mkdir node_modules dist; echo 1 | tee dist/a >node_modules/a";
+    for (script, expected) in [
+        ("echo 2 >node_modules/a", ["node_modules", "node_modules"]),
+        ("touch node_modules/b node_modules/.package-lock.json", ["node_modules", ""]),
+        ("mkdir -p web/node_modules; touch web/node_modules/a", ["web", ""]),
+        ("mkdir -p target/debug; touch target/CACHEDIR.TAG target/debug/a", ["", ""]),
+        ("mkdir env; touch env/CACHEDIR.TAG env/pyvenv.cfg", ["env", ""]),
+        ("touch CACHEDIR.TAG new", ["CACHEDIR.TAG, new", ""]),
+        ("echo 2 >dist/a", ["dist", ""]),
+        // A workspace that has moved has new times.
+        ("touch dist/a node_modules/a", ["", ""]),
+    ] {
+        let parent = tempfile::tempdir().unwrap();
+        // The time of a file can lag by a tick of the clock.
+        let baseline = worked(parent.path(), before, &format!("sleep 0.02; {script}")).await;
+        let LeftOut { written, edited, .. } = left_out_of(&baseline).await;
+        assert_eq!([written, edited].map(|paths| names(paths.iter())), expected, "{script}");
+    }
+}
+
+#[tokio::test]
+async fn a_submodule_that_a_merge_has_moved_is_outdated_but_not_edited() {
+    let parent = tempfile::tempdir().unwrap();
+    let before = format!("git init -q sub; (cd sub; echo 1 >a; {COMMIT})");
+    let baseline = worked(parent.path(), &before, "cp -R . ../host").await;
+    let (work, host) = (parent.path().join("work"), parent.path().join("host"));
+    let script = format!("git init -q new; for sub in sub new; do (cd $sub; echo 2 >a; {COMMIT}); done");
+    let tip = shell(&host, &format!("{script}; {COMMIT}; git rev-parse HEAD"));
+    Box::pin(baseline.plan_move(Source::Clone(&host), &[tip])).await.unwrap();
+    let options = ChangeOptions::default();
+    let moved = Box::pin(Baseline::read(&work, Path::new(""), None, parent.path(), &options)).await.unwrap();
+    let LeftOut { submodules, outdated, .. } = left_out_of(&moved).await;
+    assert_eq!([submodules, outdated].map(|paths| names(paths.iter())), ["", "new, sub"]);
 }
 
 #[tokio::test]
