@@ -42,6 +42,7 @@ describe("review agents", { concurrency: true }, () => {
       after(() => suite.close());
       test("a person's pull request gets comments on its lines, and only a writer's command another review", () => testPerson(site));
       test("a fork needs a command, which is for the commit that its writer saw", () => testFork(site));
+      if (kind !== "gitea") test("a stranger who proposes a branch of the repository starts no review", () => testStranger(site));
       test("an agent's pull request is repaired without a person, and its landing awaits only that review", () => testAgent(site));
     });
   }
@@ -70,7 +71,7 @@ async function testPerson(site) {
 }
 
 async function testFork(site) {
-  const { number, push, sha: first } = await site.propose("forked", { code: "one\nbug\n" }, true);
+  const { number, push, sha: first } = await site.propose("forked", { code: "one\nbug\n" }, { isFork: true });
   const { double } = site.host;
   // On the doubles, a push overtakes the delivery of a command.
   const overtaken = double && site.host.say(number, "ann", "/review");
@@ -85,6 +86,15 @@ async function testFork(site) {
   const [run] = await site.ended(number, 1);
   assert.deepEqual([run.status, run.git.event, run.git.sha, run.git.fork], ["completed", "comment", sha, true]);
   assert.equal((await site.reviews(number)).lines[0], "code:3 Remove the bug");
+}
+
+async function testStranger(site) {
+  const { number } = await site.propose("borrowed", { code: "one\nbug\n" }, { author: "guest" });
+  await until("the review is refused", async () => {
+    const { items } = await cluster.call("GET", `${pathOf(site.host.repository)}/deliveries`);
+    return items.some(({ reason }) => reason?.includes("a review needs a command"));
+  });
+  assert.deepEqual(await site.runs(number), []);
 }
 
 async function testAgent(site) {
@@ -141,12 +151,12 @@ class Site {
   }
 
   /** Opens a pull request, and returns its number, its head and a function that adds a commit. */
-  async propose(branch, files, isFork = false) {
+  async propose(branch, files, { isFork = false, author = isFork ? "guest" : "ann" } = {}) {
     const { repository, double, guest } = this.host;
     if (double) {
       const commit = (changed) => repository.commit(changed, `refs/heads/${branch}`).after;
       const sha = commit(files);
-      const pull = Object.assign(repository.addPull(branch, ""), { author: isFork ? "guest" : "ann", isFork });
+      const pull = Object.assign(repository.addPull(branch, ""), { author, isFork });
       await double.deliverPull(pull);
       return { number: pull.number, sha, push: (changed) => (pull.sha = commit(changed)) };
     }

@@ -123,6 +123,11 @@ fn is_written_by_orc(text: &str) -> bool {
     text.lines().any(|line| line.starts_with("<!-- orc"))
 }
 
+/// Whether this is a writer or can be the token's account. A GitHub App is no collaborator.
+async fn is_insider(hosts: &dyn GitHosts, remote: &Remote, login: &str) -> Result<bool, HostError> {
+    Ok(login.ends_with("[bot]") || hosts.may_write(remote, login).await?)
+}
+
 fn client_kind(stored: HostKind) -> git_host::HostKind {
     KINDS.iter().find(|kind| kind.0 == stored).expect("the table has every kind").1
 }

@@ -17,7 +17,9 @@ use super::{
     starts::Details,
     turn::Turn,
 };
-use crate::repositories::{RepositoryError, actions::is_merge_of_queue, deliveries::generated, reference};
+use crate::repositories::{
+    RepositoryError, actions::is_merge_of_queue, deliveries::generated, is_insider, reference,
+};
 
 /// The runs that a commit or a command starts on a pull request.
 pub(super) struct Review {
@@ -68,6 +70,10 @@ impl Turn<'_> {
         let sha = pending.delivery.sha.as_deref().unwrap_or_default();
         if !proposal.is_open {
             return Ok(Resolved::Ignored(CLOSED));
+        }
+        // Any reader can propose a branch of the repository, and reopen that pull request again and again.
+        if !is_insider(self.hosts, &self.remote, &proposal.request.author).await? {
+            return Ok(Resolved::Ignored("the author has no write access, so a review needs a command"));
         }
         // The host's answer may also be older than the handled commit.
         let handled = self.head(&reference::of_pull_request(number)).await?;

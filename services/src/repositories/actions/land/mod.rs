@@ -23,7 +23,7 @@ use serde::{Deserialize, de::IgnoredAny};
 use serde_json::{Value, json};
 
 use super::{Action, Failed, HOST_REFUSED, WorkerReport};
-use crate::repositories::reference;
+use crate::repositories::{is_insider, reference};
 use ledger::{Ledger, Signer};
 use notes::Note;
 use talk::Talk;
@@ -153,9 +153,8 @@ impl Action<'_> {
         })
     }
 
-    /// Whether this can be the token's account. A GitHub App is no collaborator.
-    async fn may_be_own(&self, login: &str) -> Result<bool, HostError> {
-        Ok(login.ends_with("[bot]") || self.hosts.may_write(&self.remote, login).await?)
+    pub(super) async fn may_be_own(&self, login: &str) -> Result<bool, HostError> {
+        is_insider(self.hosts, &self.remote, login).await
     }
 
     async fn head_of(&self, branch: &str) -> Result<Option<String>, HostError> {
