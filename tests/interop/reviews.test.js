@@ -15,7 +15,8 @@ const STRAY = JSON.stringify({
   triggers: { comment: { command: "/review elsewhere" } },
   steps: [{ action: "repo.comment", with: { body: "Hello", pullRequest: 99 } }],
 });
-const FILES = { ".orc/land.yaml": LAND, ".orc/review.yaml": REVIEW, ".orc/stray.yaml": STRAY, code: "one\n" };
+const MERGE = JSON.stringify({ name: "Merge", triggers: { comment: { command: "/orc merge" } }, steps: [{ action: "repo.land" }] });
+const FILES = { ".orc/land.yaml": LAND, ".orc/merge.yaml": MERGE, ".orc/review.yaml": REVIEW, ".orc/stray.yaml": STRAY, code: "one\n" };
 
 const file = scope();
 let cluster;
@@ -43,7 +44,12 @@ describe("review agents", { concurrency: true }, () => {
       test("a person's pull request gets comments on its lines, and only a writer's command another review", () => testPerson(site));
       test("a fork needs a command, which is for the commit that its writer saw", () => testFork(site));
       if (kind !== "gitea") test("a stranger who proposes a branch of the repository starts no review", () => testStranger(site));
-      test("an agent's pull request is repaired without a person, and its landing awaits only that review", () => testAgent(site));
+      if (kind !== "gitea") test("a review is posted once, although the host's answers are lost", () => testLostAnswers(site));
+      // Both move the default branch.
+      describe("landings", { concurrency: false }, () => {
+        test("an agent's pull request is repaired without a person, and its landing awaits only that review", () => testAgent(site));
+        if (kind !== "gitea") test("a blocking review stops the first command to merge, whatever a stranger writes", () => testBlock(site));
+      });
     });
   }
 });
@@ -95,6 +101,39 @@ async function testStranger(site) {
     return items.some(({ reason }) => reason?.includes("a review needs a command"));
   });
   assert.deepEqual(await site.runs(number), []);
+}
+
+async function testLostAnswers(site) {
+  const { double, repository } = site.host;
+  const [posts, lost] = [new RegExp(`/${repository.pulls.length + 1}/(reviews|discussions|notes)$`), new Set()];
+  double.intercept = (request, handle) => {
+    const answer = handle(request);
+    if (request.method !== "POST" || !posts.test(request.path) || lost.has(request.path)) return answer;
+    lost.add(request.path);
+    return null;
+  };
+  const { number } = await site.propose("unanswered", { code: "one\nbug\n" });
+  const [run] = await site.ended(number, 1);
+  assert.equal(run.status, "completed", run.error?.message);
+  assert.equal(lost.size, site.kind === "gitlab" ? 2 : 1);
+  const { summaries, lines } = await site.reviews(number);
+  assert.deepEqual([summaries.length, lines], [1, ["code:2 Remove the bug", "code:1 Read this too"]]);
+}
+
+async function testBlock(site) {
+  const { host } = site;
+  const { number, sha } = await site.propose("blocked", { code: "one\nbug\n" });
+  host.setStatus(sha, "success");
+  await site.ended(number, 1);
+  const answer = `This pull request is not merged, because a review agent blocks ${sha.slice(0, 12)}. Read its review`;
+  await site.say(number, "guest", answer);
+  await site.say(number, "ann", `/orc merge ${sha}`);
+  await site.ended(number, 2);
+  const answers = host.pullComments(number).filter(({ body }) => body.startsWith(answer));
+  assert.deepEqual([host.isMerged(number), answers.map(({ author }) => author)], [false, ["guest", "dev"]]);
+  await site.say(number, "ann", `/orc merge ${sha}`);
+  await site.ended(number, 3);
+  assert.ok(host.isMerged(number));
 }
 
 async function testAgent(site) {

@@ -1,7 +1,9 @@
 //! `repo.review`. The review is always a comment, and its hidden markers tell a landing whether it blocks.
 
+use std::collections::BTreeSet;
+
 use orc_domain::NOT_GRANTED;
-use orc_internal::git_host::{HostKind, NewLineComment, NewReview, Thread};
+use orc_internal::git_host::{HostError, HostKind, NewLineComment, NewReview, Thread};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -11,6 +13,8 @@ use super::{Action, Failed, marker};
 pub(super) const BLOCKING: &str = "<!-- orc:blocking -->";
 /// Precedes the reviewed commit, which a note on GitLab does not name otherwise.
 pub(super) const COMMIT_START: &str = "<!-- orc:commit ";
+/// Each of these costs a call to the host.
+pub(super) const AUTHORS_MAX: usize = 10;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -66,20 +70,29 @@ impl Action<'_> {
         Ok(json!({"number": number, "commit": sha}))
     }
 
-    async fn has_review(&self, number: u64, identity: &str) -> Result<bool, Failed> {
-        if self.remote.kind == HostKind::GitLab {
-            return Ok(!self
-                .hosts
-                .comments(&self.remote, Thread::PullRequest(number), identity)
-                .await?
-                .is_empty());
+    async fn has_review(&self, number: u64, identity: &str) -> Result<bool, HostError> {
+        let authors: BTreeSet<String> = if self.remote.kind == HostKind::GitLab {
+            let notes = self.hosts.comments(&self.remote, Thread::PullRequest(number), identity).await?;
+            notes.into_iter().map(|note| note.author).collect()
+        } else {
+            let reviews = self.hosts.reviews(&self.remote, number).await?;
+            reviews
+                .into_iter()
+                .filter(|review| review.body.contains(identity))
+                .map(|review| review.author)
+                .collect()
+        };
+        self.may_any_be_own(&authors).await
+    }
+
+    /// A stranger can copy any text of `orc`. Examines only the first [`AUTHORS_MAX`] authors.
+    pub(super) async fn may_any_be_own(&self, authors: &BTreeSet<String>) -> Result<bool, HostError> {
+        for author in authors.iter().take(AUTHORS_MAX) {
+            if self.may_be_own(author).await? {
+                return Ok(true);
+            }
         }
-        Ok(self
-            .hosts
-            .reviews(&self.remote, number)
-            .await?
-            .iter()
-            .any(|review| review.body.contains(identity)))
+        Ok(false)
     }
 }
 

@@ -19,6 +19,7 @@ use super::{
 };
 
 pub(super) const PUSHED: &str = "its branch has changed since the command. Read the new commits";
+pub(super) const NOT_MERGED: &str = "This pull request is not merged, because";
 const CAUSE_CHARS_MAX: usize = 4_000;
 
 #[derive(Deserialize)]
@@ -193,8 +194,7 @@ impl Landing<'_> {
     /// Ends the landing without a merge. `cause` follows "because".
     pub(super) async fn stop(&self, mut pull: Pull, cause: &str) -> Result<Value, Failed> {
         self.take_back(&mut pull).await?;
-        let text =
-            format!("This pull request is not merged, because {cause}. A new command queues it again.");
+        let text = format!("{NOT_MERGED} {cause}. A new command queues it again.");
         self.action.tell(&text).await?;
         self.finish(&mut pull, "This pull request has left the queue.").await;
         let mut output = ended(Some(pull.number), None);

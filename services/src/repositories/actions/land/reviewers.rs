@@ -9,17 +9,16 @@ use orc_internal::git_host::{Comment, Proposal, ReviewVerdict, Thread};
 use super::{
     super::{
         Failed,
-        review::{BLOCKING, COMMIT_START},
+        review::{AUTHORS_MAX, BLOCKING, COMMIT_START},
     },
     Landing, Pull,
+    commands::NOT_MERGED,
     ledger::{LEDGER_START, Ledger, Signer},
     notes::subject,
 };
 use crate::{replica::Cluster, repositories::reference};
 
 pub(super) const UNANSWERED: &str = "a review agent has not answered yet";
-/// Each of these costs a call to the host.
-const AUTHORS_MAX: usize = 10;
 
 #[derive(Clone, Copy)]
 pub(super) enum Progress {
@@ -90,7 +89,14 @@ impl Landing<'_> {
         let cause =
             format!("a review agent blocks {:.12}. Read its review", heads.first().unwrap_or(&pull.head));
         let comments = action.hosts.comments(&action.remote, Thread::PullRequest(pull.number), "").await?;
-        if comments.iter().any(|comment| comment.id < command_id && comment.body.contains(&cause)) {
+        // The pull request can dictate the text of a review, but not its beginning.
+        let answer = format!("{NOT_MERGED} {cause}");
+        let answerers: BTreeSet<String> = comments
+            .iter()
+            .filter(|comment| comment.id < command_id && comment.body.starts_with(&answer))
+            .map(|comment| comment.author.clone())
+            .collect();
+        if action.may_any_be_own(&answerers).await? {
             return Ok(None);
         }
         let blocks = |body: &str| {
@@ -103,12 +109,8 @@ impl Landing<'_> {
         authors.extend(
             comments.into_iter().filter(|comment| blocks(&comment.body)).map(|comment| comment.author),
         );
-        for (count, author) in authors.iter().enumerate() {
-            if count >= AUTHORS_MAX || action.may_be_own(author).await? {
-                return Ok(Some(cause));
-            }
-        }
-        Ok(None)
+        let is_blocked = authors.len() > AUTHORS_MAX || action.may_any_be_own(&authors).await?;
+        Ok(is_blocked.then_some(cause))
     }
 }
 
