@@ -72,6 +72,13 @@ async function testPerson(site) {
   const [second, stray] = await site.ended(number, 3);
   assert.deepEqual([second.status, stray.status], ["completed", "failed"]);
   assert.match((await cluster.call("GET", `/runs/${stray.id}`)).error.message, /only on its own pull request/);
+  const notices = await until("the failure is shown", async () => {
+    const found = (await site.host.pullComments(number)).filter(({ body }) => body.includes("<!-- orc:run"));
+    return found.length > 0 && found;
+  });
+  assert.equal(notices.length, 1);
+  assert.match(notices[0].body, new RegExp(`NOT_GRANTED.*stray.yaml\` has failed on ${sha.slice(0, 12)}.*retry ${stray.id}`, "s"));
+  assert.doesNotMatch(notices[0].body, /only on its own/);
   assert.match((await site.reviews(number)).summaries[1], /Asked: ann \/review again/);
   assert.deepEqual(site.host.double?.violations ?? [], []);
 }

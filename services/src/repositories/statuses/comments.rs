@@ -1,5 +1,6 @@
-//! Keeps one comment on the issue of each run that has a landing, with the run's state, cost and question. A state key
-//! lists the unfinished comments, so a new leader needs nothing from the old one. See decision 101.
+//! Keeps one comment on the issue of each run that has a landing, with the run's state, cost and question. A failed
+//! run of the trigger `review` or `comment` gets one on its pull request. A state key lists the unfinished comments, so
+//! a new leader needs nothing from the old one. See decisions 101 and 103.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -7,13 +8,16 @@ use std::{
     time::Duration,
 };
 
-use orc_api::{Timestamp, repo_actions::LAND};
+use orc_api::{
+    Timestamp,
+    repo_actions::{LAND, REVIEW},
+};
 use orc_domain::{
     Command, Event, Expect, GitEvent, GitOrigin, Json, Repository, Rights, Run, RunId, State, StateKey,
-    StepDef, StepKind, Trust,
+    StepDef, StepKind, Trust, pattern::covers,
 };
 use orc_internal::{
-    commit_status::{Status, one_line},
+    commit_status::{Phase, Status, one_line},
     git_host::{GitHosts, HostError, Remote, Thread},
 };
 use serde::{Deserialize, Serialize};
@@ -43,7 +47,7 @@ const PROMPT_CHARS_MAX: usize = 8_000;
 /// The run's status, and its open question.
 type Stage = (Option<&'static str>, Option<QuestionId>);
 
-/// The issue of a run, and the means to reach it.
+/// The issue or pull request of a run, and the means to reach it.
 pub(super) struct Place<'a> {
     pub(super) hosts: &'a dyn GitHosts,
     pub(super) remote: Remote,
@@ -69,9 +73,9 @@ struct Tracked {
 #[derive(Default)]
 struct Backlog {
     runs: BTreeMap<RunId, Tracked>,
-    /// The runs of issues whose files are not examined yet.
+    /// The runs of issues and reviews whose files are not examined yet.
     candidates: BTreeSet<RunId>,
-    /// Whether each live run of an issue has been a candidate.
+    /// Whether each live run of an issue or a review has been a candidate.
     is_complete: bool,
     /// The value of [`COMMENTS_KEY`].
     stored: Option<Json>,
@@ -82,7 +86,7 @@ impl Reporter {
     pub(super) async fn comment_on_issues(&self) -> Option<()> {
         let cluster = &self.service.cluster;
         let mut access = cluster.watch_access();
-        while !grants_landings(cluster) {
+        while !grants_comments(cluster) {
             access.changed().await.ok()?;
         }
         let mut events = cluster.events();
@@ -143,9 +147,15 @@ impl Reporter {
         // A replaced leader must send nothing old.
         cluster.read_barrier().await.map_err(|_| Unsent::Unready)?;
         let Some(run) = cluster.find_run(id).await? else { return Ok(true) };
-        let Some((repository, number)) = issue_of(cluster, &run) else { return Ok(true) };
+        let Some((repository, thread)) = thread_of(cluster, &run) else { return Ok(true) };
         let status = self.status_of(id).await?;
-        let (text, question) = (text_of(&status, question), question.filter(|asked| asked.takes_reply));
+        let (text, question) = match run.origin.repository_file().filter(|git| git.event.is_review()) {
+            Some(git) if matches!(status.phase, Phase::Failed | Phase::TimedOut) => {
+                (text_of_failure(&status, git), None)
+            }
+            Some(_) => return Ok(status.phase.is_final()),
+            None => (text_of(&status, question), question.filter(|asked| asked.takes_reply)),
+        };
         if text == one.shown && question.is_none() {
             return Ok(status.phase.is_final());
         }
@@ -153,7 +163,7 @@ impl Reporter {
         let remote = self.service.polling_remote(&repository).await;
         let sent = match remote {
             Ok(remote) => {
-                let place = Place { hosts, remote, thread: Thread::Issue(number) };
+                let place = Place { hosts, remote, thread };
                 self.exchange(&place, id, one, text, question).await
             }
             Err(RepositoryError::Host(error)) => Err(Unsent::Host(error)),
@@ -217,7 +227,7 @@ impl Backlog {
         Backlog { runs, stored, ..Backlog::default() }
     }
 
-    /// Tracks the candidates that have a landing.
+    /// Tracks the candidates that may need a comment.
     async fn admit(&mut self, cluster: &Cluster) -> Result<(), Unsent> {
         if !self.is_complete {
             let live = cluster.inspect(live_runs).await?;
@@ -229,7 +239,7 @@ impl Backlog {
             return Ok(());
         }
         while let Some(id) = self.candidates.first().copied().filter(|_| self.runs.len() < RUNS_MAX) {
-            if !self.runs.contains_key(&id) && has_landing(cluster, id).await? {
+            if !self.runs.contains_key(&id) && may_need_comment(cluster, id).await? {
                 self.runs.insert(id, Tracked::default());
             }
             self.candidates.remove(&id);
@@ -271,36 +281,63 @@ pub(super) fn grants_landings(cluster: &Cluster) -> bool {
     rows.repositories.values().flat_map(|row| &row.settings.grants.actions).any(|action| &**action == LAND)
 }
 
-fn is_of_issue(git: &GitOrigin) -> bool {
-    matches!(git.event, GitEvent::Issue(_)) && git.trust == Trust::Trusted
+fn grants_comments(cluster: &Cluster) -> bool {
+    let rows = cluster.access();
+    rows.repositories.values().any(|row| takes_comments(row))
+}
+
+fn takes_comments(repository: &Repository) -> bool {
+    repository.settings.grants.actions.iter().any(|pattern| &**pattern == LAND || covers(pattern, REVIEW))
+}
+
+fn has_thread(git: &GitOrigin) -> bool {
+    git.event.is_review() || (matches!(git.event, GitEvent::Issue(_)) && git.trust == Trust::Trusted)
 }
 
 fn started(event: &Event) -> Option<RunId> {
     let Event::RunCreated(run) = event else { return None };
-    (run.parent.is_none() && run.origin.repository_file().is_some_and(is_of_issue)).then_some(run.id)
+    (run.parent.is_none() && run.origin.repository_file().is_some_and(has_thread)).then_some(run.id)
 }
 
 fn live_runs(state: &State) -> Vec<RunId> {
     let top_level = state.runs_with_commit().filter(|run| run.parent.is_none());
-    top_level.filter(|run| run.origin.repository_file().is_some_and(is_of_issue)).map(|run| run.id).collect()
+    top_level.filter(|run| run.origin.repository_file().is_some_and(has_thread)).map(|run| run.id).collect()
 }
 
-async fn has_landing(cluster: &Cluster, id: RunId) -> Result<bool, Unsent> {
+async fn may_need_comment(cluster: &Cluster, id: RunId) -> Result<bool, Unsent> {
     // The event of a new run can precede its row.
     cluster.read_barrier().await.map_err(|_| Unsent::Unready)?;
     let Some(run) = cluster.find_run(id).await? else { return Ok(false) };
+    match thread_of(cluster, &run) {
+        Some((_, Thread::Issue(_))) => {}
+        found => return Ok(found.is_some()),
+    }
     let Some(definition) = cluster.find_definition(run.definition).await? else { return Ok(false) };
     let lands = |step: &StepDef| matches!(&step.kind, StepKind::Task { action, .. } if &**action == LAND);
-    Ok(issue_of(cluster, &run).is_some() && definition.all_steps().any(lands))
+    Ok(definition.all_steps().any(lands))
 }
 
-/// `None` unless the repository grants landings, which is the operator's consent to the comment and its replies.
-fn issue_of(cluster: &Cluster, run: &Run) -> Option<(Arc<Repository>, u64)> {
+/// `None` without a grant, which is the operator's consent to the comment and its replies.
+fn thread_of(cluster: &Cluster, run: &Run) -> Option<(Arc<Repository>, Thread)> {
     let git = run.origin.repository_file()?;
-    let GitEvent::Issue(number) = git.event else { return None };
-    let repository = cluster.repository(&git.repo)?;
-    Rights::of(git, Some(&*repository)).check_named_action(LAND).ok()?;
-    Some((repository, number))
+    let repository = cluster.repository(&git.repo).filter(|row| git.is_of(row))?;
+    let thread = if let GitEvent::Issue(number) = git.event {
+        Rights::of(git, Some(&*repository)).check_named_action(LAND).ok()?;
+        Thread::Issue(number)
+    } else {
+        Thread::PullRequest(git.pr.filter(|_| git.event.is_review() && takes_comments(&repository))?)
+    };
+    Some((repository, thread))
+}
+
+fn text_of_failure(status: &Status, git: &GitOrigin) -> String {
+    let (path, sha) = (&*git.path, &*git.sha);
+    format!(
+        "{}\n\n`{path}` has failed on {sha:.12}. The run has the details. To try again, give the file's command, or use \
+         `orc runs retry {}`.",
+        text_of(status, None),
+        status.run_id
+    )
 }
 
 /// The issue may be public, so an error has its step and its code, but not its message.

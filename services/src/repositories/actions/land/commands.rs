@@ -1,7 +1,7 @@
 //! Lands a person's pull request. A writer's command is the approval of the run's commit. With no agent to repair it,
 //! an obstacle ends the landing with a comment.
 
-use orc_api::{codes, repo_actions::HOST_UNAVAILABLE};
+use orc_api::repo_actions::HOST_UNAVAILABLE;
 use orc_domain::{GitEvent, RunId, State, Text};
 use orc_internal::{
     commit_status::one_line,
@@ -69,16 +69,7 @@ impl Action<'_> {
         }
         let mut landing =
             Landing { action: self, arguments, report, branch, target, tip, round, open, signer };
-        let result = landing.follow_command(proposal, head, &command).await;
-        // The pull request may be public, so it gets the code of an error, but not its message.
-        if let Some(failed) = result.as_ref().err().filter(|failed| is_final(failed)) {
-            let text = format!(
-                "The merge queue has failed with `{}`. The run in orc has the details.",
-                failed.error.code
-            );
-            self.tell(&text).await.ok();
-        }
-        result
+        landing.follow_command(proposal, head, &command).await
     }
 
     /// The number of the pull request, and the comment that has started the run.
@@ -207,12 +198,6 @@ pub(super) fn describe_conflict(target: &str, paths: &[String]) -> String {
     let quoted: Vec<String> = paths.iter().map(|path| format!("`{}`", path.replace('`', "'"))).collect();
     let place = if paths.is_empty() { String::new() } else { format!(" in {}", quoted.join(", ")) };
     format!("it conflicts with {target}{place}. Merge {target} into its branch")
-}
-
-/// Whether the worker ends the step with this error.
-fn is_final(failed: &Failed) -> bool {
-    failed.output["done"] != false
-        && ![HOST_UNAVAILABLE, codes::CANCELLED].contains(&failed.error.code.as_str())
 }
 
 fn live_commands(state: &State, repo_id: u64) -> Vec<LiveCommand> {
