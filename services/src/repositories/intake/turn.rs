@@ -8,7 +8,7 @@ use std::{
 
 use orc_domain::{
     Command, Delivery, DeliveryCommand, DeliveryResult, DeliverySource, DeliveryVia, Expect, HeadChange,
-    HostKind, Intake, IntakeCommand, PendingDelivery, Rejection, Repository, RepositoryCommand,
+    HostKind, Intake, IntakeCommand, PendingDelivery, RefChange, Rejection, Repository, RepositoryCommand,
     RepositoryRejection, RepositorySettings, State, Text,
 };
 use orc_internal::git_host::{GitHosts, HostError, Remote};
@@ -188,11 +188,12 @@ impl Turn<'_> {
         let is_unreadable = pending.delivery.via == DeliveryVia::Poll
             && matches!(error, RepositoryError::Host(HostError::NotFound(_) | HostError::Invalid(_)));
         let is_final = is_unreadable || !pending.started.is_empty() && pending.covers_all_files();
+        // Nothing would remove the head of a review.
         let head = pending
             .delivery
             .sha
             .clone()
-            .filter(|_| is_final)
+            .filter(|_| is_final && !matches!(pending.change, RefChange::Unreviewed(_)))
             .map_or(HeadChange::Keep, |sha| HeadChange::Set { sha, base: None });
         let (delivery, reason) = (pending.delivery.id.clone(), Some(error.to_string().into()));
         tracing::warn!(repo = %self.repository.name, %delivery, %error, "a delivery failed");
