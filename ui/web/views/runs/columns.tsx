@@ -24,6 +24,8 @@ export const TRIGGERS: Record<string, string> = {
   manual: 'Manual',
   issue: 'Issue',
   failure: 'Failure',
+  review: 'Review',
+  comment: 'Comment',
 };
 
 export const COLUMNS: Column<Run>[] = [
