@@ -15,6 +15,7 @@ const POLLS = Number(process.env.POLLS ?? 3);
 const FILES = {
   ".orc/ci.yaml": "name: CI\nsteps: [{ delay: 1ms }]\n",
   ".orc/agent.yaml": "name: Agent\ntriggers: { issue: { label: agent } }\nsteps: [{ delay: 1ms }]\n",
+  ".orc/review.yaml": "name: Review\ntriggers: { review: {}, comment: { command: /review } }\nsteps: [{ delay: 1ms }]\n",
 };
 
 async function start(t, files = FILES) {
