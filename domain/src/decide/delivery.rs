@@ -7,9 +7,10 @@ use crate::{
     Conclusion, CreateRun, Delivery, DeliveryCommand, DeliveryEvent, DeliveryResult, DeliverySource, Event,
     Failure, FileSchedule, GitEvent, GitOrigin, HeadChange, HostKind, Intake, IntakeCommand, Json, Limited,
     Occurrence, PendingDelivery, RefChange, Rejection, Repository, RepositoryRejection, RuleChange, Run,
-    RunStatus, State, Step, StepStatus, Text, USER_LABEL,
+    RunStatus, State, Step, StepDef, StepKind, StepStatus, Text, USER_LABEL,
     command::description::shortened,
     decide::{Decided, job, lineage, run, signal, workflow},
+    model::job::MERGE_ACTIONS,
 };
 
 pub(super) fn decide(state: &State, command: &DeliveryCommand, user: Option<&Text>) -> Decided {
@@ -188,9 +189,8 @@ fn finish(
     match (head, delivery.reference.as_deref()) {
         (HeadChange::Set { sha, .. }, _) => delivery.sha = Some(sha.clone()),
         (HeadChange::Remove, Some(reference)) if reference.starts_with("refs/pull/") => {
-            // The run of a command may itself have merged the pull request.
-            let is_of_it = |_: &Run, git: &GitOrigin| {
-                git.repo == repo && *git.reference() == *reference && git.event != GitEvent::Comment
+            let is_of_it = |run: &Run, git: &GitOrigin| {
+                git.repo == repo && *git.reference() == *reference && !may_have_merged(state, run, git)
             };
             events = cancel_runs(state, is_of_it, "the pull request was closed");
         }
@@ -229,6 +229,13 @@ fn finish(
         head: head.clone(),
     }));
     events
+}
+
+/// The run of a command can close its own pull request, and must then finish.
+fn may_have_merged(state: &State, run: &Run, git: &GitOrigin) -> bool {
+    let merges = |step: &StepDef| matches!(&step.kind, StepKind::Task { action, .. } if MERGE_ACTIONS.contains(&&**action));
+    git.event == GitEvent::Comment
+        && state.definitions.get(&run.definition).is_some_and(|definition| definition.all_steps().any(merges))
 }
 
 pub(super) fn cancel_runs(

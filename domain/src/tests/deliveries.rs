@@ -203,6 +203,28 @@ fn closing_a_pull_request_cancels_its_runs() {
     assert_eq!(cluster.run(1).status, RunStatus::Cancelled);
 }
 
+#[test]
+fn closing_a_pull_request_cancels_a_command_unless_it_lands() {
+    for (action, is_cancelled) in [("repo.review", true), ("repo.land", false)] {
+        let mut cluster = with_delivery();
+        let git = GitOrigin {
+            repo: REPO.into(),
+            repo_id: repo_id(&cluster),
+            pr: Some(7),
+            event: GitEvent::Comment,
+            ..GitOrigin::default()
+        };
+        let wait = step("wait", &[], StepKind::Signal { name: "go".into() });
+        let body = definition(1, vec![wait, step("work", &[0], does(action))]);
+        let mut create = Box::new(CreateRun::new(run_id(1), body.id));
+        (create.body, create.origin.git) = (Some(body), Some(Arc::new(git)));
+        send(&mut cluster, IntakeCommand::Start { delivery: "first".into(), create, failure: None });
+        send(&mut cluster, receive("closed", RefChange::Removed));
+        send(&mut cluster, finish("closed", HeadChange::Remove));
+        assert_eq!(cluster.run(1).status == RunStatus::Cancelled, is_cancelled, "{action}");
+    }
+}
+
 /// Creates the run that asks for the approval of a commit.
 fn ask(cluster: &mut Cluster, run: u128, sha: &str) {
     let git = GitOrigin { is_approval_run: true, ..commits::fork(7, sha, "approval") };
