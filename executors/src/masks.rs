@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use orc_client::TaskCtx;
-use orc_internal::redaction::{MaskFinder, SECRET_BYTES_MIN};
+use orc_internal::redaction::{MaskFinder, SECRET_BYTES_MIN, Words};
 use serde_json::{Map, Value, json};
 
 use crate::exports;
@@ -17,8 +17,8 @@ pub(crate) const COMMAND: &str = "::add-mask::";
 pub(crate) const OUTPUT: &str = "orc.masked";
 /// The error code of a script that has printed a value that cannot be hidden.
 pub(crate) const REFUSED: &str = "MASK_REFUSED";
-const COUNT_MAX: usize = 256;
-const BYTES_MAX: usize = 64 * 1024;
+const COUNT_MAX: usize = 4096;
+const BYTES_MAX: usize = 256 * 1024;
 /// How many runs keep their values between their steps.
 const IDLE_RUNS_MAX: usize = 256;
 
@@ -44,11 +44,6 @@ pub(crate) struct Masks {
 /// Why a value is not hidden everywhere.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum NotMasked {
-    #[error(
-        "a value of {COMMAND} cannot be hidden, because it has fewer than {SECRET_BYTES_MIN} bytes, or is true, false \
-         or null. Ordinary text has such values too: hide a longer text around it"
-    )]
-    Short,
     #[error("a value of {COMMAND} cannot be hidden, because its line is too long: hide each of its parts")]
     Long,
     #[error(
@@ -124,9 +119,6 @@ impl Masks {
             if values.contains(form) {
                 continue;
             }
-            if form.len() < SECRET_BYTES_MIN || matches!(form.as_str(), "true" | "false" | "null") {
-                return Err(NotMasked::Short);
-            }
             if values.len() >= COUNT_MAX
                 || values.iter().map(String::len).sum::<usize>() + form.len() > BYTES_MAX
             {
@@ -140,7 +132,9 @@ impl Masks {
     /// Adds [`OUTPUT`] if the output or the JSON text `vars` has a masked value, and returns whether it did.
     /// It lists each value in the form that it has there. Of a value that is written in parts, it lists these parts.
     pub(crate) fn mark(&self, vars: &str, output: &mut Map<String, Value>) -> bool {
-        let values = self.values().clone();
+        let mut values = self.values().clone();
+        // All data has these, and hiding one of them would reveal it.
+        values.retain(|value| !matches!(value.as_str(), "true" | "false" | "null"));
         if values.is_empty() {
             return false;
         }
@@ -151,6 +145,10 @@ impl Masks {
         };
         let (mut found, mut others) = (Vec::<String>::new(), Vec::new());
         for value in values {
+            if !Words::of([value.as_str()]).is_empty() {
+                others.push(value);
+                continue;
+            }
             // Reading a line parses its JSON, and takes the padding of base64 for the `=` after a name.
             let parsed = match crate::json::parse(&value) {
                 Ok(Value::String(text)) => Some(text).filter(|text| is_written(text.as_str())),
@@ -225,6 +223,11 @@ pub(crate) mod tests {
         TaskCtx::detached(serde_json::from_str(&order).expect("an order"))
     }
 
+    /// Leaves no room for another value. Empty values cost a redactor no time.
+    pub(crate) fn fill(ctx: &TaskCtx) {
+        Masks::in_memory(ctx).values().resize(COUNT_MAX, String::new());
+    }
+
     #[test]
     fn the_steps_of_a_run_share_their_values_and_other_runs_do_not() {
         let ((ctx, _stop), (other, _stop_other)) = (of_new_run(), of_new_run());
@@ -260,6 +263,8 @@ pub(crate) mod tests {
             ("dDBrZW4=", json!({"dDBrZW4": ""}), "dDBrZW4"),
             ("dDBrZW4=", json!("dDBrZW4="), "dDBrZW4="),
             ("t0ken", json!("dDBrZW4="), "t0ken"),
+            ("q7z", json!("pin q7z"), "q7z"),
+            ("7", json!(7), "7"),
             ("a/b c", json!("?k=a%2Fb+c"), "a/b c"),
             (r#"{"user": "root", "pin": 4711}"#, json!(4711), "4711"),
         ] {
@@ -273,14 +278,10 @@ pub(crate) mod tests {
     #[test]
     fn a_value_beyond_the_limits_is_reported() {
         let masks = Masks::default();
-        for value in ["abc", "7", "null"] {
-            assert!(matches!(masks.add(value), Err(NotMasked::Short)), "{value}");
-        }
         masks.add("},").unwrap();
         assert!(matches!(masks.add(&"x".repeat(BYTES_MAX + 1)), Err(NotMasked::Full)));
-        for number in 0..COUNT_MAX {
-            masks.add(&format!("value-{number}")).unwrap();
-        }
+        masks.values().extend((1..COUNT_MAX).map(|number| format!("value-{number}")));
+        masks.add("value-0").unwrap();
         assert!(matches!(masks.add("another"), Err(NotMasked::Full)));
         masks.add("value-0").unwrap();
     }

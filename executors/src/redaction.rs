@@ -7,15 +7,13 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use orc_client::TaskCtx;
 use orc_client::wire::setup::TaskSecrets;
-use orc_internal::redaction::{Cuts, End, Part, Redacted, Redactor, ScreenRedactor, Wanted, of_mask};
+use orc_internal::redaction::{Cuts, End, MASK_NAME, Part, Redacted, Redactor, ScreenRedactor, Wanted};
 use serde::de::IgnoredAny;
 
 use crate::masks::{self, Masks};
 
 /// Shorter values are left to the node. They could match the words of an agent's protocol.
 const VALUE_BYTES_MIN: usize = 8;
-/// Follows the words "the secret" in a notice.
-const MASK_NAME: &str = "of `add-mask`";
 
 /// Hides secrets, tokens and the worker's credentials in the texts of one attempt.
 #[derive(Clone, Default)]
@@ -30,15 +28,19 @@ pub(crate) struct Redaction {
 #[derive(Default)]
 pub(crate) struct Known {
     secrets: Vec<(String, String)>,
+    /// The values that other steps of the run have passed on.
+    masks: Vec<String>,
     redactor: Arc<Redactor>,
 }
 
 /// The values that the program may add while it runs.
 pub(crate) struct Masked {
     masks: Masks,
+    /// Whether short values stay, because the worker parses the text before it shows any of it.
+    is_parsed: bool,
     /// The number of masks that the redactor finds besides the known values. A second redactor would not do,
     /// because hiding one value can split another.
-    built: Mutex<(usize, Arc<Redactor>)>,
+    built: Mutex<Option<(usize, Arc<Redactor>)>>,
 }
 
 impl Redaction {
@@ -49,24 +51,25 @@ impl Redaction {
     pub(crate) fn with_credentials(ctx: &TaskCtx, credentials: &[(String, String)]) -> Self {
         let credentials = credentials.iter().map(|(name, value)| (name.as_str(), value.as_str()));
         let secrets = ctx.secrets().into_iter().flat_map(TaskSecrets::iter).chain(credentials);
-        let is_script = ctx.action() == "run";
-        let mut named: Vec<(String, String)> = Vec::new();
+        let (mut named, mut masks) = (Vec::new(), Vec::new());
         for (name, value) in secrets {
-            if is_script && TaskSecrets::is_mask(name) {
-                named.extend(of_mask(value).into_iter().map(|form| (name.to_owned(), form)));
+            if TaskSecrets::is_mask(name) {
+                masks.push(value.to_owned());
             } else if value.len() >= VALUE_BYTES_MIN {
                 named.push((name.to_owned(), value.to_owned()));
             }
         }
-        let redactor =
-            Arc::new(Redactor::new(named.iter().map(|(name, value)| (name.as_str(), value.as_str()))));
-        Self { known: Arc::new(Known { secrets: named, redactor }), ..Self::default() }
+        let redactor = Arc::new(Redactor::with_masks(&named, &masks));
+        Self { known: Arc::new(Known { secrets: named, masks, redactor }), ..Self::default() }
     }
 
     /// Also hides the present and future values of `masks`.
     pub(crate) fn with_masks(self, masks: Option<Masks>) -> Self {
-        let built = Mutex::new((0, Arc::clone(&self.known.redactor)));
-        Self { masked: masks.map(|masks| Arc::new(Masked { masks, built })), ..self }
+        let is_parsed = self.keeps_json;
+        Self {
+            masked: masks.map(|masks| Arc::new(Masked { masks, is_parsed, built: Mutex::default() })),
+            ..self
+        }
     }
 
     /// For the output of a service, which may show a value before a script hides it.
@@ -82,16 +85,21 @@ impl Redaction {
         let Some(masked) = &self.masked else { return Arc::clone(&self.known.redactor) };
         let (values, mut built) =
             (masked.masks.values(), masked.built.lock().unwrap_or_else(PoisonError::into_inner));
-        if built.0 != values.len() {
-            let known = self.known.secrets.iter().map(|(name, value)| (name.as_str(), value.as_str()));
-            let added: Vec<String> = match self.keeps_json {
-                true => values.iter().filter(|value| value.len() >= VALUE_BYTES_MIN).cloned().collect(),
-                false => values.iter().map(String::as_str).flat_map(of_mask).collect(),
-            };
-            let redactor = Redactor::new(known.chain(added.iter().map(|value| (MASK_NAME, value.as_str()))));
-            *built = (values.len(), Arc::new(redactor));
+        if let Some((_, redactor)) = built.as_ref().filter(|(count, _)| *count == values.len()) {
+            return Arc::clone(redactor);
         }
-        Arc::clone(&built.1)
+        let all = [self.known.masks.as_slice(), values.as_slice()].concat();
+        let redactor = if all.is_empty() {
+            Arc::clone(&self.known.redactor)
+        } else if masked.is_parsed {
+            let known = self.known.secrets.iter().map(|(name, value)| (name.as_str(), value.as_str()));
+            let long = all.iter().filter(|value| value.len() >= VALUE_BYTES_MIN);
+            Arc::new(Redactor::new(known.chain(long.map(|value| (MASK_NAME, value.as_str())))))
+        } else {
+            Arc::new(Redactor::with_masks(&self.known.secrets, &all))
+        };
+        *built = Some((values.len(), Arc::clone(&redactor)));
+        redactor
     }
 
     /// Removes the lines that have added masks.

@@ -546,8 +546,19 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn a_short_value_is_hidden_as_a_word_and_fails_nothing() {
+        let (ctx, _stop) = of_new_run();
+        let script = "for v in ab true xy; do echo ::add-mask::$v; done; echo ab label true; \
+                      echo pin=ab >$ORC_OUTPUT; echo ok=true >>$ORC_OUTPUT";
+        let output = outcome_of(ctx.clone(), json!({ "run": script })).await.unwrap();
+        assert_eq!(ctx.logged()[0].text, "*** label ***");
+        assert_eq!((&output["pin"], &output[masks::OUTPUT]), (&json!("ab"), &json!(["ab"])));
+    }
+
+    #[tokio::test]
     async fn a_value_that_cannot_be_hidden_fails_the_script_and_is_shown_nowhere() {
         let (ctx, _stop) = of_new_run();
+        masks::tests::fill(&ctx);
         let script = "echo ::add-mask::q7z; echo got q7z; echo got q7z >&2; echo pin=q7z >$ORC_OUTPUT";
         let error = outcome_of(ctx.clone(), json!({ "run": script })).await.unwrap_err();
         assert_eq!(error.code, masks::REFUSED);

@@ -4,7 +4,7 @@ use alloc::{collections::BTreeSet, format, string::String, vec::Vec};
 use core::ops::Range;
 
 use super::{
-    DecodedText, ESC, Encodings, SECRET_BYTES_MIN,
+    DecodedText, ESC, Encodings, SECRET_BYTES_MIN, Words,
     json::{self, Token},
     of_mask, read_string,
 };
@@ -21,6 +21,7 @@ pub struct MaskFinder {
     forms: Vec<String>,
     plain: Vec<Pattern>,
     decoded: Vec<Pattern>,
+    words: Words,
     /// The values that are objects or arrays, without white space.
     documents: Vec<String>,
     /// The names and contents of their fields. A field such as `"pin":1` is hidden wherever it has the same name.
@@ -30,7 +31,8 @@ pub struct MaskFinder {
 
 impl MaskFinder {
     pub fn new(values: &[String]) -> MaskFinder {
-        let mut finder = MaskFinder::default();
+        let words = Words::of(values.iter().map(String::as_str));
+        let mut finder = MaskFinder { words, ..MaskFinder::default() };
         for value in values {
             finder.forms.extend(of_mask(value));
             finder.documents.extend(json::compact(value).filter(|text| text.len() >= SECRET_BYTES_MIN));
@@ -61,19 +63,12 @@ impl MaskFinder {
 
     /// The values and parts of values that the text has, in any encoding.
     pub fn found_in(&self, text: &str) -> BTreeSet<&str> {
-        self.find(text).into_iter().map(|(_, form)| self.forms[form].as_str()).collect()
+        self.find_with_words(text).into_iter().map(|(_, form)| form).collect()
     }
 
     /// Returns `None` if the text has no masked value. Values may overlap.
     pub fn hidden(&self, text: &str) -> Option<String> {
-        let (mut result, mut end) = (String::new(), 0);
-        for (place, _) in self.find(text) {
-            if end == 0 || place.start > end {
-                result.extend([&text[end..place.start], HIDDEN]);
-            }
-            end = end.max(place.end);
-        }
-        (end > 0).then(|| result + &text[end..])
+        replace(text, self.find_with_words(text))
     }
 
     /// Like [`MaskFinder::hidden`], but the text stays valid JSON.
@@ -112,10 +107,21 @@ impl MaskFinder {
             return Some(String::from(HIDDEN));
         }
         if token.is_string() {
-            return self.hidden(&token.content());
+            let text = token.content();
+            // A name such as `id` is no copy of a short value.
+            return if token.is_value { self.hidden(&text) } else { replace(&text, self.find(&text)) };
         }
-        let is_masked = token.is_value && !token.is_literal() && !self.find(token.text).is_empty();
+        let is_masked = token.is_value
+            && !token.is_literal()
+            && (!self.find(token.text).is_empty() || self.words.contains(&token.content()));
         is_masked.then(|| String::from(HIDDEN))
+    }
+
+    fn find_with_words(&self, text: &str) -> Vec<(Range<usize>, &str)> {
+        let mut found = self.words.find(text);
+        found.extend(self.find(text).into_iter().map(|(place, form)| (place, self.forms[form].as_str())));
+        found.sort_by_key(|(place, _)| place.start);
+        found
     }
 
     /// Returns the places of the forms, in the order of their starts.
@@ -136,6 +142,18 @@ impl MaskFinder {
         }
         found
     }
+}
+
+/// Takes the places in the order of their starts.
+fn replace<T>(text: &str, found: Vec<(Range<usize>, T)>) -> Option<String> {
+    let (mut result, mut end) = (String::new(), 0);
+    for (place, _) in found {
+        if end == 0 || place.start > end {
+            result.extend([&text[end..place.start], HIDDEN]);
+        }
+        end = end.max(place.end);
+    }
+    (end > 0).then(|| result + &text[end..])
 }
 
 fn field_of(token: &Token<'_>) -> (String, String) {
@@ -177,6 +195,14 @@ mod tests {
             ("bG9uZy10MGtlbg==", r#"{"bG9uZy10MGtlbg":"="}"#, r#"{"***":"="}"#),
             ("first line\nsecond line", r#""second line""#, r#""***""#),
             ("[1,[2]", "[1,[2],3]", "[1,[2],3]"),
+        ]);
+    }
+
+    #[test]
+    fn a_short_value_is_hidden_as_a_whole_word() {
+        check(&[
+            ("ab", r#"{"ab":["ab","x ab","label"]}"#, r#"{"ab":["***","x ***","label"]}"#),
+            ("7", "[7,7.0,7.5,17]", r#"["***","***",7.5,17]"#),
         ]);
     }
 

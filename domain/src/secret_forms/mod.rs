@@ -4,11 +4,13 @@
 mod decode;
 mod finder;
 mod json;
+mod words;
 
 use alloc::{borrow::ToOwned, string::String, vec, vec::Vec};
 
 pub use self::decode::{DecodedText, ESC, colour_codes, read_string};
 pub use self::finder::MaskFinder;
+pub use self::words::Words;
 
 /// Secrets shorter than this are not redacted, because they would match ordinary text.
 pub const SECRET_BYTES_MIN: usize = 4;
@@ -53,7 +55,7 @@ pub fn of_secret(value: &str) -> Vec<Form> {
     forms(value).into_iter().filter(is_long).collect()
 }
 
-/// The forms of a value of `::add-mask::`. Each of them counts as a whole secret.
+/// The forms of a value of `::add-mask::`. Each of them counts as a whole secret. [`Words`] has the short values.
 pub fn of_mask(value: &str) -> Vec<String> {
     let mut texts: Vec<String> = forms(value).into_iter().map(|form| form.text).collect();
     texts.sort_unstable();

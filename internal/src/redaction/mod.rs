@@ -9,10 +9,12 @@ mod tests;
 use std::{collections::BTreeSet, fmt, ops::Range};
 
 use orc_api::credential;
-use orc_domain::secret_forms::{DecodedText, ESC, Encodings, Form, colour_codes, of_secret, read_string};
+use orc_domain::secret_forms::{
+    DecodedText, ESC, Encodings, Form, colour_codes, of_mask, of_secret, read_string,
+};
 use serde::de::IgnoredAny;
 
-pub use orc_domain::secret_forms::{MaskFinder, SECRET_BYTES_MIN, of_mask};
+pub use orc_domain::secret_forms::{MaskFinder, SECRET_BYTES_MIN, Words};
 use patterns::{Matcher, PIECE_BYTES, Pattern, rewritten};
 pub use screen::ScreenRedactor;
 
@@ -20,6 +22,8 @@ pub use screen::ScreenRedactor;
 pub const CUT_MARK: &str = "…";
 /// The text that replaces a secret.
 const HIDDEN: &str = "***";
+/// Follows the words "the secret" in the notice about a masked value.
+pub const MASK_NAME: &str = "of `add-mask`";
 /// The minimum number of digits for a number to be redacted. Shorter numbers are likely to be harmless values
 /// such as ports and years.
 const DIGITS_MIN: usize = 6;
@@ -76,6 +80,8 @@ pub struct Redactor {
     /// The values that could appear in JSON as unquoted numbers.
     numbers: BTreeSet<String>,
     value_bytes_max: usize,
+    /// The short masked values. They have the last of the names.
+    words: Words,
 }
 
 /// A text in which at least one secret was replaced.
@@ -119,6 +125,19 @@ impl Redactor {
         }
         redactor.has_space = unquoted.iter().any(|pattern| pattern.bytes.contains(&b' '));
         Redactor { plain: Matcher::new(plain), unquoted: Matcher::new(unquoted), ..redactor }
+    }
+
+    /// Like [`Redactor::new`], but it also finds each form of the values of `::add-mask::`, however short they are.
+    #[must_use]
+    pub fn with_masks(secrets: &[(String, String)], masks: &[String]) -> Redactor {
+        let forms: Vec<String> = masks.iter().map(String::as_str).flat_map(of_mask).collect();
+        let secrets = secrets.iter().map(|(name, value)| (name.as_str(), value.as_str()));
+        let mut redactor = Redactor::new(secrets.chain(forms.iter().map(|form| (MASK_NAME, form.as_str()))));
+        redactor.words = Words::of(masks.iter().map(String::as_str));
+        if !redactor.words.is_empty() {
+            redactor.names.push(MASK_NAME.to_owned());
+        }
+        redactor
     }
 
     /// How many bytes beyond a cut the reader of a stream must keep, to see all of a secret that spans the cut.
@@ -213,6 +232,8 @@ impl Redactor {
         };
         let mut found = search(&self.plain, text.as_bytes());
         found.extend(tokens(text, 0, is_cut));
+        let words = self.words.find(text).into_iter();
+        found.extend(words.map(|(place, _)| Found { place, secret: Some(self.names.len() - 1) }));
         let mut search_decoded = |matcher: &Matcher, decoded: &DecodedText| {
             let (mut inside, mut offset) = (search(matcher, &decoded.bytes), 0);
             for chunk in decoded.bytes.utf8_chunks() {

@@ -9,7 +9,7 @@ use std::{
 
 use orc_api::{Change, LOG_LINE_BYTES_MAX};
 use orc_domain::{GitOrigin, Json, Rights, Run, StepKind, TaskId, Trust, WorkflowName};
-use orc_internal::redaction::{Cuts, End, Part, Redacted, Redactor, of_mask};
+use orc_internal::redaction::{Cuts, End, Part, Redacted, Redactor};
 use orc_workflow::expression::fill_secrets;
 use serde_json::value::{RawValue, to_raw_value};
 
@@ -63,8 +63,7 @@ impl Redaction<'_> {
         let text = self.without_secrets(text);
         let redactor = self.masks.get_or_init(|| {
             let masked = masks::of_task(self.cluster, self.task?);
-            let values: Vec<String> = masked.iter().map(String::as_str).flat_map(of_mask).collect();
-            (!values.is_empty()).then(|| Redactor::new(values.iter().map(|value| ("", value.as_str()))))
+            (!masked.is_empty()).then(|| Redactor::with_masks(&[], &masked))
         });
         let end = if may_be_cut(&text) { End::Cut } else { End::Complete };
         let redacted = redactor.as_ref().and_then(|masks| masks.redact_message(&text, end, &|_, _| true));
