@@ -5,7 +5,8 @@
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
-use orc_client::TaskCtx;
+use orc_client::wire::codes;
+use orc_client::{TaskCtx, TaskError};
 use orc_internal::redaction::{MaskFinder, SECRET_BYTES_MIN, Words};
 use serde_json::{Map, Value, json};
 
@@ -15,7 +16,7 @@ use crate::workdir::AttemptDir;
 pub(crate) const COMMAND: &str = "::add-mask::";
 /// The field of an output that lists the masked values in that output and in the step's variables.
 pub(crate) const OUTPUT: &str = "orc.masked";
-/// The error code of a script that has printed a value that cannot be hidden.
+/// The error code of a step whose programs have printed a value that cannot be hidden.
 pub(crate) const REFUSED: &str = "MASK_REFUSED";
 const COUNT_MAX: usize = 4096;
 const BYTES_MAX: usize = 256 * 1024;
@@ -37,7 +38,7 @@ pub(crate) struct Masks {
     values: Arc<Mutex<Vec<String>>>,
     /// The file with the exports of the workspace. Checkpoints carry it to other workers.
     file: Option<PathBuf>,
-    /// Why a value of this attempt cannot be hidden. Any later output may have that value.
+    /// Why a value cannot be hidden. Any later output may have that value, so this lasts while the list is in use.
     refusal: Arc<OnceLock<String>>,
 }
 
@@ -68,11 +69,15 @@ impl Masks {
         let owner = match (workspace, ctx.run_id()) {
             (Some(workspace), _) => Owner::Workspace(workspace.id.clone()),
             (None, Some(run)) => Owner::Run(run.to_owned()),
-            (None, None) => return Self::default(),
+            // The program and the transcript of a task must share their values.
+            (None, None) => Owner::Run(ctx.task_id().to_owned()),
         };
         let (mut lists, mut idle_count) = (LISTS.lock().unwrap_or_else(PoisonError::into_inner), 0);
         let known = lists.iter().position(|(known, _)| *known == owner);
-        let masks = known.map(|at| lists.remove(at).1).unwrap_or_default();
+        let mut masks = known.map(|at| lists.remove(at).1).unwrap_or_default();
+        if Arc::strong_count(&masks.values) == 1 {
+            masks.refusal = Arc::default();
+        }
         lists.retain(|(owner, masks)| {
             if Arc::strong_count(&masks.values) > 1 {
                 return true;
@@ -87,7 +92,7 @@ impl Masks {
             lists.remove(oldest);
         }
         lists.push((owner, masks.clone()));
-        Self { refusal: Arc::default(), ..masks }
+        masks
     }
 
     fn with_file(self, file: Option<PathBuf>) -> Self {
@@ -181,13 +186,24 @@ impl Masks {
         is_passed_on
     }
 
-    /// Stops the log of the attempt, and makes a script fail.
+    /// Stops the logs of all programs that share the list, and makes their steps fail.
     pub(crate) fn refuse(&self, why: &NotMasked) {
         self.refusal.get_or_init(|| why.to_string());
     }
 
     pub(crate) fn refusal(&self) -> Option<&str> {
         self.refusal.get().map(String::as_str)
+    }
+
+    /// Fails after a refusal. `error` is the program's own, and keeps its code if the program was stopped.
+    pub(crate) fn check(&self, error: Option<&TaskError>) -> Result<(), TaskError> {
+        let Some(why) = self.refusal().map(str::to_owned) else { return Ok(()) };
+        Err(match error {
+            Some(error) if error.code == codes::CANCELLED || error.code == codes::TASK_TIMEOUT => {
+                TaskError { message: why, ..error.clone() }
+            }
+            _ => TaskError::permanent(REFUSED, why),
+        })
     }
 
     /// The list only grows.
@@ -237,6 +253,18 @@ pub(crate) mod tests {
         drop(running);
         assert!(Masks::in_memory(&other).values().is_empty());
         assert_eq!(*Masks::in_memory(&ctx).values(), ["one-value"]);
+    }
+
+    #[test]
+    fn a_refusal_in_a_service_fails_the_steps_beside_it() {
+        let (ctx, _stop) = of_new_run();
+        let (step, service) = (Masks::in_memory(&ctx), Masks::in_memory(&ctx));
+        service.refuse(&NotMasked::Full);
+        assert_eq!(step.check(None).unwrap_err().code, REFUSED);
+        drop(step);
+        assert!(Masks::in_memory(&ctx).check(None).is_err());
+        drop(service);
+        assert!(Masks::in_memory(&ctx).check(None).is_ok());
     }
 
     #[test]

@@ -82,7 +82,7 @@ impl Place<'_> {
         };
         self.add_variables(&mut program)?;
         program.env.extend(links.variables());
-        program.masks.get_or_insert_with(|| Masks::of(ctx, dir));
+        let masks = program.masks.get_or_insert_with(|| Masks::of(ctx, dir)).clone();
         let ended = if let Some(container) = &setup.container {
             let job = container::Job {
                 engine: workdir.isolation.engine()?,
@@ -116,6 +116,7 @@ impl Place<'_> {
             }
             remove_special_files(folder.path()).map_err(no_folder)?;
         }
+        masks.check(ended.as_ref().err().map(|stopped| &stopped.error))?;
         ended
     }
 

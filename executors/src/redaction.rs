@@ -7,13 +7,18 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use orc_client::TaskCtx;
 use orc_client::wire::setup::TaskSecrets;
-use orc_internal::redaction::{Cuts, End, MASK_NAME, Part, Redacted, Redactor, ScreenRedactor, Wanted};
+use orc_internal::redaction::{
+    Cuts, End, MASK_NAME, MaskFinder, Part, Redacted, Redactor, ScreenRedactor, Wanted,
+};
 use serde::de::IgnoredAny;
+use serde_json::Value;
 
 use crate::masks::{self, Masks};
 
 /// Shorter values are left to the node. They could match the words of an agent's protocol.
 const VALUE_BYTES_MIN: usize = 8;
+/// Replaces a whole text after a mask was refused.
+const WITHHELD: &str = "***";
 
 /// Hides secrets, tokens and the worker's credentials in the texts of one attempt.
 #[derive(Clone, Default)]
@@ -66,6 +71,15 @@ impl Redaction {
     /// Also hides the present and future values of `masks`.
     pub(crate) fn with_masks(self, masks: Option<Masks>) -> Self {
         let is_parsed = self.keeps_json;
+        self.masking(masks, is_parsed)
+    }
+
+    /// Like [`Redaction::with_masks`], for a text that must keep its short values until it is parsed.
+    pub(crate) fn with_long_masks(self, masks: Masks) -> Self {
+        self.masking(Some(masks), true)
+    }
+
+    fn masking(self, masks: Option<Masks>, is_parsed: bool) -> Self {
         Self {
             masked: masks.map(|masks| Arc::new(Masked { masks, is_parsed, built: Mutex::default() })),
             ..self
@@ -102,6 +116,23 @@ impl Redaction {
         redactor
     }
 
+    /// Hides only the masked values, but also the short ones.
+    pub(crate) fn without_masks(&self, text: String) -> String {
+        self.mask_finder().and_then(|finder| finder.hidden(&text)).unwrap_or(text)
+    }
+
+    /// Like [`Redaction::without_masks`]. An object stays an object.
+    pub(crate) fn data_without_masks(&self, data: Value) -> Value {
+        let hidden = self.mask_finder().and_then(|finder| finder.hidden_in_json(&data.to_string()));
+        hidden.map_or(data, |text| serde_json::from_str(&text).unwrap_or_default())
+    }
+
+    fn mask_finder(&self) -> Option<MaskFinder> {
+        let mut all = self.masks().map(|masks| masks.values().clone()).unwrap_or_default();
+        all.extend_from_slice(&self.known.masks);
+        (!all.is_empty()).then(|| MaskFinder::new(&all))
+    }
+
     /// Removes the lines that have added masks.
     pub(crate) fn without_commands<'t>(&self, text: &'t str) -> Cow<'t, str> {
         if self.masked.is_none() || !text.contains(masks::COMMAND) {
@@ -129,6 +160,9 @@ impl Redaction {
     }
 
     fn redact<'t>(&self, text: &'t str, end: End, wanted: Wanted<'_>) -> Cow<'t, str> {
+        if self.masked.as_ref().is_some_and(|masked| !masked.is_parsed && masked.masks.refusal().is_some()) {
+            return Cow::Borrowed(WITHHELD);
+        }
         let redactor = self.redactor();
         let redacted = match redactor.redact_excerpt(text, Cuts { start: false, end }, wanted) {
             Some(_) if self.keeps_json && is_json(text) => redactor.redact_json(text, wanted),
@@ -146,7 +180,9 @@ impl fmt::Debug for Redaction {
 
 /// Finds the secrets of an attempt on the screen of a terminal.
 pub(crate) fn on_screen(ctx: &TaskCtx) -> ScreenRedactor {
+    let masks = Masks::in_memory(ctx).values().clone();
     let secrets = ctx.secrets().into_iter().flat_map(TaskSecrets::iter);
+    let secrets = secrets.chain(masks.iter().map(|value| (MASK_NAME, value.as_str())));
     ScreenRedactor::new(secrets.filter(|(_, value)| value.len() >= VALUE_BYTES_MIN))
 }
 

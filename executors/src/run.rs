@@ -186,7 +186,8 @@ async fn run(ctx: TaskCtx, mut run: Run, scripts: Scripts) -> Result<Value, Task
         .map_err(before_start)?;
     crate::toolchains::add_variables(&setup.toolchains, &mut run.env);
     let credentials = if setup.confined { Vec::new() } else { scripts.workdir.pass_env(&mut run.env) };
-    let redaction = Redaction::with_credentials(&ctx, &credentials).with_masks(Some(Masks::of(&ctx, &dir)));
+    let masks = Masks::of(&ctx, &dir);
+    let redaction = Redaction::with_credentials(&ctx, &credentials).with_masks(Some(masks.clone()));
     show_script(&ctx, &run, &redaction);
     let _temp =
         crate::job::add_variables(&scripts.workdir, &setup, &dir, &mut run.env).map_err(before_start)?;
@@ -201,7 +202,7 @@ async fn run(ctx: TaskCtx, mut run: Run, scripts: Scripts) -> Result<Value, Task
         scrubbed: true,
         env: files.added_to(run.env),
         credentials,
-        masks: redaction.masks().cloned(),
+        masks: Some(masks.clone()),
         timeout: run.timeout.map(Duration::from),
         output_bytes: TAIL_BYTES,
         output_log: OutputLog::Lines,
@@ -220,7 +221,8 @@ async fn run(ctx: TaskCtx, mut run: Run, scripts: Scripts) -> Result<Value, Task
     let ended =
         Box::pin(place.run_reporting_stop(program, None, |_closed| std::future::ready(Ok(())), &on_stop))
             .await;
-    check_refusal(&redaction, &ended)?;
+    // After a refused mask, all that the script has written may have the value.
+    masks.check(ended.as_ref().err().map(|stopped| &stopped.error))?;
     if let Some(baseline) = baseline.filter(|_| ended.is_ok()) {
         Box::pin(baseline.store_changes(&ctx, folder.path())).await;
     }
@@ -247,17 +249,6 @@ fn leave_so_far(ctx: &TaskCtx, partial: Option<&Finished>, files: &Files, redact
     }
     summary::add(&files.summary, redaction, &mut output).ok();
     leave(ctx, partial, true, &output);
-}
-
-/// Fails a script whose mask was refused. All that it has written may have the value, so the caller keeps none of it.
-fn check_refusal(redaction: &Redaction, ended: &Result<Finished, Stopped>) -> Result<(), TaskError> {
-    let Some(why) = redaction.masks().and_then(Masks::refusal) else { return Ok(()) };
-    Err(match ended {
-        Err(Stopped { error, .. }) if is_stop(error) => {
-            TaskError { message: why.to_owned(), ..error.clone() }
-        }
-        _ => TaskError::permanent(masks::REFUSED, why.to_owned()),
-    })
 }
 
 /// Reads what the script has written, and stores its files.

@@ -8,7 +8,6 @@ use serde_json::{Map, Value, json};
 
 use super::account::Account;
 use super::stream::{self, ResultMessage};
-use crate::masks::Masks;
 use crate::process::Finished;
 use crate::redaction::Redaction;
 use crate::{RESULT_BYTES_MAX, cut, too_large};
@@ -54,6 +53,7 @@ pub(super) struct Answer {
     /// Whether only the end of the text was kept.
     truncated: bool,
     pub(super) metadata: Map<String, Value>,
+    redaction: Redaction,
 }
 
 impl Answer {
@@ -62,15 +62,13 @@ impl Answer {
     pub(super) fn of(finished: &Finished, result: Option<&ResultMessage>) -> Self {
         let text = result.map_or_else(|| finished.stdout.text().trim_end().to_owned(), ResultMessage::text);
         let truncated = result.is_none() && finished.stdout.is_longer_than(usize::MAX);
-        Self { text, truncated, metadata: result.map(ResultMessage::metadata).unwrap_or_default() }
+        let metadata = result.map(ResultMessage::metadata).unwrap_or_default();
+        Self { text, truncated, metadata, ..Self::default() }
     }
 
-    /// Hides the masked values that are too short to search for in the messages of a protocol.
-    pub(super) fn hide(&mut self, masks: Masks) {
-        let redactor = Redaction::default().with_masks(Some(masks)).redactor();
-        if let Some(redacted) = redactor.redact(&self.text, &|_, _| true) {
-            self.text = redacted.text;
-        }
+    /// Hides masked values in the outputs. The text keeps the short ones, or its JSON could become invalid.
+    pub(super) fn hiding(self, redaction: &Redaction) -> Self {
+        Self { redaction: redaction.clone(), ..self }
     }
 
     /// Like [`Answer::of`], but the agent's messages so far stand in for a missing final answer.
@@ -84,7 +82,7 @@ impl Answer {
 
     /// An answer from an agent that reports nothing but its text.
     pub(super) fn from_text(text: String) -> Self {
-        Self { text, truncated: false, metadata: Map::new() }
+        Self { text, ..Self::default() }
     }
 
     /// Replaces this answer with that of the attempt's next process, and adds up their reports.
@@ -116,7 +114,8 @@ impl Answer {
 
     /// Builds the task's output from the text of the answer. If the text is too long, only its end is kept.
     pub(super) fn to_text_output(&self) -> Result<Value, TaskError> {
-        let (mut text, mut truncated) = (self.text.as_str(), self.truncated);
+        let hidden = self.redaction.without_masks(self.text.clone());
+        let (mut text, mut truncated) = (hidden.as_str(), self.truncated);
         loop {
             let mut output = json!({ "text": text, "agent": self.metadata });
             if truncated {
@@ -137,8 +136,10 @@ impl Answer {
     /// Builds the task's output from the JSON in the agent's answer. The JSON must match the output schema.
     pub(super) fn to_json_output(&self, output_schema: &OutputSchema) -> Result<Value, TaskError> {
         let value = json_in(&self.text).ok_or_else(|| invalid("it has no JSON"))?;
-        output_schema.check(&value)?;
-        let mut output = match value {
+        output_schema
+            .check(&value)
+            .map_err(|error| TaskError { message: self.redaction.without_masks(error.message), ..error })?;
+        let mut output = match self.redaction.data_without_masks(value) {
             Value::Object(object) => object,
             other => Map::from_iter([("value".to_owned(), other)]),
         };
@@ -200,18 +201,27 @@ fn last_block(text: &str) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::masks::Masks;
 
     fn answer(text: &str) -> Answer {
         let metadata = Map::from_iter([("turns".to_owned(), json!(2))]);
-        Answer { text: text.to_owned(), truncated: false, metadata }
+        Answer { text: text.to_owned(), metadata, ..Answer::default() }
     }
 
     #[test]
-    fn a_short_masked_value_is_hidden() {
-        let (masks, mut given) = (Masks::default(), answer("the pin is 4711"));
-        masks.add("4711").unwrap();
-        given.hide(masks);
-        assert_eq!(given.text, "the pin is ***");
+    fn a_short_masked_value_is_hidden_and_keeps_the_answer_valid() {
+        let masks = Masks::default();
+        for value in ["4711", "true"] {
+            masks.add(value).unwrap();
+        }
+        let redaction = Redaction::default().with_masks(Some(masks));
+        let given = answer(r#"{"pin": 4711, "ok": true}"#).hiding(&redaction);
+        assert_eq!(given.to_text_output().unwrap()["text"], r#"{"pin": ***, "ok": ***}"#);
+        let schema =
+            |kind: &str| OutputSchema::new(&json!({ "properties": { "pin": { "type": kind } } })).unwrap();
+        let output = given.to_json_output(&schema("integer")).unwrap();
+        assert_eq!((&output["pin"], &output["ok"]), (&json!("***"), &json!(true)));
+        assert!(!given.to_json_output(&schema("string")).unwrap_err().message.contains("4711"));
     }
 
     #[test]

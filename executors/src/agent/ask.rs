@@ -111,7 +111,11 @@ impl Attempt<'_> {
     /// Asks the remaining questions one after another. After an error, the notes have the progress.
     async fn complete(&self, mut pending: Pending) -> Result<Pending, TaskError> {
         while let Some(question) = pending.questions.get_mut(pending.answers.len()) {
-            let mut asked = question.clone();
+            let (mut asked, redaction) = (question.clone(), &self.transcript.redaction);
+            redaction.masks().map_or(Ok(()), |masks| masks.check(None))?;
+            for text in asked.options.iter_mut().chain([&mut asked.prompt]) {
+                *text = redaction.without_masks(std::mem::take(text));
+            }
             asked.earlier_task = Some(pending.task.clone()).filter(|task| task != self.ctx.task_id());
             let answer = self.wait_for(asked).await?;
             self.ctx.task_id().clone_into(&mut pending.task);

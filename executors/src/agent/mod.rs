@@ -40,7 +40,7 @@ use serde_json::{Map, Value};
 use tokio::time::Instant;
 
 use crate::exports::Exports;
-use crate::masks::Masks;
+use crate::masks::{self, Masks};
 use crate::place::{Place, no_folder};
 use crate::process::Folder;
 use crate::proxy::Models;
@@ -229,10 +229,9 @@ async fn run_program(
         begun_at: Instant::now(),
     };
     let mut outcome = Outcome::default();
-    let ended = Box::pin(attempt.work(schema.as_ref(), &mut outcome)).await;
+    let ended = Box::pin(work_masked(&attempt, schema.as_ref(), &mut outcome)).await;
     let ended = Box::pin(save_progress(attempt, ended, &mut outcome)).await;
     checkpoints.end().await;
-    outcome.answer.hide(Masks::of(ctx, &dir));
     conclude(ctx, ended, outcome, schema, &prepared).await
 }
 
@@ -268,6 +267,23 @@ fn environment(
     let take = |_| Models::take(&place.workdir.isolation.network, &mut variables, Arc::new(account.clone()));
     let models = place.setup.sandbox.as_ref().map(take).transpose()?;
     Ok(Environment { variables, credentials, models })
+}
+
+/// Lets the agent work, and hides masked values in its answer and its error.
+async fn work_masked(
+    attempt: &Attempt<'_>,
+    schema: Option<&OutputSchema>,
+    outcome: &mut Outcome,
+) -> Result<(), TaskError> {
+    let redaction = &attempt.transcript.redaction;
+    // This also reads the masks of the workspace, before the transcript gets the prompt.
+    Masks::of(attempt.ctx, attempt.place.dir).check(None)?;
+    outcome.answer = Answer::default().hiding(redaction);
+    let mut ended = Box::pin(attempt.work(schema, outcome)).await;
+    if let Some(error) = ended.as_mut().err().filter(|error| error.code != masks::REFUSED) {
+        error.message = redaction.without_masks(std::mem::take(&mut error.message));
+    }
+    ended
 }
 
 /// Stores the cost, the transcript and the last checkpoint, however the work has ended.

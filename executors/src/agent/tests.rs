@@ -71,6 +71,36 @@ async fn stream_json_yields_a_readable_log_and_a_result_with_its_cost() {
     assert_eq!(of("stdout"), ["I look.", "tool Read", "yyyyyyyyyyyy", "tool Edit: t", "bye", "usage: 0.250"]);
 }
 
+/// Runs an agent that masks 4711, and then says it in several ways. Returns its result and its log.
+async fn saying_a_pin(ctx: &TaskCtx) -> (Result<Value, TaskError>, String) {
+    let script = script_printing(&[
+        json!({ "type": "assistant", "message": { "content": [{ "type": "text", "text": "pin 4711" },
+            { "type": "tool_use", "name": "Open", "input": { "pin": 4711 } }] } }),
+        json!({ "type": "result", "subtype": "success", "is_error": true, "result": "wrong 4711" }),
+    ]);
+    let agents = fake(&format!("echo ::add-mask::4711; echo plain 4711; {script}"));
+    let result = run_handler(ctx.clone(), agents, json!({ "provider": "fake", "prompt": "Open" })).await;
+    (result, Vec::from_iter(ctx.logged().into_iter().map(|line| line.text)).join("\n"))
+}
+
+#[tokio::test]
+async fn a_short_masked_value_is_in_no_log_error_or_partial_answer() {
+    let (ctx, _stop) = masks::tests::of_new_run();
+    let (result, log) = saying_a_pin(&ctx).await;
+    assert!(log.contains("plain ***") && log.contains("pin ***") && !log.contains("4711"), "{log}");
+    assert!(result.unwrap_err().message.contains("wrong ***"));
+    assert!(ctx.left().unwrap().get().contains("wrong ***"));
+}
+
+#[tokio::test]
+async fn a_refused_mask_fails_the_agent_and_shows_nothing() {
+    let (ctx, _stop) = masks::tests::of_new_run();
+    masks::tests::fill(&ctx);
+    let (result, log) = saying_a_pin(&ctx).await;
+    assert_eq!(result.unwrap_err().code, masks::REFUSED);
+    assert!(!log.contains("4711") && !ctx.left().unwrap().get().contains("4711"), "{log}");
+}
+
 #[tokio::test]
 async fn any_program_can_be_an_agent() {
     let script = "echo \"$ORC_AGENT_PROMPT/$ORC_AGENT_MODEL/$ORC_AGENT_MAX_TURNS/$ORC_AGENT_ALLOWED_TOOLS/$MINE\"; cat";

@@ -26,7 +26,7 @@ const TAIL_BYTES_MAX: usize = transcript::BYTES_MAX / 2;
 #[derive(Clone)]
 pub(super) struct Transcript {
     ctx: TaskCtx,
-    redaction: Redaction,
+    pub(super) redaction: Redaction,
     lines: Arc<Mutex<Lines>>,
 }
 
@@ -57,6 +57,13 @@ impl Transcript {
 
     /// Adds an event, and returns its text for the log. `parent` is the call that has started a subagent.
     pub(super) fn add(&self, parent: Option<&str>, mut event: Event) -> String {
+        if let Event::ToolCall { input, .. } = &mut event {
+            // Only texts are searched below, and a masked value may be a number.
+            let given = input.take();
+            if self.redaction.masks().and_then(Masks::refusal).is_none() {
+                *input = self.redaction.data_without_masks(given);
+            }
+        }
         event.map_texts(&|text| cut::head(&self.redaction.line(&text, End::Complete), TEXT_BYTES_MAX));
         let (text, is_result) = (for_log(&event), matches!(event, Event::ToolResult { .. }));
         let mut entry = Entry::new(now(), event);

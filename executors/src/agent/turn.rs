@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures::future::{TryFutureExt, try_join};
 use orc_client::TaskError;
-use orc_internal::{json_text, transcript::Event};
+use orc_internal::{json_text, redaction::End, transcript::Event};
 use serde_json::{Map, Value};
 use tempfile::NamedTempFile;
 use tokio::process::ChildStdin;
@@ -129,7 +129,7 @@ fn reader(attempt: &Attempt<'_>, control: watch::Sender<Control>, servers: McpSe
         let Some(mut events) = stream::events(&message) else {
             control.send_modify(|control| control.observe_text(line));
             transcript.add(None, Event::Text { text: line.to_owned() });
-            return Some(line.to_owned());
+            return Some(transcript.redaction.line(line, End::Complete).into_owned());
         };
         if let Some(model) = message["model"].as_str().filter(|_| message["subtype"] == "init") {
             account.set_model(model);

@@ -173,14 +173,15 @@ impl Lines {
         masks::value_in(&line).is_some()
     }
 
-    /// Whether the line may have a value whose mask was refused. The messages of a protocol must still arrive.
-    fn is_withheld(&self) -> bool {
-        !self.is_parsed() && self.redaction.masks().is_some_and(|masks| masks.refusal().is_some())
+    /// Whether the line may have a value whose mask was refused.
+    fn is_refused(&self) -> bool {
+        self.redaction.masks().is_some_and(|masks| masks.refusal().is_some())
     }
 
     async fn log(&mut self, exit: Exit) {
         (self.is_held, self.held_since) = (false, None);
-        if self.add_mask() || self.is_withheld() {
+        // The messages of a protocol must arrive after a refusal too.
+        if self.add_mask() || (self.is_refused() && !self.is_parsed()) {
             return self.clear();
         }
         let mut raw = String::from_utf8_lossy(&self.line);
@@ -213,9 +214,10 @@ impl Lines {
             }
             self.ctx.log_in_turn(&self.stream, text).await;
         }
-        if let Some(mut tail) = tail {
+        if let Some(mut tail) = tail.filter(|_| !self.is_refused()) {
             tail.exit = exit;
-            self.ctx.log_in_turn(&self.stream, self.redaction.line(&tail.quote(END_BYTES), exit.end())).await;
+            let end = self.redaction.line(&tail.quote(END_BYTES), exit.end()).into_owned();
+            self.ctx.log_in_turn(&self.stream, self.redaction.without_masks(end)).await;
         }
         self.line.clear();
     }

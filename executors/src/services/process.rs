@@ -59,6 +59,8 @@ pub(super) struct Process {
     task: JoinHandle<()>,
     lines: Arc<Mutex<VecDeque<String>>>,
     end: Arc<OnceLock<TaskError>>,
+    /// Keeps the refusal of a mask in force while `lines` may have its value.
+    _masks: Masks,
 }
 
 impl Process {
@@ -83,7 +85,7 @@ impl Process {
                 });
             }
         });
-        Self { name, port, ctx, stop, task, lines, end }
+        Self { name, port, ctx, stop, task, lines, end, _masks: surroundings.masks.clone() }
     }
 
     pub(super) async fn wait_until_ready(

@@ -161,7 +161,7 @@ impl<'a> Progress<'a> {
         self.end_message();
         // A secret can be spread over several pieces.
         let redaction = Redaction::with_credentials(self.attempt.ctx, &self.attempt.environment.credentials)
-            .with_masks(Some(Masks::in_memory(self.attempt.ctx)));
+            .with_long_masks(Masks::in_memory(self.attempt.ctx));
         let mut answer = Answer::from_text(redaction.output(self.last_message.trim(), End::Complete));
         answer.metadata.extend(self.session.map(|id| ("sessionId".to_owned(), id.into())));
         // OpenCode reports only the tokens of its last request, so the count of the proxy comes first.

@@ -16,7 +16,7 @@ use orc_client::{TaskCtx, TaskError};
 use tokio::sync::OwnedMutexGuard;
 
 use super::answer::{Answer, OutputSchema};
-use crate::redaction;
+use crate::redaction::{self, Redaction};
 use prompt::Request;
 use turn::Turn;
 
@@ -26,12 +26,13 @@ pub(super) use server::Server;
 pub(super) async fn run(server: Arc<Server>, ctx: TaskCtx, payload: Raw) -> Result<Raw, TaskError> {
     let request = Request::parse(payload.get(), ctx.setup(), server.name())?;
     let schema = request.output_schema.as_ref().map(OutputSchema::new).transpose()?;
-    let text = ctx.alive_while(Box::pin(ask(server, &ctx, &request))).await?;
-    let answer = Answer::from_text(terminal::without_padding(&text));
+    let masks = Redaction::of_masks(&ctx);
+    let text = ctx.alive_while(Box::pin(ask(server, &ctx, &request, masks.clone()))).await?;
+    let answer = Answer::from_text(terminal::without_padding(&text)).hiding(&masks);
     let output = match schema {
         None => answer.to_text_output()?,
         Some(schema) => {
-            let json = Answer::from_text(terminal::json_in(&text).unwrap_or_default());
+            let json = Answer::from_text(terminal::json_in(&text).unwrap_or_default()).hiding(&masks);
             json.to_json_output(&schema).inspect_err(|_| ctx.leave(&answer.to_text_output().ok()))?
         }
     };
@@ -40,9 +41,14 @@ pub(super) async fn run(server: Arc<Server>, ctx: TaskCtx, payload: Raw) -> Resu
 
 /// Returns the agent's answer. If the attempt ends without one, the agent is interrupted. A lost attempt
 /// leaves the agent working, because the next attempt would take an interrupted answer for a complete one.
-async fn ask(server: Arc<Server>, ctx: &TaskCtx, request: &Request) -> Result<String, TaskError> {
+async fn ask(
+    server: Arc<Server>,
+    ctx: &TaskCtx,
+    request: &Request,
+    masks: Redaction,
+) -> Result<String, TaskError> {
     let (marker, secrets) = (prompt::marker(ctx), redaction::on_screen(ctx));
-    let turn = Turn { server: &server, ctx, marker: &marker, secrets: &secrets };
+    let turn = Turn { server: &server, ctx, marker: &marker, secrets: &secrets, masks: &masks };
     let mut reservation = None;
     let answered = async {
         reservation = Some(reserve(&server, ctx).await);
@@ -59,7 +65,9 @@ async fn ask(server: Arc<Server>, ctx: &TaskCtx, request: &Request) -> Result<St
         // The server delays all calls while it types a prompt, which can outlast the attempt's grace period.
         let ctx = ctx.clone();
         let interruption = tokio::spawn(async move {
-            Turn { server: &server, ctx: &ctx, marker: &marker, secrets: &secrets }.interrupt().await;
+            Turn { server: &server, ctx: &ctx, marker: &marker, secrets: &secrets, masks: &masks }
+                .interrupt()
+                .await;
             drop(reservation);
         });
         interruption.await.ok();

@@ -13,7 +13,7 @@ use super::events::{Event, Events};
 use super::server::{AGENT_FAILED, Delivery, Message, Role, Server};
 use super::terminal::{Transcript, without_padding};
 use crate::agent::answer::Answer;
-use crate::redaction::in_outputs;
+use crate::redaction::{Redaction, in_outputs};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// How long a prompt may be missing from the conversation, or an idle agent may stay silent.
@@ -24,6 +24,8 @@ pub(super) struct Turn<'a> {
     pub(super) ctx: &'a TaskCtx,
     pub(super) marker: &'a str,
     pub(super) secrets: &'a ScreenRedactor,
+    /// Has the masked values that are too short for `secrets`.
+    pub(super) masks: &'a Redaction,
 }
 
 /// The part of the conversation that begins with the turn's prompt.
@@ -210,9 +212,8 @@ impl Turn<'_> {
 
     /// Prepares text from the terminal for the log or an error. The node does not recognize a wrapped secret.
     fn hide(&self, screen: &str, end: End) -> String {
-        self.secrets
-            .redact(screen, end, &|_, _| true)
-            .map_or_else(|| screen.to_owned(), |redacted| redacted.text)
+        let redacted = self.secrets.redact(screen, end, &|_, _| true);
+        self.masks.without_masks(redacted.map_or_else(|| screen.to_owned(), |redacted| redacted.text))
     }
 
     async fn log(&self, lines: &[String]) {
