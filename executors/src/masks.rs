@@ -112,8 +112,22 @@ impl Masks {
         exports::add_masks(file, &added).map_err(NotMasked::Unsaved)
     }
 
+    /// Hides the masks in the complete lines of a program's output, but stores none.
+    pub(crate) fn hide_in_lines(&self, bytes: &[u8]) {
+        let text = String::from_utf8_lossy(bytes);
+        if !text.contains(COMMAND) {
+            return;
+        }
+        let complete = text.split_inclusive(['\n', '\r']).filter(|line| line.ends_with(['\n', '\r']));
+        for value in complete.filter_map(value_at_end) {
+            if let Err(why) = self.hide(value) {
+                self.refuse(&why);
+            }
+        }
+    }
+
     /// Like [`Masks::add`], but stores nothing. Returns the forms of the value.
-    pub(crate) fn hide(&self, text: &str) -> Result<Vec<String>, NotMasked> {
+    fn hide(&self, text: &str) -> Result<Vec<String>, NotMasked> {
         // The libraries for GitHub Actions escape line breaks, and `echo` does not.
         let unescaped = text.replace("%0D", "\r").replace("%0A", "\n").replace("%25", "%");
         // A line such as `},` of a value with several lines reveals nothing.

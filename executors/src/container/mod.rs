@@ -132,6 +132,7 @@ async fn execute<D: Future<Output = Result<(), TaskError>>>(
         dir: None,
         scrubbed: false,
         merges_streams: false,
+        relays_streams: !program.merges_streams,
         env: Vec::new(),
         timeout: program.timeout.map(|timeout| timeout.saturating_sub(begun.elapsed())),
         ..program

@@ -88,17 +88,7 @@ impl Lines {
     pub(super) fn hide_masks_in(&self, chunk: &[u8]) {
         let Some(masks) = self.redaction.masks().filter(|_| !self.is_parsed()) else { return };
         let start: &[u8] = if self.is_held || self.is_cut { &[] } else { &self.line };
-        let bytes = [start, chunk].concat();
-        let text = String::from_utf8_lossy(&bytes);
-        if !text.contains(masks::COMMAND) {
-            return;
-        }
-        let complete = text.split_inclusive(['\n', '\r']).filter(|line| line.ends_with(['\n', '\r']));
-        for value in complete.filter_map(masks::value_at_end) {
-            if let Err(why) = masks.hide(value) {
-                masks.refuse(&why);
-            }
-        }
+        masks.hide_in_lines(&[start, chunk].concat());
     }
 
     /// Appends `chunk` and logs every complete line. Waits while the log buffer is full.

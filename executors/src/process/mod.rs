@@ -8,6 +8,7 @@ mod init;
 mod lines;
 mod order;
 mod readable;
+mod relayed;
 mod streams;
 mod tail;
 mod tree;
@@ -72,6 +73,8 @@ pub(crate) struct Program {
     pub(crate) output_log: OutputLog,
     /// Whether standard error goes into the pipe of standard output.
     pub(crate) merges_streams: bool,
+    /// Whether the program copies the two streams of another one, and may change their order.
+    pub(crate) relays_streams: bool,
     /// Whether a stop begins with SIGINT, unless the attempt is lost. SIGTERM follows within half of the grace.
     pub(crate) is_interrupted_first: bool,
     /// Whether the program is bubblewrap. Variables and signals are then meant for the program inside.

@@ -7,14 +7,18 @@ use std::{env, io};
 use orc_client::TaskCtx;
 use orc_client::wire::LogStream;
 use orc_internal::redaction::End;
+use tokio::io::AsyncRead;
 use tokio::process::{Child, ChildStderr, ChildStdout, Command};
 
 use super::lines::Lines;
 use super::order::Turn;
+use super::relayed::delayed;
 use super::tail::{Reader, Tail};
 use super::{Finished, OutputLog, Program, TAIL_BYTES};
 use crate::credentials;
 use crate::redaction::Redaction;
+
+type Stream = Box<dyn AsyncRead + Send + Unpin>;
 
 /// How the program of a stream has ended.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -66,10 +70,17 @@ pub(super) fn read(child: &mut Child, program: &Program, ctx: &TaskCtx) -> (Read
     let (stdout, stderr) =
         (child.stdout.take().expect("stdout is piped"), child.stderr.take().expect("stderr is piped"));
     // A dialogue may stop reading, which must not hold up standard error.
-    let [first, second] = match program.output_log {
-        OutputLog::Lines if program.masks.is_some() => Turn::pair([stdout.as_fd(), stderr.as_fd()]),
-        _ => [Turn::alone(), Turn::alone()],
+    let masks = program.masks.as_ref().filter(|_| matches!(program.output_log, OutputLog::Lines));
+    let [first, second] = if masks.is_some() && !program.relays_streams {
+        Turn::pair([stdout.as_fd(), stderr.as_fd()])
+    } else {
+        [Turn::alone(), Turn::alone()]
     };
+    let streams: [Stream; 2] = [Box::new(stdout), Box::new(stderr)];
+    let [stdout, stderr] = streams.map(|stream| match masks.filter(|_| program.relays_streams) {
+        Some(masks) => Box::new(delayed(stream, masks.clone())) as Stream,
+        None => stream,
+    });
     let stdout = Reader::start(
         stdout,
         Tail::new(program.output_bytes, of_stdout.clone()),
