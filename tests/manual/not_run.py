@@ -136,7 +136,6 @@ NOT_RUN = {
     ],
     "docs/benchmarks.md": [NotRun("orc bench|perf ", "profiles the whole machine under full load")],
     "docs/agents/best-of-several.md": [NotRun("name: Best", "needs a host and an agent", check_workflow)],
-    "docs/agents/changes.md": [NotRun("name: Solve", "needs a host; see tests/interop", check_workflow)],
     "docs/agents/landing.md": [NotRun("name: Merge queue", "needs a host; see tests/interop", check_workflow)],
     "docs/agents/reviews.md": [NotRun("name: Review", "needs a host; see tests/interop", check_workflow)],
     "docs/guides/artifacts.md": [NotRun("name: test", "needs a repository and its crates", check_workflow)],

@@ -13,7 +13,8 @@ steps:
             round=${{ repeat.index }}
             ${{ trigger.issue.body }}
             cat <<'END'
-            ${{ repeat.index == 0 ? 'Done' : repeat.previous.land.feedback }}
+            Done
+            ${{ repeat.previous.land.feedback }}
             END
           change: { onto: "${{ repeat.previous.land.onto }}" }
       - { id: land, action: repo.land, with: { change: "${{ steps.code.outputs.change }}", body: "${{ steps.code.outputs.text }}" } }
