@@ -1956,6 +1956,15 @@ var Repos = class {
     return this.#askHost("POST", path`/repos/${name}/repair`, { signal, idempotencyKey, body });
   }
   /**
+   * Checks that the files of the default branch can run. `status` is the worst of `ok`, `warning` and `error`.
+   * @param {string} name
+   * @param {{ createLabels?: boolean } & CallOptions} [options]
+   * @returns {Promise<{ status: string, checks: RepositoryCheck[] }>}
+   */
+  async check(name, { signal, idempotencyKey, ...body } = {}) {
+    return this.#askHost("POST", path`/repos/${name}/check`, { signal, idempotencyKey, body });
+  }
+  /**
    * Cancels the repository's runs, and deletes its hook, secrets and environments.
    * @param {string} name
    * @param {CallOptions} [options]

@@ -40,6 +40,15 @@ def test_each_method_calls_its_route_and_parses_nested_views(connect, mock):
     ]
 
 
+def test_a_failed_check_is_part_of_the_result(connect, mock):
+    problem = {"name": "key", "status": "error", "message": "no key", "fix": "set one"}
+    node = mock(answer({"status": "error", "checks": [problem]}))
+    report = connect(node.url).repos.check("acme/shop", create_labels=True)
+    assert (report.status, [check.fix for check in report.checks]) == ("error", ["set one"])
+    [request] = node.requests
+    assert (request.target, json.loads(request.body)) == ("/api/v1/repos/acme%2Fshop/check", {"createLabels": True})
+
+
 def test_a_repository_says_which_schedules_are_paused_and_why_it_has_no_verdict(connect, mock):
     name = "acme/shop/.orc/ci.yaml:cron-1"
     schedules = [{"name": name, "paused": True}, {"next": "2030-01-01T03:00:00Z"}]

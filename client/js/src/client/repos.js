@@ -71,6 +71,7 @@ import { listItems } from './polling.js';
 /** @typedef {{ token?: string, appId?: number, hookBase?: string }} HostAccess */
 /** @typedef {{ name?: string, host?: string, apiUrl?: string, settings?: RepositorySettings }} NewRepository */
 /** @typedef {{ repo: Repository, delivery?: Delivery, warnings: string[] }} RepositoryReport */
+/** @typedef {{ name: string, status: string, message: string, fix?: string }} RepositoryCheck */
 /** @typedef {{ file: string, workflow: string, title?: string, inputs?: any, error?: string }} RepositoryFile */
 
 /**
@@ -182,6 +183,16 @@ export class Repos {
    */
   async repair(name, { signal, idempotencyKey, ...body } = {}) {
     return this.#askHost('POST', path`/repos/${name}/repair`, { signal, idempotencyKey, body });
+  }
+
+  /**
+   * Checks that the files of the default branch can run. `status` is the worst of `ok`, `warning` and `error`.
+   * @param {string} name
+   * @param {{ createLabels?: boolean } & CallOptions} [options]
+   * @returns {Promise<{ status: string, checks: RepositoryCheck[] }>}
+   */
+  async check(name, { signal, idempotencyKey, ...body } = {}) {
+    return this.#askHost('POST', path`/repos/${name}/check`, { signal, idempotencyKey, body });
   }
 
   /**

@@ -98,6 +98,12 @@ export type RepositoryReport = {
     delivery?: Delivery;
     warnings: string[];
 };
+export type RepositoryCheck = {
+    name: string;
+    status: string;
+    message: string;
+    fix?: string;
+};
 export type RepositoryFile = {
     file: string;
     workflow: string;
@@ -190,6 +196,18 @@ export declare class Repos {
      * @returns {Promise<RepositoryReport>}
      */
     repair(name: string, { signal, idempotencyKey, ...body }?: HostAccess & CallOptions): Promise<RepositoryReport>;
+    /**
+     * Checks that the files of the default branch can run. `status` is the worst of `ok`, `warning` and `error`.
+     * @param {string} name
+     * @param {{ createLabels?: boolean } & CallOptions} [options]
+     * @returns {Promise<{ status: string, checks: RepositoryCheck[] }>}
+     */
+    check(name: string, { signal, idempotencyKey, ...body }?: {
+        createLabels?: boolean;
+    } & CallOptions): Promise<{
+        status: string;
+        checks: RepositoryCheck[];
+    }>;
     /**
      * Cancels the repository's runs, and deletes its hook, secrets and environments.
      * @param {string} name

@@ -327,6 +327,24 @@ class RepoReport(View):
 
 
 @dataclass(frozen=True)
+class RepoCheck(View):
+    """A problem of a repository's set-up with its fix, or a check that has found none."""
+
+    name: str
+    status: str
+    message: str
+    fix: str | None
+
+
+@dataclass(frozen=True)
+class RepoChecks(View):
+    """The checks of a repository's set-up. `status` is the worst of `ok`, `warning` and `error`."""
+
+    status: str
+    checks: list[RepoCheck]
+
+
+@dataclass(frozen=True)
 class RepoFile(View):
     """A workflow file of a commit, with the inputs that it declares. `error` says why it is invalid."""
 
@@ -353,8 +371,8 @@ def _reader(annotation: str) -> Callable[[Any], Any]:
     views: tuple[type[View], ...] = (Failure, Delivery, Verdict, RepoView)
     if nested := {view.__name__: view for view in views}.get(annotation.removesuffix(" | None")):
         return lambda raw: raw and nested.parse(raw)
-    lists: dict[str, type[View]] = {"list[StepView]": StepView, "list[RepoSchedule]": RepoSchedule}
-    if listed := lists.get(annotation):
+    lists: tuple[type[View], ...] = (StepView, RepoSchedule, RepoCheck)
+    if listed := {f"list[{view.__name__}]": view for view in lists}.get(annotation):
         return lambda items: [listed.parse(item) for item in items or ()]
     if annotation.startswith("list"):
         return lambda items: items or []

@@ -21,6 +21,7 @@ it('the methods of repositories encode the name, and send inputs as texts', asyn
   assert.deepEqual(await take(repos.verdicts('a/b')), [{ file: 'one' }]);
   await repos.deliveries('a/b');
   await repos.repair('a/b', { hookBase: 'base' });
+  await repos.check('a/b', { createLabels: true });
   await repos.remove('a/b');
   assert.deepEqual(seen, [
     'POST /repos {"url":"/srv/shop","name":"a/b","settings":{"poll":"1m"}}',
@@ -31,6 +32,7 @@ it('the methods of repositories encode the name, and send inputs as texts', asyn
     'GET /repos/a%2Fb/verdicts?limit=500',
     'GET /repos/a%2Fb/deliveries',
     'POST /repos/a%2Fb/repair {"hookBase":"base"}',
+    'POST /repos/a%2Fb/check {"createLabels":true}',
     'DELETE /repos/a%2Fb',
   ]);
 });

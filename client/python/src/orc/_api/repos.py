@@ -10,7 +10,7 @@ from .._core.connection import Call
 from .._core.modes import Api, Items, Mode, operation, stream
 from .._core.nodes import path
 from .._values import encode_json, present
-from ..views import Delivery, RepoFile, RepoReport, RepoView, Verdict
+from ..views import Delivery, RepoChecks, RepoFile, RepoReport, RepoView, Verdict
 from .reading import pages
 
 # How long a node may wait for the repository's host, in seconds.
@@ -98,6 +98,12 @@ class Repos(Api[Mode]):
         body = present(token=token, appId=app_id, hookBase=hook_base)
         call = Call("POST", path("/repos/{}/repair", name), body, wait=HOST_WAIT)
         return RepoReport.parse(await self._connection.call(call))
+
+    @operation
+    async def check(self, name: str, *, create_labels: bool = False) -> RepoChecks:
+        """Checks that the files of the default branch can run. A failed check is part of the result."""
+        call = Call("POST", path("/repos/{}/check", name), {"createLabels": create_labels}, wait=HOST_WAIT)
+        return RepoChecks.parse(await self._connection.call(call))
 
     @operation
     async def remove(self, name: str) -> RepoReport:
