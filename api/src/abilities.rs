@@ -11,6 +11,8 @@ pub const EXIT_LABEL: &str = "orc.exit";
 pub const GIT_LABEL: &str = "orc.git";
 /// The APIs of models for which the worker has a key, such as `anthropic,openai`, or `none`.
 pub const MODELS_LABEL: &str = "orc.models";
+/// The type of the message that asks a worker to try its key for Claude Code.
+pub const KEY_MESSAGE: &str = "orc.tryKey";
 /// The field of a setup that holds the stored artifacts of a repeated step.
 pub const RESTORED_FIELD: &str = "restored";
 

@@ -123,6 +123,7 @@ pub fn builtin_in(worker: Worker, allow: &[&str], workdir: &Workdir) -> Result<W
         worker.labels(labels).unfit_while(workspaces.space().fault.subscribe())
     });
     let worker = worker.labels(workdir.isolation.labels()).labels(equipment(allow, workdir));
+    let worker = if allow.contains(&"agent") { answer_key_tests(worker, workdir) } else { worker };
     allow.iter().try_fold(worker, |worker, &name| {
         let handler: Arc<dyn TaskHandler> = match name {
             "agent" => agent_handler(Agents::default().working_in(workdir.clone())),
@@ -151,6 +152,15 @@ fn equipment(allow: &[&str], workdir: &Workdir) -> Vec<(&'static str, String)> {
         ));
     }
     labels
+}
+
+/// The worker calls the provider only when `orc repo check` sends this message.
+fn answer_key_tests(worker: Worker, workdir: &Workdir) -> Worker {
+    let network = workdir.isolation.network.clone();
+    worker.on_message(abilities::KEY_MESSAGE, move |_: Value| {
+        let network = network.clone();
+        async move { Ok::<_, TaskError>(proxy::try_key(&network).await) }
+    })
 }
 
 /// The error for a result larger than [`RESULT_BYTES_MAX`].

@@ -8,6 +8,7 @@ pub mod git_protocol;
 pub mod hosts;
 pub mod json_text;
 pub mod locks;
+pub mod model_key;
 pub mod outside;
 pub mod redaction;
 pub mod submodules;

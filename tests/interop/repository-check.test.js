@@ -5,6 +5,7 @@ import { readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 
+import { startClaudeApi } from "./claude/api.js";
 import { eventually, scope, startCluster, temporaryFolder } from "./cluster.js";
 import { connect } from "./gitea/connect.js";
 import { startCourier } from "./gitea/courier.js";
@@ -20,16 +21,16 @@ const FILES = {
   ".orc/ci.yaml": `${TESTS}sandbox: { hosts: [packages.example.test] }\nsteps: [{ id: test, run: make }]\n`,
 };
 const SCOPES = ["write:repository", "write:issue", "read:user"];
-const KEY = { ANTHROPIC_API_KEY: "not-a-key" };
 
 const file = scope();
-let cluster, gitea, courier, repo, bot;
+let cluster, gitea, courier, repo, bot, api;
 
 before(async () => {
   [cluster, gitea] = await Promise.all([startCluster(file), startGitea(file)]);
   [courier, repo, bot] = await Promise.all([startCourier(file, cluster), gitea.repository("shop", FILES), gitea.user("bot", SCOPES)]);
   await repo.allow(bot, "admin");
-  await startWorker(file, "complete", ["--allow=agent,repo,run"], { ...KEY, PATH: `${programs({ claude: "" })}:${process.env.PATH}` });
+  api = await startClaudeApi(file, () => ({ status: 500 }));
+  await startAgentWorker(file, "complete", { ANTHROPIC_API_KEY: "not-a-key" });
   await connect(cluster, { url: repo.url, owner: bot }, ["--agent", ...courier.flags]);
 });
 after(() => file.close());
@@ -41,6 +42,23 @@ test("`repo add --agent` leaves a set-up that passes every check, and starts no 
   assert.equal(checks.map(({ name }) => name).sort().join(" "), names);
   assert.deepEqual((await cluster.call("GET", "/runs")).items, []);
   assert.deepEqual(await repo.call("GET", "/issues?state=all"), []);
+});
+
+test("each worker tries its key only for the check, and only a rejected key fails", async (t) => {
+  const count = api.triedKeys.length;
+  const keys = {
+    wrong: { ANTHROPIC_API_KEY: "status-401" },
+    gateway: { ANTHROPIC_API_KEY: "status-404" },
+    subscriber: { CLAUDE_CODE_OAUTH_TOKEN: "status-401" },
+  };
+  await set(t, "--grant-workers=pool=keys", "--grant-workers=");
+  await Promise.all(Object.entries(keys).map(([name, key]) => startAgentWorker(t, name, key, ["--label=pool=keys"])));
+  assert.equal(api.triedKeys.length, count);
+  const { checks } = await finds({ key: /wrong does not work.*401.*ANTHROPIC_API_KEY/ }, { key: /gateway is unconfirmed.*404/ });
+  assert.match(JSON.stringify(checks), /subscriber is unconfirmed/);
+  assert.doesNotMatch(JSON.stringify(checks), /status-40/);
+  assert.deepEqual(api.triedKeys.slice(count).sort(), ["Bearer status-401", "status-401", "status-404"]);
+  assert.deepEqual(api.requests, []);
 });
 
 test("the fix for a grant keeps the other grants, and no wildcard grants repo.land", async (t) => {
@@ -171,6 +189,11 @@ function programs(scripts, links = []) {
   for (const [name, script] of Object.entries(scripts)) writeFileSync(join(folder, name), `#!/bin/sh\n${script}\n`, { mode: 0o755 });
   for (const name of links) symlinkSync(`/usr/bin/${name}`, join(folder, name));
   return folder;
+}
+
+function startAgentWorker(t, name, key, flags = []) {
+  const env = { ...key, ANTHROPIC_BASE_URL: api.url, PATH: `${programs({ claude: "" })}:${process.env.PATH}` };
+  return startWorker(t, name, ["--allow=agent,repo,run", ...flags], env);
 }
 
 async function startWorker(t, name, flags, env) {

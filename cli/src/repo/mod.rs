@@ -37,7 +37,7 @@ pub enum RepoCommand {
         /// The repository's name
         name: String,
     },
-    /// Checks the files, grants, token, labels, hook and workers of a repository, and names each fix
+    /// Checks the files, grants, token, labels, hook, workers and model key of a repository, and names each fix
     #[command(after_help = "Example:\n  orc repo check acme/shop")]
     Check {
         /// The repository's name

@@ -15,6 +15,7 @@ use tokio::time::timeout_at;
 use super::attempt::panicked;
 use super::handler::{TaskError, decode, encode};
 use super::time::ClusterTime;
+use crate::wire::abilities::KEY_MESSAGE;
 use crate::wire::session::{MessageOrder, Reply};
 use crate::wire::{Raw, codes};
 
@@ -57,9 +58,9 @@ impl MessageHandlers {
         self.handlers.insert(kind, handler);
     }
 
-    /// Whether the program has added a handler.
+    /// Whether the program has added a handler. The rare test of a key does not keep a worker from the leader.
     pub(super) fn has_own(&self) -> bool {
-        self.handlers.len() > 1
+        self.handlers.keys().any(|kind| !["ping", KEY_MESSAGE].contains(&kind.as_str()))
     }
 
     /// Whether a message is being handled.

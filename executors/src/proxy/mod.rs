@@ -28,7 +28,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use hosts::Hosts;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) use models::fuzzing::metered_answer;
-pub(crate) use models::{Meter, Models, Setback, apis_with_key, is_busy, withhold_keys};
+pub(crate) use models::{Meter, Models, Setback, apis_with_key, is_busy, try_key, withhold_keys};
 pub use network::{InvalidNetwork, Network};
 
 /// The port on a sandbox's loopback interface that leads to the proxy.

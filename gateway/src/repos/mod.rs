@@ -65,7 +65,8 @@ pub async fn files(gateway: Arc<Gateway>, call: Call) -> Answered {
 pub async fn check(gateway: Arc<Gateway>, call: Call) -> Answered {
     let body: CheckRepo = call.json_or_default()?;
     let row = gateway.repository(&call).await?;
-    Ok(Reply::json(&gateway.repositories.diagnose(&row, body.create_labels).await?))
+    let coordinator = &gateway.actors()?.coordinator;
+    Ok(Reply::json(&gateway.repositories.diagnose(&row, body.create_labels, coordinator).await?))
 }
 
 /// `GET /repos/{repo}/verdicts`

@@ -31,8 +31,9 @@ export const USD_PER_ANSWER = USAGE.input * PRICE.input + USAGE.output * PRICE.o
  * the promise `closed`. It returns `{ text }`, `{ json }`, `{ tool, input }` or the `{ status }` of an error, or a promise of one of them.
  */
 export async function startClaudeApi(t, answer) {
-  const api = { url: "", requests: [] };
+  const api = { url: "", requests: [], triedKeys: [] };
   const server = createServer(async (incoming, response) => {
+    if (incoming.url === "/v1/models") return listModels(api, incoming.headers, response);
     if (incoming.method !== "POST") return response.end();
     const body = await readJson(incoming).catch(() => undefined);
     if (!body) return response.destroy();
@@ -63,6 +64,14 @@ export function claudeEnvironment(api, cli = "recent") {
     CLAUDE_CODE_DISABLE_NONESSENTIAL_TRAFFIC: "1",
     CLAUDE_CODE_MAX_RETRIES: "0",
   };
+}
+
+/** A key such as `status-401` gets that status, in an answer that quotes it. */
+function listModels(api, headers, response) {
+  const key = headers["x-api-key"] ?? headers.authorization;
+  api.triedKeys.push(key);
+  const status = headers["anthropic-version"] ? Number(/status-(\d+)/.exec(key)?.[1] ?? 200) : 400;
+  response.writeHead(status).end(JSON.stringify(status === 200 ? { data: [] } : { error: { message: key } }));
 }
 
 function describe(body) {

@@ -38,7 +38,7 @@ fn connections() -> Vec<Operation> {
             .optional_body::<RepairRepo>("")
             .ok::<RepoReport>("The repository."),
         post(REPO_CHECK, "checkRepo", "Check the set-up")
-            .about("Tests the token and the hook, and compares the files of the default branch with the grants and workers.")
+            .about("Tests the token, the hook and the model's key, and compares the files of the default branch with the grants and workers.")
             .optional_body::<CheckRepo>("")
             .fails(&[409, 422])
             .ok::<RepoChecks>("The result of each check, also if one has failed."),

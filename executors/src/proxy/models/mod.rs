@@ -34,7 +34,7 @@ pub(super) use prices::Prices;
 use setbacks::Work;
 pub(crate) use setbacks::{Setback, is_busy};
 use upstream::Upstream;
-pub(crate) use upstream::{apis_with_key, withhold_keys};
+pub(crate) use upstream::{apis_with_key, try_key, withhold_keys};
 use usage::Tokens;
 
 const REQUEST_BYTES_MAX: usize = 32 * 1024 * 1024;

@@ -7,8 +7,9 @@ use std::time::Duration;
 use hyper::header::{ACCEPT_ENCODING, CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
 use hyper::http::request::Parts;
 use orc_client::{TaskError, tls};
+use orc_internal::model_key::KeyVerdict;
 use reqwest::redirect::Policy;
-use reqwest::{Client, ClientBuilder, RequestBuilder, Url};
+use reqwest::{Client, ClientBuilder, Method, RequestBuilder, StatusCode, Url};
 use sha2::{Digest, Sha256};
 
 use super::Network;
@@ -50,6 +51,7 @@ const PASSED_HEADERS: [&str; 8] = [
 ];
 const PASSED_PARAMETERS: [&str; 2] = ["beta=true", "alt=sse"];
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
+const KEY_TEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// This client uses the proxies that are set in the worker's environment.
 static CLIENT: LazyLock<Client> = LazyLock::new(|| client(tls::http_builder()));
@@ -88,6 +90,41 @@ pub(crate) fn apis_with_key(network: &Network) -> Vec<&'static str> {
     let mut names: Vec<&'static str> = found.map(|(api, ..)| api.name()).collect();
     names.dedup();
     names
+}
+
+/// Asks Anthropic's API for its free list of models, with the settings that a sandboxed agent would get.
+pub(crate) async fn try_key(network: &Network) -> KeyVerdict {
+    let names = KEYS.into_iter().map(|(_, name, _)| name).chain(CLOUD_SWITCHES);
+    let mut env: Environment =
+        names.filter_map(|name| Some((name.into(), network.variable(name)?.into()))).collect();
+    let upstreams = match take_all(network, &mut env) {
+        Ok(upstreams) => upstreams,
+        Err(error) => return KeyVerdict::Unusable(error.message),
+    };
+    let Some(upstream) = upstreams.iter().find(|each| each.api == Api::Anthropic && !each.keys.is_empty())
+    else {
+        return KeyVerdict::Unusable("it has none".to_owned());
+    };
+    let mut headers = HeaderMap::new();
+    headers.insert("anthropic-version", HeaderValue::from_static("2023-06-01"));
+    let is_subscription = network.variable("CLAUDE_CODE_OAUTH_TOKEN").is_some();
+    if is_subscription {
+        headers.insert("anthropic-beta", HeaderValue::from_static("oauth-2025-04-20"));
+    }
+    let request = upstream.call(Method::GET, upstream.url("v1/models"), headers);
+    let Ok(answer) = request.timeout(KEY_TEST_TIMEOUT).send().await else {
+        return KeyVerdict::Unknown("the model's API does not answer".to_owned());
+    };
+    let status = answer.status();
+    let reason = format!("the model's API answers {status}");
+    if status.is_success() {
+        KeyVerdict::Accepted
+    } else if status == StatusCode::UNAUTHORIZED && !is_subscription {
+        KeyVerdict::Unusable(reason)
+    } else {
+        // A gateway may lack the list, and the token of a subscription may be valid only for messages.
+        KeyVerdict::Unknown(reason)
+    }
 }
 
 /// Removes the worker's credentials for models, and its own proxies, from the environment of a sandbox.
@@ -174,8 +211,7 @@ pub(super) struct Upstream {
 
 impl Upstream {
     pub(super) fn request(&self, head: &Parts, path: &str, body: Vec<u8>) -> RequestBuilder {
-        let mut url = self.base.clone();
-        url.set_path(&format!("{}/{path}", self.base.path().trim_end_matches('/')));
+        let mut url = self.url(path);
         let given = head.uri.query().unwrap_or_default().split('&');
         let query =
             Vec::from_iter(given.filter(|pair| PASSED_PARAMETERS.contains(pair)).chain(self.base.query()));
@@ -188,8 +224,19 @@ impl Upstream {
         }
         headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
         headers.insert(ACCEPT_ENCODING, HeaderValue::from_static("identity"));
+        self.call(Method::POST, url, headers).body(body)
+    }
+
+    fn url(&self, path: &str) -> Url {
+        let mut url = self.base.clone();
+        url.set_path(&format!("{}/{path}", self.base.path().trim_end_matches('/')));
+        url
+    }
+
+    /// Adds the keys to `headers`.
+    fn call(&self, method: Method, url: Url, headers: HeaderMap) -> RequestBuilder {
         let client = if crate::http::may_use_proxy(&url) { &CLIENT } else { &DIRECT_CLIENT };
-        client.post(url).headers(headers).headers(self.headers.clone()).body(body)
+        client.request(method, url).headers(headers).headers(self.headers.clone())
     }
 
     /// Providers limit each model of a key separately.

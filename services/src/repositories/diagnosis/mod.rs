@@ -3,10 +3,12 @@
 mod files;
 mod findings;
 mod host;
+mod keys;
 mod workers;
 
 use std::sync::Arc;
 
+use orc_actors::CoordinatorHandle;
 use orc_api::RepoChecks;
 use orc_domain::{Component, Repository, RuleChange, State};
 use orc_internal::git_host::HostError;
@@ -27,9 +29,10 @@ impl Repositories {
         &self,
         repository: &Repository,
         creates_labels: bool,
+        coordinator: &CoordinatorHandle,
     ) -> Result<RepoChecks, RepositoryError> {
         let mut findings = Findings::new(&repository.name);
-        match self.run_checks(repository, creates_labels, &mut findings).await {
+        match self.run_checks(repository, creates_labels, coordinator, &mut findings).await {
             Ok(()) => {}
             Err(RepositoryError::Host(error)) => findings.refused("token", &error),
             Err(error @ RepositoryError::Credentials(_)) => {
@@ -48,6 +51,7 @@ impl Repositories {
         &self,
         repository: &Repository,
         creates_labels: bool,
+        coordinator: &CoordinatorHandle,
         findings: &mut Findings,
     ) -> Result<(), RepositoryError> {
         let (hosts, remote) = (&**self.hosts()?, self.confirmed_remote(repository).await?);
@@ -73,7 +77,9 @@ impl Repositories {
         self.check_hook(repository, findings).await;
 
         let components = self.cluster.inspect(all_components).await?;
-        workers::check(&workers::demands(&files, repository, has_agent_workers), &components, findings);
+        let demands = workers::demands(&files, repository, has_agent_workers);
+        let with_key = workers::check(&demands, &components, findings);
+        keys::check(coordinator, &with_key, findings).await;
         Ok(())
     }
 }

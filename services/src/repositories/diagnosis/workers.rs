@@ -10,7 +10,7 @@ use orc_api::{
     repo_actions::{LAND, PULL_REQUEST},
 };
 use orc_domain::{
-    Component, ComponentStatus, Definition, Labels, Repository, StepKind, Text, provider_label,
+    Component, ComponentId, ComponentStatus, Definition, Labels, Repository, StepKind, Text, provider_label,
 };
 use serde_json::Value;
 
@@ -71,8 +71,13 @@ fn of_file(place: &str, definition: &Definition, added: &Labels) -> Vec<Demand> 
     all
 }
 
-pub(super) fn check(demands: &BTreeSet<Demand>, components: &[Arc<Component>], findings: &mut Findings) {
-    let mut passed = BTreeSet::new();
+/// Returns the workers whose own key an agent may use.
+pub(super) fn check(
+    demands: &BTreeSet<Demand>,
+    components: &[Arc<Component>],
+    findings: &mut Findings,
+) -> BTreeSet<ComponentId> {
+    let (mut passed, mut with_key) = (BTreeSet::new(), BTreeSet::new());
     for demand in demands {
         let offering: Vec<&Component> =
             components.iter().map(|row| &**row).filter(|row| offers(row, &demand.action)).collect();
@@ -96,13 +101,17 @@ pub(super) fn check(demands: &BTreeSet<Demand>, components: &[Arc<Component>], f
         // Without a sandbox, Claude Code can also use a login or a cloud.
         let is_confined = demand.needs(SANDBOX.label) || demand.needs(CONTAINER_SANDBOX.label);
         if demand.is_claude && is_confined && !demand.has_key {
-            takers.iter().for_each(|worker| check_key(worker, findings));
-            passed.insert(("key", "the workers have a key for the model; it was not tried"));
+            for worker in takers {
+                if reports_key(worker, findings) {
+                    with_key.insert(worker.id.clone());
+                }
+            }
         }
     }
     for (name, message) in passed.into_iter().rev() {
         findings.pass(name, message);
     }
+    with_key
 }
 
 impl Demand {
@@ -191,16 +200,17 @@ fn can_merge(version: &str) -> bool {
     (numbers.next().unwrap_or_default(), numbers.next().unwrap_or_default()) >= MERGING_GIT
 }
 
-fn check_key(worker: &Component, findings: &mut Findings) {
+fn reports_key(worker: &Component, findings: &mut Findings) -> bool {
     let id = &worker.id;
     match worker.labels.get(MODELS_LABEL) {
         None => findings.warn("key", format!("{id} does not report whether it has a key"), UPGRADE),
-        Some(apis) if apis.split(',').any(|api| api == "anthropic") => {}
+        Some(apis) if apis.split(',').any(|api| api == "anthropic") => return true,
         Some(_) => {
             let fix = "start it again with ANTHROPIC_API_KEY, or with the CLAUDE_CODE_OAUTH_TOKEN of `claude setup-token`";
             findings.fail("key", format!("{id} has no key for the model, and a sandbox has no login"), fix);
         }
     }
+    false
 }
 
 #[cfg(test)]
