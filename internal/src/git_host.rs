@@ -28,6 +28,9 @@ pub trait GitHosts: Send + Sync {
     /// Asks the host to send a delivery. GitLab's is a push of the default branch.
     fn test_hook<'a>(&'a self, remote: &'a Remote, id: u64) -> Answer<'a, ()>;
 
+    /// False for the hook of an earlier release, which subscribed to no comments, reviews or statuses.
+    fn hook_has_comments<'a>(&'a self, remote: &'a Remote, id: u64) -> Answer<'a, bool>;
+
     /// Also succeeds if the hook does not exist.
     fn remove_hook<'a>(&'a self, remote: &'a Remote, id: u64) -> Answer<'a, ()>;
 

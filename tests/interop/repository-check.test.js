@@ -113,6 +113,33 @@ test("the files of the default branch must be valid, land, and test an agent's c
   await finds({ files: /no valid file of main uses it.*orc init --agent/ });
 });
 
+test("a hook of an earlier release is named until it is repaired", async () => {
+  const [{ id }] = await repo.call("GET", "/hooks");
+  await repo.call("PATCH", `/hooks/${id}`, { events: ["push", "delete", "pull_request_only", "pull_request_sync"] });
+  await finds({}, { hook: /sends no comments.*orc repo repair dev\/shop/ });
+  await orc(["repo", "repair", repo.name, "--yes"]);
+  await finds({});
+});
+
+test("a review needs its grant and a worker that consents, and no grant allows it other actions", async (t) => {
+  t.after(() => repo.push({ ".orc/review.yaml": null }));
+  const steps = "[{ run: make }, { action: repo.review, with: { summary: Good } }, { id: read, action: repo.get_issue }]";
+  await repo.push({ ".orc/review.yaml": `name: Review\ntriggers: { review: {} }\nsteps: ${steps}\n` });
+  await set(t, "--grant-workers=pool=shy", "--grant-workers=");
+  await startAgentWorker(t, "shy", { ANTHROPIC_API_KEY: "not-a-key" }, ["--label=pool=shy", "--label=orc.agent.commits=false"]);
+  const { checks } = await finds({ grants: /--grant-actions 'agent,repo\.land,repo\.review'/, workers: /can run \.orc\/review\.yaml/ });
+  assert.match(JSON.stringify(checks), /step `read` cannot run: a run of the trigger `review`/);
+});
+
+test("a queue for people's pull requests demands no sandbox of their tests", async (t) => {
+  t.after(() => repo.push(FILES));
+  await repo.push({
+    ".orc/issue.yaml": "name: Queue\ntriggers: { comment: { command: /orc merge } }\nsteps: [{ action: repo.land }]\n",
+    ".orc/ci.yaml": `${TESTS}steps: [{ id: test, run: make, sandbox: false }]\n`,
+  });
+  await finds({});
+});
+
 test("missing workers are named, and so is each part that a worker lacks", async (t) => {
   await set(t, "--grant-workers=pool=bare", "--grant-workers=");
   await finds({ workers: /--label pool=bare/ });

@@ -243,6 +243,6 @@ pub(super) fn hook_advice(row: &Repository) -> String {
     )
 }
 
-fn hook_id(settings: &RepositorySettings) -> Option<u64> {
+pub(super) fn hook_id(settings: &RepositorySettings) -> Option<u64> {
     settings.hook_id.as_ref()?.parse().ok()
 }

@@ -20,7 +20,7 @@ export const REPOSITORY_ROUTES = {
   "GET /labels": ({ repository }) => repository.labels.map((name) => ({ name })),
   "POST /labels": ({ repository }, { body }) => repository.labels.push(body.name) && { name: body.name },
   "POST /issues": () => refusal(400, "title is missing"),
-  "GET /hooks": ({ repository }) => repository.hooks.map(({ id, url }) => ({ id, url })),
+  "GET /hooks": ({ repository }) => repository.hooks.map(({ id, url, note_events }) => ({ id, url, note_events })),
   "POST /hooks": ({ repository }, { body }) => ({ id: repository.addHook(body).id, url: body.url }),
   "DELETE /hooks/{hook_id}": ({ repository }, { hook_id }) => repository.removeHook(hook_id) && {},
   "POST /hooks/{hook_id}/test/{trigger}": (gitlab) => {

@@ -3,6 +3,7 @@
 use orc_internal::git_host::HostError;
 use reqwest::Method;
 use serde::Deserialize;
+use serde_json::Value;
 
 use super::{
     answers::{field, read},
@@ -59,6 +60,16 @@ impl Repository<'_> {
             ))),
             Err(failure) => Err(self.explain(Need::Hooks, failure)),
         }
+    }
+
+    pub(super) async fn hook_has_comments(&self, id: u64) -> Result<bool, HostError> {
+        let is_wanted = |hook: &Value| {
+            let mut events = hook["events"].as_array().into_iter().flatten().filter_map(Value::as_str);
+            let is_comment = |event: &str| ["*", "issue_comment", "pull_request_comment"].contains(&event);
+            hook["id"] == id && (hook["note_events"] == true || events.any(is_comment))
+        };
+        let found = self.list(self.url(&["hooks"], &[]), is_wanted).await;
+        Ok(found.map_err(|failure| self.explain(Need::Hooks, failure))?.contains(&true))
     }
 
     pub(super) async fn remove_hook(&self, id: u64) -> Result<(), HostError> {

@@ -175,6 +175,10 @@ impl GitHosts for Hosts {
         Box::pin(async move { self.hosted(remote).await?.test_hook(id).await })
     }
 
+    fn hook_has_comments<'a>(&'a self, remote: &'a Remote, id: u64) -> Answer<'a, bool> {
+        Box::pin(async move { self.hosted(remote).await?.hook_has_comments(id).await })
+    }
+
     fn remove_hook<'a>(&'a self, remote: &'a Remote, id: u64) -> Answer<'a, ()> {
         Box::pin(async move { self.hosted(remote).await?.remove_hook(id).await })
     }

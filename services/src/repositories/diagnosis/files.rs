@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use orc_api::repo_actions::{LAND, PULL_REQUEST};
-use orc_domain::{Definition, GitOrigin, Repository, Rights, StepDef, StepKind, Text, Trust};
+use orc_domain::{Definition, GitEvent, GitOrigin, Repository, Rights, StepDef, StepKind, Text, Trust};
 use orc_workflow::definition::{Compiler, repository::Git};
 
 use super::findings::Findings;
@@ -14,21 +14,26 @@ pub(super) struct Files {
     pub(super) all: Arc<[WorkflowFile]>,
     /// The actions of all valid files.
     pub(super) actions: BTreeSet<Text>,
+    /// Whether a file tests the pull requests for the default branch.
+    pub(super) has_tests: bool,
     /// The files that test an agent's commit, in the form that they have there. Empty if no file opens a pull request.
     pub(super) tests: Vec<WorkflowFile>,
 }
 
 impl Files {
     pub(super) fn new(branch: String, all: Arc<[WorkflowFile]>, compiler: &Compiler<'_>) -> Files {
-        let steps = valid(&all).flat_map(|(_, definition)| definition.all_steps());
+        let steps = valid(&all).flat_map(|(_, definition, _)| definition.all_steps());
         let actions = steps.filter_map(action_of).cloned().collect();
         let change = Git { pr: Some(1), base: Some(branch.clone()), ..Git::default() };
-        let mut files = Files { branch, all, actions, tests: Vec::new() };
-        if files.proposes() {
-            let tests = files.all.iter().filter(|file| file.has_trigger(&change));
-            files.tests = tests.map(|file| file.in_sandbox(compiler)).collect();
-        }
-        files
+        let has_tests = all.iter().any(|file| file.has_trigger(&change));
+        // After a command, `repo.land` queues a person's pull request, whose tests need no sandbox.
+        let opens_pull_requests = valid(&all).any(|(_, definition, event)| {
+            let mut actions = definition.all_steps().filter_map(action_of);
+            !event.is_review() && actions.any(|action| [LAND, PULL_REQUEST].contains(&&**action))
+        });
+        let tests = all.iter().filter(|file| opens_pull_requests && file.has_trigger(&change));
+        let tests = tests.map(|file| file.in_sandbox(compiler)).collect();
+        Files { branch, all, actions, has_tests, tests }
     }
 
     pub(super) fn lands(&self) -> bool {
@@ -37,6 +42,10 @@ impl Files {
 
     pub(super) fn proposes(&self) -> bool {
         self.lands() || self.actions.contains(PULL_REQUEST)
+    }
+
+    pub(super) fn reads_comments(&self) -> bool {
+        self.lands() || valid(&self.all).any(|(.., event)| event == GitEvent::Comment)
     }
 
     /// The labels of the `issue` triggers.
@@ -73,15 +82,11 @@ impl Files {
     }
 
     fn check_grants(&self, repository: &Repository, findings: &mut Findings) {
-        let git = origin(repository, Trust::Trusted);
-        let rights = Rights::of(&git, Some(repository));
-        let is_refused = |step: &&StepDef| match action_of(step) {
-            Some(action) if &**action == LAND => rights.check_named_action(LAND).is_err(),
-            Some(_) => rights.check_step(step, None).is_err(),
-            None => false,
-        };
-        let steps = valid(&self.all).flat_map(|(_, definition)| definition.all_steps());
-        let missing: BTreeSet<Text> = steps.filter(is_refused).filter_map(action_of).cloned().collect();
+        let mut missing = BTreeSet::new();
+        for (_, definition, event) in valid(&self.all) {
+            let git = origin(repository, event);
+            missing.extend(definition.all_steps().filter_map(|step| missing_action(step, &git, repository)));
+        }
         let mut widened = repository.clone();
         widened.settings.grants.actions.extend(missing.iter().cloned());
         if !missing.is_empty() {
@@ -90,12 +95,16 @@ impl Files {
             let fix = format!("orc repo set {} --grant-actions '{all}'", repository.name);
             findings.fail("grants", format!("the files use actions that are not granted: {missing}"), fix);
         }
-        for (path, definition) in valid(&self.all) {
-            for problem in missing_grants(&git, &widened, definition) {
-                let fix = format!(
-                    "run that command with the whole list, which `orc repo get {}` shows",
-                    repository.name
-                );
+        for (path, definition, event) in valid(&self.all) {
+            for problem in missing_grants(&origin(repository, event), &widened, definition) {
+                let fix = if event.is_review() {
+                    "remove the step, because no grant allows it".to_owned()
+                } else {
+                    format!(
+                        "run that command with the whole list, which `orc repo get {}` shows",
+                        repository.name
+                    )
+                };
                 findings.fail("grants", format!("in {path}, {problem}"), fix);
             }
         }
@@ -106,7 +115,8 @@ impl Files {
 /// An agent's commit has the rights of a fork. A step with `if` may be meant to be skipped there.
 fn check_test(file: &WorkflowFile, repository: &Repository, findings: &mut Findings) {
     let Ok(compiled) = &file.compiled else { return };
-    let (path, definition, git) = (&file.path, &compiled.definition, origin(repository, Trust::Fork));
+    let (path, definition, git) =
+        (&file.path, &compiled.definition, origin(repository, GitEvent::PullRequest));
     let rights = Rights::of(&git, Some(repository));
     for step in definition.steps.iter().filter(|step| step.only_if.is_none()) {
         if let Err(failure) = rights.check_step(step, None) {
@@ -129,14 +139,40 @@ fn check_test(file: &WorkflowFile, repository: &Repository, findings: &mut Findi
     }
 }
 
-pub(super) fn valid(files: &[WorkflowFile]) -> impl Iterator<Item = (&Text, &Definition)> {
-    files.iter().filter_map(|file| Some((&file.path, &*file.compiled.as_ref().ok()?.definition)))
+/// The step's action, if a grant of it is all that the step lacks.
+fn missing_action(step: &StepDef, git: &GitOrigin, repository: &Repository) -> Option<Text> {
+    let action = action_of(step)?;
+    let is_allowed = |repository: &Repository| {
+        let rights = Rights::of(git, Some(repository));
+        (&**action != LAND || rights.check_named_action(LAND).is_ok())
+            && rights.check_step(step, None).is_ok()
+    };
+    if is_allowed(repository) {
+        return None;
+    }
+    let mut widened = repository.clone();
+    widened.settings.grants.actions.push(action.clone());
+    is_allowed(&widened).then(|| action.clone())
+}
+
+/// The valid files, each with the event that decides the rights of its runs. `Push` stands for all trusted runs.
+pub(super) fn valid(files: &[WorkflowFile]) -> impl Iterator<Item = (&Text, &Definition, GitEvent)> {
+    files.iter().filter_map(|file| {
+        let compiled = file.compiled.as_ref().ok()?;
+        let event = match (&compiled.triggers.command, &compiled.triggers.review) {
+            (Some(_), _) => GitEvent::Comment,
+            (None, Some(_)) => GitEvent::Review,
+            (None, None) => GitEvent::Push,
+        };
+        Some((&file.path, &*compiled.definition, event))
+    })
 }
 
 fn action_of(step: &StepDef) -> Option<&Text> {
     if let StepKind::Task { action, .. } = &step.kind { Some(action) } else { None }
 }
 
-fn origin(repository: &Repository, trust: Trust) -> GitOrigin {
-    GitOrigin { repo: repository.name.clone(), repo_id: repository.id, trust, ..GitOrigin::default() }
+fn origin(repository: &Repository, event: GitEvent) -> GitOrigin {
+    let trust = if event == GitEvent::Push { Trust::Trusted } else { Trust::Fork };
+    GitOrigin { repo: repository.name.clone(), repo_id: repository.id, trust, event, ..GitOrigin::default() }
 }

@@ -1,11 +1,14 @@
 //! The checks that ask the repository's host: the token, its account, the labels and the hook.
 
-use orc_api::repo_actions::{COMMENT, GET_ISSUE, MERGE};
+use orc_api::repo_actions::{COMMENT, GET_ISSUE, MERGE, REVIEW};
 use orc_domain::{DeliverySource, Repository, Timestamp};
 use orc_internal::git_host::{GitHosts, HostKind, Remote, Right};
 
 use super::{files::Files, findings::Findings};
-use crate::repositories::{Repositories, RepositoryError, connect::hook_advice};
+use crate::repositories::{
+    Repositories, RepositoryError,
+    connect::{hook_advice, hook_id},
+};
 
 /// Each label costs calls to the host.
 const LABELS_MAX: usize = 10;
@@ -19,8 +22,8 @@ pub(super) struct Host<'a> {
 impl Host<'_> {
     /// `sha` is the head of the default branch. Its statuses show whether another CI system is at work.
     pub(super) async fn check_tests(&self, sha: &str, findings: &mut Findings) {
-        if !self.files.tests.is_empty() {
-            findings.pass("tests", "a file with `pullRequest` tests the commits of agents");
+        if self.files.proposes() && self.files.has_tests {
+            findings.pass("tests", "a file with `pullRequest` tests each commit before it is merged");
         } else if self.files.lands() && self.remote.kind != HostKind::Git {
             let statuses = self.hosts.commit_statuses(self.remote, sha, None).await.unwrap_or_default();
             let fix =
@@ -44,10 +47,14 @@ impl Host<'_> {
     pub(super) async fn check_token(&self, findings: &mut Findings) {
         let (hosts, remote, actions) = (self.hosts, self.remote, &self.files.actions);
         let writes_code = self.files.proposes() || actions.contains(MERGE);
-        let writes_issues = self.files.lands() || actions.contains(COMMENT);
-        let reads_people = writes_code || actions.contains(GET_ISSUE) || !self.files.labels().is_empty();
+        let writes_pull_requests = writes_code || actions.contains(REVIEW);
+        let writes_issues = self.files.reads_comments() || actions.contains(COMMENT);
+        let reads_people = writes_code
+            || self.files.reads_comments()
+            || actions.contains(GET_ISSUE)
+            || !self.files.labels().is_empty();
         if remote.kind == HostKind::Git {
-            if writes_issues || reads_people {
+            if writes_pull_requests || writes_issues || reads_people {
                 let message = "the files use issues or pull requests, which a plain git repository lacks";
                 findings.fail("host", message, "connect its address on Gitea, Forgejo, GitHub or GitLab");
             }
@@ -57,8 +64,11 @@ impl Host<'_> {
         let mut rights = vec!["read the code", "write statuses"];
         if writes_code {
             answers.push(hosts.check_push(remote).await);
+            rights.push("push");
+        }
+        if writes_pull_requests {
             answers.push(hosts.check_right(remote, Right::WritePullRequests).await);
-            rights.extend(["push", "write pull requests"]);
+            rights.push("write pull requests");
         }
         if writes_issues {
             answers.push(hosts.check_right(remote, Right::WriteIssues).await);
@@ -84,13 +94,13 @@ impl Host<'_> {
         let login = author.split_once(" <").map_or("the token's account", |(login, _)| login);
         let is_owner =
             self.remote.path.split('/').next().is_some_and(|owner| owner.eq_ignore_ascii_case(login));
-        if !self.files.lands() {
+        if !self.files.reads_comments() {
             findings.pass("account", format!("orc acts as {login}"));
         } else if is_owner {
             let message =
                 format!("the token belongs to the owner {login}, whose reviews and comments do not count");
             let fix = format!(
-                "merge by hand, or store the token of another account: orc repo repair {}",
+                "to review and give commands yourself, store the token of another account: orc repo repair {}",
                 findings.repo
             );
             findings.warn("account", message, fix);
@@ -120,11 +130,23 @@ impl Host<'_> {
         }
         findings.pass("label", format!("the host has the label `{}`", labels.join("`, `")));
     }
+
+    async fn check_hook_events(&self, repository: &Repository, findings: &mut Findings) {
+        let Some(id) = hook_id(&repository.settings).filter(|_| self.files.reads_comments()) else { return };
+        match self.hosts.hook_has_comments(self.remote, id).await {
+            Ok(true) => {}
+            Ok(false) => {
+                let message = "the hook sends no comments, so commands and reviews take effect minutes late";
+                findings.warn("hook", message, format!("orc repo repair {}", repository.name));
+            }
+            Err(error) => findings.refused("hook", &error),
+        }
+    }
 }
 
 impl Repositories {
     /// Polls find every change, so a polled repository needs no hook.
-    pub(super) async fn check_hook(&self, repository: &Repository, findings: &mut Findings) {
+    pub(super) async fn check_hook(&self, repository: &Repository, host: &Host<'_>, findings: &mut Findings) {
         if let Some(interval) = repository.settings.poll {
             return findings
                 .pass("hook", format!("the leader polls the host every {} s", interval.as_secs()));
@@ -134,7 +156,10 @@ impl Repositories {
             return findings.fail("hook", "the repository has no hook, and is not polled", repair);
         };
         match self.delivers_again(repository).await {
-            Ok(true) => findings.pass("hook", format!("a test delivery has reached {url}")),
+            Ok(true) => {
+                host.check_hook_events(repository, findings).await;
+                findings.pass("hook", format!("a test delivery has reached {url}"));
+            }
             Ok(false) => findings.fail(
                 "hook",
                 format!("the test delivery did not reach {url}"),

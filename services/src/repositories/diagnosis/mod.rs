@@ -74,7 +74,7 @@ impl Repositories {
         host.check_tests(&sha, findings).await;
         host.check_token(findings).await;
         host.check_labels(creates_labels, findings).await;
-        self.check_hook(repository, findings).await;
+        self.check_hook(repository, &host, findings).await;
 
         let components = self.cluster.inspect(all_components).await?;
         let demands = workers::demands(&files, repository, has_agent_workers);

@@ -4,8 +4,8 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use orc_api::{
     abilities::{
-        AGENT_COMMITS, CHECKOUT, CONTAINER, CONTAINER_SANDBOX, FORKS, GIT_LABEL, MODELS_LABEL, ONTO, SANDBOX,
-        TOOLS, UNFIT_LABEL, advice,
+        AGENT_COMMITS, CHECKOUT, CONTAINER, CONTAINER_SANDBOX, FORKS, GIT_LABEL, MODELS_LABEL, ONTO, REVIEW,
+        SANDBOX, TOOLS, UNFIT_LABEL, advice,
     },
     repo_actions::{LAND, PULL_REQUEST},
 };
@@ -40,8 +40,14 @@ pub(super) struct Demand {
 /// `has_agent_workers` is false under rules that give an agent's commit only to the workers for forks.
 pub(super) fn demands(files: &Files, repository: &Repository, has_agent_workers: bool) -> BTreeSet<Demand> {
     let (granted, mut all) = (&repository.settings.grants.workers, BTreeSet::new());
-    for (path, definition) in valid(&files.all) {
-        all.extend(of_file(path, definition, granted));
+    for (path, definition, event) in valid(&files.all) {
+        for mut demand in of_file(path, definition, granted) {
+            // The other actions of a review execute nothing of its commit.
+            if event.is_review() && matches!(&*demand.action, "run" | "agent") {
+                demand.labels.extend([AGENT_COMMITS.pair::<Text>(), CHECKOUT.pair(), REVIEW.pair()]);
+            }
+            all.insert(demand);
+        }
     }
     for file in &files.tests {
         let Ok(compiled) = &file.compiled else { continue };

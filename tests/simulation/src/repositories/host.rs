@@ -271,6 +271,10 @@ impl GitHosts for Host {
         })
     }
 
+    fn hook_has_comments<'a>(&'a self, remote: &'a Remote, _: u64) -> Answer<'a, bool> {
+        self.answer(remote, |_| Ok(true))
+    }
+
     fn test_hook<'a>(&'a self, remote: &'a Remote, _: u64) -> Answer<'a, ()> {
         self.answer(remote, |Request { repository, state, .. }| {
             let (history, head) = (repository.history, state.refs.get(MAIN).copied());
