@@ -28,7 +28,7 @@ export function scope() {
 }
 
 /** Calls `probe` until it neither throws nor returns a false value, and returns that value. */
-export async function eventually(what, probe, withinMs = WITHIN_MS) {
+export async function eventually(what, probe, withinMs = WITHIN_MS, pauseMs = 100) {
   const deadline = performance.now() + withinMs;
   for (;;) {
     let cause;
@@ -39,7 +39,7 @@ export async function eventually(what, probe, withinMs = WITHIN_MS) {
       cause = error;
     }
     if (performance.now() > deadline) throw new Error(`not within ${withinMs} ms: ${what}`, { cause });
-    await sleep(100);
+    await sleep(pauseMs);
   }
 }
 

@@ -13,6 +13,7 @@ import { json as readJson } from "node:stream/consumers";
 import { fileURLToPath } from "node:url";
 
 import { temporaryFolder } from "../cluster.js";
+import { HOST, freePorts } from "../servers.js";
 import "./offline.js";
 
 /** The packages of the tested versions, which package.json pins. */
@@ -29,6 +30,7 @@ export const USD_PER_ANSWER = USAGE.input * PRICE.input + USAGE.output * PRICE.o
  * Starts the API on the loopback interface. `answer` receives each request with these fields:
  * `turn` (the number of earlier answers in the conversation), `text` (all its text), `toolResults`, `body`, and
  * the promise `closed`. It returns `{ text }`, `{ json }`, `{ tool, input }` or the `{ status }` of an error, or a promise of one of them.
+ * Between the result's `stop` and `start`, connections are refused.
  */
 export async function startClaudeApi(t, answer) {
   const api = { url: "", requests: [], triedKeys: [] };
@@ -42,9 +44,12 @@ export async function startClaudeApi(t, answer) {
     const id = api.requests.push(request);
     send(response, id, body.model, await answer(request));
   });
-  await once(server.listen(0, "127.0.0.1"), "listening");
-  api.url = `http://127.0.0.1:${server.address().port}`;
-  t.after(() => server.close().closeAllConnections());
+  const [port] = await freePorts(1);
+  api.url = `http://${HOST}:${port}`;
+  api.start = () => once(server.listen(port, HOST), "listening");
+  api.stop = () => server.close().closeAllConnections();
+  await api.start();
+  t.after(api.stop);
   return api;
 }
 
