@@ -82,6 +82,11 @@ test-model: test-programs ## Claude Code and the proxy with a small real model; 
 	$(WITH_ORC) folder=$$(PYTHON=$(PYTHON) $(OPTIONAL)/prepare_model.sh); \
 	  ORC_TEST_MODEL=$$folder timeout 30m node --test --test-reporter=spec $(OPTIONAL)/model.js
 
+agent-team: test-programs ## ten issues at once under faults, with Gitea and Claude Code, and the guards of a landing; ONLY=guards for one file
+	npm --prefix tests/interop ci --no-audit --no-fund
+	$(WITH_ORC) cd tests/interop && timeout 45m node --test --test-reporter=spec --test-concurrency=1 \
+	  $(patsubst %,team/%.js,$(or $(ONLY),guards review-agent ten-issues))
+
 test-ci: test-programs ## whether CI fails for a failed test, and for a suite that did not run
 	$(WITH_ORC) $(IN_PYTHON_ENV) timeout 10m $(PYTEST) tests/ci
 
