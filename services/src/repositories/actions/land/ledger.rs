@@ -14,6 +14,8 @@ pub(super) const LEDGER_START: &str = "<!-- orc:land ";
 const LEDGER_END: &str = " -->";
 /// GitHub accepts 65,536 characters, which must also hold the agent's answer.
 const BYTES_MAX: usize = 20_000;
+/// A pull request whose tests take longer no longer delays the others.
+pub(super) const PLACE_MS: u64 = 3_600_000;
 const KEY_PURPOSE: &str = "landings";
 /// A waiting landing signs its ledger again within this time after a rotation of the cluster's key.
 const RETIRED_KEY_MS: u64 = 24 * 3_600_000;
@@ -153,6 +155,13 @@ impl Ledger {
         }
     }
 
+    /// A place does not grow after its first merge. A pull request that never gets a result would otherwise stop the
+    /// queue again each time the target moves.
+    pub(super) fn next_entry(&self, run: RunId, now: u64) -> Entry {
+        let has_merged = self.heads.len() > 1 || self.update.is_some();
+        self.entry.filter(|own| has_merged && own.run == run).unwrap_or(Entry { run, until: now + PLACE_MS })
+    }
+
     /// A person's commit needs a review of its own.
     pub(super) fn adopt(&mut self, head: String) {
         (self.heads, self.is_adopted, self.is_audited) = (vec![head], true, false);
@@ -220,6 +229,18 @@ mod tests {
         let first = Ledger { given: vec![7], ..Ledger::default().with_round("one", "c1", "b", None) };
         assert!(first.clone().with_round("one", "c1", "b", None).seen.is_empty());
         assert_eq!(first.with_round("two", "c2", "b", None).seen, [7]);
+    }
+
+    #[test]
+    fn a_pull_request_without_a_result_stops_the_queue_only_once() {
+        let run = RunId(uuid::Uuid::from_u128(1));
+        let mut ledger = Ledger::default().with_round("one", "c1", "b", None);
+        ledger.entry = Some(ledger.next_entry(run, 0));
+        assert_eq!(ledger.next_entry(run, 7).until, PLACE_MS + 7);
+        ledger.heads.push("merge".to_owned());
+        assert_eq!(ledger.next_entry(run, 2 * PLACE_MS).until, PLACE_MS);
+        ledger.entry = None;
+        assert_eq!(ledger.next_entry(run, 7).until, PLACE_MS + 7);
     }
 
     #[test]

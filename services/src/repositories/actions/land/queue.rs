@@ -20,13 +20,11 @@ use super::{
     commands::describe_conflict,
     forks::UPDATING,
     host_queue::{IN_HOST_QUEUE, Route},
-    ledger::{Entry, Ledger},
+    ledger::{Entry, Ledger, PLACE_MS},
     talk::Talk,
 };
 use crate::repositories::audit_decision;
 
-/// A pull request whose tests take longer no longer delays the others.
-const PLACE_MS: u64 = 3_600_000;
 /// Each of these costs a call to the host. The nearest ones are read.
 const OLDER_MAX: usize = 50;
 const TURN_PAUSE: Duration = Duration::from_millis(100);
@@ -103,7 +101,7 @@ impl Landing<'_> {
     /// Merges the tip into the branch, once no older pull request is in the queue.
     async fn update(&mut self, mut pull: Pull, talk: Option<Talk>) -> Result<Value, Failed> {
         let now = self.action.cluster.now().0;
-        let entry = self.action.runs.first().map(|run| Entry { run: run.id, until: now + PLACE_MS });
+        let entry = self.action.runs.first().map(|run| pull.ledger.next_entry(run.id, now));
         let is_fresh = pull.ledger.entry.is_some_and(|own| self.holds_place(own, now + PLACE_MS / 2));
         if !is_fresh {
             pull.ledger.entry = entry;
