@@ -29,7 +29,7 @@ use sha2::{Digest, Sha256};
 
 use super::{Repositories, RepositoryError};
 use crate::{Proposer, replica::Cluster};
-pub(super) use land::reviewers::{has_ledger, is_merge_of_queue};
+pub(super) use land::{commands::is_left_to_agent, reviewers::is_merge_of_queue};
 pub use pull_request::BuiltCommit;
 
 const HOST_REFUSED: &str = "HOST_REFUSED";

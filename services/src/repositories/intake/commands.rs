@@ -19,7 +19,7 @@ use super::{
     turn::Turn,
 };
 use crate::repositories::{
-    RepositoryError, actions::has_ledger, deliveries::generated, is_written_by_orc, reference,
+    RepositoryError, actions::is_left_to_agent, deliveries::generated, is_written_by_orc, reference,
 };
 
 /// Covers the host's clock, and the minute in which GitLab does not date a merge request again.
@@ -174,12 +174,15 @@ impl Turn<'_> {
         comment: &Comment,
         call: Call,
         files: Arc<[WorkflowFile]>,
-    ) -> Result<Verdict, HostError> {
+    ) -> Result<Verdict, RepositoryError> {
         let is_for_agent = call.command.split_whitespace().next() == Some(OF_LANDING)
             && !request.is_fork
             && request.branch.starts_with(GitOrigin::AGENT_BRANCHES);
-        if is_for_agent && has_ledger(&self.hosts.proposal(&self.remote, request.number).await?) {
-            return Ok(Verdict::Ignore("the landing of this pull request answers `/orc`"));
+        if is_for_agent {
+            let proposal = self.hosts.proposal(&self.remote, request.number).await?;
+            if is_left_to_agent(&self.service.cluster, self.repository.id, &proposal).await? {
+                return Ok(Verdict::Ignore("the landing of this pull request answers `/orc`"));
+            }
         }
         let edited = self.hosts.edited_comments(&self.remote, Thread::PullRequest(request.number)).await?;
         if edited.contains(&comment.id) {

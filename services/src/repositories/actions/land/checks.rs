@@ -7,7 +7,7 @@ use orc_raft::error::ReadError;
 
 use super::{
     super::{Failed, readiness::names_in},
-    Landing, Pull, cut,
+    Landing, Pull, cut, is_of_agent, unreadable,
 };
 use crate::repositories::intake::failures::describe;
 
@@ -47,10 +47,7 @@ impl Landing<'_> {
             let Some(id) = sent.first().and_then(|sent| sent.run_id.as_deref()?.parse::<RunId>().ok()) else {
                 continue;
             };
-            let error = self.error_of(id, &place).await;
-            let error = error.map_err(|error| {
-                Failed::new(HOST_UNAVAILABLE, format!("the node cannot read a run: {error}"))
-            })?;
+            let error = self.error_of(id, &place).await.map_err(unreadable)?;
             text.push_str(&cut(&error, ERROR_BYTES_MAX));
         }
         Ok(Some(text))
@@ -83,13 +80,14 @@ impl Landing<'_> {
     ) -> Result<Option<String>, Failed> {
         let action = self.action;
         let mut files = action.files_that_test(&pull.proposal, &self.tip).await?;
-        if self.is_commanded() {
+        if !is_of_agent(&pull.proposal.request) {
             // A person's commit runs its own files.
             let own = action.files_that_test(&pull.proposal, &pull.head).await?;
             files = if is_current { [files, own].concat() } else { own };
         } else if !is_current && !files.is_empty() {
             // A newer file of the tip has set no status.
-            let earlier = action.files_that_test(&pull.proposal, &pull.ledger.base).await?;
+            let base = if pull.ledger.base.is_empty() { &pull.head } else { &pull.ledger.base };
+            let earlier = action.files_that_test(&pull.proposal, base).await?;
             files.retain(|path| earlier.contains(path));
         }
         let mut expected: Vec<String> = files.iter().map(|path| pull.status_of(path)).collect();

@@ -1,22 +1,24 @@
 //! Lands a person's pull request. A writer's command is the approval of the run's commit. With no agent to repair it,
 //! an obstacle ends the landing with a comment.
 
-use orc_api::repo_actions::HOST_UNAVAILABLE;
-use orc_domain::{GitEvent, RunId, State, Text};
+use orc_domain::{GitEvent, RunId, RunStatus, State, Text};
 use orc_internal::{
     commit_status::one_line,
     git_host::{HostError, Proposal, SentState, Thread},
     json_text,
 };
+use orc_raft::error::ReadError;
 use serde::Deserialize;
 use serde_json::Value;
 
 use super::{
     super::{Action, Failed, WorkerReport, marked, marker, readiness::names_in},
     Arguments, Landing, Pull, ended, is_of_agent,
-    ledger::{Ledger, defused},
+    ledger::{Ledger, Signer, defused},
     reviewers::UNANSWERED,
+    unreadable,
 };
+use crate::replica::Cluster;
 
 pub(super) const PUSHED: &str = "its branch has changed since the command. Read the new commits";
 pub(super) const NOT_MERGED: &str = "This pull request is not merged, because";
@@ -40,6 +42,20 @@ pub(super) struct LiveCommand {
     pub(super) number: u64,
 }
 
+/// The landing of an agent reads the commands of its pull request itself. After a failure or a cancel of its run, they
+/// count as for a person's pull request.
+pub(in crate::repositories) async fn is_left_to_agent(
+    cluster: &Cluster,
+    repo_id: u64,
+    proposal: &Proposal,
+) -> Result<bool, ReadError> {
+    let signer = Signer::of(cluster, repo_id).filter(|_| is_of_agent(&proposal.request));
+    let id = signer.and_then(|signer| Ledger::read(&proposal.body, &signer, &proposal.request.branch).run);
+    let Some(id) = id else { return Ok(false) };
+    let run = cluster.find_run(id).await?;
+    Ok(run.is_some_and(|run| run.ended_at.is_none() || run.status == RunStatus::Completed))
+}
+
 impl Action<'_> {
     /// `target` is the default branch.
     pub(super) async fn obey(
@@ -56,17 +72,15 @@ impl Action<'_> {
             return Err(self.paused(&format!("#{number} is in the queue for an earlier command")));
         }
         let proposal = self.hosts.proposal(&self.remote, number).await?;
+        if is_left_to_agent(self.cluster, self.git.repo_id, &proposal).await.map_err(unreadable)? {
+            return Ok(ended(Some(number), None));
+        }
         let branch = proposal.request.branch.clone();
         let (head, tip) = self.head_and_tip(&branch, target).await?;
         let head =
             if proposal.request.is_fork { proposal.request.sha.clone() } else { head.unwrap_or_default() };
         let (open, signer, round) =
             (self.agents_pull_requests().await?, self.signer()?, self.fingerprint("command"));
-        // The landing of an agent reads the reviews and commands of its pull request itself.
-        if is_of_agent(&proposal.request) && !Ledger::read(&proposal.body, &signer, &branch).heads.is_empty()
-        {
-            return Ok(ended(Some(number), None));
-        }
         let mut landing =
             Landing { action: self, arguments, report, branch, target, tip, round, open, signer };
         landing.follow_command(proposal, head, &command).await
@@ -82,8 +96,7 @@ impl Action<'_> {
 
     pub(super) async fn live_commands(&self) -> Result<Vec<LiveCommand>, Failed> {
         let repo_id = self.git.repo_id;
-        let found = self.cluster.inspect(move |state: &State| live_commands(state, repo_id)).await;
-        found.map_err(|error| Failed::new(HOST_UNAVAILABLE, format!("the node cannot read: {error}")))
+        self.cluster.inspect(move |state: &State| live_commands(state, repo_id)).await.map_err(unreadable)
     }
 
     /// Answers the command, unless a later comment has the same answer. That one may be for a second command.

@@ -30,6 +30,8 @@ pub(super) struct Signer {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(super) struct Ledger {
+    /// The top-level run of an agent's landing.
+    pub(super) run: Option<RunId>,
     pub(super) round: String,
     /// The agent's commit of that round.
     pub(super) commit: String,

@@ -3,7 +3,7 @@
 //! See decision 101.
 
 mod checks;
-mod commands;
+pub(super) mod commands;
 mod forks;
 mod host_queue;
 mod ledger;
@@ -13,7 +13,9 @@ pub(super) mod reviewers;
 mod rounds;
 mod talk;
 
-use orc_api::repo_actions::LAND;
+use std::fmt::Display;
+
+use orc_api::repo_actions::{HOST_UNAVAILABLE, LAND};
 use orc_domain::{GitEvent, GitOrigin, Rights};
 use orc_internal::{
     commit_order::CommitOrder,
@@ -359,6 +361,10 @@ impl Landing<'_> {
         );
         Err(Failed::new("BASE_MOVED", message))
     }
+}
+
+fn unreadable(error: impl Display) -> Failed {
+    Failed::new(HOST_UNAVAILABLE, format!("the node cannot read: {error}"))
 }
 
 fn is_of_agent(request: &PullRequest) -> bool {

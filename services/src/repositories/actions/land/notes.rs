@@ -53,6 +53,7 @@ impl Landing<'_> {
         if self.is_commanded() {
             return self.save_note(pull, &state).await;
         }
+        pull.ledger.run = self.action.runs.last().map(|top| top.id);
         let Some(body) = pull.ledger.write(&pull.proposal.body, &state, &self.signer, &self.branch)? else {
             return Ok(());
         };

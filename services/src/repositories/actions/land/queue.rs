@@ -22,6 +22,7 @@ use super::{
     host_queue::{IN_HOST_QUEUE, Route},
     ledger::{Entry, Ledger, PLACE_MS},
     talk::Talk,
+    unreadable,
 };
 use crate::repositories::audit_decision;
 
@@ -254,8 +255,7 @@ impl Landing<'_> {
         let (cluster, repo_id) = (self.action.cluster, self.action.git.repo_id);
         let own = self.action.task.assignment.as_ref().map(|assignment| assignment.token).unwrap_or_default();
         let found = cluster.inspect(move |state: &State| earlier_attempts(state, repo_id, own)).await;
-        let mut earlier =
-            found.map_err(|error| Failed::new(HOST_UNAVAILABLE, format!("the node cannot read: {error}")))?;
+        let mut earlier = found.map_err(unreadable)?;
         for _ in 0..TURN_PAUSES_MAX {
             earlier.retain(|(id, token)| cluster.task(id).is_some_and(|task| task.is_current(*token)));
             if earlier.is_empty() {

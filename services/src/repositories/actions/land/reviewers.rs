@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use orc_api::repo_actions::{HOST_UNAVAILABLE, REVIEW};
+use orc_api::repo_actions::REVIEW;
 use orc_domain::{GitEvent, GitOrigin, RefChange, Run, State, StepDef, StepKind};
 use orc_internal::git_host::{Comment, Proposal, ReviewVerdict, Thread};
 
@@ -13,8 +13,9 @@ use super::{
     },
     Landing, Pull,
     commands::NOT_MERGED,
-    ledger::{LEDGER_START, Ledger, Signer},
+    ledger::{Ledger, Signer},
     notes::subject,
+    unreadable,
 };
 use crate::{replica::Cluster, repositories::reference};
 
@@ -45,10 +46,6 @@ pub(in crate::repositories) fn is_merge_of_queue(
         || notes.iter().any(|note| lists(&note.body, &subject(proposal.request.number)))
 }
 
-pub(in crate::repositories) fn has_ledger(proposal: &Proposal) -> bool {
-    proposal.body.contains(LEDGER_START)
-}
-
 impl Landing<'_> {
     /// Call this before reading the discussion, which then has the answer of each review that is done.
     pub(super) async fn review_progress(&self, pull: &Pull) -> Result<Progress, Failed> {
@@ -66,8 +63,7 @@ impl Landing<'_> {
                 Progress::Unseen
             }
         };
-        let found = self.action.cluster.inspect(read).await;
-        found.map_err(|error| Failed::new(HOST_UNAVAILABLE, format!("the node cannot read: {error}")))
+        self.action.cluster.inspect(read).await.map_err(unreadable)
     }
 
     pub(super) async fn awaits_review(&self, progress: Progress) -> Result<bool, Failed> {

@@ -47,7 +47,8 @@ impl Landing<'_> {
                 .order(CommitOrder { parents, seconds, message: title, ..CommitOrder::default() })
                 .await;
         };
-        let ledger = Ledger::default().with_round(&self.round, &commit.sha, &base, None);
+        let mut ledger = Ledger::default().with_round(&self.round, &commit.sha, &base, None);
+        ledger.run = action.runs.last().map(|top| top.id);
         match head {
             None => self.push(None, commit).await?,
             Some(head) if head == commit.sha => {}
