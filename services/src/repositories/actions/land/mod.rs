@@ -214,7 +214,9 @@ impl Landing<'_> {
         if !pull.ledger.heads.contains(&pull.head) {
             // A forced push has dropped the agent's commit.
             if !self.contains(&pull.head, &pull.ledger.commit).await? {
-                return Ok(self.take_in(&pull));
+                // The result with these remarks was lost, or this round would have ended.
+                pull.ledger.given.clear();
+                return self.take_in(pull).await;
             }
             pull.ledger.adopt(pull.head.clone());
         }
@@ -261,7 +263,7 @@ impl Landing<'_> {
     async fn give_back(&self, mut pull: Pull, talk: Talk, cause: Option<String>) -> Result<Value, Failed> {
         let (feedback, given) = talk.into_feedback(self.action, cause).await?;
         (pull.ledger.given, pull.ledger.entry, pull.ledger.is_handed_over) = (given, None, false);
-        self.save(&mut pull, "The agent is working on the feedback.").await?;
+        self.save(&mut pull, rounds::WORKING).await?;
         Ok(self.feedback(&pull, &feedback, pull.ledger.is_adopted))
     }
 

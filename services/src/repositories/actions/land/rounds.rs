@@ -16,6 +16,7 @@ use super::{
 
 const ANSWER_BYTES_MAX: usize = 40_000;
 const TITLE_DEFAULT: &str = "Apply an agent's change";
+pub(super) const WORKING: &str = "The agent is working on the feedback.";
 pub(super) const NEW_COMMIT: &str = "it has a new commit";
 
 impl Landing<'_> {
@@ -82,12 +83,18 @@ impl Landing<'_> {
         }
         let base = change.base.clone();
         self.check_base(&base).await?;
-        if !pull.ledger.is_own(&pull.head) && !change.parents.contains(&pull.head) {
-            return Ok(self.take_in(&pull));
+        // The retry of a run starts from the first round, with neither the later commits nor the last feedback.
+        let is_retry = !is_later && pull.ledger.round != self.round;
+        if is_retry {
+            pull.ledger.given.clear();
+        }
+        let is_own = pull.ledger.is_own(&pull.head) && !(is_retry && pull.ledger.previous.is_some());
+        if !is_own && !change.parents.contains(&pull.head) {
+            return self.take_in(pull).await;
         }
         if !pull.ledger.base.is_empty() && !self.contains(&base, &pull.ledger.base).await? {
             self.check_base(&pull.ledger.base).await?;
-            return Ok(self.take_in(&pull));
+            return self.take_in(pull).await;
         }
         self.check_parents(change, Some(pull.head.as_str())).await?;
         self.action.check_publishable().await?;
@@ -117,10 +124,12 @@ impl Landing<'_> {
         self.push(Some(head.as_str()), commit).await.err().unwrap_or(waiting)
     }
 
-    pub(super) fn take_in(&self, pull: &Pull) -> Value {
+    pub(super) async fn take_in(&self, mut pull: Pull) -> Result<Value, Failed> {
         let text = "The pull request has commits that your last change lacks. They are now merged into your folder. \
             Resolve any conflict markers, and keep the intent of both sides.";
-        self.feedback(pull, text, true)
+        self.take_back(&mut pull).await?;
+        self.save(&mut pull, WORKING).await?;
+        Ok(self.feedback(&pull, text, true))
     }
 
     /// The worker's commit is void if a branch has moved since its order.
