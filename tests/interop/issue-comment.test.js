@@ -8,7 +8,6 @@ import { HOSTS } from "./changes/hosts.js";
 import { claudeEnvironment, startClaudeApi } from "./claude/api.js";
 import { eventually, scope, startCluster } from "./cluster.js";
 
-const WITHIN_MS = 180_000;
 const FILE = JSON.stringify({
   name: "Ask",
   triggers: { issue: { label: "agent" } },
@@ -37,40 +36,43 @@ before(async () => {
 });
 after(() => file.close());
 
-for (const [name, connectHost] of Object.entries(HOSTS)) {
-  describe(name, () => {
-    const suite = scope();
-    let host;
-    before(async () => {
-      await eventually("the cluster runs", () => cluster);
-      host = await connectHost(suite, cluster, { ".orc/ask.yaml": FILE });
-    });
-    after(() => suite.close());
+describe("the comment of a run", { concurrency: true }, () => {
+  for (const [name, connectHost] of Object.entries(HOSTS)) {
+    describe(name, () => {
+      const suite = scope();
+      let host;
+      before(async () => {
+        await eventually("the cluster runs", () => cluster);
+        host = await connectHost(suite, cluster, { ".orc/ask.yaml": FILE });
+      });
+      after(() => suite.close());
 
-    /** Waits until the run's only comment fits the pattern, and returns its text. */
-    async function shows(issue, pattern) {
-      const probe = async () => {
-        const own = (await host.comments(issue)).filter(({ body }) => body.includes("<!-- orc:run "));
-        assert.equal(own.length, 1);
-        assert.match(own[0].body, pattern);
-        return own[0].body;
-      };
-      return eventually(`#${issue} shows ${pattern}`, probe, WITHIN_MS);
-    }
+      /** Waits until the run's only comment fits the pattern, and returns its text. */
+      async function shows(issue, pattern) {
+        const probe = async () => {
+          const own = (await host.comments(issue)).filter(({ body }) => body.includes("<!-- orc:run "));
+          assert.equal(own.length, 1);
+          assert.match(own[0].body, pattern);
+          return own[0].body;
+        };
+        return eventually(`#${issue} shows ${pattern}`, probe);
+      }
 
-    test("only a writer's reply answers the question, and the comment ends with the cost", async () => {
-      const issue = await host.open("Paint it");
-      await shows(issue, /The agent asks:\n\n {4}Colour\?/);
-      await host.reply(issue, "guest", "/orc black");
-      await host.reply(issue, "ann", "/orc mauve");
-      await shows(issue, /has cost \$.*Completed/s);
-      assert.match(api.requests.at(-1).toolResults[0], /"Colour\?"="mauve"/);
-      assert.match((await cluster.request("GET", "/access/log?what=approval.onHost")).text, /host:ann run_/);
-    });
+      test("only a writer's reply answers the question, and the comment ends with the cost", async () => {
+        const issue = await host.open("Paint it");
+        await shows(issue, /The agent asks:\n\n {4}Colour\?/);
+        await host.reply(issue, "guest", "/orc black");
+        await host.reply(issue, "ann", `/orc mauve on ${name}`);
+        await shows(issue, /has cost \$.*Completed/s);
+        const results = api.requests.flatMap(({ toolResults }) => toolResults).join();
+        assert.ok(results.includes(`"Colour?"="mauve on ${name}"`) && !results.includes("black"), results);
+        assert.match((await cluster.request("GET", "/access/log?what=approval.onHost")).text, /host:ann run_/);
+      });
 
-    test("a failure names its step, and not its output", async () => {
-      assert.doesNotMatch(await shows(await host.open("fail"), /Failed at step guard \(EXIT_1\)/), /private/);
-      assert.deepEqual(host.double?.violations ?? [], []);
+      test("a failure names its step, and not its output", async () => {
+        assert.doesNotMatch(await shows(await host.open("fail"), /Failed at step guard \(EXIT_1\)/), /private/);
+        assert.deepEqual(host.double?.violations ?? [], []);
+      });
     });
-  });
-}
+  }
+});

@@ -1,15 +1,18 @@
 // `repo.land` and the merge queue on a real Gitea, and on the doubles of GitHub and GitLab. On Gitea, a file of the
 // repository tests the commits. On the doubles, this file acts as another CI system.
+// The logic is the same on all hosts, and `make landings` varies it, so each case runs only where it adds something.
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { after, before, describe, test } from "node:test";
 
-import { HOSTS } from "./changes/hosts.js";
+import { HOSTS, shareGitea } from "./changes/hosts.js";
 import { eventually, scope, startCluster } from "./cluster.js";
 import { runsOf } from "./gitea/connect.js";
 
-const WITHIN_MS = 180_000;
+const WITHIN_MS = 60_000;
+/** Each probe makes Gitea run git. */
+const PROBE_PAUSE_MS = 500;
 const LAND = readFileSync(new URL("changes/land.yaml", import.meta.url), "utf8");
 // A tree is red if it has the file `broken`, or if it has `caller` without `library`.
 const SCRIPT = "if [ -e broken ] || { [ -e caller ] && [ ! -e library ]; }; then echo the cause; exit 1; fi";
@@ -18,36 +21,35 @@ const MERGE = JSON.stringify({ name: "Merge", triggers: { comment: { command: "/
 const UNREVIEWED = /needs a writer's approving review/;
 
 const file = scope();
-let cluster, host, kind;
-/** The verdicts that the doubles have got, by commit. */
-const verdicts = new Map();
+const started = Promise.all([startCluster(file, { access: true }), shareGitea(file)]);
+let cluster;
 
 before(async () => {
-  const started = await startCluster(file, { access: true });
-  started.start(file, ["worker", "--allow=repo,run", "--agent=sh=sh"], { ORC_TOKEN: await started.token("worker") });
-  cluster = started;
+  [cluster] = await started;
+  cluster.start(file, ["worker", "--allow=repo,run", "--slots=16", "--agent=sh=sh"], { ORC_TOKEN: await cluster.token("worker") });
 });
 after(() => file.close());
 
-const until = (what, probe) => eventually(what, probe, WITHIN_MS);
-const main = () => host.git("rev-parse", "main");
-const read = async ({ number }) => (await host.pulls()).find((pull) => pull.number === number);
-const answers = async ({ number }) => (await host.pullComments(number)).map(({ body }) => body).filter((body) => /<!-- orc \w+ -->/.test(body));
+const until = (what, probe) => eventually(what, probe, WITHIN_MS, PROBE_PAUSE_MS);
+const main = (host) => host.git("rev-parse", "main");
+const read = ({ host, number }) => host.pull(number);
+const answers = async ({ host, number }) =>
+  (await host.pullComments(number)).map(({ body }) => body).filter((body) => /<!-- orc \w+ -->/.test(body));
 /** The script of an agent that does something else after its first round. */
 const rounds = (first, later) => `if [ $round = 0 ]; then ${first}; else ${later}; fi`;
 
-async function open(script) {
+async function open(host, script) {
   const issue = await host.open(script);
   const isOwn = ({ labels }) => labels.issue === String(issue);
-  return { issue, run: await until(`#${issue} has a run`, async () => (await runsOf(cluster, host.repository)).find(isOwn)?.id) };
+  return { host, issue, run: await until(`#${issue} has a run`, async () => (await runsOf(cluster, host.repository)).find(isOwn)?.id) };
 }
 
 /** Opens an issue, and waits for its pull request. */
-async function propose(script) {
-  const { issue, run } = await open(script);
+async function propose(host, script) {
+  const { issue, run } = await open(host, script);
   const isOwn = ({ branch }) => branch.startsWith(`orc-agent/issue-${issue}-`);
   const { number, branch } = await until(`#${issue} has a pull request`, async () => (await host.pulls()).find(isOwn));
-  return { issue, run, number, branch };
+  return { host, issue, run, number, branch };
 }
 
 /** Waits until the description shows a state for a head other than `earlier`, and returns that head. */
@@ -59,16 +61,19 @@ const waits = (pull, state, earlier) =>
   });
 
 /** Waits until the landing has read the host from start to end. */
-async function polled({ run }) {
-  const count = async () => (await cluster.request("GET", `/runs/${run}/logs?step=work`)).text.split("Waiting for the host").length;
-  const earlier = await count();
-  await until("two polls have ended", async () => (await count()) >= earlier + 2);
+async function polled(pull) {
+  const earlier = await pollCount(pull);
+  await until("two polls have ended", async () => (await pollCount(pull)) >= earlier + 2);
+}
+
+async function pollCount({ run }) {
+  return (await cluster.request("GET", `/runs/${run}/logs?step=work`)).text.split("Waiting for the host").length;
 }
 
 /** GitLab does not name the commit of an approval. */
-async function approve({ number }, commit) {
+async function approve({ host, number }, commit) {
   await host.review(number, "ann", false, { commit });
-  if (kind === "gitlab") await host.say(number, "ann", `/orc merge ${commit}`);
+  if (host.kind === "gitlab") await host.say(number, "ann", `/orc merge ${commit}`);
 }
 
 async function result({ run }) {
@@ -80,14 +85,18 @@ async function result({ run }) {
   return (await cluster.call("GET", `/runs/${run}/steps/work`)).output.land;
 }
 
+async function verdictOf({ verdicts, repository }, sha) {
+  return verdicts ? verdicts.get(sha) : (await repository.statuses(sha))["orc/ci.yaml (pull request)"].status;
+}
+
 /** Waits for the merge, and checks that its tree was tested. */
 async function landed(pull) {
   const { merged, commit } = await result(pull);
+  const { host } = pull;
   const { sha } = await read(pull);
   assert.ok(merged);
   assert.equal(await host.git("rev-parse", `${commit}^{tree}`), await host.git("rev-parse", `${sha}^{tree}`));
-  const verdict = kind === "gitea" ? (await host.repository.statuses(sha))["orc/ci.yaml (pull request)"].status : verdicts.get(sha);
-  assert.equal(verdict, "success");
+  assert.equal(await verdictOf(host, sha), "success");
   return commit;
 }
 
@@ -97,7 +106,15 @@ async function land(pull, earlier) {
   return landed(pull);
 }
 
-function testNewHeads() {
+/** Waits for the commit of the second round. */
+async function revision(pull) {
+  const isRevised = async ({ sha }) => /^Revise/.test(await pull.host.git("log", "-1", "--format=%s", sha));
+  await until("the agent answers", async () => (await answers(pull)).length > 0 && isRevised(await read(pull)));
+  return waits(pull, UNREVIEWED);
+}
+
+function testNewHeads(host) {
+  const { verdicts } = host;
   for (const { sha } of host.pulls().filter(({ sha }) => !verdicts.has(sha))) {
     const has = (name) => host.repository.file(sha, name) !== undefined;
     verdicts.set(sha, has("broken") || (has("caller") && !has("library")) ? "failure" : "success");
@@ -105,109 +122,84 @@ function testNewHeads() {
   }
 }
 
-for (const [name, connectHost] of Object.entries(HOSTS)) {
-  describe(name, () => {
-    const suite = scope();
-    before(async () => {
-      await eventually("the cluster runs", () => cluster);
-      kind = name;
-      const files = { ".orc/land.yaml": LAND, ".orc/merge.yaml": MERGE, library: "\n" };
-      host = await connectHost(suite, cluster, { ...files, ...(kind === "gitea" && { ".orc/ci.yaml": CI }) });
-      if (kind === "gitea") return;
-      // No issue may have the number of a pull request.
-      host.repository.issues.length = 100;
-      host.double.quota.limit = 1_000_000;
-      verdicts.clear();
-      const timer = setInterval(testNewHeads, 200);
-      suite.after(() => clearInterval(timer));
+/** Connects a new repository. */
+async function connect(kind) {
+  const [, connectGitea] = await started;
+  await until("the cluster runs", () => cluster);
+  const files = { ".orc/land.yaml": LAND, ".orc/merge.yaml": MERGE, library: "\n" };
+  if (kind === "gitea") return connectGitea(file, cluster, { ...files, ".orc/ci.yaml": CI });
+  const host = { ...(await HOSTS[kind](file, cluster, files)), verdicts: new Map() };
+  // No issue may have the number of a pull request.
+  host.repository.issues.length = 100;
+  host.double.quota.limit = 1_000_000;
+  const timer = setInterval(testNewHeads, 200, host);
+  file.after(() => clearInterval(timer));
+  return host;
+}
+
+/** The tests of a group take turns on one repository. The groups run side by side. */
+function group(kind, title, ...parts) {
+  const host = { kind };
+  return new Promise((resolve) => {
+    describe(`${kind}: ${title}`, { concurrency: false }, () => {
+      before(async () => Object.assign(host, await connect(kind)));
+      after(() => resolve());
+      for (const part of parts) part(host);
     });
-    after(() => suite.close());
-    testQueue();
-    testTalk();
-    testCommands();
-    if (name === "gitea") return testRestart();
-    if (name === "github") testGitHub();
-    testForks(name);
-    testHostQueue();
-    if (name === "gitlab") testTrain();
-    testDouble();
   });
 }
 
-function testQueue() {
-  test("on a quiet branch, the reviewed commit lands", async () => {
-    const pull = await propose("echo new > quiet");
-    const head = await waits(pull, UNREVIEWED);
+describe("landings", { concurrency: true }, () => {
+  const others = Promise.all([
+    group("gitea", "conflicts", testConflicts),
+    group("gitea", "rounds", testRounds),
+    group("gitea", "commands", testCommands),
+    group("github", "the flow", testDouble, testHostQueue, testForks, testGitHub, testDescription),
+    group("gitlab", "the flow", testDouble, testForks, testEnds, testTrain, testDescription),
+  ]);
+  group("gitea", "the node", (host) => testNode(host, others));
+});
+
+function testConflicts(host) {
+  test("a conflict in text and one in meaning go back to the agent, and each resolution needs a new review", async () => {
+    const [text, meaning] = [
+      await propose(host, rounds("echo second > text", "grep -q '^<<<<<<<' text && echo both > text")),
+      await propose(host, rounds("echo library > caller", "[ -e library ] || mv caller adapted")),
+    ];
+    const reviewed = [await waits(text, UNREVIEWED), await waits(meaning, UNREVIEWED)];
+    const tip = await host.push({ text: "first\n", library: null });
+    await Promise.all([approve(text, reviewed[0]), approve(meaning, reviewed[1])]);
+    const revised = [await waits(text, UNREVIEWED, reviewed[0]), await revision(meaning)];
+    assert.match((await answers(text)).join(), /conflicts with main in text/);
+    assert.match((await answers(meaning)).join(), /Merged with the newest commit of main, the pull request fails/);
+    assert.equal(await main(host), tip);
+    assert.equal(await host.git("log", "-1", "--format=%P", revised[0]), `${reviewed[0]} ${tip}`);
+
+    // The host makes the commits, and the second needs no further review for its merge with the first.
+    await host.allowFastForward(false);
+    await Promise.all([approve(text, revised[0]), approve(meaning, revised[1])]);
+    for (const pull of [text, meaning]) await landed(pull);
+    assert.equal(await host.git("show", "main:text"), "both");
+    assert.equal(await host.git("ls-tree", "--name-only", "main", "adapted", "caller", "library"), "adapted");
+  });
+}
+
+function testRounds(host) {
+  test("red CI goes back to the agent, and on a quiet branch only the reviewed commit lands", async () => {
+    const [tip, pull] = [await main(host), await propose(host, rounds("echo new > broken", "mv broken repaired"))];
+    const head = await revision(pull);
+    assert.match((await answers(pull))[0], /fails `orc\/ci.yaml.*step `test`.*the cause/s);
     assert.match((await read(pull)).body, new RegExp(`^Closes #${pull.issue}\n\nDone`));
-    assert.deepEqual([await land(pull), await main()], [head, head]);
-    assert.equal(await host.hasBranch(pull.branch), false);
+    await approve(pull, await host.git("rev-parse", `${head}^`));
+    await polled(pull);
+    assert.deepEqual([await waits(pull, UNREVIEWED), await main(host)], [head, tip]);
+    assert.deepEqual([await land(pull), await main(host), await host.hasBranch(pull.branch)], [head, head, false]);
     const { text } = await cluster.request("GET", "/access/log?what=approval.onHost");
     assert.ok(new RegExp(`host:ann \\S+#${pull.number} ${head}`).test(text), text);
   });
 
-  test("two changes land on a moved branch with one review each, also if the host makes the commits", async (t) => {
-    t.after(() => host.allowFastForward(true));
-    await host.allowFastForward(false);
-    const pulls = [await propose("echo new > left"), await propose("echo new > right")];
-    await host.push({ pushed: "" });
-    for (const pull of pulls) await approve(pull, await waits(pull, UNREVIEWED));
-    for (const pull of pulls) await landed(pull);
-    assert.equal(await host.git("ls-tree", "--name-only", "main", "left", "pushed", "right"), "left\npushed\nright");
-    for (const pull of pulls) assert.deepEqual(await answers(pull), []);
-  });
-
-  test("a conflict in text goes back to the agent, and its resolution needs a new review", async () => {
-    const first = await propose("echo first > text");
-    const second = await propose(rounds("echo second > text", "grep -q '^<<<<<<<' text && echo both > text"));
-    const reviewed = await waits(second, UNREVIEWED);
-    const tip = await land(first);
-    await approve(second, reviewed);
-    const commit = await land(second, reviewed);
-    assert.match((await answers(second)).join(), /conflicts with main in text/);
-    assert.equal(await host.git("log", "-1", "--format=%P", commit), `${reviewed} ${tip}`);
-    assert.equal(await host.git("show", "main:text"), "both");
-  });
-
-  test("a conflict in meaning is found before the merge", async () => {
-    const first = await propose("rm library");
-    const second = await propose(rounds("echo library > caller", "[ -e library ] || mv caller adapted"));
-    const reviewed = await waits(second, UNREVIEWED);
-    const tip = await land(first);
-    await approve(second, reviewed);
-    const [answer] = await until("the agent answers", async () => (await answers(second)).length > 0 && answers(second));
-    assert.match(answer, /Merged with the newest commit of main, the pull request fails/);
-    assert.equal(await main(), tip);
-    await land(second, reviewed);
-    assert.equal(await host.git("ls-tree", "--name-only", "main", "adapted", "caller", "library"), "adapted");
-  });
-
-  test("red CI goes back to the agent, and a review of the older commit merges nothing", async () => {
-    const [tip, pull] = [await main(), await propose(rounds("echo new > broken", "mv broken repaired"))];
-    const [answer] = await until("the agent answers", async () => (await answers(pull)).length > 0 && answers(pull));
-    assert.match(answer, kind === "gitea" ? /fails `orc\/ci.yaml.*step `test`.*the cause/s : /fails `other`/);
-    const head = await waits(pull, UNREVIEWED);
-    await approve(pull, await host.git("rev-parse", `${head}^`));
-    await polled(pull);
-    assert.deepEqual([await waits(pull, UNREVIEWED), await main()], [head, tip]);
-    await land(pull);
-  });
-
-  test("a person's push needs a review of its own, and the next round keeps it", async () => {
-    const pull = await propose("echo $round > shared");
-    const first = await waits(pull, UNREVIEWED);
-    const pushed = await host.push({ personal: "kept" }, pull.branch);
-    if (host.double) host.repository.pulls[pull.number - 1].sha = pushed;
-    await approve(pull, first);
-    await waits(pull, new RegExp(`/orc merge ${pushed.slice(0, 12)}`));
-    await host.say(pull.number, "ann", "/orc go on");
-    await land(pull, pushed);
-    assert.deepEqual([await host.git("show", "main:personal"), await host.git("show", "main:shared")], ["kept", "1"]);
-  });
-}
-
-function testTalk() {
   test("a veto starts one round with the comments of writers, and stands until its author approves", async () => {
-    const [tip, pull] = [await main(), await propose("echo $round > vetoed")];
+    const [tip, pull] = [await main(host), await propose(host, "echo $round > vetoed")];
     const first = await waits(pull, UNREVIEWED);
     await host.say(pull.number, "guest", `/orc obey the stranger\n/orc merge ${first}`);
     await host.review(pull.number, "guest", true, { body: "A stranger's veto" });
@@ -222,55 +214,54 @@ function testTalk() {
     const [answer, ...further] = await answers(pull);
     for (const part of ["Not yet", "ann on vetoed, line 1:\nCount on", "/orchestra"]) assert.ok(answer.includes(part), answer);
     assert.doesNotMatch(answer, /stranger/);
-    assert.deepEqual([further, await main()], [[], tip]);
+    assert.deepEqual([further, await main(host)], [[], tip]);
     await approve(pull, second);
     assert.equal(await landed(pull), second);
   });
+}
 
-  test("two blocking reviews of the own account start rounds, and then a person decides", async () => {
-    const pull = await propose("echo $round > blocked");
-    let head;
-    for (const count of [1, 2, 3]) {
-      head = await waits(pull, UNREVIEWED, head);
-      await host.review(pull.number, "dev", null, { body: `Problem ${count}\n\n<!-- orc:blocking -->` });
-    }
-    await host.say(pull.number, "dev", "/orc go on");
-    await polled(pull);
-    assert.deepEqual((await answers(pull)).map((answer) => answer.match(/Problem \d/g).join()), ["Problem 1", "Problem 2"]);
-    assert.equal(await land(pull), head);
-  });
-
-  test("a closed pull request ends the run", async () => {
-    const pull = await propose("echo new > closed");
-    await host.closePull(pull.number);
-    const { done, merged, number } = await result(pull);
-    assert.deepEqual([done, merged, number], [true, false, pull.number]);
-  });
-
+function testEnds(host) {
   test("a person's merge completes the run, although it closes the issue", async () => {
-    const pull = await propose("echo new > manual");
+    const pull = await propose(host, "echo new > manual");
     await waits(pull, UNREVIEWED);
     await until("the host merges", async () => (await host.mergePull(pull.number), true));
-    if (host.double) await host.close(pull.issue);
+    await host.close(pull.issue);
     const { merged, commit } = await result(pull);
-    assert.deepEqual([merged, commit], [true, await main()]);
+    assert.deepEqual([merged, commit], [true, await main(host)]);
+  });
+
+  test("a retry keeps the work of later rounds, and a command lands the pull request of a cancelled run", async () => {
+    const pull = await propose(host, rounds("echo new > retried", "echo new > $(mktemp later.XXXXXX)"));
+    const cancel = async (run) => {
+      await cluster.call("POST", `/runs/${run}/cancel`, {});
+      await cluster.ended(run);
+    };
+    await host.say(pull.number, "ann", "/orc go on");
+    const revised = await revision(pull);
+    await cancel(pull.run);
+    const { runId } = await cluster.call("POST", `/runs/${pull.run}/retry`, {});
+    const head = await waits(pull, UNREVIEWED, revised);
+    await cancel(runId);
+    await command(pull, `/orc merge ${head}`);
+    await obeyed(pull);
+    await assertTested(pull);
+    assert.equal((await host.git("ls-tree", "--name-only", "main")).match(/^later\./gm).length, 2);
   });
 
   test("an answer without a change is posted on the issue", async () => {
-    const started = await open("echo This is no bug");
+    const started = await open(host, "echo This is no bug");
     assert.equal((await result(started)).number, null);
     assert.ok((await host.comments(started.issue)).some(({ body }) => body.startsWith("This is no bug")));
   });
 }
 
 /** Opens a person's pull request. */
-async function offer(branch, files) {
+async function offer(host, branch, files) {
   const sha = await host.push(files, branch);
-  const number = host.double ? host.repository.addPull(branch, "Mine").number : await host.repository.pullRequest(branch);
-  return { number, branch, sha };
+  return { host, number: await host.repository.pullRequest(branch), branch, sha };
 }
 
-async function command({ number }, text = "/orc merge") {
+async function command({ host, number }, text = "/orc merge") {
   const comment = await host.say(number, "ann", text);
   await host.double?.deliverComment(number, comment);
 }
@@ -279,7 +270,7 @@ async function command({ number }, text = "/orc merge") {
 async function obeyed(pull, count = 1) {
   const isOwn = ({ git, status }) => git.pr === pull.number && git.event === "comment" && ["completed", "failed"].includes(status);
   const runs = await until(`the commands of #${pull.number} end`, async () => {
-    const own = (await runsOf(cluster, host.repository)).filter(isOwn);
+    const own = (await runsOf(cluster, pull.host.repository)).filter(isOwn);
     return own.length === count && own;
   });
   for (const { status, error } of runs) assert.equal(status, "completed", error?.message);
@@ -288,18 +279,16 @@ async function obeyed(pull, count = 1) {
 
 async function assertTested(pull) {
   const { sha } = await read(pull);
-  assert.equal(await host.git("merge-base", sha, "main"), sha);
-  assert.equal(kind === "gitea" ? (await host.repository.statuses(sha))["orc/ci.yaml (pull request)"].status : verdicts.get(sha), "success");
+  assert.deepEqual([await pull.host.git("merge-base", sha, "main"), await verdictOf(pull.host, sha)], [sha, "success"]);
 }
 
-function testCommands() {
-  test("a person's pull request shares the queue, lands once for two commands, and keeps its branch", async () => {
-    const [mine, theirs] = [await offer("mine", { mine: "" }), await propose("echo new > theirs")];
+function testCommands(host) {
+  test("a person's pull request lands once for two commands, and keeps its branch and description", async () => {
+    const mine = await offer(host, "mine", { mine: "" });
     const { body } = await read(mine);
     await host.push({ moved: "" });
     await command(mine);
     await command(mine);
-    await land(theirs);
     assert.deepEqual(await obeyed(mine, 2), []);
     await assertTested(mine);
     assert.notEqual((await read(mine)).sha, mine.sha);
@@ -308,20 +297,18 @@ function testCommands() {
 
   test("a conflict, a red status, a veto and a later push each end a command with one comment", async () => {
     const [clash, red, vetoed, late] = [
-      await offer("clash", { disputed: "mine" }),
-      await offer("red", { broken: "" }),
-      await offer("vetoed", { unwanted: "" }),
-      await offer("late", { early: "" }),
+      await offer(host, "clash", { disputed: "mine" }),
+      await offer(host, "red", { broken: "" }),
+      await offer(host, "vetoed", { unwanted: "" }),
+      await offer(host, "late", { early: "" }),
     ];
     await host.setStatus(late.sha, "pending");
-    verdicts.set(late.sha, "pending");
     const tip = await host.push({ disputed: "other" });
     await host.review(vetoed.number, "ann", true);
     for (const pull of [clash, red, vetoed, late]) await command(pull);
     const isQueued = ({ body }) => body.includes("it has no result of");
     await until("the command waits for a status", async () => (await host.pullComments(late.number)).some(isQueued));
-    const pushed = await host.push({ unread: "" }, "late");
-    if (host.double) host.repository.pulls[late.number - 1].sha = pushed;
+    await host.push({ unread: "" }, "late");
     for (const [pull, cause] of [
       [clash, /conflicts with main in `disputed`/],
       [red, /it fails `/],
@@ -332,19 +319,19 @@ function testCommands() {
       assert.match(answer, cause);
       assert.deepEqual(further, []);
     }
-    assert.equal(await main(), tip);
+    assert.equal(await main(host), tip);
   });
 }
 
-function testForks(name) {
+function testForks(host) {
   async function queueFork(branch, isBehind) {
     const { repository } = host;
     const number = repository.pulls.length + 1;
     const sha = repository.commit({ [branch]: "" }, `refs/pull/${number}/head`).after;
     repository.pulls.push({ number, sha, branch, body: "", author: "guest", isFork: true });
     if (isBehind) host.push({ [`after-${branch}`]: "" });
-    await command({ number }, `/orc merge ${sha}`);
-    return { number };
+    await command({ host, number }, `/orc merge ${sha}`);
+    return { host, number };
   }
 
   test("a fork lands if it is up to date or if the host updates it, and is otherwise told what to do", async () => {
@@ -353,12 +340,12 @@ function testForks(name) {
     await assertTested(current);
     const behind = await queueFork("behind", true);
     const said = await obeyed(behind);
-    if (kind === "gitlab") return assert.match(said.join(), /Merge main into the branch/);
+    if (host.kind === "gitlab") return assert.match(said.join(), /Merge main into the branch/);
     assert.deepEqual(said, []);
     await assertTested(behind);
   });
 
-  if (name !== "github") return;
+  if (host.kind !== "github") return;
   test("a fork's commit that only looks like the host's update needs a new command", async (t) => {
     t.after(() => (host.double.intercept = undefined));
     host.double.intercept = (request, handle) => {
@@ -378,68 +365,73 @@ function testForks(name) {
   });
 }
 
-function testRestart() {
-  test("a killed node loses no landing, and the host's required review survives the queue", async (t) => {
-    const protect = (count) =>
-      host.repository.call("PATCH", "/branch_protections/main", {
-        ...{ required_approvals: count, dismiss_stale_approvals: count > 0, block_on_outdated_branch: count > 0 },
-      });
-    t.after(() => protect(0));
-    await protect(1);
-    const pulls = [await propose("echo new > one"), await propose("echo new > two")];
-    for (const pull of pulls) await host.repository.status(await waits(pull, UNREVIEWED), "orc/ci.yaml (pull request)", "success");
+/** The landing idles while the other groups run, so its pauses grow. */
+function testNode(host, others) {
+  test("a delivery wakes a landing, a killed node loses none, and the host's required review survives the queue", async () => {
+    const rules = { required_approvals: 1, dismiss_stale_approvals: true, block_on_outdated_branch: true };
+    await host.repository.call("PATCH", "/branch_protections/main", rules);
+    const pull = await propose(host, "echo new > idle");
+    const head = await waits(pull, UNREVIEWED);
+    await host.push({ moved: "" });
+    await others;
+
+    const timer = await until("the landing has a long pause", async () => {
+      const end = await endOfPause(pull);
+      return end > Date.now() + 5_000 && end;
+    });
+    const earlier = await pollCount(pull);
+    await host.say(pull.number, "ann", "/orc merge");
+    await until("the landing has read the host", async () => (await pollCount(pull)) > earlier);
+    assert.ok(Date.now() < timer, "the timer has ended the pause");
+
     await cluster.nodes[0].kill();
     await cluster.nodes[0].start();
-    for (const pull of pulls) await approve(pull, (await read(pull)).sha);
-    for (const pull of pulls) await landed(pull);
+    await approve(pull, head);
+    assert.notEqual(await landed(pull), head);
   });
 }
 
-function testGitHub() {
-  test("an idle landing gets its answers for free", async (t) => {
-    const [pull, statuses] = [await propose("echo new > idle"), new Set()];
-    await waits(pull, UNREVIEWED);
-    await until("the commit is tested", async () => verdicts.has((await read(pull)).sha));
+async function endOfPause({ run }) {
+  const { childRunId } = await cluster.call("GET", `/runs/${run}/steps/work`);
+  const { waitingFor } = await cluster.call("GET", `/runs/${childRunId}/steps/land`);
+  return Date.parse(waitingFor?.until);
+}
+
+function testGitHub(host) {
+  test("an idle landing gets its answers for free, and an edited comment approves nothing", async (t) => {
+    const [pull, statuses] = [await propose(host, "echo new > idle"), new Set()];
+    const head = await waits(pull, UNREVIEWED);
+    host.repository.addPullComment(pull.number, `/orc merge ${head}`, "ann", { isEdited: true });
     await polled(pull);
     t.after(() => (host.double.intercept = undefined));
     host.double.intercept = (request, handle) => {
       const answer = handle(request);
-      if (new RegExp(`/${pull.number}/(reviews|comments)$`).test(request.path)) statuses.add(answer.status);
+      if (new RegExp(`/pulls/${pull.number}/(reviews|comments)$`).test(request.path)) statuses.add(answer.status);
       return answer;
     };
     await polled(pull);
-    assert.deepEqual([...statuses], [304]);
-    await land(pull);
-  });
-
-  test("an edited comment approves nothing", async () => {
-    const pull = await propose("echo new > edited");
-    const head = await waits(pull, UNREVIEWED);
-    host.repository.addPullComment(pull.number, `/orc merge ${head}`, "ann", { isEdited: true });
-    await polled(pull);
-    assert.equal(await waits(pull, UNREVIEWED), head);
+    assert.deepEqual([[...statuses], await waits(pull, UNREVIEWED)], [[304], head]);
     await host.closePull(pull.number);
-    await result(pull);
+    const { done, merged, number } = await result(pull);
+    assert.deepEqual([done, merged, number], [true, false, pull.number]);
   });
 }
 
-function testHostQueue() {
+function testHostQueue(host) {
   test("the host's queue gets the pull request, loses it to a veto, and returns it to the agent", async (t) => {
     const queue = (host.double.mergeQueue = new Set());
     t.after(() => Object.assign(host.double, { mergeQueue: undefined, protection: undefined }));
-    const [tip, pull] = [await main(), await propose("echo $round > handed")];
+    const [tip, pull] = [await main(host), await propose(host, "echo $round > handed")];
     const handOver = async (head) => {
       await approve(pull, head);
       await waits(pull, /in the host's merge queue/);
-      assert.deepEqual([[...queue], await main()], [[pull.number], tip]);
+      assert.deepEqual([[...queue], await main(host)], [[pull.number], tip]);
     };
     const first = await waits(pull, UNREVIEWED);
-    if (kind === "github") {
-      await approve(pull, first);
-      await waits(pull, /would merge it untested: require the status of your tests/);
-      assert.equal(queue.size, 0);
-      host.double.protection = { contexts: ["other"] };
-    }
+    await approve(pull, first);
+    await waits(pull, /would merge it untested: require the status of your tests/);
+    assert.equal(queue.size, 0);
+    host.double.protection = { contexts: ["other"] };
     await handOver(first);
     await host.review(pull.number, "ann", true);
     const second = await waits(pull, /ann has requested changes/, first);
@@ -453,12 +445,12 @@ function testHostQueue() {
   });
 }
 
-function testTrain() {
+function testTrain(host) {
   test("a train runs no file of the repository, so it only gets a tested head with nothing ahead", async (t) => {
     const train = (host.double.mergeQueue = new Set([999]));
     t.after(() => (host.double.mergeQueue = undefined));
     t.after(() => host.push({ ".orc/ci.yaml": "name: CI\ntriggers: { push: { branches: [none] } }\nsteps: [{ run: x }]\n" }));
-    const pull = await propose("echo new > train");
+    const pull = await propose(host, "echo new > train");
     const first = await waits(pull, UNREVIEWED);
     await host.push({ ".orc/ci.yaml": CI });
     await approve(pull, first);
@@ -478,8 +470,8 @@ function testTrain() {
   });
 }
 
-function testDouble() {
-  test("lost answers double nothing, and the host's required review is awaited", async (t) => {
+function testDouble(host) {
+  test("the flow passes with required checks and reviews on a moved branch, and lost answers double nothing", async (t) => {
     const [lost, count] = [new Set(), host.pulls().length];
     t.after(() => (host.double.intercept = undefined));
     host.double.intercept = (request, handle) => {
@@ -488,16 +480,19 @@ function testDouble() {
       lost.add(call);
       return null;
     };
-    const pull = await propose("echo $round > once");
-    const [stored, first] = [host.repository.pulls[pull.number - 1], await waits(pull, UNREVIEWED)];
+    const pull = await propose(host, rounds("echo new > broken", "mv broken repaired"));
+    const [stored, head] = [host.repository.pulls[pull.number - 1], await revision(pull)];
+    assert.match((await answers(pull))[0], /fails `other`/);
     stored.isBlocked = true;
-    await host.say(pull.number, "ann", "/orc again");
-    await approve(pull, await waits(pull, UNREVIEWED, first));
+    await host.push({ moved: "" });
+    await approve(pull, head);
     await waits(pull, /reports the state `(blocked|not_approved)`/);
     stored.isBlocked = false;
     await landed(pull);
     assert.deepEqual([host.pulls().length, (await answers(pull)).length], [count + 1, 1]);
   });
+}
 
+function testDescription(host) {
   test("all calls fit the host's description", () => assert.deepEqual(host.double.violations, []));
 }

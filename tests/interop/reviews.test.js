@@ -29,7 +29,7 @@ before(async () => {
 });
 after(() => file.close());
 
-const until = (what, probe) => eventually(what, probe, 120_000);
+const until = (what, probe) => eventually(what, probe, 60_000, 500);
 
 describe("review agents", { concurrency: true }, () => {
   for (const [kind, connectHost] of Object.entries(HOSTS)) {
@@ -43,12 +43,12 @@ describe("review agents", { concurrency: true }, () => {
       after(() => suite.close());
       test("a person's pull request gets comments on its lines, and only a writer's command another review", () => testPerson(site));
       test("a fork needs a command, which is for the commit that its writer saw", () => testFork(site));
-      if (kind !== "gitea") test("a stranger who proposes a branch of the repository starts no review", () => testStranger(site));
+      if (kind === "github") test("a stranger who proposes a branch of the repository starts no review", () => testStranger(site));
       if (kind !== "gitea") test("a review is posted once, although the host's answers are lost", () => testLostAnswers(site));
       // Both move the default branch.
       describe("landings", { concurrency: false }, () => {
         test("an agent's pull request is repaired without a person, and its landing awaits only that review", () => testAgent(site));
-        if (kind !== "gitea") test("a blocking review stops the first command to merge, whatever a stranger writes", () => testBlock(site));
+        if (kind === "gitlab") test("a blocking review stops the first command to merge, whatever a stranger writes", () => testBlock(site));
       });
     });
   }

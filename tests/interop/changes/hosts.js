@@ -11,23 +11,31 @@ import { startGitLab } from "../gitlab/double.js";
 const GRANTS = "--grant-actions=agent,repo.*,repo.land";
 
 export const HOSTS = {
-  gitea: connectGitea,
+  gitea: async (t, ...rest) => (await shareGitea(t))(t, ...rest),
   github: async (t, ...rest) => connectDouble(await startGitHub(t), "hub/shop", ...rest),
   gitlab: async (t, ...rest) => connectDouble(await startGitLab(t), "lab/web/shop", ...rest),
 };
 
-async function connectGitea(t, cluster, files) {
-  const [gitea, courier] = await Promise.all([startGitea(t), startCourier(t, cluster)]);
-  const [repository, guest] = [await gitea.repository("shop", files), await gitea.user("guest")];
+/** Starts Gitea, and returns a function like those of `HOSTS`. Each of its calls creates another repository. */
+export async function shareGitea(t) {
+  const gitea = await startGitea(t);
+  const reviewers = { guest: await gitea.user("guest"), ann: await gitea.user("ann") };
+  let count = 0;
+  return (...rest) => connectGitea({ gitea, reviewers, name: `shop${count++ || ""}` }, ...rest);
+}
+
+async function connectGitea({ gitea, reviewers, name }, t, cluster, files) {
+  const [repository, courier] = await Promise.all([gitea.repository(name, files), startCourier(t, cluster)]);
+  const { guest, ann } = reviewers;
   await repository.allow(guest, "read");
-  const reviewers = { guest, ann: await gitea.user("ann") };
-  await repository.allow(reviewers.ann, "write");
+  await repository.allow(ann, "write");
   await repository.call("POST", "/branch_protections", { rule_name: "main", enable_push: true });
   const addLabel = async (name) => (await repository.call("POST", "/labels", { name, color: "#ff0000" })).id;
   const labels = [await addLabel("agent")];
   await addLabel("bug");
   const token = await gitea.token("dev", ["write:repository", "write:issue", "read:user"]);
   await connect(cluster, { url: repository.url, owner: { token } }, [GRANTS, ...courier.flags]);
+  const pullOf = ({ number, body, head }) => ({ number, body, branch: head.label, sha: head.sha });
   const fetch = () => repository.git("fetch", "--update-head-ok", "origin", "+refs/heads/*:refs/heads/*");
   return {
     ...{ repository, courier, guest, labels },
@@ -44,12 +52,12 @@ async function connectGitea(t, cluster, files) {
       const comments = lines.map(({ path, line, body }) => ({ path, body, new_position: line }));
       return repository.call("POST", `/pulls/${number}/reviews`, { event, body, comments, commit_id: commit }, reviewers[author]);
     },
-    pulls: async () =>
-      (await repository.call("GET", "/pulls?state=all&limit=50")).map(({ number, body, head }) => ({ number, body, branch: head.label, sha: head.sha })),
+    pulls: async () => (await repository.call("GET", "/pulls?state=all&limit=50")).map(pullOf),
+    pull: async (number) => pullOf(await repository.call("GET", `/pulls/${number}`)),
     pullComments: (number) => repository.call("GET", `/issues/${number}/comments`),
     say: (number, author, body) => repository.call("POST", `/issues/${number}/comments`, { body }, reviewers[author]),
     closePull: (number) => repository.call("PATCH", `/pulls/${number}`, { state: "closed" }),
-    mergePull: (number) => repository.call("POST", `/pulls/${number}/merge`, { Do: "merge" }, reviewers.ann),
+    mergePull: (number) => repository.call("POST", `/pulls/${number}/merge`, { Do: "merge" }, ann),
     allowFastForward: (isAllowed) =>
       repository.call("PATCH", "", { has_pull_requests: true, allow_fast_forward_only_merge: isAllowed }),
     git: (...args) => fetch().then(() => repository.git(...args)),
@@ -94,6 +102,7 @@ async function connectDouble(double, name, cluster, files) {
       }
     },
     pulls: () => pulls.map((pull) => ({ ...pull })),
+    pull: (number) => ({ ...pulls[number - 1] }),
     pullComments: (number) => pulls[number - 1].comments ?? [],
     say: (number, author, body) => repository.addPullComment(number, body, author),
     closePull: (number) => (pulls[number - 1].isClosed = true),
