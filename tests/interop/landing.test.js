@@ -173,7 +173,7 @@ function testConflicts(host) {
     assert.match((await answers(text)).join(), /conflicts with main in text/);
     assert.match((await answers(meaning)).join(), /Merged with the newest commit of main, the pull request fails/);
     assert.equal(await main(host), tip);
-    assert.equal(await host.git("log", "-1", "--format=%P", revised[0]), `${reviewed[0]} ${tip}`);
+    assert.equal(await host.git("log", "-1", "--format=%P", revised[0]), `${tip} ${reviewed[0]}`);
 
     // The host makes the commits, and the second needs no further review for its merge with the first.
     await host.allowFastForward(false);

@@ -55,27 +55,27 @@ pub(crate) async fn merge(ctx: &TaskCtx, order: &CommitOrder) -> Result<Built, T
 }
 
 async fn merge_in(source: Source<'_>, folder: &Path, order: &CommitOrder) -> io::Result<Built> {
-    let [head, tip] = order.parents.as_slice() else {
+    let [first, second] = order.parents.as_slice() else {
         return Err(io::Error::other("a merge needs two parents"));
     };
-    let sha = order.existing.as_ref().unwrap_or(head).clone();
-    let commit = Commit { sha, target: Some(tip.clone()), url: ".".to_owned(), ..Commit::default() };
+    let sha = order.existing.as_ref().unwrap_or(first).clone();
+    let commit = Commit { sha, target: Some(second.clone()), url: ".".to_owned(), ..Commit::default() };
     let mut fetch = Fetch { source, commit: &commit, depth: DEPTHS[0], folder };
     fetch.without_files().await?;
     if let Some(sha) = &order.existing
-        && resolve(folder, &format!("{sha}^@")).await? != format!("{head}\n{tip}")
+        && resolve(folder, &format!("{sha}^@")).await? != format!("{first}\n{second}")
     {
         return Ok(Built::Conflicts(Vec::new()));
     }
     for depth in DEPTHS {
-        if fetch.depth < depth && !has_merge_base(folder, head, tip).await? {
+        if fetch.depth < depth && !has_merge_base(folder, first, second).await? {
             fetch.depth = depth;
             fetch.download().await?;
         }
     }
     let mut command =
         git::command(folder, &["merge-tree", "--write-tree", "--name-only", "--no-messages", "-z"]);
-    let output = command.arg(head).arg(tip).output().await?;
+    let output = command.arg(first).arg(second).output().await?;
     let mut entries: Vec<String> = git::entries(&output.stdout)
         .take(1 + CONFLICTS_MAX)
         .map(|entry| String::from_utf8_lossy(entry).into_owned())

@@ -60,8 +60,6 @@ shareCluster({ size: 3 });
 test("ten issues land as tested trees, and no person opens orc", async (t) => {
   const model = await startModel(t, SCRIPTS);
   const project = await startProject(t, { files: { "src/currencies.sh": 'CURRENCIES="usd"\n' }, protection: PROTECTION });
-  // Only with merge commits do the first parents list the states of the branch.
-  await project.repo.call("PATCH", "", { has_pull_requests: true, allow_fast_forward_only_merge: false });
   const [doomed] = ["first", "second"].map((name) => startAgentWorker(t, model, name));
   const start = await project.head();
 

@@ -110,12 +110,13 @@ impl Landing<'_> {
         if pull.awaits_update(now) {
             return Err(self.wait(pull, UPDATING).await);
         }
-        let parents = vec![pull.head.clone(), self.tip.clone()];
+        // With the tip first, a fast-forward keeps the first parents of the target.
+        let parents = vec![self.tip.clone(), pull.head.clone()];
         if self.report.parents != parents {
             if self.is_behind_others(pull.number, now).await? {
                 return Err(self.wait(pull, "an older pull request is ahead of it in the merge queue").await);
             }
-            let message = format!("Merge {} into {}", self.target, self.branch);
+            let message = format!("Merge {} into {}", self.branch, self.target);
             return self
                 .order(CommitOrder {
                     parents,

@@ -100,7 +100,7 @@ impl Landing<'_> {
         self.action.check_publishable().await?;
         let mut parents = vec![pull.head.clone()];
         if !self.contains(&pull.head, &base).await? {
-            parents.push(base.clone());
+            parents.insert(0, base.clone());
         }
         let Some(commit) = self.take_built(&parents) else {
             let (seconds, message) =

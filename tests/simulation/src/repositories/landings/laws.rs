@@ -141,9 +141,9 @@ impl Laws<'_> {
 }
 
 impl Repository {
-    /// The first parent of a commit that only merges a commit of `main` into it.
+    /// The second parent of a commit that only merges it into a commit of `main`.
     pub(super) fn before_merge(&self, id: Id) -> Option<Id> {
-        let [head, tip] = self.commits.0[id].parents[..] else { return None };
+        let [tip, head] = self.commits.0[id].parents[..] else { return None };
         let mut changes = self.commits.merge(head, tip)?;
         changes.retain(|path, text| self.commits.0[head].files.get(path) != text.as_ref());
         let is_of_main = self.commits.contains(self.now().refs[MAIN], tip);
