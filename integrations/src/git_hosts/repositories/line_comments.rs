@@ -38,7 +38,7 @@ impl Repository<'_> {
         let mut listed = Vec::new();
         if self.service == Service::GitHub {
             let url = self.url(&["pulls", number, "comments"], &[]);
-            listed.extend(self.list(url, Value::clone).await?);
+            listed.extend(self.whole_list(url).await?);
         } else {
             for id in newest_with_lines(&reviews) {
                 let answer = self.get(&["pulls", number, "reviews", id.as_str(), "comments"], &[]).await?;

@@ -103,12 +103,14 @@ impl Repository<'_> {
     }
 
     /// A cut list could lack the item that prevents a merge.
-    async fn whole_list(&self, url: Url) -> Result<Vec<Value>, Failure> {
+    pub(super) async fn whole_list(&self, url: Url) -> Result<Vec<Value>, Failure> {
         let mut all = Vec::new();
         if self.visit(url, LIST_MAX, |item| all.push(item.clone())).await? {
             Ok(all)
         } else {
-            Err(Failure::Refused(format!("there are more than {LIST_MAX} statuses or reviews")))
+            Err(Failure::Refused(format!(
+                "there are more than {LIST_MAX} statuses, reviews or line comments"
+            )))
         }
     }
 }

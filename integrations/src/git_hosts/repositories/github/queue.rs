@@ -23,10 +23,9 @@ pub(in crate::git_hosts::repositories) async fn ask(
 ) -> Result<QueueState, Failure> {
     let (owner, name) = repository.remote.path.split_once('/').unwrap_or_default();
     let answer = graphql(repository, READ, json!({"owner": owner, "name": name, "number": number})).await?;
-    if answer["errors"][0]["type"] == "RATE_LIMITED" {
-        return Err(Failure::Outage("the rate limit of GraphQL is reached".to_owned()));
+    if let Some(cause) = failure_in(&answer) {
+        return Err(Failure::Outage(format!("the merge queue cannot be read: {cause}")));
     }
-    // An older Enterprise Server has neither queues nor these fields.
     let pull = at(&answer, "data.repository.pullRequest");
     if pull["isMergeQueueEnabled"] != true {
         return Ok(QueueState::Absent);
@@ -45,6 +44,13 @@ pub(in crate::git_hosts::repositories) async fn ask(
         Some(message) => QueueState::Refused(format!("GitHub answered `{}`", first_line(message))),
         None => result,
     })
+}
+
+/// GraphQL fails with the status 200. An older Enterprise Server has neither queues nor their fields.
+fn failure_in(answer: &Value) -> Option<String> {
+    let error =
+        items(&answer["errors"]).iter().find(|error| error["extensions"]["code"] != "undefinedField")?;
+    Some(first_line(error["message"].as_str().unwrap_or_default()))
 }
 
 /// A branch can require statuses in its protection and in rulesets.
@@ -79,6 +85,18 @@ fn required_names(branch: &Value, rules: &[Value]) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_an_unknown_field_means_that_the_host_has_no_queue() {
+        for (error, expected) in [
+            (json!({"extensions": {"code": "undefinedField"}, "message": "No field"}), None),
+            (json!({"type": "RATE_LIMITED", "message": "Too many"}), Some("Too many")),
+            (json!({"message": "Something went wrong"}), Some("Something went wrong")),
+        ] {
+            assert_eq!(failure_in(&json!({"errors": [error]})).as_deref(), expected);
+        }
+        assert_eq!(failure_in(&json!({"data": {}})), None);
+    }
 
     #[test]
     fn statuses_are_required_by_an_enforced_protection_and_by_rulesets() {
