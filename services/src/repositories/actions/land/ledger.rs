@@ -33,6 +33,8 @@ pub(super) struct Ledger {
     /// The top-level run of an agent's landing.
     pub(super) run: Option<RunId>,
     pub(super) round: String,
+    /// The number of that round, from 0.
+    pub(super) index: u32,
     /// The agent's commit of that round.
     pub(super) commit: String,
     /// The head that this commit follows.
@@ -130,6 +132,11 @@ impl Ledger {
         self.round == round && self.previous.as_deref() != Some(head)
     }
 
+    /// A retry starts from the first round, and a restored snapshot from any earlier one.
+    pub(super) fn is_ahead_of(&self, round: &str, index: u32) -> bool {
+        self.round != round && index <= self.index
+    }
+
     /// Whether the agent's workspace has all edits of this head, apart from those of the target.
     pub(super) fn is_own(&self, head: &str) -> bool {
         self.previous.as_deref() == Some(head)
@@ -224,6 +231,13 @@ mod tests {
         assert_eq!(Ledger::read(&body, &rotated, "own"), ledger);
         let renewed = ledger.write(&body, "", &rotated, "own").ok().flatten().unwrap();
         assert_eq!(Ledger::read(&renewed, &signer(&[2], 1), "own"), ledger);
+    }
+
+    #[test]
+    fn a_run_that_has_gone_back_is_behind_its_ledger() {
+        let ledger = Ledger { index: 2, ..Ledger::default().with_round("own", "c2", "b", None) };
+        assert_eq!([0, 1, 2, 3].map(|index| ledger.is_ahead_of("other", index)), [true, true, true, false]);
+        assert!(!ledger.is_ahead_of("own", 2));
     }
 
     #[test]

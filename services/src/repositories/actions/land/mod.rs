@@ -166,7 +166,11 @@ impl Action<'_> {
 
     /// With an output, the worker knows that the call has left nothing in doubt.
     fn paused(&self, message: &str) -> Failed {
-        Failed { output: json!({"done": false}), ..self.waiting(message.to_owned()) }
+        let mut failed = Failed { output: json!({"done": false}), ..self.waiting(message.to_owned()) };
+        if failed.error.retryable.is_none() {
+            failed.error.message += ". A landing needs newer rules to wait: run `orc cluster upgrade`";
+        }
+        failed
     }
 }
 

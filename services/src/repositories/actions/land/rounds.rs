@@ -74,21 +74,21 @@ impl Landing<'_> {
 
     /// The new commit gets the change's tree as it is. It would undo any commit that the workspace has not taken in.
     pub(super) async fn add_round(&mut self, change: &Change, mut pull: Pull) -> Result<Value, Failed> {
-        let is_later =
-            self.action.roles.iter().any(|role| matches!(role, Role::Round { index, .. } if *index > 0));
-        if is_later && change.parents.is_empty() && pull.ledger.round != self.round {
+        let index_of = |role: &Role| if let Role::Round { index, .. } = role { *index } else { 0 };
+        let index: u32 = self.action.roles.iter().map(index_of).sum();
+        if index > 0 && change.parents.is_empty() && pull.ledger.round != self.round {
             return Err(Failed::invalid(
                 "the change has not taken in the last round's commits: pass that round's `onto` to `change.onto`",
             ));
         }
         let base = change.base.clone();
         self.check_base(&base).await?;
-        // The retry of a run starts from the first round, with neither the later commits nor the last feedback.
-        let is_retry = !is_later && pull.ledger.round != self.round;
-        if is_retry {
+        // Such a run has neither the later commits nor the last feedback.
+        let is_behind = pull.ledger.is_ahead_of(&self.round, index);
+        if is_behind {
             pull.ledger.given.clear();
         }
-        let is_own = pull.ledger.is_own(&pull.head) && !(is_retry && pull.ledger.previous.is_some());
+        let is_own = pull.ledger.is_own(&pull.head) && !(is_behind && pull.ledger.previous.is_some());
         if !is_own && !change.parents.contains(&pull.head) {
             return self.take_in(pull).await;
         }
@@ -110,6 +110,7 @@ impl Landing<'_> {
         self.answer_on(&pull).await?;
         pull.ledger =
             pull.ledger.clone().with_round(&self.round, &commit.sha, &base, Some(pull.head.clone()));
+        pull.ledger.index = index;
         Err(self.add_commit(pull, commit).await)
     }
 
