@@ -9,6 +9,7 @@ mod pull_request;
 mod readiness;
 mod readiness_view;
 mod review;
+mod texts;
 
 use std::{iter::successors, sync::Arc, time::Duration};
 
@@ -28,7 +29,7 @@ use serde_json::Value;
 use sha2::{Digest, Sha256};
 
 use super::{Repositories, RepositoryError};
-use crate::{Proposer, replica::Cluster};
+use crate::{Proposer, render::masks::RunMasks, replica::Cluster};
 pub(super) use land::{commands::is_left_to_agent, reviewers::is_merge_of_queue};
 pub use pull_request::BuiltCommit;
 
@@ -173,6 +174,16 @@ impl Action<'_> {
         let mut fields: serde_json::Map<String, Value> =
             orc_internal::json_text::parse_stored(self.task.payload.as_str()).unwrap_or_default();
         fields.retain(|name, value| !value.is_null() && name != "orc.setup");
+        if let Some(top) = self.runs.last() {
+            let title = fields.get("title").cloned();
+            texts::hide_masks(&RunMasks::new(&top.masks), &mut fields);
+            // The worker makes the commit's message of this title.
+            if &*self.task.action == PULL_REQUEST && fields.get("title") != title.as_ref() {
+                return Err(Failed::invalid(
+                    "the commit would publish the masked value in `title`: remove it",
+                ));
+            }
+        }
         serde_json::from_value(fields.into())
             .map_err(|error| Failed::invalid(format!("`with` is not valid: {error}")))
     }

@@ -7,7 +7,10 @@ use orc_internal::git_host::{HostError, HostKind, NewLineComment, NewReview, Thr
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::{Action, Failed, marker};
+use super::{
+    Action, Failed, marker,
+    texts::{defused, inert},
+};
 
 /// Marks a review that the agent of a landing must answer.
 pub(super) const BLOCKING: &str = "<!-- orc:blocking -->";
@@ -54,7 +57,7 @@ impl Action<'_> {
             } else {
                 ("Review", identity)
             };
-            let summary = format!("**{title} of {sha:.12}**\n\n{}", defused(&summary));
+            let summary = format!("**{title} of {sha:.12}**\n\n{}", inert(&summary));
             let comments: Vec<NewLineComment> = comments.iter().filter_map(line_comment).collect();
             let review = NewReview {
                 number,
@@ -99,13 +102,8 @@ impl Action<'_> {
 /// `None` without a text.
 fn line_comment(remark: &Remark) -> Option<NewLineComment> {
     let line = remark.line.as_u64().or_else(|| remark.line.as_str()?.trim().parse().ok());
-    let (path, body) = (defused(remark.path.trim_start_matches("./")), defused(&remark.body));
+    let (path, body) = (defused(remark.path.trim().trim_start_matches("./")), inert(&remark.body));
     (!body.is_empty()).then_some(NewLineComment { path, line, body })
-}
-
-/// The pull request can dictate the text, so it must hold no marker.
-fn defused(text: &str) -> String {
-    text.trim().replace("<!-- orc", "&lt;!-- orc")
 }
 
 #[cfg(test)]

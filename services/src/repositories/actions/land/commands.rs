@@ -12,9 +12,9 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::{
-    super::{Action, Failed, WorkerReport, marked, marker, readiness::names_in},
+    super::{Action, Failed, WorkerReport, marked, marker, readiness::names_in, texts::inert},
     Arguments, Landing, Pull, ended, is_of_agent,
-    ledger::{Ledger, Signer, defused},
+    ledger::{Ledger, Signer},
     reviewers::UNANSWERED,
     unreadable,
 };
@@ -102,7 +102,7 @@ impl Action<'_> {
     /// Answers the command, unless a later comment has the same answer. That one may be for a second command.
     async fn tell(&self, text: &str) -> Result<(), Failed> {
         let (number, command) = self.command()?;
-        let (thread, text) = (Thread::PullRequest(number), defused(&one_line(text, CAUSE_CHARS_MAX)));
+        let (thread, text) = (Thread::PullRequest(number), inert(&one_line(text, CAUSE_CHARS_MAX)));
         let is_told = match self.hosts.comments(&self.remote, thread, &text).await {
             Err(HostError::Invalid(_)) => false,
             found => found?.iter().any(|comment| comment.id > command.id),

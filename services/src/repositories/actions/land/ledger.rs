@@ -6,7 +6,10 @@ use aws_lc_rs::hmac;
 use orc_domain::RunId;
 use serde::{Deserialize, Serialize};
 
-use super::super::Failed;
+use super::super::{
+    Failed,
+    texts::{defused, inert},
+};
 use crate::replica::Cluster;
 
 const STATE_START: &str = "<!-- orc:state -->";
@@ -119,7 +122,7 @@ impl Ledger {
                 "the pull request has too many comments and merges to keep track of: finish it by hand";
             return Err(Failed::new("LIMIT_EXCEEDED", message));
         }
-        let (state, signed) = (defused(state), signer.sign(branch, &json));
+        let (state, signed) = (inert(state), signer.sign(branch, &json));
         let section = format!("{STATE_START}\n\n**orc:** {state}\n\n{LEDGER_START}{signed}{LEDGER_END}");
         let (before, rest) = body.rsplit_once(STATE_START).unwrap_or((body, ""));
         let end = rest.split_once(LEDGER_START).and_then(|(_, rest)| rest.split_once(LEDGER_END));
@@ -176,11 +179,6 @@ impl Ledger {
         (self.heads, self.is_adopted, self.is_audited) = (vec![head], true, false);
         (self.previous, self.entry, self.is_handed_over) = (None, None, false);
     }
-}
-
-/// An agent's answer is posted by the token's account, so it must hold neither a ledger nor a blocking review.
-pub(super) fn defused(text: &str) -> String {
-    text.replace("<!-- orc", "&lt;!-- orc")
 }
 
 #[cfg(test)]

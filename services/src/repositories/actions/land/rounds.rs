@@ -9,9 +9,9 @@ use orc_internal::{
 use serde_json::Value;
 
 use super::{
-    super::{BuiltCommit, Failed, marked, marker, pull_request::TITLE_CHARS_MAX},
+    super::{BuiltCommit, Failed, marked, marker, pull_request::TITLE_CHARS_MAX, texts::inert},
     Change, Landing, Pull, cut, ended,
-    ledger::{Ledger, defused},
+    ledger::Ledger,
 };
 
 const ANSWER_BYTES_MAX: usize = 40_000;
@@ -167,7 +167,7 @@ impl Landing<'_> {
     }
 
     fn answer(&self) -> String {
-        cut(&defused(self.arguments.body.trim()), ANSWER_BYTES_MAX)
+        cut(&inert(&self.arguments.body), ANSWER_BYTES_MAX)
     }
 
     /// The default is the issue's title at the time of its label.
@@ -175,7 +175,7 @@ impl Landing<'_> {
         let trigger = self.action.runs.last().and_then(|top| top.origin.trigger.as_ref());
         let trigger: Value =
             trigger.and_then(|text| json_text::parse_stored(text.as_str()).ok()).unwrap_or_default();
-        let of_issue = trigger["issue"]["title"].as_str().map(without_skip_mark);
+        let of_issue = trigger["issue"]["title"].as_str().map(|title| inert(&without_skip_mark(title)));
         let titles = [self.arguments.title.as_deref(), of_issue.as_deref()];
         let line = titles.into_iter().flatten().find_map(|title| title.trim().lines().next());
         line.unwrap_or(TITLE_DEFAULT).chars().take(TITLE_CHARS_MAX).collect()

@@ -10,6 +10,7 @@ use super::{
     super::{
         Action,
         review::{BLOCKING, COMMIT_START},
+        texts::JOINER,
     },
     Pull, cut,
     ledger::Ledger,
@@ -234,8 +235,8 @@ fn is_part_of(line: &LineComment, summary: &str) -> bool {
     }
 }
 
-fn without_markers(body: &str) -> &str {
-    body.split("\n<!-- orc").next().unwrap_or_default().trim()
+fn without_markers(body: &str) -> String {
+    body.split("\n<!-- orc").next().unwrap_or_default().trim().replace(JOINER, "")
 }
 
 async fn look_up(action: &Action<'_>, authors: Vec<String>, rights: &mut Rights) -> Result<(), HostError> {
