@@ -11,7 +11,7 @@ use super::{
     Commit,
     fetch::Fetch,
     git,
-    merge::{DEPTHS, has_merge_base},
+    merge::{DEPTHS, deepen},
     source::Source,
 };
 
@@ -67,12 +67,7 @@ async fn merge_in(source: Source<'_>, folder: &Path, order: &CommitOrder) -> io:
     {
         return Ok(Built::Conflicts(Vec::new()));
     }
-    for depth in DEPTHS {
-        if fetch.depth < depth && !has_merge_base(folder, first, second).await? {
-            fetch.depth = depth;
-            fetch.download().await?;
-        }
-    }
+    deepen(&mut fetch, first, second).await?;
     let mut command =
         git::command(folder, &["merge-tree", "--write-tree", "--name-only", "--no-messages", "-z"]);
     let output = command.arg(first).arg(second).output().await?;

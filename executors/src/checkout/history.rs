@@ -3,7 +3,7 @@
 use std::io;
 use std::path::Path;
 
-use super::merge::{DEPTHS, has_merge_base};
+use super::merge::{DEPTHS, deepen};
 use super::{Commit, fetch::Fetch, source::Source};
 
 /// Makes `folder` a repository that has `base` and `others`, but no files.
@@ -20,12 +20,7 @@ pub(crate) async fn fetch(
     let all = [&[base.to_owned()][..], others].concat();
     for (index, commit) in all.iter().enumerate() {
         for earlier in &all[..index] {
-            for depth in DEPTHS {
-                if fetch.depth < depth && !has_merge_base(folder, earlier, commit).await? {
-                    fetch.depth = depth;
-                    fetch.download().await?;
-                }
-            }
+            deepen(&mut fetch, earlier, commit).await?;
         }
     }
     Ok(())

@@ -37,10 +37,14 @@ async fn fetch_to_merge_base(mut fetch: Fetch<'_>, target: &str) -> io::Result<(
         fetch.depth = fetch.depth.max(DEPTHS[0]);
     }
     fetch.without_files().await?;
+    let commit = fetch.commit;
+    deepen(&mut fetch, &commit.sha, target).await
+}
+
+/// Fetches more history until it has the merge base of two commits.
+pub(super) async fn deepen(fetch: &mut Fetch<'_>, head: &str, target: &str) -> io::Result<()> {
     for depth in DEPTHS {
-        if (1..depth).contains(&fetch.depth)
-            && !has_merge_base(fetch.folder, &fetch.commit.sha, target).await?
-        {
+        if (1..depth).contains(&fetch.depth) && !has_merge_base(fetch.folder, head, target).await? {
             fetch.depth = depth;
             fetch.download().await?;
         }
@@ -49,7 +53,7 @@ async fn fetch_to_merge_base(mut fetch: Fetch<'_>, target: &str) -> io::Result<(
 }
 
 /// A common ancestor in a shallow history may be the wrong one, unless each side is complete down to it.
-pub(super) async fn has_merge_base(folder: &Path, head: &str, target: &str) -> io::Result<bool> {
+async fn has_merge_base(folder: &Path, head: &str, target: &str) -> io::Result<bool> {
     let boundary = match fs::read_to_string(folder.join(".git/shallow")) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(true),
         boundary => boundary?,
