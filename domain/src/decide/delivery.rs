@@ -7,7 +7,7 @@ use crate::{
     Conclusion, CreateRun, Delivery, DeliveryCommand, DeliveryEvent, DeliveryResult, DeliverySource, Event,
     Failure, FileSchedule, GitEvent, GitOrigin, HeadChange, HostKind, Intake, IntakeCommand, Json, Limited,
     Occurrence, PendingDelivery, RefChange, Rejection, Repository, RepositoryRejection, RuleChange, Run,
-    RunStatus, State, Step, StepDef, StepKind, StepStatus, Text, USER_LABEL,
+    RunStatus, State, Step, StepStatus, Text, USER_LABEL,
     command::description::shortened,
     decide::{Decided, job, lineage, run, signal, workflow},
     model::job::MERGE_ACTIONS,
@@ -233,9 +233,11 @@ fn finish(
 
 /// The run of a command can close its own pull request, and must then finish.
 fn may_have_merged(state: &State, run: &Run, git: &GitOrigin) -> bool {
-    let merges = |step: &StepDef| matches!(&step.kind, StepKind::Task { action, .. } if MERGE_ACTIONS.contains(&&**action));
     git.event == GitEvent::Comment
-        && state.definitions.get(&run.definition).is_some_and(|definition| definition.all_steps().any(merges))
+        && state
+            .definitions
+            .get(&run.definition)
+            .is_some_and(|definition| MERGE_ACTIONS.iter().any(|action| definition.has_action(action)))
 }
 
 pub(super) fn cancel_runs(

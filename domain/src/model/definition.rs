@@ -112,6 +112,11 @@ impl Definition {
         self.steps.iter().chain(self.blocks.iter().flatten())
     }
 
+    /// Whether a step of any block is a task with this action.
+    pub fn has_action(&self, action: &str) -> bool {
+        self.all_steps().filter_map(StepDef::action).any(|own| **own == *action)
+    }
+
     /// The steps of a block. Block 0 is the workflow itself.
     pub fn block(&self, block: BlockIx) -> &[StepDef] {
         match block.checked_sub(1) {
@@ -288,6 +293,11 @@ pub struct Cache {
 }
 
 impl StepDef {
+    /// `None` unless the step is a task.
+    pub fn action(&self) -> Option<&ActionName> {
+        if let StepKind::Task { action, .. } = &self.kind { Some(action) } else { None }
+    }
+
     /// Whether this task, or another one of its workspace, checks out the commit.
     pub fn has_checkout(&self) -> bool {
         self.labels.contains_key(super::job::CHECKOUT_LABEL.0)

@@ -138,6 +138,13 @@ layout! {
     4 since V6: submodules;
 }
 
+impl Grants {
+    /// Whether `actions` has this very name. A wildcard does not count.
+    pub fn names_action(&self, action: &str) -> bool {
+        self.actions.iter().any(|granted| **granted == *action)
+    }
+}
+
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RepositoryCommand {
     /// Adds or changes a repository. Without `credentials`, it keeps the stored ones.

@@ -102,7 +102,7 @@ impl<'a> Rights<'a> {
 
     /// Checks an action that no pattern grants, because it allows more than the patterns' authors could know.
     pub fn check_named_action(self, action: &str) -> Result<(), Failure> {
-        let is_granted = self.grants()?.actions.iter().any(|granted| **granted == *action);
+        let is_granted = self.grants()?.names_action(action);
         let what = format!("use the action `{action}`, which no wildcard grants");
         let flag = format!("actions 'agent,{action}'");
         match self.git.event {

@@ -14,4 +14,4 @@ pub use catalog::{Catalog, CatalogError, Stored};
 pub use census::Census;
 pub use cluster::Cluster;
 pub use rules::{RaiseError, raise};
-pub(crate) use run_warnings::missing_grants;
+pub(crate) use run_warnings::{check_grant, missing_grants};

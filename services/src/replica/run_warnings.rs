@@ -3,7 +3,10 @@
 use std::{sync::Arc, time::Duration};
 
 use orc_api::repo_actions::LAND;
-use orc_domain::{ClusterConfig, Definition, DefinitionId, GitOrigin, Repository, Rights, Run, StepKind};
+use orc_domain::{
+    ClusterConfig, Definition, DefinitionId, Failure, GitOrigin, Permissions, Repository, Rights, Run,
+    StepDef,
+};
 use orc_raft::error::ReadError;
 use orc_workflow::{BoundedCache, definition::Compiler};
 use parking_lot::Mutex;
@@ -99,14 +102,22 @@ pub(crate) fn missing_grants(
     let (rights, permissions) =
         (Rights::of(git, Some(repository)), definition.options.permissions.as_deref());
     let refused = definition.all_steps().filter_map(|step| {
-        let named = match &step.kind {
-            StepKind::Task { action, .. } if &**action == LAND => rights.check_named_action(LAND),
-            _ => Ok(()),
-        };
-        let failure = named.and_then(|()| rights.check_step(step, permissions)).err()?;
+        let failure = check_grant(rights, step, permissions).err()?;
         Some(format!("step `{}` cannot run: {}", step.id, failure.message))
     });
     refused.take(WARNINGS_MAX).collect()
+}
+
+/// Adds the check that a node makes at each call of `repo.land` to that of the rules.
+pub(crate) fn check_grant(
+    rights: Rights<'_>,
+    step: &StepDef,
+    permissions: Option<&Permissions>,
+) -> Result<(), Failure> {
+    if step.action().is_some_and(|action| &**action == LAND) {
+        rights.check_named_action(LAND)?;
+    }
+    rights.check_step(step, permissions)
 }
 
 #[cfg(test)]

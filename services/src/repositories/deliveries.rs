@@ -84,7 +84,7 @@ impl Repositories {
             Change::Closed { number } => (reference::of_pull_request(number), None, RefChange::Removed),
             Change::Issue { number } => (reference::of_issue(number), None, RefChange::Issue(number)),
             Change::Status { is_news } => {
-                let lands = repository.settings.grants.actions.iter().any(|action| &**action == LAND);
+                let lands = repository.settings.grants.names_action(LAND);
                 let command = (is_news && lands).then(|| record_ignored(repository, delivery, OF_STATUS));
                 return Ok((command, Some(OF_STATUS.to_owned())));
             }

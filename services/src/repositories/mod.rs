@@ -4,6 +4,7 @@
 mod actions;
 mod address;
 mod badge;
+mod comment_text;
 mod connect;
 mod deliveries;
 mod diagnosis;
@@ -20,11 +21,11 @@ use std::sync::Arc;
 
 use orc_actors::plan::PlanError;
 use orc_domain::{
-    AccessCommand, Command, DeliveryCommand, HostKind, IntakeCommand, Note, Rejection, Repository,
+    AccessCommand, Command, DeliveryCommand, GitOrigin, HostKind, IntakeCommand, Note, Rejection, Repository,
     RepositorySettings, Text, Unavailable,
 };
 use orc_internal::{
-    git_host::{self, GitHosts, HostError, Remote},
+    git_host::{self, GitHosts, HostError, PullRequest, Remote},
     locks::Locks,
 };
 use orc_raft::error::ReadError;
@@ -118,9 +119,13 @@ async fn audit_decision(proposer: &Proposer, login: &str, subject: &str) -> Resu
     proposer.propose(Command::from(AccessCommand::Note(note))).await.map(drop)
 }
 
-/// Each comment of an action has a line that begins with a marker. In a person's quote, that line begins with `>`.
-fn is_written_by_orc(text: &str) -> bool {
-    text.lines().any(|line| line.starts_with("<!-- orc"))
+fn is_of_agent(request: &PullRequest) -> bool {
+    !request.is_fork && request.branch.starts_with(GitOrigin::AGENT_BRANCHES)
+}
+
+/// Takes an answer of [`GitHosts::author`].
+fn login_of(author: &str) -> Option<&str> {
+    author.split_once(" <").map(|(login, _)| login)
 }
 
 /// Whether this is a writer or can be the token's account. A GitHub App is no collaborator.

@@ -3,14 +3,13 @@
 use std::time::Duration;
 
 use orc_api::repo_actions::{HOST_UNAVAILABLE, MERGE_REFUSED};
-use orc_domain::GitOrigin;
 use orc_internal::git_host::{Heads, HostError, Merge, MergeMethod, MergeResult, Proposal};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
 
 use super::{Action, Failed, approval::Subject};
-use crate::repositories::reference;
+use crate::repositories::{is_of_agent, reference};
 
 const DELETE_WITHIN: Duration = Duration::from_secs(10);
 const MARK_PAUSE: Duration = Duration::from_secs(1);
@@ -121,7 +120,7 @@ impl Action<'_> {
             proposal = self.hosts.proposal(&self.remote, number).await?;
         }
         let request = &proposal.request;
-        if request.is_fork || !request.branch.starts_with(GitOrigin::AGENT_BRANCHES) {
+        if !is_of_agent(request) {
             return Ok(());
         }
         self.hosts.delete_branch(&self.remote, &request.branch, head).await
@@ -188,7 +187,7 @@ fn choose_method(
             "PULL_REQUEST_CLOSED",
             format!("#{number} is closed: reopen it and retry the run, or start a new run"),
         )
-    } else if request.is_fork || !request.branch.starts_with(GitOrigin::AGENT_BRANCHES) {
+    } else if !is_of_agent(request) {
         return Err(Failed::invalid(format!("repo.pull_request has not opened #{number}: merge it by hand")));
     } else if head != commit {
         (

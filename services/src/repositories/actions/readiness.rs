@@ -56,15 +56,15 @@ impl Action<'_> {
     }
 
     async fn check_reviews(&self, number: u64) -> Result<(), Failed> {
-        let Some(author) = self.objector(number).await? else { return Ok(()) };
+        let reviews = self.hosts.reviews(&self.remote, number).await?;
+        let Some(author) = self.objector(&reviews).await? else { return Ok(()) };
         let fix = "once that review is dismissed or its author approves, retry the run";
         Err(Failed::new("CHANGES_REQUESTED", format!("{author} has requested changes to #{number}: {fix}")))
     }
 
     /// A writer whose request for changes stands.
-    pub(super) async fn objector(&self, number: u64) -> Result<Option<String>, Failed> {
-        let reviews = self.hosts.reviews(&self.remote, number).await?;
-        let vetoes = in_force(&reviews, ReviewVerdict::ChangesRequested);
+    pub(super) async fn objector(&self, reviews: &[Review]) -> Result<Option<String>, Failed> {
+        let vetoes = in_force(reviews, ReviewVerdict::ChangesRequested);
         for (count, review) in vetoes.into_iter().enumerate() {
             let author = &review.author;
             if review.is_official || count >= VETOES_MAX || self.hosts.may_write(&self.remote, author).await?

@@ -3,11 +3,14 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use orc_api::repo_actions::{LAND, PULL_REQUEST};
-use orc_domain::{Definition, GitEvent, GitOrigin, Repository, Rights, StepDef, StepKind, Text, Trust};
+use orc_domain::{Definition, GitEvent, GitOrigin, Repository, Rights, StepDef, Text, Trust};
 use orc_workflow::definition::{Compiler, repository::Git};
 
 use super::findings::Findings;
-use crate::{replica::missing_grants, repositories::intake::files::WorkflowFile};
+use crate::{
+    replica::{check_grant, missing_grants},
+    repositories::intake::files::WorkflowFile,
+};
 
 pub(super) struct Files {
     pub(super) branch: String,
@@ -23,13 +26,12 @@ pub(super) struct Files {
 impl Files {
     pub(super) fn new(branch: String, all: Arc<[WorkflowFile]>, compiler: &Compiler<'_>) -> Files {
         let steps = valid(&all).flat_map(|(_, definition, _)| definition.all_steps());
-        let actions = steps.filter_map(action_of).cloned().collect();
+        let actions = steps.filter_map(StepDef::action).cloned().collect();
         let change = Git { pr: Some(1), base: Some(branch.clone()), ..Git::default() };
         let has_tests = all.iter().any(|file| file.has_trigger(&change));
         // After a command, `repo.land` queues a person's pull request, whose tests need no sandbox.
         let opens_pull_requests = valid(&all).any(|(_, definition, event)| {
-            let mut actions = definition.all_steps().filter_map(action_of);
-            !event.is_review() && actions.any(|action| [LAND, PULL_REQUEST].contains(&&**action))
+            !event.is_review() && (definition.has_action(LAND) || definition.has_action(PULL_REQUEST))
         });
         let tests = all.iter().filter(|file| opens_pull_requests && file.has_trigger(&change));
         let tests = tests.map(|file| file.in_sandbox(compiler)).collect();
@@ -69,7 +71,7 @@ impl Files {
                 findings.fail("files", format!("{} is invalid: {errors}", file.path), fix);
             }
         }
-        let is_meant_to_land = repository.settings.grants.actions.iter().any(|action| &**action == LAND);
+        let is_meant_to_land = repository.settings.grants.names_action(LAND);
         let fix = |command: &str| format!("run `{command}` in a clone, and push the files to {branch}");
         if is_meant_to_land && !self.lands() {
             let message = format!("`{LAND}` is granted, but no valid file of {branch} uses it");
@@ -141,12 +143,9 @@ fn check_test(file: &WorkflowFile, repository: &Repository, findings: &mut Findi
 
 /// The step's action, if a grant of it is all that the step lacks.
 fn missing_action(step: &StepDef, git: &GitOrigin, repository: &Repository) -> Option<Text> {
-    let action = action_of(step)?;
-    let is_allowed = |repository: &Repository| {
-        let rights = Rights::of(git, Some(repository));
-        (&**action != LAND || rights.check_named_action(LAND).is_ok())
-            && rights.check_step(step, None).is_ok()
-    };
+    let action = step.action()?;
+    let is_allowed =
+        |repository: &Repository| check_grant(Rights::of(git, Some(repository)), step, None).is_ok();
     if is_allowed(repository) {
         return None;
     }
@@ -166,10 +165,6 @@ pub(super) fn valid(files: &[WorkflowFile]) -> impl Iterator<Item = (&Text, &Def
         };
         Some((&file.path, &*compiled.definition, event))
     })
-}
-
-fn action_of(step: &StepDef) -> Option<&Text> {
-    if let StepKind::Task { action, .. } = &step.kind { Some(action) } else { None }
 }
 
 fn origin(repository: &Repository, event: GitEvent) -> GitOrigin {

@@ -8,6 +8,7 @@ use super::{files::Files, findings::Findings};
 use crate::repositories::{
     Repositories, RepositoryError,
     connect::{hook_advice, hook_id},
+    login_of,
 };
 
 /// Each label costs calls to the host.
@@ -91,7 +92,7 @@ impl Host<'_> {
             Ok(author) => author.unwrap_or_default(),
             Err(error) => return findings.refused("account", &error),
         };
-        let login = author.split_once(" <").map_or("the token's account", |(login, _)| login);
+        let login = login_of(&author).unwrap_or("the token's account");
         let is_owner =
             self.remote.path.split('/').next().is_some_and(|owner| owner.eq_ignore_ascii_case(login));
         if !self.files.reads_comments() {

@@ -4,8 +4,7 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use orc_domain::{
-    DeliveryVia, GitEvent, GitOrigin, Head, HeadChange, HostKind, IntakeCommand, PendingDelivery, RefChange,
-    State, Text,
+    DeliveryVia, GitEvent, Head, HeadChange, HostKind, IntakeCommand, PendingDelivery, RefChange, State, Text,
 };
 use orc_internal::git_host::{Comment, HostError, PullRequest, Thread};
 use serde_json::json;
@@ -19,7 +18,11 @@ use super::{
     turn::Turn,
 };
 use crate::repositories::{
-    RepositoryError, actions::is_left_to_agent, deliveries::generated, is_written_by_orc, reference,
+    RepositoryError,
+    actions::is_left_to_agent,
+    comment_text::{COMMAND, COMMIT_DIGITS_MIN, is_written_by_orc},
+    deliveries::generated,
+    is_of_agent, login_of, reference,
 };
 
 /// Covers the host's clock, and the minute in which GitLab does not date a merge request again.
@@ -27,11 +30,8 @@ const SKEW_MS: u64 = 180_000;
 /// Each of these costs a call to the host. A further delivery continues.
 const STRANGERS_MAX: usize = 50;
 const EXPIRED_MAX: usize = 20;
-/// The author of a pull request could search for a commit with a shorter prefix.
-const DIGITS_MIN: usize = 12;
 const PUSHED: &str = "the pull request may have got a commit after the command";
 const EDITED: &str = "the comment with the command is edited";
-const OF_LANDING: &str = "/orc";
 
 /// A comment with a command, and its result.
 pub(super) struct Command {
@@ -157,7 +157,7 @@ impl Turn<'_> {
     /// Returns the place of the last examined call, and whether it is a writer's.
     async fn first_of_writer(&self, calls: &[(Comment, Call)]) -> Result<(usize, bool), HostError> {
         let own = self.hosts.author(&self.remote).await?.unwrap_or_default();
-        let mut strangers = BTreeSet::from([own.split(" <").next().unwrap_or_default()]);
+        let mut strangers = BTreeSet::from([login_of(&own).unwrap_or(own.as_str())]);
         for (place, (comment, _)) in calls.iter().enumerate() {
             let is_writer = strangers.insert(comment.author.as_str())
                 && self.hosts.may_write(&self.remote, &comment.author).await?;
@@ -175,9 +175,7 @@ impl Turn<'_> {
         call: Call,
         files: Arc<[WorkflowFile]>,
     ) -> Result<Verdict, RepositoryError> {
-        let is_for_agent = call.command.split_whitespace().next() == Some(OF_LANDING)
-            && !request.is_fork
-            && request.branch.starts_with(GitOrigin::AGENT_BRANCHES);
+        let is_for_agent = call.command.split_whitespace().next() == Some(COMMAND) && is_of_agent(&request);
         if is_for_agent {
             let proposal = self.hosts.proposal(&self.remote, request.number).await?;
             if is_left_to_agent(&self.service.cluster, self.repository.id, &proposal).await? {
@@ -255,7 +253,7 @@ fn handled(head: &Head) -> (u64, u64) {
 /// On each line, the longest command counts. A line that names another commit than the first one is left out.
 fn call_in(body: &str, files: &[WorkflowFile]) -> Option<Call> {
     let is_commit =
-        |word: &&str| word.len() >= DIGITS_MIN && word.bytes().all(|digit| digit.is_ascii_hexdigit());
+        |word: &&str| word.len() >= COMMIT_DIGITS_MIN && word.bytes().all(|digit| digit.is_ascii_hexdigit());
     let mut found: Option<Call> = None;
     for line in body.lines() {
         let matching: Vec<_> = triggers_of(files)

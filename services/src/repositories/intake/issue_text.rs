@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use orc_internal::git_host::{Comment, GitHosts, HostError, Issue, Remote, Thread};
 
-use crate::repositories::is_written_by_orc;
+use crate::repositories::comment_text::is_written_by_orc;
 
 /// The limit for all comments together.
 const COMMENTS_BYTES_MAX: usize = 32 * 1024;

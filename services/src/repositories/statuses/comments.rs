@@ -14,7 +14,7 @@ use orc_api::{
 };
 use orc_domain::{
     Command, Event, Expect, GitEvent, GitOrigin, Json, Repository, Rights, Run, RunId, State, StateKey,
-    StepDef, StepKind, Trust, pattern::covers,
+    Trust, pattern::covers,
 };
 use orc_internal::{
     commit_status::{Phase, Status, one_line},
@@ -29,10 +29,13 @@ use tracing::warn;
 
 use super::{
     Reporter,
-    replies::{Asked, COMMAND, QuestionId},
+    replies::{Asked, QuestionId},
     send::Unsent,
 };
-use crate::{replica::Cluster, repositories::RepositoryError};
+use crate::{
+    replica::Cluster,
+    repositories::{RepositoryError, comment_text::COMMAND},
+};
 
 pub const COMMENTS_KEY: &str = "orc.commented";
 /// Further runs get their comment when others have ended.
@@ -278,7 +281,7 @@ fn marker_of(run: RunId) -> String {
 
 pub(super) fn grants_landings(cluster: &Cluster) -> bool {
     let rows = cluster.access();
-    rows.repositories.values().flat_map(|row| &row.settings.grants.actions).any(|action| &**action == LAND)
+    rows.repositories.values().any(|row| row.settings.grants.names_action(LAND))
 }
 
 fn grants_comments(cluster: &Cluster) -> bool {
@@ -287,7 +290,8 @@ fn grants_comments(cluster: &Cluster) -> bool {
 }
 
 fn takes_comments(repository: &Repository) -> bool {
-    repository.settings.grants.actions.iter().any(|pattern| &**pattern == LAND || covers(pattern, REVIEW))
+    let grants = &repository.settings.grants;
+    grants.names_action(LAND) || grants.actions.iter().any(|pattern| covers(pattern, REVIEW))
 }
 
 fn has_thread(git: &GitOrigin) -> bool {
@@ -313,8 +317,7 @@ async fn may_need_comment(cluster: &Cluster, id: RunId) -> Result<bool, Unsent> 
         found => return Ok(found.is_some()),
     }
     let Some(definition) = cluster.find_definition(run.definition).await? else { return Ok(false) };
-    let lands = |step: &StepDef| matches!(&step.kind, StepKind::Task { action, .. } if &**action == LAND);
-    Ok(definition.all_steps().any(lands))
+    Ok(definition.has_action(LAND))
 }
 
 /// `None` without a grant, which is the operator's consent to the comment and its replies.

@@ -15,10 +15,12 @@ use serde_json::{Value, json};
 use super::{Reporter, comments::Place, send::Unsent};
 use crate::{
     render,
-    repositories::{audit_decision, is_written_by_orc},
+    repositories::{
+        audit_decision,
+        comment_text::{COMMAND, is_written_by_orc},
+    },
 };
 
-pub(super) const COMMAND: &str = "/orc";
 /// The limit for the comment of any decision.
 const REPLY_BYTES_MAX: usize = 4_096;
 /// Each of these costs a call to the host.

@@ -158,7 +158,9 @@ impl Landing<'_> {
         if !action.hosts.may_write(&action.remote, author).await? {
             return self.stop(pull, &format!("{author} has no write access")).await;
         }
-        if let Some(login) = action.objector(pull.number).await? {
+        let progress = self.review_progress(&pull).await?;
+        let reviews = action.hosts.reviews(&action.remote, pull.number).await?;
+        if let Some(login) = action.objector(&reviews).await? {
             let cause = format!("{login} has requested changes. Get their approval, or dismiss the review");
             return self.stop(pull, &cause).await;
         }
@@ -168,11 +170,11 @@ impl Landing<'_> {
             let subject = if is_merge { format!("its merge with {}", self.target) } else { "it".to_owned() };
             return self.stop(pull, &format!("{subject} fails {names}. Fix the cause")).await;
         }
-        if self.awaits_review(self.review_progress(&pull).await?).await? {
+        if self.awaits_review(progress).await? {
             self.take_back(&mut pull).await?;
             return Err(self.leave(pull, UNANSWERED).await);
         }
-        if let Some(cause) = self.unread_block(&pull, command.id).await? {
+        if let Some(cause) = self.unread_block(&pull, reviews, command.id).await? {
             return self.stop(pull, &cause).await;
         }
         pull.ledger.merged_onto.take_if(|tip| *tip != self.tip);

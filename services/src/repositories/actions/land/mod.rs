@@ -16,7 +16,7 @@ mod talk;
 use std::fmt::Display;
 
 use orc_api::repo_actions::{HOST_UNAVAILABLE, LAND};
-use orc_domain::{GitEvent, GitOrigin, Rights};
+use orc_domain::{GitEvent, Rights};
 use orc_internal::{
     commit_order::CommitOrder,
     git_host::{HostError, MergeMethod, Proposal, PullRequest, StatusPlace},
@@ -25,7 +25,7 @@ use serde::{Deserialize, de::IgnoredAny};
 use serde_json::{Value, json};
 
 use super::{Action, Failed, HOST_REFUSED, WorkerReport};
-use crate::repositories::{is_insider, reference};
+use crate::repositories::{is_insider, is_of_agent, reference};
 use ledger::{Ledger, Signer};
 use notes::Note;
 use talk::Talk;
@@ -371,10 +371,6 @@ impl Landing<'_> {
 
 fn unreadable(error: impl Display) -> Failed {
     Failed::new(HOST_UNAVAILABLE, format!("the node cannot read: {error}"))
-}
-
-fn is_of_agent(request: &PullRequest) -> bool {
-    !request.is_fork && request.branch.starts_with(GitOrigin::AGENT_BRANCHES)
 }
 
 fn ended(number: Option<u64>, commit: Option<&str>) -> Value {

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use orc_api::repo_actions::REVIEW;
-use orc_domain::{GitEvent, GitOrigin, RefChange, Run, State, StepDef, StepKind};
-use orc_internal::git_host::{Comment, Proposal, ReviewVerdict, Thread};
+use orc_domain::{GitEvent, GitOrigin, RefChange, Run, State};
+use orc_internal::git_host::{Comment, Proposal, Review, ReviewVerdict, Thread};
 
 use super::{
     super::{
@@ -80,7 +80,12 @@ impl Landing<'_> {
     }
 
     /// A command may precede a blocking review, so only one that follows this answer overrules it.
-    pub(super) async fn unread_block(&self, pull: &Pull, command_id: u64) -> Result<Option<String>, Failed> {
+    pub(super) async fn unread_block(
+        &self,
+        pull: &Pull,
+        mut reviews: Vec<Review>,
+        command_id: u64,
+    ) -> Result<Option<String>, Failed> {
         let (action, heads) = (self.action, &pull.ledger.heads);
         let cause =
             format!("a review agent blocks {:.12}. Read its review", heads.first().unwrap_or(&pull.head));
@@ -99,7 +104,6 @@ impl Landing<'_> {
             body.contains(BLOCKING)
                 && heads.iter().any(|head| body.contains(&format!("{COMMIT_START}{head} ")))
         };
-        let mut reviews = action.hosts.reviews(&action.remote, pull.number).await?;
         reviews.retain(|review| review.verdict != ReviewVerdict::Dismissed && blocks(&review.body));
         let mut authors: BTreeSet<String> = reviews.into_iter().map(|review| review.author).collect();
         authors.extend(
@@ -112,9 +116,8 @@ impl Landing<'_> {
 
 /// A later run of the landing's own file may wait for the landing's end.
 fn is_reviewer(state: &State, run: &Run, own: &GitOrigin, number: u64) -> bool {
-    let posts = |step: &StepDef| matches!(&step.kind, StepKind::Task { action, .. } if &**action == REVIEW);
     let may_post =
-        || state.definitions.get(&run.definition).is_some_and(|definition| definition.all_steps().any(posts));
+        || state.definitions.get(&run.definition).is_some_and(|definition| definition.has_action(REVIEW));
     run.parent.is_none()
         && run.ended_at.is_none()
         && run.origin.repository_file().is_some_and(|git| {

@@ -9,19 +9,17 @@ use sha2::{Digest, Sha256};
 use super::{
     super::{
         Action,
+        readiness::in_force,
         review::{BLOCKING, COMMIT_START},
         texts::JOINER,
     },
     Pull, cut,
     ledger::Ledger,
 };
-use crate::repositories::is_written_by_orc;
+use crate::repositories::comment_text::{COMMAND, COMMIT_DIGITS_MIN, is_written_by_orc};
 
-const COMMAND: &str = "/orc";
 /// After this many blocking reviews, a person decides.
 const BLOCKS_MAX: usize = 2;
-/// An agent could search for a commit with a shorter prefix.
-const DIGITS_MIN: usize = 12;
 /// Each of these costs a call to the host.
 const AUTHORS_MAX: usize = 50;
 const REMARK_BYTES_MAX: usize = 8_000;
@@ -143,20 +141,15 @@ impl Discussion {
 
     fn into_talk(self, ledger: &Ledger, rights: Rights) -> Talk {
         let counts = |author: &str| author != self.own && may_write(&rights, author);
-        let mut verdicts = BTreeMap::new();
-        for review in self.reviews.iter().filter(|review| review.verdict != ReviewVerdict::Commented) {
-            verdicts.insert(review.author.as_str(), review);
-        }
         // An account beyond the limit may be a writer.
-        let vetoes: Vec<&str> = verdicts
-            .values()
-            .filter(|review| review.verdict == ReviewVerdict::ChangesRequested)
+        let vetoes: Vec<&str> = in_force(&self.reviews, ReviewVerdict::ChangesRequested)
+            .into_iter()
             .map(|review| review.author.as_str())
             .filter(|author| counts(author) || !rights.contains_key(*author))
             .collect();
-        let review = verdicts.values().find(|review| {
+        let review = in_force(&self.reviews, ReviewVerdict::Approved).into_iter().find(|review| {
             let is_of_head = review.commit.as_ref().is_some_and(|commit| ledger.heads.contains(commit));
-            review.verdict == ReviewVerdict::Approved && is_of_head && counts(&review.author)
+            is_of_head && counts(&review.author)
         });
         let command = self
             .comments
@@ -271,7 +264,9 @@ fn has_call(body: &str) -> bool {
 
 fn names_head(body: &str, heads: &[String]) -> bool {
     commands(body).any(|words| match words.as_slice() {
-        ["merge", digits] => digits.len() >= DIGITS_MIN && heads.iter().any(|head| head.starts_with(*digits)),
+        ["merge", digits] => {
+            digits.len() >= COMMIT_DIGITS_MIN && heads.iter().any(|head| head.starts_with(*digits))
+        }
         _ => false,
     })
 }
