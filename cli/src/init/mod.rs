@@ -201,7 +201,8 @@ mod tests {
     #[test]
     fn python_gets_its_test_dependencies_in_a_virtual_environment() {
         let extra = ("pyproject.toml", "[project.optional-dependencies]\ndev = []\ntests = []");
-        check(&[extra], &["python3 -m venv .venv", "pip install -e '.[tests]' pytest", "junit: junit.xml"]);
+        check(&[extra], &["python3 -m venv .venv", "pip install -e '.[tests]' pytest"]);
+        check(&[extra], &["--junitxml=.venv/junit.xml\n", "reports: { junit: .venv/junit.xml }"]);
         check(&[extra, ("uv.lock", "")], &["uv sync --frozen --extra tests\n"]);
         let group = "[build-system]\nrequires = ['hatch-vcs']\n[dependency-groups]\ntest = []";
         check(&[("pyproject.toml", group)], &["--upgrade pip", "-e . --group test pytest", "depth: 0"]);

@@ -50,7 +50,8 @@ pub(super) fn recipe(project: &Project<'_>) -> Result<Option<Recipe>, Failure> {
         manifest["tool"]["pytest"].is_object() || project.has("pytest.ini") || project.has("conftest.py");
     let (test, junit) = match project.has("manage.py") && !has_pytest_settings {
         true => ("python manage.py test", None),
-        false => ("python -m pytest --junitxml=junit.xml", Some("junit.xml")),
+        // In the root, the report of an agent that runs this command would become part of its change.
+        false => ("python -m pytest --junitxml=.venv/junit.xml", Some(".venv/junit.xml")),
     };
     let builders = manifest["build-system"]["requires"].to_string();
     let needs_tags = ["-vcs", "-scm", "_scm", "versioning"].iter().any(|part| builders.contains(part));
