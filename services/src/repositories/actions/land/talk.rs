@@ -45,6 +45,8 @@ pub(super) struct Talk {
     pub(super) approver: Option<String>,
     /// The account that has requested changes.
     veto: Option<String>,
+    /// The author of the pull request, who cannot approve it.
+    own: String,
     /// The remarks that no earlier feedback had, including those of strangers.
     news: Vec<Remark>,
     rights: Rights,
@@ -89,7 +91,9 @@ impl Talk {
             Some(author) => Some(format!("{author} has requested changes, and has not approved since")),
             None if self.approver.is_some() => None,
             None => Some(format!(
-                "it needs a writer's approving review, or the comment `{COMMAND} merge {head:.12}`"
+                "it needs a writer's approving review, or the comment `{COMMAND} merge {head:.12}`, from an \
+                 account other than {}",
+                self.own
             )),
         }
     }
@@ -162,7 +166,7 @@ impl Discussion {
         news.extend(self.blocking(ledger));
         news.retain(|remark| !ledger.seen.contains(&remark.key));
         let veto = vetoes.first().map(|author| (*author).to_owned());
-        Talk { approver, veto, news, rights }
+        Talk { approver, veto, own: self.own, news, rights }
     }
 
     /// While a veto stands, each new line comment of its author starts a round.
@@ -359,6 +363,15 @@ mod tests {
                 "{author} {body}"
             );
         }
+    }
+
+    #[test]
+    fn the_request_for_an_approval_names_the_account_that_cannot_give_it() {
+        let objection = talk(Vec::new(), &[("bot", "/orc merge 0123456789ab")], &[]).objection(HEAD).unwrap();
+        assert!(
+            objection.ends_with("`/orc merge 0123456789ab`, from an account other than bot"),
+            "{objection}"
+        );
     }
 
     #[test]
