@@ -165,7 +165,7 @@ function testEveryHost() {
     await mergeWaits(next, "no result of `other` yet");
     await eventually("the merge frees its slot", async () => {
       const { text } = await cluster.request("GET", `/runs/${next}`);
-      return text.includes("its merge is not allowed yet");
+      return text.includes("its merge is not allowed yet; its log says why");
     });
     assert.equal(await host.git("rev-parse", "main"), change.base);
     await host.setStatus(change.commit, "success");

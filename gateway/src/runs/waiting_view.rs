@@ -71,8 +71,9 @@ impl WaitContext {
             TaskStatus::Retrying => {
                 let until = task.retry_at.map(time);
                 let detail = match task.error {
+                    None if task.awaits_host() => "its merge is not allowed yet; its log says why".to_owned(),
                     None if task.withdrawn_count > 0 => {
-                        "its model is busy, its merge is not allowed yet, or its worker was unfit".to_owned()
+                        "its model is busy, or its worker was unfit".to_owned()
                     }
                     _ => {
                         format!("attempt {} failed; the next one starts after a pause", task.attempts.max(1))
