@@ -72,7 +72,9 @@ test("the six steps lead to a pull request of a project with a dependency, and a
   assert.ok((await shell(command(3))).includes(command(4)));
   assert.equal(readFileSync(join(repo.folder, ".orc/issue.yaml"), "utf8"), ISSUE.replace("registry.npmjs.org", `"${registry}"`));
   await shell(command(4));
-  assert.doesNotMatch(await shell(command(5).replace("URL", repo.url), { ORC_REPO_TOKEN: token }), /no network/);
+  const report = await shell(command(5).replace("URL", repo.url), { ORC_REPO_TOKEN: token });
+  assert.doesNotMatch(report, /no network/);
+  assert.match(report, /orc runs watch @last.*if the tests of the default branch pass/s);
   assert.deepEqual(model.paid, []);
   const labels = (await repo.call("GET", "/labels")).map(({ id }) => id);
   await repo.call("POST", "/issues", { title: "The total is wrong", body: "2 and 3 give -1.", labels });

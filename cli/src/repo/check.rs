@@ -32,7 +32,7 @@ pub(super) async fn after_adding(
     let report = request(global, client, name, true).await.map_err(|failure| failure.advise(again()))?;
     note(&text(&report));
     verdict(&report).map_err(|failure| failure.advise(again()))?;
-    out.hint("next: add the label of the trigger to an issue");
+    out.hint("next, if the tests of the default branch pass: add the label of the trigger to an issue");
     Ok(())
 }
 
