@@ -190,7 +190,8 @@ function testRounds(host) {
     const head = await revision(pull);
     assert.match((await answers(pull))[0], /fails `orc\/ci.yaml.*step `test`.*the cause/s);
     assert.match((await read(pull)).body, new RegExp(`^Closes #${pull.issue}\n\nDone`));
-    await approve(pull, await host.git("rev-parse", `${head}^`));
+    assert.equal(await host.git("rev-parse", `${head}^`), tip, "the red commit is no first parent");
+    await approve(pull, await host.git("rev-parse", `${head}^2`));
     await polled(pull);
     assert.deepEqual([await waits(pull, UNREVIEWED), await main(host)], [head, tip]);
     assert.deepEqual([await land(pull), await main(host), await host.hasBranch(pull.branch)], [head, head, false]);

@@ -3,13 +3,13 @@
 use orc_domain::Role;
 use orc_internal::{
     commit_order::CommitOrder,
-    git_host::{Draft, HostError, Push, Thread},
+    git_host::{Draft, HostError, Push, SentState, Thread},
     json_text,
 };
 use serde_json::Value;
 
 use super::{
-    super::{BuiltCommit, Failed, marked, marker, pull_request::TITLE_CHARS_MAX, texts::inert},
+    super::{Action, BuiltCommit, Failed, marked, marker, pull_request::TITLE_CHARS_MAX, texts::inert},
     Change, Landing, Pull, cut, ended,
     ledger::Ledger,
 };
@@ -98,10 +98,7 @@ impl Landing<'_> {
         }
         self.check_parents(change, Some(pull.head.as_str())).await?;
         self.action.check_publishable().await?;
-        let mut parents = vec![pull.head.clone()];
-        if !self.contains(&pull.head, &base).await? {
-            parents.insert(0, base.clone());
-        }
+        let parents = self.parents_of_round(&pull, &base).await?;
         let Some(commit) = self.take_built(&parents) else {
             let (seconds, message) =
                 (self.action.task.created_at.0 / 1000, format!("Revise: {}", self.title()));
@@ -112,6 +109,20 @@ impl Landing<'_> {
             pull.ledger.clone().with_round(&self.round, &commit.sha, &base, Some(pull.head.clone()));
         pull.ledger.index = index;
         Err(self.add_commit(pull, commit).await)
+    }
+
+    /// After a fast-forward, the first parents of the commit are those of the target, where `git bisect` must find no
+    /// red one. So only a green head that has the base becomes the first parent.
+    async fn parents_of_round(&self, pull: &Pull, base: &str) -> Result<Vec<String>, Failed> {
+        if self.contains(&pull.head, base).await? {
+            let Action { hosts, remote, .. } = self.action;
+            let statuses = hosts.commit_statuses(remote, &pull.head, Some(pull.number)).await?;
+            let is_green = statuses.iter().all(|status| status.state == SentState::Green);
+            if pull.head == base || (is_green && !statuses.is_empty()) {
+                return Ok(vec![pull.head.clone()]);
+            }
+        }
+        Ok(vec![base.to_owned(), pull.head.clone()])
     }
 
     /// Saves the ledger, which must list the commit, and pushes. The landing then waits for the commit's tests.
