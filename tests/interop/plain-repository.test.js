@@ -13,7 +13,7 @@ const MIB = 1 << 20;
 const AS_ROOT = { skip: process.getuid() !== 0 && "mounting a disk needs root" };
 
 test("a push that does not fit on the node's disk fails only its own delivery", AS_ROOT, async (t) => {
-  const team = await startTeam(t, { "disk.low-bytes": "100MiB", "disk.low-percent": 10, "disk.full-percent": 3 });
+  const team = await startTeam(t, { "disk.low-bytes": "100MiB" });
   const [[node], disk] = [team.cluster.nodes, team.smallDisk(200)];
   await node.kill("SIGTERM");
   cpSync(node.dataDir, `${disk}/data`, { recursive: true });
