@@ -36,8 +36,9 @@ impl MaskFinder {
         for value in values {
             finder.forms.extend(of_mask(value));
             finder.documents.extend(json::compact(value).filter(|text| text.len() >= SECRET_BYTES_MIN));
-            let named =
-                json::values_in(value).filter(|token| !token.field.is_empty() && token.text != "null");
+            let is_only_field = json::values_in(value).nth(1).is_none();
+            let named = json::values_in(value)
+                .filter(|token| !token.field.is_empty() && (is_only_field || token.text != "null"));
             finder.fields.extend(named.map(|token| field_of(&token)));
         }
         finder.forms.sort_unstable();
@@ -91,6 +92,15 @@ impl MaskFinder {
             end = token.start + length;
         }
         (end > 0).then(|| result + &text[end..])
+    }
+
+    /// Like [`MaskFinder::hidden_in_json`], for the value of a variable.
+    pub fn hidden_in_variable(&self, name: &str, text: &str) -> Option<String> {
+        let first = json::tokens(text).next().filter(|token| token.is_value);
+        if first.is_some_and(|token| self.fields.contains(&(String::from(name), token.content()))) {
+            return Some(format!("\"{HIDDEN}\""));
+        }
+        self.hidden_in_json(text)
     }
 
     /// The length of the masked object or array with which `rest` begins.
@@ -222,9 +232,17 @@ mod tests {
             ),
             (mask, r#"{"admin":true,"pin":7.0,"user":"ann"}"#, r#"{"admin":"***","pin":"***","user":"***"}"#),
             (mask, r#"["a plum",5432,7,true,{"pin":8}]"#, r#"["a ***","***",7,true,{"pin":8}]"#),
+            (r#"{"a":null}"#, r#"{"a":null,"b":null}"#, r#"{"a":"***","b":null}"#),
             ("[1, 2]", r#"{"a":[1,2],"b":[1]}"#, r#"{"a":"***","b":[1]}"#),
             (r#"{"a":1}"#, r#"{"a":1}"#, r#"{"***":"***"}"#),
         ]);
+    }
+
+    #[test]
+    fn a_variable_counts_as_a_field() {
+        let finder = MaskFinder::new(&[String::from(r#"{"admin":true}"#)]);
+        assert_eq!(finder.hidden_in_variable("admin", "true").as_deref(), Some(r#""***""#));
+        assert_eq!(finder.hidden_in_variable("other", "true"), None);
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use alloc::{collections::BTreeSet, string::String, vec::Vec};
 use core::ops::Range;
 
-use super::{SECRET_BYTES_MIN, as_parsed};
+use super::{DecodedText, ESC, SECRET_BYTES_MIN, as_parsed};
 
 /// The longest colour code that is recognized in front of a word.
 const CODE_BYTES_MAX: usize = 32;
@@ -27,12 +27,53 @@ impl Words {
         self.0.contains(text)
     }
 
-    /// Returns each value that is no part of a longer word, with its place.
+    /// Returns each value that is no part of a longer word, with its place. The word may be escaped or coloured, or
+    /// stand in a text that is encoded as base64.
     pub fn find(&self, text: &str) -> Vec<(Range<usize>, &str)> {
-        let mut found = Vec::new();
         if self.is_empty() {
-            return found;
+            return Vec::new();
         }
+        let mut found = self.find_plain(text);
+        found.extend(self.find_in_base64(text));
+        if text.contains(['\\', '%', '&', '+', char::from(ESC)]) {
+            let decoded = DecodedText::of(text).without_colours().unescaped().without_colours();
+            let mut offset = 0;
+            for chunk in decoded.bytes.utf8_chunks() {
+                for (place, word) in self.find_plain(chunk.valid()) {
+                    let place = decoded.place(text, offset + place.start..offset + place.end);
+                    // A colour code after a word belongs to its decoded place.
+                    found.extend(
+                        place
+                            .filter(|place| {
+                                !text[place.clone()].starts_with(word)
+                                    || !may_precede_word(&text[..place.start])
+                            })
+                            .map(|place| (place, word)),
+                    );
+                }
+                offset += chunk.valid().len() + chunk.invalid().len();
+            }
+        }
+        found
+    }
+
+    /// The base64 of a short value occurs everywhere by chance, so the search decodes the text instead.
+    fn find_in_base64(&self, text: &str) -> Vec<(Range<usize>, &str)> {
+        let (mut found, mut end) = (Vec::new(), 0);
+        for (start, _) in text.char_indices() {
+            if start < end || !may_precede_word(&text[..start]) {
+                continue;
+            }
+            let (length, decoded) = read_base64(&text[start..]);
+            end = start + length;
+            let word = decoded.and_then(|decoded| self.find_plain(&decoded).pop());
+            found.extend(word.map(|(_, word)| (start..end, word)));
+        }
+        found
+    }
+
+    fn find_plain(&self, text: &str) -> Vec<(Range<usize>, &str)> {
+        let mut found = Vec::new();
         for (start, _) in text.char_indices() {
             for end in start + 1..start + SECRET_BYTES_MIN {
                 if let Some(word) = text.get(start..end).and_then(|part| self.0.get(part))
@@ -45,6 +86,29 @@ impl Words {
         }
         found
     }
+}
+
+/// Returns the length of the base64 with which `text` begins, and its content if that is a readable text.
+fn read_base64(text: &str) -> (usize, Option<String>) {
+    let sextets = text.bytes().map_while(|letter| match letter {
+        b'A'..=b'Z' => Some(letter - b'A'),
+        b'a'..=b'z' => Some(letter - b'a' + 26),
+        b'0'..=b'9' => Some(letter - b'0' + 52),
+        b'+' | b'-' => Some(62),
+        b'/' | b'_' => Some(63),
+        _ => None,
+    });
+    let (mut bytes, mut bits, mut length) = (Vec::new(), 0_u32, 0);
+    for sextet in sextets {
+        (bits, length) = ((bits << 6) | u32::from(sextet), length + 1);
+        if length % 4 != 1 {
+            bytes.push((bits >> (length * 6 % 8)).to_le_bytes()[0]);
+        }
+    }
+    let is_complete = length % 4 != 1 && bits % (1 << (length * 6 % 8)) == 0;
+    let is_readable =
+        |text: &String| text.chars().all(|letter| !letter.is_control() || letter.is_ascii_whitespace());
+    (length, String::from_utf8(bytes).ok().filter(|text| is_complete && is_readable(text)))
 }
 
 /// Escapes and colour codes end with a letter or a digit, but separate words too.
@@ -77,6 +141,11 @@ mod tests {
             ("1", "\x1b[1;31m1\x1b[0m 11", 1),
             ("é", "é éé", 1),
             (r#""ab""#, "ab", 1),
+            ("ab", "YWI= k=YWIK Basic dXNlcjphYg==", 3),
+            ("ab", "bGFiZWw= YWIx xYWI=", 0),
+            ("a/b", r"k=a%2Fb a\/b xa%2Fb", 2),
+            ("é", r"%C3%A9 %FF \u00e9", 2),
+            ("ab", "a\x1b[1mb", 1),
             ("},", "a },", 0),
             ("long", "long", 0),
         ] {

@@ -28,7 +28,11 @@ impl RunMasks {
     }
 
     fn hide_in_pipeline(&self, pipeline: &mut PipelineView) {
-        self.hide_in_json(pipeline.vars.values_mut());
+        let Some(finder) = &self.0 else { return };
+        for (name, value) in &mut pipeline.vars {
+            let hidden = finder.hidden_in_variable(name, value.get());
+            replace(value, hidden);
+        }
         self.hide_in_steps(&mut pipeline.inner_steps);
         for details in pipeline.details.values_mut() {
             self.hide_in_texts(details.image.iter_mut().chain(details.services.values_mut()));
@@ -72,9 +76,8 @@ impl RunMasks {
     pub fn hide_in_json<'a>(&self, values: impl IntoIterator<Item = &'a mut Raw>) {
         let Some(finder) = &self.0 else { return };
         for value in values {
-            if let Some(hidden) = finder.hidden_in_json(value.get()) {
-                *value = RawValue::from_string(hidden).unwrap_or_else(|_| orc_api::raw_null());
-            }
+            let hidden = finder.hidden_in_json(value.get());
+            replace(value, hidden);
         }
     }
 
@@ -85,6 +88,12 @@ impl RunMasks {
                 *text = hidden;
             }
         }
+    }
+}
+
+fn replace(value: &mut Raw, hidden: Option<String>) {
+    if let Some(hidden) = hidden {
+        *value = RawValue::from_string(hidden).unwrap_or_else(|_| orc_api::raw_null());
     }
 }
 

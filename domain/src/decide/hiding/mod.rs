@@ -125,8 +125,8 @@ fn hide_in_flow(values: &MaskedValues, event: &mut FlowEvent) {
             }
         }
         FlowEvent::VarsSet(vars) => {
-            for (_, value) in vars {
-                values.hide_in_json(value);
+            for (name, value) in vars {
+                values.hide_in_variable(name, value);
             }
         }
         _ => {}

@@ -33,6 +33,12 @@ impl MaskedValues {
         }
     }
 
+    pub(super) fn hide_in_variable(&self, name: &str, json: &mut Json) {
+        if let Some(hidden) = self.finder().hidden_in_variable(name, json.as_str()) {
+            *json = Json::from(hidden);
+        }
+    }
+
     fn finder(&self) -> &MaskFinder {
         self.finder.get_or_init(|| MaskFinder::of_run(&self.masks))
     }
