@@ -112,18 +112,20 @@ impl Masks {
         exports::add_masks(file, &added).map_err(NotMasked::Unsaved)
     }
 
-    /// Hides the masks in the complete lines of a program's output, but stores none.
-    pub(crate) fn hide_in_lines(&self, bytes: &[u8]) {
+    /// Hides the masks in the complete lines of a program's output, but stores none. Returns whether there was one.
+    pub(crate) fn hide_in_lines(&self, bytes: &[u8], value_of: fn(&str) -> Option<&str>) -> bool {
         let text = String::from_utf8_lossy(bytes);
         if !text.contains(COMMAND) {
-            return;
+            return false;
         }
         let complete = text.split_inclusive(['\n', '\r']).filter(|line| line.ends_with(['\n', '\r']));
-        for value in complete.filter_map(value_at_end) {
+        let values: Vec<&str> = complete.filter_map(value_of).collect();
+        for value in &values {
             if let Err(why) = self.hide(value) {
                 self.refuse(&why);
             }
         }
+        !values.is_empty()
     }
 
     /// Like [`Masks::add`], but stores nothing. Returns the forms of the value.
@@ -151,9 +153,7 @@ impl Masks {
     /// Adds [`OUTPUT`] if the output or the JSON text `vars` has a masked value, and returns whether it did.
     /// It lists each value in the form that it has there. Of a value that is written in parts, it lists these parts.
     pub(crate) fn mark(&self, vars: &str, output: &mut Map<String, Value>) -> bool {
-        let mut values = self.values().clone();
-        // All data has these, and hiding one of them would reveal it.
-        values.retain(|value| !matches!(value.as_str(), "true" | "false" | "null"));
+        let values = self.values().clone();
         if values.is_empty() {
             return false;
         }
@@ -164,6 +164,10 @@ impl Masks {
         };
         let (mut found, mut others) = (Vec::<String>::new(), Vec::new());
         for value in values {
+            if matches!(value.as_str(), "true" | "false" | "null") {
+                found.extend(fields_with(&value, vars, output));
+                continue;
+            }
             if !Words::of([value.as_str()]).is_empty() {
                 others.push(value);
                 continue;
@@ -224,6 +228,16 @@ impl Masks {
     pub(crate) fn values(&self) -> MutexGuard<'_, Vec<String>> {
         self.values.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// Returns an object for each output or variable whose value is `literal`. All data has such values, so readers lose
+/// one only where it has the same name.
+fn fields_with(literal: &str, vars: &str, output: &Map<String, Value>) -> Vec<String> {
+    let (value, vars) =
+        (crate::json::parse(literal).unwrap_or_default(), crate::json::parse(vars).unwrap_or_default());
+    let fields = output.iter().chain(vars.as_object().into_iter().flatten());
+    let equal = fields.filter(|(_, written)| **written == value || **written == literal);
+    equal.map(|(name, _)| json!({ name: value }).to_string()).collect()
 }
 
 /// Returns the value if the line is the command.
@@ -307,6 +321,9 @@ pub(crate) mod tests {
             ("t0ken", json!("dDBrZW4="), "t0ken"),
             ("q7z", json!("pin q7z"), "q7z"),
             ("7", json!(7), "7"),
+            ("q7z", json!("cTd6Cg=="), "q7z"),
+            ("true", json!(true), r#"{"a":true}"#),
+            ("null", json!("null"), r#"{"a":null}"#),
             ("a/b c", json!("?k=a%2Fb+c"), "a/b c"),
             (r#"{"user": "root", "pin": 4711}"#, json!(4711), "4711"),
         ] {

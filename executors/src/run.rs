@@ -543,7 +543,10 @@ mod tests {
                       echo pin=ab >$ORC_OUTPUT; echo ok=true >>$ORC_OUTPUT";
         let output = outcome_of(ctx.clone(), json!({ "run": script })).await.unwrap();
         assert_eq!(ctx.logged()[0].text, "*** label ***");
-        assert_eq!((&output["pin"], &output[masks::OUTPUT]), (&json!("ab"), &json!(["ab"])));
+        assert_eq!(
+            (&output["pin"], &output[masks::OUTPUT]),
+            (&json!("ab"), &json!([r#"{"ok":true}"#, "ab"]))
+        );
     }
 
     #[tokio::test]

@@ -7,6 +7,7 @@ mod cleanup;
 mod engine;
 mod modes;
 mod options;
+mod pipes;
 mod script;
 mod services;
 mod shared;
@@ -19,6 +20,7 @@ use orc_client::wire::codes;
 use orc_client::wire::container::{Container, Service};
 use orc_client::{TaskCtx, TaskError};
 use tokio::process::ChildStdin;
+use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 
 use attempt::Attempt;
@@ -26,7 +28,7 @@ pub use engine::{ContainerEngine, NoContainerEngine};
 pub(crate) use shared::SharedServices;
 
 use crate::job::ConfinedFolders;
-use crate::process::{self, Finished, Folder, Program, Stopped};
+use crate::process::{self, Finished, Folder, OutputLog, Program, Stopped};
 use crate::sandbox::Exit;
 
 /// The path at which a container sees its home.
@@ -113,11 +115,11 @@ async fn execute<D: Future<Output = Result<(), TaskError>>>(
             attempt.create_network().await?;
         }
         services::start(attempt, job.services, false).await?;
-        let name = script::create(attempt, job, &program).await?;
-        services::wait_until_ready(attempt, job.services).await.map(|()| name)
+        let created = script::create(attempt, job, &program).await?;
+        services::wait_until_ready(attempt, job.services).await.map(|()| created)
     };
-    let name = tokio::select! {
-        name = prepare => name,
+    let (name, pipes) = tokio::select! {
+        created = prepare => created,
         () = ctx.cancelled() => Err(TaskError::cancelled("the step was stopped while its containers started")),
         () = sleep(program.timeout.unwrap_or_default()), if program.timeout.is_some() => {
             Err(TaskError::new(codes::TASK_TIMEOUT, "the step timed out while its containers started"))
@@ -132,16 +134,44 @@ async fn execute<D: Future<Output = Result<(), TaskError>>>(
         dir: None,
         scrubbed: false,
         merges_streams: false,
-        relays_streams: !program.merges_streams,
+        relays_streams: !program.merges_streams
+            && pipes.is_none()
+            && matches!(program.output_log, OutputLog::Lines),
+        pipes,
         env: Vec::new(),
         timeout: program.timeout.map(|timeout| timeout.saturating_sub(begun.elapsed())),
         ..program
     };
-    // Newer Docker clients detach on SIGTERM, which would leave the script no time to end.
-    let stop = script::stop(attempt, &name, !job.engine.is_podman);
-    let finished = process::supervise(client, ctx, attempt.folder, Box::pin(stop), dialogue).await?;
+    let finished = Box::pin(supervise(attempt, job, &name, client, dialogue)).await?;
     match script::failure(attempt, &name, job.container, &finished).await {
         Some(error) => Err(Stopped { error, partial: Some(finished) }),
         None => Ok(finished),
+    }
+}
+
+/// Runs the engine's client, and stops the container in its place.
+async fn supervise<D: Future<Output = Result<(), TaskError>>>(
+    attempt: &Attempt<'_>,
+    job: &Job<'_>,
+    name: &str,
+    client: Program,
+    dialogue: impl FnOnce(ChildStdin) -> D,
+) -> Result<Finished, Stopped> {
+    let stopping = Notify::new();
+    // Newer Docker clients detach on SIGTERM, which would leave the script no time to end.
+    let stop = async {
+        stopping.notify_one();
+        script::stop(attempt, name, !job.engine.is_podman).await
+    };
+    // A container that outlives its killed client would keep the pipes open.
+    let kill = async {
+        stopping.notified().await;
+        sleep(attempt.ctx.grace()).await;
+        script::signal(attempt, name, "KILL").await;
+        std::future::pending().await
+    };
+    tokio::select! {
+        ended = process::supervise(client, attempt.ctx, attempt.folder, Box::pin(stop), dialogue) => ended,
+        never = kill => never,
     }
 }

@@ -72,6 +72,11 @@ fn is_word(text: &str, signs: &str) -> bool {
         && text.chars().all(|char| char.is_ascii_alphanumeric() || signs.contains(char))
 }
 
+pub(super) fn is_variable(name: &str, signs: &str) -> bool {
+    name.starts_with(|first: char| first.is_ascii_alphabetic() || first == '_')
+        && name.chars().all(|char| char.is_ascii_alphanumeric() || signs.contains(char))
+}
+
 /// The options that limit memory, including swap, as well as `/dev/shm` and processors.
 pub(super) fn limits(memory: Option<u64>, cpus: Option<f64>) -> Vec<String> {
     let mut options = vec![format!("--shm-size={}", memory.unwrap_or(SHARED_MEMORY_BYTES))];
@@ -123,10 +128,7 @@ impl Environment {
         let mut environment = Self::default();
         for (name, value) in variables {
             let fits = !value.contains(['\n', '\r']) && name.len() + value.len() < LINE_BYTES_MAX;
-            let signs = if fits { "_.-" } else { "_" };
-            let is_name = name.starts_with(|first: char| first.is_ascii_alphabetic() || first == '_')
-                && name.chars().all(|char| char.is_ascii_alphanumeric() || signs.contains(char));
-            if !is_name {
+            if !is_variable(&name, if fits { "_.-" } else { "_" }) {
                 return Err(invalid(format!("`{name}` cannot name a variable: use letters, digits and `_`")));
             }
             if value.contains('\0') || name.len() + value.len() + 16 > crate::process::VARIABLE_BYTES_MAX {

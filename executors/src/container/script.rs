@@ -12,7 +12,7 @@ use super::options::{limits, mount};
 use super::user::{lend, register};
 use super::{Enclosure, HOME, Job, OUT_OF_MEMORY};
 use crate::job::{ConfinedFolders, mount_point};
-use crate::process::{self, Finished, Program};
+use crate::process::{self, Finished, NamedPipes, Program};
 use crate::sandbox;
 
 /// The path is the same in every run, because build tools store absolute paths in their caches.
@@ -20,12 +20,12 @@ pub(super) const WORKSPACE: &str = "/workspace";
 /// The exit code of a process that SIGKILL has ended.
 const KILLED: i32 = 137;
 
-/// Creates the script's container without starting it, and returns its name.
+/// Creates the script's container without starting it. Returns its name, and the pipes of its streams.
 pub(super) async fn create(
     attempt: &mut Attempt<'_>,
     job: &Job<'_>,
     program: &Program,
-) -> Result<String, TaskError> {
+) -> Result<(String, Option<NamedPipes>), TaskError> {
     let Container { image, memory, cpus, user, pull, gpus, .. } = job.container;
     let config = attempt.image(image, *pull).await?;
     let folder = attempt.folder.path();
@@ -67,18 +67,18 @@ pub(super) async fn create(
         // The image has no home folder for the worker's user.
         env.entry("HOME".to_owned()).or_insert_with(|| HOME.to_owned());
     }
-    // The engine reads two pipes, so the streams must be merged inside the container.
-    let merge: &[&str] =
-        if program.merges_streams { &["/bin/sh", "-c", "exec \"$@\" 2>&1", "sh"] } else { &[] };
-    let argv = merge
-        .iter()
-        .map(|word| (*word).to_owned())
-        .chain(init.iter().chain(&program.argv).map(text))
-        .collect();
-    let name = attempt.name("script");
-    attempt.create(NewContainer { name: &name, image, options, env, argv }).await?;
+    let (name, argv) = (attempt.name("script"), init.iter().chain(&program.argv).map(text).collect());
+    let mut container = NewContainer { name: &name, image, options, env, argv };
+    let pipes = if program.merges_streams {
+        // The engine reads two pipes, so the streams must be merged inside the container.
+        container.argv.splice(..0, ["/bin/sh", "-c", "exec \"$@\" 2>&1", "sh"].map(str::to_owned));
+        None
+    } else {
+        Box::pin(super::pipes::connect(attempt, &mut container, &config)).await?
+    };
+    attempt.create(container).await?;
     register(attempt, job, &name, &user).await;
-    Ok(name)
+    Ok((name, pipes))
 }
 
 /// The step's own image gives the files back, so it must not get the parent of a mount's source.

@@ -86,9 +86,14 @@ impl Lines {
 
     /// Hides the masks that `chunk` completes, before [`Lines::push`] stores them and reports their mistakes.
     pub(super) fn hide_masks_in(&self, chunk: &[u8]) {
-        let Some(masks) = self.redaction.masks().filter(|_| !self.is_parsed()) else { return };
+        let Some(masks) = self.redaction.masks() else { return };
         let start: &[u8] = if self.is_held || self.is_cut { &[] } else { &self.line };
-        masks.hide_in_lines(&[start, chunk].concat());
+        masks.hide_in_lines(&[start, chunk].concat(), self.mask_reader());
+    }
+
+    /// A protocol may quote the command, so only a line of its own counts there.
+    fn mask_reader(&self) -> fn(&str) -> Option<&str> {
+        if self.is_parsed() { masks::value_in } else { masks::value_at_end }
     }
 
     /// Appends `chunk` and logs every complete line. Waits while the log buffer is full.
@@ -152,8 +157,7 @@ impl Lines {
     /// Adds the mask in the line, if there is one. Returns whether the line has nothing else.
     fn add_mask(&self) -> bool {
         let line = String::from_utf8_lossy(&self.line);
-        // A protocol may quote the command.
-        let value = if self.is_parsed() { masks::value_in(&line) } else { masks::value_at_end(&line) };
+        let value = self.mask_reader()(&line);
         let Some((masks, value)) = self.redaction.masks().zip(value) else { return false };
         let added = if self.is_cut { Err(NotMasked::Long) } else { masks.add(value) };
         if let Err(why) = added {

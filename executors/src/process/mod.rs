@@ -6,6 +6,7 @@ mod access;
 mod folder;
 mod init;
 mod lines;
+mod named_pipes;
 mod order;
 mod readable;
 mod relayed;
@@ -35,6 +36,7 @@ pub use init::supervise_if_first_process;
 pub(crate) use lines::OutputLog;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) use lines::dialogue_lines;
+pub(crate) use named_pipes::NamedPipes;
 use order::Turn;
 use streams::Exit;
 use tail::{Reader, Tail};
@@ -75,6 +77,8 @@ pub(crate) struct Program {
     pub(crate) merges_streams: bool,
     /// Whether the program copies the two streams of another one, and may change their order.
     pub(crate) relays_streams: bool,
+    /// The pipes for the two streams, if other processes must be able to open them.
+    pub(crate) pipes: Option<NamedPipes>,
     /// Whether a stop begins with SIGINT, unless the attempt is lost. SIGTERM follows within half of the grace.
     pub(crate) is_interrupted_first: bool,
     /// Whether the program is bubblewrap. Variables and signals are then meant for the program inside.
@@ -161,7 +165,7 @@ pub(crate) async fn run_in_dialogue<D: Future<Output = Result<(), TaskError>>>(
 
 /// Like [`run_in_dialogue`], but `stop` asks the program to end. SIGTERM is sent only if `stop` returns false.
 pub(crate) async fn supervise<D: Future<Output = Result<(), TaskError>>>(
-    program: Program,
+    mut program: Program,
     ctx: &TaskCtx,
     folder: &Folder,
     stop: impl Future<Output = bool>,
@@ -170,7 +174,7 @@ pub(crate) async fn supervise<D: Future<Output = Result<(), TaskError>>>(
     let marker = format!("{}.{}.{}", ctx.task_id(), ctx.token(), folder.name());
     let mut watchdog = folder.watchdog.lock().await;
     watchdog.watch(&marker, None).await;
-    let mut child = spawn(&program, ctx, &marker)?;
+    let mut child = spawn(&mut program, ctx, &marker)?;
     let mut tree = Tree::new(&child, &marker, program.is_sandbox);
     watchdog.watch(&marker, child.id()).await;
     let (stdout, stderr) = streams::read(&mut child, &program, ctx);
@@ -237,7 +241,7 @@ pub(crate) async fn supervise<D: Future<Output = Result<(), TaskError>>>(
     }
 }
 
-fn spawn(program: &Program, ctx: &TaskCtx, marker: &str) -> Result<Child, TaskError> {
+fn spawn(program: &mut Program, ctx: &TaskCtx, marker: &str) -> Result<Child, TaskError> {
     let (name, arguments) = program.argv.split_first().expect("the callers give at least a program's name");
     let mut command = Command::new(name);
     command.args(arguments).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
@@ -259,7 +263,11 @@ fn spawn(program: &Program, ctx: &TaskCtx, marker: &str) -> Result<Child, TaskEr
         sandbox::pass_variables(&mut command);
     }
     command.env(tree::MARKER, marker);
-    let child = if program.merges_streams { streams::spawn_merged(command) } else { command.spawn() };
+    let child = match program.pipes.take() {
+        Some(pipes) => pipes.spawn(command),
+        None if program.merges_streams => streams::spawn_merged(command),
+        None => command.spawn(),
+    };
     child.map_err(|error| crate::faults::of_spawn(ctx, &error, why_not_started(program, &error)))
 }
 

@@ -49,9 +49,13 @@ impl Exit {
 /// Starts a program with one pipe for both streams. The child's `stderr` is a pipe that has already ended.
 pub(super) fn spawn_merged(mut command: Command) -> io::Result<Child> {
     let ((reader, writer), (ended, _)) = (io::pipe()?, io::pipe()?);
-    let mut child = command.stdout(writer.try_clone()?).stderr(writer).spawn()?;
-    child.stdout = Some(ChildStdout::from_std(OwnedFd::from(reader).into())?);
-    child.stderr = Some(ChildStderr::from_std(OwnedFd::from(ended).into())?);
+    let child = command.stdout(writer.try_clone()?).stderr(writer).spawn()?;
+    with_readers(child, reader.into(), ended.into())
+}
+
+pub(super) fn with_readers(mut child: Child, stdout: OwnedFd, stderr: OwnedFd) -> io::Result<Child> {
+    child.stdout = Some(ChildStdout::from_std(stdout.into())?);
+    child.stderr = Some(ChildStderr::from_std(stderr.into())?);
     Ok(child)
 }
 
@@ -69,8 +73,7 @@ pub(super) fn read(child: &mut Child, program: &Program, ctx: &TaskCtx) -> (Read
     let [of_stdout, of_stderr] = [of_stdout, of_stderr].map(|known| known.with_masks(program.masks.clone()));
     let (stdout, stderr) =
         (child.stdout.take().expect("stdout is piped"), child.stderr.take().expect("stderr is piped"));
-    // A dialogue may stop reading, which must not hold up standard error.
-    let masks = program.masks.as_ref().filter(|_| matches!(program.output_log, OutputLog::Lines));
+    let masks = program.masks.as_ref();
     let [first, second] = if masks.is_some() && !program.relays_streams {
         Turn::pair([stdout.as_fd(), stderr.as_fd()])
     } else {
@@ -78,7 +81,7 @@ pub(super) fn read(child: &mut Child, program: &Program, ctx: &TaskCtx) -> (Read
     };
     let streams: [Stream; 2] = [Box::new(stdout), Box::new(stderr)];
     let [stdout, stderr] = streams.map(|stream| match masks.filter(|_| program.relays_streams) {
-        Some(masks) => Box::new(delayed(stream, masks.clone())) as Stream,
+        Some(masks) => Box::new(delayed(stream, masks.clone(), ctx.clone())) as Stream,
         None => stream,
     });
     let stdout = Reader::start(
@@ -107,5 +110,29 @@ pub(super) async fn report_hidden(finished: &Finished, log: &OutputLog, ctx: &Ta
     };
     for notice in notices.into_iter().flatten() {
         ctx.log_in_turn(&LogStream::System, notice).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::masks::Masks;
+    use crate::process::{Folder, run};
+
+    #[tokio::test]
+    async fn no_value_overtakes_its_mask_in_a_dialogue() {
+        let ((ctx, _stop), (sender, mut sent)) = (crate::tests::context(), tokio::sync::mpsc::channel(20));
+        let script = "for i in $(seq 20); do echo ::add-mask::a$i-value; echo a$i-value >&2; \
+                      echo ::add-mask::b$i-value >&2; echo b$i-value; done";
+        let program = Program {
+            argv: ["sh", "-c", script].map(Into::into).into(),
+            masks: Some(Masks::default()),
+            output_log: OutputLog::Sent(sender),
+            ..Program::default()
+        };
+        run(program, &ctx, &Folder::new().unwrap()).await.unwrap();
+        let logged = ctx.logged().into_iter().filter(|line| line.stream == LogStream::Stderr);
+        let lines = logged.map(|line| line.text).chain(std::iter::from_fn(|| sent.try_recv().ok()));
+        assert_eq!(lines.collect::<Vec<_>>(), ["***"; 40]);
     }
 }

@@ -119,6 +119,16 @@ impl Fixture {
         .await
     }
 
+    /// Adds a line to the script around the engine. `ENGINE` stands for the real client.
+    fn before_calls(&self, line: &str) -> Result<()> {
+        let (script, next) =
+            (self.cluster.folder().join("engine"), self.cluster.folder().join("engine.next"));
+        let line = line.replace("ENGINE", &test_engine());
+        fs::copy(&script, &next)?;
+        fs::write(&next, fs::read_to_string(&script)?.replace("\nexec ", &format!("\n{line}\nexec ")))?;
+        Ok(fs::rename(next, script)?)
+    }
+
     fn calls(&self) -> Result<String> {
         Ok(fs::read_to_string(self.cluster.folder().join("engine.calls"))?)
     }
@@ -393,6 +403,33 @@ async fn a_service_starts_after_those_that_it_needs() -> Result<()> {
     let run = test.run(json!([step])).await?;
     assert_eq!(run["outputs"]["stdout"], "1\n2\n3\n", "{run}");
     Ok(())
+}
+
+#[tokio::test]
+async fn a_slow_engine_lets_no_value_overtake_its_mask() -> Result<()> {
+    let Some(test) = Fixture::start().await? else { return Ok(()) };
+    test.before_calls(r#"[ "$1" != start ] || { ENGINE "$@" | { read -r line; sleep 1; [ -z "$line" ] || echo "$line"; cat; }; exit; }"#)?;
+    let run =
+        test.run(json!([{ "run": "echo ::add-mask::t0ken; echo got t0ken >/dev/stderr; echo end" }])).await?;
+    assert_eq!(
+        (&run["outputs"]["stdout"], &run["outputs"]["stderr"]),
+        (&json!("end\n"), &json!("got ***\n"))
+    );
+    test.logs(run["id"].as_str().context("an id")?, "got ***").await
+}
+
+#[tokio::test]
+async fn a_container_that_cannot_use_a_shell_keeps_its_output_and_variables() -> Result<()> {
+    let Some(test) = Fixture::start().await? else { return Ok(()) };
+    let script = r#"print "::add-mask::t0ken\nt0ken $ENV{'a.b'}""#;
+    let run = test.run(json!([{ "shell": "perl", "env": { "a.b": "kept" }, "run": script }])).await?;
+    assert_eq!(run["outputs"]["stdout"], "*** kept", "{run}");
+    test.before_calls(
+        r#"[ "$1" != create ] || { shift; set -- create --volume=/dev/null:/bin/dash "$@"; }"#,
+    )?;
+    let run = test.run(json!([{ "shell": "perl", "run": script }])).await?;
+    assert_eq!(run["outputs"]["stdout"], "*** ", "{run}");
+    test.logs(run["id"].as_str().context("an id")?, "print each mask to both").await
 }
 
 #[tokio::test]
