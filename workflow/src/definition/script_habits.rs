@@ -104,7 +104,32 @@ pub(super) fn check(reader: &mut Reader<'_>, step: &Node, own: &Defaults<'_>) {
                        it in the same script";
         reader.report.advise(node, warning);
     }
+    if traces_mask(&text, chosen.or(own.script.get("shell").map(|shell| &**shell)).unwrap_or_default()) {
+        let warning = "the shell's trace prints a value before `::add-mask::` hides it: write `set +x` before the \
+                       command that obtains the value";
+        reader.report.warn_once(node, warning);
+    }
     advise_on_tools(reader, node, &text);
+}
+
+/// Whether the option `-x` is on where the script prints a mask. `shell` is its command line.
+fn traces_mask(text: &ShellText, shell: &str) -> bool {
+    let switch = |words: &[&str]| {
+        let is_trace = |pair: &&[&str]| {
+            pair[1] == "xtrace"
+                || (pair[1].starts_with(['-', '+']) && !pair[1].starts_with("--") && pair[1].contains('x'))
+        };
+        let pair = words.windows(2).rfind(is_trace)?;
+        Some(pair[usize::from(pair[1] != "xtrace")].starts_with('-'))
+    };
+    let mut is_on = switch(&shell.split_whitespace().collect::<Vec<_>>()).unwrap_or(false);
+    text.commands.iter().any(|command| {
+        let words = command.words();
+        if words.first() == Some(&"set") {
+            is_on = switch(&words).unwrap_or(is_on);
+        }
+        is_on && prints(command, "::add-mask")
+    })
 }
 
 /// These commands rely on the credential or the variables that GitHub Actions gives a job.
