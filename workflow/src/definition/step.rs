@@ -237,6 +237,9 @@ pub(super) fn read_step<'n>(
     let mut draft = Draft::new(node, id, name, read_options(reader, node, form, defaults));
     (draft.needs, draft.has_needs, draft.only_if) = (needs, node.get("needs").is_some(), only_if.step);
     draft.outputs = read_outputs(reader, node);
+    if for_each.is_none() {
+        keep_reports(node, &mut draft.outputs);
+    }
     draft.compensate = read_compensate(reader, node, &draft.id, defaults);
     draft.goto = form::goto(reader, node);
     draft.uses = std::mem::take(&mut reader.uses);
@@ -292,6 +295,17 @@ fn keep_artifacts(reader: &mut Reader<'_>, draft: &mut Draft<'_>, form: Form) {
         false => "output.artifacts".to_owned(),
     };
     artifacts::keep(reader, draft.node, &mut draft.outputs, &expression);
+}
+
+/// Adds a script's test report and summary to declared outputs, which would otherwise hide them from the run's readers.
+fn keep_reports(step: &Node, outputs: &mut Vec<(Text, Text)>) {
+    let has_summary =
+        step.get("run").and_then(Node::text).is_some_and(|script| script.contains("ORC_SUMMARY"));
+    for (name, is_written) in [("testReport", step.get("reports").is_some()), ("summary", has_summary)] {
+        if is_written && !outputs.is_empty() && outputs.iter().all(|(declared, _)| &**declared != name) {
+            outputs.push((Text::from(name), Text::from(format!("output.{name}"))));
+        }
+    }
 }
 
 fn read_outputs(reader: &mut Reader<'_>, node: &Node) -> Vec<(Text, Text)> {

@@ -114,6 +114,38 @@ fn a_script_that_expects_github_names_the_counterpart() {
 }
 
 #[test]
+fn a_trace_that_shows_a_masked_value_gets_a_warning() {
+    for (start, part) in [
+        ("set -eux", "`set +x`"),
+        ("set -o xtrace", "`set +x`"),
+        ("#!/bin/bash -x", "`set +x`"),
+        ("set -x; make; set +x", ""),
+        ("set -eu; tar -x", ""),
+    ] {
+        check_field(
+            REPOSITORY,
+            "run",
+            &[(&format!("{start}\nT=$(login)\necho \"::add-mask::$T\"\nset -x"), part)],
+        );
+    }
+}
+
+#[test]
+fn declared_outputs_keep_the_test_report_and_the_summary() {
+    for (step, expected) in [
+        ("run: x, reports: { junit: a.xml }, outputs: { a: output.a }", "a testReport"),
+        ("run: x >$ORC_SUMMARY, outputs: { a: output.a }", "a summary"),
+        ("run: x >$ORC_SUMMARY, outputs: { summary: output.a }", "summary"),
+        ("run: x >$ORC_SUMMARY, reports: { junit: a.xml }", ""),
+        ("run: x, outputs: { a: output.a }", "a"),
+    ] {
+        let definition = compiled(&format!("name: W\nsteps: [{{ {step} }}]")).definition;
+        let names: Vec<&str> = definition.steps[0].outputs.iter().map(|(name, _)| &**name).collect();
+        assert_eq!(names.join(" "), expected, "{step}");
+    }
+}
+
+#[test]
 fn a_script_of_many_blank_lines_is_checked_to_its_end() {
     let script = format!("x\n{}echo $GITHUB_SHA", " \n".repeat(60_000));
     check_field(REPOSITORY, "run", &[(&script, "`$ORC_GIT_SHA`")]);
