@@ -220,6 +220,7 @@ impl Workdir {
         if ctx.setup().is_some_and(|setup| setup.step.contains_key("confined")) {
             File::create(workspace.private.join(crate::workspaces::space::FORK_FILE)).ok();
         }
+        drop(crate::setup::unless_cancelled(ctx, crate::change::Aside::turn(&workspace.private)).await?);
         workspace.checkpoint_bytes_max = self.checkpoints.bytes_max;
         Ok(Some(workspace))
     }

@@ -161,6 +161,53 @@ test("a change goes back to its agent, and its verdict describes the commit", as
   }
 });
 
+for (const sandbox of [false, true]) {
+  test(`a check that needs the agent's files outside the repository has not passed (sandbox: ${sandbox})`, async (t) => {
+    startWorker(t, {}, [...SCRIPTED, "--job-homes"]);
+    const services = { web: { run: "sleep 600", ready: "true" } };
+    for (const [file, run, expected, block] of [
+      ["~/new", "cat ~/new", /^false 2 .*only with ~\/new,/],
+      ["$TMPDIR/new", "cat $TMPDIR/new", /^false 2 .*only with \$TMPDIR\/new,/],
+      ["$TMPDIR/new", "cat $TMPDIR/new", /^false 1 .*a service/, { services }],
+      ["../other/old", "grep 1 ../other/old", /^false 2 .*other\/old,/],
+      ["~/new", "cat ~/old $TMPDIR/old ../other/old", /^true 2/],
+      ["~/.claude.json", "true", /^true 1/, { services }],
+    ]) {
+      const fields = { provider: "shell", workdir: "repo", prompt: `echo 1 >${file}`, check: `echo >>runs; ${run}`, change: true };
+      const ended = await runToEnd({
+        workspace: true,
+        sandbox,
+        steps: [
+          { run: `mkdir repo other; touch ~/old $TMPDIR/old other/old; cd repo; ${CLONE}` },
+          { id: "work", ...block, steps: [{ id: "code", agent: fields }, { id: "count", run: `cd repo; grep -q 1 ${file} && wc -l <runs` }] },
+        ],
+      });
+      assertCompleted(ended);
+      const { passed, unverified } = ended.steps[1].output.code.change.check;
+      const runs = ended.steps[1].output.count.stdout.trim();
+      assert.match(`${passed} ${runs} ${unverified}`, expected);
+    }
+  });
+}
+
+test("a step that starts during the second check does not miss the files that were moved", async (t) => {
+  startWorker(t, {}, SCRIPTED);
+  const fields = { provider: "shell", prompt: "touch $TMPDIR/new", check: "test -e $TMPDIR/new || sleep 2", change: true };
+  const runId = await startRun({
+    workspace: true,
+    steps: [
+      { id: "clone", run: CLONE },
+      { id: "code", needs: ["clone"], agent: fields },
+      { id: "wait", needs: ["clone"], approval: { prompt: "Go on?" } },
+      { id: "read", needs: ["wait"], run: "cat $TMPDIR/new", retry: 1 },
+    ],
+  });
+  await approvalOf(runId);
+  await eventually("the files are moved", async () => (await log(runId, "code")).includes("Running the check again"));
+  await orc("runs", "approve", runId);
+  assertCompleted(await cluster.ended(runId));
+});
+
 test("a workspace moves between steps with the work of a script, unless it is too large", async (t) => {
   const worker = startWorker(t, { HOME: temporaryFolder() }, [...SCRIPTED, "--checkpoint-mib=1"]);
   const edit = (id, prompt) => ({ id, agent: { provider: "shell", prompt, change: true } });

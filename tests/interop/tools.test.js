@@ -24,7 +24,8 @@ function startInstaller(t) {
   mkdirSync(packages, { recursive: true });
   symlinkSync(packages, join(base, "packages"));
   const network = Object.entries(process.env).filter(([name]) => /^(CONDARC|MAMBARC|SSL_CERT_.*|.*_CA_BUNDLE|.*_PROXY)$/i.test(name));
-  cluster.start(t, ["worker", "--name=tools", "--allow=run", `--workspaces=${base}`], Object.fromEntries(network));
+  const flags = ["--name=tools", "--allow=agent,run", "--agent=shell=sh", `--workspaces=${base}`];
+  cluster.start(t, ["worker", ...flags], Object.fromEntries(network));
 }
 
 /** Runs a job to its end. The first downloads can take longer than the usual limit of a test. */
@@ -52,6 +53,18 @@ const INSTALL = `if python -c 'import greet' 2>/dev/null; then exit 1; fi
   printf '[console_scripts]\\ngreet = greet:main\\n' >entry_points.txt; cd ..
   echo 'def main(): print("hello")' >greet.py; python -m zipfile -c greet-1-py3-none-any.whl greet.py greet-1.dist-info
   pip install --quiet --no-index *.whl`;
+
+test("a check that needs the agent's pip install has not passed", withMicromamba, async (t) => {
+  startInstaller(t);
+  const clone = "git init -q; git -c user.name=a -c user.email=a@example.com commit -qm a --allow-empty";
+  const verdict = async (before, prompt) => {
+    const agent = { provider: "shell", prompt, check: "greet", change: true };
+    const run = await runJob([clone, before, { agent }], { sandbox: true, tools: { python: "3.10" } });
+    return run.steps[2].output.change.check;
+  };
+  assert.match((await verdict("true", INSTALL)).unverified, /only with .*bin\/greet/);
+  assert.equal((await verdict(INSTALL, "greet; pip list")).passed, true);
+});
 
 test("a matrix of Python and Node runs in sandboxes, and a job's pip install reaches no other job", withMicromamba, async (t) => {
   startInstaller(t);

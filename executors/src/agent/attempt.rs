@@ -9,6 +9,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use futures::FutureExt;
 use orc_client::{TaskCtx, TaskError};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -117,10 +118,9 @@ impl Attempt<'_> {
         outcome: &mut Outcome,
     ) -> Result<(), TaskError> {
         let baseline = match &self.request.change {
-            Some(options) => Some(
-                Box::pin(Baseline::take(self.ctx, self.place.dir, self.checkpoints.private(), options))
-                    .await?,
-            ),
+            Some(options) => {
+                Some(Box::pin(Baseline::take(self.place, self.checkpoints.private(), options)).await?)
+            }
             None => None,
         };
         self.notes().conflicts = baseline.as_ref().and_then(Baseline::conflict_notice);
@@ -129,7 +129,7 @@ impl Attempt<'_> {
         for _ in 0..TURNS_MAX {
             self.resume_pending().await?;
             self.ensure_budget().await?;
-            match self.saving_during(Box::pin(turn::take(self, notice.take(), &mut outcome.answer))).await {
+            match self.saving_during(turn::take(self, notice.take(), &mut outcome.answer).boxed()).await {
                 Err(error) if error.code == BUDGET_EXCEEDED => {
                     // The next round fails or asks, unless the budget has been raised.
                     self.account.refresh().await?;

@@ -9,16 +9,16 @@ use serde_json::json;
 
 use super::attempt::{Attempt, Outcome};
 use super::check::Check;
-use crate::change::{self, Baseline, Inventory, LeftOut};
+use crate::change::{self, Aside, Baseline, Inventory, LeftOut, Written};
 use crate::setup::unless_cancelled;
 
 /// How often a change that the agent can correct goes back to it.
 const REFUSALS_MAX: u32 = 2;
 const NAMED_PATHS_MAX: usize = 20;
 
-/// The result of the check for the files of the commit, with the programs and the home folder that the agent has left.
+/// The result of the check for the files of the commit.
 enum Verdict {
-    /// It does not depend on work in the repository that the change leaves out.
+    /// It does not depend on work in the step's folders that the change leaves out.
     Passed,
     /// Has the message that asks the agent for a correction.
     Failed(String),
@@ -75,13 +75,22 @@ impl Attempt<'_> {
 
     async fn find_verdict(&self, baseline: &Baseline, inventory: Inventory) -> Result<Verdict, TaskError> {
         let Some(check) = &self.request.check else { return Ok(Verdict::Passed) };
-        let LeftOut { mut written, dependencies, edited, submodules, outdated } =
-            unless_cancelled(self.ctx, baseline.left_out(inventory)).await??;
+        let outside = match unless_cancelled(self.ctx, baseline.written_outside()).await? {
+            Ok(outside) => outside,
+            Err(error) => {
+                let reason =
+                    format!("the check may need the agent's files in a folder that cannot be read: {error}");
+                return Ok(Verdict::Unknown { reason, message: None });
+            }
+        };
+        let LeftOut { mut written, mut dependencies, edited, submodules, outdated } =
+            unless_cancelled(self.ctx, baseline.left_out(inventory, &outside)).await??;
+        dependencies.extend(outside.iter().flat_map(Written::names));
         // Without a submodule, a check could pass because it finds no tests.
         if !submodules.is_empty() {
             return Ok(with_changed_submodules(&names(&submodules)));
         }
-        let verdict = Box::pin(self.check_without(check, baseline, &written)).await?;
+        let verdict = Box::pin(self.check_without(check, baseline, &written, &outside)).await?;
         Ok(match verdict {
             Verdict::Passed if !outdated.is_empty() => with_outdated_submodules(&names(&outdated)),
             Verdict::Failed(message) if !edited.is_empty() => with_dependencies(&dependencies, Some(message)),
@@ -90,7 +99,7 @@ impl Attempt<'_> {
                 written.retain(|path| {
                     !dependencies.iter().any(|folder| folder.starts_with(path) || path.starts_with(folder))
                 });
-                match Box::pin(self.check_without(check, baseline, &written)).await? {
+                match Box::pin(self.check_without(check, baseline, &written, &[])).await? {
                     Verdict::Passed => with_dependencies(&dependencies, None),
                     other => other,
                 }
@@ -99,35 +108,42 @@ impl Attempt<'_> {
         })
     }
 
-    /// Runs a check that has passed once more, without the ignored paths `written`.
+    /// Runs a check that has passed once more, without the ignored paths `written` and those `outside` the repository.
     async fn check_without(
         &self,
         check: &Check,
         baseline: &Baseline,
         written: &[PathBuf],
+        outside: &[Written],
     ) -> Result<Verdict, TaskError> {
-        if written.is_empty() {
+        if written.is_empty() && outside.is_empty() {
             return Ok(Verdict::Passed);
         }
-        let moved = names(written);
+        let moved =
+            names(&Vec::from_iter(written.iter().cloned().chain(outside.iter().flat_map(Written::names))));
+        let _turn = unless_cancelled(self.ctx, Aside::turn(self.checkpoints.private())).await?;
         let is_shared =
             self.place.dir.workspace.as_ref().is_some_and(|workspace| workspace.overlap.is_ongoing());
-        let aside = if is_shared {
-            Err(io::Error::other("a parallel step is using the folder"))
+        let asides: io::Result<Vec<Aside>> = if is_shared {
+            Err(io::Error::other("a parallel step or a service is using the workspace"))
         } else {
-            baseline.set_aside(written)
+            let ignored = (!written.is_empty()).then(|| baseline.set_aside(written));
+            ignored.into_iter().chain(outside.iter().map(Written::set_aside)).collect()
         };
-        let aside = match aside {
-            Ok(aside) => aside,
+        let asides = match asides {
+            Ok(asides) => asides,
             Err(error) => {
-                let reason =
-                    format!("the check may need the ignored {moved}, which cannot be moved: {error}");
+                let reason = format!(
+                    "the check may need {moved}, which the commit lacks and which cannot be moved: {error}"
+                );
                 return Ok(Verdict::Unknown { reason, message: None });
             }
         };
-        self.ctx.log_to(&LogStream::System, format!("Running the check again without the ignored {moved}"));
+        self.ctx.log_to(&LogStream::System, format!("Running the check again without {moved}"));
         let failure = check.failure(self).await;
-        aside.end().await.map_err(change::failed)?;
+        for aside in asides {
+            aside.end().await.map_err(change::failed)?;
+        }
         Ok(failure?.map_or(Verdict::Passed, |output| after_failure(&moved, &output)))
     }
 }
@@ -154,7 +170,7 @@ fn with_outdated_submodules(folders: &str) -> Verdict {
 
 fn after_failure(moved: &str, output: &str) -> Verdict {
     let message = format!(
-        "The check passes in your folder, but fails without these paths, which git ignores and which are not part \
+        "The check passes in your folder, but fails without these paths, which git does not track and which are not part \
          of your change: {moved}. Add those that belong to the project with `git add --force`. Do not add \
          dependencies or generated files. If you have edited any of those by hand, undo that, and make the check \
          pass with the project's own files. Without the paths, the check's output ends with:\n\n{output}"

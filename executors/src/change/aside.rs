@@ -1,4 +1,4 @@
-//! Takes ignored files out of an agent's folder for a run of the check. See decision 098.
+//! Takes an agent's files out of a folder for a run of the check. See decision 098.
 
 use std::ffi::OsStr;
 use std::fs::{File, TryLockError};
@@ -7,31 +7,41 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{AtFlags, Dir, Mode, OFlags, fchmod, openat, renameat, statat, unlinkat};
+use tokio::sync::OwnedMutexGuard;
 
 use super::repository::path_of;
 use crate::checkout::git;
 use crate::files::{DEPTH_MAX, about, invalid, open_below, open_file, until_dropped};
+use crate::setup::turn_to_unpack;
 
 /// Holds each moved path under its index in [`LIST`]. It shares the disk and the checkpoints of the repository. A step
 /// can write there, so all access goes through open folders.
-const STORE: &str = ".git/orc-aside";
+pub(super) const STORE: &str = ".git/orc-aside";
+/// The same for a folder outside the repository.
+pub(super) const STORE_OUTSIDE: &str = ".orc-aside";
 const LIST: &str = "paths";
 const LIST_BYTES_MAX: u64 = 64 << 20;
 
-/// Files that are absent from a repository until this value ends. They then replace any file at their paths.
+/// Files that are absent from a folder until this value ends. They then replace any file at their paths.
 pub(crate) struct Aside {
-    repository: File,
+    root: File,
+    store_path: &'static str,
     /// Is locked, so that a parallel agent does not put the files back.
     store: File,
 }
 
 impl Aside {
-    pub(super) fn take(repository: File, paths: &[PathBuf]) -> io::Result<Self> {
+    /// Hold this while files are absent from the workspace with the folder `private`. New steps wait for it.
+    pub(crate) async fn turn(private: &Path) -> OwnedMutexGuard<()> {
+        turn_to_unpack(&private.join(STORE_OUTSIDE)).await
+    }
+
+    pub(super) fn take(root: File, store_path: &'static str, paths: &[PathBuf]) -> io::Result<Self> {
         let list = Vec::from_iter(paths.iter().map(|path| path.as_os_str().as_bytes())).join(&0_u8);
         if list.len() as u64 > LIST_BYTES_MAX {
             return Err(invalid("they are too many"));
         }
-        let aside = Self::open(repository, true)?;
+        let aside = Self::open(root, store_path, true)?;
         let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::CLOEXEC;
         File::from(openat(&aside.store, LIST, flags, Mode::RUSR | Mode::WUSR)?).write_all(&list)?;
         for (index, path) in paths.iter().enumerate() {
@@ -44,8 +54,8 @@ impl Aside {
     }
 
     /// Puts back the files that a killed worker has left in the store.
-    pub(super) async fn recover(repository: io::Result<File>) -> io::Result<()> {
-        match repository.and_then(|repository| Self::open(repository, false)) {
+    pub(super) async fn recover(root: io::Result<File>, store_path: &'static str) -> io::Result<()> {
+        match root.and_then(|root| Self::open(root, store_path, false)) {
             Ok(aside) => aside.end().await,
             Err(_) => Ok(()),
         }
@@ -56,13 +66,13 @@ impl Aside {
         until_dropped(move |_| self.put_back().map(|()| clear(&self.store, 0))).await
     }
 
-    fn open(repository: File, create: bool) -> io::Result<Self> {
-        let store = open_below(repository.try_clone()?, Path::new(STORE), create)?;
+    fn open(root: File, store_path: &'static str, create: bool) -> io::Result<Self> {
+        let store = open_below(root.try_clone()?, Path::new(store_path), create)?;
         // Some file systems have no locks.
         if matches!(store.try_lock(), Err(TryLockError::WouldBlock)) {
             return Err(io::Error::other("a parallel step is using the folder"));
         }
-        Ok(Self { repository, store })
+        Ok(Self { root, store_path, store })
     }
 
     /// Can be interrupted and repeated. The list stays until all of its paths are back.
@@ -73,8 +83,9 @@ impl Aside {
         for (index, path) in git::entries(&list).map(path_of).enumerate() {
             if let Err(error) = self.put_one_back(&index.to_string(), &path) {
                 failure = Some(invalid(format!(
-                    "the ignored {} cannot be put back: {error}. Move or remove {STORE}/{index}",
-                    path.display()
+                    "{} cannot be put back: {error}. Move or remove {}/{index}",
+                    path.display(),
+                    self.store_path
                 )));
             }
         }
@@ -96,7 +107,7 @@ impl Aside {
 
     fn open_parent<'p>(&self, path: &'p Path) -> io::Result<(File, &'p OsStr)> {
         let (parent, name) = path.parent().zip(path.file_name()).ok_or(io::ErrorKind::InvalidInput)?;
-        Ok((open_below(self.repository.try_clone()?, parent, true)?, name))
+        Ok((open_below(self.root.try_clone()?, parent, true)?, name))
     }
 }
 
@@ -104,6 +115,9 @@ impl Drop for Aside {
     fn drop(&mut self) {
         // After a failure, the next attempt tries again and reports it.
         self.put_back().ok();
+        if self.store_path == STORE_OUTSIDE {
+            unlinkat(&self.root, STORE_OUTSIDE, AtFlags::REMOVEDIR).ok();
+        }
         // Closing is not enough while a new child process shares the file.
         self.store.unlock().ok();
     }

@@ -12,6 +12,7 @@ use std::time::SystemTime;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
+use super::caches::{BYTECODE, Caches, source_of};
 use crate::files::Listing;
 
 /// The endings of the names of folders that hold dependencies.
@@ -20,10 +21,6 @@ const INSTALLED: [&str; 4] = ["node_modules", "vendor", ".gradle", ".egg-info"];
 const MARKERS: [&str; 3] = ["pyvenv.cfg", "conda-meta", ".dist-info"];
 /// The endings of the names of files that a package manager writes with each installation.
 const RECEIPTS: [&str; 4] = [".package-lock.json", ".modules.yaml", ".yarn-integrity", "INSTALLER"];
-/// Marks a folder that its tool keeps up to date with the sources, such as Cargo's `target`. It can stay.
-const CACHE_TAG: &str = "CACHEDIR.TAG";
-/// Python uses these files only with their source, so they can stay.
-const BYTECODE: &str = "__pycache__";
 /// The folders that tools write among the dependencies while they merely use them.
 const CACHES: [&str; 6] = [BYTECODE, ".cache", ".tmp", ".vite", ".vite-temp", ".vitest"];
 /// The limits for each kind of folder, and for all folders together. A folder beyond them counts as new.
@@ -84,7 +81,7 @@ impl Inventory {
         Prepared {
             submodules: self.digests(&self.submodule_files(), &mut bytes_left, is_cancelled),
             dependencies: self.digests(&dependencies, &mut bytes_left, is_cancelled),
-            others: self.digests(&self.other_files(&dependencies), &mut bytes_left, is_cancelled),
+            others: self.digests(&self.other_files(&dependencies, true), &mut bytes_left, is_cancelled),
         }
     }
 
@@ -93,6 +90,7 @@ impl Inventory {
         &self,
         prepared: &Prepared,
         since: SystemTime,
+        keeps_builds: bool,
         is_cancelled: &dyn Fn() -> bool,
     ) -> LeftOut {
         let mut left_out = LeftOut::default();
@@ -117,7 +115,7 @@ impl Inventory {
                 left_out.edited.push(folder.to_owned());
             }
         }
-        for (folder, files) in self.other_files(&dependencies) {
+        for (folder, files) in self.other_files(&dependencies, keeps_builds) {
             let recent = Vec::from_iter(files.iter().copied().filter(|&path| is_recent(path)));
             // All files of a workspace that has moved are recent.
             if !recent.is_empty()
@@ -126,11 +124,10 @@ impl Inventory {
                 new.extend(recent);
             }
         }
-        let (new, old): (Vec<&Path>, Vec<&Path>) = self
-            .ignored
-            .iter()
-            .map(PathBuf::as_path)
-            .partition(|path| path.ancestors().any(|part| new.contains(part)));
+        let (new, old): (Vec<&Path>, Vec<&Path>) =
+            self.ignored.iter().map(PathBuf::as_path).partition(|path| {
+                path.ancestors().chain(source_of(path).as_deref()).any(|part| new.contains(part))
+            });
         let used = self.used_folders(old);
         let wholes: BTreeSet<&Path> = new.into_iter().filter_map(|path| outermost(path, &used)).collect();
         left_out.written = wholes.into_iter().map(Path::to_path_buf).collect();
@@ -177,20 +174,13 @@ impl Inventory {
     }
 
     /// The remaining ignored files by their outermost ignored path, without the caches that can stay.
-    fn other_files(&self, dependencies: &Folders<'_>) -> Folders<'_> {
+    fn other_files(&self, dependencies: &Folders<'_>, keeps_builds: bool) -> Folders<'_> {
         let used = self.used_folders(Vec::new());
-        let tags = self.ignored.iter().filter(|path| path.ends_with(CACHE_TAG));
-        let mut caches: BTreeSet<&Path> = tags.filter_map(|path| path.parent()).collect();
-        caches.retain(|&cache| {
-            !used.contains(cache) && !dependencies.keys().any(|folder| folder.starts_with(cache))
-        });
+        let caches = Caches::of(&self.listing, keeps_builds);
         let mut folders = Folders::new();
         for path in &self.ignored {
-            let stays = path.ancestors().any(|part| {
-                part.ends_with(BYTECODE)
-                    || caches.contains(part)
-                    || (dependencies.contains_key(part) && !is_in_cache(path, part))
-            });
+            let stays = caches.contains(path)
+                || path.ancestors().any(|part| dependencies.contains_key(part) && !is_in_cache(path, part));
             if !stays && let Some(folder) = outermost(path, &used) {
                 folders.entry(folder).or_default().push(path.as_path());
             }
@@ -254,7 +244,7 @@ impl Inventory {
     }
 }
 
-fn outermost<'p>(path: &'p Path, used: &BTreeSet<&Path>) -> Option<&'p Path> {
+pub(super) fn outermost<'p>(path: &'p Path, used: &BTreeSet<&Path>) -> Option<&'p Path> {
     path.ancestors().take_while(|part| !used.contains(*part)).last()
 }
 

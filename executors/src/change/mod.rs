@@ -1,10 +1,12 @@
 //! Turns the files that an agent has left into the value `change`: a base commit, a tree and a patch.
 
 mod aside;
+mod caches;
 mod diff;
 mod inventory;
 mod journal;
 mod onto;
+mod outside;
 mod repository;
 #[cfg(test)]
 mod tests;
@@ -23,15 +25,17 @@ use serde::{Deserialize, Serialize};
 use crate::checkout::{Checkout, source::Source};
 use crate::checkpoint::{read_optional, store, write_whole};
 use crate::files::{Patterns, invalid, open_below, until_dropped};
+use crate::place::Place;
 use crate::process::Folder;
 use crate::setup::{StepSetup, files_failed, transfer_failed, turn_to_unpack, unless_cancelled};
 use crate::store_outage::{Work, wait_out};
-use crate::workdir::AttemptDir;
 pub(crate) use aside::Aside;
 use diff::{Diff, Entry};
 use inventory::Prepared;
 pub(crate) use inventory::{Inventory, LeftOut};
 use onto::Lineage;
+use outside::OuterFolder;
+pub(crate) use outside::Written;
 use repository::Staged;
 
 /// The private file with the [`Start`] of each repository in a folder.
@@ -97,7 +101,10 @@ pub(crate) struct Baseline {
     /// The step's `onto`.
     parents: Vec<String>,
     began_at: SystemTime,
+    /// Whether no agent has worked in the repository yet.
+    is_first: bool,
     prepared: Prepared,
+    outer_folders: Vec<OuterFolder>,
     /// The objects of the base commit.
     pack: PathBuf,
     protected: Patterns,
@@ -122,13 +129,13 @@ pub(crate) fn record_merge(private: &Path, commit: &str) -> io::Result<()> {
 }
 
 impl Baseline {
-    /// Records or moves the base commit before the agent starts. `private` is a folder that lasts as long as `dir`.
+    /// Records or moves the base commit before the agent starts. `private` is a folder that lasts as long as the step's.
     pub(crate) async fn take(
-        ctx: &TaskCtx,
-        dir: &AttemptDir,
+        place: Place<'_>,
         private: &Path,
         options: &ChangeOptions,
     ) -> Result<Self, TaskError> {
+        let Place { ctx, dir, .. } = place;
         let working = dir.path.strip_prefix(&dir.root).or_else(|_| dir.path.strip_prefix(crate::run::MOUNT));
         let setup = StepSetup::of(ctx)?;
         let (root, working) = match working {
@@ -140,7 +147,14 @@ impl Baseline {
         };
         // Without a workspace, this attempt has just made the merge, so it is still `HEAD`.
         let commit = setup.checkout.as_ref().and_then(Checkout::unmerged_commit);
-        let baseline = unless_cancelled(ctx, Self::read(root, working, commit, private, options)).await??;
+        let mut baseline =
+            unless_cancelled(ctx, Self::read(root, working, commit, private, options)).await??;
+        let repository = root.join(&baseline.inside);
+        for folder in OuterFolder::all_of(place) {
+            let watched =
+                unless_cancelled(ctx, folder.watch(&repository, private, baseline.is_first)).await?;
+            baseline.outer_folders.extend(watched.map_err(failed)?);
+        }
         if baseline.parents.is_empty() {
             return Ok(baseline);
         }
@@ -154,7 +168,7 @@ impl Baseline {
         }
         let moved = unless_cancelled(ctx, Self::read(root, working, commit, private, options)).await??;
         ctx.log_to(&LogStream::System, format!("Merged {} into the folder", moved.parents.join(" and ")));
-        Ok(moved)
+        Ok(Self { outer_folders: baseline.outer_folders, ..moved })
     }
 
     async fn read(
@@ -169,7 +183,7 @@ impl Baseline {
             let (root, now) = (File::open(root)?, SystemTime::now());
             let starts = Start::read_all(private)?;
             let inside = find_repository(&root, working, &starts)?;
-            Aside::recover(open_below(root.try_clone()?, &inside, false)).await?;
+            Aside::recover(open_below(root.try_clone()?, &inside, false), aside::STORE).await?;
             let first = checked_out.filter(|_| inside.as_os_str().is_empty()).unwrap_or("HEAD");
             let mut start = starts.get(&inside).cloned().unwrap_or_else(|| Start::new(first));
             if std::mem::take(&mut start.lineage.is_unwritten) {
@@ -184,7 +198,8 @@ impl Baseline {
                 start.base = repository::extract(source, scratch.path(), &start.base, &prefix).await?;
             }
             let (pack, protected) = (prefix.with_extension(&start.base), Patterns::new(&options.protect)?);
-            if start.at.is_none() {
+            let is_first = start.at.is_none();
+            if is_first {
                 let (own, source) =
                     (scratch.path().join("own"), open_below(root.try_clone()?, &inside, false)?);
                 repository::create(&own, &pack, &start.base).await?;
@@ -204,7 +219,9 @@ impl Baseline {
                 lineage: start.lineage,
                 parents: options.onto.clone().unwrap_or_default(),
                 began_at,
+                is_first,
                 prepared: start.prepared,
+                outer_folders: Vec::new(),
                 pack,
                 protected,
                 patch_bytes_max,
@@ -238,10 +255,24 @@ impl Baseline {
         Ok((change, inventory))
     }
 
-    pub(crate) async fn left_out(&self, inventory: Inventory) -> Result<LeftOut, TaskError> {
+    pub(crate) async fn written_outside(&self) -> io::Result<Vec<Written>> {
+        let folders = self.outer_folders.clone().into_iter();
+        let written = until_dropped(move |is_cancelled| {
+            folders.filter_map(|folder| folder.written(is_cancelled).transpose()).collect()
+        });
+        written.await
+    }
+
+    pub(crate) async fn left_out(
+        &self,
+        inventory: Inventory,
+        outside: &[Written],
+    ) -> Result<LeftOut, TaskError> {
+        let keeps_builds = !outside.iter().any(Written::has_crates);
         let (prepared, since) = (self.prepared.clone(), self.began_at);
-        let left_out =
-            until_dropped(move |is_cancelled| Ok(inventory.left_out(&prepared, since, is_cancelled)));
+        let left_out = until_dropped(move |is_cancelled| {
+            Ok(inventory.left_out(&prepared, since, keeps_builds, is_cancelled))
+        });
         left_out.await.map_err(failed)
     }
 
@@ -254,7 +285,7 @@ impl Baseline {
 
     /// Moves `paths` out of the repository's working tree.
     pub(crate) fn set_aside(&self, paths: &[PathBuf]) -> io::Result<Aside> {
-        Aside::take(self.open()?, paths)
+        Aside::take(self.open()?, aside::STORE, paths)
     }
 
     fn open(&self) -> io::Result<File> {

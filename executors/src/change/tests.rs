@@ -190,7 +190,7 @@ async fn new_content_for_git_lfs_is_refused() {
 
 async fn left_out_of(baseline: &Baseline) -> LeftOut {
     let inventory = Box::pin(baseline.compare()).await.unwrap().inventory;
-    baseline.left_out(inventory).await.unwrap()
+    baseline.left_out(inventory, &[]).await.unwrap()
 }
 
 #[tokio::test]
@@ -201,10 +201,10 @@ async fn the_agents_ignored_files_are_set_aside_but_prepared_ones_stay() {
                   touch prepared/old env/pyvenv.cfg env/bin/c";
     // The time of a file can lag by a tick of the clock.
     let script = "sleep 0.02; mkdir -p lib/__pycache__ out/deep; echo agent >out/deep/a; \
-                  touch lib/util.py lib/__pycache__/util.pyc prepared/new";
+                  echo bytecode | tee lib/util.py lib/__pycache__/util.pyc prepared/new";
     let baseline = worked(private, before, script).await;
     let written = left_out_of(&baseline).await.written;
-    assert_eq!(written, ["lib/util.py", "out", "prepared/new"].map(PathBuf::from));
+    assert_eq!(written, ["lib", "out", "prepared/new"].map(PathBuf::from));
 
     let aside = baseline.set_aside(&written).unwrap();
     shell(&work, "test ! -e lib/util.py; mkdir out; touch out/of-check; ln -s \"$PWD/env\" out/link");
@@ -255,9 +255,9 @@ async fn an_installation_is_no_edit_and_a_build_cache_stays() {
         ("echo 2 >node_modules/a", ["node_modules", "node_modules"]),
         ("touch node_modules/b node_modules/.package-lock.json", ["node_modules", ""]),
         ("mkdir -p web/node_modules; touch web/node_modules/a", ["web", ""]),
-        ("mkdir -p target/debug; touch target/CACHEDIR.TAG target/debug/a", ["", ""]),
+        ("mkdir -p target/deps target/.fingerprint; touch target/CACHEDIR.TAG target/deps/a", ["", ""]),
         ("mkdir env; touch env/CACHEDIR.TAG env/pyvenv.cfg", ["env", ""]),
-        ("touch CACHEDIR.TAG new", ["CACHEDIR.TAG, new", ""]),
+        ("touch CACHEDIR.TAG new", ["new", ""]),
         ("echo 2 >dist/a", ["dist", ""]),
         // A workspace that has moved has new times.
         ("touch dist/a node_modules/a", ["", ""]),
@@ -267,6 +267,57 @@ async fn an_installation_is_no_edit_and_a_build_cache_stays() {
         let baseline = worked(parent.path(), before, &format!("sleep 0.02; {script}")).await;
         let LeftOut { written, edited, .. } = left_out_of(&baseline).await;
         assert_eq!([written, edited].map(|paths| names(paths.iter())), expected, "{script}");
+    }
+}
+
+#[tokio::test]
+async fn a_cache_does_not_hide_the_agents_files() {
+    let before = "printf 'target\\n__pycache__\\n' >.gitignore; touch a.py";
+    let build = "mkdir -p __pycache__ target/.fingerprint target/build/a/out; echo bytecode >__pycache__/a.x.pyc; \
+                 cd target; touch CACHEDIR.TAG build/other build/a/out/code build/a/root-output; cd ..";
+    for (script, expected) in [
+        ("true", ""),
+        ("touch target/data", "target/data"),
+        ("echo edit >target/build/a/out/code", "target/build/a"),
+        ("touch __pycache__/data", "__pycache__/data"),
+        ("rm a.py", "__pycache__"),
+        ("printf 'code\\1' >__pycache__/a.x.pyc", "__pycache__"),
+    ] {
+        let parent = tempfile::tempdir().unwrap();
+        // The time of a file can lag by a tick of the clock.
+        let baseline =
+            worked(parent.path(), before, &format!("sleep 0.02; {build}; sleep 0.02; {script}")).await;
+        assert_eq!(names(left_out_of(&baseline).await.written.iter()), expected, "{script}");
+    }
+}
+
+#[tokio::test]
+async fn an_installation_in_the_home_is_noticed_but_conversations_and_downloads_stay() {
+    let download =
+        "mkdir -p .cargo/registry/cache .cargo/registry/src/a; cd .cargo/registry/src/a; touch b .cargo-ok";
+    for (script, expected) in [
+        ("mkdir -p .claude .cache/pip; touch .claude/a .claude.json .cache/pip/a '[repo]/a'", ""),
+        ("mkdir lib/__pycache__; echo bytecode >lib/__pycache__/a.x.pyc", ""),
+        ("mkdir -p lib/b/__pycache__; echo bytecode | tee lib/b/a.py lib/b/__pycache__/a.x.pyc", "~/lib/b"),
+        ("mkdir -p .cache/pip .cache/own", "~/.cache/own"),
+        ("echo edit >lib/a.py", "~/lib/a.py"),
+        ("mv lib moved", "~/moved"),
+        (download, ""),
+        (&format!("{download}; sleep 0.02; echo edit >b"), "~/.cargo/registry/src"),
+    ] {
+        let parent = tempfile::tempdir().unwrap();
+        let (private, home) = (parent.path(), parent.path().join("home"));
+        shell(private, "mkdir -p home/lib 'home/[repo]'; touch home/lib/a.py");
+        let repository = home.join("[repo]");
+        let watch = |is_first| OuterFolder::home(home.clone()).watch(&repository, private, is_first);
+        watch(true).await.unwrap();
+        shell(&home, script);
+        let written = watch(false).await.unwrap().unwrap().written(&|| false).unwrap();
+        assert_eq!(
+            names(Vec::from_iter(written.iter().flat_map(Written::names)).iter()),
+            expected,
+            "{script}"
+        );
     }
 }
 

@@ -60,6 +60,11 @@ pub(crate) fn mount_point(shared: Option<&ConfinedFolders>, path: &Path) -> io::
     }
 }
 
+/// Whether [`mount_point`] has made the entry `name` in `folder`.
+pub(crate) fn is_mount_link(folder: &Path, name: &Path) -> bool {
+    fs::read_link(folder.join(name)).is_ok_and(|target| target == Path::new(MOVED).join(name))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -5,10 +5,11 @@ mod temp;
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::path::PathBuf;
 
 use orc_client::TaskError;
 
-pub(crate) use confined::{ConfinedFolders, mount_point};
+pub(crate) use confined::{ConfinedFolders, is_mount_link, mount_point};
 pub(crate) use temp::{TempFolder, remove_temp_folder, temp_folder_of};
 
 use crate::Workdir;
@@ -24,13 +25,17 @@ pub(crate) fn add_variables(
     env: &mut BTreeMap<String, String>,
 ) -> Result<Option<TempFolder>, TaskError> {
     let Some(workspace) = dir.workspace.as_ref().filter(|_| !setup.is_isolated()) else { return Ok(None) };
-    if workdir.has_job_homes {
-        // Beside the workspace, the home also has a path that repeats for caches.
-        let home = workspace.path().with_file_name("home");
+    if let Some(home) = home_of(workdir, dir) {
         fs::create_dir_all(&home).map_err(no_folder)?;
         env.entry("HOME".to_owned()).or_insert_with(|| home.display().to_string());
     }
     let temp = TempFolder::open(&workspace.private).map_err(no_folder)?;
     env.entry("TMPDIR".to_owned()).or_insert_with(|| temp.path().display().to_string());
     Ok(Some(temp))
+}
+
+/// The home of a job's unconfined steps, unless they have the worker's.
+pub(crate) fn home_of(workdir: &Workdir, dir: &AttemptDir) -> Option<PathBuf> {
+    // Beside the workspace, the home also has a path that repeats for caches.
+    Some(dir.workspace.as_ref().filter(|_| workdir.has_job_homes)?.path().with_file_name("home"))
 }
