@@ -321,6 +321,14 @@ async fn an_installation_in_the_home_is_noticed_but_conversations_and_downloads_
     }
 }
 
+#[test]
+fn an_encoded_secret_in_a_change_is_found() {
+    let secrets = [("KEY".into(), "dummy key/1".into()), ("SHORT".into(), "admin".into())];
+    let finds = |patch: &str| check_secrets(&crate::tests::context().0, &secrets, patch.as_bytes()).is_err();
+    assert_eq!(["+ZHVtbXkga2V5LzE=\n", "+?key=dummy%20key%2F1\n"].map(finds), [true; 2]);
+    assert_eq!(["-ZHVtbXkga2V5LzE=\n", "+admin\n"].map(finds), [false; 2]);
+}
+
 #[tokio::test]
 async fn a_submodule_that_a_merge_has_moved_is_outdated_but_not_edited() {
     let parent = tempfile::tempdir().unwrap();
