@@ -58,10 +58,11 @@ describe("the comment of a run", { concurrency: true }, () => {
         return eventually(`#${issue} shows ${pattern}`, probe);
       }
 
-      test("only a writer's reply answers the question, and the comment ends with the cost", async () => {
+      test("only a writer's reply answers the question, also behind many strangers, and the comment ends with the cost", async () => {
         const issue = await host.open("Paint it");
         await shows(issue, /The agent asks:\n\n {4}Colour\?/);
         await host.reply(issue, "guest", "/orc black");
+        if (name === "github") for (let count = 0; count < 50; count++) host.reply(issue, `guest${count}`, "/orc black");
         await host.reply(issue, "ann", `/orc mauve on ${name}`);
         await shows(issue, /has cost \$.*Completed/s);
         const results = api.requests.flatMap(({ toolResults }) => toolResults).join();

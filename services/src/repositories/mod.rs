@@ -16,6 +16,7 @@ mod statuses;
 mod submodules;
 mod verdicts;
 mod views;
+mod writers;
 
 use std::sync::Arc;
 

@@ -1,15 +1,11 @@
 //! Builds `trigger.issue.text`, a prompt that has no comment of a stranger.
 
-use std::collections::BTreeMap;
-
 use orc_internal::git_host::{Comment, GitHosts, HostError, Issue, Remote, Thread};
 
-use crate::repositories::comment_text::is_written_by_orc;
+use crate::repositories::{comment_text::is_written_by_orc, writers::Writers};
 
 /// The limit for all comments together.
 const COMMENTS_BYTES_MAX: usize = 32 * 1024;
-/// Each author costs a call to the host.
-const AUTHORS_MAX: usize = 50;
 const LEFT_OUT: &str = "[earlier comments are left out]";
 const UNREADABLE: &str = "[the comments cannot be read]";
 
@@ -23,13 +19,9 @@ pub(super) async fn read(hosts: &dyn GitHosts, remote: &Remote, issue: &Issue) -
         comments => comments?,
     };
     comments.retain(is_of_person);
-    let mut writers = BTreeMap::<String, bool>::new();
-    for comment in comments.iter().rev() {
-        if writers.len() < AUTHORS_MAX && !writers.contains_key(&comment.author) {
-            let may_write = hosts.may_write(remote, &comment.author).await?;
-            writers.insert(comment.author.clone(), may_write);
-        }
-    }
+    let mut writers = Writers::default();
+    let authors = comments.iter().rev().map(|comment| comment.author.as_str()).collect();
+    writers.look_up(hosts, remote, authors).await?;
     Ok(join(issue, &paragraphs(&comments, &writers)))
 }
 
@@ -39,11 +31,11 @@ fn is_of_person(comment: &Comment) -> bool {
 }
 
 /// Oldest first. The list begins after the last comment that does not fit, or whose author `writers` lacks.
-fn paragraphs(comments: &[Comment], writers: &BTreeMap<String, bool>) -> Vec<String> {
+fn paragraphs(comments: &[Comment], writers: &Writers) -> Vec<String> {
     let (mut kept, mut room) = (Vec::new(), COMMENTS_BYTES_MAX);
-    for comment in comments.iter().rev().filter(|comment| writers.get(&comment.author) != Some(&false)) {
+    for comment in comments.iter().rev().filter(|comment| !writers.is_stranger(&comment.author)) {
         let paragraph = format!("{} commented:\n{}", comment.author, comment.body.trim());
-        if !writers.contains_key(&comment.author) || paragraph.len() > room {
+        if !writers.is_known(&comment.author) || paragraph.len() > room {
             kept.push(LEFT_OUT.to_owned());
             break;
         }
@@ -67,7 +59,9 @@ mod tests {
 
     #[test]
     fn only_the_newest_comments_of_writers_are_kept() {
-        let writers = BTreeMap::from([("ann".to_owned(), true), ("guest".to_owned(), false)]);
+        let mut writers = Writers::default();
+        writers.set("ann", true);
+        writers.set("guest", false);
         let long = "x".repeat(COMMENTS_BYTES_MAX);
         let (one, two) = ("ann commented:\none", "ann commented:\ntwo");
         for (between, expected) in [

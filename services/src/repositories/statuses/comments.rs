@@ -199,7 +199,7 @@ impl Reporter {
             one.saved.comment = Some(place.show(one.saved.comment, &marker_of(id), &text).await?);
             one.shown = text;
         }
-        match (question, one.saved.asked) {
+        match (question, &mut one.saved.asked) {
             (Some(asked), Some((_, after))) => self.take_reply(place, asked, after).await,
             _ => Ok(()),
         }

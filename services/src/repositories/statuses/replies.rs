@@ -1,11 +1,7 @@
 //! Answers an agent's question with a writer's reply on the run's issue. Permissions, budgets, and questions that
 //! restrict their approvers need an approver of the cluster.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    iter::successors,
-    time::Duration,
-};
+use std::{collections::BTreeMap, iter::successors, time::Duration};
 
 use orc_api::questions::Question;
 use orc_domain::{Command, Json, Run, RunId, ShownDecision, State, StepIx, Text};
@@ -18,13 +14,12 @@ use crate::{
     repositories::{
         audit_decision,
         comment_text::{COMMAND, is_written_by_orc},
+        writers::Writers,
     },
 };
 
 /// The limit for the comment of any decision.
 const REPLY_BYTES_MAX: usize = 4_096;
-/// Each of these costs a call to the host.
-const STRANGERS_MAX: usize = 50;
 const WAITING_STEPS_MAX: usize = 2_000;
 
 /// The run and the step that wait, and the number of the question. An approval step has none.
@@ -80,29 +75,32 @@ impl Reporter {
         })
     }
 
-    /// Takes the first reply of a writer among the comments with an id above `after`.
+    /// Takes the first reply of a writer among the comments with an id above `after`. If there are too many authors
+    /// for one call, it moves `after` past those that are strangers.
     pub(super) async fn take_reply(
         &self,
         place: &Place<'_>,
         asked: &Asked,
-        after: u64,
+        after: &mut u64,
     ) -> Result<(), Unsent> {
         let (hosts, remote) = (place.hosts, &place.remote);
         if !hosts.may_poll(remote).await? {
             return Ok(());
         }
-        let (comments, mut strangers) =
-            (hosts.comments(remote, place.thread, COMMAND).await?, BTreeSet::new());
-        for comment in &comments {
-            let Some(reply) = reply_in(&comment.body) else { continue };
-            if comment.id <= after || strangers.contains(&comment.author) || strangers.len() >= STRANGERS_MAX
-            {
-                continue;
-            }
-            if hosts.may_write(remote, &comment.author).await? {
+        let comments = hosts.comments(remote, place.thread, COMMAND).await?;
+        let later = comments.iter().filter(|comment| comment.id > *after);
+        let replies: Vec<_> = later.filter_map(|comment| Some((comment, reply_in(&comment.body)?))).collect();
+        let mut writers = Writers::default();
+        let authors = replies.iter().map(|(comment, _)| comment.author.as_str()).collect();
+        writers.look_up(hosts, remote, authors).await?;
+        for (comment, reply) in replies {
+            if writers.is_writer(&comment.author) {
                 return self.answer(asked, &comment.author, reply).await;
             }
-            strangers.insert(comment.author.clone());
+            if !writers.is_known(&comment.author) {
+                *after = comment.id - 1;
+                break;
+            }
         }
         Ok(())
     }

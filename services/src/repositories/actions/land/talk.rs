@@ -1,7 +1,7 @@
 //! Reads the reviews and comments of a pull request. Only writers count, and the token's own account counts only with
 //! a blocking review.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use orc_internal::git_host::{Comment, HostError, LineComment, Review, ReviewVerdict, Thread};
 use sha2::{Digest, Sha256};
@@ -16,18 +16,16 @@ use super::{
     Pull, cut,
     ledger::Ledger,
 };
-use crate::repositories::comment_text::{COMMAND, COMMIT_DIGITS_MIN, is_written_by_orc};
+use crate::repositories::{
+    comment_text::{COMMAND, COMMIT_DIGITS_MIN, is_written_by_orc},
+    writers::Writers,
+};
 
 /// After this many blocking reviews, a person decides.
 const BLOCKS_MAX: usize = 2;
-/// Each of these costs a call to the host.
-const AUTHORS_MAX: usize = 50;
 const REMARK_BYTES_MAX: usize = 8_000;
 /// Further remarks stay for the next round.
 const FEEDBACK_BYTES_MAX: usize = 48_000;
-
-/// Whether each account that was looked up may write.
-type Rights = BTreeMap<String, bool>;
 
 #[derive(Default)]
 struct Discussion {
@@ -49,7 +47,7 @@ pub(super) struct Talk {
     own: String,
     /// The remarks that no earlier feedback had, including those of strangers.
     news: Vec<Remark>,
-    rights: Rights,
+    writers: Writers,
 }
 
 struct Remark {
@@ -76,19 +74,24 @@ impl Talk {
         };
         let discussion =
             Discussion { own: pull.proposal.request.author.clone(), reviews, lines, comments, edited };
-        let mut rights = discussion.known_rights();
-        look_up(action, discussion.deciders(), &mut rights).await?;
-        Ok(discussion.into_talk(&pull.ledger, rights))
+        let mut writers = discussion.known_writers();
+        writers.look_up(hosts, remote, discussion.deciders()).await?;
+        Ok(discussion.into_talk(&pull.ledger, writers))
     }
 
     pub(super) fn calls_agent(&self) -> bool {
-        self.news.iter().any(|remark| remark.is_call && may_write(&self.rights, &remark.author))
+        self.news.iter().any(|remark| remark.is_call && self.writers.is_writer(&remark.author))
     }
 
     /// Why the reviews do not allow the merge.
     pub(super) fn objection(&self, head: &str) -> Option<String> {
+        let is_unread = |remark: &Remark| remark.is_call && !self.writers.is_known(&remark.author);
         match &self.veto {
             Some(author) => Some(format!("{author} has requested changes, and has not approved since")),
+            None if self.news.iter().any(is_unread) => Some(
+                "too many accounts have written commands: delete those of strangers, or merge by hand"
+                    .to_owned(),
+            ),
             None if self.approver.is_some() => None,
             None => Some(format!(
                 "it needs a writer's approving review, or the comment `{COMMAND} merge {head:.12}`, from an \
@@ -104,8 +107,8 @@ impl Talk {
         action: &Action<'_>,
         cause: Option<String>,
     ) -> Result<(String, Vec<u32>), HostError> {
-        let authors: Vec<String> = self.news.iter().map(|remark| remark.author.clone()).collect();
-        look_up(action, authors, &mut self.rights).await?;
+        let authors = self.news.iter().map(|remark| remark.author.as_str()).collect();
+        self.writers.look_up(action.hosts, &action.remote, authors).await?;
         Ok(self.feedback(cause))
     }
 
@@ -114,7 +117,7 @@ impl Talk {
             cause.unwrap_or_else(|| "The pull request has new comments. Address each of them.".to_owned());
         let mut keys = Vec::new();
         for Remark { key, author, context, body, .. } in &self.news {
-            if may_write(&self.rights, author) && (keys.is_empty() || text.len() < FEEDBACK_BYTES_MAX) {
+            if self.writers.is_writer(author) && (keys.is_empty() || text.len() < FEEDBACK_BYTES_MAX) {
                 // The summary of a review also has its comments outside the diff.
                 let bytes_max =
                     if body.contains(BLOCKING) { FEEDBACK_BYTES_MAX / 2 } else { REMARK_BYTES_MAX };
@@ -123,33 +126,40 @@ impl Talk {
                 keys.push(*key);
             }
         }
+        if self.news.iter().any(|remark| !self.writers.is_known(&remark.author)) {
+            text.push_str("\n\n[the comments of further accounts are left out]");
+        }
         (text, keys)
     }
 }
 
 impl Discussion {
     /// Of the own account, only blocking reviews become remarks.
-    fn known_rights(&self) -> Rights {
+    fn known_writers(&self) -> Writers {
         let official = self.reviews.iter().filter(|review| review.is_official).map(|review| &review.author);
-        official.chain([&self.own]).map(|author| (author.clone(), true)).collect()
+        let mut writers = Writers::default();
+        for author in official.chain([&self.own]) {
+            writers.set(author, true);
+        }
+        writers
     }
 
     /// The accounts whose rights decide the next step.
-    fn deciders(&self) -> Vec<String> {
+    fn deciders(&self) -> Vec<&str> {
         let decides = |review: &&Review| review.verdict != ReviewVerdict::Commented || has_call(&review.body);
         let reviews = self.reviews.iter().filter(decides).map(|review| &review.author);
         let lines = self.lines.iter().filter(|line| has_call(&line.body)).map(|line| &line.author);
         let comments = self.comments.iter().filter(|comment| commands(&comment.body).next().is_some());
-        reviews.chain(lines).chain(comments.map(|comment| &comment.author)).cloned().collect()
+        reviews.chain(lines).chain(comments.map(|comment| &comment.author)).map(String::as_str).collect()
     }
 
-    fn into_talk(self, ledger: &Ledger, rights: Rights) -> Talk {
-        let counts = |author: &str| author != self.own && may_write(&rights, author);
+    fn into_talk(self, ledger: &Ledger, writers: Writers) -> Talk {
+        let counts = |author: &str| author != self.own && writers.is_writer(author);
         // An account beyond the limit may be a writer.
         let vetoes: Vec<&str> = in_force(&self.reviews, ReviewVerdict::ChangesRequested)
             .into_iter()
             .map(|review| review.author.as_str())
-            .filter(|author| counts(author) || !rights.contains_key(*author))
+            .filter(|author| counts(author) || !writers.is_known(author))
             .collect();
         let review = in_force(&self.reviews, ReviewVerdict::Approved).into_iter().find(|review| {
             let is_of_head = review.commit.as_ref().is_some_and(|commit| ledger.heads.contains(commit));
@@ -166,7 +176,7 @@ impl Discussion {
         news.extend(self.blocking(ledger));
         news.retain(|remark| !ledger.seen.contains(&remark.key));
         let veto = vetoes.first().map(|author| (*author).to_owned());
-        Talk { approver, veto, own: self.own, news, rights }
+        Talk { approver, veto, own: self.own, news, writers }
     }
 
     /// While a veto stands, each new line comment of its author starts a round.
@@ -234,23 +244,6 @@ fn is_part_of(line: &LineComment, summary: &str) -> bool {
 
 fn without_markers(body: &str) -> String {
     body.split("\n<!-- orc").next().unwrap_or_default().trim().replace(JOINER, "")
-}
-
-async fn look_up(action: &Action<'_>, authors: Vec<String>, rights: &mut Rights) -> Result<(), HostError> {
-    let count_max = rights.len() + AUTHORS_MAX;
-    for author in authors {
-        let is_known = rights.contains_key(&author) || rights.len() >= count_max;
-        if is_known {
-            continue;
-        }
-        let is_writer = action.hosts.may_write(&action.remote, &author).await?;
-        rights.insert(author, is_writer);
-    }
-    Ok(())
-}
-
-fn may_write(rights: &Rights, author: &str) -> bool {
-    rights.get(author) == Some(&true)
 }
 
 /// The words of each line that begins with the command, without the command itself.
@@ -329,10 +322,11 @@ mod tests {
                 at: Timestamp(0),
             });
         }
-        let mut rights = discussion.known_rights();
-        rights.extend([("ann".to_owned(), true), ("guest".to_owned(), false)]);
+        let mut writers = discussion.known_writers();
+        writers.set("ann", true);
+        writers.set("guest", false);
         let ledger = Ledger { heads: vec![HEAD.to_owned()], seen: seen.to_vec(), ..Ledger::default() };
-        discussion.into_talk(&ledger, rights)
+        discussion.into_talk(&ledger, writers)
     }
 
     #[test]
@@ -363,6 +357,14 @@ mod tests {
                 "{author} {body}"
             );
         }
+    }
+
+    #[test]
+    fn a_request_behind_many_strangers_is_not_merged_over() {
+        let approval = vec![review("ann", ReviewVerdict::Approved, Some(HEAD), "")];
+        let talk = talk(approval, &[("unknown", "/orc Rename it")], &[]);
+        assert!(talk.objection(HEAD).is_some() && !talk.calls_agent());
+        assert!(talk.feedback(None).0.ends_with("are left out]"));
     }
 
     #[test]
@@ -410,9 +412,9 @@ mod tests {
                 comments: vec![Comment { id: 3, author: "bot".to_owned(), body, at: Timestamp(0) }],
                 ..Discussion::default()
             };
-            let rights = discussion.known_rights();
+            let writers = discussion.known_writers();
             let talk =
-                discussion.into_talk(&Ledger { heads: vec![HEAD.to_owned()], ..Ledger::default() }, rights);
+                discussion.into_talk(&Ledger { heads: vec![HEAD.to_owned()], ..Ledger::default() }, writers);
             assert_eq!(talk.feedback(Some(String::new())).0.trim(), expected);
         }
     }
