@@ -18,7 +18,7 @@ use orc_domain::{
 };
 use orc_internal::{
     commit_status::{Phase, Status, one_line},
-    git_host::{GitHosts, HostError, Remote, Thread},
+    git_host::{Comment, GitHosts, HostError, Remote, Thread},
 };
 use serde::{Deserialize, Serialize};
 use tokio::{
@@ -60,7 +60,7 @@ pub(super) struct Place<'a> {
 #[derive(Clone, Copy, Default, Serialize, Deserialize)]
 struct Saved {
     comment: Option<u64>,
-    /// The shown question, and the id of the newest command before it. Only a later one is a reply.
+    /// The shown question, and the id of the newest comment before it. Only a later one is a reply.
     asked: Option<(QuestionId, u64)>,
 }
 
@@ -186,14 +186,17 @@ impl Reporter {
         place: &Place<'_>,
         id: RunId,
         one: &mut Tracked,
-        text: String,
+        mut text: String,
         question: Option<&Asked>,
     ) -> Result<(), Unsent> {
         if let Some(asked) = question
             && one.saved.asked.is_none_or(|(known, _)| known != asked.id)
         {
-            let earlier = place.hosts.comments(&place.remote, place.thread, COMMAND).await?;
-            one.saved.asked = Some((asked.id, earlier.iter().map(|comment| comment.id).max().unwrap_or(0)));
+            let all = place.hosts.comments(&place.remote, place.thread, "").await?;
+            one.saved.asked = Some((asked.id, last_before(asked.id, &all, id, one.saved.comment)));
+        }
+        if let Some((question, after)) = question.and(one.saved.asked) {
+            text = format!("{text}\n\n{}{after} -->", start_of_question_marker(question));
         }
         if text != one.shown {
             one.saved.comment = Some(place.show(one.saved.comment, &marker_of(id), &text).await?);
@@ -277,6 +280,21 @@ fn state_key() -> StateKey {
 
 fn marker_of(run: RunId) -> String {
     format!("<!-- orc:run {run} -->")
+}
+
+fn start_of_question_marker((run, step, number): QuestionId) -> String {
+    format!("<!-- orc:asked {run} {step} {} ", number.unwrap_or_default())
+}
+
+/// The id of the newest comment before a question. An earlier leader may have shown the question without storing that
+/// id, so the run's comment has it too. `own` is the id of that comment.
+fn last_before(question: QuestionId, all: &[Comment], run: RunId, own: Option<u64>) -> u64 {
+    let (marker, start) = (marker_of(run), start_of_question_marker(question));
+    let shown =
+        all.iter().find(|comment| own.map_or_else(|| comment.body.contains(&marker), |id| id == comment.id));
+    let mut lines = shown.into_iter().flat_map(|comment| comment.body.lines());
+    let recorded = lines.find_map(|line| line.strip_prefix(&start)?.strip_suffix(" -->")?.parse().ok());
+    recorded.or_else(|| all.iter().map(|comment| comment.id).max()).unwrap_or(0)
 }
 
 pub(super) fn grants_landings(cluster: &Cluster) -> bool {
@@ -411,6 +429,20 @@ mod tests {
         let status =
             Status::new("run_1".to_owned(), Some(serde_json::from_str(&report.to_string()).unwrap()));
         assert!(text_of(&status, None).contains("$1.50, which is a guess: see `orc worker --model-prices`"));
+    }
+
+    #[test]
+    fn a_new_leader_takes_the_reply_to_a_question_that_was_shown_but_not_stored() {
+        let run = RunId(uuid::Uuid::from_u128(1));
+        let question = |number| (run, 0, Some(number));
+        let shown =
+            |number| format!("{}2 -->\n\n{}", start_of_question_marker(question(number)), marker_of(run));
+        // The last comment is a stranger's imitation.
+        let all = [(1, shown(1)), (2, "/orc early".to_owned()), (3, "/orc Blue".to_owned()), (4, shown(2))]
+            .map(|(id, body)| Comment { id, author: String::new(), body, at: Timestamp(0) });
+        for own in [Some(1), None] {
+            assert_eq!([1, 2].map(|number| last_before(question(number), &all, run, own)), [2, 4]);
+        }
     }
 
     #[test]
