@@ -78,10 +78,7 @@ impl Action<'_> {
     /// The workflow files of the commit `sha` that the pull request starts. Its delivery may be late, so a commit
     /// without statuses has not passed them.
     pub(super) async fn files_that_test(&self, proposal: &Proposal, sha: &str) -> Result<Vec<Text>, Failed> {
-        let files = self.files_at(sha).await?;
-        let request = &proposal.request;
-        let change = Git { pr: Some(request.number), base: Some(request.base.clone()), ..Git::default() };
-        Ok(files.iter().filter(|file| file.has_trigger(&change)).map(|file| file.path.clone()).collect())
+        Ok(tests_among(&self.files_at(sha).await?, proposal))
     }
 
     pub(super) async fn files_at(&self, sha: &str) -> Result<Arc<[WorkflowFile]>, Failed> {
@@ -113,6 +110,12 @@ impl Action<'_> {
         }
         failed
     }
+}
+
+pub(super) fn tests_among(files: &[WorkflowFile], proposal: &Proposal) -> Vec<Text> {
+    let request = &proposal.request;
+    let change = Git { pr: Some(request.number), base: Some(request.base.clone()), ..Git::default() };
+    files.iter().filter(|file| file.has_trigger(&change)).map(|file| file.path.clone()).collect()
 }
 
 pub(super) fn names_in(statuses: &[CommitStatus], states: &[SentState]) -> Option<String> {

@@ -6,7 +6,10 @@ use orc_internal::git_host::{CommitStatus, HostError, SentState, StatusPlace};
 use orc_raft::error::ReadError;
 
 use super::{
-    super::{Failed, readiness::names_in},
+    super::{
+        Failed,
+        readiness::{names_in, tests_among},
+    },
     Landing, Pull, cut, is_of_agent, unreadable,
 };
 use crate::repositories::intake::failures::describe;
@@ -79,7 +82,7 @@ impl Landing<'_> {
         is_current: bool,
     ) -> Result<Option<String>, Failed> {
         let action = self.action;
-        let mut files = action.files_that_test(&pull.proposal, &self.tip).await?;
+        let mut files = tests_among(self.tip_files().await?, &pull.proposal);
         if !is_of_agent(&pull.proposal.request) {
             // A person's commit runs its own files.
             let own = action.files_that_test(&pull.proposal, &pull.head).await?;

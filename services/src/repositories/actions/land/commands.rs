@@ -10,6 +10,7 @@ use orc_internal::{
 use orc_raft::error::ReadError;
 use serde::Deserialize;
 use serde_json::Value;
+use tokio::sync::OnceCell;
 
 use super::{
     super::{Action, Failed, WorkerReport, marked, marker, readiness::names_in, texts::inert},
@@ -81,8 +82,18 @@ impl Action<'_> {
             if proposal.request.is_fork { proposal.request.sha.clone() } else { head.unwrap_or_default() };
         let (open, signer, round) =
             (self.agents_pull_requests().await?, self.signer()?, self.fingerprint("command"));
-        let mut landing =
-            Landing { action: self, arguments, report, branch, target, tip, round, open, signer };
+        let mut landing = Landing {
+            action: self,
+            arguments,
+            report,
+            branch,
+            target,
+            tip,
+            tip_files: OnceCell::new(),
+            round,
+            open,
+            signer,
+        };
         landing.follow_command(proposal, head, &command).await
     }
 

@@ -3,7 +3,11 @@
 use orc_internal::git_host::{QueueRequest, QueueState, QueueTests};
 use serde_json::Value;
 
-use super::{super::Failed, Landing, Pull, talk::Talk};
+use super::{
+    super::{Failed, readiness::tests_among},
+    Landing, Pull,
+    talk::Talk,
+};
 
 pub(super) const IN_HOST_QUEUE: &str = "it is in the host's merge queue";
 
@@ -26,7 +30,7 @@ impl Landing<'_> {
         if *place == QueueState::Absent {
             return Ok(Route::Own);
         }
-        let files = self.action.files_that_test(&pull.proposal, &self.tip).await?;
+        let files = tests_among(self.tip_files().await?, &pull.proposal);
         let expected: Vec<String> = files.iter().map(|path| pull.status_of(path)).collect();
         let tests = self.action.hosts.queue_tests(&self.action.remote, self.target).await?;
         Ok(choose(tests, &expected, pull.number))

@@ -13,7 +13,7 @@ pub(super) mod reviewers;
 mod rounds;
 mod talk;
 
-use std::fmt::Display;
+use std::{fmt::Display, sync::Arc};
 
 use orc_api::repo_actions::{HOST_UNAVAILABLE, LAND};
 use orc_domain::{GitEvent, Rights};
@@ -23,9 +23,10 @@ use orc_internal::{
 };
 use serde::{Deserialize, de::IgnoredAny};
 use serde_json::{Value, json};
+use tokio::sync::OnceCell;
 
 use super::{Action, Failed, HOST_REFUSED, WorkerReport};
-use crate::repositories::{is_insider, is_of_agent, reference};
+use crate::repositories::{intake::files::WorkflowFile, is_insider, is_of_agent, reference};
 use ledger::{Ledger, Signer};
 use notes::Note;
 use talk::Talk;
@@ -64,6 +65,7 @@ struct Landing<'a> {
     target: &'a str,
     /// The head of the target branch when the call began.
     tip: String,
+    tip_files: OnceCell<Arc<[WorkflowFile]>>,
     /// All attempts of a round have this id.
     round: String,
     /// The open pull requests from the branches of agents.
@@ -119,8 +121,18 @@ impl Action<'_> {
         let (head, tip) = self.head_and_tip(&branch, target).await?;
         let (open, signer) = (self.agents_pull_requests().await?, self.signer()?);
         let round = self.fingerprint(&json!([self.roles, change.base, change.tree]).to_string());
-        let mut landing =
-            Landing { action: self, arguments, report, branch, target, tip, round, open, signer };
+        let mut landing = Landing {
+            action: self,
+            arguments,
+            report,
+            branch,
+            target,
+            tip,
+            tip_files: OnceCell::new(),
+            round,
+            open,
+            signer,
+        };
         match landing.find().await? {
             Some(proposal) => {
                 let number = proposal.request.number;
@@ -325,6 +337,10 @@ impl Landing<'_> {
         let mut output = json!({});
         output[CommitOrder::OUTPUT] = json!(CommitOrder { author, ..order });
         Ok(output)
+    }
+
+    async fn tip_files(&self) -> Result<&[WorkflowFile], Failed> {
+        Ok(self.tip_files.get_or_try_init(|| self.action.files_at(&self.tip)).await?)
     }
 
     async fn contains(&self, sha: &str, ancestor: &str) -> Result<bool, HostError> {

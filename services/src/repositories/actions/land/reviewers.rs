@@ -69,7 +69,7 @@ impl Landing<'_> {
     pub(super) async fn awaits_review(&self, progress: Progress) -> Result<bool, Failed> {
         Ok(match progress {
             Progress::Unseen => {
-                let files = self.action.files_at(&self.tip).await?;
+                let files = self.tip_files().await?;
                 files.iter().any(|file| {
                     file.compiled.as_ref().is_ok_and(|file| file.triggers.of_review(self.target).is_some())
                 })
