@@ -154,7 +154,7 @@ describe("landings", { concurrency: true }, () => {
     group("gitea", "conflicts", testConflicts),
     group("gitea", "rounds", testRounds),
     group("gitea", "commands", testCommands),
-    group("github", "the flow", testDouble, testHostQueue, testForks, testGitHub, testDescription),
+    group("github", "the flow", testDouble, testHostQueue, testForks, testGitHub, testLateVetoes, testDescription),
     group("gitlab", "the flow", testDouble, testForks, testEnds, testTrain, testDescription),
   ]);
   group("gitea", "the node", (host) => testNode(host, others));
@@ -415,6 +415,50 @@ function testGitHub(host) {
     await host.closePull(pull.number);
     const { done, merged, number } = await result(pull);
     assert.deepEqual([done, merged, number], [true, false, pull.number]);
+  });
+}
+
+/** Acts once, just before the double handles a request whose path ends with `end`. */
+function beforeRequest({ double }, end, act) {
+  double.intercept = (request, handle) => {
+    if (request.pathname.endsWith(end)) {
+      double.intercept = undefined;
+      act();
+    }
+    return handle(request);
+  };
+}
+
+/** Gives the command for a new pull request of a person on a double. */
+async function queueBranch(host, branch) {
+  host.push({ [branch]: "" }, branch);
+  const { number, sha } = host.repository.addPull(branch, "");
+  await command({ host, number }, `/orc merge ${sha}`);
+  return { host, number, sha };
+}
+
+function testLateVetoes(host) {
+  const veto = () => host.review(host.pulls().length, "ann", true);
+
+  test("a veto just before the merge prevents it", async () => {
+    const tip = main(host);
+    // The landing asks for the host's queue after it has read the reviews.
+    host.double.intercept = (request, handle) => {
+      testNewHeads(host);
+      if (request.pathname.endsWith("/graphql")) veto();
+      return handle(request);
+    };
+    assert.match((await obeyed(await queueBranch(host, "stopped"))).join(), /not merged, because ann has requested changes/);
+    assert.equal(main(host), tip);
+  });
+
+  test("a veto during the merge gets a comment, and fails the step", async () => {
+    host.allowFastForward(false);
+    host.double.protection = { contexts: ["other"], strict: true };
+    beforeRequest(host, "/merge", veto);
+    const pull = await queueBranch(host, "raced");
+    await assert.rejects(obeyed(pull), /is merged, but ann has requested changes/);
+    assert.match((await answers(pull)).join(), new RegExp(`ann has requested changes.* revert ${main(host).slice(0, 12)}`));
   });
 }
 

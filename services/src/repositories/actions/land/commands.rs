@@ -170,8 +170,8 @@ impl Landing<'_> {
             return self.stop(pull, &format!("{author} has no write access")).await;
         }
         let progress = self.review_progress(&pull).await?;
-        let reviews = action.hosts.reviews(&action.remote, pull.number).await?;
-        if let Some(login) = action.objector(&reviews).await? {
+        pull.reviews = action.hosts.reviews(&action.remote, pull.number).await?;
+        if let Some(login) = action.objector(&pull.reviews).await? {
             let cause = format!("{login} has requested changes. Get their approval, or dismiss the review");
             return self.stop(pull, &cause).await;
         }
@@ -185,7 +185,7 @@ impl Landing<'_> {
             self.take_back(&mut pull).await?;
             return Err(self.leave(pull, UNANSWERED).await);
         }
-        if let Some(cause) = self.unread_block(&pull, reviews, command.id).await? {
+        if let Some(cause) = self.unread_block(&pull, command.id).await? {
             return self.stop(pull, &cause).await;
         }
         pull.ledger.merged_onto.take_if(|tip| *tip != self.tip);
@@ -205,7 +205,7 @@ impl Landing<'_> {
             ledger.round.clone_from(&self.round);
             (ledger.entry, ledger.is_audited, ledger.is_handed_over) = (None, false, false);
         }
-        Ok(Pull { number, proposal, head, ledger, note })
+        Ok(Pull { number, proposal, head, ledger, note, reviews: Vec::new() })
     }
 
     /// Ends the landing without a merge. `cause` follows "because".

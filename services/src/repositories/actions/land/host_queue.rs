@@ -46,6 +46,7 @@ impl Landing<'_> {
             self.expect_merge(&mut pull).await?;
             self.check_tip().await?;
         }
+        self.check_verdicts(&pull).await?;
         self.action.check_wanted()?;
         let request = QueueRequest::Enter(&pull.head);
         let state = self.action.hosts.host_queue(&self.action.remote, pull.number, request).await?;

@@ -19,13 +19,13 @@ use orc_api::repo_actions::{HOST_UNAVAILABLE, LAND};
 use orc_domain::{GitEvent, Rights};
 use orc_internal::{
     commit_order::CommitOrder,
-    git_host::{HostError, MergeMethod, Proposal, PullRequest, StatusPlace},
+    git_host::{HostError, MergeMethod, Proposal, PullRequest, Review, StatusPlace, Thread},
 };
 use serde::{Deserialize, de::IgnoredAny};
 use serde_json::{Value, json};
 use tokio::sync::OnceCell;
 
-use super::{Action, Failed, HOST_REFUSED, WorkerReport};
+use super::{Action, Failed, HOST_REFUSED, WorkerReport, texts::inert};
 use crate::repositories::{intake::files::WorkflowFile, is_insider, is_of_agent, reference};
 use ledger::{Ledger, Signer};
 use notes::Note;
@@ -80,6 +80,8 @@ struct Pull {
     head: String,
     ledger: Ledger,
     note: Option<Note>,
+    /// The reviews on which this attempt decides. Empty until it has read them.
+    reviews: Vec<Review>,
 }
 
 impl Pull {
@@ -137,7 +139,14 @@ impl Action<'_> {
             Some(proposal) => {
                 let number = proposal.request.number;
                 let ledger = Ledger::read(&proposal.body, &landing.signer, &landing.branch);
-                let pull = Pull { number, proposal, head: head.unwrap_or_default(), ledger, note: None };
+                let pull = Pull {
+                    number,
+                    proposal,
+                    head: head.unwrap_or_default(),
+                    ledger,
+                    note: None,
+                    reviews: Vec::new(),
+                };
                 landing.advance(change, pull, is_wanted).await
             }
             None if is_wanted => landing.begin(change, head).await,
@@ -243,7 +252,7 @@ impl Landing<'_> {
     /// The branch has the commit of this round.
     async fn follow(&mut self, mut pull: Pull) -> Result<Value, Failed> {
         let progress = self.review_progress(&pull).await?;
-        let talk = Talk::read(self.action, &pull).await;
+        let talk = Talk::read(self.action, &mut pull).await;
         let talk = match talk {
             // A stranger must not be able to fail the run with a flood of comments or reviews.
             Err(HostError::Invalid(cause)) => {
@@ -308,27 +317,49 @@ impl Landing<'_> {
         Ok(is_pushed.then(|| pull.head.clone()))
     }
 
-    /// A host that makes the commit does not compare the target, so a push can arrive after the node's check.
     async fn merged(&self, mut pull: Pull, commit: String) -> Result<Value, Failed> {
         let output = ended(Some(pull.number), Some(commit.as_str()));
-        if let Some(tested) = pull.ledger.merged_onto.clone().filter(|_| !pull.ledger.heads.contains(&commit))
-        {
-            let parent = self.action.hosts.first_parent(&self.action.remote, &commit).await?;
-            if parent.as_ref() != Some(&tested) {
-                let message = format!(
-                    "#{} is merged, but {} had moved from {tested:.12}, so the result is not the tested one: test \
-                     or revert {commit:.12}",
-                    pull.number, self.target
-                );
-                self.finish(&mut pull, &message).await;
-                return Err(Failed { output, ..Failed::new("MERGED_UNAPPROVED", message) });
-            }
-        }
         if is_of_agent(&pull.proposal.request) {
             self.action.remove_merged_branch(pull.number, &pull.proposal.request.sha).await;
         }
-        self.finish(&mut pull, &format!("Merged as {commit}.")).await;
-        Ok(output)
+        let Some(flaw) = self.flaw_of_merge(&pull, &commit).await? else {
+            self.finish(&mut pull, &format!("Merged as {commit}.")).await;
+            return Ok(output);
+        };
+        let message = format!("#{} is merged, but {flaw} or revert {commit:.12}", pull.number);
+        self.finish(&mut pull, &message).await;
+        let (thread, id) = (Thread::PullRequest(pull.number), self.action.fingerprint(&commit));
+        match self.post_once(thread, &inert(&message), &id).await {
+            Err(failed) if failed.error.code != HOST_REFUSED => Err(failed),
+            // A locked thread must not hide the result.
+            _ => Err(Failed { output, ..Failed::new("MERGED_UNAPPROVED", message) }),
+        }
+    }
+
+    /// Describes a push or a veto that has arrived after the node's last read, and what to do about it.
+    async fn flaw_of_merge(&self, pull: &Pull, commit: &str) -> Result<Option<String>, Failed> {
+        let Action { hosts, remote, .. } = self.action;
+        if let Some(tested) = &pull.ledger.merged_onto
+            && pull.ledger.heads.iter().all(|head| head != commit)
+            && hosts.first_parent(remote, commit).await?.as_ref() != Some(tested)
+        {
+            let target = self.target;
+            return Ok(Some(format!(
+                "{target} had moved from {tested:.12}, so the result is not the tested one: test"
+            )));
+        }
+        // Without an approval, only a person can have merged it.
+        if !pull.ledger.is_audited {
+            return Ok(None);
+        }
+        let mut reviews = match hosts.reviews(remote, pull.number).await {
+            // A flooded pull request is merged by hand.
+            Err(HostError::Invalid(_)) => Vec::new(),
+            reviews => reviews?,
+        };
+        reviews.retain(|review| self.is_commanded() || review.author != pull.proposal.request.author);
+        let objector = self.action.objector(&reviews).await?;
+        Ok(objector.map(|login| format!("{login} has requested changes: make them in a new pull request")))
     }
 
     /// Asks the worker for a commit. Its next call has the result.

@@ -8,14 +8,18 @@ use orc_domain::{State, TaskId, Token};
 use orc_internal::{
     commit_order::CommitOrder,
     git_host::{
-        CommitStatus, HostError, Merge, MergeMethod, MergeResult, QueueRequest, QueueState, SentState,
+        CommitStatus, HostError, Merge, MergeMethod, MergeResult, QueueRequest, QueueState, ReviewVerdict,
+        SentState,
     },
 };
 use serde_json::Value;
 use tokio::time::sleep;
 
 use super::{
-    super::{Failed, readiness::names_in},
+    super::{
+        Failed,
+        readiness::{in_force, names_in},
+    },
     Landing, Pull,
     commands::describe_conflict,
     forks::UPDATING,
@@ -203,6 +207,7 @@ impl Landing<'_> {
                 self.expect_merge(&mut pull).await?;
             }
             self.check_tip().await?;
+            self.check_verdicts(&pull).await?;
             action.check_wanted()?;
             let merge = Merge { proposal: &pull.proposal, commit: &pull.head, parent: &self.tip, method };
             let result = action.hosts.merge(&action.remote, merge).await?;
@@ -248,6 +253,19 @@ impl Landing<'_> {
     pub(super) async fn check_tip(&self) -> Result<(), Failed> {
         let tip = self.action.head_of(self.target).await?;
         if tip.as_ref() == Some(&self.tip) { Ok(()) } else { Err(self.action.paused(TIP_MOVED)) }
+    }
+
+    /// No host compares the reviews in its merge call, so this must be the last read before it.
+    pub(super) async fn check_verdicts(&self, pull: &Pull) -> Result<(), Failed> {
+        let reviews = match self.action.hosts.reviews(&self.action.remote, pull.number).await {
+            Err(HostError::Invalid(cause)) => return Err(self.action.paused(&cause)),
+            reviews => reviews?,
+        };
+        let is_same = |verdict| in_force(&reviews, verdict) == in_force(&pull.reviews, verdict);
+        if is_same(ReviewVerdict::ChangesRequested) && is_same(ReviewVerdict::Approved) {
+            return Ok(());
+        }
+        Err(self.action.paused(&format!("the reviews of #{} have just changed", pull.number)))
     }
 
     /// A host that makes the commit does not compare the tip, so two landings must not merge at once. Each waits for

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use orc_api::repo_actions::REVIEW;
 use orc_domain::{GitEvent, GitOrigin, RefChange, Run, State};
-use orc_internal::git_host::{Comment, Proposal, Review, ReviewVerdict, Thread};
+use orc_internal::git_host::{Comment, Proposal, ReviewVerdict, Thread};
 
 use super::{
     super::{
@@ -80,12 +80,7 @@ impl Landing<'_> {
     }
 
     /// A command may precede a blocking review, so only one that follows this answer overrules it.
-    pub(super) async fn unread_block(
-        &self,
-        pull: &Pull,
-        mut reviews: Vec<Review>,
-        command_id: u64,
-    ) -> Result<Option<String>, Failed> {
+    pub(super) async fn unread_block(&self, pull: &Pull, command_id: u64) -> Result<Option<String>, Failed> {
         let (action, heads) = (self.action, &pull.ledger.heads);
         let cause =
             format!("a review agent blocks {:.12}. Read its review", heads.first().unwrap_or(&pull.head));
@@ -104,8 +99,11 @@ impl Landing<'_> {
             body.contains(BLOCKING)
                 && heads.iter().any(|head| body.contains(&format!("{COMMIT_START}{head} ")))
         };
-        reviews.retain(|review| review.verdict != ReviewVerdict::Dismissed && blocks(&review.body));
-        let mut authors: BTreeSet<String> = reviews.into_iter().map(|review| review.author).collect();
+        let reviews = pull
+            .reviews
+            .iter()
+            .filter(|review| review.verdict != ReviewVerdict::Dismissed && blocks(&review.body));
+        let mut authors: BTreeSet<String> = reviews.map(|review| review.author.clone()).collect();
         authors.extend(
             comments.into_iter().filter(|comment| blocks(&comment.body)).map(|comment| comment.author),
         );

@@ -168,12 +168,16 @@ impl Landing<'_> {
     }
 
     async fn post_answer(&self, thread: Thread) -> Result<(), Failed> {
-        let (action, answer, marker) = (self.action, self.answer(), marker(&self.round));
-        if answer.is_empty() || !action.hosts.comments(&action.remote, thread, &marker).await?.is_empty() {
+        self.post_once(thread, &self.answer(), &self.round).await
+    }
+
+    pub(super) async fn post_once(&self, thread: Thread, text: &str, id: &str) -> Result<(), Failed> {
+        let (action, marker) = (self.action, marker(id));
+        if text.is_empty() || !action.hosts.comments(&action.remote, thread, &marker).await?.is_empty() {
             return Ok(());
         }
         action.check_wanted()?;
-        action.hosts.add_comment(&action.remote, thread, &marked(&answer, &marker)).await?;
+        action.hosts.add_comment(&action.remote, thread, &marked(text, &marker)).await?;
         Ok(())
     }
 

@@ -61,9 +61,10 @@ struct Remark {
 }
 
 impl Talk {
-    pub(super) async fn read(action: &Action<'_>, pull: &Pull) -> Result<Talk, HostError> {
+    pub(super) async fn read(action: &Action<'_>, pull: &mut Pull) -> Result<Talk, HostError> {
         let (hosts, remote) = (action.hosts, &action.remote);
         let reviews = hosts.reviews(remote, pull.number).await?;
+        pull.reviews.clone_from(&reviews);
         let comments = hosts.comments(remote, Thread::PullRequest(pull.number), "").await?;
         let is_silent = reviews.is_empty() && comments.is_empty();
         let lines = if is_silent { Vec::new() } else { hosts.line_comments(remote, pull.number).await? };

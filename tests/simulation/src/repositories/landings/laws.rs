@@ -55,6 +55,7 @@ impl Laws<'_> {
             let landing = self.repository.forum.landings.iter().rfind(|one| numbers.contains(&one.number));
             let expected = match landing {
                 Some(landing) if self.is_overtaken(landing) => Ending::Overtaken,
+                Some(landing) if self.is_vetoed(landing, work.endings.get(issue)) => Ending::Vetoed,
                 None if work.closed_at.contains_key(issue) => Ending::Unmerged,
                 Some(_) | None => Ending::Merged,
             };
@@ -89,6 +90,19 @@ impl Laws<'_> {
         landing.method != MergeMethod::FastForward
             && !missed.is_empty()
             && missed.iter().all(|id| pushed_at.get(id).is_some_and(|at| landing.at <= *at + RACE_MAX))
+    }
+
+    /// The step must report a veto that the host showed at the merge, and may report any other of that moment.
+    fn is_vetoed(&self, landing: &Landing, ending: Option<&Ending>) -> bool {
+        let is_veto = |posted: &Posted<Review>| posted.item.verdict == ReviewVerdict::ChangesRequested;
+        WRITERS.into_iter().any(|author| {
+            let reviews = self.repository.reviews_by(landing.number, author);
+            if ending == Some(&Ending::Vetoed) {
+                reviews.iter().any(|posted| is_veto(posted) && landing.at <= posted.at + NOTICE_MAX)
+            } else {
+                reviews.last().is_some_and(|posted| is_veto(posted) && posted.at + 2 * LAG_MAX <= landing.at)
+            }
+        })
     }
 
     fn is_wanted(&self, landing: &Landing) -> Result<()> {

@@ -60,8 +60,10 @@ pub struct Work {
 enum Ending {
     Merged,
     Unmerged,
-    /// The step has failed with `MERGED_UNAPPROVED`.
+    /// The step has failed with `MERGED_UNAPPROVED`, and names a push.
     Overtaken,
+    /// The same, but it names a veto.
+    Vetoed,
 }
 
 /// Returns the number of steps.

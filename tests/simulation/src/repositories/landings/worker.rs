@@ -153,7 +153,8 @@ impl Work {
         let (&(issue, _), _) = found.expect("an agent has made the tree");
         self.answers.insert(issue, result.to_string());
         if result["error"]["code"] == "MERGED_UNAPPROVED" {
-            self.endings.insert(issue, Ending::Overtaken);
+            let is_vetoed = result["error"]["message"].to_string().contains("has requested changes");
+            self.endings.insert(issue, if is_vetoed { Ending::Vetoed } else { Ending::Overtaken });
         } else if result["output"]["done"] == true {
             let is_merged = result["output"]["merged"] == true;
             self.endings.insert(issue, if is_merged { Ending::Merged } else { Ending::Unmerged });
