@@ -186,6 +186,9 @@ pub trait GitHosts: Send + Sync {
     /// The host refuses if the head has moved. Only a fast-forward also compares the base.
     fn merge<'a>(&'a self, remote: &'a Remote, merge: Merge<'a>) -> Answer<'a, MergeResult>;
 
+    /// Reads by which means the host can refuse a merge into a branch that has just moved.
+    fn merge_rules<'a>(&'a self, remote: &'a Remote, branch: &'a str) -> Answer<'a, MergeRules>;
+
     /// The newest status of each name that any system has given a commit. GitLab keeps some statuses with
     /// the pull request whose head the commit is.
     fn commit_statuses<'a>(
@@ -543,6 +546,15 @@ pub enum MergeMethod {
     FastForward,
     Merge,
     Squash,
+}
+
+/// A field is `None` if the token cannot find it out.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct MergeRules {
+    pub allows_fast_forward: Option<bool>,
+    /// Whether a pull request must contain the head of its target, or must pass the host's queue.
+    pub requires_up_to_date: Option<bool>,
 }
 
 /// Each text is the host's reason.

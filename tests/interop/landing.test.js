@@ -154,7 +154,7 @@ describe("landings", { concurrency: true }, () => {
     group("gitea", "conflicts", testConflicts),
     group("gitea", "rounds", testRounds),
     group("gitea", "commands", testCommands),
-    group("github", "the flow", testDouble, testHostQueue, testForks, testGitHub, testLateVetoes, testDescription),
+    group("github", "the flow", testDouble, testHostQueue, testForks, testGitHub, testLateVetoes, testLatePushes, testDescription),
     group("gitlab", "the flow", testDouble, testForks, testEnds, testTrain, testDescription),
   ]);
   group("gitea", "the node", (host) => testNode(host, others));
@@ -177,6 +177,7 @@ function testConflicts(host) {
 
     // The host makes the commits, and the second needs no further review for its merge with the first.
     await host.allowFastForward(false);
+    await host.repository.call("PATCH", "/branch_protections/main", { enable_push: false, block_on_outdated_branch: true });
     await Promise.all([approve(text, revised[0]), approve(meaning, revised[1])]);
     for (const pull of [text, meaning]) await landed(pull);
     assert.equal(await host.git("show", "main:text"), "both");
@@ -459,6 +460,27 @@ function testLateVetoes(host) {
     const pull = await queueBranch(host, "raced");
     await assert.rejects(obeyed(pull), /is merged, but ann has requested changes/);
     assert.match((await answers(pull)).join(), new RegExp(`ann has requested changes.* revert ${main(host).slice(0, 12)}`));
+  });
+}
+
+function testLatePushes(host) {
+  test("a push of the last moment never lands untested, and the wait for the host's rule tests nothing again", async () => {
+    host.allowFastForward(false);
+    host.double.protection = undefined;
+    beforeRequest(host, "/merge", () => host.push({ last: "" }));
+    const pull = await queueBranch(host, "guarded");
+    const namesRule = ({ body }) => body.includes("Require branches to be up to date");
+    await until("the landing names the rule", () => host.pullComments(pull.number).some(namesRule));
+    host.push({ meanwhile: "" });
+    const count = host.double.requests.length;
+    const readsRules = ({ path }) => path.endsWith("/rules/branches/main");
+    await until("the landing has read the rules", () => host.double.requests.slice(count).some(readsRules));
+    assert.equal(host.pull(pull.number).sha, pull.sha);
+
+    host.double.protection = { contexts: ["other"], strict: true, isHidden: true };
+    assert.deepEqual(await obeyed(pull), []);
+    await assertTested(pull);
+    assert.ok(host.repository.file(host.pull(pull.number).sha, "last"));
   });
 }
 

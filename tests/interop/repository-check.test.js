@@ -38,7 +38,7 @@ after(() => file.close());
 test("`repo add --agent` leaves a set-up that passes every check, and starts no run", async () => {
   const { status, checks } = await check();
   assert.equal(status, "ok", JSON.stringify(checks));
-  const names = "account files git grants hook key label sandbox tests token workers";
+  const names = "account files git grants hook key label merge sandbox tests token workers";
   assert.equal(checks.map(({ name }) => name).sort().join(" "), names);
   assert.deepEqual((await cluster.call("GET", "/runs")).items, []);
   assert.deepEqual(await repo.call("GET", "/issues?state=all"), []);
@@ -88,7 +88,20 @@ test("each missing right of the token is named", async (t) => {
 test("pull requests that are turned off are named", async (t) => {
   t.after(() => repo.call("PATCH", "", { has_pull_requests: true }));
   await repo.call("PATCH", "", { has_pull_requests: false });
-  await finds({ token: /turned off `pulls`/ });
+  await finds({ token: /turned off `pulls`/, merge: /nothing lands/ });
+});
+
+test("a host that could merge an untested push is named with its setting", async (t) => {
+  const allow = (isAllowed) => repo.call("PATCH", "", { has_pull_requests: true, allow_fast_forward_only_merge: isAllowed });
+  t.after(() => repo.call("DELETE", "/branch_protections/ma*").then(() => repo.push(FILES)));
+  await allow(false);
+  await finds({ merge: /host refuses a fast-forward.*`Fast-forward only`/ });
+  await allow(true);
+  await repo.push({ ".orc/issue.yaml": ISSUE.replace("with: {", "with: { method: squash,") });
+  await repo.call("POST", "/branch_protections", { rule_name: "ma*", enable_push: true, block_on_outdated_branch: true });
+  await finds({ merge: /`method` rules out.*`Disable Push`/ });
+  await repo.call("PATCH", "/branch_protections/ma*", { enable_push: false });
+  await finds({});
 });
 
 test("a hook that has stopped delivering or is deleted fails, unless the repository is polled", async (t) => {
@@ -174,6 +187,11 @@ for (const [name, start] of Object.entries({ "hub/shop": startGitHub, "lab/web/s
     await connect(cluster, { url: new URL(`/${name}`, double.url).href, owner: double }, ["--agent", "--poll=1m"]);
     assert.equal((await check(name, "--create-labels")).status, "ok");
     assert.deepEqual([double.repository.labels, double.repository.pulls], [["agent"], []]);
+    const merge = async () => (await check(name)).checks.find((each) => each.name === "merge");
+    double.protection = { contexts: ["other"], push: Infinity };
+    assert.match((await merge()).fix, start === startGitHub ? /up to date before merging/ : /semi-linear/);
+    [double.protection.strict, double.mergeMethod] = [true, "rebase_merge"];
+    assert.equal((await merge()).status, "ok");
     // The requests that test the token's rights are incomplete on purpose.
     assert.deepEqual(double.violations.filter((text) => !/^POST \S+\/(issues|pulls): /.test(text)), []);
   });

@@ -134,6 +134,23 @@ async fn is_insider(hosts: &dyn GitHosts, remote: &Remote, login: &str) -> Resul
     Ok(login.ends_with("[bot]") || hosts.may_write(remote, login).await?)
 }
 
+/// Names the setting with which a host refuses a merge into a branch that has just moved.
+fn up_to_date_advice(kind: git_host::HostKind) -> &'static str {
+    match kind {
+        git_host::HostKind::GitHub => {
+            "in the rules of the branch, require a status, turn on `Require branches to be up to date before \
+             merging`, and allow no bypass"
+        }
+        git_host::HostKind::GitLab => {
+            "set the project's merge method to `Merge commit with semi-linear history` or `Fast-forward merge`"
+        }
+        git_host::HostKind::Gitea | git_host::HostKind::Git => {
+            "allow the merge style `Fast-forward only` and set no `method`, or protect the branch with `Disable \
+             Push` and `Block merge if pull request is outdated`"
+        }
+    }
+}
+
 fn client_kind(stored: HostKind) -> git_host::HostKind {
     KINDS.iter().find(|kind| kind.0 == stored).expect("the table has every kind").1
 }

@@ -3,6 +3,7 @@
 //   github.protection = { contexts: ["orc/ci.yaml (push)"], strict: true, requiresPullRequest: true };
 //
 // `contexts` are the required statuses. With `strict`, a pull request must contain the head of `main`.
+// With `isHidden`, the token cannot read `strict`.
 
 import { refusal } from "./server.js";
 

@@ -39,8 +39,10 @@ export const REPOSITORY_ROUTES = Object.entries({
   "GET /branches/{branch}": ({ protection }) => {
     const contexts = protection?.contexts ?? [];
     const required_status_checks = { enforcement_level: protection ? "everyone" : "off", contexts, checks: [] };
-    return { protection: { enabled: protection !== undefined, required_status_checks } };
+    return { protected: protection !== undefined, protection: { enabled: protection !== undefined, required_status_checks } };
   },
+  "GET /branches/{branch}/protection/required_status_checks": ({ protection }) =>
+    protection?.isHidden ? undefined : { strict: protection?.strict === true, checks: [] },
   "GET /rules/branches/{branch}": () => [],
   "GET /compare/{basehead}": ({ repository }, { basehead, example }) => ({
     status: repository.contains(...basehead.split("...").reverse()) ? "ahead" : "diverged",

@@ -8,7 +8,7 @@ import { refusal } from "../github/server.js";
 
 export const [DEVELOPER, MAINTAINER, NO_ONE] = [30, 40, Infinity];
 
-const may = ({ role, protection }, action) => role >= (protection?.[action] ?? DEVELOPER);
+export const may = ({ role, protection }, action) => role >= (protection?.[action] ?? DEVELOPER);
 
 /** Either right allows a merge, and a status on the branch. */
 export const mayUpdateMain = (gitlab) => may(gitlab, "push") || may(gitlab, "merge");

@@ -3,17 +3,18 @@
 import { randomUUID } from "node:crypto";
 
 import { post, refusal } from "../github/server.js";
-import { headPipeline, isPreparing, mergeStatus, refuseMerge } from "./protection.js";
+import { headPipeline, isPreparing, may, mergeStatus, refuseMerge } from "./protection.js";
 
 export const PROJECT_ID = 1;
 
 const diffs = (paths) => paths.map((path) => ({ old_path: path, new_path: path }));
 
 export const REPOSITORY_ROUTES = {
-  "GET ": ({ repository, pipelineMustSucceed, mergeQueue }) => ({
+  "GET ": ({ repository, pipelineMustSucceed, mergeQueue, mergeMethod = "merge" }) => ({
     id: PROJECT_ID,
     path_with_namespace: repository.name,
     merge_requests_enabled: true,
+    merge_method: mergeMethod,
     only_allow_merge_if_pipeline_succeeds: pipelineMustSucceed,
     ...(mergeQueue && { merge_pipelines_enabled: true, merge_trains_enabled: true }),
   }),
@@ -36,6 +37,7 @@ export const REPOSITORY_ROUTES = {
       message: repository.message(sha),
       parent_ids: repository.parents(sha),
     },
+  "GET /repository/branches/{branch}": (gitlab) => ({ can_push: may(gitlab, "push") }),
   "GET /repository/tree": ({ repository }, { query }) =>
     repository.entries(query.get("ref"), query.get("path") ?? ""),
   "GET /repository/files/{file_path}/raw": ({ repository }, { file_path, query }) =>

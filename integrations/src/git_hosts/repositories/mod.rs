@@ -19,6 +19,7 @@ mod issues;
 mod labels;
 mod line_comments;
 mod locate;
+mod merge_rules;
 mod new_review;
 mod pages;
 mod plain;
@@ -42,8 +43,8 @@ use orc_internal::{
     commit_status::{Shown, Status, one_line},
     git_host::{
         Answer, Comment, CommitInfo, CommitStatus, Delivery, Diff, Draft, GitHosts, Heads, HostError,
-        HostKind, Identity, Issue, Labeling, LineComment, Merge, MergeResult, NewReview, Proposal,
-        PullRequest, Push, QueueRequest, QueueState, QueueTests, Remote, Review, Right, SentStatus,
+        HostKind, Identity, Issue, Labeling, LineComment, Merge, MergeResult, MergeRules, NewReview,
+        Proposal, PullRequest, Push, QueueRequest, QueueState, QueueTests, Remote, Review, Right, SentStatus,
         StatusPlace, Thread, Transfer,
     },
 };
@@ -442,6 +443,10 @@ impl GitHosts for Hosts {
 
     fn merge<'a>(&'a self, remote: &'a Remote, merge: Merge<'a>) -> Answer<'a, MergeResult> {
         Box::pin(async move { self.hosted(remote).await?.merge(self.http()?, merge).await })
+    }
+
+    fn merge_rules<'a>(&'a self, remote: &'a Remote, branch: &'a str) -> Answer<'a, MergeRules> {
+        Box::pin(async move { self.hosted(remote).await?.merge_rules(branch).await })
     }
 
     fn commit_statuses<'a>(

@@ -3,8 +3,10 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use orc_api::repo_actions::{LAND, PULL_REQUEST};
-use orc_domain::{Definition, GitEvent, GitOrigin, Repository, Rights, StepDef, Text, Trust};
+use orc_domain::{Definition, GitEvent, GitOrigin, Repository, Rights, StepDef, StepKind, Text, Trust};
+use orc_internal::json_text;
 use orc_workflow::definition::{Compiler, repository::Git};
+use serde_json::Value;
 
 use super::findings::Findings;
 use crate::{
@@ -40,6 +42,16 @@ impl Files {
 
     pub(super) fn lands(&self) -> bool {
         self.actions.contains(LAND)
+    }
+
+    /// Whether the `method` of a landing rules out a fast-forward.
+    pub(super) fn declines_fast_forward(&self) -> bool {
+        valid(&self.all).flat_map(|(_, definition, _)| definition.all_steps()).any(|step| {
+            let StepKind::Task { action, config, .. } = &step.kind else { return false };
+            &**action == LAND
+                && json_text::parse_stored::<Value>(config.as_str())
+                    .is_ok_and(|with| with["method"] == "merge" || with["method"] == "squash")
+        })
     }
 
     pub(super) fn proposes(&self) -> bool {

@@ -8,7 +8,7 @@ use super::{files::Files, findings::Findings};
 use crate::repositories::{
     Repositories, RepositoryError,
     connect::{hook_advice, hook_id},
-    login_of,
+    login_of, up_to_date_advice,
 };
 
 /// Each label costs calls to the host.
@@ -107,6 +107,36 @@ impl Host<'_> {
             findings.warn("account", message, fix);
         } else {
             findings.pass("account", format!("orc acts as {login}, whose reviews and comments do not count"));
+        }
+    }
+
+    pub(super) async fn check_merges(&self, findings: &mut Findings) {
+        if !self.files.lands() || self.remote.kind == HostKind::Git {
+            return;
+        }
+        let (branch, fix) = (&self.files.branch, up_to_date_advice(self.remote.kind));
+        let rules = match self.hosts.merge_rules(self.remote, branch).await {
+            Ok(rules) => rules,
+            Err(error) => return findings.refused("merge", &error),
+        };
+        let (fast_forwards, cause) = match rules.allows_fast_forward {
+            _ if self.files.declines_fast_forward() => (Some(false), "`method` rules out"),
+            None => (None, "the host may refuse"),
+            known => (known, "the host refuses"),
+        };
+        let risk = format!("{cause} a fast-forward, and another merge could take in a push to {branch}");
+        match (fast_forwards, rules.requires_up_to_date) {
+            (Some(true), _) => findings.pass("merge", "a fast-forward lands only the tested tree"),
+            (_, Some(true)) => {
+                findings.pass("merge", format!("a pull request must be up to date with {branch}"))
+            }
+            (Some(false), Some(false)) => findings.fail("merge", format!("{risk}, so nothing lands"), fix),
+            (None, Some(false)) => findings.warn("merge", format!("{risk}, so a landing may wait"), fix),
+            (_, None) => findings.warn(
+                "merge",
+                format!("{risk}, unless a rule that the token cannot read prevents it"),
+                fix,
+            ),
         }
     }
 

@@ -73,6 +73,7 @@ impl Repositories {
         let host = Host { hosts, remote: &remote, files: &files };
         host.check_tests(&sha, findings).await;
         host.check_token(findings).await;
+        host.check_merges(findings).await;
         host.check_labels(creates_labels, findings).await;
         self.check_hook(repository, &host, findings).await;
 

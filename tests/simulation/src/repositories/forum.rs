@@ -7,7 +7,7 @@ use std::{
 
 use orc_api::Timestamp;
 use orc_internal::git_host::{
-    Comment, Draft, HostError, Issue, MergeMethod, MergeResult, Review, ReviewVerdict, Thread,
+    Comment, Draft, HostError, Issue, MergeMethod, MergeResult, MergeRules, Review, ReviewVerdict, Thread,
 };
 
 use super::{
@@ -163,7 +163,14 @@ impl Repository {
         number
     }
 
-    /// No rule of the host asks for statuses, reviews or a current branch. `parent` is the tip that the node expects.
+    /// Gitea requires a current branch where it allows no fast-forward. GitHub never does, and hides that.
+    pub fn merge_rules(&self) -> MergeRules {
+        let allows_fast_forward =
+            self.is_gitea().then(|| self.forum.methods.contains(&MergeMethod::FastForward));
+        MergeRules { allows_fast_forward, requires_up_to_date: allows_fast_forward.map(|allows| !allows) }
+    }
+
+    /// No rule of the host asks for statuses or reviews. `parent` is the tip that the node expects.
     pub fn land(&mut self, number: u64, head: Id, parent: Id, method: MergeMethod) -> MergeResult {
         let (tip, pull) = (self.now().refs[MAIN], &self.now().pulls[&number]);
         let is_head = pull.is_open && pull.head == head;
@@ -174,6 +181,9 @@ impl Repository {
         }
         if !is_head && !is_push {
             return MergeResult::Refused("the pull request has changed".to_owned());
+        }
+        if self.merge_rules().requires_up_to_date == Some(true) && !self.commits.contains(head, tip) {
+            return MergeResult::Refused("the branch is behind".to_owned());
         }
         let result = if method == MergeMethod::FastForward {
             if !self.commits.contains(head, tip) || is_push && tip != parent {

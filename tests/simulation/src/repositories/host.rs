@@ -12,8 +12,9 @@ use orc_internal::{
     commit_status::{Phase, Shown, Status as RunStatus},
     git_host::{
         Answer, Change, Comment, CommitInfo, CommitStatus, Delivery, Diff, Draft, GitHosts, Heads, HostError,
-        HostKind, Identity, Issue, Labeling, LineComment, Merge, MergeResult, Proposal, PullRequest, Push,
-        QueueRequest, QueueState, Remote, Review, SentState, SentStatus, StatusPlace, Thread, Transfer,
+        HostKind, Identity, Issue, Labeling, LineComment, Merge, MergeResult, MergeRules, Proposal,
+        PullRequest, Push, QueueRequest, QueueState, Remote, Review, SentState, SentStatus, StatusPlace,
+        Thread, Transfer,
     },
 };
 use tokio::time::sleep;
@@ -581,6 +582,10 @@ impl GitHosts for Host {
             (merge.proposal.request.number, id_of(merge.commit), id_of(merge.parent));
         let method = merge.method;
         self.execute(remote, move |repository| Ok(repository.land(number, head, parent, method)))
+    }
+
+    fn merge_rules<'a>(&'a self, remote: &'a Remote, _: &'a str) -> Answer<'a, MergeRules> {
+        self.answer(remote, |request| Ok(request.repository.merge_rules()))
     }
 
     fn first_parent<'a>(&'a self, remote: &'a Remote, commit: &'a str) -> Answer<'a, Option<String>> {

@@ -1,7 +1,6 @@
 //! GitHub's merge queue, which only GraphQL can reach, and the statuses that it waits for.
 
 use orc_internal::git_host::{QueueRequest, QueueState, QueueTests};
-use reqwest::StatusCode;
 use serde_json::{Value, json};
 
 use super::{
@@ -59,12 +58,7 @@ pub(in crate::git_hosts::repositories) async fn tests(
     branch: &str,
 ) -> Result<QueueTests, Failure> {
     let about = repository.get(&["branches", branch], &[]).await?;
-    let url = repository.url(&["rules", "branches", branch], &[]);
-    let rules = match repository.list(url, Value::clone).await {
-        // An older Enterprise Server has no rulesets, and neither has every plan.
-        Err(Failure::Denied { status: StatusCode::FORBIDDEN | StatusCode::NOT_FOUND, .. }) => Vec::new(),
-        rules => rules?,
-    };
+    let rules = repository.rulesets(branch).await?;
     Ok(QueueTests::Statuses(required_names(&about, &rules)))
 }
 

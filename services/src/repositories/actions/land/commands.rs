@@ -204,6 +204,7 @@ impl Landing<'_> {
         if ledger.round != self.round {
             ledger.round.clone_from(&self.round);
             (ledger.entry, ledger.is_audited, ledger.is_handed_over) = (None, false, false);
+            ledger.unguarded_under = None;
         }
         Ok(Pull { number, proposal, head, ledger, note, reviews: Vec::new() })
     }

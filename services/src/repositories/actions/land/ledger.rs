@@ -4,6 +4,7 @@
 
 use aws_lc_rs::hmac;
 use orc_domain::RunId;
+use orc_internal::git_host::MergeRules;
 use serde::{Deserialize, Serialize};
 
 use super::super::{
@@ -58,6 +59,8 @@ pub(super) struct Ledger {
     pub(super) is_handed_over: bool,
     /// The tip onto which the host was asked to make a commit.
     pub(super) merged_onto: Option<String>,
+    /// The host's rules when they left no method that compares the tip. Further tests are useless until they change.
+    pub(super) unguarded_under: Option<MergeRules>,
     /// The tip that the host was asked to merge into the branch of a fork, and the time of that request.
     pub(super) update: Option<(String, u64)>,
 }

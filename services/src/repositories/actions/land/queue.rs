@@ -8,8 +8,8 @@ use orc_domain::{State, TaskId, Token};
 use orc_internal::{
     commit_order::CommitOrder,
     git_host::{
-        CommitStatus, HostError, Merge, MergeMethod, MergeResult, QueueRequest, QueueState, ReviewVerdict,
-        SentState,
+        CommitStatus, HostError, Merge, MergeMethod, MergeResult, MergeRules, QueueRequest, QueueState,
+        ReviewVerdict, SentState,
     },
 };
 use serde_json::Value;
@@ -28,7 +28,7 @@ use super::{
     talk::Talk,
     unreadable,
 };
-use crate::repositories::audit_decision;
+use crate::repositories::{audit_decision, up_to_date_advice};
 
 /// Each of these costs a call to the host. The nearest ones are read.
 const OLDER_MAX: usize = 50;
@@ -105,6 +105,11 @@ impl Landing<'_> {
 
     /// Merges the tip into the branch, once no older pull request is in the queue.
     async fn update(&mut self, mut pull: Pull, talk: Option<Talk>) -> Result<Value, Failed> {
+        if let Some(rules) = pull.ledger.unguarded_under.take()
+            && rules == self.merge_rules().await?
+        {
+            return Err(self.await_rule(pull, rules).await);
+        }
         let now = self.action.cluster.now().0;
         let entry = self.action.runs.first().map(|run| pull.ledger.next_entry(run.id, now));
         let is_fresh = pull.ledger.entry.is_some_and(|own| self.holds_place(own, now + PLACE_MS / 2));
@@ -193,7 +198,7 @@ impl Landing<'_> {
         at_ms < entry.until && self.action.cluster.run(&entry.run).is_some_and(|run| run.ended_at.is_none())
     }
 
-    /// The head contains the tip, so each method gives the tested tree.
+    /// The head contains the tip, so each method gives the tested tree if the host compares the tip.
     async fn merge(&self, mut pull: Pull) -> Result<Value, Failed> {
         let action = self.action;
         self.await_turn().await?;
@@ -204,6 +209,13 @@ impl Landing<'_> {
         let mut causes = Vec::new();
         for method in methods {
             if method != MergeMethod::FastForward {
+                let rules = self.merge_rules().await?;
+                // A hidden rule counts as set, because no setting could end that wait.
+                if rules.requires_up_to_date == Some(false) {
+                    // The fast-forward may only have lost a race.
+                    self.check_tip().await?;
+                    return Err(self.await_rule(pull, rules).await);
+                }
                 self.expect_merge(&mut pull).await?;
             }
             self.check_tip().await?;
@@ -227,6 +239,18 @@ impl Landing<'_> {
         );
         self.finish(&mut pull, &message).await;
         Err(Failed::new(MERGE_REFUSED, message))
+    }
+
+    async fn merge_rules(&self) -> Result<MergeRules, HostError> {
+        self.action.hosts.merge_rules(&self.action.remote, self.target).await
+    }
+
+    async fn await_rule(&self, mut pull: Pull, rules: MergeRules) -> Failed {
+        pull.ledger.unguarded_under = Some(rules);
+        let (target, advice) = (self.target, up_to_date_advice(self.action.remote.kind));
+        let cause =
+            format!("without a fast-forward, the host could merge an untested push to {target}: {advice}");
+        self.leave(pull, &cause).await
     }
 
     /// Records the tip that the host's commit must follow.
@@ -268,7 +292,7 @@ impl Landing<'_> {
         Err(self.action.paused(&format!("the reviews of #{} have just changed", pull.number)))
     }
 
-    /// A host that makes the commit does not compare the tip, so two landings must not merge at once. Each waits for
+    /// A host that makes the commit may not compare the tip, so two landings must not merge at once. Each waits for
     /// the attempts with a lower fencing token. It then reads the tip again.
     async fn await_turn(&self) -> Result<(), Failed> {
         let (cluster, repo_id) = (self.action.cluster, self.action.git.repo_id);

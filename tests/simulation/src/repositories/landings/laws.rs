@@ -83,11 +83,12 @@ impl Laws<'_> {
         Ok(())
     }
 
-    /// The limit of the law: a host that makes the commit also takes a person's push of the last moment.
+    /// The limit of the law: a host that hides the lack of a rule also merges a person's push of the last moment.
     fn is_overtaken(&self, landing: &Landing) -> bool {
         let (commits, pushed_at) = (&self.repository.commits, &self.record.work.pushed_at);
         let missed = &commits.ancestors(landing.tip) - &commits.ancestors(landing.head);
         landing.method != MergeMethod::FastForward
+            && self.repository.merge_rules().requires_up_to_date.is_none()
             && !missed.is_empty()
             && missed.iter().all(|id| pushed_at.get(id).is_some_and(|at| landing.at <= *at + RACE_MAX))
     }
