@@ -458,7 +458,7 @@ function testLateVetoes(host) {
     host.double.protection = { contexts: ["other"], strict: true };
     beforeRequest(host, "/merge", veto);
     const pull = await queueBranch(host, "raced");
-    await assert.rejects(obeyed(pull), /is merged, but ann has requested changes/);
+    await assert.rejects(obeyed(pull), { actual: "failed" });
     assert.match((await answers(pull)).join(), new RegExp(`ann has requested changes.* revert ${main(host).slice(0, 12)}`));
   });
 }
