@@ -11,7 +11,6 @@ mod repository;
 #[cfg(test)]
 mod tests;
 
-use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io;
@@ -21,7 +20,7 @@ use std::time::SystemTime;
 
 use orc_client::wire::{ArtifactRef, Change, ChangedFile, LogStream, codes};
 use orc_client::{TaskCtx, TaskError, Upload};
-use orc_internal::redaction::{Part, Redactor};
+use orc_internal::redaction::secret_in_patch;
 use serde::{Deserialize, Serialize};
 
 use crate::checkout::{Checkout, source::Source};
@@ -51,8 +50,6 @@ const LISTS_BYTES_MAX: usize = crate::RESULT_BYTES_MAX - (32 << 10);
 const LINES_MAX: u64 = 4_000_000;
 /// The limit for a patch whose binary files are not compressed.
 const TEXT_BYTES_MAX: u64 = 128 << 20;
-/// A shorter value would be found in ordinary code.
-const SECRET_BYTES_MIN: usize = 8;
 const PROTECTED: &str = "CHANGE_PROTECTED";
 const CONFLICTED: &str = "CHANGE_CONFLICTED";
 const TOO_LARGE: &str = "CHANGE_TOO_LARGE";
@@ -426,17 +423,7 @@ fn check_secrets(ctx: &TaskCtx, credentials: &[(String, String)], patch: &[u8]) 
     let credentials = credentials.iter().map(|(name, value)| (name.as_str(), value.as_str()));
     let secrets = ctx.secrets().into_iter().flat_map(|secrets| secrets.iter()).chain(credentials);
     let secrets = secrets.filter(|(name, _)| !orc_api::setup::TaskSecrets::is_mask(name));
-    let redactor = Redactor::new(secrets.filter(|(_, value)| value.len() >= SECRET_BYTES_MIN));
-    let added: String = added_lines(patch).map(|line| String::from_utf8_lossy(&line[1..])).collect();
-    // The redactor also finds any text in the form of a token, which a project's tests may have.
-    let found = Cell::new(None);
-    let redacted = redactor.redact(&added, &|name, part| {
-        if part == Part::Whole {
-            found.set(Some(name.to_owned()));
-        }
-        part == Part::Whole
-    });
-    match redacted.and(found.take()) {
+    match secret_in_patch(patch, secrets) {
         Some(name) => Err(failed(invalid(format!("it adds the secret {name}: keep that from the agent")))),
         None => Ok(()),
     }

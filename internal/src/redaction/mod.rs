@@ -29,6 +29,8 @@ pub const MASK_NAME: &str = "of `add-mask`";
 const DIGITS_MIN: usize = 6;
 /// How many times longer a secret can get if each character has its own colour codes.
 const GROWTH_MAX: usize = 64;
+/// A patch is searched in parts of this size, because decoding takes many times the memory of a text.
+const WINDOW_BYTES: usize = 1 << 20;
 
 /// The part of a secret that a text contains.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -305,6 +307,28 @@ impl Redacted {
         let secrets: Vec<String> = self.names.iter().map(describe).collect();
         format!("{place} contained {}, so later steps read {HIDDEN} there", secrets.join(" and "))
     }
+}
+
+/// Takes pairs of a name and a value, and returns the name of a value that the added lines have in any encoding.
+pub fn secret_in_patch<'s>(
+    patch: &[u8],
+    secrets: impl Iterator<Item = (&'s str, &'s str)>,
+) -> Option<String> {
+    // A shorter value would be found in ordinary code.
+    let redactor = Redactor::new(secrets.filter(|(_, value)| value.len() >= PIECE_BYTES));
+    if redactor.names.is_empty() {
+        return None;
+    }
+    let patch = String::from_utf8_lossy(patch);
+    let added: String = patch.split_inclusive('\n').filter_map(|line| line.strip_prefix('+')).collect();
+    let mut found = (0..added.len()).step_by(WINDOW_BYTES).flat_map(|start| {
+        let end = added.floor_char_boundary(start + WINDOW_BYTES + redactor.margin_bytes());
+        redactor.find(&added[added.floor_char_boundary(start)..end], Cuts::default(), &|_, part| {
+            part == Part::Whole
+        })
+    });
+    // A project's tests may have a text in the form of a token, which has no name here.
+    found.find_map(|one| one.secret).map(|secret| redactor.names[secret].clone())
 }
 
 /// Returns the occurrence at `start` if it is a whole object or array of `json`.

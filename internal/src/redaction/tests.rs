@@ -271,3 +271,11 @@ fn a_secret_with_the_reserved_key_is_hidden_but_not_parsed() {
     assert!(rewritten(value).is_none());
     check(value, &[value]);
 }
+
+#[test]
+fn an_encoded_secret_is_found_anywhere_in_the_added_lines_of_a_patch() {
+    let found = |patch: &str| super::secret_in_patch(patch.as_bytes(), [("KEY", "long/t0ken")].into_iter());
+    let long_line = format!("+{}long%2Ft0ken\n", "é".repeat(super::WINDOW_BYTES / 2 - 2));
+    assert_eq!(found(&long_line).as_deref(), Some("KEY"));
+    assert_eq!(found("-long/t0ken\n+other\n"), None);
+}

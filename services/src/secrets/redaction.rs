@@ -7,9 +7,9 @@ use std::{
     sync::Arc,
 };
 
-use orc_api::{Change, LOG_LINE_BYTES_MAX};
+use orc_api::LOG_LINE_BYTES_MAX;
 use orc_domain::{GitOrigin, Json, Rights, Run, StepKind, TaskId, Trust, WorkflowName};
-use orc_internal::redaction::{Cuts, End, Part, Redacted, Redactor};
+use orc_internal::redaction::{Cuts, End, Part, Redacted, Redactor, secret_in_patch};
 use orc_workflow::expression::fill_secrets;
 use serde_json::value::{RawValue, to_raw_value};
 
@@ -132,7 +132,7 @@ impl Redaction<'_> {
     /// The name of a secret of the task's run that `patch` adds.
     pub fn secret_in_patch(&self, patch: &[u8]) -> Option<String> {
         let secrets = self.known.hidden().filter(|(name, _)| self.hides_in_results(name, Part::Whole));
-        Change::added_secret(patch, secrets).map(str::to_owned)
+        secret_in_patch(patch, secrets)
     }
 
     fn json(&self, json: &str) -> Option<Redacted> {
