@@ -1,7 +1,7 @@
 //! Names the replacement of an action of GitHub Actions and of its arguments. The rows follow
 //! `docs/guides/github-actions.md`.
 
-use super::tree::Node;
+use super::{field_hints::JUNIT, tree::Node};
 
 /// The longest argument that a hint repeats, in bytes.
 const SHOWN_BYTES_MAX: usize = 100;
@@ -29,7 +29,7 @@ const CACHES: [(&str, &str, &str); 5] = [
 const CACHE: &str = "write `cache: { keyFiles: [ … ], paths: [ … ] }` on the step that fills the folders";
 
 /// A part of an action's name, and its replacement.
-const ACTIONS: [(&str, &str); 8] = [
+const ACTIONS: [(&str, &str); 11] = [
     ("/checkout@", "remove the step: a file in `.orc/` gets its checkout automatically"),
     ("/setup-", "install the program in a `run` script, or choose an `image` that has it"),
     ("/cache", CACHE),
@@ -44,6 +44,9 @@ const ACTIONS: [(&str, &str); 8] = [
         "write `files: [STEP.NAME]` on the step that needs the files. They keep the paths under which they were \
          stored, including the folder, so let the script read them there",
     ),
+    ("junit", JUNIT),
+    ("/test-reporter@", JUNIT),
+    ("-test-result", JUNIT),
     ("/workflows/", "copy the steps into a file of this repository, and name its path in `uses`"),
     ("docker:", "write `image` and `run`"),
 ];

@@ -21,7 +21,7 @@ pub(super) fn wrap(reader: &mut Reader<'_>, draft: &mut Draft<'_>) {
     let Some(node) = step.get("environment") else { return };
     let Some(name) = reader.templated_text(node, "`environment`") else {
         reader.report.hint(if node.get("name").is_some() {
-            "write the name alone, such as `environment: production`"
+            "write the name alone, such as `environment: production`, and create it with `orc repo env set`"
         } else {
             "`environment` names the target of a deployment, and `env` sets variables"
         });

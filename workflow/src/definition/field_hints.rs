@@ -3,7 +3,7 @@
 use super::suggest::did_you_mean;
 
 /// The names that other tools use, a field that the same map must allow, and the hint. `""` fits any map.
-const FOREIGN: [(&[&str], &str, &str); 38] = [
+const FOREIGN: [(&[&str], &str, &str); 41] = [
     (&["on"], "triggers", "write `triggers`, such as `triggers: { push: {}, pullRequest: {} }`"),
     (&["jobs", "stages"], "steps", JOBS),
     (&["run-name"], "title", "write `title`"),
@@ -14,7 +14,7 @@ const FOREIGN: [(&[&str], &str, &str); 38] = [
         &["workflow_dispatch"],
         "",
         "remove it, and move its `inputs` to the top: any workflow can be started by hand. If it is the only \
-         trigger, keep `triggers: {}`, or a file in `.orc/` runs for every push",
+         trigger, keep `triggers: {}`, or a file in `.orc/` runs for every push. Other triggers get the defaults too",
     ),
     (&["workflow_call"], "", "remove it: `uses` can name any file, and `inputs` is at the top"),
     (&["release"], "cron", "write `push: { tags: [\"v*\"] }`"),
@@ -24,7 +24,9 @@ const FOREIGN: [(&[&str], &str, &str); 38] = [
         "",
         "put both parts into one file, with `uses`. After a failure, `failure: { file: .orc/ci.yaml }` starts a file",
     ),
-    (&["merge_group", "issue_comment", "repository_dispatch"], "", "remove it: there is no such trigger"),
+    (&["issue_comment"], "", "write `comment: { command: /orc NAME }` for a command on a pull request"),
+    (&["merge_group"], "", "remove it: `pullRequest` also tests the merges of a queue"),
+    (&["repository_dispatch"], "", "remove it: there is no such trigger"),
     (&["types"], "branches", "remove it: the file runs for each new commit"),
     (&["paths-ignore"], "", "write `paths: [\"**\", \"!docs/**\"]`"),
     (
@@ -59,6 +61,7 @@ const FOREIGN: [(&[&str], &str, &str); 38] = [
         "remove it: artifacts are kept as long as their run, which `retention: 7d` at the top sets",
     ),
     (&["if-no-files-found"], "optional", "remove it, or write `optional: true` if the files may be missing"),
+    (&["junit"], "reports", JUNIT),
     (&["retries"], "", "write `retry` with the number of attempts, such as `retry: 3`"),
     (&["options"], "enum", "write `enum`"),
     (&["script", "command", "commands"], "needs", "write `run`, with one text for all commands"),
@@ -75,6 +78,8 @@ const FOREIGN: [(&[&str], &str, &str); 38] = [
 
 pub(super) const PORT: &str = "steps with an `image` need no port, and use the service's name as the host. For \
                                other steps, write `port: 5432`, and connect to `localhost:$ORC_SERVICE_NAME_PORT`";
+
+pub(super) const JUNIT: &str = "write `reports: { junit: PATH }` on the step that runs the tests";
 
 pub(super) const CRON: &str = "write `cron: [{ schedule: \"0 3 * * *\" }]`";
 

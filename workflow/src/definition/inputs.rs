@@ -129,6 +129,14 @@ impl InputSchema {
         input.choices.iter().map(|choice| choice.as_str().map(str::to_owned)).collect()
     }
 
+    /// Whether a default replaces a missing value and null. An empty text equals null, so it does not count.
+    pub(super) fn is_defaulted(&self, name: &str) -> bool {
+        let input = self.inputs.iter().flatten().find(|input| input.name == name);
+        let default =
+            input.filter(|input| input.is_omitted_by(&Json::Null)).and_then(|input| input.default.as_ref());
+        default.is_some_and(|default| !default.is_null() && default != "" && default != "null")
+    }
+
     /// Whether an input has an `enum`.
     pub(super) fn has_choices(&self, name: &str) -> bool {
         self.inputs.iter().flatten().any(|input| input.name == name && !input.choices.is_empty())

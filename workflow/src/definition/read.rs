@@ -633,9 +633,13 @@ impl Reader<'_> {
             }
             _ => None,
         };
-        let warnings =
-            lint::warnings(text, &Surroundings { has_git: self.report.is_of_repository, choices: &choices });
-        for warning in warnings {
+        let is_defaulted = |name: &str| self.inputs.is_defaulted(name);
+        let around = Surroundings {
+            has_git: self.report.is_of_repository,
+            choices: &choices,
+            is_defaulted: &is_defaulted,
+        };
+        for warning in lint::warnings(text, &around) {
             self.report.warn_once(node, &warning);
         }
     }

@@ -68,7 +68,9 @@ fn name_advice(path: &[&str]) -> Option<&'static str> {
         ["github", "event", "before"] => "write `git.before`",
         ["github", "event", "release", "tag_name"] => "write `git.tag`",
         ["github", "repository_owner"] => "write `git.repo.split('/')[0]`",
-        ["runner", "os" | "arch"] => "call `uname` in the script, or choose the worker with `labels`",
+        ["runner", "os" | "arch"] => {
+            "write a fixed text in a cache's `key`, call `uname` in a script, or choose the worker with `labels`"
+        }
         ["runner", "temp"] => "read `$TMPDIR` in the script",
         ["job", "status"] => "write `success()` or `failure()`",
         _ => return None,

@@ -19,6 +19,8 @@ pub(crate) type Choices<'c> = &'c dyn Fn(&[String]) -> Option<Vec<String>>;
 pub(crate) struct Surroundings<'c> {
     pub(crate) has_git: bool,
     pub(crate) choices: Choices<'c>,
+    /// Whether the input of this name has a value if its caller gives none.
+    pub(crate) is_defaulted: &'c dyn Fn(&str) -> bool,
 }
 
 /// An expression without any of these has nothing to check, and parsing is slow.
@@ -156,6 +158,16 @@ impl Lint<'_> {
 
     fn check_comparison(&mut self, data: &IdedExpr, literal: &IdedExpr) {
         let path = self.data(data).filter(|path| !path.in_has);
+        if matches!(literal.expr, Expr::Literal(LiteralValue::Null))
+            && let Some([root, name]) = path.as_ref().map(|path| path.names.as_slice())
+            && root == "inputs"
+            && (self.around.is_defaulted)(name)
+        {
+            self.found.push(format!(
+                "a run without `inputs.{name}` gets its `default` and not null, also from a push or a schedule: \
+                 remove the comparison or the `default`, or give the entry of `cron` its own `inputs`"
+            ));
+        }
         // Both of these texts equal null.
         let text = quoted(literal).filter(|text| !["", "null"].contains(text));
         let (Some(Path { names, .. }), Some(text)) = (path, text) else { return };

@@ -114,6 +114,15 @@ fn a_script_that_expects_github_names_the_counterpart() {
 }
 
 #[test]
+fn a_fallback_that_a_default_makes_unreachable_gets_a_warning() {
+    check_field(
+        "inputs: { a: { type: string, default: x }, b: { type: string }, c: { type: string, default: '' } }",
+        "if",
+        &[("inputs.a != null", "gets its `default`"), ("inputs.b != null", ""), ("inputs.c == null", "")],
+    );
+}
+
+#[test]
 fn a_trace_that_shows_a_masked_value_gets_a_warning() {
     for (start, part) in [
         ("set -eux", "`set +x`"),
