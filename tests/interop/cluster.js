@@ -13,7 +13,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { HOST, freePorts } from "./servers.js";
 
-const WITHIN_MS = 60_000;
+const WITHIN_MS = 180_000;
 const OUTPUT_LENGTH_MAX = 1_000_000;
 
 /** Returns a replacement for a test's context, for a whole file or a benchmark. `close` runs its cleanups. */

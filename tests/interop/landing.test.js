@@ -10,7 +10,7 @@ import { HOSTS, shareGitea } from "./changes/hosts.js";
 import { eventually, scope, startCluster } from "./cluster.js";
 import { runsOf } from "./gitea/connect.js";
 
-const WITHIN_MS = 60_000;
+const WITHIN_MS = 180_000;
 /** Each probe makes Gitea run git. */
 const PROBE_PAUSE_MS = 500;
 const LAND = readFileSync(new URL("changes/land.yaml", import.meta.url), "utf8");

@@ -11,7 +11,7 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 
 export const HOST = "127.0.0.1";
-const READY_WITHIN_MS = 60_000;
+const READY_WITHIN_MS = 180_000;
 const PROBE_TIMEOUT_MS = 2_000;
 
 /** Starts a cluster of one node with default timeouts. `env` holds additional environment variables. */

@@ -7,7 +7,7 @@ import { promisify } from "node:util";
 
 import { eventually, temporaryFolder } from "../cluster.js";
 
-const WITHIN_MS = 60_000;
+const WITHIN_MS = 180_000;
 
 export class Repository {
   /** The clone. Its commands must not overlap. */

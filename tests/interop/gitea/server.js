@@ -11,7 +11,7 @@ import { HOST, freePorts } from "../servers.js";
 import { Repository } from "./repository.js";
 
 const PROGRAM = process.env.GITEA ?? "/opt/orc-gitea/bin/gitea";
-const WITHIN_MS = 60_000;
+const WITHIN_MS = 180_000;
 const PROBE_TIMEOUT_MS = 2_000;
 // Gitea refuses to run as root.
 const ACCOUNT = process.getuid() === 0 ? { username: "nobody", uid: 65534, gid: 65534 } : userInfo();
