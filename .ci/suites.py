@@ -3,7 +3,8 @@
     ORC_BIN=target/debug/orc PYTHONPATH=tools python3 .ci/suites.py [RECORD]
 
 The cluster is the program under test, so a green run is not enough: each suite below must have passed in it.
-With the file RECORD, `tiers.py` may leave suites out, unless ALL_SUITES is set.
+With the file RECORD, `tiers.py` may leave suites out, unless ALL_SUITES is set. ELAPSED_S is the time that CI has
+taken so far.
 """
 
 import os
@@ -32,13 +33,15 @@ POLL_S = 2
 
 
 def main(record: Path | None) -> int:
-    skipped = suites_to_skip(record) if record and not os.environ.get("ALL_SUITES") else set()
+    elapsed_s = int(os.environ.get("ELAPSED_S", "0"))
+    skipped = suites_to_skip(record, elapsed_s) if record and not os.environ.get("ALL_SUITES") else set()
     if skipped:
         print(f"CI: `.ci/run --all` also runs {', '.join(sorted(skipped))}", flush=True)
     with temporary_processes() as processes, Cluster(processes, settings=SETTINGS) as cluster:
         flags = ["--allow=run", f"--slots={len(SUITES)}", f"--workspaces={cluster.folder}/workspaces"]
         cluster.start_worker("ci", *flags, *variable_flags())
-        inputs = ["-i", f"target={cluster.binary.parents[1]}", "-i", f"skip={','.join(sorted(skipped))}"]
+        values = {"target": cluster.binary.parents[1], "source": Path.cwd(), "skip": ",".join(sorted(skipped))}
+        inputs = [word for name, value in values.items() for word in ("-i", f"{name}={value}")]
         run, items = follow(cluster, cluster.orc("run", ".orc/ci.yaml", *inputs, "--quiet").strip())
     faults = {suite: fault_of(suite, items.get(suite)) for suite in sorted({*SUITES, *items} - skipped)}
     if record:

@@ -1,6 +1,7 @@
 """Chooses the suites of the second tier for one run of CI. All other suites always run.
 
-One group has its turn in each run. A suite also runs if it has failed, or if its folders have changed since it passed.
+One group has its turn in each run, unless the run is late. A suite also runs if it has failed, or if its folders have
+changed since it passed.
 """
 
 import json
@@ -27,11 +28,13 @@ GROUPS = (
     },
 )
 FOLDERS = {suite: folders.split() for group in GROUPS for suite, folders in group.items()}
+# The first tier takes about twice as long as the build and `make test`, so a later run cannot end within 45 minutes.
+LATE_S = 15 * 60
 
 
-def suites_to_skip(record: Path) -> set[str]:
+def suites_to_skip(record: Path, elapsed_s: int) -> set[str]:
     """A machine without a record assumes that no folder has changed."""
-    turn = GROUPS[int(git("rev-list", "--count", "HEAD")) % len(GROUPS)]
+    turn = GROUPS[int(git("rev-list", "--count", "HEAD")) % len(GROUPS)] if elapsed_s < LATE_S else {}
     return {suite for suite, passed in read(record).items() if suite not in turn and passed == content_of(suite)}
 
 

@@ -9,11 +9,15 @@ inputs:
     type: string
     default: target
     description: The folder of Cargo's output. Any other folder must hold a build that has passed `make test`.
+  source:
+    type: string
+    default: .
+    description: The checkout that `target` was built from. In any other, Cargo would compile all our crates again.
   skip:
     type: string
     default: ""
     description: The suites to leave out, separated by commas.
-env: { CARGO_TARGET_DIR: "${{ inputs.target }}" }
+env: { CARGO_TARGET_DIR: "${{ inputs.target }}", SOURCE: "${{ inputs.source }}" }
 checkout: { depth: 0 } # The suite `interfaces` reads the commits of the releases.
 timeout: 2h
 
@@ -41,7 +45,7 @@ steps:
       - id: offline
         <<: *suite
         matrix: { suite: [lint, licenses, sim-ci, histories, laws-ci] }
-        run: chrt --idle 0 make --keep-going "$SUITE"
+        run: CARGO_INCREMENTAL=1 chrt --idle 0 make --keep-going --directory "$SOURCE" "$SUITE"
 
       # More than two suites with real nodes would disturb each other on two cores.
       - id: clients

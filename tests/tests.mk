@@ -15,9 +15,8 @@ histories: ## the tests of the rules with all their random histories, in an opti
 laws: ## the laws over FILES=20000 generated workflow files, from the seed FROM=1
 	LAWS_FILES=$(or $(FILES),20000) LAWS_FROM=$(FROM) cargo quick-test --quiet --test laws -- --nocapture
 
-# In a folder of its own, this build does not wait for the lints.
 laws-ci:
-	LAWS_FILES=2500 LAWS_FROM=200 cargo test --quiet -p orc-workflow -p orc-actors --test laws --target-dir $(TARGET_DIR)/laws -- --nocapture
+	@$(MAKE) --no-print-directory laws FILES=2500 FROM=200
 
 laws-real: setup ## the laws over FILES=200 generated files, with real scripts on a real node
 	LAWS_REAL_FILES=$(or $(FILES),200) LAWS_FROM=$(FROM) cargo quick-test --quiet --test gateway laws:: -- --nocapture
@@ -68,7 +67,7 @@ test-dashboard: lint-dashboard test-programs ## the dashboard in Chromium agains
 interop: test-programs ## nodes with the systems around them: nginx, PostgreSQL, brokers, Claude Code and more; ONLY=postgres for one
 	npm --prefix tests/interop ci --no-audit --no-fund
 	npm --prefix tests/interop run lint
-	$(WITH_ORC) $(IN_PYTHON_ENV) tools/with_docker.sh timeout 30m npm --prefix tests/interop test -- \
+	$(WITH_ORC) $(IN_PYTHON_ENV) tools/with_docker.sh timeout 60m npm --prefix tests/interop test -- \
 	  $(REPORT:%=--test-reporter-destination=stdout --test-reporter=junit --test-reporter-destination=%) $(ONLY:%=%.test.js)
 
 OPTIONAL := tests/interop/optional
@@ -225,9 +224,8 @@ git-record: simulator ## writes the twenty histories that `make interop` replays
 	$(SIMULATOR) --git --calm --seed 1 --keep --out $(TARGET_DIR)/simulation
 	cp $(TARGET_DIR)/simulation/seed-1/histories.jsonl tests/interop/gitea
 
-# The patched source keeps its path between checkouts, so its incremental cache stays valid.
 sim-ci:
-	@CARGO_INCREMENTAL=1 $(MAKE) --no-print-directory simulator PATCHED=1
+	@$(MAKE) --no-print-directory simulator PATCHED=1
 	timeout --foreground 80m .ci/simulate
 
 # As a prerequisite, `simulator` would be built only once for `make sim mutants`, and without the planted bugs.

@@ -49,6 +49,12 @@ def test_the_second_tier_runs_in_its_turn_after_a_change_and_after_a_failure(tmp
     assert [error.split()[0] for error in errors_of(folder, record)] == ["contract", "lint", "test-dashboard"]
 
 
+def test_a_late_run_skips_the_turn_but_no_changed_suite(tmp_path: Path) -> None:
+    folder, record = clone(tmp_path / "clone", "lint contract test-dashboard: ; false"), tmp_path / "record"
+    record.write_text('{"test-dashboard": "other content"}')
+    assert [error.split()[0] for error in errors_of(folder, record, elapsed_s=3600)] == ["lint", "test-dashboard"]
+
+
 def test_a_connected_repository_builds_its_own_programs(tmp_path: Path) -> None:
     with Cluster(tmp_path / "cluster", access=True) as cluster:
         cluster.start_worker("ci", "--allow=run", f"--workspaces={tmp_path}/workspaces")
@@ -73,9 +79,9 @@ def commit(folder: Path) -> None:
         subprocess.run(["git", *command.split()], cwd=folder, check=True, capture_output=True)
 
 
-def errors_of(folder: Path, *record: Path) -> list[str]:
+def errors_of(folder: Path, *record: Path, elapsed_s: int = 0) -> list[str]:
     command = [sys.executable, ROOT / ".ci/suites.py", *record]
-    variables = os.environ | {"PYTHONPATH": str(ROOT / "tools"), "ALL_SUITES": ""}
+    variables = os.environ | {"PYTHONPATH": str(ROOT / "tools"), "ALL_SUITES": "", "ELAPSED_S": str(elapsed_s)}
     done = subprocess.run(command, cwd=folder, env=variables, capture_output=True, text=True, timeout=300, check=False)
     errors = [line.removeprefix("error: ") for line in done.stdout.splitlines() if line.startswith("error: ")]
     assert done.returncode == bool(errors), done.stderr
