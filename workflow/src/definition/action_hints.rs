@@ -30,7 +30,11 @@ const CACHE: &str = "write `cache: { keyFiles: [ … ], paths: [ … ] }` on the
 
 /// A part of an action's name, and its replacement.
 const ACTIONS: [(&str, &str); 11] = [
-    ("/checkout@", "remove the step: a file in `.orc/` gets its checkout automatically"),
+    (
+        "/checkout@",
+        "remove the step: a file in `.orc/` gets its checkout automatically. To test a pull request merged with its \
+         target, as GitHub does, write `checkout: { merge: true }` at the top",
+    ),
     ("/setup-", "install the program in a `run` script, or choose an `image` that has it"),
     ("/cache", CACHE),
     ("-cache@", CACHE),

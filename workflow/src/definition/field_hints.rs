@@ -86,7 +86,7 @@ pub(super) const CRON: &str = "write `cron: [{ schedule: \"0 3 * * *\" }]`";
 pub(super) const JOBS: &str = "write `steps` as a list, in which a job is a step with `id` and its own `steps`. To \
                                start the jobs at once, add `mode: graph`, and `workspace: true` on each";
 
-pub(super) const NO_TOKEN: &str = "remove it: a run gets no token for the git host, so store one with `orc secret set`, \
+pub(super) const NO_TOKEN: &str = "remove it: a run gets no token for the git host, so store one with `orc secret set --repo`, \
                         and pass it in `env`";
 
 /// Returns the message and the hint for a field that is not among the `known` ones.

@@ -675,7 +675,7 @@ impl Reader<'_> {
             );
         };
         if name == "GITHUB_TOKEN" && self.report.is_of_repository {
-            let warning = "no run gets a `GITHUB_TOKEN` by itself: store a token with `orc secret set`, under a name \
+            let warning = "no run gets a `GITHUB_TOKEN` by itself: store a token with `orc secret set --repo`, under a name \
                            of your own such as `RELEASE_TOKEN`";
             self.report.advise(node, warning);
         }

@@ -16,7 +16,7 @@ const VARIABLES: [(&str, &str); 19] = [
     ("GITHUB_STEP_SUMMARY", "`$ORC_SUMMARY`"),
     ("GITHUB_WORKSPACE", "`$ORC_WORKSPACE`"),
     ("GITHUB_SHA", "`$ORC_GIT_SHA`"),
-    ("GITHUB_REF", "`$ORC_GIT_BRANCH` or `$ORC_GIT_TAG`"),
+    ("GITHUB_REF", "`$ORC_GIT_BRANCH` or `$ORC_GIT_TAG`, which have no `refs/heads/` or `refs/tags/`"),
     ("GITHUB_REF_NAME", "`$ORC_GIT_BRANCH` or `$ORC_GIT_TAG`"),
     ("GITHUB_REF_TYPE", "`$ORC_GIT_TAG`, which is empty for a branch"),
     ("GITHUB_BASE_REF", "`$ORC_GIT_BASE`"),

@@ -55,7 +55,7 @@ fn name_advice(path: &[&str]) -> Option<&'static str> {
             "write `run.workflow`, or leave it out of a `group`, which no other file shares"
         }
         ["github", "workspace"] => "read `$ORC_WORKSPACE` in the script",
-        ["github", "token"] => "store a token with `orc secret set`, and write `secrets.NAME`",
+        ["github", "token"] => "store a token with `orc secret set --repo`, and write `secrets.NAME`",
         ["github", "event", "inputs", ..] => return None,
         ["github", "event", .., "number"] => "write `git.pr`",
         ["github", "event", "head_commit", "message"] => "write `git.message`",

@@ -219,8 +219,8 @@ fn glob(pattern: &str) -> Result<Glob, String> {
     } else if pattern.split(['/', '{', ',', '}']).any(|part| part.contains("**") && part != "**") {
         "`**` stands for whole folders, as in `**/*.js`"
     } else if pattern.contains("]+") {
-        "`+` does not repeat, so write `[0-9]*`. As `*` matches any text, add `\"!*-*\"` to the list to leave out \
-         `v1.2.3-rc1`"
+        "`+` does not repeat, so write `[0-9]*`. That also matches `3rc1`: for digits alone, give the jobs a \
+         condition such as `if: git.tag.matches('^v[0-9]+[.][0-9]+[.][0-9]+$')`"
     } else if pattern.starts_with("refs/heads/") || pattern.starts_with("refs/tags/") {
         "write the name alone, such as `main`"
     } else {

@@ -312,7 +312,7 @@ fn a_step_that_expects_a_token_of_the_host_gets_a_warning() {
             (&step("run: 'git push \"https://a:$TOKEN@git.test/a.git\" v1'"), ""),
             (&step("run: gh auth setup-git; git push"), ""),
             (&step("run: git push, env: { GIT_ASKPASS: ./token.sh }"), ""),
-            (&step("run: x, env: { A: '${{ secrets.GITHUB_TOKEN }}' }"), "`orc secret set`"),
+            (&step("run: x, env: { A: '${{ secrets.GITHUB_TOKEN }}' }"), "`orc secret set --repo`"),
             (&step("run: x, env: { GITHUB_TOKEN: '${{ secrets.RELEASE_TOKEN }}' }"), ""),
         ],
     );
