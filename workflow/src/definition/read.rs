@@ -639,8 +639,12 @@ impl Reader<'_> {
             choices: &choices,
             is_defaulted: &is_defaulted,
         };
-        for warning in lint::warnings(text, &around) {
+        let (warnings, guesses) = lint::warnings(text, &around);
+        for warning in warnings {
             self.report.warn_once(node, &warning);
+        }
+        for guess in guesses {
+            self.report.advise(node, &guess);
         }
     }
 

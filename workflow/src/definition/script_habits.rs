@@ -107,7 +107,7 @@ pub(super) fn check(reader: &mut Reader<'_>, step: &Node, own: &Defaults<'_>) {
     if traces_mask(&text, chosen.or(own.script.get("shell").map(|shell| &**shell)).unwrap_or_default()) {
         let warning = "the shell's trace prints a value before `::add-mask::` hides it: write `set +x` before the \
                        command that obtains the value";
-        reader.report.warn_once(node, warning);
+        reader.report.advise(node, warning);
     }
     advise_on_tools(reader, node, &text);
 }

@@ -26,14 +26,15 @@ pub(crate) struct Surroundings<'c> {
 /// An expression without any of these has nothing to check, and parsing is slow.
 const SIGNS: [&str; 8] = ["==", "!", "in ", "in[", "(", "||", "&&", "?"];
 
-pub(crate) fn warnings(expression: &str, around: &Surroundings<'_>) -> Vec<String> {
-    let mut lint = Lint { around, bound: Vec::new(), found: Vec::new() };
+/// Returns the warnings, and the guesses that leave a strict file valid.
+pub(crate) fn warnings(expression: &str, around: &Surroundings<'_>) -> (Vec<String>, Vec<String>) {
+    let mut lint = Lint { around, bound: Vec::new(), found: Vec::new(), guesses: Vec::new() };
     if SIGNS.iter().any(|sign| expression.contains(sign))
         && let Ok((parsed, _)) = Program::parse(expression)
     {
         lint.visit(&parsed);
     }
-    lint.found
+    (lint.found, lint.guesses)
 }
 
 /// Warns about a whole condition such as `git.tag`.
@@ -68,6 +69,7 @@ struct Lint<'l> {
     /// Variables of the enclosing comprehensions.
     bound: Vec<String>,
     found: Vec<String>,
+    guesses: Vec<String>,
 }
 
 impl Lint<'_> {
@@ -163,7 +165,7 @@ impl Lint<'_> {
             && root == "inputs"
             && (self.around.is_defaulted)(name)
         {
-            self.found.push(format!(
+            self.guesses.push(format!(
                 "a run without `inputs.{name}` gets its `default` and not null, also from a push or a schedule: \
                  remove the comparison or the `default`, or give the entry of `cron` its own `inputs`"
             ));

@@ -94,6 +94,8 @@ fn no_check_joins_those_that_make_a_strict_file_invalid() {
 fn a_guess_about_the_intention_is_no_error_in_a_strict_file() {
     for steps in [
         "- { action: repo.commit }",
+        "- { run: 'set -x; echo ::add-mask::$A' }",
+        "- { run: x, if: inputs.a != null }\ntriggers: {}\ninputs: { a: { type: string, default: b } }",
         "- { run: \"./load &\\nsleep 60\" }",
         "- { run: set -o pipefail, shell: sh, image: alpine }",
         "- { run: echo A=2 >> $ORC_ENV }\n- { run: x, if: env.A == '1' }\nenv: { A: '1' }",
