@@ -27,14 +27,19 @@ GROUPS = (
         "test-kubernetes": "deploy/kubernetes tests/kubernetes",
     },
 )
-FOLDERS = {suite: folders.split() for group in GROUPS for suite, folders in group.items()}
-# The first tier takes about twice as long as the build and `make test`, so a later run cannot end within 45 minutes.
-LATE_S = 15 * 60
+# These belong to every turn. A first build of the simulation takes a slow machine more than half an hour.
+EACH_TURN = {
+    "laws-ci": "actors domain workflow",
+    "sim-ci": "actors domain gateway internal node raft runtime services tests/mutants tests/simulation workflow",
+}
+FOLDERS = {suite: folders.split() for group in (*GROUPS, EACH_TURN) for suite, folders in group.items()}
+# The suites take about three times as long as the build and `make test`, so a later run cannot end within 45 minutes.
+LATE_S = 12 * 60
 
 
 def suites_to_skip(record: Path, elapsed_s: int) -> set[str]:
     """A machine without a record assumes that no folder has changed."""
-    turn = GROUPS[int(git("rev-list", "--count", "HEAD")) % len(GROUPS)] if elapsed_s < LATE_S else {}
+    turn = EACH_TURN | GROUPS[int(git("rev-list", "--count", "HEAD")) % len(GROUPS)] if elapsed_s < LATE_S else {}
     return {suite for suite, passed in read(record).items() if suite not in turn and passed == content_of(suite)}
 
 

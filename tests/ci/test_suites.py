@@ -50,9 +50,10 @@ def test_the_second_tier_runs_in_its_turn_after_a_change_and_after_a_failure(tmp
 
 
 def test_a_late_run_skips_the_turn_but_no_changed_suite(tmp_path: Path) -> None:
-    folder, record = clone(tmp_path / "clone", "lint contract test-dashboard: ; false"), tmp_path / "record"
+    folder, record = clone(tmp_path / "clone", "lint contract sim-ci test-dashboard: ; false"), tmp_path / "record"
     record.write_text('{"test-dashboard": "other content"}')
     assert [error.split()[0] for error in errors_of(folder, record, elapsed_s=3600)] == ["lint", "test-dashboard"]
+    assert "sim-ci" in [error.split()[0] for error in errors_of(folder, record)]
 
 
 def test_a_connected_repository_builds_its_own_programs(tmp_path: Path) -> None:
