@@ -22,7 +22,8 @@ use crate::{
         refusals::Reason,
     },
     http::{call::Call, paging, problem::Refusal},
-    runs::{approval_view::ApprovalId, wait_any},
+    render::runs::approval_view::ApprovalId,
+    runs::wait_any,
 };
 
 /// The patterns that a limited caller may reach. An empty list allows nothing.

@@ -57,7 +57,7 @@ impl Gateway {
             definition.block(block).get(usize::from(place))
         });
         let name = step.map(|step| step.id.to_string());
-        let mut order = crate::tasks::view::order(task, delivery.token, name)?;
+        let mut order = crate::render::task::order(task, delivery.token, name)?;
         let mut secrets = None;
         if let Some((step, (_, run, _))) = step.zip(place.as_ref()) {
             let filled = self.fill_order(&mut order, task, run, step).await;

@@ -22,12 +22,11 @@ use crate::{
         problem::Refusal,
         reply::{Answered, Reply},
     },
-    render,
-    runs::{
-        approval_form as form,
-        approval_view::{ApprovalId, approval},
-        within,
+    render::{
+        self,
+        runs::approval_view::{ApprovalId, approval},
     },
+    runs::{approval_form as form, within},
 };
 
 /// A step keeps the answers to all its questions.

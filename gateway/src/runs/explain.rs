@@ -14,7 +14,7 @@ use crate::{
         problem::Refusal,
         reply::{Answered, Reply},
     },
-    runs::explain_view as explain,
+    render::runs::explain_view as explain,
 };
 
 /// The maximum number of dependencies that are explained for each task.

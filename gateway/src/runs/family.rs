@@ -12,7 +12,7 @@ use crate::{
         paging,
         reply::{Answered, Reply},
     },
-    runs::{family_view::role, view::summary},
+    render::runs::{family_view::role, view::summary},
 };
 
 /// `GET /runs/{id}/children`: newest first.

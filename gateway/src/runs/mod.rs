@@ -1,19 +1,14 @@
 //! `/runs`: handlers to read, list, await, cancel, pause, resume, terminate, signal and delete runs.
 
 pub mod approval_form;
-pub mod approval_view;
 pub mod approvals;
 pub mod batch_work;
 pub mod batches;
 mod effects;
 pub mod explain;
-pub mod explain_view;
 pub mod family;
-pub mod family_view;
 pub mod manual;
 pub mod paths;
-pub mod pipeline_view;
-pub mod placement_view;
 pub mod relatives;
 pub mod repeat;
 pub mod report;
@@ -21,9 +16,7 @@ pub mod start;
 mod step_task;
 pub mod steps;
 pub mod trace;
-pub mod view;
 pub mod wait_any;
-pub mod waiting_view;
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -47,8 +40,10 @@ use crate::{
         reply::{Answered, Reply},
         search::{Parameters, narrowed},
     },
-    render,
-    runs::{view::summary, waiting_view::WaitContext},
+    render::{
+        self,
+        runs::{view::summary, waiting_view::WaitContext},
+    },
     tasks::create::PAYLOAD_MAX,
     workflows::versions,
 };

@@ -10,7 +10,7 @@ use orc_domain::{Definition, Highlights, Run, RunId, RunStatus, Step, StepIx};
 use crate::{
     Gateway,
     http::problem::Refusal,
-    runs::{pipeline_view, view::RunDetails, waiting_view::WaitContext},
+    render::runs::{pipeline_view, view::RunDetails, waiting_view::WaitContext},
 };
 
 /// Once an answer has this many inner steps, or this many bytes of their outputs, it leaves out further blocks.

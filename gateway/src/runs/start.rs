@@ -231,7 +231,7 @@ impl Gateway {
             deduplicated = run.as_ref().is_some_and(|run| run.created_rev != accepted.rev);
             earlier = earlier.or_else(|| run?.earlier);
         }
-        let origin = earlier.as_ref().filter(|_| !deduplicated).map(crate::runs::family_view::origin);
+        let origin = earlier.as_ref().filter(|_| !deduplicated).map(crate::render::runs::family_view::origin);
         let started = RunStarted::of(id.to_string(), render::run_status(status));
         Ok(RunStarted { deduplicated, origin, ..started })
     }

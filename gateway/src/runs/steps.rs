@@ -13,7 +13,7 @@ use crate::{
         problem::Refusal,
         reply::{Answered, Reply},
     },
-    runs::family_view::{item, was_cancelled},
+    render::runs::family_view::{item, was_cancelled},
 };
 
 /// `GET /runs/{id}/steps/{step}`

@@ -42,7 +42,7 @@ pub async fn list(gateway: Arc<Gateway>, call: Call) -> Answered {
     let mut views: Vec<TaskView> = Vec::new();
     for dead in dead {
         let Some(task) = gateway.cluster.find_task(dead.task).await? else { continue };
-        let mut view = crate::tasks::view::view(&task, None, false);
+        let mut view = crate::render::task::view(&task, None, false);
         view.dead_at = Some(render::time(dead.at));
         views.push(view);
     }

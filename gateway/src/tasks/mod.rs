@@ -6,7 +6,6 @@ pub mod create;
 pub mod dead_letters;
 pub mod limits;
 pub mod questions;
-pub mod view;
 pub mod workspaces;
 
 use std::sync::Arc;
@@ -25,9 +24,8 @@ use crate::{
         reply::{Answered, Reply},
         search::Parameters,
     },
-    render,
+    render::{self, task::view},
     runs::{reason, wait_time},
-    tasks::view::view,
 };
 
 /// `GET /tasks/{id}`

@@ -16,7 +16,7 @@ use crate::{
         problem::Refusal,
         reply::{Answered, Reply},
     },
-    runs::approval_view::ApprovalId,
+    render::runs::approval_view::ApprovalId,
 };
 
 const QUESTION_BYTES_MAX: usize = 64 * 1024;

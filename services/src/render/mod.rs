@@ -4,6 +4,8 @@ pub mod data;
 pub mod environment;
 pub mod masks;
 pub mod repository;
+pub mod runs;
+pub mod task;
 
 use std::collections::BTreeMap;
 

@@ -6,10 +6,8 @@ use orc_domain::{Definition, Json, Round, Step, StepDef, StepKind, Task, TaskId}
 use orc_workflow::definition::SETUP_FIELD;
 use serde_json::Value;
 
-use crate::{
-    render::{raw, stop_result},
-    runs::view::RunDetails,
-};
+use super::view::RunDetails;
+use crate::render::{raw, stop_result};
 
 /// Describes the pipeline of a run. The caller adds the workspaces.
 pub fn of(shown: &RunDetails<'_>, definition: &Definition) -> PipelineView {

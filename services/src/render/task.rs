@@ -3,10 +3,7 @@
 use orc_api::{AttemptView, Millis, TaskView, session::TaskOrder};
 use orc_domain::{Attempt, Task, Token};
 
-use crate::{
-    render::{error, labels, one_line, priority, raw, task_status, time},
-    runs::waiting_view::WaitContext,
-};
+use super::{error, labels, one_line, priority, raw, runs::waiting_view::WaitContext, task_status, time};
 
 /// Converts a task to its API form. If `whole` is false, as it is for lists, the payload, output and history
 /// are omitted.

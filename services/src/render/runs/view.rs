@@ -7,14 +7,12 @@ use orc_domain::{
     Definition, Run, StepCache, StepDef, StepIx, StepKind, StepStatus, Task, TaskId, TaskStatus, Timestamp,
 };
 
-use crate::{
-    render::{duration_ms, error, labels, priority, raw, time},
-    runs::{
-        family_view as family,
-        pipeline_view::{inner_path, wrapped},
-        waiting_view::{self, WaitContext},
-    },
+use super::{
+    family_view as family,
+    pipeline_view::{inner_path, wrapped},
+    waiting_view::{self, WaitContext},
 };
+use crate::render::{duration_ms, error, labels, priority, raw, time};
 use orc_workflow::definition::TITLE_LABEL;
 
 /// A run with the data needed to show it.
@@ -135,7 +133,7 @@ impl RunDetails<'_> {
             }),
             decision: step.decision.as_ref().map(|decision| decision.value),
             progress: None,
-            history: crate::tasks::view::history(task.as_ref().map_or(&step.history, |task| &task.history)),
+            history: crate::render::task::history(task.as_ref().map_or(&step.history, |task| &task.history)),
             items: None,
             child_run_id: None,
             cached_from: match step.cache.as_deref() {

@@ -8,11 +8,8 @@ use orc_domain::{
     StepIx, StepStatus, Task, TaskStatus, Work,
 };
 
-use crate::{
-    render::time,
-    replica::Census,
-    runs::{approval_view::approvers, family_view::step_id, placement_view},
-};
+use super::{approval_view::approvers, family_view::step_id, placement_view};
+use crate::{render::time, replica::Census};
 
 /// The cluster state that is needed to explain a wait.
 pub struct WaitContext {
@@ -343,7 +340,7 @@ pub fn of_handlers(run: &Run, definition: &Definition) -> Option<WaitingFor> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::runs::view::tests::{definition, run};
+    use crate::render::runs::view::tests::{definition, run};
     use orc_domain::{OnConflict, OnTimeout, StepKind};
     use uuid::Uuid;
 

@@ -8,7 +8,8 @@ use orc_api::{
 };
 use orc_domain::{Component, Labels, Obstacle, Task};
 
-use crate::{render::time, runs::waiting_view::reason};
+use super::waiting_view::reason;
+use crate::render::time;
 
 /// Explains that a rate limit or a workspace holds a task back.
 pub fn of_obstacle(obstacle: &Obstacle) -> WaitingFor {

@@ -8,10 +8,8 @@ use orc_domain::{
     StepStatus as Status, Work,
 };
 
-use crate::{
-    render::{error, raw},
-    runs::approval_view::ApprovalId,
-};
+use super::approval_view::ApprovalId;
+use crate::render::{error, raw};
 
 /// Returns the id of a step. If the definition has been deleted, the id is `step_<index>`.
 pub fn step_id(run: &Run, definition: Option<&Definition>, step_index: StepIx) -> String {
