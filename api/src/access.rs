@@ -266,13 +266,25 @@ pub struct CreateToken {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[cfg_attr(test, schemars(with = "Vec<crate::openapi::Glob>"))]
     pub actions: Vec<String>,
+    /// Gives the roles only within the repositories that match these patterns. `*` matches any text. Excludes the
+    /// other limits.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub repos: Vec<String>,
 }
 
 impl CreateToken {
     /// A request for a token without limits and with the default expiry.
     pub fn new(name: impl Into<String>, roles: impl IntoIterator<Item = TokenRole>) -> Self {
         let (name, roles) = (name.into(), roles.into_iter().collect());
-        Self { name, roles, ttl: None, workflows: Vec::new(), keys: Vec::new(), actions: Vec::new() }
+        Self {
+            name,
+            roles,
+            ttl: None,
+            workflows: Vec::new(),
+            keys: Vec::new(),
+            actions: Vec::new(),
+            repos: Vec::new(),
+        }
     }
 }
 
@@ -298,6 +310,9 @@ pub struct TokenInfo {
     /// The patterns of the actions that a worker may offer.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub actions: Vec<String>,
+    /// The patterns of the repositories to which the token is limited.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub repos: Vec<String>,
     /// The time at which the token was created.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub created_at: Option<Timestamp>,

@@ -124,9 +124,9 @@ routes! {
     WORKFLOW_SCHEMA = "/api/v1/schemas/workflow.json": GET [Any];
 
     /// `GET` lists the stored secrets, without their values.
-    SECRETS = "/api/v1/secrets": GET [Read];
+    SECRETS = "/api/v1/secrets": GET [Read, RepositoryItems];
     /// `PUT` creates or replaces a secret. `DELETE` deletes it.
-    SECRET = "/api/v1/secrets/{name}": PUT [Operate], DELETE [Operate];
+    SECRET = "/api/v1/secrets/{name}": PUT [Operate, Secret], DELETE [Operate, Secret];
 
     /// `POST` creates a schedule. `GET` lists schedules.
     SCHEDULES = "/api/v1/schedules": GET [Read] "orc schedule list", POST [Write] @adds;
@@ -152,27 +152,29 @@ routes! {
     HOOK_DELIVERIES = "/api/v1/hooks/{workflow}/{hook}/deliveries": GET [Read] "orc workflow hooks {} {}";
 
     /// `POST` connects a repository. `GET` lists the connected repositories.
-    REPOS = "/api/v1/repos": GET [Read] "orc repo list", POST [Operate] @adds "orc repo add URL";
+    REPOS = "/api/v1/repos":
+        GET [Read, RepositoryItems] "orc repo list", POST [Operate] @adds "orc repo add URL";
     /// `GET` reads a repository. `PATCH` changes its settings. `DELETE` removes it.
-    REPO = "/api/v1/repos/{repo}": GET [Read], PATCH [Operate], DELETE [Operate];
+    REPO = "/api/v1/repos/{repo}": GET [Read, Repository], PATCH [Operate], DELETE [Operate];
     /// `POST` checks or replaces the token of a repository, and creates its hook again.
     REPO_REPAIR = "/api/v1/repos/{repo}/repair": POST [Operate];
     /// `POST` checks that the files of a repository's default branch can run.
     REPO_CHECK = "/api/v1/repos/{repo}/check": POST [Operate];
     /// `POST` runs the workflow files of a branch or tag.
-    REPO_RUNS = "/api/v1/repos/{repo}/runs": POST [Write] @adds;
+    REPO_RUNS = "/api/v1/repos/{repo}/runs": POST [Write, Repository] @adds;
     /// `GET` lists the last deliveries of a repository.
-    REPO_DELIVERIES = "/api/v1/repos/{repo}/deliveries": GET [Read];
+    REPO_DELIVERIES = "/api/v1/repos/{repo}/deliveries": GET [Read, Repository];
     /// `GET` lists the workflow files of a branch or tag.
-    REPO_FILES = "/api/v1/repos/{repo}/files": GET [Read];
+    REPO_FILES = "/api/v1/repos/{repo}/files": GET [Read, Repository];
     /// `GET` lists the verdicts of a repository's pull requests and branches.
-    REPO_VERDICTS = "/api/v1/repos/{repo}/verdicts": GET [Read];
+    REPO_VERDICTS = "/api/v1/repos/{repo}/verdicts": GET [Read, Repository];
     /// `GET` the verdict of the default branch as an image, if an operator has made it public.
     REPO_BADGE = "/api/v1/repos/{repo}/badge.svg": GET [Open];
     /// The environments of a repository, with their last deployments.
-    REPO_ENVIRONMENTS = "/api/v1/repos/{repo}/environments": GET [Read];
+    REPO_ENVIRONMENTS = "/api/v1/repos/{repo}/environments": GET [Read, Repository];
     /// One environment of a repository.
-    REPO_ENVIRONMENT = "/api/v1/repos/{repo}/environments/{environment}": PUT [Operate], DELETE [Operate];
+    REPO_ENVIRONMENT = "/api/v1/repos/{repo}/environments/{environment}":
+        PUT [Operate, Repository], DELETE [Operate, Repository];
 
     /// `POST` starts a batch. `GET` lists the batches of the responding node.
     BATCHES = "/api/v1/batches": GET [Read] "orc batch list", POST [Operate];
@@ -320,9 +322,9 @@ routes! {
     /// `GET` downloads an artifact or a cache, or one `Range` of it.
     ARTIFACT_CONTENT = "/api/v1/artifacts/{id}/content": GET [Read | Work, Artifact];
     /// `GET` lists the caches of files.
-    CACHES = "/api/v1/caches": GET [Read];
+    CACHES = "/api/v1/caches": GET [Read, RepositoryItems];
     /// `DELETE` deletes a cache.
-    CACHE = "/api/v1/caches/{id}": DELETE [Operate];
+    CACHE = "/api/v1/caches/{id}": DELETE [Operate, Cache];
 
     /// `GET` reads a page of events. `POST` publishes a custom event.
     EVENTS = "/api/v1/events": GET [Read, EventList] "orc event list", POST [Write, Event] @adds;

@@ -100,6 +100,9 @@ pub struct RepoSettings {
     /// Whether `GET /repos/{repo}/badge.svg` shows the verdict of the default branch, without a token.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub public_badge: Option<bool>,
+    /// Whether a caller without a token may read the repository's runs and their logs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub public: Option<bool>,
 }
 
 macro_rules! debug_without_fields {
@@ -178,6 +181,9 @@ pub struct RepoView {
     /// The address of the badge, if it is public.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub badge_url: Option<String>,
+    /// Whether a caller without a token may read the repository's runs and their logs.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub public: bool,
     /// Only after a change of `grantActions`: the granted actions that the token cannot carry out.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,

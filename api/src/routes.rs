@@ -1,6 +1,8 @@
 //! The columns of the table of routes in `paths`. They serve the gateway and the command line, and are not
 //! part of the library's interface.
 
+use crate::paths;
+
 /// One method on one path.
 #[derive(Debug)]
 pub struct Endpoint {
@@ -14,6 +16,25 @@ pub struct Endpoint {
     pub adds_data: bool,
     /// The command that replaces this call in hints. Each `{}` stands for the next parameter of the path.
     pub command: Option<&'static str>,
+}
+
+impl Endpoint {
+    /// Whether the call needs no credential if the run in its path is public. None of these calls waits or
+    /// streams, so none outlasts the setting.
+    pub fn serves_public_runs(&self) -> bool {
+        const PATHS: [&str; 9] = [
+            paths::RUN,
+            paths::RUN_CHILDREN,
+            paths::RUN_DEFINITION,
+            paths::RUN_EXPLAIN,
+            paths::RUN_GRAPH,
+            paths::RUN_ITEMS,
+            paths::RUN_LOGS,
+            paths::RUN_STEP,
+            paths::RUN_STEPS,
+        ];
+        self.scope == Scope::Run && self.method == "GET" && PATHS.contains(&self.path)
+    }
 }
 
 /// What a route requires of its caller.
@@ -43,8 +64,8 @@ impl Need {
     }
 }
 
-/// Says where a request names the workflows or keys that it touches. The limits of a token and the
-/// permissions of a task are checked against these names.
+/// Says where a request names the workflows, keys or repositories that it touches. The limits of a token and
+/// the permissions of a task are checked against these names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Scope {
     /// The route concerns the whole cluster, so it is closed to limited tokens and tasks.
@@ -87,4 +108,44 @@ pub enum Scope {
     Event,
     /// The task in the path.
     Attempt,
+    /// The repository in the path.
+    Repository,
+    /// The handler leaves out the items of other repositories.
+    RepositoryItems,
+    /// The repository in the name of the secret in the path.
+    Secret,
+    /// The repository of the cache in the path.
+    Cache,
+}
+
+impl Scope {
+    /// Whether a token that is limited to repositories has any use for such a route.
+    pub fn concerns_repositories(self) -> bool {
+        match self {
+            Scope::Run
+            | Scope::Signal
+            | Scope::Rerun
+            | Scope::RunEvents
+            | Scope::EventList
+            | Scope::RunList
+            | Scope::Awaited
+            | Scope::Schedule
+            | Scope::Approval
+            | Scope::ApprovalList
+            | Scope::Artifact
+            | Scope::Repository
+            | Scope::RepositoryItems
+            | Scope::Secret
+            | Scope::Cache => true,
+            Scope::Cluster
+            | Scope::Start
+            | Scope::Workflow
+            | Scope::Key
+            | Scope::KeyList
+            | Scope::Watch
+            | Scope::Transaction
+            | Scope::Event
+            | Scope::Attempt => false,
+        }
+    }
 }

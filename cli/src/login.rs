@@ -308,6 +308,7 @@ pub(crate) async fn whoami(global: &Global, out: &Out) -> Result<(), Failure> {
     let view = View { me: &me, addresses: client.nodes(), context: Target::select(global)?.context };
     let rows = [
         ("roles", me.info.roles.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")),
+        ("repos", me.info.repos.join(", ")),
         ("workflows", me.info.workflows.join(", ")),
         ("keys", me.info.keys.join(", ")),
         ("actions", me.info.actions.join(", ")),

@@ -12,6 +12,7 @@ use orc_workflow::pattern::Pattern;
 
 use crate::{
     Gateway,
+    access::Need,
     http::{
         access::unexpected,
         call::Call,
@@ -25,7 +26,14 @@ use crate::{
 pub async fn list(gateway: Arc<Gateway>, call: Call) -> Answered {
     gateway.await_consistency(&call).await?;
     let known = gateway.secrets.current();
-    let items = known.rows.secrets.values().map(|row| view(&known, row)).collect();
+    let rights = gateway.repository_filter(&call.caller);
+    let is_listed = |row: &StoredSecret| {
+        rights.as_ref().is_none_or(|rights| {
+            row.scope.as_ref().is_some_and(|scope| rights.allows_name(&scope.repo, Need::Read))
+        })
+    };
+    let items =
+        known.rows.secrets.values().filter(|row| is_listed(row)).map(|row| view(&known, row)).collect();
     Ok(Reply::json(&Page { items, next_cursor: None, total: None, total_is_exact: None }))
 }
 

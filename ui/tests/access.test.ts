@@ -1,9 +1,10 @@
 // Signing in, and which buttons each token gets.
 
 import type { Page } from 'playwright-core';
-import { beforeAll, expect, test } from 'vitest';
+import { beforeAll, expect, onTestFinished, test } from 'vitest';
 import { expectAccessible } from './support/checks';
 import { useDashboard } from './support/dashboard';
+import { Repository } from './support/repository';
 
 const dashboard = useDashboard(3, '--access', 'on');
 
@@ -97,6 +98,62 @@ test('a token that is limited to keys starts at its keys', async () => {
   expect(await actionsOf(page, 'state?key=app.version')).toEqual(['delete-key', 'edit-key', 'new-key']);
   expect(refused).toEqual([]);
 });
+
+test('a token that is limited to repositories starts at those, and acts on their runs', async () => {
+  const run = await connect('web/shop');
+  const { page, refused } = await signIn({ name: 'web', roles: ['developer'], repos: ['web/*'] });
+  const sections = await page.getByRole('navigation', { name: 'Views' }).getByRole('link').allInnerTexts();
+  expect(sections.map((name) => name.trim())).toEqual([
+    'Runs',
+    'Repositories',
+    'Secrets',
+    'Caches',
+    'Settings',
+  ]);
+  await actionsOf(page, '');
+  await page.getByRole('link', { name: 'web/shop' }).waitFor();
+  expect(await actionsOf(page, 'repositories/web%2Fshop')).toEqual(['run-repository']);
+  expect(await actionsOf(page, `runs/${run}`)).toContain('rerun');
+  for (const view of ['secrets', 'caches', 'runs']) expect(await actionsOf(page, view)).toEqual([]);
+  await page.locator(`a[href$="${run}"]`).waitFor();
+  expect(refused).toEqual([]);
+});
+
+test('a visitor reads the log of a public run, and can sign in there', async () => {
+  const run = await connect('open/lib', { public: true });
+  const page = await dashboard.open(`runs/${run}`);
+  const refused = new Set<string>();
+  page.on(
+    'response',
+    (response) => response.status() === 401 && refused.add(new URL(response.url()).pathname),
+  );
+  expect(await actionsOf(page, `runs/${run}`)).toEqual([]);
+  await page.getByText('expected 42').last().waitFor();
+  await expectAccessible(page, 'public-run');
+  expect([...refused]).toEqual(['/api/v1/access/me']);
+  await page.getByRole('button', { name: 'Sign in' }).click();
+  await page.getByLabel('Token').fill(await dashboard.token({ name: 'eve', roles: ['developer'] }));
+  await page.keyboard.press('Enter');
+  await page.getByTestId('run-again').waitFor();
+});
+
+/** Connects a repository, and returns its failed run. */
+async function connect(name: string, settings = {}): Promise<string> {
+  const repository = new Repository();
+  onTestFinished(() => repository.remove());
+  const steps = [{ id: 'test', run: 'echo expected $((6 * 7)); exit 1' }];
+  repository.commit('Add a test', {
+    '.orc/ci.yaml': JSON.stringify({ name: 'CI', triggers: { push: {} }, steps }),
+  });
+  await dashboard.call('POST', '/repos', {
+    url: repository.folder,
+    name,
+    settings: { poll: '1d', ...settings },
+  });
+  const failed = async () => (await dashboard.call('GET', `/runs?repo=${name}&status=failed`)).items[0]?.id;
+  await expect.poll(failed).toBeDefined();
+  return failed();
+}
 
 /** Returns the page, and a list that receives the calls which the cluster forbids. */
 async function signIn(request: object) {

@@ -113,6 +113,9 @@ impl Builder {
             "x-codeSamples": [{"lang": "Shell", "label": "curl", "source": curl(operation, &need)}],
             "x-need": need,
         });
+        if operation.endpoint().serves_public_runs() {
+            value["security"] = json!([{"token": []}, {}]);
+        }
         if !operation.description.is_empty() {
             value["description"] = operation.description.into();
         }

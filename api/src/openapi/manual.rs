@@ -14,6 +14,9 @@ pub fn access_page() -> String {
             _ if !endpoint.needs[0].requires_role() => "yes",
             Scope::Cluster | Scope::Event | Scope::Attempt => "no",
             Scope::Key | Scope::KeyList | Scope::Watch | Scope::Transaction => "keys",
+            Scope::Repository | Scope::RepositoryItems | Scope::Secret | Scope::Cache => "repos",
+            _ if endpoint.serves_public_runs() => "workflows, repos, public",
+            scope if scope.concerns_repositories() => "workflows, repos",
             _ => "workflows",
         };
         let (method, path) = (endpoint.method, endpoint.path.trim_start_matches("/api/v1"));

@@ -23,7 +23,7 @@ use crate::{
 pub enum TokenCommand {
     /// Creates a token and prints it. It cannot be shown again
     #[command(
-        after_help = "Examples:\n  orc --local data token create ann --role admin\n  orc token create ci --role starter --workflows 'deploy-*' --ttl 30d --export\n  orc token create gpu --role worker --actions 'train_*' --out gpu.token"
+        after_help = "Examples:\n  orc --local data token create ann --role admin\n  orc token create web --role developer --repos 'web/*'\n  orc token create ci --role starter --workflows 'deploy-*' --ttl 30d --export\n  orc token create gpu --role worker --actions 'train_*' --out gpu.token"
     )]
     Create(Box<CreateArgs>),
     /// Lists the valid tokens, without their secrets
@@ -57,6 +57,9 @@ pub struct CreateArgs {
     /// How long the token is valid (12h, 30d, never) [default: 90d; never for workers and metrics]
     #[arg(long, value_name = "DURATION", value_parser = ttl)]
     ttl: Option<TokenTtl>,
+    /// Gives the roles only within these repositories, such as web/*
+    #[arg(long, value_name = "PATTERN", value_delimiter = ',')]
+    repos: Vec<String>,
     /// Limits the token to these stored workflows
     #[arg(long, value_name = "PATTERN", value_delimiter = ',')]
     workflows: Vec<String>,
@@ -108,7 +111,7 @@ async fn create(global: &Global, out: &Out, client: &Client, mut args: CreateArg
     args.out.take_if(|path| orc_workflow::text::is_dash(path));
     let mut request = CreateToken::new(args.name, args.roles.iter().map(|role| role.as_str().into()));
     (request.workflows, request.keys, request.actions) = (args.workflows, args.keys, args.actions);
-    request.ttl = args.ttl;
+    (request.repos, request.ttl) = (args.repos, args.ttl);
     let earlier = args.out.as_deref().map(|path| token_file::read(path, args.export)).transpose()?.flatten();
     if let Some(path) = &args.out
         && let Some(text) = &earlier
@@ -173,6 +176,7 @@ fn fulfils(held: &TokenInfo, request: &CreateToken) -> bool {
         && same(&held.roles, &request.roles)
         && same(&held.workflows, &request.workflows)
         && same(&held.keys, &request.keys)
+        && same(&held.repos, &request.repos)
         && same(&held.actions, &request.actions)
 }
 
@@ -245,7 +249,12 @@ fn expiry(token: &TokenInfo, out: &Out) -> String {
 }
 
 fn limits(token: &TokenInfo) -> String {
-    let all = [("workflows", &token.workflows), ("keys", &token.keys), ("actions", &token.actions)];
+    let all = [
+        ("repos", &token.repos),
+        ("workflows", &token.workflows),
+        ("keys", &token.keys),
+        ("actions", &token.actions),
+    ];
     let given = all.iter().filter(|(_, patterns)| !patterns.is_empty());
     given.map(|(kind, patterns)| format!("{kind}={}", patterns.join(","))).collect::<Vec<_>>().join(" ")
 }

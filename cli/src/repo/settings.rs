@@ -42,6 +42,9 @@ pub struct SettingsArgs {
     /// Shows the verdict of the default branch as an image that needs no token
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     public_badge: Option<bool>,
+    /// Lets callers without a token read runs and their logs, but no artifacts
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    public: Option<bool>,
 }
 
 impl SettingsArgs {
@@ -57,6 +60,7 @@ impl SettingsArgs {
         settings.grant_messages = self.grant_messages;
         settings.grant_submodules = self.grant_submodules.map(without_empty);
         settings.public_badge = self.public_badge;
+        settings.public = self.public;
         if let Some(labels) = self.grant_workers.map(without_empty) {
             let labels: Result<_, String> = labels.iter().map(|label| values::label(label)).collect();
             settings.grant_workers =

@@ -64,6 +64,7 @@ pub(super) fn details(repo: &RepoView, out: &Out) -> String {
         ("verdict", repo.verdict.as_ref().map(verdict_line).unwrap_or_default()),
         ("", repo.verdict.as_ref().and_then(|verdict| verdict.reason.clone()).unwrap_or_default()),
         ("badge", repo.badge_url.clone().unwrap_or_default()),
+        ("public runs", on(repo.public)),
         ("trusted tags", repo.tags.join(", ")),
         ("hook", repo.hook_url.clone().unwrap_or_default()),
         ("poll", interval(repo)),

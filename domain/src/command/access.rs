@@ -6,8 +6,8 @@ use core::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    AccessMode, AccessRole, Command, ComponentId, NodeId, Note, Refusals, RunId, Sealed, TaskId, Text, Token,
-    TokenHash, TokenId, TokenLimits,
+    AccessMode, AccessRole, Command, ComponentId, NodeId, Note, Refusals, RepositoryRoles, RunId, Sealed,
+    TaskId, Text, Token, TokenHash, TokenId, TokenLimits,
 };
 
 /// A credential that a gateway has verified.
@@ -102,7 +102,7 @@ impl From<AccessCommand> for Command {
     }
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NewToken {
     pub id: TokenId,
     pub name: Text,
@@ -111,6 +111,14 @@ pub struct NewToken {
     pub limits: TokenLimits,
     /// Without it, the token does not expire.
     pub ttl: Option<Duration>,
+    /// Takes the place of `roles` and `limits`.
+    pub repositories: Vec<RepositoryRoles>,
+}
+
+crate::stored::layout! {
+    NewToken;
+    fixed: id name hash roles limits [ttl];
+    4 since V6: repositories;
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]

@@ -33,6 +33,9 @@ impl Feature {
     pub const REPOSITORIES: Feature = Feature { rules_min: Rules::V5, name: "a repository" };
     pub const GITHUB_APP: Feature = Feature { rules_min: Rules::V6, name: "a GitHub App" };
     pub const SUBMODULE_GRANTS: Feature = Feature { rules_min: Rules::V6, name: "a grant of submodules" };
+    pub const REPOSITORY_TOKENS: Feature =
+        Feature { rules_min: Rules::V6, name: "limiting a token to repositories" };
+    pub const PUBLIC_RUNS: Feature = Feature { rules_min: Rules::V6, name: "making runs public" };
     pub const PUBLIC_BADGE: Feature = Feature { rules_min: Rules::V6, name: "a public badge" };
     pub const REF_PATTERNS: Feature =
         Feature { rules_min: Rules::V6, name: "a pattern with `!`, `?`, `[]` or `{}`" };

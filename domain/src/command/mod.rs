@@ -534,6 +534,9 @@ impl Command {
             Command::Access(command) => match **command {
                 AccessCommand::SetSecret { .. } => unaudited().using(Some(Feature::STORING_SECRETS)),
                 AccessCommand::SetScopedSecret { .. } => unaudited().using(Some(Feature::REPOSITORIES)),
+                AccessCommand::AddToken(ref new) if !new.repositories.is_empty() => {
+                    unaudited().using(Some(Feature::REPOSITORY_TOKENS))
+                }
                 AccessCommand::AddToken(ref new) if new.roles.contains(&crate::AccessRole::Starter) => {
                     unaudited().since(Rules::V5, "the role `starter`")
                 }
@@ -591,6 +594,7 @@ impl RepositoryCommand {
             RepositoryCommand::Put { name, settings, .. } => Operation::SetRepository
                 .on(name)
                 .using(settings.has_public_badge.then_some(Feature::PUBLIC_BADGE))
+                .using(settings.has_public_runs.then_some(Feature::PUBLIC_RUNS))
                 .since(settings.fields_rules_min(), "the id of a repository")
                 .since(settings.grants.fields_rules_min(), Feature::SUBMODULE_GRANTS.name),
             RepositoryCommand::Remove { name } => Operation::RemoveRepository.on(name),

@@ -4,9 +4,10 @@ use alloc::{boxed::Box, format, vec, vec::Vec};
 use core::time::Duration;
 
 use crate::{
-    AccessCommand, AccessFact, AccessRejection, AccessSettings, AccessToken, Author, Caller, Event,
-    LOCAL_NAME, Limited, NewToken, Note, Operation, Refusals, RefusedCalls, Rejection, Rules, RunId, Sealed,
-    State, StateKey, Subject, Text, TokenHash, TokenId, TokenKind, TokenLimits,
+    AccessCommand, AccessFact, AccessRejection, AccessRole, AccessSettings, AccessToken, Author, Caller,
+    Event, LOCAL_NAME, Limited, NewToken, Note, Operation, Refusals, RefusedCalls, Rejection, Repository,
+    RepositoryRoles, RepositorySelector, Rules, RunId, Sealed, State, StateKey, Subject, Text, TokenHash,
+    TokenId, TokenKind, TokenLimits,
     command::description::{reserved_keys, shortened},
     decide::{Decided, legacy},
 };
@@ -18,6 +19,7 @@ const SESSIONS_PER_TOKEN_MAX: usize = 32;
 const NAME_BYTES_MAX: usize = 64;
 const PATTERNS_MAX: usize = 32;
 const PATTERN_BYTES_MAX: usize = 512;
+const REPOSITORIES_PER_TOKEN_MAX: usize = 1_000;
 const SECRETS_MAX: u32 = 1_000;
 const SEALED_BYTES_MAX: usize = 160 * 1024;
 const SEALED_TOTAL_MIB_MAX: usize = 1;
@@ -104,16 +106,20 @@ fn invitation(
         created_by: by.map(|by| by.name.clone()),
         expires_at: ttl.map(|ttl| state.meta.now + ttl),
         revoked_at: None,
+        repositories: Vec::new(),
     }
 }
 
 fn add_token(state: &State, new: &NewToken, by: Option<&Author>) -> Result<AccessFact, Rejection> {
     new.check()?;
-    let NewToken { id, name, hash, mut roles, limits, ttl } = new.clone();
+    let NewToken { id, name, hash, mut roles, limits, ttl, repositories } = new.clone();
     roles.sort_unstable();
     roles.dedup();
     let blank = invitation(state, id, hash, ttl, by);
-    add(state, AccessToken { kind: TokenKind::Token, name, roles, limits, parent: None, ..blank })
+    add(
+        state,
+        AccessToken { kind: TokenKind::Token, name, roles, limits, repositories, parent: None, ..blank },
+    )
 }
 
 impl NewToken {
@@ -124,11 +130,50 @@ impl NewToken {
         for patterns in [&limits.workflows, &limits.keys, &limits.actions] {
             check_patterns(patterns)?;
         }
+        if !self.repositories.is_empty() {
+            return self.check_repositories();
+        }
         if roles.is_empty() {
             return Err(Rejection::Invalid("a token needs at least one role".into()));
         }
         Ok(())
     }
+
+    fn check_repositories(&self) -> Result<(), Rejection> {
+        if !self.roles.is_empty() || self.limits != TokenLimits::default() {
+            let message = "a token for repositories cannot be limited to workflows, keys or actions, and has no other roles: create two tokens";
+            return Err(Rejection::Invalid(message.into()));
+        }
+        let patterns =
+            self.repositories.iter().filter(|entry| matches!(entry.selector, RepositorySelector::Pattern(_)));
+        if patterns.count() > PATTERNS_MAX || self.repositories.len() > REPOSITORIES_PER_TOKEN_MAX {
+            return Err(Rejection::Invalid(format!(
+                "a token cannot be limited to more than {PATTERNS_MAX} patterns or {REPOSITORIES_PER_TOKEN_MAX} repositories"
+            )));
+        }
+        self.repositories.iter().try_for_each(check_repository_roles)
+    }
+}
+
+fn check_repository_roles(entry: &RepositoryRoles) -> Result<(), Rejection> {
+    use AccessRole::{Approver, Developer, Operator, Viewer, Worker};
+    if let RepositorySelector::Pattern(pattern) = &entry.selector
+        && !Repository::is_name(&pattern.replace('*', "x"))
+    {
+        return Err(Rejection::Invalid(format!(
+            "`{pattern:.80}` is not a pattern of repositories: write a name such as web/shop or web/*"
+        )));
+    }
+    if entry.roles.is_empty() {
+        return Err(Rejection::Invalid("a token needs at least one role".into()));
+    }
+    let unfit = entry.roles.iter().find(|role| !matches!(role, Viewer | Developer | Approver | Operator));
+    let Some(role) = unfit else { return Ok(()) };
+    let advice = match role {
+        Worker => "choose the workers of a repository with `orc repo set NAME --grant-workers`",
+        _ => "use viewer, developer, approver or operator",
+    };
+    Err(Rejection::Invalid(format!("the role `{}` cannot be limited to repositories: {advice}", role.name())))
 }
 
 /// A name has no `,`, which separates starters, and no `:`, which marks the name of a task.
@@ -168,10 +213,12 @@ fn add_session(state: &State, blank: AccessToken, by: Option<&Author>) -> Result
         || state.valid_tokens().filter(|row| row.kind == TokenKind::Session && row.parent == parent);
     let oldest =
         sessions().min_by_key(|row| row.created_at).filter(|_| sessions().count() >= SESSIONS_PER_TOKEN_MAX);
-    let AccessToken { name, roles, limits, expires_at, .. } = token.clone();
+    let AccessToken { name, roles, limits, repositories, expires_at, .. } = token.clone();
     let expires_at = expires_at.into_iter().chain(blank.expires_at).min();
-    let added =
-        add(state, AccessToken { kind: TokenKind::Session, name, roles, limits, expires_at, ..blank })?;
+    let added = add(
+        state,
+        AccessToken { kind: TokenKind::Session, name, roles, limits, repositories, expires_at, ..blank },
+    )?;
     Ok(oldest.map(revoked).into_iter().chain([added]).collect())
 }
 

@@ -5,7 +5,11 @@ use alloc::{collections::BTreeMap, sync::Arc, vec::Vec};
 use core::{fmt, str::FromStr};
 use serde::{Deserialize, Serialize};
 
-use crate::model::ids::{BadId, Text, Timestamp};
+use crate::{
+    Repository,
+    model::ids::{BadId, Text, Timestamp},
+    pattern::glob_matches,
+};
 
 /// Names the user who started a run or owns a component.
 pub const USER_LABEL: &str = "orc.user";
@@ -155,8 +159,41 @@ pub struct TokenLimits {
     pub actions: Vec<Text>,
 }
 
-/// A token, session or invitation. Only `revoked_at` ever changes.
+/// Roles that apply only within some repositories.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RepositoryRoles {
+    pub selector: RepositorySelector,
+    pub roles: Vec<AccessRole>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum RepositorySelector {
+    /// A name in which `*` matches any text. It includes repositories that are connected later.
+    Pattern(Text),
+    /// A [`Repository::id`], which does not pass to another repository with the same name.
+    Id(u64),
+}
+
+impl RepositorySelector {
+    fn selects(&self, repository: &Repository) -> bool {
+        match self {
+            RepositorySelector::Pattern(pattern) => glob_matches(pattern, &repository.name),
+            RepositorySelector::Id(id) => *id == repository.id,
+        }
+    }
+}
+
+impl fmt::Display for RepositorySelector {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            RepositorySelector::Pattern(pattern) => f.write_str(pattern),
+            RepositorySelector::Id(id) => write!(f, "#{id}"),
+        }
+    }
+}
+
+/// A token, session or invitation. Only `revoked_at` ever changes.
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AccessToken {
     pub id: TokenId,
     pub kind: TokenKind,
@@ -171,9 +208,35 @@ pub struct AccessToken {
     pub expires_at: Option<Timestamp>,
     /// Using an invitation revokes it.
     pub revoked_at: Option<Timestamp>,
+    /// A row with this list has no `roles`, so code that overlooks the list refuses the caller.
+    pub repositories: Vec<RepositoryRoles>,
+}
+
+crate::stored::layout! {
+    AccessToken;
+    fixed: id kind name hash roles limits [parent] created_at created_by expires_at revoked_at;
+    4 since V6: repositories;
 }
 
 impl AccessToken {
+    /// The roles that `repositories` gives within this repository.
+    pub fn roles_in(&self, repository: &Repository) -> impl Iterator<Item = AccessRole> {
+        let entries = self.repositories.iter().filter(move |entry| entry.selector.selects(repository));
+        entries.flat_map(|entry| entry.roles.iter().copied())
+    }
+
+    /// The roles that the token has in the cluster or in at least one repository.
+    pub fn roles_anywhere(&self) -> impl Iterator<Item = AccessRole> {
+        AccessRole::ALL.into_iter().filter(move |role| {
+            self.roles.contains(role) || self.repositories.iter().any(|entry| entry.roles.contains(role))
+        })
+    }
+
+    /// The selectors of `repositories`, as users see them.
+    pub fn repository_patterns(&self) -> Vec<Text> {
+        self.repositories.iter().map(|entry| alloc::format!("{}", entry.selector).into()).collect()
+    }
+
     /// The value of [`Component::workflow_limit`](crate::Component::workflow_limit) for this token's workers.
     pub fn worker_limit(&self) -> Option<Text> {
         let is_limited = self.roles == [AccessRole::Worker] && !self.limits.workflows.is_empty();
@@ -243,7 +306,7 @@ pub struct AccessRows {
     /// Includes rows that have ended recently. See [`AccessToken::is_valid`].
     pub tokens: BTreeMap<TokenId, Arc<AccessToken>>,
     pub secrets: BTreeMap<Text, Arc<StoredSecret>>,
-    pub repositories: BTreeMap<Text, Arc<crate::Repository>>,
+    pub repositories: BTreeMap<Text, Arc<Repository>>,
 }
 
 /// The patterns of a workflow's `permissions`, which extend the rights of its running tasks.

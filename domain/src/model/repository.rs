@@ -61,6 +61,8 @@ pub struct RepositorySettings {
     pub id_on_host: Option<u64>,
     /// Whether a caller without a token may see the verdict of the default branch.
     pub has_public_badge: bool,
+    /// Whether a caller without a token may read the runs of the repository's files, and their logs.
+    pub has_public_runs: bool,
 }
 
 layout! {
@@ -69,6 +71,7 @@ layout! {
         grants;
     4 since V6: id_on_host;
     5 since V6: has_public_badge;
+    6 since V6: has_public_runs;
 }
 
 impl RepositorySettings {

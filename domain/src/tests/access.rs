@@ -16,8 +16,16 @@ fn by(name: &str, command: impl Into<Command>) -> Command {
 
 fn add(id: TokenId, name: &str) -> Command {
     let (roles, limits) = (vec![AccessRole::Admin], TokenLimits::default());
-    AccessCommand::AddToken(NewToken { id, name: name.into(), hash: HASH, roles, limits, ttl: Some(HOUR) })
-        .into()
+    AccessCommand::AddToken(NewToken {
+        id,
+        name: name.into(),
+        hash: HASH,
+        roles,
+        limits,
+        ttl: Some(HOUR),
+        repositories: vec![],
+    })
+    .into()
 }
 
 fn session(name: &str) -> AccessCommand {
@@ -337,6 +345,7 @@ fn a_limited_worker_gets_only_unedited_runs_of_its_workflows() {
         roles: vec![AccessRole::Worker],
         limits,
         ttl: None,
+        repositories: vec![],
     };
     let add = Command::from(AccessCommand::AddToken(token));
     assert_eq!(add.describe().feature.rules_min, Rules::V5);

@@ -45,6 +45,7 @@ mod random_runs;
 mod random_state;
 mod rate_limits;
 mod recorded;
+mod repository_tokens;
 mod retries;
 mod rounds;
 mod runs;

@@ -11,6 +11,7 @@ use std::{
 
 use orc_api::{codes, paths};
 use orc_domain::{AccessMode, Command, Rules};
+use orc_services::access::covers;
 use parking_lot::Mutex;
 use tokio::time::timeout;
 use warp::http::HeaderMap;
@@ -84,7 +85,14 @@ impl Gateway {
             return Ok(());
         }
         if is_required {
+            caller.is_visitor = matches!(identified, Err(Reason::Missing))
+                && channel.is_none()
+                && caller.endpoint.serves_public_runs()
+                && self.cluster.has_public_runs();
             self.check_isolation(caller)?;
+            if caller.is_visitor {
+                return self.check_transport(caller);
+            }
         } else if !is_mode_known && !caller.is_local() {
             return Err(mode_unknown());
         } else if identified.is_ok() {
@@ -117,7 +125,7 @@ impl Gateway {
     fn check_isolation(&self, caller: &Caller) -> Result<(), Refusal> {
         if !self.access.isolation.is_isolated()
             || caller.is_local()
-            || caller.is_anonymous()
+            || (caller.is_anonymous() && !caller.is_visitor)
             || caller.endpoint.path == paths::METRICS
         {
             return Ok(());
@@ -196,6 +204,12 @@ fn check_need(caller: &Caller) -> Result<(), Reason> {
         && needs.iter().all(|need| need.requires_role())
     {
         return Err(Reason::Limit);
+    }
+    // The check of limits finds out whether the role applies to the repository of the call.
+    if let Some(token) = caller.token().filter(|_| caller.is_limited_to_repositories())
+        && token.roles_anywhere().any(|role| covers(role, needs[0]))
+    {
+        return Ok(());
     }
     // A task has no roles. Its permissions are checked together with the limits of tokens.
     let is_covered = caller.task().is_some() || needs.iter().any(|need| caller.has(*need));

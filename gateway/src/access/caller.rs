@@ -7,6 +7,7 @@ use std::sync::{
 
 use orc_api::routes::Endpoint;
 use orc_domain::{AccessRole, AccessToken, Idempotency, LOCAL_NAME, Text};
+use orc_services::access::covers;
 
 pub use crate::access::task::TaskGrant;
 use crate::{
@@ -37,6 +38,8 @@ pub struct Caller {
     pub(super) waived: Option<Arc<AtomicBool>>,
     /// The call asks for its identity without a token. That is how a page learns whether it must sign in.
     pub(super) may_be_anonymous: bool,
+    /// The call has no credential although access is on. It goes on only if its run is public.
+    pub(super) is_visitor: bool,
 }
 
 impl Caller {
@@ -49,6 +52,7 @@ impl Caller {
             request_id,
             waived: None,
             may_be_anonymous: false,
+            is_visitor: false,
         }
     }
 
@@ -96,19 +100,27 @@ impl Caller {
     }
 
     /// Whether the caller's roles cover a need, whatever the access mode. A limited token is never an admin.
+    /// Roles within repositories do not count.
     pub fn has(&self, need: Need) -> bool {
         match &self.principal {
             Principal::Anonymous => need == Need::Open,
             Principal::Token(_) if need == Need::Admin && self.is_limited() => false,
-            Principal::Token(token) => token.roles.iter().any(|role| covers(*role, need)),
+            Principal::Token(token) => {
+                !need.requires_role() || token.roles.iter().any(|role| covers(*role, need))
+            }
             Principal::Task(_) => !need.requires_role(),
             Principal::Local => true,
         }
     }
 
-    /// Whether the caller reaches only certain workflows or keys.
+    pub fn is_limited_to_repositories(&self) -> bool {
+        self.is_visitor || self.token().is_some_and(|token| !token.repositories.is_empty())
+    }
+
+    /// Whether the caller reaches only certain workflows, keys or repositories.
     pub fn is_limited(&self) -> bool {
         match &self.principal {
+            _ if self.is_limited_to_repositories() => true,
             // The rules apply the limit of a worker when they assign tasks.
             Principal::Token(token) if token.roles == [AccessRole::Worker] => false,
             Principal::Token(token) => !(token.limits.workflows.is_empty() && token.limits.keys.is_empty()),
@@ -135,18 +147,4 @@ impl Caller {
     pub(super) fn is_waived(&self) -> bool {
         self.waived.as_ref().is_some_and(|waived| waived.load(Ordering::SeqCst))
     }
-}
-
-pub(super) fn covers(role: AccessRole, need: Need) -> bool {
-    let needs: &[Need] = match role {
-        AccessRole::Viewer => &[Need::Read],
-        AccessRole::Starter => &[Need::Read, Need::Start],
-        AccessRole::Developer => &[Need::Read, Need::Write],
-        AccessRole::Operator => &[Need::Read, Need::Write, Need::Operate, Need::Metrics],
-        AccessRole::Approver => &[Need::Read, Need::Approve],
-        AccessRole::Worker => &[Need::Work],
-        AccessRole::Metrics => &[Need::Metrics],
-        AccessRole::Admin => return true,
-    };
-    !need.requires_role() || needs.contains(&need)
 }

@@ -73,18 +73,26 @@ impl<'a> Reach<'a> {
             Scope::Key | Scope::KeyList | Scope::Watch | Scope::Transaction => !self.keys.is_empty(),
             Scope::Event => !self.events.is_empty(),
             Scope::Attempt => is_task,
+            Scope::Repository | Scope::RepositoryItems | Scope::Secret | Scope::Cache => false,
         }
     }
 }
 
 /// Whether the caller's limits, if it has any, leave it some use of its route.
 pub(super) fn reaches_scope(caller: &Caller) -> bool {
-    !caller.is_limited() || Reach::of(caller).includes(caller.endpoint.scope, caller.task().is_some())
+    let scope = caller.endpoint.scope;
+    if caller.is_limited_to_repositories() {
+        return scope == Scope::Cluster || scope.concerns_repositories();
+    }
+    !caller.is_limited() || Reach::of(caller).includes(scope, caller.task().is_some())
 }
 
 impl Gateway {
     /// Checks a call of a caller for which [`Caller::is_limited`] holds.
     pub(crate) async fn check_limits(&self, call: &Call) -> Result<(), Refusal> {
+        if call.caller.is_visitor {
+            return self.check_visitor(call).await;
+        }
         self.judge(call, self.check_scope(call).await)?;
         self.judge(call, self.check_references(call).await)
     }
@@ -115,6 +123,14 @@ impl Gateway {
         match caller.endpoint.scope {
             // The check of the route's need has decided.
             Scope::Cluster => Ok(()),
+            Scope::Repository | Scope::RepositoryItems | Scope::Secret | Scope::Cache => {
+                self.check_repository(call).await
+            }
+            Scope::RunList | Scope::ApprovalList | Scope::Schedule | Scope::Artifact
+                if caller.is_limited_to_repositories() =>
+            {
+                self.check_repository(call).await
+            }
             Scope::Awaited => self.check_awaited(call, reach.started).await,
             Scope::Run | Scope::Signal => self.check_run(call, call.run_id().ok(), workflows).await,
             Scope::Rerun => {
@@ -135,14 +151,7 @@ impl Gateway {
                 let (query, _) = call.queries::<RunsQuery, RunCauseQuery>()?;
                 check_list(call, &paging::words(query.workflow.as_deref()), workflows)
             }
-            Scope::ApprovalList => {
-                let pairs = call.query::<Vec<(String, String)>>()?.into_iter();
-                let names: Vec<String> = pairs
-                    .filter(|(name, _)| name == "workflow")
-                    .flat_map(|(_, value)| paging::words(Some(&value)))
-                    .collect();
-                check_list(call, &names, workflows)
-            }
+            Scope::ApprovalList => check_approval_list(call, workflows),
             Scope::Start => check_start(call, reach.started),
             Scope::Workflow => within(workflows, &call.param("name")?, "use this workflow in this way"),
             Scope::Schedule => self.check_schedule(call, workflows).await,
@@ -187,6 +196,10 @@ impl Gateway {
     ) -> Result<bool, Refusal> {
         let endpoint = call.caller.endpoint;
         let mut next = self.limited_run(call, id).await?;
+        if call.caller.is_limited_to_repositories() {
+            let Some(run) = next else { return Ok(false) };
+            return self.reaches_repository_run(call, &run, reads).await;
+        }
         while let Some(run) = next {
             if let Some(grant) = call.caller.task() {
                 let signals_own = endpoint.scope == Scope::Signal && grant.runs.contains(&run.id);
@@ -214,7 +227,7 @@ impl Gateway {
         use Scope::{Approval, Event, Key, Rerun, Signal, Start, Transaction};
         if !matches!(
             call.caller.endpoint.scope,
-            Start | Rerun | Scope::Run | Signal | Approval | Key | Transaction | Event
+            Start | Rerun | Scope::Run | Signal | Approval | Key | Transaction | Event | Scope::Repository
         ) {
             return Ok(());
         }
@@ -325,12 +338,21 @@ fn check_transaction(call: &Call, keys: &[Text]) -> Result<(), Refusal> {
     require(call, is_within, "use one of this transaction's keys")
 }
 
+fn check_approval_list(call: &Call, workflows: &[Text]) -> Result<(), Refusal> {
+    let pairs = call.query::<Vec<(String, String)>>()?.into_iter();
+    let names: Vec<String> = pairs
+        .filter(|(name, _)| name == "workflow")
+        .flat_map(|(_, value)| paging::words(Some(&value)))
+        .collect();
+    check_list(call, &names, workflows)
+}
+
 fn check_list(call: &Call, names: &[String], workflows: &[Text]) -> Result<(), Refusal> {
     let is_within = !names.is_empty() && names.iter().all(|name| any_covers(workflows, name));
     require(call, is_within, "read this list without a filter within its limit (?workflow=NAME)")
 }
 
-fn require(call: &Call, is_allowed: bool, action: &str) -> Result<(), Refusal> {
+pub(super) fn require(call: &Call, is_allowed: bool, action: &str) -> Result<(), Refusal> {
     if is_allowed { Ok(()) } else { Err(beyond(&call.caller, action)) }
 }
 
@@ -340,7 +362,12 @@ pub fn beyond(caller: &Caller, action: &str) -> Refusal {
         return Refusal::new(codes::FORBIDDEN, format!("this task may not {action}"))
             .hint("a task reads and signals its own run; `permissions` in the workflow allows more");
     };
-    let limits = [("workflows", &token.limits.workflows), ("keys", &token.limits.keys)];
+    let repositories = token.repository_patterns();
+    let limits = [
+        ("workflows", &token.limits.workflows),
+        ("keys", &token.limits.keys),
+        ("repositories", &repositories),
+    ];
     let limits = limits.iter().filter(|(_, patterns)| !patterns.is_empty());
     let limits: Vec<String> =
         limits.map(|(kind, patterns)| format!("the {kind} `{}`", patterns.join("`, `"))).collect();

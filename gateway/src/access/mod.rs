@@ -15,6 +15,7 @@ mod ownership;
 mod patterns;
 mod refusals;
 mod rejections;
+mod repositories;
 pub(crate) mod rotation;
 pub(crate) mod session;
 pub(crate) mod task;

@@ -2,11 +2,11 @@
 
 use orc_api::codes;
 use orc_domain::{AccessRole, Text};
-use orc_services::access::Group;
+use orc_services::access::{Group, covers};
 
 use crate::{
     Gateway,
-    access::{Caller, caller::covers, limits},
+    access::{Caller, limits},
     http::problem::Refusal,
 };
 

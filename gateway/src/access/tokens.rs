@@ -4,8 +4,8 @@ use std::{collections::BTreeMap, ops::Bound, sync::Arc, time::Duration};
 
 use orc_api::{CreateToken, TokenCreated, TokenInfo, TokenTtl, TokensQuery, codes, credential::Kind, paths};
 use orc_domain::{
-    AccessCommand, AccessRole, AccessToken, NewToken, Text, Timestamp, TokenHash, TokenId, TokenKind,
-    TokenLimits,
+    AccessCommand, AccessRole, AccessToken, Feature, NewToken, RepositoryRoles, RepositorySelector, Text,
+    Timestamp, TokenHash, TokenId, TokenKind, TokenLimits,
 };
 use orc_services::{access::credentials::generate, render::texts};
 use orc_workflow::pattern::Pattern;
@@ -30,12 +30,25 @@ const TTL_MAX: Duration = Duration::from_hours(3_650 * 24);
 pub async fn create(gateway: Arc<Gateway>, call: Call) -> Answered {
     let request: CreateToken = call.json()?;
     let roles = roles(&request)?;
-    let (limits, ttl) = (limits(&request, &roles)?, ttl(request.ttl, &roles)?);
+    let ttl = ttl(request.ttl, &roles)?;
+    let (roles, repositories) = place_roles(roles, &request.repos);
+    let limits = limits(&request, &roles)?;
     let generated = generate(Kind::Token, "");
     let id = generated.id.parse().expect("a generated id is valid");
-    let new = NewToken { id, name: request.name.into(), hash: TokenHash(generated.hash), roles, limits, ttl };
+    let new = NewToken {
+        id,
+        name: request.name.into(),
+        hash: TokenHash(generated.hash),
+        roles,
+        limits,
+        ttl,
+        repositories,
+    };
     // An invalid request must not raise the rules.
     new.check()?;
+    if !new.repositories.is_empty() {
+        gateway.require_rules(Feature::REPOSITORY_TOKENS).await?;
+    }
     let mut created = TokenCreated::default();
     created.rules_raised = gateway.enable_access_rules().await?;
     let (row, rev) = gateway.add_credential(&call, id, AccessCommand::AddToken(new)).await?;
@@ -103,6 +116,17 @@ fn roles(request: &CreateToken) -> Result<Vec<AccessRole>, Refusal> {
         let known = AccessRole::ALL.map(AccessRole::name).join(", ");
         Refusal::invalid("/roles", format!("a token needs one or more of these roles: {known}"))
     })
+}
+
+/// Gives the roles either for the cluster or within repositories.
+fn place_roles(mut roles: Vec<AccessRole>, repos: &[String]) -> (Vec<AccessRole>, Vec<RepositoryRoles>) {
+    if repos.is_empty() {
+        return (roles, Vec::new());
+    }
+    roles.sort_unstable();
+    roles.dedup();
+    let selectors = repos.iter().map(|pattern| RepositorySelector::Pattern(pattern.as_str().into()));
+    (Vec::new(), selectors.map(|selector| RepositoryRoles { selector, roles: roles.clone() }).collect())
 }
 
 /// Refuses limits that would make one of the roles useless, or that would not limit anything.
@@ -180,10 +204,11 @@ pub(super) fn view(row: &AccessToken) -> TokenInfo {
     let mut info = TokenInfo::default();
     info.id = row.id.to_string();
     info.name = row.name.to_string();
-    info.roles = row.roles.iter().map(|role| role.name().into()).collect();
+    info.roles = row.roles_anywhere().map(|role| role.name().into()).collect();
     info.workflows = texts(&row.limits.workflows);
     info.keys = texts(&row.limits.keys);
     info.actions = texts(&row.limits.actions);
+    info.repos = texts(&row.repository_patterns());
     info.created_at = Some(render::time(row.created_at));
     info.created_by = row.created_by.as_ref().map(ToString::to_string);
     info.expires_at = row.expires_at.map(render::time);

@@ -73,7 +73,8 @@ async fn find(gateway: &Gateway, call: &Call) -> Result<Arc<Artifact>, Refusal> 
 
 /// A worker may read only the files that its running attempts need.
 async fn check_worker(gateway: &Gateway, caller: &Caller, file: Arc<Artifact>) -> Result<(), Refusal> {
-    let Some(name) = gateway.claimant(caller).filter(|_| !caller.has(Need::Read)) else { return Ok(()) };
+    let is_reader = caller.has(Need::Read) || caller.is_limited_to_repositories();
+    let Some(name) = gateway.claimant(caller).filter(|_| !is_reader) else { return Ok(()) };
     let (owner, id) = (name.to_owned(), file.id());
     if gateway.cluster.inspect(move |state| state.worker_needs_artifact(&owner, &file)).await? {
         return Ok(());

@@ -41,7 +41,11 @@ pub async fn of_run(gateway: Arc<Gateway>, call: Call) -> Answered {
 /// `GET /caches`
 pub async fn caches(gateway: Arc<Gateway>, call: Call) -> Answered {
     gateway.await_consistency(&call).await?;
-    page(&call, gateway.cluster.inspect(State::caches).await?)
+    let mut caches = gateway.cluster.inspect(State::caches).await?;
+    if let Some(rights) = gateway.repository_filter(&call.caller) {
+        rights.retain_caches(&mut caches);
+    }
+    page(&call, caches)
 }
 
 /// `POST /tasks/{id}/caches/find`: the answer is `null` if no cache matches.

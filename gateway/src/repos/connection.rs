@@ -48,6 +48,9 @@ pub async fn add(gateway: Arc<Gateway>, call: Call) -> Answered {
     if changes.grant_submodules.as_ref().is_some_and(|patterns| !patterns.is_empty()) {
         gateway.require_rules(Feature::SUBMODULE_GRANTS).await?;
     }
+    if changes.public == Some(true) {
+        gateway.require_rules(Feature::PUBLIC_RUNS).await?;
+    }
     if changes.public_badge == Some(true) {
         gateway.require_rules(Feature::PUBLIC_BADGE).await?;
     }

@@ -15,6 +15,7 @@ use warp::http::header;
 
 use crate::{
     Gateway,
+    access::Need,
     http::{
         call::Call,
         paging,
@@ -28,8 +29,11 @@ pub async fn list(gateway: Arc<Gateway>, call: Call) -> Answered {
     let query: PageQuery = call.query()?;
     let (limit, after) = (paging::limit(query.limit)?, query.cursor.unwrap_or_default());
     gateway.await_consistency(&call).await?;
+    let rights = gateway.repository_filter(&call.caller);
     let read = move |state: &State| -> Vec<Arc<Repository>> {
-        let rows = state.repositories.iter().filter(|(_, row)| *row.name > *after);
+        let rows = state.repositories.iter().filter(|(_, row)| {
+            *row.name > *after && rights.as_ref().is_none_or(|rights| rights.allows(row, Need::Read))
+        });
         rows.take(limit + 1).filter_map(|(name, _)| state.repositories.share(name)).collect()
     };
     let rows = gateway.cluster.inspect(read).await?;

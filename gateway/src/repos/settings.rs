@@ -81,6 +81,7 @@ pub(super) fn changed(
     }
     grants.messages = changes.grant_messages.unwrap_or(grants.messages);
     settings.has_public_badge = changes.public_badge.unwrap_or(settings.has_public_badge);
+    settings.has_public_runs = changes.public.unwrap_or(settings.has_public_runs);
     settings.check()?;
     if let Some(text) = changes.grant_submodules.iter().flatten().find(|text| !submodules::is_pattern(text)) {
         let message =

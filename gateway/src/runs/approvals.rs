@@ -7,14 +7,16 @@ use orc_api::{
     questions::Question,
 };
 use orc_domain::{
-    AccessRejection, Answer, BadId, Command, Json, Rejection, Rules, RunId, ShownDecision, State, StepIx,
-    Text,
+    AccessRejection, Answer, BadId, Command, Json, Rejection, Rules, Run, RunId, ShownDecision, State,
+    StepIx, Text,
 };
+use orc_services::access::RepositoryRights;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::{
     Gateway,
+    access::Need,
     http::{
         access::unexpected,
         call::Call,
@@ -43,9 +45,9 @@ pub async fn list(gateway: Arc<Gateway>, call: Call) -> Answered {
         None => (RunId(Uuid::nil()), 0),
     };
     gateway.await_consistency(&call).await?;
-    let mut found = match query.workflow {
-        None => gateway.cluster.approvals(from, limit + 1).await?,
-        Some(workflows) => of_workflows(&gateway, &workflows, from, limit + 1).await?,
+    let mut found = match (query.workflow.as_deref(), gateway.repository_filter(&call.caller)) {
+        (None, None) => gateway.cluster.approvals(from, limit + 1).await?,
+        (workflows, rights) => search(&gateway, workflows, rights, from, limit + 1).await?,
     };
     let more = found.len() > limit;
     found.truncate(limit);
@@ -59,26 +61,28 @@ pub async fn list(gateway: Arc<Gateway>, call: Call) -> Answered {
     Ok(Reply::json(&Page { items, next_cursor, total: None, total_is_exact: None }))
 }
 
-/// Finds approvals inside runs of these workflows, until it has at least `count`.
-async fn of_workflows(
+/// Finds approvals inside runs of these workflows and repositories, until it has at least `count`.
+async fn search(
     gateway: &Gateway,
-    workflows: &str,
+    workflows: Option<&str>,
+    rights: Option<RepositoryRights>,
     from: (RunId, StepIx),
     count: usize,
 ) -> Result<Vec<(RunId, StepIx)>, Refusal> {
-    let names = Arc::new(paging::words(Some(workflows)));
+    let names = workflows.map(|list| Arc::new(paging::words(Some(list))));
     let (mut found, mut next) = (Vec::new(), Some(from));
     while let Some(from) = next.filter(|_| found.len() < count) {
-        let names = names.clone();
+        let (names, rights) = (names.clone(), rights.clone());
         let matching = move |state: &State| {
             let mut page = state.approvals(from, EXAMINED_MAX + 1);
             let rest = page.get(EXAMINED_MAX).copied();
             page.truncate(EXAMINED_MAX);
             page.retain(|(run, _)| {
-                state
-                    .enclosing_workflow_runs(*run)
-                    .filter_map(|run| run.origin.workflow.as_ref())
-                    .any(|stored| names.iter().any(|name| name == stored.name.as_str()))
+                let runs = || state.enclosing_workflow_runs(*run);
+                names.as_ref().is_none_or(|names| runs().any(|run| is_of_workflows(run, names)))
+                    && rights
+                        .as_ref()
+                        .is_none_or(|rights| runs().any(|run| rights.allows_run(run, Need::Read)))
             });
             (page, rest)
         };
@@ -87,6 +91,10 @@ async fn of_workflows(
         next = rest;
     }
     Ok(found)
+}
+
+fn is_of_workflows(run: &Run, names: &[String]) -> bool {
+    run.origin.workflow.as_ref().is_some_and(|stored| names.iter().any(|name| name == stored.name.as_str()))
 }
 
 /// `GET /approvals/{id}`

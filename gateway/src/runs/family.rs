@@ -25,6 +25,7 @@ pub async fn children(gateway: Arc<Gateway>, call: Call) -> Answered {
     let run = gateway.run(id).await?;
     let definition = gateway.cluster.find_definition(run.definition).await?;
     let children = gateway.cluster.children_of(&run).await?;
+    let rights = gateway.repository_filter(&call.caller);
     let mut items = Vec::new();
     let mut next_cursor = None;
     for (child, child_role) in children.into_iter().rev() {
@@ -42,6 +43,12 @@ pub async fn children(gateway: Arc<Gateway>, call: Call) -> Answered {
             parent.or(child.earlier.map(|earlier| earlier.run)) == Some(id)
         };
         if let Some(child) = gateway.cluster.find_run(child).await?.filter(of_this) {
+            if let Some(rights) = &rights
+                && !rights.is_public(&child)
+                && !rights.reads_run(child.id).await?
+            {
+                continue;
+            }
             let role = role(child_role, &run, definition.as_deref());
             items.push(ChildView { run: summary(&child, gateway.cluster.now()), role });
         }

@@ -33,6 +33,7 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::{
     Gateway,
+    access::Need,
     http::{
         access::unexpected,
         call::Call,
@@ -59,6 +60,9 @@ pub async fn get(gateway: Arc<Gateway>, call: Call) -> Answered {
     let mut report = gateway.report(&run).await?;
     report.warnings = gateway.cluster.run_warnings(&run).await?;
     report.warnings.extend(orc_services::budgets::cost_warning(&gateway.cluster, id));
+    if let Some(rights) = gateway.repository_filter(&call.caller) {
+        rights.hide_called_workflows(&run, &mut report).await?;
+    }
     Ok(Reply::json(&report))
 }
 
@@ -106,11 +110,14 @@ pub async fn list(gateway: Arc<Gateway>, call: Call) -> Answered {
     let (parameters, now) = (Parameters::from(&query), gateway.cluster.now());
     parameters.check::<Run>()?;
     let mut search = parameters.runs(now)?;
-    if call.caller.is_limited() && gateway.enforces() {
+    gateway.await_consistency(&call).await?;
+    if let Some(rights) = gateway.repository_filter(&call.caller) {
+        search.labels.extend(rights.run_labels());
+        search = narrowed(search, move |run| rights.allows_run(run, Need::Read));
+    } else if call.caller.is_limited() && gateway.enforces() {
         // The filter `workflow` also selects runs of files that have the name of a stored workflow.
         search = narrowed(search, |run| run.origin.workflow.is_some());
     }
-    gateway.await_consistency(&call).await?;
     let (found, total) = gateway.cluster.list_runs(search).await?;
     let (context, mut idle) = (gateway.wait_context().await?, BTreeSet::new());
     for run in &found.rows {

@@ -5,12 +5,16 @@ mod isolation;
 pub mod members;
 pub mod redeem;
 mod refused;
+mod repositories;
+mod roles;
 mod token_use;
 
 use std::{path::PathBuf, sync::Arc};
 
 use crate::{Proposer, replica::Cluster};
 pub use refused::Group;
+pub use repositories::RepositoryRights;
+pub use roles::covers;
 
 /// Tracks the calls that this node has refused, the use of tokens, and whether its copy of the tokens is current.
 pub struct AccessMonitor {

@@ -60,10 +60,11 @@ fn author(by: &Author) -> Data {
 
 fn with_token(data: Data, token: &AccessToken) -> Data {
     data.text("tokenName", &token.name)
-        .with("roles", token.roles.iter().map(|role| role.name()).collect::<Value>())
+        .with("roles", token.roles_anywhere().map(|role| role.name()).collect::<Value>())
         .maybe("workflows", patterns(&token.limits.workflows))
         .maybe("keys", patterns(&token.limits.keys))
         .maybe("actions", patterns(&token.limits.actions))
+        .maybe("repos", patterns(&token.repository_patterns()))
         .maybe("parent", token.parent.map(|id| id.to_string()))
         .maybe("expiresAt", token.expires_at.map(|at| time(at).to_string()))
 }

@@ -19,6 +19,7 @@ pub fn view(row: &Repository, last: Option<&Delivery>) -> RepoView {
     view.hook_url = settings.hook_url.as_deref().map(str::to_owned);
     view.poll_ms = settings.poll.map(|interval| Millis::from(interval).0);
     view.notifies = settings.notifies;
+    view.public = settings.has_public_runs;
     view.tags = texts(&settings.trusted_tags);
     view.grants.workers = super::labels(&grants.workers);
     view.grants.state = texts(&grants.state);

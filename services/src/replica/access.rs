@@ -35,6 +35,10 @@ impl Cluster {
         self.reader().access().repositories.get(name).cloned()
     }
 
+    pub fn has_public_runs(&self) -> bool {
+        self.access().repositories.values().any(|row| row.settings.has_public_runs)
+    }
+
     pub fn access(&self) -> Arc<AccessRows> {
         self.reader().access().clone()
     }

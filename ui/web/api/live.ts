@@ -6,6 +6,7 @@ import { useEffect, useRef } from 'preact/hooks';
 import { ApiError, apiUrl, send } from './client';
 import { parseJson } from './json';
 import { backOff, currentNode, leaveNode } from './nodes';
+import { identity, isLimitedToRepos } from './session';
 import type { Api } from './types';
 
 /** A node sends a heartbeat every 15 s. */
@@ -39,8 +40,9 @@ document.addEventListener('visibilitychange', () => {
 export function useLive(subscription: Subscription | undefined): void {
   const latest = useRef(subscription);
   latest.current = subscription;
+  const isAllowed = identity.value !== undefined && (!isLimitedToRepos() || subscription?.run !== undefined);
   useEffect(() => {
-    if (!latest.current) return;
+    if (!latest.current || !isAllowed) return;
     const { onEvent, onGap, since, ...filter } = latest.current;
     const stream: Stream = {
       filter,
@@ -56,7 +58,7 @@ export function useLive(subscription: Subscription | undefined): void {
       follow(stream, closing.signal);
       return () => closing.abort();
     });
-  }, [JSON.stringify(subscription)]);
+  }, [JSON.stringify(subscription), isAllowed]);
 }
 
 interface Stream {

@@ -1,19 +1,28 @@
 // Who uses the page, and what their token allows. The token is exchanged for a cookie and never stored.
 
-import { signal } from '@preact/signals';
+import { effect, signal } from '@preact/signals';
 import { api, isSignedOut, send } from './client';
 import { currentNode, HOME_NODE, NODES } from './nodes';
 import type { Api } from './types';
 
 export type Need = 'read' | 'write' | 'approve' | 'operate' | 'admin';
 
-/** The stored workflow or the state key that a call is about. A limited token can make no other calls. */
+/** The stored workflow, state key or repository that a call is about. A limited token can make no other calls. */
 export interface Scope {
   workflow?: string;
   key?: string;
+  repo?: string;
 }
 
 export const identity = signal<Api<'Identity'> | undefined>(undefined);
+
+effect(() => {
+  if (isSignedOut.value) identity.value = undefined;
+});
+
+export function isLimitedToRepos(): boolean {
+  return identity.value?.mode === 'on' && Boolean(identity.value.repos?.length);
+}
 
 export async function loadIdentity(): Promise<void> {
   const loaded = await api.get('/access/me');
@@ -25,8 +34,14 @@ export async function loadIdentity(): Promise<void> {
 export function may(need: Need, scope: Scope = {}): boolean {
   const caller = identity.value;
   if (!caller?.permissions?.includes(need)) return false;
+  if (isLimitedToRepos()) return (caller.repos ?? []).some((pattern) => matchesRepo(pattern, scope.repo));
   if (caller.mode !== 'on' || !(caller.workflows?.length || caller.keys?.length)) return true;
   return matchesAny(caller.workflows, scope.workflow) || matchesAny(caller.keys, scope.key);
+}
+
+function matchesRepo(pattern: string, repo: string | undefined): boolean {
+  const source = pattern.replaceAll('.', '\\.').replaceAll('*', '.*');
+  return repo !== undefined && new RegExp(`^${source}$`).test(repo);
 }
 
 /** `*` matches within one segment of a dotted name, and `**` matches any number of segments. */

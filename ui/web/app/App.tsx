@@ -2,7 +2,7 @@ import { useEffect, useErrorBoundary, useRef } from 'preact/hooks';
 import { isSignedOut } from '../api/client';
 import { offlineSince } from '../api/nodes';
 import { useLoad } from '../api/query';
-import { identity, loadIdentity } from '../api/session';
+import { identity, isLimitedToRepos, loadIdentity } from '../api/session';
 import { closeDialog, DialogHost } from '../kit/Dialog';
 import { PageHeader } from '../kit/Layout';
 import { ErrorNotice, Loaded, Notice } from '../kit/Notice';
@@ -10,6 +10,7 @@ import { Time } from '../kit/Time';
 import { Toasts } from '../kit/Toasts';
 import { address, link, segments } from './location';
 import { Navigation } from './Navigation';
+import { PublicRun } from './PublicRun';
 import { VIEWS } from './routes';
 import { SignIn } from './SignIn';
 import { allowedSections, SECTIONS } from './sections';
@@ -26,7 +27,10 @@ export function App() {
     closeDialog();
     main.current?.focus({ preventScroll: true });
   }, [pathname]);
-  if (isSignedOut.value) return <SignIn />;
+  if (isSignedOut.value) {
+    const [path, id] = segments();
+    return path === 'runs' && id ? <PublicRun key={id} id={id} /> : <SignIn />;
+  }
   return (
     <div class="shell">
       <Navigation onSkip={() => main.current?.focus()} />
@@ -49,8 +53,9 @@ function View() {
   const [error] = useErrorBoundary();
   const [path = '', id, ...rest] = segments();
   const allowed = allowedSections();
-  // The start page of a limited token is its first section.
-  const section = path === '' ? allowed[0] : SECTIONS.find((section) => section.path === path);
+  // The start page of a limited token is its repositories, or else its first section.
+  const start = isLimitedToRepos() ? 'repositories' : allowed[0]?.path;
+  const section = SECTIONS.find((section) => section.path === (path || start));
   const views = section && VIEWS[section.path];
   if (error) return <Unavailable title="This view failed" reason={`${error}. Load the page again`} />;
   if (!section || !views || rest.length > 0 || (id && !views.Detail)) {

@@ -1,6 +1,6 @@
 // The sections of the navigation. Views may import this file, because it imports none of them.
 
-import { identity, may } from '../api/session';
+import { identity, isLimitedToRepos, may } from '../api/session';
 
 interface Section {
   /** The first segment of the path. */
@@ -19,15 +19,15 @@ const hasKeys = () => Boolean(identity.value?.keys?.length);
 
 export const SECTIONS: Section[] = [
   { path: '', title: 'Overview', key: 'o' },
-  { path: 'runs', title: 'Runs', key: 'r', allowsLimited: hasWorkflows },
-  { path: 'repositories', title: 'Repositories', key: 'p' },
+  { path: 'runs', title: 'Runs', key: 'r', allowsLimited: () => hasWorkflows() || isLimitedToRepos() },
+  { path: 'repositories', title: 'Repositories', key: 'p', allowsLimited: isLimitedToRepos },
   { path: 'workflows', title: 'Workflows', key: 'w', allowsLimited: hasWorkflows },
   { path: 'tasks', title: 'Tasks', group: 'Execution', key: 't' },
   { path: 'workers', title: 'Workers', group: 'Execution', key: 'k' },
   { path: 'components', title: 'Components', group: 'Execution', key: 'm' },
   { path: 'state', title: 'State', group: 'Storage', key: 's', allowsLimited: hasKeys },
-  { path: 'secrets', title: 'Secrets', group: 'Storage', key: 'x' },
-  { path: 'caches', title: 'Caches', group: 'Storage', key: 'a' },
+  { path: 'secrets', title: 'Secrets', group: 'Storage', key: 'x', allowsLimited: isLimitedToRepos },
+  { path: 'caches', title: 'Caches', group: 'Storage', key: 'a', allowsLimited: isLimitedToRepos },
   { path: 'hooks', title: 'Hooks', group: 'System', key: 'h' },
   { path: 'events', title: 'Events', group: 'System', key: 'e' },
   { path: 'cluster', title: 'Cluster', group: 'System', key: 'c' },

@@ -15,6 +15,7 @@ import { listItems } from './polling.js';
  * @property {Verdict} [verdict] Of the default branch.
  * @property {RepositorySchedule[]} [schedules]
  * @property {string} [badgeUrl]
+ * @property {boolean} [public]
  * @property {string[]} [warnings]
  * @property {Delivery} [lastDelivery]
  */
@@ -59,6 +60,7 @@ import { listItems } from './polling.js';
  * @property {string} [notify]
  * @property {string[]} [tags]
  * @property {boolean} [publicBadge]
+ * @property {boolean} [public]
  * @property {Record<string, string>} [grantWorkers]
  * @property {string[]} [grantState]
  * @property {string[]} [grantEvents]

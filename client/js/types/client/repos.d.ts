@@ -13,6 +13,7 @@ export type Repository = {
     verdict?: Verdict;
     schedules?: RepositorySchedule[];
     badgeUrl?: string;
+    public?: boolean;
     warnings?: string[];
     lastDelivery?: Delivery;
 };
@@ -74,6 +75,7 @@ export type RepositorySettings = {
     notify?: string;
     tags?: string[];
     publicBadge?: boolean;
+    public?: boolean;
     grantWorkers?: Record<string, string>;
     grantState?: string[];
     grantEvents?: string[];

@@ -46,7 +46,15 @@ fn commands() -> Vec<AccessCommand> {
     let AccessToken { name, roles, limits, .. } = token();
     vec![
         AccessCommand::SetMode { mode: AccessMode::Observe, audit_all: Some(false) },
-        AccessCommand::AddToken(NewToken { id: ID, name, hash: HASH, roles, limits, ttl: Some(TTL) }),
+        AccessCommand::AddToken(NewToken {
+            id: ID,
+            name,
+            hash: HASH,
+            roles,
+            limits,
+            ttl: Some(TTL),
+            repositories: vec![],
+        }),
         AccessCommand::AddSession { id: ID, hash: HASH, ttl: TTL },
         AccessCommand::AddInvite { id: ID, hash: HASH, ttl: TTL },
         AccessCommand::Revoke(ID),
@@ -93,6 +101,7 @@ fn token() -> AccessToken {
         created_by: Some("ann".into()),
         expires_at: Some(Timestamp(3)),
         revoked_at: Some(Timestamp(2)),
+        repositories: vec![],
     }
 }
 

@@ -13,6 +13,7 @@ import { Time } from '../../kit/Time';
 import { toast } from '../../kit/Toasts';
 import { shortRef } from '../repositories/change';
 import { RunLink } from '../run/RunLink';
+import { scopeOfName } from '../runs/permissions';
 
 type Cache = Api<'Artifact'>;
 
@@ -29,6 +30,7 @@ const COLUMNS: Column<Cache>[] = [
       <Button
         id="delete-cache"
         need="operate"
+        scope={scopeOfName(cache.workflow)}
         kind="danger"
         label={`Delete ${cache.name}`}
         onClick={() => openDelete(cache)}

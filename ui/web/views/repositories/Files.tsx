@@ -62,6 +62,7 @@ export function Files({ repo }: Props) {
           id="run-file"
           label={`Run ${fileName(file)}`}
           need="write"
+          scope={{ repo: repo.name }}
           onClick={() => openDialog(<RunDialog repo={repo} given={file} />)}
         >
           Run

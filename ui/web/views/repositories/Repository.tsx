@@ -45,6 +45,7 @@ export function Repository({ id }: { id: string }) {
             id="run-repository"
             kind="primary"
             need="write"
+            scope={{ repo: repo.name }}
             onClick={() => openDialog(<RunDialog repo={repo} />)}
           >
             Run
@@ -120,6 +121,7 @@ function Settings({ repo }: Props) {
     Polling: repo.pollMs ? `Every ${duration(repo.pollMs)}` : 'Off',
     Notifications: repo.notifies ? 'On' : 'Off',
     Badge: repo.badgeUrl ? <CopyId id={repo.badgeUrl} /> : 'Off',
+    'Public runs': repo.public ? 'On' : 'Off',
     'Trusted tags': listed(repo.tags),
   };
   const grants = {

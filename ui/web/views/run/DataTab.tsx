@@ -10,6 +10,7 @@ import { Json } from '../../kit/Code';
 import { Card } from '../../kit/Layout';
 import { type Column, PagedTable } from '../../kit/Table';
 import { Time } from '../../kit/Time';
+import { isPublicReader } from '../runs/permissions';
 import type { Report } from './steps';
 
 const COLUMNS: Column<Api<'Artifact'>>[] = [
@@ -28,9 +29,10 @@ const COLUMNS: Column<Api<'Artifact'>>[] = [
 
 export function DataTab({ run }: { run: Report }) {
   const query = { cursor: param('artifacts') };
-  const artifacts = useQuery('/runs/{id}/artifacts', { path: { id: run.id }, query });
+  const mayList = !isPublicReader(run);
+  const artifacts = useQuery('/runs/{id}/artifacts', mayList && { path: { id: run.id }, query });
   const values = valuesOf(run);
-  const hasArtifacts = artifacts.data?.items.length !== 0 || query.cursor;
+  const hasArtifacts = mayList && (artifacts.data?.items.length !== 0 || query.cursor);
   return (
     <>
       {values.length > 0 && (

@@ -9,7 +9,7 @@ import { Status } from '../../kit/Status';
 import { Elapsed, Time } from '../../kit/Time';
 import { withoutGitLabels } from '../repositories/change';
 import { triggerOf } from '../runs/columns';
-import { scopeOf } from '../runs/permissions';
+import { isPublicReader, scopeOf } from '../runs/permissions';
 import { RunLink } from './RunLink';
 import type { Report } from './steps';
 
@@ -20,7 +20,8 @@ export function RunFacts({ run }: { run: Report }) {
   const { origin, parent, handlers = [] } = run;
   const { workflow } = scopeOf(run);
   const query = { origin: run.id, workflow, sort: 'createdAt', limit: REPEATS_MAX } as const;
-  const repeats = useQuery('/runs', Boolean(run.endedAt) && !parent && { query }).data?.items ?? [];
+  const repeats =
+    useQuery('/runs', Boolean(run.endedAt) && !parent && !isPublicReader(run) && { query }).data?.items ?? [];
   const labels = userLabels(run.git ? withoutGitLabels(run.labels) : run.labels);
   const hasChildren = run.steps.some((step) => step.childRunId || step.items?.total);
   const facts = {

@@ -3,6 +3,7 @@
 import { api } from '../../api/client';
 import { objectOf } from '../../api/json';
 import type { Api } from '../../api/types';
+import { isPublicReader } from '../runs/permissions';
 import { failedPath } from './rows';
 import { hasFailed, onlyGroups, type Report, type Step, stepsOf } from './steps';
 
@@ -66,7 +67,7 @@ function withoutApprovals(explanation: Api<'Explanation'>): Api<'Explanation'> |
 
 /** The approvals of a run and of the runs below it. The list of all approvals cannot be filtered by run. */
 async function approvalsOf(run: Report, signal: AbortSignal): Promise<Api<'ApprovalView'>[]> {
-  if (run.endedAt) return [];
+  if (run.endedAt || isPublicReader(run)) return [];
   const steps = stepsOf(run);
   const own = steps.flatMap((step) => approvalOf(run, step) ?? []);
   const children = await Promise.all(

@@ -144,7 +144,7 @@ async function readItems(
 /** A related run may be deleted, or belong to a workflow that the token does not cover. */
 export function readRun(id: string, signal: AbortSignal): Promise<Report | undefined> {
   return api.get('/runs/{id}', { path: { id }, signal }).catch((error) => {
-    if (error instanceof ApiError && [403, 404].includes(error.problem.status ?? 0)) return undefined;
+    if (error instanceof ApiError && [401, 403, 404].includes(error.problem.status ?? 0)) return undefined;
     throw error;
   });
 }

@@ -5,6 +5,7 @@ import { api } from '../../api/client';
 import { useLoad } from '../../api/query';
 import { param } from '../../app/location';
 import { isNarrow } from '../../kit/media';
+import { isPublicReader } from '../runs/permissions';
 import { attemptOf } from '../transcript/entries';
 import { valuesOf } from './DataTab';
 import type { Report } from './steps';
@@ -26,9 +27,10 @@ export function useTabs(run: Report): Record<string, string> {
     return async (signal: AbortSignal) =>
       (await api.get(route, { path, query: first, signal })).items.length > 0;
   };
-  const hasEvents = useFinds(run, hasAny('/runs/{id}/events'));
+  const unlessPublic = isPublicReader(run) ? undefined : run;
+  const hasEvents = useFinds(unlessPublic, hasAny('/runs/{id}/events'));
   const hasChildren = useFinds(run, hasAny('/runs/{id}/children'));
-  const hasArtifacts = useFinds(run, hasAny('/runs/{id}/artifacts'));
+  const hasArtifacts = useFinds(unlessPublic, hasAny('/runs/{id}/artifacts'));
   const hasTranscript = useFinds(hasArtifacts ? run : undefined, async (signal) => {
     const page = await api.get('/runs/{id}/artifacts', { path, query: { limit: ARTIFACTS_MAX }, signal });
     return Boolean(page.nextCursor) || page.items.some(({ name }) => attemptOf(name));

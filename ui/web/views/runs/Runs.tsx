@@ -4,7 +4,7 @@ import { signal } from '@preact/signals';
 import { useMemo } from 'preact/hooks';
 import { useLive } from '../../api/live';
 import { useLoad } from '../../api/query';
-import { identity, may } from '../../api/session';
+import { identity, isLimitedToRepos, may } from '../../api/session';
 import { param } from '../../app/location';
 import { Button } from '../../kit/Button';
 import { Command } from '../../kit/Copy';
@@ -25,15 +25,16 @@ export function Runs() {
   const stored = useLoad([], loadWorkflows, { everyMs: 60_000, live: false });
   const workflows = unlistedPatterns().length > 0 ? [] : (stored.data ?? []).map(({ name }) => name);
   const repo = param('repo');
-  const files = useLoad(may('read') && [repo], (signal) => loadFileNames(repo, signal), {
+  const needsNoFilter = may('read') || isLimitedToRepos();
+  const files = useLoad(needsNoFilter && [repo], (signal) => loadFileNames(repo, signal), {
     everyMs: 300_000,
     live: false,
   });
   // Without choices, the filter takes any name as text.
   const choices = files.data?.isComplete === false ? [] : [...workflows, ...(files.data?.names ?? [])];
   const filter = filterInAddress();
-  // A limited token must name the workflows whose runs it lists.
-  if (!may('read')) filter.workflow ??= stored.data?.map(({ name }) => name).join();
+  // A token that is limited to workflows must name those whose runs it lists.
+  if (!needsNoFilter) filter.workflow ??= stored.data?.map(({ name }) => name).join();
   const key = JSON.stringify(filter);
   const table = useMemo(() => newTable(filter), [key]);
   const { list, selection } = table;
@@ -41,7 +42,7 @@ export function Runs() {
     const runs = selection.value === 'all' ? [] : selectedRuns(table);
     return runs.length > 0 ? exportRuns(runs) : exportMatching(filter);
   };
-  const canList = may('read') || Boolean(filter.workflow);
+  const canList = needsNoFilter || Boolean(filter.workflow);
   return (
     <div class="runs-page stack">
       <PageHeader title="Runs" details={<SavedViews />}>
@@ -51,7 +52,7 @@ export function Runs() {
         <Button id="export-runs" unavailable={!canList && 'Enter a workflow first'} onClick={exportList}>
           Export CSV
         </Button>
-        {identity.value?.permissions?.includes('write') && (
+        {identity.value?.permissions?.includes('write') && !isLimitedToRepos() && (
           <Button id="start-run" kind="primary" onClick={() => openStartRun(onlyWorkflow(filter, workflows))}>
             Start a run
           </Button>

@@ -41,7 +41,8 @@ export function NewToken() {
         <summary>Limits</summary>
         <div class="stack">
           <p class="hint">
-            Patterns, separated by commas. * matches within one part of a name, ** any number of parts.
+            Patterns, separated by commas. * matches within one part of a name, ** any number of parts. In
+            repos, * matches any text.
           </p>
           {LIMITS.map((kind) => (
             <Field key={kind} label={`Only these ${kind}`}>

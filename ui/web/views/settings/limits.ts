@@ -1,6 +1,6 @@
 import type { Api } from '../../api/types';
 
-export const LIMITS = ['workflows', 'keys', 'actions'] as const;
+export const LIMITS = ['repos', 'workflows', 'keys', 'actions'] as const;
 
 /** `workflows: deploy.*; keys: app.**`, or `None`. */
 export function limitsOf(token: Pick<Api<'TokenInfo'>, (typeof LIMITS)[number]>): string {

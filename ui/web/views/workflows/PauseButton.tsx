@@ -1,6 +1,7 @@
 import { words } from '../../format/text';
 import { Button } from '../../kit/Button';
 import { toast } from '../../kit/Toasts';
+import { scopeOfName } from '../runs/permissions';
 
 interface Props {
   kind: 'workflow' | 'schedule';
@@ -19,7 +20,7 @@ export function PauseButton({ kind, name, workflow, paused, send }: Props) {
   };
   const label = kind === 'schedule' ? `${words(verb)} ${name}` : undefined;
   return (
-    <Button id={`${verb}-${kind}`} need="write" scope={{ workflow }} label={label} onClick={toggle}>
+    <Button id={`${verb}-${kind}`} need="write" scope={scopeOfName(workflow)} label={label} onClick={toggle}>
       {words(verb)}
     </Button>
   );
