@@ -124,6 +124,7 @@ fn write_without_event(state: &mut State, command: &Command, by: Option<&Author>
         // replayed.
         Command::StartFromBackup { token_min } => {
             state.meta.token = (*token_min).max(Token(state.meta.token.0 + TOKENS_SKIPPED));
+            crate::evolve::access::mark_restored_settings(state);
         }
         // No event is recorded when the leader's event cursor moves. Otherwise, every move would create
         // another event to process, and the cursor would never catch up.

@@ -42,8 +42,8 @@ pub use crate::effect::{Effect, outstanding};
 pub use crate::event::{Event, Recorded};
 pub use crate::model::access::{
     AccessMode, AccessRole, AccessRows, AccessSettings, AccessToken, LOCAL_NAME, Permissions,
-    RepositoryRoles, RepositorySelector, STARTERS_LABEL, Sealed, SecretScope, StoredSecret, TokenHash,
-    TokenId, TokenKind, TokenLimits, USER_LABEL,
+    RepositoryRoles, RepositorySelector, STARTERS_LABEL, Sealed, SealedSetting, SecretScope, StoredSecret,
+    TokenHash, TokenId, TokenKind, TokenLimits, USER_LABEL,
 };
 pub use crate::model::approval::{ApprovalBinding, ShownDecision};
 pub use crate::model::artifact::{

@@ -90,6 +90,7 @@ pub enum Kind {
     /// A token, browser session or invitation.
     Token = 61,
     Secret = 62,
+    SealedSetting = 65,
     Repository = 70,
     Environment = 71,
     DeliveryLog = 74,
@@ -156,6 +157,7 @@ stored! {
     BackupManifest => Backup, BackupEnd => BackupEnd, Gone => Gone, RunLabels => RunLabels,
     DebouncedRun => DebouncedRun, Artifact => Artifact, ArtifactHold => ArtifactHold,
     AccessSettings => AccessSettings, AccessToken => Token, StoredSecret => Secret, Repository => Repository,
+    orc_domain::SealedSetting => SealedSetting,
     Environment => Environment, orc_domain::Head => Head,
 }
 

@@ -94,6 +94,20 @@ pub enum AccessCommand {
         sealed: Sealed,
         scope: crate::SecretScope,
     },
+    /// Sets or deletes a [`SealedSetting`](crate::SealedSetting), unless it differs from `old` by now.
+    SetSealedSetting {
+        name: Text,
+        old: Option<Sealed>,
+        new: Option<Sealed>,
+        /// The audit record, because the rules cannot see the change.
+        note: Note,
+    },
+    /// Like `RewrapSecret`.
+    RewrapSealedSetting {
+        name: Text,
+        old: Sealed,
+        new: Sealed,
+    },
 }
 
 impl From<AccessCommand> for Command {

@@ -534,6 +534,9 @@ impl Command {
             Command::Access(command) => match **command {
                 AccessCommand::SetSecret { .. } => unaudited().using(Some(Feature::STORING_SECRETS)),
                 AccessCommand::SetScopedSecret { .. } => unaudited().using(Some(Feature::REPOSITORIES)),
+                AccessCommand::SetSealedSetting { .. } | AccessCommand::RewrapSealedSetting { .. } => {
+                    unaudited().since(Rules::V6, "this setting")
+                }
                 AccessCommand::AddToken(ref new) if !new.repositories.is_empty() => {
                     unaudited().using(Some(Feature::REPOSITORY_TOKENS))
                 }

@@ -74,9 +74,15 @@ pub(super) fn decide(state: &State, command: &AccessCommand, by: Option<&Author>
             sealed_of(state, name)?;
             vec![AccessFact::SecretDeleted { name: name.clone() }]
         }
-        AccessCommand::Note(note) => {
-            vec![AccessFact::Noted(Note { what: shortened(&note.what), subject: shortened(&note.subject) })]
+        AccessCommand::SetSealedSetting { name, old, new, note } => {
+            check_setting(state, name, old.as_ref(), new.as_ref())?;
+            vec![noted(note)]
         }
+        AccessCommand::RewrapSealedSetting { name, old, new } => {
+            check_setting(state, name, Some(old), Some(new))?;
+            vec![AccessFact::SecretRewrapped { name: name.clone() }]
+        }
+        AccessCommand::Note(note) => vec![noted(note)],
         AccessCommand::Refused(refusals) => vec![refused(refusals)],
     };
     Ok(facts.into_iter().map(|fact| fact.by(by.cloned())).collect())
@@ -270,6 +276,26 @@ fn check_room(state: &State, name: &Text, sealed: &Sealed) -> Result<(), Rejecti
         return Err(Rejection::Invalid(message));
     }
     Ok(())
+}
+
+/// The program has a fixed set of names, which limits the number of rows.
+fn check_setting(
+    state: &State,
+    name: &Text,
+    old: Option<&Sealed>,
+    new: Option<&Sealed>,
+) -> Result<(), Rejection> {
+    if state.sealed_settings.get(name).map(|row| &row.sealed) != old {
+        return Err(AccessRejection::SecretChanged(name.clone()).into());
+    }
+    if new.is_some_and(|new| new.bytes.len() > SEALED_BYTES_MAX) {
+        return Err(Rejection::Invalid(format!("an encrypted setting has at most {SEALED_BYTES_MAX} bytes")));
+    }
+    Ok(())
+}
+
+fn noted(note: &Note) -> AccessFact {
+    AccessFact::Noted(Note { what: shortened(&note.what), subject: shortened(&note.subject) })
 }
 
 fn refused(refusals: &Refusals) -> AccessFact {

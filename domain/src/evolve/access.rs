@@ -4,7 +4,8 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use crate::{
-    AccessCommand, AccessEvent, AccessFact, Author, Operation, SecretScope, State, StoredSecret, Subject,
+    AccessCommand, AccessEvent, AccessFact, Author, Operation, SealedSetting, SecretScope, State,
+    StoredSecret, Subject,
     state::access::{SETTINGS_KEY, add_starter},
 };
 
@@ -71,7 +72,7 @@ pub(crate) fn store_secret(state: &mut State, command: &AccessCommand, by: Optio
             state.secrets.update(name, |secret| secret.sealed = new.clone());
             return;
         }
-        _ => return,
+        _ => return store_setting(state, command),
     };
     let (known, now) = (state.secrets.get(name), state.meta.now);
     let secret = StoredSecret {
@@ -85,6 +86,27 @@ pub(crate) fn store_secret(state: &mut State, command: &AccessCommand, by: Optio
         scope,
     };
     state.secrets.insert(name.clone(), secret);
+}
+
+fn store_setting(state: &mut State, command: &AccessCommand) {
+    match command {
+        AccessCommand::SetSealedSetting { name, new: Some(sealed), .. } => {
+            let row = SealedSetting { sealed: sealed.clone(), is_from_backup: false };
+            state.sealed_settings.insert(name.clone(), row);
+        }
+        AccessCommand::SetSealedSetting { name, old: Some(_), .. } => state.sealed_settings.remove(name),
+        AccessCommand::RewrapSealedSetting { name, new, .. } => {
+            state.sealed_settings.update(name, |row| row.sealed = new.clone());
+        }
+        _ => {}
+    }
+}
+
+pub(crate) fn mark_restored_settings(state: &mut State) {
+    let names: Vec<_> = state.sealed_settings.iter().map(|(name, _)| name.clone()).collect();
+    for name in names {
+        state.sealed_settings.update(&name, |row| row.is_from_backup = true);
+    }
 }
 
 pub(super) fn delete_secrets(state: &mut State, is_gone: impl Fn(&SecretScope) -> bool) {

@@ -299,6 +299,19 @@ impl SecretScope {
     }
 }
 
+/// A confidential setting that only nodes read, such as a signing key. No workflow can name it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SealedSetting {
+    pub sealed: Sealed,
+    /// The cluster was restored since the value was set, so the value may have been withdrawn.
+    pub is_from_backup: bool,
+}
+
+crate::stored::layout! {
+    SealedSetting;
+    fixed: sealed [is_from_backup];
+}
+
 /// A consistent copy of all access rows, for readers outside the state machine.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct AccessRows {
@@ -306,6 +319,7 @@ pub struct AccessRows {
     /// Includes rows that have ended recently. See [`AccessToken::is_valid`].
     pub tokens: BTreeMap<TokenId, Arc<AccessToken>>,
     pub secrets: BTreeMap<Text, Arc<StoredSecret>>,
+    pub sealed_settings: BTreeMap<Text, Arc<SealedSetting>>,
     pub repositories: BTreeMap<Text, Arc<Repository>>,
 }
 

@@ -23,6 +23,7 @@ impl State {
             settings: self.access(),
             tokens: self.tokens.share_all(),
             secrets: self.secrets.share_all(),
+            sealed_settings: self.sealed_settings.share_all(),
             repositories: self.repositories.share_all(),
         }
     }

@@ -113,6 +113,7 @@ pub struct State {
     /// Tokens, browser sessions and invitations.
     pub tokens: Table<TokenId, AccessToken>,
     pub secrets: Table<Text, StoredSecret>,
+    pub sealed_settings: Table<Text, crate::SealedSetting>,
     pub repositories: Table<Text, crate::Repository>,
     pub environments: Table<Text, crate::Environment>,
     /// Cached outputs of steps.
@@ -301,6 +302,7 @@ impl State {
             + self.access_settings.waiting()
             + self.tokens.waiting()
             + self.secrets.waiting()
+            + self.sealed_settings.waiting()
             + self.repositories.waiting()
             + self.environments.waiting()
             + self.messages.waiting()

@@ -50,6 +50,7 @@ mod retries;
 mod rounds;
 mod runs;
 mod schedules;
+mod sealed_settings;
 mod store;
 mod stored_fields;
 mod tasks;

@@ -59,7 +59,7 @@ pub fn row(bytes: &[u8]) {
         Definition
     );
     rows!(orc_domain::Workspace, orc_domain::SchedulerRow, orc_domain::Environment);
-    rows!(AccessSettings, AccessToken, StoredSecret, Repository);
+    rows!(AccessSettings, AccessToken, StoredSecret, Repository, orc_domain::SealedSetting);
     rows!(EventRow, AnswerRow, Manifest, Owner, ForEachItems, DeadTask, Workflow, WorkflowVersion, Schedule);
     rows!(CommitStatus, DeliveryLog, Intake, orc_domain::Head);
     rows!(orc_domain::Account, orc_domain::Cost, orc_domain::MicroUsd, orc_domain::Guess);

@@ -114,12 +114,14 @@ pub(crate) fn adopt(
     let needs_key = state.access().mode != AccessMode::Open
         || !state.tokens.is_empty()
         || !state.secrets.is_empty()
+        || !state.sealed_settings.is_empty()
         || !state.repositories.is_empty();
     let secrets = state.secrets.iter().map(|(_, row)| &row.sealed);
     let credentials = state.repositories.iter().map(|(_, row)| &row.credentials);
+    let settings = state.sealed_settings.iter().map(|(_, row)| &row.sealed);
     Ok(Adopted {
         needs_key,
-        key_ids: secrets.chain(credentials).map(|sealed| sealed.key_id.to_string()).collect(),
+        key_ids: secrets.chain(credentials).chain(settings).map(|sealed| sealed.key_id.to_string()).collect(),
         artifact_count: state.artifact_totals().iter().map(|(count, _)| *count as u64).sum(),
     })
 }
@@ -127,7 +129,7 @@ pub(crate) fn adopt(
 pub(crate) struct Adopted {
     /// Whether the state uses access control, secrets or repositories.
     pub needs_key: bool,
-    /// For each secret and repository, the key that has encrypted it.
+    /// For each secret, repository and sealed setting, the key that has encrypted it.
     pub key_ids: Vec<String>,
     pub artifact_count: u64,
 }

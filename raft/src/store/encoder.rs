@@ -73,6 +73,7 @@ pub struct Changes {
     pub access_settings: Vec<Change<u64, AccessSettings>>,
     pub tokens: Vec<Change<TokenId, AccessToken>>,
     pub secrets: Vec<Change<Text, StoredSecret>>,
+    pub sealed_settings: Vec<Change<Text, orc_domain::SealedSetting>>,
     pub repositories: Vec<Change<Text, Repository>>,
     pub environments: Vec<Change<Text, orc_domain::Environment>>,
     pub events: Vec<Arc<Recorded>>,
@@ -119,6 +120,7 @@ impl Changes {
             access_settings: state.access_settings.drain(),
             tokens: state.tokens.drain(),
             secrets: state.secrets.drain(),
+            sealed_settings: state.sealed_settings.drain(),
             repositories: state.repositories.drain(),
             environments: state.environments.drain(),
             events: std::mem::take(&mut state.journal.events),
@@ -229,6 +231,7 @@ impl Encoder {
         self.table(disk, &mut batch, keys::ACCESS_SETTINGS, &changes.access_settings)?;
         self.table(disk, &mut batch, keys::TOKENS, &changes.tokens)?;
         self.table(disk, &mut batch, keys::SECRETS, &changes.secrets)?;
+        self.table(disk, &mut batch, keys::SEALED_SETTINGS, &changes.sealed_settings)?;
         self.table(disk, &mut batch, keys::REPOSITORIES, &changes.repositories)?;
         self.table(disk, &mut batch, keys::ENVIRONMENTS, &changes.environments)?;
         self.table(disk, &mut batch, keys::DEBOUNCED, &changes.debounced)?;

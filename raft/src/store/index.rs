@@ -99,6 +99,7 @@ impl Indexed for CommitStatus {}
 impl Indexed for AccessSettings {}
 impl Indexed for AccessToken {}
 impl Indexed for StoredSecret {}
+impl Indexed for orc_domain::SealedSetting {}
 impl Indexed for Repository {}
 impl Indexed for orc_domain::Environment {}
 

@@ -97,6 +97,7 @@ pub const RUN_LABELS: Rows = Rows { live: b'l', archive: b'L', index: None };
 pub const ACCESS_SETTINGS: Rows = Rows { live: b'b', archive: b'B', index: None };
 pub const TOKENS: Rows = Rows { live: b'u', archive: b'U', index: None };
 pub const SECRETS: Rows = Rows { live: b'z', archive: b'Z', index: None };
+pub const SEALED_SETTINGS: Rows = Rows { live: 0xb8, archive: 0xb9, index: None };
 pub const REPOSITORIES: Rows = Rows { live: 0x80, archive: 0x81, index: None };
 pub const ENVIRONMENTS: Rows = Rows { live: 0x82, archive: 0x83, index: None };
 
@@ -125,6 +126,7 @@ pub const TABLES: &[Rows] = &[
     ACCESS_SETTINGS,
     TOKENS,
     SECRETS,
+    SEALED_SETTINGS,
     REPOSITORIES,
     ENVIRONMENTS,
     DEBOUNCED,

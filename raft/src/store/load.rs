@@ -120,6 +120,7 @@ impl Pass<'_> {
         self.table(keys::ACCESS_SETTINGS, &mut state.access_settings, None)?;
         self.table(keys::TOKENS, &mut state.tokens, None)?;
         self.table(keys::SECRETS, &mut state.secrets, None)?;
+        self.table(keys::SEALED_SETTINGS, &mut state.sealed_settings, None)?;
         self.table(keys::REPOSITORIES, &mut state.repositories, None)?;
         self.table(keys::ENVIRONMENTS, &mut state.environments, None)?;
         self.table(keys::RUN_LABELS, &mut state.run_labels, None)

@@ -126,6 +126,7 @@ impl Published {
         let changed = state.access_settings.take_fresh().len()
             + state.tokens.take_fresh().len()
             + state.secrets.take_fresh().len()
+            + state.sealed_settings.take_fresh().len()
             + state.repositories.take_fresh().len();
         if changed > 0 {
             self.access.send_replace(Arc::new(state.access_rows()));

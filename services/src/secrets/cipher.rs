@@ -140,6 +140,7 @@ impl Cipher {
             }
         }
         self.rewrap_file_keys(cluster, proposer).await?;
+        count += self.rewrap_settings(cluster, proposer).await?;
         Ok(count + self.rewrap_credentials(cluster, proposer).await?)
     }
 }

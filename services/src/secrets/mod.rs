@@ -8,6 +8,7 @@ mod masks;
 mod missing;
 mod of_run;
 mod redaction;
+mod setting;
 mod store;
 
 pub use cipher::Cipher;
@@ -15,6 +16,7 @@ pub use credentials::RepositoryCredentials;
 pub(crate) use file_key::FileKey;
 pub use missing::StartRefused;
 pub use redaction::Redaction;
+pub use setting::Setting;
 pub use store::{KnownSecrets, SecretStore, follow};
 
 /// Why a workflow does not get a secret.

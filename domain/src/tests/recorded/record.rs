@@ -105,7 +105,7 @@ fn rules_min(command: &Command) -> Rules {
         Command::PlanTitledSchedule(plan) if !plan.labels.is_empty() => Rules::V5,
         Command::Artifact(ArtifactCommand::Logs(_) | ArtifactCommand::Checkpoint(_)) => Rules::V5,
         Command::Artifact(ArtifactCommand::MarkFound(_)) => Rules::V5,
-        Command::Access(command) if matches!(&**command, crate::AccessCommand::AddToken(new) if !new.repositories.is_empty()) => {
+        Command::Access(_) | Command::Repository(_) if command.describe().feature.rules_min == Rules::V6 => {
             Rules::V6
         }
         Command::Access(_) | Command::By(_) => Rules::V4,
