@@ -52,6 +52,12 @@ pub(crate) enum NotMasked {
          bytes: hide fewer values"
     )]
     Full,
+    #[error(
+        "a value of {COMMAND} cannot be hidden, because the two streams of this container have no fixed order: use an \
+         image with /bin/sh, and no `.` or `-` in the names of variables. A script can instead have the comment \
+         `# add-mask`, which holds back the first 16 MiB of its log. Replace the value if the log shows it"
+    )]
+    Unordered,
     #[error("later steps cannot hide a value of {COMMAND}, because the workspace cannot keep it: {0}")]
     Unsaved(std::io::Error),
 }
@@ -112,20 +118,22 @@ impl Masks {
         exports::add_masks(file, &added).map_err(NotMasked::Unsaved)
     }
 
-    /// Hides the masks in the complete lines of a program's output, but stores none. Returns whether there was one.
+    /// Hides the masks in the complete lines of a program's output, but stores none. Returns whether one was new.
     pub(crate) fn hide_in_lines(&self, bytes: &[u8], value_of: fn(&str) -> Option<&str>) -> bool {
         let text = String::from_utf8_lossy(bytes);
         if !text.contains(COMMAND) {
             return false;
         }
         let complete = text.split_inclusive(['\n', '\r']).filter(|line| line.ends_with(['\n', '\r']));
-        let values: Vec<&str> = complete.filter_map(value_of).collect();
-        for value in &values {
-            if let Err(why) = self.hide(value) {
-                self.refuse(&why);
+        let mut has_new = false;
+        for value in complete.filter_map(value_of) {
+            let is_known = self.values().iter().any(|known| known == value);
+            match self.hide(value) {
+                Ok(forms) => has_new |= !is_known && !forms.is_empty(),
+                Err(why) => self.refuse(&why),
             }
         }
-        !values.is_empty()
+        has_new
     }
 
     /// Like [`Masks::add`], but stores nothing. Returns the forms of the value.

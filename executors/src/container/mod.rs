@@ -28,7 +28,7 @@ pub use engine::{ContainerEngine, NoContainerEngine};
 pub(crate) use shared::SharedServices;
 
 use crate::job::ConfinedFolders;
-use crate::process::{self, Finished, Folder, OutputLog, Program, Stopped};
+use crate::process::{self, Finished, Folder, Program, Stopped};
 use crate::sandbox::Exit;
 
 /// The path at which a container sees its home.
@@ -134,9 +134,7 @@ async fn execute<D: Future<Output = Result<(), TaskError>>>(
         dir: None,
         scrubbed: false,
         merges_streams: false,
-        relays_streams: !program.merges_streams
-            && pipes.is_none()
-            && matches!(program.output_log, OutputLog::Lines),
+        relays_streams: !program.merges_streams && pipes.is_none(),
         pipes,
         env: Vec::new(),
         timeout: program.timeout.map(|timeout| timeout.saturating_sub(begun.elapsed())),

@@ -1,83 +1,130 @@
 //! Holds back the output of a container that cannot reach the worker's pipes. Its engine copies the two streams
-//! separately, so a value can arrive before the mask that the script has printed to the other stream.
+//! separately, so a value can arrive before the mask that the script has printed to the other stream. A mask is
+//! therefore accepted only while no output has been passed on.
 
 use std::time::Duration;
 
-use orc_client::TaskCtx;
-use orc_client::wire::LogStream;
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
+use futures::future::{join, try_join};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
 
-use crate::masks::{Masks, value_at_end};
+use super::streams::Stream;
+use crate::masks::{Masks, NotMasked, value_at_end};
 
-/// Must stay well below the time for which a reader waits after the program has exited.
+/// Lets a refusal end the log before the value. It must stay well below the time for which a reader waits after the
+/// program has exited.
 const DELAY: Duration = Duration::from_millis(250);
 const CHUNK_BYTES: usize = 16 * 1024;
 const CHUNKS_MAX: usize = 64;
 const LINE_BYTES_MAX: usize = 64 * 1024;
-const WARNING: &str = "Warning: the engine relays the two streams of this container in no fixed order: print each \
-                       mask to both, or set `mergeStreams: true`";
+const HELD_BYTES_MAX: usize = 16 << 20;
 
-/// Learns the masks in a stream at once, and passes its bytes on after [`DELAY`].
-pub(super) fn delayed(
-    mut stream: impl AsyncRead + Send + Unpin + 'static,
+struct Relay {
+    stream: Stream,
     masks: Masks,
-    ctx: TaskCtx,
-) -> DuplexStream {
-    let (mut writer, reader) = duplex(CHUNK_BYTES);
-    let (sender, mut receiver) = mpsc::channel::<(Instant, Vec<u8>)>(CHUNKS_MAX);
-    let scan = async move {
-        let (mut chunk, mut line) = (vec![0; CHUNK_BYTES], Vec::<u8>::new());
-        let mut warning = Some(WARNING);
-        while let Ok(count @ 1..) = stream.read(&mut chunk).await {
-            line.extend_from_slice(&chunk[..count]);
-            if masks.hide_in_lines(&line, value_at_end)
-                && let Some(warning) = warning.take()
+    /// The unfinished last line.
+    line: Vec<u8>,
+    held: Vec<u8>,
+}
+
+/// With `is_held`, both streams are passed on only when both have ended, or one exceeds [`HELD_BYTES_MAX`].
+pub(super) fn relay(streams: [Stream; 2], masks: &Masks, is_held: bool) -> [Stream; 2] {
+    let [mut stdout, mut stderr] =
+        streams.map(|stream| Relay { stream, masks: masks.clone(), line: Vec::new(), held: Vec::new() });
+    let ((to_stdout, of_stdout), (to_stderr, of_stderr)) = (duplex(CHUNK_BYTES), duplex(CHUNK_BYTES));
+    tokio::spawn(async move {
+        if is_held {
+            try_join(stdout.hold(), stderr.hold()).await.ok();
+        }
+        join(stdout.pass_on(to_stdout), stderr.pass_on(to_stderr)).await;
+    });
+    [Box::new(of_stdout), Box::new(of_stderr)]
+}
+
+impl Relay {
+    /// Reads the whole stream, and fails if it is too long.
+    async fn hold(&mut self) -> Result<(), ()> {
+        while self.read().await.is_some() {
+            if self.held.len() > HELD_BYTES_MAX {
+                return Err(());
+            }
+        }
+        Ok(())
+    }
+
+    async fn pass_on(mut self, mut writer: DuplexStream) {
+        let (sender, mut receiver) = mpsc::channel(CHUNKS_MAX);
+        let scan = async move {
+            while sender.send((Instant::now() + DELAY, std::mem::take(&mut self.held))).await.is_ok()
+                && let Some(has_mask) = self.read().await
             {
-                ctx.log_to(&LogStream::System, warning);
+                if has_mask {
+                    self.masks.refuse(&NotMasked::Unordered);
+                }
             }
-            let complete =
-                line.iter().rposition(|byte| matches!(*byte, b'\n' | b'\r')).map_or(0, |at| at + 1);
-            line.drain(..complete.max(line.len().saturating_sub(LINE_BYTES_MAX)));
-            if sender.send((Instant::now() + DELAY, chunk[..count].to_vec())).await.is_err() {
-                break;
+        };
+        let write = async move {
+            while let Some((due_at, chunk)) = receiver.recv().await {
+                sleep_until(due_at).await;
+                if writer.write_all(&chunk).await.is_err() {
+                    break;
+                }
             }
+        };
+        join(scan, write).await;
+    }
+
+    /// Adds a chunk to `held`, and learns its masks. Returns whether one was new, or `None` after the last line.
+    async fn read(&mut self) -> Option<bool> {
+        let mut chunk = Vec::with_capacity(CHUNK_BYTES);
+        match self.stream.read_buf(&mut chunk).await {
+            Ok(1..) => self.line.extend_from_slice(&chunk),
+            _ if self.line.is_empty() => return None,
+            _ => self.line.push(b'\n'),
         }
-    };
-    let pass_on = async move {
-        while let Some((due_at, chunk)) = receiver.recv().await {
-            sleep_until(due_at).await;
-            if writer.write_all(&chunk).await.is_err() {
-                break;
-            }
-        }
-    };
-    tokio::spawn(futures::future::join(scan, pass_on));
-    reader
+        self.held.append(&mut chunk);
+        let has_mask = self.masks.hide_in_lines(&self.line, value_at_end);
+        let complete =
+            self.line.iter().rposition(|byte| matches!(*byte, b'\n' | b'\r')).map_or(0, |at| at + 1);
+        self.line.drain(..complete.max(self.line.len().saturating_sub(LINE_BYTES_MAX)));
+        Some(has_mask)
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    #[tokio::test(start_paused = true)]
-    async fn a_mask_that_the_engine_delivers_late_is_known_before_its_value() {
-        let (masks, (mut stdout, first), (mut stderr, second)) = (Masks::default(), duplex(64), duplex(64));
-        let (ctx, _stop) = crate::tests::context();
-        let [_first, mut second] = [first, second].map(|stream| delayed(stream, masks.clone(), ctx.clone()));
-        stderr.write_all(b"t0ken\n").await.unwrap();
-        drop(stderr);
+    /// The engine delivers `early` at once, and a mask on the other stream after `lag`. Returns the values that are
+    /// known when the first byte is passed on, and whether the mask is refused.
+    async fn overtake(early: Vec<u8>, lag: Duration, is_held: bool) -> (Vec<String>, bool) {
+        let (masks, (mut engine, late)) = (Masks::default(), duplex(64));
+        let [mut stdout, mut stderr] =
+            relay([Box::new(late), Box::new(std::io::Cursor::new(early.clone()))], &masks, is_held);
         tokio::spawn(async move {
-            for piece in ["other\n::add-ma", "sk::t0ken\n"] {
-                tokio::time::sleep(DELAY / 4).await;
-                stdout.write_all(piece.as_bytes()).await.unwrap();
+            for piece in ["other\n::add-ma", "sk::t0ken"] {
+                tokio::time::sleep(lag / 2).await;
+                engine.write_all(piece.as_bytes()).await.unwrap();
             }
         });
-        let mut text = String::new();
-        second.read_to_string(&mut text).await.unwrap();
-        assert_eq!(text, "t0ken\n");
-        assert_eq!(*masks.values(), ["t0ken"]);
-        assert_eq!(ctx.logged()[0].text, WARNING);
+        let (mut passed, mut text) = (vec![stderr.read_u8().await.unwrap()], String::new());
+        let known = masks.values().clone();
+        stderr.read_to_end(&mut passed).await.unwrap();
+        stdout.read_to_string(&mut text).await.unwrap();
+        assert!(passed == early, "the early stream has changed");
+        assert_eq!(text, "other\n::add-mask::t0ken");
+        (known, masks.refusal().is_some())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_held_value_waits_for_its_mask_however_slow_the_engine_is() {
+        assert_eq!(overtake("t0ken\n".into(), DELAY * 1000, true).await, (vec!["t0ken".to_owned()], false));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_mask_is_refused_if_output_is_passed_on() {
+        assert_eq!(overtake("t0ken\n".into(), DELAY / 2, false).await, (vec!["t0ken".to_owned()], true));
+        assert!(overtake(vec![b'\n'; HELD_BYTES_MAX + 1], DELAY / 2, true).await.1);
     }
 }

@@ -12,13 +12,16 @@ use tokio::process::{Child, ChildStderr, ChildStdout, Command};
 
 use super::lines::Lines;
 use super::order::Turn;
-use super::relayed::delayed;
+use super::relayed::relay;
 use super::tail::{Reader, Tail};
 use super::{Finished, OutputLog, Program, TAIL_BYTES};
 use crate::credentials;
 use crate::redaction::Redaction;
 
-type Stream = Box<dyn AsyncRead + Send + Unpin>;
+pub(super) type Stream = Box<dyn AsyncRead + Send + Unpin>;
+
+const HELD: &str = "The log appears when the script ends, because the script hides values, and the two streams of this \
+                    container have no fixed order. For a live log, use an image with /bin/sh and `mergeStreams: true`";
 
 /// How the program of a stream has ended.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -80,10 +83,15 @@ pub(super) fn read(child: &mut Child, program: &Program, ctx: &TaskCtx) -> (Read
         [Turn::alone(), Turn::alone()]
     };
     let streams: [Stream; 2] = [Box::new(stdout), Box::new(stderr)];
-    let [stdout, stderr] = streams.map(|stream| match masks.filter(|_| program.relays_streams) {
-        Some(masks) => Box::new(delayed(stream, masks.clone(), ctx.clone())) as Stream,
-        None => stream,
-    });
+    let [stdout, stderr] = match masks.filter(|_| program.relays_streams) {
+        Some(masks) => {
+            if program.names_masks {
+                ctx.log_to(&LogStream::System, HELD);
+            }
+            relay(streams, masks, program.names_masks)
+        }
+        None => streams,
+    };
     let stdout = Reader::start(
         stdout,
         Tail::new(program.output_bytes, of_stdout.clone()),
@@ -96,7 +104,7 @@ pub(super) fn read(child: &mut Child, program: &Program, ctx: &TaskCtx) -> (Read
         Some(Lines::new(ctx.clone(), LogStream::Stderr, of_stderr)),
         second,
     );
-    (stdout, stderr)
+    if program.relays_streams { (stdout.without_limit(), stderr.without_limit()) } else { (stdout, stderr) }
 }
 
 /// Logs which secrets were hidden in the streams that become outputs. The node no longer finds them.

@@ -112,6 +112,7 @@ pub(super) struct Reader {
     /// Counts how often the background task has switched between reading a chunk and logging it. The count is
     /// even while the task is reading.
     switches: Arc<AtomicU32>,
+    switches_max: u32,
     /// Returns the log, which holds an unfinished last line until the exit status is known.
     task: JoinHandle<Option<Lines>>,
 }
@@ -143,7 +144,13 @@ impl Reader {
             }
             log
         });
-        Self { tail, switches, task }
+        Self { tail, switches, switches_max: SWITCHES_MAX, task }
+    }
+
+    /// For a stream that holds more than a pipe, and that no descendant process can keep open.
+    pub(super) fn without_limit(mut self) -> Self {
+        self.switches_max = u32::MAX;
+        self
     }
 
     /// Waits for the end of the stream and returns its tail. The wait continues while lines are being logged.
@@ -161,7 +168,7 @@ impl Reader {
             }
             let now = self.switches.load(Ordering::Relaxed);
             let only_reads = now == before && now.is_multiple_of(2);
-            if only_reads || now.wrapping_sub(begun) > SWITCHES_MAX {
+            if only_reads || now.wrapping_sub(begun) > self.switches_max {
                 break;
             }
             before = now;
