@@ -70,11 +70,12 @@ impl<'a> Attempt<'a> {
         format!("{}_{part}", self.folder.name())
     }
 
-    /// Returns the configuration of an image. The image is pulled if the engine lacks it.
+    /// Returns the `Id` and the `Config` of an image. The image is pulled if the engine lacks it.
     pub(super) async fn image(&self, image: &str, always_pulls: bool) -> Result<Value, TaskError> {
-        let inspect = ["image", "inspect", "--format={{json .Config}}", "--", image];
-        if !always_pulls && let Ok(config) = self.inspect(&inspect).await {
-            return Ok(config);
+        let format = r#"--format={"Id": {{json .ID}}, "Config": {{json .Config}} }"#;
+        let inspect = ["image", "inspect", format, "--", image];
+        if !always_pulls && let Ok(found) = self.inspect(&inspect).await {
+            return Ok(found);
         }
         self.ctx.log(format!("pulling the image {image}"));
         let mut pulled = self.pull(image).await?;

@@ -18,18 +18,18 @@ const PROBED_MAX: usize = 1024;
 static PROBED: Mutex<BTreeMap<String, bool>> = Mutex::new(BTreeMap::new());
 
 /// Puts a shell in front of the container's command, which connects the streams to new pipes. Returns `None` if the
-/// engine must relay the streams. `config` is the configuration of the image.
+/// engine must relay the streams. `image` is the result of [`Attempt::image`].
 pub(super) async fn connect(
     attempt: &mut Attempt<'_>,
     container: &mut NewContainer<'_>,
-    config: &Value,
+    image: &Value,
 ) -> Result<Option<NamedPipes>, TaskError> {
-    let of_image = config["Env"].as_array().into_iter().flatten();
+    let of_image = image["Config"]["Env"].as_array().into_iter().flatten();
     let of_image = of_image.filter_map(|variable| variable.as_str()?.split('=').next());
     // Some shells drop a variable such as `discovery.type`.
     let keeps_variables =
         of_image.chain(container.env.keys().map(String::as_str)).all(|name| is_variable(name, "_"));
-    if !keeps_variables || !are_reachable(attempt, container).await? {
+    if !keeps_variables || !are_reachable(attempt, container, &image["Id"]).await? {
         return Ok(None);
     }
     let pipes = NamedPipes::create(attempt.folder.path()).map_err(no_folder)?;
@@ -38,11 +38,14 @@ pub(super) async fn connect(
 }
 
 /// An image may lack a shell, and an engine in a virtual machine has pipes of its own. A trial shows both.
-async fn are_reachable(attempt: &mut Attempt<'_>, container: &NewContainer<'_>) -> Result<bool, TaskError> {
+async fn are_reachable(
+    attempt: &mut Attempt<'_>,
+    container: &NewContainer<'_>,
+    image_id: &Value,
+) -> Result<bool, TaskError> {
     let of_user = |option: &&String| option.starts_with("--user=") || option.starts_with("--group-add=");
     let mut options: Vec<String> = container.options.iter().filter(of_user).cloned().collect();
-    let id = attempt.inspect(&["image", "inspect", "--format={{json .Id}}", "--", container.image]).await?;
-    let key = format!("{id} {}", options.join(" "));
+    let key = format!("{image_id} {}", options.join(" "));
     let probed = || PROBED.lock().unwrap_or_else(PoisonError::into_inner);
     if let Some(known) = probed().get(&key) {
         return Ok(*known);

@@ -27,7 +27,7 @@ pub(super) async fn create(
     program: &Program,
 ) -> Result<(String, Option<NamedPipes>), TaskError> {
     let Container { image, memory, cpus, user, pull, gpus, .. } = job.container;
-    let config = attempt.image(image, *pull).await?;
+    let inspected = attempt.image(image, *pull).await?;
     let folder = attempt.folder.path();
     let root = std::path::absolute(job.root).map_err(no_folder)?;
     std::fs::create_dir_all(&job.home).map_err(no_folder)?;
@@ -47,7 +47,7 @@ pub(super) async fn create(
     } else if job.has_own_network() {
         options.push(format!("--network={}", attempt.name("network")));
     }
-    let mut of_image = config["Env"].as_array().into_iter().flatten();
+    let mut of_image = inspected["Config"]["Env"].as_array().into_iter().flatten();
     let path = of_image.find_map(|variable| variable.as_str()?.strip_prefix("PATH="));
     if job.shared.is_some() {
         env.entry("HOME".to_owned()).or_insert_with(|| HOME.to_owned());
@@ -74,7 +74,7 @@ pub(super) async fn create(
         container.argv.splice(..0, ["/bin/sh", "-c", "exec \"$@\" 2>&1", "sh"].map(str::to_owned));
         None
     } else {
-        Box::pin(super::pipes::connect(attempt, &mut container, &config)).await?
+        Box::pin(super::pipes::connect(attempt, &mut container, &inspected)).await?
     };
     attempt.create(container).await?;
     register(attempt, job, &name, &user).await;
