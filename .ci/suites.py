@@ -1,10 +1,10 @@
 """Runs `.orc/ci.yaml` of the current folder on a temporary cluster, and prints the log of each suite.
 
-    ORC_BIN=target/debug/orc PYTHONPATH=tools python3 .ci/suites.py [RECORD]
+    ORC_BIN=target/debug/orc PYTHONPATH=tools python3 .ci/suites.py [RECORD [SUITE...]]
 
 The cluster is the program under test, so a green run is not enough: each suite below must have passed in it.
 With the file RECORD, `tiers.py` may leave suites out, unless ALL_SUITES is set. ELAPSED_S is the time that CI has
-taken so far.
+taken so far. With the names of suites, only those run.
 """
 
 import os
@@ -32,9 +32,11 @@ RUN_S_MAX = 130 * 60  # longer than the timeout of the workflow
 POLL_S = 2
 
 
-def main(record: Path | None) -> int:
+def main(record: Path | None, only: set[str]) -> int:
     elapsed_s = int(os.environ.get("ELAPSED_S", "0"))
     skipped = suites_to_skip(record, elapsed_s) if record and not os.environ.get("ALL_SUITES") else set()
+    if only:
+        skipped = set(SUITES) - only
     if skipped:
         print(f"CI: `.ci/run --all` also runs {', '.join(sorted(skipped))}", flush=True)
     with temporary_processes() as processes, Cluster(processes, settings=SETTINGS) as cluster:
@@ -43,7 +45,7 @@ def main(record: Path | None) -> int:
         values = {"target": cluster.binary.parents[1], "source": Path.cwd(), "skip": ",".join(sorted(skipped))}
         inputs = [word for name, value in values.items() for word in ("-i", f"{name}={value}")]
         run, items = follow(cluster, cluster.orc("run", ".orc/ci.yaml", *inputs, "--quiet").strip())
-    faults = {suite: fault_of(suite, items.get(suite)) for suite in sorted({*SUITES, *items} - skipped)}
+    faults = {suite: fault_of(suite, items.get(suite)) for suite in sorted({*SUITES, *only, *items} - skipped)}
     if record:
         record_passed(record, {suite: not fault for suite, fault in faults.items()})
     errors = [f"{suite} {fault}" for suite, fault in faults.items() if fault]
@@ -112,6 +114,6 @@ def fault_of(suite: str, item: Any) -> str | None:
 
 if __name__ == "__main__":
     try:
-        sys.exit(main(Path(sys.argv[1]) if sys.argv[1:] else None))
+        sys.exit(main(Path(sys.argv[1]) if sys.argv[1:] else None, set(sys.argv[2:])))
     except Failed as error:
         sys.exit(f"error: {error}")

@@ -1,5 +1,6 @@
 """Runs .ci/suites.py on the real .orc/ci.yaml, with a Makefile whose suites end at once."""
 
+import json
 import os
 import subprocess
 import sys
@@ -56,6 +57,13 @@ def test_a_late_run_skips_the_turn_but_no_changed_suite(tmp_path: Path) -> None:
     assert "sim-ci" in [error.split()[0] for error in errors_of(folder, record)]
 
 
+def test_named_suites_run_alone_and_only_their_results_are_recorded(tmp_path: Path) -> None:
+    folder, record = clone(tmp_path / "clone", "lint sim-ci: ; false"), tmp_path / "record"
+    record.write_text('{"contract": null, "histories": null}')
+    assert [error.split()[0] for error in errors_of(folder, record, "contract", "sim-ci", "typo")] == ["sim-ci", "typo"]
+    assert {suite for suite, tree in json.loads(record.read_text()).items() if tree is None} == {"histories", "sim-ci"}
+
+
 def test_a_connected_repository_builds_its_own_programs(tmp_path: Path) -> None:
     with Cluster(tmp_path / "cluster", access=True) as cluster:
         cluster.start_worker("ci", "--allow=run", f"--workspaces={tmp_path}/workspaces")
@@ -80,8 +88,8 @@ def commit(folder: Path) -> None:
         subprocess.run(["git", *command.split()], cwd=folder, check=True, capture_output=True)
 
 
-def errors_of(folder: Path, *record: Path, elapsed_s: int = 0) -> list[str]:
-    command = [sys.executable, ROOT / ".ci/suites.py", *record]
+def errors_of(folder: Path, *arguments: Path | str, elapsed_s: int = 0) -> list[str]:
+    command = [sys.executable, ROOT / ".ci/suites.py", *arguments]
     variables = os.environ | {"PYTHONPATH": str(ROOT / "tools"), "ALL_SUITES": "", "ELAPSED_S": str(elapsed_s)}
     done = subprocess.run(command, cwd=folder, env=variables, capture_output=True, text=True, timeout=300, check=False)
     errors = [line.removeprefix("error: ") for line in done.stdout.splitlines() if line.startswith("error: ")]
