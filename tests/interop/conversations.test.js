@@ -171,7 +171,9 @@ for (const sandbox of [false, true]) {
       ["$TMPDIR/new", "cat $TMPDIR/new", /^false 1 .*a service/, { services }],
       ["../other/old", "grep 1 ../other/old", /^false 2 .*other\/old,/],
       ["~/new", "cat ~/old $TMPDIR/old ../other/old", /^true 2/],
-      ["~/.claude.json", "true", /^true 1/, { services }],
+      ["~/.claude.json", "true", /^true 2/, { services }],
+      ["~/.claude.json", "cat ~/.claude.json", /^false 2 .*only with ~\/.claude.json,/],
+      ["one; rm -f ../other/old", "true", /^false 1 .*ran without \S*other\/old,/],
     ]) {
       const fields = { provider: "shell", workdir: "repo", prompt: `echo 1 >${file}`, check: `echo >>runs; ${run}`, change: true };
       const ended = await runToEnd({
@@ -189,6 +191,17 @@ for (const sandbox of [false, true]) {
     }
   });
 }
+
+test("a check that needs a file in the attempt's folder has not passed", async (t) => {
+  startWorker(t, {}, SCRIPTED);
+  // The check's script is in that folder. Its first run tells the agent the path.
+  const check = 'dirname "$0" >folder; cd "$(cat folder)"; cat new || cat work/new || cat home/new';
+  const prompt = 'test -e folder && cd "$(cat folder)" && touch new work/new home/new; exit 0\n';
+  const steps = [{ run: CLONE }, { agent: { provider: "shell", prompt, check, change: true } }];
+  const ended = await runToEnd({ workspace: true, sandbox: true, steps });
+  assertCompleted(ended);
+  assert.match(ended.steps[1].output.change.check.unverified, /only with \S+\/new,/);
+});
 
 test("a step that starts during the second check does not miss the files that were moved", async (t) => {
   startWorker(t, {}, SCRIPTED);

@@ -83,14 +83,14 @@ impl Attempt<'_> {
                 return Ok(Verdict::Unknown { reason, message: None });
             }
         };
-        let LeftOut { mut written, mut dependencies, edited, submodules, outdated } =
-            unless_cancelled(self.ctx, baseline.left_out(inventory, &outside)).await??;
-        dependencies.extend(outside.iter().flat_map(Written::names));
+        let left_out = unless_cancelled(self.ctx, baseline.left_out(inventory)).await??;
         // Without a submodule, a check could pass because it finds no tests.
-        if !submodules.is_empty() {
-            return Ok(with_changed_submodules(&names(&submodules)));
+        if !left_out.submodules.is_empty() {
+            return Ok(with_changed_submodules(&names(&left_out.submodules)));
         }
-        let verdict = Box::pin(self.check_without(check, baseline, &written, &outside)).await?;
+        let verdict = Box::pin(self.check_without(check, baseline, &left_out, &outside)).await?;
+        let LeftOut { mut written, mut dependencies, edited, outdated, is_only_caches, .. } = left_out;
+        dependencies.extend(outside.iter().flat_map(Written::names));
         Ok(match verdict {
             Verdict::Passed if !outdated.is_empty() => with_outdated_submodules(&names(&outdated)),
             Verdict::Failed(message) if !edited.is_empty() => with_dependencies(&dependencies, Some(message)),
@@ -99,7 +99,8 @@ impl Attempt<'_> {
                 written.retain(|path| {
                     !dependencies.iter().any(|folder| folder.starts_with(path) || path.starts_with(folder))
                 });
-                match Box::pin(self.check_without(check, baseline, &written, &[])).await? {
+                let rest = LeftOut { written, is_only_caches, ..LeftOut::default() };
+                match Box::pin(self.check_without(check, baseline, &rest, &[])).await? {
                     Verdict::Passed => with_dependencies(&dependencies, None),
                     other => other,
                 }
@@ -108,27 +109,29 @@ impl Attempt<'_> {
         })
     }
 
-    /// Runs a check that has passed once more, without the ignored paths `written` and those `outside` the repository.
+    /// Runs a check that has passed once more, without the agent's ignored paths and those `outside` the repository.
     async fn check_without(
         &self,
         check: &Check,
         baseline: &Baseline,
-        written: &[PathBuf],
+        left_out: &LeftOut,
         outside: &[Written],
     ) -> Result<Verdict, TaskError> {
-        if written.is_empty() && outside.is_empty() {
-            return Ok(Verdict::Passed);
+        let LeftOut { written, lost, .. } = left_out;
+        if written.is_empty() && !outside.iter().any(Written::has_paths) {
+            return Ok(after_pass(&baseline.missing(lost, outside).await.map_err(change::failed)?));
         }
         let moved =
             names(&Vec::from_iter(written.iter().cloned().chain(outside.iter().flat_map(Written::names))));
         let _turn = unless_cancelled(self.ctx, Aside::turn(self.checkpoints.private())).await?;
-        let is_shared =
-            self.place.dir.workspace.as_ref().is_some_and(|workspace| workspace.overlap.is_ongoing());
-        let asides: io::Result<Vec<Aside>> = if is_shared {
+        let asides: io::Result<Vec<Aside>> = if self.would_disturb(left_out, outside) {
             Err(io::Error::other("a parallel step or a service is using the workspace"))
         } else {
             let ignored = (!written.is_empty()).then(|| baseline.set_aside(written));
-            ignored.into_iter().chain(outside.iter().map(Written::set_aside)).collect()
+            ignored
+                .into_iter()
+                .chain(outside.iter().filter(|one| one.has_paths()).map(Written::set_aside))
+                .collect()
         };
         let asides = match asides {
             Ok(asides) => asides,
@@ -141,11 +144,41 @@ impl Attempt<'_> {
         };
         self.ctx.log_to(&LogStream::System, format!("Running the check again without {moved}"));
         let failure = check.failure(self).await;
+        let missing = baseline.missing(lost, outside).await;
         for aside in asides {
             aside.end().await.map_err(change::failed)?;
         }
-        Ok(failure?.map_or(Verdict::Passed, |output| after_failure(&moved, &output)))
+        Ok(match failure? {
+            Some(output) => after_failure(&moved, &output),
+            None => after_pass(&missing.map_err(change::failed)?),
+        })
     }
+
+    /// Whether another user of the workspace could miss the moved files. A service that has started needs no cache.
+    fn would_disturb(&self, left_out: &LeftOut, outside: &[Written]) -> bool {
+        let Some(workspace) = &self.place.dir.workspace else { return false };
+        let shared = outside.iter().filter(|one| one.has_paths() && !one.is_of_attempt());
+        let ignored = (!left_out.written.is_empty()).then_some(left_out.is_only_caches);
+        shared.map(|one| one.is_only_caches).chain(ignored).any(|is_only_caches| {
+            if is_only_caches {
+                workspace.overlap.has_parallel_step()
+            } else {
+                workspace.overlap.is_ongoing()
+            }
+        })
+    }
+}
+
+fn after_pass(missing: &[PathBuf]) -> Verdict {
+    if missing.is_empty() {
+        return Verdict::Passed;
+    }
+    let reason = format!(
+        "the check ran without {}, which an earlier step had prepared and which the agent may have deleted or \
+         overwritten: let the check make these files itself",
+        names(missing)
+    );
+    Verdict::Unknown { reason, message: None }
 }
 
 fn with_changed_submodules(folders: &str) -> Verdict {

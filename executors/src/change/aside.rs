@@ -6,7 +6,7 @@ use std::io::{self, Read, Write};
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{AtFlags, Dir, Mode, OFlags, fchmod, openat, renameat, statat, unlinkat};
+use rustix::fs::{AtFlags, Dir, Mode, OFlags, fchmod, fstat, openat, renameat, statat, unlinkat};
 use tokio::sync::OwnedMutexGuard;
 
 use super::repository::path_of;
@@ -46,9 +46,7 @@ impl Aside {
         File::from(openat(&aside.store, LIST, flags, Mode::RUSR | Mode::WUSR)?).write_all(&list)?;
         for (index, path) in paths.iter().enumerate() {
             let (folder, name) = aside.open_parent(path)?;
-            renameat(&folder, name, &aside.store, index.to_string())
-                .map_err(io::Error::from)
-                .map_err(about(path))?;
+            rename(&folder, name, &aside.store, index.to_string().as_ref()).map_err(about(path))?;
         }
         Ok(aside)
     }
@@ -99,8 +97,8 @@ impl Aside {
         if statat(&self.store, stored, AtFlags::SYMLINK_NOFOLLOW).is_ok() {
             let (folder, name) = self.open_parent(path)?;
             // This fails unless the check has made the path anew.
-            renameat(&folder, name, &self.store, format!("new-{}", crate::random_name())).ok();
-            renameat(&self.store, stored, &folder, name)?;
+            rename(&folder, name, &self.store, format!("new-{}", crate::random_name()).as_ref()).ok();
+            rename(&self.store, stored.as_ref(), &folder, name)?;
         }
         Ok(())
     }
@@ -121,6 +119,21 @@ impl Drop for Aside {
         // Closing is not enough while a new child process shares the file.
         self.store.unlock().ok();
     }
+}
+
+/// A folder must be writable to get another parent, and those of Go's modules are not.
+fn rename(from: &File, name: &OsStr, to: &File, new_name: &OsStr) -> io::Result<()> {
+    let refusal = match renameat(from, name, to, new_name) {
+        Err(error) if error == rustix::io::Errno::ACCESS => error,
+        renamed => return renamed.map_err(io::Error::from),
+    };
+    let Ok(folder) = open_below(from.try_clone()?, Path::new(name), false) else {
+        return Err(refusal.into());
+    };
+    let mode = Mode::from_raw_mode(fstat(&folder)?.st_mode);
+    fchmod(&folder, mode | Mode::WUSR)?;
+    let renamed = renameat(from, name, to, new_name);
+    renamed.and(fchmod(&folder, mode)).map_err(io::Error::from)
 }
 
 /// Removes as much of a folder's content as it can, and follows no link.

@@ -12,7 +12,8 @@ use std::time::SystemTime;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-use super::caches::{BYTECODE, Caches, source_of};
+use super::caches::{BYTECODE, Caches, is_intermediate, source_of};
+use super::lost::{Lost, Needed};
 use crate::files::Listing;
 
 /// The endings of the names of folders that hold dependencies.
@@ -34,6 +35,9 @@ pub(super) struct Prepared {
     submodules: Digests,
     dependencies: Digests,
     others: Digests,
+    needed: Needed,
+    /// For the rest of the workspace, which moves with the repository.
+    pub(super) needed_beside: Needed,
 }
 
 /// The size and the hash of each folder.
@@ -58,6 +62,9 @@ pub(crate) struct Inventory {
 pub(crate) struct LeftOut {
     /// Ignored files, or whole folders of them. They cover `dependencies`.
     pub(crate) written: Vec<PathBuf>,
+    /// Whether `written` has only caches.
+    pub(crate) is_only_caches: bool,
+    pub(crate) lost: Lost,
     /// The folders of dependencies that are new or changed.
     pub(crate) dependencies: Vec<PathBuf>,
     /// The `dependencies` that the first agent found, and that have changed without a package manager.
@@ -81,7 +88,9 @@ impl Inventory {
         Prepared {
             submodules: self.digests(&self.submodule_files(), &mut bytes_left, is_cancelled),
             dependencies: self.digests(&dependencies, &mut bytes_left, is_cancelled),
-            others: self.digests(&self.other_files(&dependencies, true), &mut bytes_left, is_cancelled),
+            others: self.digests(&self.other_files(&dependencies), &mut bytes_left, is_cancelled),
+            needed: Needed::of(&self.needed_among(self.ignored.iter().map(PathBuf::as_path), &dependencies)),
+            needed_beside: Needed::default(),
         }
     }
 
@@ -90,7 +99,6 @@ impl Inventory {
         &self,
         prepared: &Prepared,
         since: SystemTime,
-        keeps_builds: bool,
         is_cancelled: &dyn Fn() -> bool,
     ) -> LeftOut {
         let mut left_out = LeftOut::default();
@@ -115,7 +123,7 @@ impl Inventory {
                 left_out.edited.push(folder.to_owned());
             }
         }
-        for (folder, files) in self.other_files(&dependencies, keeps_builds) {
+        for (folder, files) in self.other_files(&dependencies) {
             let recent = Vec::from_iter(files.iter().copied().filter(|&path| is_recent(path)));
             // All files of a workspace that has moved are recent.
             if !recent.is_empty()
@@ -124,14 +132,34 @@ impl Inventory {
                 new.extend(recent);
             }
         }
+        let ignored = self.ignored.iter().map(PathBuf::as_path);
+        new.extend(ignored.filter(|path| is_recent(path) && is_intermediate(&self.listing, path)));
         let (new, old): (Vec<&Path>, Vec<&Path>) =
             self.ignored.iter().map(PathBuf::as_path).partition(|path| {
                 path.ancestors().chain(source_of(path).as_deref()).any(|part| new.contains(part))
             });
+        let (caches, intact) =
+            (Caches::of(&self.listing), self.needed_among(old.iter().copied(), &dependencies));
+        left_out.is_only_caches = new.iter().all(|path| caches.contains(path));
+        left_out.lost = prepared.needed.lost(&intact, &self.used_folders(Vec::new()));
         let used = self.used_folders(old);
         let wholes: BTreeSet<&Path> = new.into_iter().filter_map(|path| outermost(path, &used)).collect();
         left_out.written = wholes.into_iter().map(Path::to_path_buf).collect();
         left_out
+    }
+
+    /// A folder of dependencies stands for its files, because a change may declare other ones.
+    fn needed_among<'a>(
+        &self,
+        ignored: impl Iterator<Item = &'a Path>,
+        dependencies: &Folders<'_>,
+    ) -> Vec<&'a Path> {
+        let caches = Caches::of(&self.listing);
+        let needed: BTreeSet<&Path> = ignored
+            .filter(|path| !caches.contains(path))
+            .map(|path| path.ancestors().find(|part| dependencies.contains_key(part)).unwrap_or(path))
+            .collect();
+        needed.into_iter().collect()
     }
 
     /// The paths that are not ignored and the `staying` ones, with the folders around them.
@@ -173,15 +201,14 @@ impl Inventory {
         folders
     }
 
-    /// The remaining ignored files by their outermost ignored path, without the caches that can stay.
-    fn other_files(&self, dependencies: &Folders<'_>, keeps_builds: bool) -> Folders<'_> {
+    /// The remaining ignored files by their outermost ignored path, without intermediate ones.
+    fn other_files(&self, dependencies: &Folders<'_>) -> Folders<'_> {
         let used = self.used_folders(Vec::new());
-        let caches = Caches::of(&self.listing, keeps_builds);
         let mut folders = Folders::new();
         for path in &self.ignored {
-            let stays = caches.contains(path)
+            let is_covered = is_intermediate(&self.listing, path)
                 || path.ancestors().any(|part| dependencies.contains_key(part) && !is_in_cache(path, part));
-            if !stays && let Some(folder) = outermost(path, &used) {
+            if !is_covered && let Some(folder) = outermost(path, &used) {
                 folders.entry(folder).or_default().push(path.as_path());
             }
         }
@@ -252,7 +279,7 @@ fn is_in_cache(path: &Path, folder: &Path) -> bool {
     path.iter().skip(folder.iter().count()).any(|name| CACHES.iter().any(|cache| name == *cache))
 }
 
-fn has_ending(path: &Path, endings: &[&str]) -> bool {
+pub(super) fn has_ending(path: &Path, endings: &[&str]) -> bool {
     path.file_name()
         .and_then(OsStr::to_str)
         .is_some_and(|name| endings.iter().any(|end| name.ends_with(*end)))

@@ -5,6 +5,7 @@ mod caches;
 mod diff;
 mod inventory;
 mod journal;
+mod lost;
 mod onto;
 mod outside;
 mod repository;
@@ -25,7 +26,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::checkout::{Checkout, source::Source};
 use crate::checkpoint::{read_optional, store, write_whole};
-use crate::files::{Patterns, invalid, open_below, until_dropped};
+use crate::files::{Listing, Patterns, invalid, open_below, until_dropped};
 use crate::place::Place;
 use crate::process::Folder;
 use crate::setup::{StepSetup, files_failed, transfer_failed, turn_to_unpack, unless_cancelled};
@@ -34,9 +35,10 @@ pub(crate) use aside::Aside;
 use diff::{Diff, Entry};
 use inventory::Prepared;
 pub(crate) use inventory::{Inventory, LeftOut};
+use lost::Lost;
 use onto::Lineage;
-use outside::OuterFolder;
 pub(crate) use outside::Written;
+use outside::{Kind, OuterFolder};
 use repository::Staged;
 
 /// The private file with the [`Start`] of each repository in a folder.
@@ -156,6 +158,7 @@ impl Baseline {
                 unless_cancelled(ctx, folder.watch(&repository, private, baseline.is_first)).await?;
             baseline.outer_folders.extend(watched.map_err(failed)?);
         }
+        baseline.carry_needed().await.map_err(failed)?;
         if baseline.parents.is_empty() {
             return Ok(baseline);
         }
@@ -170,6 +173,19 @@ impl Baseline {
         let moved = unless_cancelled(ctx, Self::read(root, working, commit, private, options)).await??;
         ctx.log_to(&LogStream::System, format!("Merged {} into the folder", moved.parents.join(" and ")));
         Ok(Self { outer_folders: baseline.outer_folders, ..moved })
+    }
+
+    /// The record of the folder around the repository stays on its worker, but a deletion there moves to the next one.
+    async fn carry_needed(&mut self) -> io::Result<()> {
+        let Some(root) = self.outer_folders.iter_mut().find(|folder| folder.kind == Kind::Root) else {
+            return Ok(());
+        };
+        if !self.is_first {
+            root.needed.clone_from(&self.prepared.needed_beside);
+            return Ok(());
+        }
+        self.prepared.needed_beside.clone_from(&root.needed);
+        self.update_start(|start| start.prepared.clone_from(&self.prepared)).await
     }
 
     async fn read(
@@ -264,23 +280,32 @@ impl Baseline {
         written.await
     }
 
-    pub(crate) async fn left_out(
-        &self,
-        inventory: Inventory,
-        outside: &[Written],
-    ) -> Result<LeftOut, TaskError> {
-        let keeps_builds = !outside.iter().any(Written::has_crates);
+    pub(crate) async fn left_out(&self, inventory: Inventory) -> Result<LeftOut, TaskError> {
         let (prepared, since) = (self.prepared.clone(), self.began_at);
-        let left_out = until_dropped(move |is_cancelled| {
-            Ok(inventory.left_out(&prepared, since, keeps_builds, is_cancelled))
-        });
+        let left_out =
+            until_dropped(move |is_cancelled| Ok(inventory.left_out(&prepared, since, is_cancelled)));
         left_out.await.map_err(failed)
     }
 
+    /// The prepared files that the repository and the folders `outside` lack now.
+    pub(crate) async fn missing(&self, lost: &Lost, outside: &[Written]) -> io::Result<Vec<PathBuf>> {
+        let (root, lost, outside) = (self.open()?, lost.clone(), outside.to_vec());
+        let missing = until_dropped(move |is_cancelled| {
+            let mut missing = lost.missing(|| Listing::of(root, &["*", "!**/.git"], is_cancelled));
+            missing.extend(outside.iter().flat_map(|written| written.missing(is_cancelled)));
+            Ok(missing)
+        });
+        missing.await
+    }
+
     async fn remember(&self, tree: Option<&str>) -> io::Result<()> {
+        self.update_start(|start| start.lineage.accept(tree)).await
+    }
+
+    async fn update_start(&self, update: impl FnOnce(&mut Start)) -> io::Result<()> {
         let _turn = turn_to_unpack(&self.private).await;
         let Some(mut start) = Start::read_all(&self.private)?.remove(&self.inside) else { return Ok(()) };
-        start.lineage.accept(tree);
+        update(&mut start);
         start.write(&self.private, &self.inside)
     }
 

@@ -190,7 +190,7 @@ async fn new_content_for_git_lfs_is_refused() {
 
 async fn left_out_of(baseline: &Baseline) -> LeftOut {
     let inventory = Box::pin(baseline.compare()).await.unwrap().inventory;
-    baseline.left_out(inventory, &[]).await.unwrap()
+    baseline.left_out(inventory).await.unwrap()
 }
 
 #[tokio::test]
@@ -249,15 +249,15 @@ async fn an_edit_of_a_dependency_or_a_submodule_is_noticed() {
 }
 
 #[tokio::test]
-async fn an_installation_is_no_edit_and_a_build_cache_stays() {
+async fn an_installation_is_no_edit() {
     let before = "printf '*\\n!.gitignore\\n' >.gitignore; mkdir node_modules dist; echo 1 | tee dist/a >node_modules/a";
     for (script, expected) in [
         ("echo 2 >node_modules/a", ["node_modules", "node_modules"]),
         ("touch node_modules/b node_modules/.package-lock.json", ["node_modules", ""]),
         ("mkdir -p web/node_modules; touch web/node_modules/a", ["web", ""]),
-        ("mkdir -p target/deps target/.fingerprint; touch target/CACHEDIR.TAG target/deps/a", ["", ""]),
+        ("mkdir -p target/deps target/.fingerprint; touch target/CACHEDIR.TAG target/deps/a", ["target", ""]),
         ("mkdir env; touch env/CACHEDIR.TAG env/pyvenv.cfg", ["env", ""]),
-        ("touch CACHEDIR.TAG new", ["new", ""]),
+        ("touch CACHEDIR.TAG new", ["CACHEDIR.TAG, new", ""]),
         ("echo 2 >dist/a", ["dist", ""]),
         // A workspace that has moved has new times.
         ("touch dist/a node_modules/a", ["", ""]),
@@ -271,53 +271,52 @@ async fn an_installation_is_no_edit_and_a_build_cache_stays() {
 }
 
 #[tokio::test]
-async fn a_cache_does_not_hide_the_agents_files() {
-    let before = "printf 'target\\n__pycache__\\n' >.gitignore; touch a.py";
-    let build = "mkdir -p __pycache__ target/.fingerprint target/build/a/out; echo bytecode >__pycache__/a.x.pyc; \
-                 cd target; touch CACHEDIR.TAG build/other build/a/out/code build/a/root-output; cd ..";
-    for (script, expected) in [
-        ("true", ""),
-        ("touch target/data", "target/data"),
-        ("echo edit >target/build/a/out/code", "target/build/a"),
-        ("touch __pycache__/data", "__pycache__/data"),
-        ("rm a.py", "__pycache__"),
-        ("printf 'code\\1' >__pycache__/a.x.pyc", "__pycache__"),
+async fn a_cache_hides_no_file_and_a_prepared_file_is_missed_unless_the_check_makes_it() {
+    let before = "printf '*\\n!.gitignore\\n' >.gitignore; mkdir -p dist vendor target/deps target/.fingerprint; \
+                  touch dist/a.js dist/b-Bx_k3-aZ.js vendor/a target/CACHEDIR.TAG target/deps/a";
+    for (script, check, expected) in [
+        ("touch target/deps/b", "true", ["target/deps/b", ""]),
+        ("rm -r target", "true", ["", ""]),
+        ("rm -r vendor", "true", ["", "vendor"]),
+        ("rm dist/a.js", "touch dist/c.js", ["", "dist/a.js"]),
+        ("echo edit >dist/a.js", "true", ["dist/a.js", "dist/a.js"]),
+        ("echo edit >dist/a.js", "touch dist/a.js", ["dist/a.js", ""]),
+        ("rm dist/*", "touch dist/a.js dist/b-1f3a9c0e.js", ["", ""]),
+        ("rm dist/*", "touch dist/c.js", ["", "dist/a.js, dist/b-Bx_k3-aZ.js"]),
     ] {
         let parent = tempfile::tempdir().unwrap();
         // The time of a file can lag by a tick of the clock.
-        let baseline =
-            worked(parent.path(), before, &format!("sleep 0.02; {build}; sleep 0.02; {script}")).await;
-        assert_eq!(names(left_out_of(&baseline).await.written.iter()), expected, "{script}");
+        let baseline = worked(parent.path(), before, &format!("sleep 0.02; {script}")).await;
+        let LeftOut { written, lost, .. } = left_out_of(&baseline).await;
+        let _aside = baseline.set_aside(&written).unwrap();
+        shell(&parent.path().join("work"), check);
+        let missing = baseline.missing(&lost, &[]).await.unwrap();
+        assert_eq!([written, missing].map(|paths| names(paths.iter())), expected, "{script}; {check}");
     }
 }
 
 #[tokio::test]
-async fn an_installation_in_the_home_is_noticed_but_conversations_and_downloads_stay() {
-    let download =
-        "mkdir -p .cargo/registry/cache .cargo/registry/src/a; cd .cargo/registry/src/a; touch b .cargo-ok";
+async fn writes_and_deletions_in_the_home_are_noticed() {
     for (script, expected) in [
-        ("mkdir -p .claude .cache/pip; touch .claude/a .claude.json .cache/pip/a '[repo]/a'", ""),
-        ("mkdir lib/__pycache__; echo bytecode >lib/__pycache__/a.x.pyc", ""),
-        ("mkdir -p lib/b/__pycache__; echo bytecode | tee lib/b/a.py lib/b/__pycache__/a.x.pyc", "~/lib/b"),
-        ("mkdir -p .cache/pip .cache/own", "~/.cache/own"),
-        ("echo edit >lib/a.py", "~/lib/a.py"),
-        ("mv lib moved", "~/moved"),
-        (download, ""),
-        (&format!("{download}; sleep 0.02; echo edit >b"), "~/.cargo/registry/src"),
+        ("rm -r .npm; touch '[repo]/a'", ["", ""]),
+        ("touch .claude.json .npm/b own", ["~/own, ~/.claude.json, ~/.npm/b", ""]),
+        ("mkdir -m 555 module", ["~/module", ""]),
+        ("echo edit >lib/a.py", ["~/lib/a.py", "~/lib/a.py"]),
+        ("mv lib moved", ["~/moved", "~/lib/a.py"]),
+        ("rm lib/a.py", ["", "~/lib/a.py"]),
     ] {
         let parent = tempfile::tempdir().unwrap();
         let (private, home) = (parent.path(), parent.path().join("home"));
-        shell(private, "mkdir -p home/lib 'home/[repo]'; touch home/lib/a.py");
+        shell(private, "mkdir -p home/lib home/.npm 'home/[repo]'; touch home/.npm/a home/lib/a.py");
         let repository = home.join("[repo]");
         let watch = |is_first| OuterFolder::home(home.clone()).watch(&repository, private, is_first);
         watch(true).await.unwrap();
         shell(&home, script);
         let written = watch(false).await.unwrap().unwrap().written(&|| false).unwrap();
-        assert_eq!(
-            names(Vec::from_iter(written.iter().flat_map(Written::names)).iter()),
-            expected,
-            "{script}"
-        );
+        let _aside = written.as_ref().map(|written| written.set_aside().unwrap());
+        let moved = Vec::from_iter(written.iter().flat_map(Written::names));
+        let missing = Vec::from_iter(written.iter().flat_map(|written| written.missing(&|| false)));
+        assert_eq!([moved, missing].map(|paths| names(paths.iter())), expected, "{script}");
     }
 }
 

@@ -37,23 +37,44 @@ const SESSION: &str = "orc.effects";
 
 /// Notices whether other attempts use a folder at the same time.
 #[derive(Debug)]
-pub(crate) struct Overlap(Arc<AtomicBool>);
+pub(crate) struct Overlap {
+    users: Arc<Users>,
+    service: Option<Arc<()>>,
+}
+
+#[derive(Debug, Default)]
+struct Users {
+    have_overlapped: AtomicBool,
+    /// Each service holds a clone.
+    services: Arc<()>,
+}
 
 impl Overlap {
     pub(crate) fn enter(folder: &Path) -> Self {
-        static USERS: Mutex<BTreeMap<PathBuf, Weak<AtomicBool>>> = Mutex::new(BTreeMap::new());
+        static USERS: Mutex<BTreeMap<PathBuf, Weak<Users>>> = Mutex::new(BTreeMap::new());
         let mut users = USERS.lock().unwrap_or_else(PoisonError::into_inner);
         users.retain(|_, shared| shared.strong_count() > 0);
-        let shared =
-            users.get(folder).and_then(Weak::upgrade).inspect(|shared| shared.store(true, Ordering::Relaxed));
+        let shared = users
+            .get(folder)
+            .and_then(Weak::upgrade)
+            .inspect(|shared| shared.have_overlapped.store(true, Ordering::Relaxed));
         let shared = shared.unwrap_or_default();
         users.insert(folder.to_owned(), Arc::downgrade(&shared));
-        Self(shared)
+        Self { users: shared, service: None }
+    }
+
+    pub(crate) fn mark_as_service(&mut self) {
+        self.service = Some(Arc::clone(&self.users.services));
     }
 
     /// Whether another attempt is using the folder now.
     pub(crate) fn is_ongoing(&self) -> bool {
-        Arc::strong_count(&self.0) > 1
+        Arc::strong_count(&self.users) > 1
+    }
+
+    /// The same without services.
+    pub(crate) fn has_parallel_step(&self) -> bool {
+        Arc::strong_count(&self.users) > Arc::strong_count(&self.users.services)
     }
 }
 
@@ -93,7 +114,7 @@ impl Baseline<'_> {
             )
         };
         // The files of a parallel step must not survive a rebuild, and cannot be told from this step's.
-        let is_alone = !self.workspace.overlap.0.load(Ordering::Relaxed);
+        let is_alone = !self.workspace.overlap.users.have_overlapped.load(Ordering::Relaxed);
         if !is_alone {
             warn("another step ran beside it: declare them as artifacts");
         }

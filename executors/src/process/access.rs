@@ -14,6 +14,9 @@ const IDENTITY: [&str; 4] = ["ORC_TOKEN", "ORC_TOKEN_FILE", "ORC_LOCAL", "ORC_CO
 const NODE_SECRETS: [&str; 3] = ["ORC_POSTGRES_URL", "ORC_OTLP_ENDPOINT", "ORC_OTLP_HEADERS"];
 
 impl Program {
+    /// The worker writes this file into the attempt's folder for each program.
+    pub(crate) const CA_FILE: &str = ".orc-ca.pem";
+
     /// Adds `ORC_TOKEN`, `ORC_ADDR` and `ORC_CA`. Values that the step sets take precedence.
     pub(crate) fn add_access(&mut self, ctx: &TaskCtx, folder: &Folder) -> Result<(), TaskError> {
         let Some(client) = ctx.client() else { return Ok(()) };
@@ -36,7 +39,7 @@ impl Program {
             && let Some(pem) = client.ca_pem()
         {
             // A file suits `curl --cacert`, and containers see this folder under the same path.
-            let path = folder.path().join(".orc-ca.pem");
+            let path = folder.path().join(Self::CA_FILE);
             std::fs::write(&path, pem).map_err(|error| {
                 TaskError::new("NO_FOLDER", format!("the file for $ORC_CA cannot be written: {error}"))
             })?;

@@ -173,6 +173,9 @@ impl Surroundings {
             (place.ctx, place.workdir.clone(), place.setup.of_service(&group.sandbox.hosts));
         let (mut dir, mut env) = (AttemptDir::inside(place.dir.root.clone(), None), group.env.clone());
         dir.workspace = workdir.workspace(ctx)?;
+        if let Some(workspace) = &mut dir.workspace {
+            workspace.overlap.mark_as_service();
+        }
         let path_front = Exports::of(ctx, &dir, &setup).map(|exports| exports.apply(ctx, &mut env));
         let path_front = path_front.transpose()?.unwrap_or_default();
         crate::toolchains::add_variables(&setup.toolchains, &mut env);
