@@ -440,27 +440,59 @@ async function queueBranch(host, branch) {
 
 function testLateVetoes(host) {
   const veto = () => host.review(host.pulls().length, "ann", true);
+  const fail = () => host.setStatus(host.pulls().at(-1).sha, "failure");
+  const objections = [["veto", veto, "ann has requested changes"], ["failure", fail, "it fails `other`"]];
 
-  test("a veto just before the merge prevents it", async () => {
-    const tip = main(host);
-    // The landing asks for the host's queue after it has read the reviews.
-    host.double.intercept = (request, handle) => {
-      testNewHeads(host);
-      if (request.pathname.endsWith("/graphql")) veto();
-      return handle(request);
-    };
-    assert.match((await obeyed(await queueBranch(host, "stopped"))).join(), /not merged, because ann has requested changes/);
-    assert.equal(main(host), tip);
-  });
+  for (const [name, object, cause] of objections) {
+    test(`a ${name} just before the merge prevents it`, async () => {
+      const tip = main(host);
+      // The landing asks for the host's queue after it has read the reviews and statuses.
+      host.double.intercept = (request, handle) => {
+        testNewHeads(host);
+        if (request.pathname.endsWith("/graphql")) object();
+        return handle(request);
+      };
+      assert.match((await obeyed(await queueBranch(host, `early-${name}`))).join(), new RegExp(`not merged, because ${cause}`));
+      assert.equal(main(host), tip);
+    });
+  }
 
-  test("a veto during the merge gets a comment, and fails the step", async () => {
-    host.allowFastForward(false);
-    host.double.protection = { contexts: ["other"], strict: true };
-    beforeRequest(host, "/merge", veto);
-    const pull = await queueBranch(host, "raced");
-    await assert.rejects(obeyed(pull), { actual: "failed" });
-    assert.match((await answers(pull)).join(), new RegExp(`ann has requested changes.* revert ${main(host).slice(0, 12)}`));
+  for (const [name, object, cause] of objections) {
+    test(`a ${name} during the merge gets a comment, and fails the step`, async () => {
+      host.allowFastForward(false);
+      host.double.protection = { contexts: ["other"], strict: true };
+      duringMerge(host, object);
+      const pull = await queueBranch(host, `late-${name}`);
+      await assert.rejects(obeyed(pull), { actual: "failed" });
+      assert.match((await answers(pull)).join(), new RegExp(`${cause}.* revert ${main(host).slice(0, 12)}`));
+    });
+  }
+
+  test("a request just before the merge starts a round, and one during the merge gets a comment", async () => {
+    const pull = await propose(host, "echo $round > requested");
+    const ask = () => host.say(pull.number, "ann", "/orc Rename it");
+    const head = await waits(pull, UNREVIEWED);
+    testNewHeads(host);
+    beforeRequest(host, "/graphql", ask);
+    await approve(pull, head);
+    const revised = await revision(pull);
+    duringMerge(host, ask);
+    await approve(pull, revised);
+    await assert.rejects(result(pull), { actual: "failed" });
+    assert.match((await answers(pull)).join(), /Rename it.*is merged, but ann has requested changes/s);
   });
+}
+
+/** Acts once, between the double's merge and its answer. */
+function duringMerge({ double }, act) {
+  double.intercept = (request, handle) => {
+    const answer = handle(request);
+    if (request.pathname.endsWith("/merge")) {
+      double.intercept = undefined;
+      act();
+    }
+    return answer;
+  };
 }
 
 function testLatePushes(host) {

@@ -74,11 +74,12 @@ impl Action<'_> {
         // An earlier call may have merged it. After a push, a host needs a moment to mark the pull request.
         let (request, target) = (&proposal.request, self.target()?);
         if proposal.merged_as.is_some() && request.sha == subject.commit && request.base == target {
-            return self.verify(arguments, subject, &proposal).await.map(Tried::Merged);
+            let output = self.verify(arguments, subject, &proposal).await?;
+            return self.found_merged(subject, output).await;
         }
         let tip = head_of(&heads, target);
         if tip == subject.commit {
-            return Ok(Tried::Merged(merged(subject, &subject.commit)));
+            return self.found_merged(subject, merged(subject, &subject.commit)).await;
         }
         let method =
             choose_method(arguments, method, subject, &proposal, &heads, target).map_err(unmerged)?;
@@ -90,11 +91,12 @@ impl Action<'_> {
         let merge = Merge { proposal: &proposal, commit: &subject.commit, parent: &subject.base, method };
         match self.hosts.merge(&self.remote, merge).await {
             Ok(MergeResult::Merged) if method == MergeMethod::FastForward => {
-                Ok(Tried::Merged(merged(subject, &subject.commit)))
+                self.check_late_verdicts(subject, merged(subject, &subject.commit)).await
             }
             Ok(MergeResult::Merged) => {
                 let proposal = self.hosts.proposal(&self.remote, subject.number).await?;
-                self.verify(arguments, subject, &proposal).await.map(Tried::Merged)
+                let output = self.verify(arguments, subject, &proposal).await?;
+                self.check_late_verdicts(subject, output).await
             }
             Ok(MergeResult::MethodRefused(cause)) => Ok(Tried::MethodRefused(cause)),
             Ok(MergeResult::Pending(cause)) => Err(unmerged(self.pending(subject.number, &cause))),
@@ -102,6 +104,28 @@ impl Action<'_> {
             Err(error @ HostError::Unavailable { .. }) => Err(error.into()),
             Err(error) => Err(unmerged(error.into())),
         }
+    }
+
+    /// A person may merge over a verdict, and then retry the run.
+    async fn found_merged(&self, subject: &Subject, output: Value) -> Result<Tried, Failed> {
+        let is_retry = self.runs.last().is_some_and(|top| top.id != self.original);
+        if is_retry { Ok(Tried::Merged(output)) } else { self.check_late_verdicts(subject, output).await }
+    }
+
+    async fn check_late_verdicts(&self, subject: &Subject, output: Value) -> Result<Tried, Failed> {
+        let number = subject.number;
+        let mut flaw = self.late_veto(number, None).await;
+        if matches!(flaw, Ok(None)) {
+            flaw = self.late_failure(number, &subject.commit).await;
+        }
+        let flaw = match flaw {
+            Ok(Some(flaw)) => flaw,
+            Ok(None) => return Ok(Tried::Merged(output)),
+            Err(failed) => return Err(Failed { output, ..failed }),
+        };
+        let commit = output["commit"].as_str().unwrap_or_default();
+        let message = format!("#{number} is merged, but {flaw} or revert {commit:.12}");
+        Err(Failed { output, ..Failed::new("MERGED_UNAPPROVED", message) })
     }
 
     /// A branch that stays does no harm, so the step succeeds anyway.

@@ -26,15 +26,7 @@ impl Action<'_> {
         tip: &str,
     ) -> Result<(), Failed> {
         let Subject { base, commit, number } = subject;
-        let statuses = self.hosts.commit_statuses(&self.remote, commit, Some(*number)).await?;
-        if let Some(names) = names_in(&statuses, &[SentState::Red, SentState::Cancelled]) {
-            let fix = "once that is green, retry the run";
-            return Err(Failed::new("STATUS_FAILED", format!("#{number} has not passed {names}: {fix}")));
-        }
-        self.check_reviews(*number).await?;
-        if let Some(names) = names_in(&statuses, &[SentState::Pending]) {
-            return Err(self.untested(*number, &names));
-        }
+        let statuses = self.check_verdicts(subject).await?;
         // The host refuses this merge anyway, and the files cost several calls.
         if proposal.obstacle.is_some() {
             return Ok(());
@@ -52,7 +44,44 @@ impl Action<'_> {
                 return Err(self.untested(*number, &format!("`{name}`")));
             }
         }
-        Ok(())
+        // The files have taken several calls, and no host compares verdicts in its merge call.
+        self.check_verdicts(subject).await.map(drop)
+    }
+
+    async fn check_verdicts(&self, subject: &Subject) -> Result<Vec<CommitStatus>, Failed> {
+        let Subject { commit, number, .. } = subject;
+        let statuses = self.hosts.commit_statuses(&self.remote, commit, Some(*number)).await?;
+        if let Some(names) = names_in(&statuses, &[SentState::Red, SentState::Cancelled]) {
+            let fix = "once that is green, retry the run";
+            return Err(Failed::new("STATUS_FAILED", format!("#{number} has not passed {names}: {fix}")));
+        }
+        self.check_reviews(*number).await?;
+        match names_in(&statuses, &[SentState::Pending]) {
+            Some(names) => Err(self.untested(*number, &names)),
+            None => Ok(statuses),
+        }
+    }
+
+    /// Describes a veto on a merged pull request. That of the account `own` does not count.
+    pub(super) async fn late_veto(&self, number: u64, own: Option<&str>) -> Result<Option<String>, Failed> {
+        let mut reviews = match self.hosts.reviews(&self.remote, number).await {
+            // A flooded pull request is merged by hand.
+            Err(HostError::Invalid(_)) => Vec::new(),
+            reviews => reviews?,
+        };
+        reviews.retain(|review| Some(review.author.as_str()) != own);
+        Ok(self.objector(&reviews).await?.as_deref().map(describe_request))
+    }
+
+    /// Describes a red status on the head of a merged pull request.
+    pub(super) async fn late_failure(&self, number: u64, head: &str) -> Result<Option<String>, Failed> {
+        let mut statuses = match self.hosts.commit_statuses(&self.remote, head, Some(number)).await {
+            Err(HostError::Invalid(_) | HostError::NotFound(_)) => Vec::new(),
+            statuses => statuses?,
+        };
+        // After a fast-forward, the runs of the target report on the same commit.
+        statuses.retain(|status| StatusPlace::file_of(&status.name, None).is_none());
+        Ok(names_in(&statuses, &[SentState::Red]).map(|names| format!("it fails {names}: fix the cause")))
     }
 
     async fn check_reviews(&self, number: u64) -> Result<(), Failed> {
@@ -110,6 +139,10 @@ impl Action<'_> {
         }
         failed
     }
+}
+
+pub(super) fn describe_request(login: &str) -> String {
+    format!("{login} has requested changes: make them in a new pull request")
 }
 
 pub(super) fn tests_among(files: &[WorkflowFile], proposal: &Proposal) -> Vec<Text> {

@@ -42,6 +42,7 @@ impl Landing<'_> {
         talk: Option<Talk>,
         route: &Route,
     ) -> Result<Value, Failed> {
+        self.check_news(&pull).await?;
         if matches!(route, Route::Train { .. }) {
             self.expect_merge(&mut pull).await?;
             self.check_tip().await?;

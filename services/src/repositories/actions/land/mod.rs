@@ -25,7 +25,7 @@ use serde::{Deserialize, de::IgnoredAny};
 use serde_json::{Value, json};
 use tokio::sync::OnceCell;
 
-use super::{Action, Failed, HOST_REFUSED, WorkerReport, texts::inert};
+use super::{Action, Failed, HOST_REFUSED, WorkerReport, readiness::describe_request, texts::inert};
 use crate::repositories::{intake::files::WorkflowFile, is_insider, is_of_agent, reference};
 use ledger::{Ledger, Signer};
 use notes::Note;
@@ -252,7 +252,7 @@ impl Landing<'_> {
     /// The branch has the commit of this round.
     async fn follow(&mut self, mut pull: Pull) -> Result<Value, Failed> {
         let progress = self.review_progress(&pull).await?;
-        let talk = Talk::read(self.action, &mut pull).await;
+        let talk = Talk::read(self.action, &pull).await;
         let talk = match talk {
             // A stranger must not be able to fail the run with a flood of comments or reviews.
             Err(HostError::Invalid(cause)) => {
@@ -261,6 +261,7 @@ impl Landing<'_> {
             }
             talk => talk?,
         };
+        pull.reviews.clone_from(&talk.reviews);
         let statuses =
             self.action.hosts.commit_statuses(&self.action.remote, &pull.head, Some(pull.number)).await?;
         let failure = self.failure(&pull, &statuses).await?;
@@ -336,7 +337,7 @@ impl Landing<'_> {
         }
     }
 
-    /// Describes a push or a veto that has arrived after the node's last read, and what to do about it.
+    /// Describes a push or an objection that has arrived after the node's last read, and what to do about it.
     async fn flaw_of_merge(&self, pull: &Pull, commit: &str) -> Result<Option<String>, Failed> {
         let Action { hosts, remote, .. } = self.action;
         if let Some(tested) = &pull.ledger.merged_onto
@@ -352,14 +353,24 @@ impl Landing<'_> {
         if !pull.ledger.is_audited {
             return Ok(None);
         }
-        let mut reviews = match hosts.reviews(remote, pull.number).await {
-            // A flooded pull request is merged by hand.
-            Err(HostError::Invalid(_)) => Vec::new(),
-            reviews => reviews?,
-        };
-        reviews.retain(|review| self.is_commanded() || review.author != pull.proposal.request.author);
-        let objector = self.action.objector(&reviews).await?;
-        Ok(objector.map(|login| format!("{login} has requested changes: make them in a new pull request")))
+        let request = &pull.proposal.request;
+        let own = (!self.is_commanded()).then_some(request.author.as_str());
+        if let Some(veto) = self.action.late_veto(pull.number, own).await? {
+            return Ok(Some(veto));
+        }
+        // If a later round has begun, a person has merged over the feedback that started it.
+        let is_same_round = pull.ledger.round == self.round;
+        if !self.is_commanded() {
+            let talk = match Talk::read(self.action, pull).await {
+                Err(HostError::Invalid(_)) => None,
+                talk => Some(talk?),
+            };
+            let answered: &[u32] = if is_same_round { &[] } else { &pull.ledger.given };
+            if let Some(login) = talk.as_ref().and_then(|talk| talk.caller(answered)) {
+                return Ok(Some(describe_request(login)));
+            }
+        }
+        if is_same_round { self.action.late_failure(pull.number, &request.sha).await } else { Ok(None) }
     }
 
     /// Asks the worker for a commit. Its next call has the result.

@@ -218,6 +218,7 @@ impl Landing<'_> {
                 }
                 self.expect_merge(&mut pull).await?;
             }
+            self.check_news(&pull).await?;
             self.check_tip().await?;
             self.check_verdicts(&pull).await?;
             action.check_wanted()?;
@@ -272,6 +273,30 @@ impl Landing<'_> {
         let commit =
             commit.ok_or_else(|| Failed::new(HOST_UNAVAILABLE, "the host has not finished the merge"))?;
         self.merged(pull, commit).await
+    }
+
+    /// Reads the conditions of the merge again, because many calls and a wait for other landings may have passed since.
+    /// The next attempt acts on a difference.
+    pub(super) async fn check_news(&self, pull: &Pull) -> Result<(), Failed> {
+        let (action, number) = (self.action, pull.number);
+        let changed = |part: &str| action.paused(&format!("the {part} of #{number} has just changed"));
+        let proposal = action.hosts.proposal(&action.remote, number).await?;
+        let is_same = proposal.request.base == self.target && proposal.request.sha == pull.head;
+        if !proposal.is_open || !is_same || action.closed_issue().await?.is_some() {
+            return Err(changed("state"));
+        }
+        if !self.is_commanded() {
+            let talk = match Talk::read(action, pull).await {
+                Err(HostError::Invalid(cause)) => return Err(action.paused(&cause)),
+                talk => talk?,
+            };
+            if talk.calls_agent() || talk.objection(&pull.head).is_some() {
+                return Err(changed("discussion"));
+            }
+        }
+        let statuses = action.hosts.commit_statuses(&action.remote, &pull.head, Some(number)).await?;
+        let is_green = statuses.iter().all(|status| status.state == SentState::Green);
+        if is_green { Ok(()) } else { Err(changed("status")) }
     }
 
     pub(super) async fn check_tip(&self) -> Result<(), Failed> {

@@ -48,6 +48,7 @@ pub(super) struct Talk {
     /// The remarks that no earlier feedback had, including those of strangers.
     news: Vec<Remark>,
     writers: Writers,
+    pub(super) reviews: Vec<Review>,
 }
 
 struct Remark {
@@ -61,10 +62,9 @@ struct Remark {
 }
 
 impl Talk {
-    pub(super) async fn read(action: &Action<'_>, pull: &mut Pull) -> Result<Talk, HostError> {
+    pub(super) async fn read(action: &Action<'_>, pull: &Pull) -> Result<Talk, HostError> {
         let (hosts, remote) = (action.hosts, &action.remote);
         let reviews = hosts.reviews(remote, pull.number).await?;
-        pull.reviews.clone_from(&reviews);
         let comments = hosts.comments(remote, Thread::PullRequest(pull.number), "").await?;
         let is_silent = reviews.is_empty() && comments.is_empty();
         let lines = if is_silent { Vec::new() } else { hosts.line_comments(remote, pull.number).await? };
@@ -81,7 +81,13 @@ impl Talk {
     }
 
     pub(super) fn calls_agent(&self) -> bool {
-        self.news.iter().any(|remark| remark.is_call && self.writers.is_writer(&remark.author))
+        self.caller(&[]).is_some()
+    }
+
+    /// A writer who asks for a round, in a remark whose key is not among `answered`.
+    pub(super) fn caller(&self, answered: &[u32]) -> Option<&str> {
+        let calls = self.news.iter().filter(|remark| remark.is_call && !answered.contains(&remark.key));
+        calls.map(|remark| remark.author.as_str()).find(|author| self.writers.is_writer(author))
     }
 
     /// Why the reviews do not allow the merge.
@@ -177,7 +183,7 @@ impl Discussion {
         news.extend(self.blocking(ledger));
         news.retain(|remark| !ledger.seen.contains(&remark.key));
         let veto = vetoes.first().map(|author| (*author).to_owned());
-        Talk { approver, veto, own: self.own, news, writers }
+        Talk { approver, veto, own: self.own, news, writers, reviews: self.reviews }
     }
 
     /// While a veto stands, each new line comment of its author starts a round.

@@ -56,6 +56,7 @@ impl Laws<'_> {
             let expected = match landing {
                 Some(landing) if self.is_overtaken(landing) => Ending::Overtaken,
                 Some(landing) if self.is_vetoed(landing, work.endings.get(issue)) => Ending::Vetoed,
+                Some(landing) if self.has_late_request(landing, *issue) => Ending::Vetoed,
                 None if work.closed_at.contains_key(issue) => Ending::Unmerged,
                 Some(_) | None => Ending::Merged,
             };
@@ -103,6 +104,19 @@ impl Laws<'_> {
             } else {
                 reviews.last().is_some_and(|posted| is_veto(posted) && posted.at + 2 * LAG_MAX <= landing.at)
             }
+        })
+    }
+
+    /// The same for a comment that asks for a round, and that no prompt had.
+    fn has_late_request(&self, landing: &Landing, issue: u64) -> bool {
+        let is_reported = self.record.work.endings.get(&issue) == Some(&Ending::Vetoed);
+        let prompts = self.prompts_of(issue);
+        self.repository.forum.comments.iter().any(|posted| {
+            let body = posted.item.body.as_str();
+            posted.number == landing.number
+                && body.starts_with(REQUEST)
+                && prompts.iter().all(|prompt| !prompt.contains(body))
+                && (is_reported || posted.at + 2 * LAG_MAX <= landing.at)
         })
     }
 

@@ -62,7 +62,7 @@ enum Ending {
     Unmerged,
     /// The step has failed with `MERGED_UNAPPROVED`, and names a push.
     Overtaken,
-    /// The same, but it names a veto.
+    /// The same, but it names a veto or a request for a round.
     Vetoed,
 }
 
