@@ -63,10 +63,11 @@ describe("the comment of a run", { concurrency: true }, () => {
         await shows(issue, /The agent asks:\n\n {4}Colour\?/);
         await host.reply(issue, "guest", "/orc black");
         if (name === "github") for (let count = 0; count < 50; count++) host.reply(issue, `guest${count}`, "/orc black");
-        await host.reply(issue, "ann", `/orc mauve on ${name}`);
+        const reply = `${"very ".repeat(1000)}mauve on ${name}`;
+        await host.reply(issue, "ann", `/orc ${reply}`);
         await shows(issue, /has cost \$.*Completed/s);
         const results = api.requests.flatMap(({ toolResults }) => toolResults).join();
-        assert.ok(results.includes(`"Colour?"="mauve on ${name}"`) && !results.includes("black"), results);
+        assert.ok(results.includes(`"Colour?"="${reply}"`) && !results.includes("black"), results);
         assert.match((await cluster.request("GET", "/access/log?what=approval.onHost")).text, /host:ann run_/);
       });
 

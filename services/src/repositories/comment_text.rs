@@ -9,3 +9,9 @@ pub(super) const COMMIT_DIGITS_MIN: usize = 12;
 pub(super) fn is_written_by_orc(text: &str) -> bool {
     text.lines().any(|line| line.starts_with("<!-- orc"))
 }
+
+/// Marks the text if it loses its end.
+pub(super) fn cut(text: &str, bytes_max: usize) -> String {
+    let note = if text.len() > bytes_max { "\n[cut]" } else { "" };
+    format!("{}{note}", &text[..text.floor_char_boundary(bytes_max)])
+}

@@ -34,7 +34,10 @@ use super::{
 };
 use crate::{
     replica::Cluster,
-    repositories::{RepositoryError, comment_text::COMMAND},
+    repositories::{
+        RepositoryError,
+        comment_text::{COMMAND, cut},
+    },
 };
 
 pub const COMMENTS_KEY: &str = "orc.commented";
@@ -45,7 +48,8 @@ const TURN_PAUSE: Duration = Duration::from_secs(1);
 const REFRESH_INTERVAL: Duration = Duration::from_secs(60);
 const RETRY_PAUSE_MAX: Duration = Duration::from_hours(1);
 const DESCRIPTION_CHARS_MAX: usize = 500;
-const PROMPT_CHARS_MAX: usize = 8_000;
+/// With its indentation, a question must fit into a comment.
+const PROMPT_BYTES_MAX: usize = 12_000;
 
 /// The run's status, and its open question.
 type Stage = (Option<&'static str>, Option<QuestionId>);
@@ -382,7 +386,7 @@ fn text_of(status: &Status, question: Option<&Asked>) -> String {
     let text = format!("**orc:** the run {heading}\n\n{}", as_code(&one_line(&state, DESCRIPTION_CHARS_MAX)));
     match question.filter(|_| !status.phase.is_final()) {
         Some(asked) if asked.takes_reply => {
-            let prompt: String = asked.prompt.chars().take(PROMPT_CHARS_MAX).collect();
+            let prompt = cut(&asked.prompt, PROMPT_BYTES_MAX);
             format!(
                 "{text}\n\nThe agent asks:\n\n{}\n\nTo answer, write a new comment that begins with `{COMMAND}`. \
                  You need write access.",

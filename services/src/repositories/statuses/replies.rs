@@ -13,13 +13,13 @@ use crate::{
     render,
     repositories::{
         audit_decision,
-        comment_text::{COMMAND, is_written_by_orc},
+        comment_text::{COMMAND, cut, is_written_by_orc},
         writers::Writers,
     },
 };
 
-/// The limit for the comment of any decision.
-const REPLY_BYTES_MAX: usize = 4_096;
+/// The limit for the event of a decision. The agent gets the whole reply.
+const COMMENT_BYTES_MAX: usize = 4_000;
 const WAITING_STEPS_MAX: usize = 2_000;
 
 /// The run and the step that wait, and the number of the question. An approval step has none.
@@ -118,7 +118,7 @@ impl Reporter {
             digest: asked.digest.clone(),
             approved: true,
             by: by.into(),
-            comment: Some(reply.into()),
+            comment: Some(cut(reply, COMMENT_BYTES_MAX).into()),
             output: Json::from(output.to_string()),
         };
         let outcome = self.proposer.propose(Command::DecideShown(Box::new(decision))).await;
@@ -134,8 +134,7 @@ fn reply_in(body: &str) -> Option<&str> {
     let rest =
         body.trim_start().strip_prefix(COMMAND).filter(|rest| rest.starts_with(char::is_whitespace))?;
     let reply = rest.trim();
-    (!reply.is_empty() && !is_written_by_orc(body))
-        .then(|| &reply[..reply.floor_char_boundary(REPLY_BYTES_MAX)])
+    (!reply.is_empty() && !is_written_by_orc(body)).then_some(reply)
 }
 
 #[cfg(test)]

@@ -26,7 +26,9 @@ use serde_json::{Value, json};
 use tokio::sync::OnceCell;
 
 use super::{Action, Failed, HOST_REFUSED, WorkerReport, readiness::describe_request, texts::inert};
-use crate::repositories::{intake::files::WorkflowFile, is_insider, is_of_agent, reference};
+use crate::repositories::{
+    comment_text::cut, intake::files::WorkflowFile, is_insider, is_of_agent, reference,
+};
 use ledger::{Ledger, Signer};
 use notes::Note;
 use talk::Talk;
@@ -433,9 +435,4 @@ fn unreadable(error: impl Display) -> Failed {
 
 fn ended(number: Option<u64>, commit: Option<&str>) -> Value {
     json!({"done": true, "merged": commit.is_some(), "commit": commit, "number": number, "feedback": "", "onto": null})
-}
-
-fn cut(text: &str, bytes_max: usize) -> String {
-    let note = if text.len() > bytes_max { "\n[cut]" } else { "" };
-    format!("{}{note}", &text[..text.floor_char_boundary(bytes_max)])
 }

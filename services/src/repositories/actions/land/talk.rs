@@ -23,7 +23,8 @@ use crate::repositories::{
 
 /// After this many blocking reviews, a person decides.
 const BLOCKS_MAX: usize = 2;
-const REMARK_BYTES_MAX: usize = 8_000;
+/// The size of the longest comment on GitHub.
+const REMARK_BYTES_MAX: usize = 64 << 10;
 /// Further remarks stay for the next round.
 const FEEDBACK_BYTES_MAX: usize = 48_000;
 
@@ -125,10 +126,8 @@ impl Talk {
         let mut keys = Vec::new();
         for Remark { key, author, context, body, .. } in &self.news {
             if self.writers.is_writer(author) && (keys.is_empty() || text.len() < FEEDBACK_BYTES_MAX) {
-                // The summary of a review also has its comments outside the diff.
-                let bytes_max =
-                    if body.contains(BLOCKING) { FEEDBACK_BYTES_MAX / 2 } else { REMARK_BYTES_MAX };
-                let remark = cut(&format!("{author} {context}:\n{}", without_markers(body)), bytes_max);
+                let remark =
+                    cut(&format!("{author} {context}:\n{}", without_markers(body)), REMARK_BYTES_MAX);
                 text.push_str(&format!("\n\n{}", remark.trim_end_matches(['\n', ':'])));
                 keys.push(*key);
             }
