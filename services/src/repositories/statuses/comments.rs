@@ -2,29 +2,23 @@
 //! run of the trigger `review` or `comment` gets one on its pull request. A state key lists the unfinished comments, so
 //! a new leader needs nothing from the old one. See decisions 101 and 103.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use orc_api::{
     Timestamp,
     repo_actions::{LAND, REVIEW},
 };
 use orc_domain::{
-    Command, Event, Expect, GitEvent, GitOrigin, Json, Repository, Rights, Run, RunId, State, StateKey,
-    Trust, pattern::covers,
+    Command, Event, Expect, GitEvent, GitOrigin, Json, Recorded, Repository, Rights, Run, RunId, State,
+    StateKey, Trust, pattern::covers,
 };
 use orc_internal::{
     commit_status::{Phase, Status, one_line},
     git_host::{Comment, GitHosts, HostError, Remote, Thread},
 };
+use orc_raft::store::EventsError;
 use serde::{Deserialize, Serialize};
-use tokio::{
-    sync::broadcast::error::TryRecvError,
-    time::{Instant, sleep},
-};
+use tokio::time::{Instant, sleep};
 use tracing::warn;
 
 use super::{
@@ -41,8 +35,15 @@ use crate::{
 };
 
 pub const COMMENTS_KEY: &str = "orc.commented";
-/// Further runs get their comment when others have ended.
-const RUNS_MAX: usize = 500;
+/// A new leader finds further runs by their events, and their comments by the markers.
+const STORED_MAX: usize = 500;
+/// Further runs get their comment when others have theirs, also if they have ended by then.
+const RUNS_MAX: usize = 20_000;
+/// The limits for reading events in one turn.
+const PAGES_MAX: usize = 20;
+const PAGE_BYTES_MAX: usize = 1 << 20;
+/// The stored position follows after this many events, which a new leader may have to read.
+const UNSTORED_EVENTS_MAX: u64 = 100_000;
 const TURN_PAUSE: Duration = Duration::from_secs(1);
 /// Only the cost and the reason of a wait change without a new stage.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(60);
@@ -61,7 +62,7 @@ pub(super) struct Place<'a> {
     pub(super) thread: Thread,
 }
 
-#[derive(Clone, Copy, Default, Serialize, Deserialize)]
+#[derive(Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
 struct Saved {
     comment: Option<u64>,
     /// The shown question, and the id of the newest comment before it. Only a later one is a reply.
@@ -71,6 +72,8 @@ struct Saved {
 #[derive(Default)]
 struct Tracked {
     saved: Saved,
+    /// The events after this one lead to the run. It is 0 for a run from the key, which must stay listed.
+    after: u64,
     shown: String,
     stage: Stage,
     due_at: Option<Instant>,
@@ -80,12 +83,19 @@ struct Tracked {
 #[derive(Default)]
 struct Backlog {
     runs: BTreeMap<RunId, Tracked>,
-    /// The runs of issues and reviews whose files are not examined yet.
-    candidates: BTreeSet<RunId>,
-    /// Whether each live run of an issue or a review has been a candidate.
-    is_complete: bool,
-    /// The value of [`COMMENTS_KEY`].
-    stored: Option<Json>,
+    /// The last examined event.
+    after: u64,
+    /// Whether the live runs are examined. Their events may be gone, or older than the first comment.
+    has_live_runs: bool,
+    stored: Stored,
+}
+
+/// The value of [`COMMENTS_KEY`].
+#[derive(Default, Serialize, Deserialize)]
+struct Stored {
+    /// Each run that has begun up to this event is listed, or needs no further comment.
+    after: u64,
+    runs: Vec<(RunId, Saved)>,
 }
 
 impl Reporter {
@@ -96,24 +106,20 @@ impl Reporter {
         while !grants_comments(cluster) {
             access.changed().await.ok()?;
         }
-        let mut events = cluster.events();
+        let first_seq = cluster.last_seq();
         while cluster.read_barrier().await.is_err() {
             sleep(TURN_PAUSE).await;
         }
-        let mut backlog = Backlog::stored_in(cluster);
+        let value = cluster.key(&state_key()).and_then(|record| record.value.clone());
+        let text = value.as_ref().map_or("", |json| json.as_str());
+        let mut backlog =
+            serde_json::from_str(text).map_or_else(|_| Backlog::starting_at(first_seq, text), Backlog::of);
+        // The key may come from the snapshot of another cluster.
+        backlog.after = backlog.after.min(cluster.last_seq());
         loop {
-            match events.try_recv() {
-                Ok(batch) if !batch.is_empty() => {
-                    backlog.candidates.extend(batch.iter().filter_map(|recorded| started(&recorded.event)));
-                }
-                Ok(_) | Err(TryRecvError::Lagged(_)) => backlog.is_complete = false,
-                Err(TryRecvError::Closed) => return None,
-                Err(TryRecvError::Empty) => {
-                    // If the cluster cannot answer, the next turn finds the same work.
-                    self.take_turn(&mut backlog).await.ok();
-                    sleep(TURN_PAUSE).await;
-                }
-            }
+            // If the cluster cannot answer, the next turn finds the same work.
+            self.take_turn(&mut backlog).await.ok();
+            sleep(TURN_PAUSE).await;
         }
     }
 
@@ -213,46 +219,80 @@ impl Reporter {
     }
 
     async fn store(&self, backlog: &mut Backlog) -> Result<(), Unsent> {
-        let all: Vec<(RunId, Saved)> = backlog.runs.iter().map(|(id, one)| (*id, one.saved)).collect();
-        let value =
-            (!all.is_empty()).then(|| Json::from(serde_json::to_string(&all).expect("it has no map")));
-        if value != backlog.stored {
-            let command = Command::SetState { key: state_key(), value: value.clone(), expect: Expect::Any };
+        let stored = backlog.to_stored();
+        if stored.runs != backlog.stored.runs
+            || stored.after.abs_diff(backlog.stored.after) > UNSTORED_EVENTS_MAX
+        {
+            let value = Some(Json::from(serde_json::to_string(&stored).expect("it has no map")));
+            let command = Command::SetState { key: state_key(), value, expect: Expect::Any };
             let outcome = self.proposer.propose(command).await.map_err(|_| Unsent::Unready)?;
             if let Err(rejection) = outcome.result {
                 warn!(%rejection, "the next leader may leave the comments of runs unfinished");
             }
-            backlog.stored = value;
+            backlog.stored = stored;
         }
         Ok(())
     }
 }
 
 impl Backlog {
-    fn stored_in(cluster: &Cluster) -> Backlog {
-        let stored = cluster.key(&state_key()).and_then(|record| record.value.clone());
-        let all: Vec<(RunId, Saved)> =
-            stored.as_ref().and_then(|json| serde_json::from_str(json.as_str()).ok()).unwrap_or_default();
-        let runs = all.into_iter().map(|(id, saved)| (id, Tracked { saved, ..Tracked::default() })).collect();
-        Backlog { runs, stored, ..Backlog::default() }
+    fn of(stored: Stored) -> Backlog {
+        let after = stored.after;
+        let runs = stored.runs.iter().map(|&(id, saved)| (id, Tracked { saved, ..Tracked::default() }));
+        Backlog { runs: runs.collect(), after, has_live_runs: false, stored }
     }
 
-    /// Tracks the candidates that may need a comment.
+    /// The key is absent, or its `text` is a list without a position. The first turn writes it.
+    fn starting_at(after: u64, text: &str) -> Backlog {
+        let runs = serde_json::from_str(text).unwrap_or_default();
+        Backlog { after, ..Backlog::of(Stored { after: u64::MAX, runs }) }
+    }
+
+    fn to_stored(&self) -> Stored {
+        let mut all = Vec::from_iter(&self.runs);
+        all.sort_by_key(|(_, one)| one.after);
+        let after = all.get(STORED_MAX).map_or(self.after, |(_, one)| one.after);
+        Stored { after, runs: all.iter().take(STORED_MAX).map(|(id, one)| (**id, one.saved)).collect() }
+    }
+
+    /// Tracks the new runs that may need a comment.
     async fn admit(&mut self, cluster: &Cluster) -> Result<(), Unsent> {
-        if !self.is_complete {
+        if !self.has_live_runs {
             let live = cluster.inspect(live_runs).await?;
-            self.candidates.extend(live);
-            self.is_complete = true;
-        }
-        if self.runs.len() >= RUNS_MAX {
-            self.candidates.retain(|id| cluster.run(id).is_some_and(|run| run.ended_at.is_none()));
-            return Ok(());
-        }
-        while let Some(id) = self.candidates.first().copied().filter(|_| self.runs.len() < RUNS_MAX) {
-            if !self.runs.contains_key(&id) && may_need_comment(cluster, id).await? {
-                self.runs.insert(id, Tracked::default());
+            for id in live {
+                self.track(cluster, id).await?;
             }
-            self.candidates.remove(&id);
+            self.has_live_runs = true;
+        }
+        for _ in 0..PAGES_MAX {
+            let room = RUNS_MAX.saturating_sub(self.runs.len());
+            if room == 0 || self.after >= cluster.last_seq() {
+                break;
+            }
+            let is_start = |recorded: &Recorded| started(&recorded.event).is_some();
+            let page = cluster.events_within(self.after, room, PAGE_BYTES_MAX, is_start).await;
+            match page {
+                Ok(page) => {
+                    for recorded in &page.events {
+                        if let Some(id) = started(&recorded.event) {
+                            self.track(cluster, id).await?;
+                        }
+                        self.after = recorded.seq;
+                    }
+                    self.after = page.upto;
+                }
+                Err(EventsError::Compacted { first_seq }) => {
+                    (self.after, self.has_live_runs) = (first_seq.saturating_sub(1), false);
+                }
+                Err(EventsError::Read(error)) => return Err(error.into()),
+            }
+        }
+        Ok(())
+    }
+
+    async fn track(&mut self, cluster: &Cluster, id: RunId) -> Result<(), Unsent> {
+        if !self.runs.contains_key(&id) && may_need_comment(cluster, id).await? {
+            self.runs.insert(id, Tracked { after: self.after, ..Tracked::default() });
         }
         Ok(())
     }
@@ -447,6 +487,19 @@ mod tests {
         for own in [Some(1), None] {
             assert_eq!([1, 2].map(|number| last_before(question(number), &all, run, own)), [2, 4]);
         }
+    }
+
+    #[test]
+    fn a_new_leader_reads_the_events_of_the_runs_that_the_key_has_no_room_for() {
+        let mut backlog = Backlog { after: 1_000, ..Backlog::default() };
+        for after in 0..=STORED_MAX as u64 {
+            assert_eq!(backlog.to_stored().after, 1_000);
+            backlog
+                .runs
+                .insert(RunId(uuid::Uuid::from_u128(after.into())), Tracked { after, ..Tracked::default() });
+        }
+        let next = Backlog::of(backlog.to_stored());
+        assert_eq!((next.runs.len(), next.after), (STORED_MAX, STORED_MAX as u64));
     }
 
     #[test]
