@@ -1,7 +1,7 @@
 //! Request and answer types for `/access`: the access mode, tokens, invitations, the audit log and the
 //! cluster key. To build one of these types, start from `new` or `default` and set its fields.
 
-use std::{fmt, time::Duration};
+use std::{collections::BTreeMap, fmt, time::Duration};
 
 use serde::{Deserialize, Serialize};
 
@@ -325,6 +325,9 @@ pub struct TokenInfo {
     /// The latest known use of the token. An open connection counts as a use. Only `/access/tokens` reports it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_used_at: Option<Timestamp>,
+    /// The time of the sign-in at a provider from which the rights come. Absent for other tokens.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub signed_in_at: Option<Timestamp>,
 }
 
 impl TokenInfo {
@@ -387,6 +390,9 @@ pub struct Identity {
     /// The groups of calls that the caller may make in this mode. The limits of a token still apply.
     #[serde(default)]
     pub permissions: Vec<Permission>,
+    /// What the caller may do within each repository or pattern, beyond any roles for the cluster.
+    #[serde(rename = "repoPermissions", default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub repo_permissions: BTreeMap<String, Vec<Permission>>,
 }
 
 /// The body of `POST /access/invites`. It may be left out.

@@ -370,6 +370,22 @@ routes! {
     ACCESS_ME = "/api/v1/access/me": GET [Identified];
     /// `POST` exchanges a token for the cookie of a browser session. `DELETE` ends the session.
     ACCESS_SESSION = "/api/v1/access/session": POST [Identified], DELETE [Identified];
+    /// `GET` says where people sign in. `PUT` sets the provider, and `DELETE` removes it.
+    ACCESS_SIGN_IN = "/api/v1/access/sign-in": GET [Open], PUT [Admin], DELETE [Admin];
+    /// `POST` begins a sign-in at the provider.
+    ACCESS_SIGN_IN_START = "/api/v1/access/sign-in/start": POST [Open];
+    /// `POST` exchanges the provider's code for the cookie of a browser session.
+    ACCESS_SIGN_IN_FINISH = "/api/v1/access/sign-in/finish": POST [Open];
+    /// `POST` creates a code for `orc login`.
+    ACCESS_SIGN_IN_CODES = "/api/v1/access/sign-in/codes": POST [Identified];
+    /// `POST` exchanges such a code for a token.
+    ACCESS_SIGN_IN_TOKENS = "/api/v1/access/sign-in/tokens": POST [Open];
+    /// `GET` lists users and groups with their grants.
+    ACCESS_GRANTS = "/api/v1/access/grants": GET [Admin];
+    /// `POST` gives roles to a user or group. `DELETE` removes all their grants.
+    ACCESS_GRANT = "/api/v1/access/grants/{name}": POST [Admin], DELETE [Admin];
+    /// `DELETE` releases the name of a user for another account.
+    ACCESS_USER = "/api/v1/access/users/{name}": DELETE [Admin];
     /// `POST` creates a token. `GET` lists the valid tokens.
     ACCESS_TOKENS = "/api/v1/access/tokens": GET [Admin], POST [Admin];
     /// `GET` describes a token. `DELETE` revokes it.
@@ -405,6 +421,8 @@ routes! {
 pub const UI: &str = "/ui/";
 /// `GET` the page of a run in the dashboard.
 pub const UI_RUN: &str = "/ui/runs/{id}";
+/// The page to which a provider sends the browser after a sign-in.
+pub const UI_SIGN_IN_CALLBACK: &str = "/ui/sign-in/callback";
 
 const SEGMENT: &AsciiSet =
     &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~').remove(b'*').remove(b':');

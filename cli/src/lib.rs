@@ -235,9 +235,9 @@ pub enum Command {
     /// Manages secrets, which workflows use by name
     #[command(subcommand, alias = "secrets")]
     Secret(secret::SecretCommand),
-    /// Checks a token and saves it, with the cluster's addresses, as the current context
+    /// Signs in or checks a token, and saves it with the addresses as the current context
     Login(login::LoginArgs),
-    /// Removes the saved token of a context
+    /// Removes the saved token of a context, and ends its sign-in
     #[command(after_help = "Examples:\n  orc logout\n  orc logout --context prod")]
     Logout,
     /// Shows the name, roles and limits of the token in use
@@ -329,7 +329,7 @@ async fn execute(
         Command::Completions { shell } => completions::run(shell),
         Command::Man { folder } => man::run(&folder),
         Command::Login(args) => login::login(&global, &out, args).await,
-        Command::Logout => login::logout(&global, &out),
+        Command::Logout => login::logout(&global, &out).await,
         Command::Whoami => login::whoami(&global, &out).await,
         Command::Context(command) => context::run(&out, command),
         Command::Options => args::options(&out),

@@ -8,12 +8,15 @@ use std::{
 
 use clap::Args;
 use orc_client::{
-    Client, Error,
+    Client, ClientBuilder, Error,
     contexts::{Context, Contexts, NONE},
     tls,
-    wire::{CallerKind, Identity, paths},
+    wire::{CallerKind, Identity, RedeemLoginCode, codes, paths},
 };
+use orc_domain::Grantee;
+use orc_internal::sign_in::login_challenge;
 use serde::Serialize;
+use uuid::Uuid;
 
 use crate::{
     Failure, Global, Out, authority,
@@ -27,7 +30,7 @@ const NAME_BYTES_MAX: usize = 300;
 
 #[derive(Debug, Args)]
 #[command(
-    after_help = "The token is read from a hidden prompt, or from stdin. --context NAME names the context.\n\nExamples:\n  orc login https://10.0.0.1:7420,https://10.0.0.2:7420 --context prod\n  orc login https://10.0.0.1:7420 --ca ca.pem < token.txt"
+    after_help = "The token is read from a hidden prompt, or from stdin. If the cluster has a provider of sign-ins,\nthe prompt also shows a link, and takes the code from that page. --context NAME names the context.\n\nExamples:\n  orc login https://10.0.0.1:7420,https://10.0.0.2:7420 --context prod\n  orc login https://10.0.0.1:7420 --ca ca.pem < token.txt"
 )]
 pub struct LoginArgs {
     /// Addresses of the nodes, separated by commas [default: those that other commands use]
@@ -42,6 +45,9 @@ pub struct LoginArgs {
     /// Saves the context without a token, for a cluster with open access
     #[arg(long)]
     no_token: bool,
+    /// Prints the link for a sign-in even if stdin is not a terminal
+    #[arg(long, conflicts_with = "no_token")]
+    browser: bool,
 }
 
 /// Also accepts the form of `openssl x509 -fingerprint`: capital letters and colons.
@@ -61,9 +67,11 @@ pub(crate) async fn login(global: &Global, out: &Out, args: LoginArgs) -> Result
     note_change(context.ca.as_deref(), ca.as_deref());
     context.ca = ca;
     if !args.no_token {
-        context.set_token(Some(&read_token()?));
+        // A channel needs a credential, so the audit log would show a refused call.
+        let token = obtain_token(&builder(global, &context).plain_http().build()?, &args).await?;
+        context.set_token(Some(&token));
     }
-    let me = identify(&client(global, &context)?).await?;
+    let me = identify(&builder(global, &context).build()?).await?;
     if !args.no_token && me.kind == CallerKind::Anonymous {
         let text =
             "the cluster did not take the token: use an https:// address, or --no-token if access is open";
@@ -123,8 +131,8 @@ fn context_name(global: &Global, saved: &Contexts, addresses: &[String]) -> Resu
     Ok(name)
 }
 
-fn client(global: &Global, context: &Context) -> Result<Client, Error> {
-    connect::with_time_limits(global, Client::builder()).context(context).give_up_when_refused().build()
+fn builder(global: &Global, context: &Context) -> ClientBuilder {
+    connect::with_time_limits(global, Client::builder()).context(context).give_up_when_refused()
 }
 
 /// Returns the authority to save. It is `None` if the system's authorities suffice.
@@ -232,16 +240,48 @@ fn confirm_authority(address: &str, fingerprint: &str) -> Result<(), Failure> {
     Err(Failure::Untrusted("the authority is not confirmed, so no token was sent: check the fingerprint and pass it as --fingerprint, or use --ca FILE".to_owned()))
 }
 
-fn read_token() -> Result<String, Failure> {
-    let token = if stdin().is_terminal() {
-        let terminal = console::Term::stderr();
-        terminal
-            .write_str("Token (hidden): ")
-            .and_then(|()| terminal.read_secure_line())
-            .map_err(unreadable)?
-    } else {
-        read_line()?
+/// Reads a token, or the code of a sign-in. A pasted code also works if the browser is on another machine.
+async fn obtain_token(anonymous: &Client, args: &LoginArgs) -> Result<String, Failure> {
+    if !args.browser && !stdin().is_terminal() {
+        return read_token();
+    }
+    let offer = match anonymous.access().sign_in().await {
+        Ok(offer) if offer.provider.is_some() => offer,
+        _ if !args.browser => return read_token(),
+        Ok(_) => {
+            let text = "this cluster has no provider for sign-in: leave out --browser, and give a token";
+            return Err(Failure::NotFound(text.to_owned()));
+        }
+        Err(error) => return Err(error.into()),
     };
+    let mut request = RedeemLoginCode::default();
+    request.verifier = format!("{}{}", Uuid::new_v4().simple(), Uuid::new_v4().simple());
+    let challenge = login_challenge(&request.verifier);
+    note(&format!(
+        "Sign in on this page, and paste its code:\n  {}login?challenge={challenge}",
+        offer.dashboard_url
+    ));
+    request.code = read_hidden("Code or token")?.trim().to_owned();
+    if request.code.starts_with("orct_") {
+        return Ok(request.code);
+    }
+    Ok(anonymous.access().redeem_login_code(&request).await?.token)
+}
+
+/// Reads one line from a prompt that does not show it, or from stdin.
+pub(crate) fn read_hidden(what: &str) -> Result<String, Failure> {
+    if !stdin().is_terminal() {
+        return read_line();
+    }
+    let terminal = console::Term::stderr();
+    terminal
+        .write_str(&format!("{what} (hidden): "))
+        .and_then(|()| terminal.read_secure_line())
+        .map_err(unreadable)
+}
+
+fn read_token() -> Result<String, Failure> {
+    let token = read_hidden("Token")?;
     if token.split_whitespace().count() != 1 {
         return Err(Failure::Usage(
             "give one token at the prompt or on stdin: `orc token create` makes one".to_owned(),
@@ -281,9 +321,10 @@ fn user(me: &Identity) -> &str {
 }
 
 /// Removes the token, and keeps the addresses and the authority for the next login.
-pub(crate) fn logout(global: &Global, out: &Out) -> Result<(), Failure> {
+pub(crate) async fn logout(global: &Global, out: &Out) -> Result<(), Failure> {
     let unknown = || Failure::NotFound("no context is in use: name one with --context".to_owned());
     let name = Target::select(global)?.context.ok_or_else(unknown)?;
+    let saved = Contexts::load()?.by_name.remove(&name).ok_or_else(unknown)?;
     let view = context::update(|contexts| {
         let context = contexts.by_name.get_mut(&name).ok_or_else(unknown)?;
         context.set_token(None);
@@ -291,7 +332,13 @@ pub(crate) fn logout(global: &Global, out: &Out) -> Result<(), Failure> {
         ContextView::of(contexts, &name)
     })?;
     out.item(&view, &name, || format!("Logged out of {name}"))?;
-    out.hint("the token stays valid until it expires, or until `orc token revoke` ends it");
+    if !saved.user.as_ref().is_some_and(|user| user.starts_with(Grantee::USER)) {
+        out.hint("the token stays valid until it expires, or until `orc token revoke` ends it");
+    } else if let Err(error) = builder(global, &saved).plain_http().build()?.access().sign_out().await
+        && error.code() != codes::UNAUTHENTICATED
+    {
+        note(&format!("the sign-in may stay valid until it expires: {error}"));
+    }
     Ok(())
 }
 
@@ -308,7 +355,7 @@ pub(crate) async fn whoami(global: &Global, out: &Out) -> Result<(), Failure> {
     let view = View { me: &me, addresses: client.nodes(), context: Target::select(global)?.context };
     let rows = [
         ("roles", me.info.roles.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")),
-        ("repos", me.info.repos.join(", ")),
+        ("repos", repositories(&me)),
         ("workflows", me.info.workflows.join(", ")),
         ("keys", me.info.keys.join(", ")),
         ("actions", me.info.actions.join(", ")),
@@ -322,4 +369,15 @@ pub(crate) async fn whoami(global: &Global, out: &Out) -> Result<(), Failure> {
     out.item(&view, user(&me), || {
         rows.fold(user(&me).to_owned(), |text, (name, value)| format!("{text}\n  {name:<10} {value}"))
     })
+}
+
+/// Only a person can have different roles in two repositories.
+fn repositories(me: &Identity) -> String {
+    if me.info.signed_in_at.is_none() {
+        return me.info.repos.join(", ");
+    }
+    let entries = me.repo_permissions.iter().map(|(name, permissions)| {
+        format!("{name} ({})", permissions.iter().map(ToString::to_string).collect::<Vec<_>>().join(", "))
+    });
+    entries.collect::<Vec<_>>().join(", ")
 }

@@ -19,11 +19,11 @@ const MEMBERS_WAIT: Duration = Duration::from_secs(15);
 /// How long a node may take for all steps of a key rotation.
 const ROTATION_WAIT: Duration = Duration::from_secs(120);
 
-/// API methods that manage access. See [`Client::access`]. Except for [`Access::me`] and [`Access::ca`], they
+/// API methods that manage access. See [`Client::access`]. Those that administer the cluster
 /// need the role `admin` or a node's local key in every mode.
 #[derive(Clone, Debug)]
 pub struct Access {
-    client: Client,
+    pub(crate) client: Client,
 }
 
 impl Client {

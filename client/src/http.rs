@@ -29,7 +29,8 @@ const CHANNEL_BODY_MAX: usize = 1 << 20;
 /// The routes on which a `POST` only reads.
 const READING_ROUTES: [&str; 2] = [paths::WAIT, paths::WORKFLOWS_VALIDATE];
 /// The routes on which a repeated call takes effect again, despite its idempotency key.
-const KEYLESS_ROUTES: [&str; 3] = [paths::ACCESS_TOKENS, paths::ACCESS_INVITES, paths::CLUSTER_TRANSFER];
+const KEYLESS_ROUTES: [&str; 4] =
+    [paths::ACCESS_SIGN_IN_TOKENS, paths::ACCESS_TOKENS, paths::ACCESS_INVITES, paths::CLUSTER_TRANSFER];
 
 pub(crate) type BoxedCall<T> = Pin<Box<dyn Future<Output = Result<T, Error>> + Send>>;
 

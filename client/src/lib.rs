@@ -35,6 +35,7 @@ pub mod retry_after;
 mod runs;
 mod schedules;
 mod secrets;
+mod sign_in;
 mod snapshots;
 mod socket;
 #[doc(hidden)]

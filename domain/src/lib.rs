@@ -124,6 +124,9 @@ pub use crate::model::scheduling::{
     BadScheduling, Fairness, Placement, RateLimit, RateWindow, Rotation, SchedulerRow, Scheduling,
     SchedulingEvent, TurnKey, WorkspaceUse,
 };
+pub use crate::model::sign_in::{
+    Grantee, NewGrant, NewSignIn, SignIn, SignInCommand, SignInFact, SignInRejection,
+};
 pub use crate::model::snapshot::{
     NewSnapshot, RestoreSnapshot, SavedKey, SavedPlace, Snapshot, SnapshotEvent, SnapshotId, SnapshotMaker,
 };

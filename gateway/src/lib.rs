@@ -30,7 +30,8 @@ use orc_domain::{Rules, Unavailable};
 use orc_runtime::jobs::Jobs;
 use orc_services::{
     Proposer, Services, access::AccessMonitor, artifacts::ArtifactStore, events::waiters::Waiters, health,
-    manual::Manual, metrics, render, replica, repositories::Repositories, secrets::SecretStore, task_logs,
+    manual::Manual, metrics, render, replica, repositories::Repositories, secrets::SecretStore,
+    sign_in::SignIns, task_logs,
 };
 use tokio::sync::{Semaphore, watch as tokio_watch};
 
@@ -85,6 +86,7 @@ pub struct Gateway {
     pub secrets: Arc<SecretStore>,
     pub repositories: Arc<Repositories>,
     access: Arc<AccessMonitor>,
+    sign_ins: Arc<SignIns>,
     batches: Batches,
     exports_traces: bool,
     is_founder: bool,
@@ -138,7 +140,7 @@ pub enum Phase {
 impl Gateway {
     /// A gateway that answers liveness checks and refuses all other calls until the node is ready.
     pub fn new(services: Services, settings: GatewaySettings) -> Arc<Gateway> {
-        let Services { cluster, catalog, metrics, logs, artifacts, secrets, repositories, access, waiters } =
+        let Services { cluster, catalog, metrics, logs, artifacts, secrets, repositories, access, .. } =
             services;
         Arc::new(Gateway {
             links: dashboard::Links::new(settings.public_url, cluster.clone()),
@@ -155,7 +157,8 @@ impl Gateway {
             calls: Budget::new(CALLS_BYTES_MAX),
             streams: Budget::new(STREAMS_BYTES_MAX),
             exports: Arc::new(Semaphore::new(EXPORTS_MAX)),
-            waiters,
+            waiters: services.waiters,
+            sign_ins: services.sign_ins,
             access,
             task_signer: access::task::TaskSigner::default(),
             catalog,

@@ -63,9 +63,7 @@ pub async fn put(gateway: Arc<Gateway>, call: Call) -> Answered {
 /// `DELETE /secrets/{name}`
 pub async fn delete(gateway: Arc<Gateway>, call: Call) -> Answered {
     let name = name_of(&call)?;
-    let accepted = gateway.command(&call, AccessCommand::DeleteSecret { name }.into()).await?;
-    gateway.cluster.wait_applied(accepted.rev).await?;
-    Ok(Reply::nothing().rev(accepted.rev).replayed(accepted.replayed))
+    gateway.change_access(&call, AccessCommand::DeleteSecret { name }.into()).await
 }
 
 fn name_of(call: &Call) -> Result<Text, Refusal> {

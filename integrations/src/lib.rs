@@ -14,6 +14,7 @@ pub mod mcp;
 pub mod otlp;
 pub mod postgres;
 mod presence;
+pub mod sign_in;
 pub mod source;
 mod tls;
 

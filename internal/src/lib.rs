@@ -11,6 +11,7 @@ pub mod locks;
 pub mod model_key;
 pub mod outside;
 pub mod redaction;
+pub mod sign_in;
 pub mod submodules;
 pub mod toolchains;
 pub mod transcript;

@@ -91,6 +91,7 @@ pub enum Kind {
     Token = 61,
     Secret = 62,
     SealedSetting = 65,
+    Grantee = 66,
     Repository = 70,
     Environment = 71,
     DeliveryLog = 74,
@@ -157,7 +158,7 @@ stored! {
     BackupManifest => Backup, BackupEnd => BackupEnd, Gone => Gone, RunLabels => RunLabels,
     DebouncedRun => DebouncedRun, Artifact => Artifact, ArtifactHold => ArtifactHold,
     AccessSettings => AccessSettings, AccessToken => Token, StoredSecret => Secret, Repository => Repository,
-    orc_domain::SealedSetting => SealedSetting,
+    orc_domain::SealedSetting => SealedSetting, orc_domain::Grantee => Grantee,
     Environment => Environment, orc_domain::Head => Head,
 }
 

@@ -16,6 +16,7 @@ pub mod replica;
 pub mod repositories;
 pub mod secrets;
 pub mod settings;
+pub mod sign_in;
 pub mod task_logs;
 
 use std::sync::Arc;
@@ -33,5 +34,6 @@ pub struct Services {
     pub secrets: Arc<secrets::SecretStore>,
     pub repositories: Arc<repositories::Repositories>,
     pub access: Arc<access::AccessMonitor>,
+    pub sign_ins: Arc<sign_in::SignIns>,
     pub waiters: events::waiters::Waiters,
 }

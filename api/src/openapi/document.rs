@@ -244,7 +244,8 @@ fn curl(operation: &Operation, need: &str) -> String {
     let has_body = !example.json.is_empty() || example.options.iter().any(|text| text.contains("--data"));
     let is_implied = operation.method == if has_body { "POST" } else { "GET" };
     let mut parts = vec![if is_implied { url } else { format!("-X {} {url}", operation.method) }];
-    if matches!(need, "admin" | "identified") {
+    let has_cookie = example.options.iter().any(|text| text.starts_with("--cookie"));
+    if matches!(need, "admin" | "identified") && !has_cookie {
         parts.push("-H \"Authorization: Bearer $ORC_TOKEN\"".to_owned());
     }
     parts.extend(example.options.iter().map(|option| (*option).to_owned()));

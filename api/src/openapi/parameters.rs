@@ -59,6 +59,8 @@ fn describe(segment_before: &str) -> (&'static str, SchemaFn, &'static str) {
         "events" => ("The sequence number of the event.", of::<u64>, "1"),
         "nodes" => ("The id of the node.", of::<NodeId>, "node-3"),
         "tokens" => ("The id of the token.", text, "$TOKEN_ID"),
+        "grants" => ("`user:LOGIN` or `group:NAME`.", text, "$PERSON"),
+        "users" => ("`user:LOGIN`.", text, "$PERSON"),
         "docs" => ("The path of the page, such as `guides/state`. It may contain slashes.", text, "start"),
         "problems" => ("The error code in lower case, with hyphens.", text, "not-found"),
         other => panic!("describe the parameter after `/{other}/`"),

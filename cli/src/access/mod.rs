@@ -1,6 +1,8 @@
 //! `orc access`: shows and changes the access mode. The submodules have `orc token` and `orc audit`.
 
 pub(crate) mod audit;
+mod grants;
+mod sign_in;
 mod token_file;
 pub(crate) mod tokens;
 
@@ -32,6 +34,11 @@ pub enum AccessCommand {
     /// Accepts every call, even without a token
     #[command(after_help = "Example:\n  orc --local data access open --yes")]
     Open(ModeArgs),
+    /// Lets people sign in through Gitea, GitHub, GitLab or OpenID Connect
+    #[command(subcommand)]
+    SignIn(sign_in::SignInCommand),
+    #[command(flatten)]
+    Grants(grants::GrantCommand),
 }
 
 #[derive(Debug, Args)]
@@ -74,6 +81,8 @@ pub(crate) async fn run(global: &Global, out: &Out, command: AccessCommand) -> R
         AccessCommand::Observe(args) => (AccessMode::Observe, args),
         AccessCommand::On(args) => (AccessMode::On, args),
         AccessCommand::Open(args) => (AccessMode::Open, args),
+        AccessCommand::SignIn(command) => return sign_in::run(global, out, command).await,
+        AccessCommand::Grants(command) => return grants::run(global, out, command).await,
     };
     if mode != AccessMode::On && !global.yes && read().await?.mode == AccessMode::On {
         confirm(global, "Stop requiring tokens? Any program that reaches a node can then run commands.")?;

@@ -56,6 +56,8 @@ pub(super) async fn tokens(client: &Client) -> Result<Vec<Finding>, Error> {
     let me = client.access().me().await?;
     let (mut tokens, all_clear) = if me.permissions.contains(&Permission::Admin) {
         (client.access().tokens().await?, "no token expires within 7 days")
+    } else if me.info.signed_in_at.is_some() {
+        (Vec::new(), "you are signed in; only an admin can check the tokens")
     } else {
         (vec![me.info], "your token lasts more than 7 days; only an admin can check the others")
     };
@@ -71,7 +73,7 @@ pub(super) async fn tokens(client: &Client) -> Result<Vec<Finding>, Error> {
 
 fn describe_expiry(token: &TokenInfo) -> Option<String> {
     let left = Duration::from_millis(token.expires_at?.0.saturating_sub(now_ms()));
-    (left <= TokenInfo::EXPIRY_NOTICE)
+    (left <= TokenInfo::EXPIRY_NOTICE && token.signed_in_at.is_none())
         .then(|| format!("token {} of {} expires in {}", token.id, token.name, rough(left)))
 }
 

@@ -108,6 +108,7 @@ pub enum AccessCommand {
         old: Sealed,
         new: Sealed,
     },
+    SignIn(crate::SignInCommand),
 }
 
 impl From<AccessCommand> for Command {
@@ -156,4 +157,6 @@ pub enum AccessRejection {
     SecretChanged(Text),
     #[error("an approval of run {0} covers one of these variables, so it can no longer be set")]
     BoundByApproval(RunId),
+    #[error(transparent)]
+    SignIn(crate::SignInRejection),
 }

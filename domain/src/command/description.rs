@@ -32,6 +32,7 @@ impl Feature {
     pub const STORING_SECRETS: Feature = Feature { rules_min: Rules::V4, name: "storing a secret" };
     pub const REPOSITORIES: Feature = Feature { rules_min: Rules::V5, name: "a repository" };
     pub const GITHUB_APP: Feature = Feature { rules_min: Rules::V6, name: "a GitHub App" };
+    pub const SIGN_IN: Feature = Feature { rules_min: Rules::V6, name: "sign-in" };
     pub const SUBMODULE_GRANTS: Feature = Feature { rules_min: Rules::V6, name: "a grant of submodules" };
     pub const REPOSITORY_TOKENS: Feature =
         Feature { rules_min: Rules::V6, name: "limiting a token to repositories" };

@@ -549,6 +549,7 @@ impl Command {
                     unaudited().since(Rules::V5, "limiting a worker to workflows")
                 }
                 AccessCommand::DeleteSecret { .. } => unaudited().since(Rules::V4, "deleting a secret"),
+                AccessCommand::SignIn(_) => unaudited().using(Some(Feature::SIGN_IN)),
                 _ => unaudited().since(Rules::V4, "access control"),
             },
             Command::Artifact(ArtifactCommand::Logs(_)) => unaudited().since(Rules::V5, "a stored log"),

@@ -17,9 +17,9 @@ const TOKENS_MAX: u32 = 10_000;
 /// A further session of a token ends its oldest one.
 const SESSIONS_PER_TOKEN_MAX: usize = 32;
 const NAME_BYTES_MAX: usize = 64;
-const PATTERNS_MAX: usize = 32;
+pub(super) const PATTERNS_MAX: usize = 32;
 const PATTERN_BYTES_MAX: usize = 512;
-const REPOSITORIES_PER_TOKEN_MAX: usize = 1_000;
+pub(super) const REPOSITORIES_PER_TOKEN_MAX: usize = 1_000;
 const SECRETS_MAX: u32 = 1_000;
 const SEALED_BYTES_MAX: usize = 160 * 1024;
 const SEALED_TOTAL_MIB_MAX: usize = 1;
@@ -84,12 +84,13 @@ pub(super) fn decide(state: &State, command: &AccessCommand, by: Option<&Author>
         }
         AccessCommand::Note(note) => vec![noted(note)],
         AccessCommand::Refused(refusals) => vec![refused(refusals)],
+        AccessCommand::SignIn(command) => return super::sign_in::decide(state, command, by),
     };
     Ok(facts.into_iter().map(|fact| fact.by(by.cloned())).collect())
 }
 
 /// Builds a row without any rights. Tokens and sessions start from it, too.
-fn invitation(
+pub(super) fn invitation(
     state: &State,
     id: TokenId,
     hash: TokenHash,
@@ -113,6 +114,7 @@ fn invitation(
         expires_at: ttl.map(|ttl| state.meta.now + ttl),
         revoked_at: None,
         repositories: Vec::new(),
+        sign_in: None,
     }
 }
 
@@ -161,7 +163,7 @@ impl NewToken {
     }
 }
 
-fn check_repository_roles(entry: &RepositoryRoles) -> Result<(), Rejection> {
+pub(super) fn check_repository_roles(entry: &RepositoryRoles) -> Result<(), Rejection> {
     use AccessRole::{Approver, Developer, Operator, Viewer, Worker};
     if let RepositorySelector::Pattern(pattern) = &entry.selector
         && !Repository::is_name(&pattern.replace('*', "x"))
@@ -182,7 +184,7 @@ fn check_repository_roles(entry: &RepositoryRoles) -> Result<(), Rejection> {
     Err(Rejection::Invalid(format!("the role `{}` cannot be limited to repositories: {advice}", role.name())))
 }
 
-/// A name has no `,`, which separates starters, and no `:`, which marks the name of a task.
+/// A name has no `,`, which separates starters, and no `:`, which marks the name of a task or a user.
 fn check_name(name: &str) -> Result<(), Rejection> {
     if name == LOCAL_NAME {
         return Err(Rejection::Invalid(format!(
@@ -210,7 +212,7 @@ fn check_patterns(patterns: &[Text]) -> Result<(), Rejection> {
 fn add_session(state: &State, blank: AccessToken, by: Option<&Author>) -> Result<Vec<AccessFact>, Rejection> {
     // If a session could open another one, a stolen cookie would last as long as the token.
     let parent = blank.parent.filter(|id| by.is_some_and(|by| by.caller == Caller::Token(*id)));
-    let Some(token) = parent.and_then(|id| state.valid_token(&id)) else {
+    let Some(token) = parent.and_then(|id| state.valid_token(&id)).filter(|row| row.sign_in.is_none()) else {
         return Err(Rejection::Invalid(
             "only a token opens a session: create one with `orc token create`".into(),
         ));
@@ -228,14 +230,16 @@ fn add_session(state: &State, blank: AccessToken, by: Option<&Author>) -> Result
     Ok(oldest.map(revoked).into_iter().chain([added]).collect())
 }
 
-fn add(state: &State, row: AccessToken) -> Result<AccessFact, Rejection> {
+pub(super) fn add(state: &State, row: AccessToken) -> Result<AccessFact, Rejection> {
     if state.tokens.contains(&row.id) {
         return Err(Rejection::Invalid(format!("the id {} is taken: try again", row.id)));
     }
-    if state.valid_tokens().filter(|known| known.kind == row.kind).count() >= TOKENS_MAX as usize {
+    // Sign-ins have their own count, so that they cannot keep an admin from creating a token.
+    let class = |row: &AccessToken| (row.kind, row.sign_in.is_some());
+    if state.valid_tokens().filter(|known| class(known) == class(&row)).count() >= TOKENS_MAX as usize {
         let what = match row.kind {
             TokenKind::Token => Limited::Tokens,
-            TokenKind::Session => Limited::Sessions,
+            TokenKind::Session | TokenKind::LoginCode => Limited::Sessions,
             TokenKind::Invite => Limited::Invites,
         };
         return Err(Rejection::LimitExceeded { what, limit: TOKENS_MAX });
@@ -249,7 +253,7 @@ fn revoke(state: &State, id: TokenId) -> Result<Vec<AccessFact>, Rejection> {
     Ok(state.valid_token(&id).into_iter().chain(dependents).map(revoked).collect())
 }
 
-fn revoked(row: &AccessToken) -> AccessFact {
+pub(super) fn revoked(row: &AccessToken) -> AccessFact {
     AccessFact::Revoked { id: row.id, kind: row.kind, name: row.name.clone() }
 }
 

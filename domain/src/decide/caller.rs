@@ -16,9 +16,10 @@ pub(crate) fn identify(state: &State, command: &Command) -> Result<Option<Author
     let Command::By(by) = command else { return Ok(None) };
     legacy::reject_access(state)?;
     let name = match by.caller {
-        Caller::Token(id) => {
-            state.valid_token(&id).filter(|row| row.kind != TokenKind::Invite).map(|row| row.name.clone())
-        }
+        Caller::Token(id) => state
+            .valid_token(&id)
+            .filter(|row| matches!(row.kind, TokenKind::Token | TokenKind::Session))
+            .map(|row| row.name.clone()),
         Caller::Attempt(task, token) => {
             state.tasks.get(&task).filter(|row| row.is_current(token)).map(|_| format!("task:{task}").into())
         }
@@ -49,6 +50,9 @@ fn changes_rights(command: &Command) -> bool {
 pub(crate) fn decide_by(state: &State, command: &Command, by: &Author) -> Decided {
     if let Some(component) = acting_component(state, command) {
         check_owner(state, component, Some(&by.name))?;
+    }
+    if approver(command).is_some() && state.access().mode == AccessMode::On {
+        super::sign_in::check_approver(state, by)?;
     }
     match command {
         Command::Access(command) => access::decide(state, command, Some(by)),

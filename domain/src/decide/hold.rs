@@ -44,7 +44,7 @@ pub(super) fn decide(state: &State, run: &Run, git: &GitOrigin, verdict: &Verdic
     let runs = match run.wanted_environment() {
         Some(name) => {
             let approvers = state.environment_for(git, name).map(|row| &row.protection.approvers);
-            if !approvers.is_some_and(|names| names.is_empty() || names.contains(verdict.by)) {
+            if !approvers.is_some_and(|names| verdict.is_allowed_by(state, names)) {
                 return Err(Rejection::NotAnApprover { by: verdict.by.clone() });
             }
             vec![run]

@@ -83,13 +83,22 @@ impl Verdict<'_> {
         approvers: &[Text],
         self_approval: bool,
     ) -> Result<(), Rejection> {
-        if !approvers.is_empty() && !approvers.contains(self.by) {
+        if !self.is_allowed_by(state, approvers) {
             return Err(Rejection::NotAnApprover { by: self.by.clone() });
         }
         if !self_approval && state.is_starter(run, self.by) {
             return Err(AccessRejection::SelfApproval { name: self.by.clone() }.into());
         }
         Ok(())
+    }
+
+    /// An empty list allows every name. A person's name is in lower case, but their host may show capitals.
+    pub(super) fn is_allowed_by(&self, state: &State, approvers: &[Text]) -> bool {
+        let ignores_case = state.rules() >= crate::Rules::V6 && self.by.starts_with(crate::Grantee::USER);
+        approvers.is_empty()
+            || approvers
+                .iter()
+                .any(|name| name == self.by || (ignores_case && name.eq_ignore_ascii_case(self.by)))
     }
 
     pub(super) fn check_digest(&self, request: &Json) -> Result<(), Rejection> {

@@ -11,6 +11,8 @@ use crate::{
 
 /// An ended token stays for a while, so that its holder learns why it is refused.
 const ENDED_KEPT_FOR: Duration = Duration::from_secs(7 * 24 * 3600);
+/// Sign-ins end every day, and their rows can be large.
+const ENDED_SIGN_IN_KEPT_FOR: Duration = Duration::from_secs(24 * 3600);
 const ENDED_MAX: usize = 1_000;
 
 pub(super) fn changed(state: &mut State, event: &AccessEvent) {
@@ -25,6 +27,7 @@ pub(super) fn changed(state: &mut State, event: &AccessEvent) {
             state.tokens.update(id, |row| row.revoked_at = Some(now));
         }
         AccessFact::SecretDeleted { name } => state.secrets.remove(name),
+        AccessFact::SignIn(fact) => super::sign_in::changed(state, fact),
         AccessFact::Did(Operation::PlayStep, Subject::Run(run))
         | AccessFact::Changed(Operation::SetVars, Subject::Run(run), _) => {
             // The top-level run gets the name, because an approval may follow outside the step's block. The step
@@ -54,7 +57,9 @@ fn remove_ended(state: &mut State) {
         ended.filter_map(|(id, row)| Some((row.revoked_at.or(row.expires_at)?, *id))).collect();
     ended.sort_unstable();
     for (newer, (at, id)) in ended.iter().rev().enumerate() {
-        if newer >= ENDED_MAX || now.since(*at) >= ENDED_KEPT_FOR {
+        let is_sign_in = state.tokens.get(id).is_some_and(|row| row.sign_in.is_some());
+        let kept_for = if is_sign_in { ENDED_SIGN_IN_KEPT_FOR } else { ENDED_KEPT_FOR };
+        if newer >= ENDED_MAX || now.since(*at) >= kept_for {
             state.tokens.remove(id);
         }
     }

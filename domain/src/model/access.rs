@@ -149,6 +149,8 @@ pub enum TokenKind {
     Session,
     /// An invitation of a node. It has no roles and cannot be a caller.
     Invite,
+    /// A code that `orc login` exchanges for a token. Like an invitation, it cannot be a caller.
+    LoginCode,
 }
 
 /// The patterns that restrict a token. An empty list sets no limit of its kind.
@@ -208,14 +210,16 @@ pub struct AccessToken {
     pub expires_at: Option<Timestamp>,
     /// Using an invitation revokes it.
     pub revoked_at: Option<Timestamp>,
-    /// A row with this list has no `roles`, so code that overlooks the list refuses the caller.
+    /// These roles are not among `roles`, so code that overlooks the list refuses the caller.
     pub repositories: Vec<RepositoryRoles>,
+    pub sign_in: Option<crate::SignIn>,
 }
 
 crate::stored::layout! {
     AccessToken;
     fixed: id kind name hash roles limits [parent] created_at created_by expires_at revoked_at;
     4 since V6: repositories;
+    5 since V6: sign_in;
 }
 
 impl AccessToken {

@@ -65,6 +65,7 @@ pub enum AccessFact {
     Changed(Operation, Subject, Vec<Text>),
     /// Like `Did`, with the digest of the request that a person has decided.
     Decided(Operation, Subject, Text),
+    SignIn(crate::SignInFact),
 }
 
 /// Announces an action that is no command of the log, such as a backup.
@@ -138,10 +139,13 @@ impl AccessFact {
                 TokenKind::Token => "token.create",
                 TokenKind::Session => "session.create",
                 TokenKind::Invite => "invite.create",
+                TokenKind::LoginCode => "code.create",
             },
             AccessFact::Revoked { kind: TokenKind::Token, .. } => "token.revoke",
             AccessFact::Revoked { kind: TokenKind::Session, .. } => "session.revoke",
             AccessFact::Revoked { kind: TokenKind::Invite, .. } => "invite.revoke",
+            AccessFact::Revoked { kind: TokenKind::LoginCode, .. } => "code.end",
+            AccessFact::SignIn(fact) => fact.describe().0,
             AccessFact::Joined { .. } => "invite.use",
             AccessFact::SecretSet { .. } => "secret.set",
             AccessFact::SecretRewrapped { .. } => "secret.rewrap",
@@ -167,6 +171,7 @@ impl AccessFact {
             | AccessFact::Changed(_, subject, _)
             | AccessFact::Decided(_, subject, _) => subject.to_string(),
             AccessFact::Noted(note) => note.subject.to_string(),
+            AccessFact::SignIn(fact) => fact.describe().1.into(),
             AccessFact::Refused(refusals) => refusals.node.to_string(),
         }
     }
@@ -193,9 +198,16 @@ impl AccessFact {
             AccessFact::Did(..) | AccessFact::Refused(_) => AuditSeries::Routine,
             AccessFact::Added(token) if token.kind == TokenKind::Session => AuditSeries::Routine,
             AccessFact::Revoked { kind: TokenKind::Session, .. } => AuditSeries::Routine,
+            // Any member of a repository can cause these records.
+            AccessFact::Added(token) if token.sign_in.is_some() => AuditSeries::Routine,
+            AccessFact::Revoked { name, .. } if name.starts_with(crate::Grantee::USER) => {
+                AuditSeries::Routine
+            }
+            AccessFact::SignIn(crate::SignInFact::Bound { .. }) => AuditSeries::Workflows,
             AccessFact::Added(_)
             | AccessFact::Revoked { .. }
             | AccessFact::ModeSet(_)
+            | AccessFact::SignIn(_)
             | AccessFact::Joined { .. }
             | AccessFact::SecretSet { .. }
             | AccessFact::SecretRewrapped { .. }

@@ -112,6 +112,7 @@ pub struct State {
     pub access_settings: Table<u64, AccessSettings>,
     /// Tokens, browser sessions and invitations.
     pub tokens: Table<TokenId, AccessToken>,
+    pub grantees: Table<Text, crate::Grantee>,
     pub secrets: Table<Text, StoredSecret>,
     pub sealed_settings: Table<Text, crate::SealedSetting>,
     pub repositories: Table<Text, crate::Repository>,
@@ -301,6 +302,7 @@ impl State {
             + self.saved.waiting()
             + self.access_settings.waiting()
             + self.tokens.waiting()
+            + self.grantees.waiting()
             + self.secrets.waiting()
             + self.sealed_settings.waiting()
             + self.repositories.waiting()

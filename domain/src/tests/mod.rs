@@ -51,6 +51,7 @@ mod rounds;
 mod runs;
 mod schedules;
 mod sealed_settings;
+mod sign_in;
 mod store;
 mod stored_fields;
 mod tasks;

@@ -24,7 +24,7 @@ pub type Authenticated = Result<Principal, Reason>;
 pub fn presented(headers: &HeaderMap, remote: Remote) -> Result<Option<&str>, Reason> {
     let is_session = |text: &str| text.starts_with(Kind::Session.prefix());
     let Some(value) = at_most_one(headers.get_all(header::AUTHORIZATION).iter())? else {
-        let cookie = at_most_one(session::cookies(headers, remote))?;
+        let cookie = at_most_one(session::cookies(headers, remote, session::SESSION))?;
         return if cookie.is_none_or(is_session) { Ok(cookie) } else { Err(Reason::Malformed) };
     };
     let (scheme, text) =

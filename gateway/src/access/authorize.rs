@@ -155,7 +155,10 @@ impl Gateway {
         paths::ENDPOINTS.iter().filter(|endpoint| endpoint.needs == [need]).any(|endpoint| {
             let mut caller = caller.clone();
             (caller.endpoint, caller.may_be_anonymous) = (endpoint, false);
-            !self.is_checked(&caller) || (check_need(&caller).is_ok() && limits::reaches_scope(&caller))
+            // A person with roles for the cluster learns those within repositories separately.
+            let is_extra = caller.is_limited_to_repositories() && caller.has(Need::Read);
+            !self.is_checked(&caller)
+                || (!is_extra && check_need(&caller).is_ok() && limits::reaches_scope(&caller))
         })
     }
 

@@ -113,8 +113,13 @@ impl Caller {
         }
     }
 
+    /// A person can also have roles for the cluster. They apply without a limit to the routes that they cover.
     pub fn is_limited_to_repositories(&self) -> bool {
-        self.is_visitor || self.token().is_some_and(|token| !token.repositories.is_empty())
+        let covers_route = |role: &AccessRole| self.endpoint.needs.iter().any(|need| covers(*role, *need));
+        self.is_visitor
+            || self
+                .token()
+                .is_some_and(|token| !token.repositories.is_empty() && !token.roles.iter().any(covers_route))
     }
 
     /// Whether the caller reaches only certain workflows, keys or repositories.

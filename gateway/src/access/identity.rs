@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
-use orc_api::{CallerKind, Identity, Permission, TokenRole};
+use orc_api::{CallerKind, Identity, TokenRole};
 use orc_domain::TokenKind;
 use orc_runtime::tls::Trust;
+use orc_services::render::token::{self, PERMISSIONS};
 
-use super::{Caller, Need, Principal, mode::KEY_HINT, tokens};
+use super::{Caller, Principal, mode::KEY_HINT};
 use crate::{
     Gateway,
     http::{
@@ -15,16 +16,6 @@ use crate::{
         reply::{Answered, Reply},
     },
 };
-
-const PERMISSIONS: [(Need, Permission); 7] = [
-    (Need::Read, Permission::Read),
-    (Need::Write, Permission::Write),
-    (Need::Approve, Permission::Approve),
-    (Need::Work, Permission::Work),
-    (Need::Operate, Permission::Operate),
-    (Need::Metrics, Permission::Metrics),
-    (Need::Admin, Permission::Admin),
-];
 
 /// `GET /access/me`
 pub async fn me(gateway: Arc<Gateway>, call: Call) -> Answered {
@@ -43,7 +34,8 @@ impl Gateway {
             Principal::Token(row) => {
                 identity.kind =
                     if row.kind == TokenKind::Session { CallerKind::Session } else { CallerKind::Token };
-                identity.info = tokens::view(row);
+                identity.info = token::view(&self.cluster, row);
+                identity.repo_permissions = token::repository_permissions(&self.cluster, row);
             }
             Principal::Task(_) => identity.kind = CallerKind::Task,
             Principal::Local => {

@@ -5,6 +5,7 @@ pub(crate) mod authorize;
 mod caller;
 #[cfg(any(test, feature = "fuzzing"))]
 pub mod fuzzing;
+pub(crate) mod grants;
 pub(crate) mod identity;
 pub(crate) mod invitations;
 pub(crate) mod lifetime;
@@ -18,6 +19,7 @@ mod rejections;
 mod repositories;
 pub(crate) mod rotation;
 pub(crate) mod session;
+pub(crate) mod sign_in;
 pub(crate) mod task;
 pub(crate) mod tokens;
 

@@ -1,12 +1,12 @@
 //! Explains why a call is refused, and counts such calls for the metrics, the audit and the mode `observe`.
 
 use orc_api::codes;
-use orc_domain::{AccessRole, Text};
+use orc_domain::{AccessRole, Grantee, Text};
 use orc_services::access::{Group, covers};
 
 use crate::{
     Gateway,
-    access::{Caller, limits},
+    access::{Caller, limits, rejections::SIGN_IN_AGAIN},
     http::problem::Refusal,
 };
 
@@ -66,6 +66,9 @@ impl Reason {
             Reason::Unknown => unauthenticated("this node does not know the credential").hint(
                 "check the address: a token belongs to one cluster, and a local key to one start of one node",
             ),
+            Reason::Expired(name) | Reason::Revoked(name) if name.starts_with(Grantee::USER) => {
+                unauthenticated(&format!("the sign-in of {name} has ended")).hint(SIGN_IN_AGAIN)
+            }
             Reason::Expired(name) => {
                 unauthenticated(&format!("the token of {name} has expired")).hint(NEW_TOKEN)
             }

@@ -1,9 +1,12 @@
 //! Converts the state machine's rejections about access to HTTP refusals.
 
 use orc_api::codes;
-use orc_domain::{AccessRejection, RepositoryRejection};
+use orc_domain::{AccessRejection, RepositoryRejection, SignInRejection};
+use orc_services::sign_in::SignInError;
 
 use crate::http::problem::Refusal;
+
+pub(super) const SIGN_IN_AGAIN: &str = "sign in again, in the dashboard or with `orc login`";
 
 impl From<AccessRejection> for Refusal {
     fn from(rejection: AccessRejection) -> Refusal {
@@ -25,8 +28,43 @@ impl From<AccessRejection> for Refusal {
             }
             AccessRejection::SecretUnknown(_) => (codes::NOT_FOUND, "`orc secret list` shows the names"),
             AccessRejection::SecretChanged(_) => (codes::INVALID_TRANSITION, "try again"),
+            AccessRejection::SignIn(rejection) => explain_sign_in(rejection),
         };
         Refusal::new(code, rejection.to_string()).hint(hint)
+    }
+}
+
+fn explain_sign_in(rejection: &SignInRejection) -> (&'static str, &'static str) {
+    match rejection {
+        SignInRejection::NoProvider => (codes::NOT_FOUND, "an admin adds one with `orc access sign-in set`"),
+        SignInRejection::OtherProvider(_) => {
+            (codes::INVALID_TRANSITION, "`orc access sign-in remove` deletes them, and allows a new provider")
+        }
+        SignInRejection::NameTaken(_) => {
+            (codes::SIGN_IN_REFUSED, "an admin can free the name with `orc access release`")
+        }
+        SignInRejection::NoRights { .. } => {
+            (codes::SIGN_IN_REFUSED, "ask for access to a repository, or for `orc access grant`")
+        }
+        SignInRejection::Stale { .. } => (codes::SIGN_IN_STALE, SIGN_IN_AGAIN),
+        SignInRejection::CodeEnded => (codes::SIGN_IN_REFUSED, "run `orc login` again"),
+        SignInRejection::GranteeUnknown => (codes::NOT_FOUND, "`orc access grants` shows the names"),
+    }
+}
+
+impl From<SignInError> for Refusal {
+    fn from(error: SignInError) -> Refusal {
+        let (code, hint) = match error {
+            SignInError::Refused(_) => (codes::SIGN_IN_REFUSED, "begin the sign-in again"),
+            SignInError::Provider(_) => (
+                codes::SIGN_IN_PROVIDER,
+                "try again later, or use a token; an admin corrects the provider with `orc access sign-in set`",
+            ),
+            SignInError::Rejected(rejection) => return rejection.into(),
+            SignInError::Unavailable(unavailable) => return unavailable.into(),
+            SignInError::Read(unread) => return unread.into(),
+        };
+        Refusal::new(code, error.to_string()).hint(hint)
     }
 }
 

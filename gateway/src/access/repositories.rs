@@ -73,7 +73,7 @@ impl Gateway {
             }
             return Ok(is_allowed);
         }
-        if rights.reads_run(run.id).await? {
+        if call.caller.has(Need::Read) || rights.reads_run(run.id).await? {
             return Ok(true);
         }
         // Unlike the roles of a token, the setting can change.

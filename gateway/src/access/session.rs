@@ -25,6 +25,9 @@ const LIFETIME: Duration = Duration::from_secs(12 * 3_600);
 const SECURE_COOKIE: &str = "__Host-orc";
 /// The cookie for plain HTTP on the node's own machine, where some browsers drop secure cookies.
 const LOCAL_COOKIE: &str = "orc";
+/// The ends of the names of the cookies for a session, and for a sign-in that has begun.
+pub(super) const SESSION: &str = "";
+pub(super) const TICKET: &str = "-sign-in";
 
 /// `POST /access/session`
 pub async fn sign_in(gateway: Arc<Gateway>, call: Call) -> Answered {
@@ -39,18 +42,20 @@ pub async fn sign_in(gateway: Arc<Gateway>, call: Call) -> Answered {
     let command = AccessCommand::AddSession { id, hash: TokenHash(session.hash), ttl: LIFETIME };
     let rev = apply(&gateway, &call, command).await?;
     let row = gateway.cluster.token(&id).ok_or_else(|| Reason::Unknown.refusal(&call.caller))?;
-    let cookie = cookie(&gateway, &call, &session.text, LIFETIME);
+    let cookie = cookie(&gateway, &call, SESSION, &session.text, LIFETIME);
     let mut caller = call.caller;
     caller.principal = Principal::Token(row);
     Ok(with_cookie(Reply::json(&gateway.identity(&caller)).rev(rev), &cookie))
 }
 
-/// `DELETE /access/session`: a caller without a session only loses its cookie.
+/// `DELETE /access/session`: a caller without a session or a sign-in only loses its cookie.
 pub async fn sign_out(gateway: Arc<Gateway>, call: Call) -> Answered {
-    if let Some(session) = call.caller.token().filter(|token| token.kind == TokenKind::Session) {
+    if let Some(session) =
+        call.caller.token().filter(|row| row.kind == TokenKind::Session || row.sign_in.is_some())
+    {
         apply(&gateway, &call, AccessCommand::Revoke(session.id)).await?;
     }
-    Ok(with_cookie(Reply::nothing(), &cookie(&gateway, &call, "", Duration::ZERO)))
+    Ok(with_cookie(Reply::nothing(), &cookie(&gateway, &call, SESSION, "", Duration::ZERO)))
 }
 
 /// Ignores an idempotency key, because a replay could not return the first cookie.
@@ -61,7 +66,13 @@ async fn apply(gateway: &Gateway, call: &Call, command: AccessCommand) -> Result
     Ok(rev)
 }
 
-fn cookie(gateway: &Gateway, call: &Call, value: &str, lifetime: Duration) -> String {
+pub(super) fn cookie(
+    gateway: &Gateway,
+    call: &Call,
+    suffix: &str,
+    value: &str,
+    lifetime: Duration,
+) -> String {
     let (name, seconds) = (cookie_name(call.caller.remote), lifetime.as_secs());
     let is_cross_site = call.headers.get(FETCH_SITE).is_some_and(|site| site == "cross-site");
     let reach = if is_cross_site && gateway.is_from_member(&call.headers, call.caller.remote) {
@@ -73,10 +84,10 @@ fn cookie(gateway: &Gateway, call: &Call, value: &str, lifetime: Duration) -> St
     } else {
         "SameSite=Strict"
     };
-    format!("{name}={value}; Path=/; Max-Age={seconds}; HttpOnly; {reach}")
+    format!("{name}{suffix}={value}; Path=/; Max-Age={seconds}; HttpOnly; {reach}")
 }
 
-fn with_cookie(reply: Reply, cookie: &str) -> Reply {
+pub(super) fn with_cookie(reply: Reply, cookie: &str) -> Reply {
     reply.header(header::SET_COOKIE, cookie).header(header::CACHE_CONTROL, "no-store")
 }
 
@@ -84,13 +95,18 @@ fn cookie_name(remote: Remote) -> &'static str {
     if remote.is_local && !remote.is_tls { LOCAL_COOKIE } else { SECURE_COOKIE }
 }
 
-/// The values of a request's session cookies.
-pub(super) fn cookies(headers: &HeaderMap, remote: Remote) -> impl Iterator<Item = &str> {
+/// The values of a request's cookies of one kind.
+pub(super) fn cookies<'a>(
+    headers: &'a HeaderMap,
+    remote: Remote,
+    suffix: &str,
+) -> impl Iterator<Item = &'a str> {
     let pairs = headers
         .get_all(header::COOKIE)
         .into_iter()
         .flat_map(|line| line.as_bytes().split(|byte| *byte == b';'));
     pairs.filter_map(move |pair| {
-        std::str::from_utf8(pair).ok()?.trim().strip_prefix(cookie_name(remote))?.strip_prefix('=')
+        let rest = std::str::from_utf8(pair).ok()?.trim().strip_prefix(cookie_name(remote))?;
+        rest.strip_prefix(suffix)?.strip_prefix('=')
     })
 }

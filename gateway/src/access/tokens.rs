@@ -4,10 +4,10 @@ use std::{collections::BTreeMap, ops::Bound, sync::Arc, time::Duration};
 
 use orc_api::{CreateToken, TokenCreated, TokenInfo, TokenTtl, TokensQuery, codes, credential::Kind, paths};
 use orc_domain::{
-    AccessCommand, AccessRole, AccessToken, Feature, NewToken, RepositoryRoles, RepositorySelector, Text,
-    Timestamp, TokenHash, TokenId, TokenKind, TokenLimits,
+    AccessCommand, AccessRole, AccessToken, Command, Feature, NewToken, Outcome, RepositoryRoles,
+    RepositorySelector, Text, Timestamp, TokenHash, TokenId, TokenKind, TokenLimits,
 };
-use orc_services::{access::credentials::generate, render::texts};
+use orc_services::{access::credentials::generate, render::token::view};
 use orc_workflow::pattern::Pattern;
 use warp::http::header::CACHE_CONTROL;
 
@@ -52,7 +52,7 @@ pub async fn create(gateway: Arc<Gateway>, call: Call) -> Answered {
     let mut created = TokenCreated::default();
     created.rules_raised = gateway.enable_access_rules().await?;
     let (row, rev) = gateway.add_credential(&call, id, AccessCommand::AddToken(new)).await?;
-    (created.token, created.info) = (generated.text, view(&row));
+    (created.token, created.info) = (generated.text, view(&gateway.cluster, &row));
     let location = paths::fill(paths::ACCESS_TOKEN, id.as_str());
     Ok(Reply::json(&created).created(&location).header(CACHE_CONTROL, "no-store").rev(rev))
 }
@@ -70,7 +70,7 @@ pub async fn list(gateway: Arc<Gateway>, call: Call) -> Answered {
     });
     let rows: Vec<_> = selected.by_ref().take(limit).collect();
     let next = selected.next().and(rows.last()).map(|row| row.id);
-    Ok(Reply::json(&paging::page(&rows, next, |row| view_with_use(row, &uses))))
+    Ok(Reply::json(&paging::page(&rows, next, |row| view_with_use(&gateway, row, &uses))))
 }
 
 /// `GET /access/tokens/{id}`
@@ -80,7 +80,7 @@ pub async fn get(gateway: Arc<Gateway>, call: Call) -> Answered {
     if !is_valid_token(&row, gateway.cluster.now()) {
         return Err(unknown());
     }
-    Ok(Reply::json(&view_with_use(&row, &gateway.access.token_use.collect().await)))
+    Ok(Reply::json(&view_with_use(&gateway, &row, &gateway.access.token_use.collect().await)))
 }
 
 /// `DELETE /access/tokens/{id}`: also accepts the id of a session or an invitation.
@@ -88,21 +88,35 @@ pub async fn revoke(gateway: Arc<Gateway>, call: Call) -> Answered {
     gateway.cluster.read_barrier().await?;
     // If the row exists, the cluster's rules know the command.
     let id = find(&gateway, &call)?.id;
-    let accepted = gateway.command(&call, AccessCommand::Revoke(id).into()).await?;
-    gateway.cluster.wait_applied(accepted.rev).await?;
-    Ok(Reply::nothing().rev(accepted.rev).replayed(accepted.replayed))
+    gateway.change_access(&call, AccessCommand::Revoke(id).into()).await
 }
 
 impl Gateway {
+    /// Answers without a body, once this node has applied the command.
+    pub(crate) async fn change_access(&self, call: &Call, command: Command) -> Answered {
+        let accepted = self.command(call, command).await?;
+        self.cluster.wait_applied(accepted.rev).await?;
+        Ok(Reply::nothing().rev(accepted.rev).replayed(accepted.replayed))
+    }
+
     /// Stores a new credential, and returns its row and log index. The call's idempotency key is ignored: a
     /// replay would confirm the first attempt's credential, whose secret is gone.
     pub(super) async fn add_credential(
         &self,
         call: &Call,
         id: TokenId,
-        command: AccessCommand,
+        command: impl Into<Command>,
     ) -> Result<(Arc<AccessToken>, u64), Refusal> {
         let outcome = self.propose_as(&call.caller, None, command.into()).await?;
+        self.added_credential(call, id, outcome).await
+    }
+
+    pub(super) async fn added_credential(
+        &self,
+        call: &Call,
+        id: TokenId,
+        outcome: Outcome,
+    ) -> Result<(Arc<AccessToken>, u64), Refusal> {
         let rev = self.accepted(call, outcome).await?.rev;
         self.cluster.wait_applied(rev).await?;
         let missing = || Refusal::new(codes::INTERNAL, "the new credential is not in this node's state");
@@ -194,23 +208,8 @@ pub(super) fn is_valid_token(row: &AccessToken, now: Timestamp) -> bool {
     row.kind == TokenKind::Token && row.is_valid(now)
 }
 
-fn view_with_use(row: &AccessToken, uses: &BTreeMap<String, Timestamp>) -> TokenInfo {
-    let mut info = view(row);
+fn view_with_use(gateway: &Gateway, row: &AccessToken, uses: &BTreeMap<String, Timestamp>) -> TokenInfo {
+    let mut info = view(&gateway.cluster, row);
     info.last_used_at = uses.get(&info.id).copied().map(render::time);
-    info
-}
-
-pub(super) fn view(row: &AccessToken) -> TokenInfo {
-    let mut info = TokenInfo::default();
-    info.id = row.id.to_string();
-    info.name = row.name.to_string();
-    info.roles = row.roles_anywhere().map(|role| role.name().into()).collect();
-    info.workflows = texts(&row.limits.workflows);
-    info.keys = texts(&row.limits.keys);
-    info.actions = texts(&row.limits.actions);
-    info.repos = texts(&row.repository_patterns());
-    info.created_at = Some(render::time(row.created_at));
-    info.created_by = row.created_by.as_ref().map(ToString::to_string);
-    info.expires_at = row.expires_at.map(render::time);
     info
 }

@@ -10,7 +10,7 @@ use warp::http::Method;
 
 use crate::{
     Gateway,
-    access::{identity, invitations, mode, rotation, session as browser, tokens},
+    access::{grants, identity, invitations, mode, rotation, session as browser, sign_in, tokens},
     artifacts, budgets,
     cluster::{self, backup, config, nodes, system},
     components::{self, attempts, durable, messages, poll, session},
@@ -189,6 +189,14 @@ static HANDLERS: &[((&str, &str), Handler)] = handlers! {
     ACCESS_ME => GET identity::me;
     ACCESS_CA => GET identity::authority;
     ACCESS_SESSION => POST browser::sign_in, DELETE browser::sign_out;
+    ACCESS_SIGN_IN => GET sign_in::get, PUT sign_in::put, DELETE sign_in::delete;
+    ACCESS_SIGN_IN_START => POST sign_in::start;
+    ACCESS_SIGN_IN_FINISH => POST sign_in::finish;
+    ACCESS_SIGN_IN_CODES => POST sign_in::create_code;
+    ACCESS_SIGN_IN_TOKENS => POST sign_in::redeem_code;
+    ACCESS_GRANTS => GET grants::list;
+    ACCESS_GRANT => POST grants::add, DELETE grants::revoke;
+    ACCESS_USER => DELETE grants::release;
     HOOK => POST hooks::receive;
     STATUS => GET system::status;
     ACTIVITY => GET system::activity;

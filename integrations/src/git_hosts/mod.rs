@@ -26,6 +26,7 @@ use commit::Service;
 use github::Checks;
 use host::Api;
 pub use repositories::Hosts;
+pub(crate) use repositories::locate::{api_url, locate};
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) use repositories::{fuzz_ancestry, fuzz_refs};
 use selection::Selection;

@@ -47,6 +47,7 @@ use orc_services::{
     repositories::Repositories,
     secrets::SecretStore,
     settings::Secrets,
+    sign_in::SignIns,
     task_logs::{self, LogStore, TaskLogs},
 };
 use tokio::{
@@ -236,7 +237,22 @@ async fn open_services(
     let secrets = Arc::new(SecretStore::new(secrets, cluster.clone(), catalog.clone()));
     let (access, waiters) = (Arc::new(AccessMonitor::new(cluster.clone())), Default::default());
     let repositories = Repositories::new(cluster.clone(), hosts);
-    Ok(Services { cluster, catalog, metrics, logs, artifacts, secrets, repositories, access, waiters })
+    #[cfg(feature = "integrations")]
+    let sign_ins = SignIns::new(cluster.clone(), Some(Arc::new(orc_integrations::sign_in::OAuth::default())));
+    #[cfg(not(feature = "integrations"))]
+    let sign_ins = SignIns::new(cluster.clone(), None);
+    Ok(Services {
+        cluster,
+        catalog,
+        metrics,
+        logs,
+        artifacts,
+        secrets,
+        repositories,
+        access,
+        sign_ins,
+        waiters,
+    })
 }
 
 fn replica_options(

@@ -58,7 +58,7 @@ pub fn row(bytes: &[u8]) {
         VersionRecord,
         Definition
     );
-    rows!(orc_domain::Workspace, orc_domain::SchedulerRow, orc_domain::Environment);
+    rows!(orc_domain::Workspace, orc_domain::SchedulerRow, orc_domain::Environment, orc_domain::Grantee);
     rows!(AccessSettings, AccessToken, StoredSecret, Repository, orc_domain::SealedSetting);
     rows!(EventRow, AnswerRow, Manifest, Owner, ForEachItems, DeadTask, Workflow, WorkflowVersion, Schedule);
     rows!(CommitStatus, DeliveryLog, Intake, orc_domain::Head);

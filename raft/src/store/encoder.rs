@@ -76,6 +76,7 @@ pub struct Changes {
     pub sealed_settings: Vec<Change<Text, orc_domain::SealedSetting>>,
     pub repositories: Vec<Change<Text, Repository>>,
     pub environments: Vec<Change<Text, orc_domain::Environment>>,
+    pub grantees: Vec<Change<Text, orc_domain::Grantee>>,
     pub events: Vec<Arc<Recorded>>,
     pub answers: Vec<AnswerRecord>,
     pub meta: Meta,
@@ -123,6 +124,7 @@ impl Changes {
             sealed_settings: state.sealed_settings.drain(),
             repositories: state.repositories.drain(),
             environments: state.environments.drain(),
+            grantees: state.grantees.drain(),
             events: std::mem::take(&mut state.journal.events),
             answers: std::mem::take(&mut state.journal.answers),
             meta: state.meta.clone(),
@@ -234,6 +236,7 @@ impl Encoder {
         self.table(disk, &mut batch, keys::SEALED_SETTINGS, &changes.sealed_settings)?;
         self.table(disk, &mut batch, keys::REPOSITORIES, &changes.repositories)?;
         self.table(disk, &mut batch, keys::ENVIRONMENTS, &changes.environments)?;
+        self.table(disk, &mut batch, keys::GRANTEES, &changes.grantees)?;
         self.table(disk, &mut batch, keys::DEBOUNCED, &changes.debounced)?;
         self.table(disk, &mut batch, keys::DELIVERIES, &changes.deliveries)?;
         self.table(disk, &mut batch, keys::INTAKES, &changes.intakes)?;

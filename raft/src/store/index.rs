@@ -102,6 +102,7 @@ impl Indexed for StoredSecret {}
 impl Indexed for orc_domain::SealedSetting {}
 impl Indexed for Repository {}
 impl Indexed for orc_domain::Environment {}
+impl Indexed for orc_domain::Grantee {}
 
 impl Indexed for Run {
     fn entries(&self) -> Option<Entries> {

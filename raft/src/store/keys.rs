@@ -100,6 +100,7 @@ pub const SECRETS: Rows = Rows { live: b'z', archive: b'Z', index: None };
 pub const SEALED_SETTINGS: Rows = Rows { live: 0xb8, archive: 0xb9, index: None };
 pub const REPOSITORIES: Rows = Rows { live: 0x80, archive: 0x81, index: None };
 pub const ENVIRONMENTS: Rows = Rows { live: 0x82, archive: 0x83, index: None };
+pub const GRANTEES: Rows = Rows { live: 0xc0, archive: 0xc1, index: None };
 
 pub const TABLES: &[Rows] = &[
     RUNS,
@@ -129,6 +130,7 @@ pub const TABLES: &[Rows] = &[
     SEALED_SETTINGS,
     REPOSITORIES,
     ENVIRONMENTS,
+    GRANTEES,
     DEBOUNCED,
     DELIVERIES,
     INTAKES,

@@ -123,6 +123,7 @@ impl Pass<'_> {
         self.table(keys::SEALED_SETTINGS, &mut state.sealed_settings, None)?;
         self.table(keys::REPOSITORIES, &mut state.repositories, None)?;
         self.table(keys::ENVIRONMENTS, &mut state.environments, None)?;
+        self.table(keys::GRANTEES, &mut state.grantees, None)?;
         self.table(keys::RUN_LABELS, &mut state.run_labels, None)
     }
 

@@ -358,6 +358,7 @@ impl View {
         state.heads.take_fresh(); // read through `inspect`
         state.statuses.take_fresh(); // read through `inspect`
         state.environments.take_fresh(); // read through `inspect`
+        state.grantees.take_fresh(); // read through `inspect`
         state.workspaces.take_fresh();
         state.scheduler.take_fresh();
         state.artifacts.take_fresh(); // read through `inspect`

@@ -36,7 +36,7 @@ pub fn matches(text: &str, stored: &[u8; 32]) -> bool {
     hash(text).ct_eq(stored).into()
 }
 
-fn random_digits(count: usize) -> String {
+pub(crate) fn random_digits(count: usize) -> String {
     let bytes = std::iter::repeat_with(|| {
         let mut bytes = [0_u8; 64];
         if orc_runtime::SIMULATED {

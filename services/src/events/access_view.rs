@@ -1,6 +1,8 @@
 //! The public names and data of the audit's events. They never show the hash of a credential.
 
-use orc_domain::{AccessEvent, AccessFact, AccessToken, Author, Caller, RefusedCalls, Text, TokenKind};
+use orc_domain::{
+    AccessEvent, AccessFact, AccessToken, Author, Caller, RefusedCalls, SignInFact, Text, TokenKind,
+};
 use serde_json::{Value, json};
 
 use crate::{
@@ -22,6 +24,7 @@ pub(super) fn kind(event: &AccessEvent) -> &'static str {
         | AccessFact::Did(..)
         | AccessFact::Changed(..)
         | AccessFact::Decided(..)
+        | AccessFact::SignIn(_)
         | AccessFact::Noted(_) => "access.did",
     }
 }
@@ -38,12 +41,17 @@ pub(super) fn describe(event: &AccessEvent) -> EventContent {
         AccessFact::SecretSet { workflows, .. } => data.maybe("workflows", patterns(workflows)),
         AccessFact::Changed(.., names) => data.maybe("changed", patterns(names)),
         AccessFact::Decided(.., digest) => data.text("digest", digest),
+        AccessFact::SignIn(SignInFact::Bound { account, .. }) => data.text("account", account),
+        AccessFact::SignIn(SignInFact::Granted { roles, patterns: repos, .. }) => data
+            .with("roles", roles.iter().map(|role| role.name()).collect::<Value>())
+            .maybe("repos", patterns(repos)),
         AccessFact::Refused(refusals) => data
             .with("count", refusals.count)
             .with("examples", refusals.examples.iter().map(example).collect::<Value>()),
         AccessFact::SecretRewrapped { .. }
         | AccessFact::SecretDeleted { .. }
         | AccessFact::Did(..)
+        | AccessFact::SignIn(_)
         | AccessFact::Noted(_) => data,
     };
     EventContent(event.fact.subject(), data)
@@ -65,6 +73,7 @@ fn with_token(data: Data, token: &AccessToken) -> Data {
         .maybe("keys", patterns(&token.limits.keys))
         .maybe("actions", patterns(&token.limits.actions))
         .maybe("repos", patterns(&token.repository_patterns()))
+        .maybe("groups", token.sign_in.as_ref().and_then(|sign_in| patterns(&sign_in.groups)))
         .maybe("parent", token.parent.map(|id| id.to_string()))
         .maybe("expiresAt", token.expires_at.map(|at| time(at).to_string()))
 }

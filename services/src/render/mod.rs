@@ -6,6 +6,7 @@ pub mod masks;
 pub mod repository;
 pub mod runs;
 pub mod task;
+pub mod token;
 
 use std::collections::BTreeMap;
 

@@ -22,7 +22,7 @@ impl Cluster {
 
     /// The expiry of a valid token, if it is near enough for a warning.
     pub fn near_expiry(&self, row: &AccessToken) -> Option<Timestamp> {
-        let end = row.expires_at.filter(|_| row.kind == TokenKind::Token)?;
+        let end = row.expires_at.filter(|_| row.kind == TokenKind::Token && row.sign_in.is_none())?;
         let now = self.now();
         (row.is_valid(now) && end.since(now) <= TokenInfo::EXPIRY_NOTICE).then_some(end)
     }

@@ -10,6 +10,7 @@ mod of_run;
 mod redaction;
 mod setting;
 mod store;
+mod ticket;
 
 pub use cipher::Cipher;
 pub use credentials::RepositoryCredentials;

@@ -13,7 +13,7 @@ pub fn access() -> Area {
         title: "Access",
         description: "These calls manage [credentials and roles](/docs/reference/access). In the examples, \
                       `$ORC_TOKEN` is a token with the role `admin`, and `$TOKEN_ID` the id of another token.",
-        operations: [credentials(), administration()].into_iter().flatten().collect(),
+        operations: [credentials(), sign_in(), grants(), administration()].into_iter().flatten().collect(),
     }
 }
 
@@ -36,12 +36,72 @@ fn credentials() -> Vec<Operation> {
             .ok::<Identity>("The name and rights of the caller."),
         post(ACCESS_SESSION, "signIn", "Open a browser session")
             .ok::<Identity>("The caller. The response sets the cookie of the session."),
-        delete(ACCESS_SESSION, "signOut", "End a browser session").empty(204, "The response removes the cookie."),
+        delete(ACCESS_SESSION, "signOut", "End a browser session")
+            .about("Also revokes the caller's token, if it comes from a sign-in at a provider.")
+            .empty(204, "The response removes the cookie."),
         post(ACCESS_INVITES, "createInvitation", "Invite a node")
             .about("An invitation lets one node join. Each call creates one, even with the same `Idempotency-Key`.")
             .optional_body::<CreateInvitation>(r#"{"ttl": "10m"}"#)
             .answers::<InvitationCreated>(201, "The invitation.")
             .fails(&[409]),
+    ]
+}
+
+fn sign_in() -> Vec<Operation> {
+    vec![
+        get(ACCESS_SIGN_IN, "getSignIn", "Get the provider of sign-ins")
+            .reads()
+            .fails(&[409])
+            .ok::<SignInOffer>("Where people [sign in](/docs/guides/sign-in)."),
+        put(ACCESS_SIGN_IN, "setSignIn", "Set the provider of sign-ins")
+            .writes()
+            .body::<SetSignIn>(r#"{"url": "$PROVIDER_URL", "clientId": "orc", "clientSecret": "a secret"}"#)
+            .ok::<SignInProvider>("The provider."),
+        delete(ACCESS_SIGN_IN, "removeSignIn", "Remove the provider of sign-ins")
+            .writes()
+            .fails(&[404])
+            .empty(204, "The provider, its users and their grants are gone, and all sign-ins have ended."),
+        post(ACCESS_SIGN_IN_START, "startSignIn", "Begin a sign-in")
+            .optional_body::<StartSignIn>(r#"{"returnTo": "/ui/runs"}"#)
+            .fails(&[403, 404, 409])
+            .ok::<SignInStarted>("The provider's page. The response sets a cookie for 10 minutes."),
+        post(ACCESS_SIGN_IN_FINISH, "finishSignIn", "Finish a sign-in")
+            .about("The request needs the cookie from the beginning of the sign-in. Any node accepts it.")
+            .body::<FinishSignIn>(r#"{"query": "$CALLBACK_QUERY"}"#)
+            .option(r#"--cookie "$SIGN_IN_COOKIE""#)
+            .fails(&[403, 404, 409])
+            .ok::<SignInFinished>("The person. The response sets the cookie of the session."),
+        post(ACCESS_SIGN_IN_CODES, "createLoginCode", "Create a code for the command line")
+            .about("The caller must be a browser session from a sign-in of the last 10 minutes.")
+            .body::<CreateLoginCode>(r#"{"challenge": "$CHALLENGE"}"#)
+            .option(r#"--cookie "$SESSION_COOKIE""#)
+            .fails(&[403, 404, 409])
+            .ok::<LoginCode>("The code, which is valid once for 60 s."),
+        post(ACCESS_SIGN_IN_TOKENS, "redeemLoginCode", "Exchange a code for a token")
+            .body::<RedeemLoginCode>(r#"{"code": "$LOGIN_CODE", "verifier": "$VERIFIER"}"#)
+            .fails(&[403, 404, 409])
+            .ok::<TokenCreated>("A token with the rights and the expiry of the browser session."),
+    ]
+}
+
+fn grants() -> Vec<Operation> {
+    vec![
+        get(ACCESS_GRANTS, "listGrants", "List users and grants").query::<GrantsQuery>().reads().ok::<Page<
+            GranteeView,
+        >>(
+            "One page of users and groups.",
+        ),
+        post(ACCESS_GRANT, "addGrant", "Grant roles")
+            .about("Replaces the roles for the cluster, or for the given patterns. A change ends sign-ins.")
+            .writes()
+            .body::<AddGrant>(r#"{"roles": ["developer"], "repos": ["web/*"]}"#)
+            .ok::<GranteeView>("All grants of the user or group."),
+        delete(ACCESS_GRANT, "revokeGrants", "Revoke grants")
+            .writes()
+            .empty(204, "The user or group has no grants, and their sign-ins have ended."),
+        delete(ACCESS_USER, "releaseUser", "Release the name of a user")
+            .writes()
+            .empty(204, "The user's grants and sign-ins have ended, and another account can have the name."),
     ]
 }
 

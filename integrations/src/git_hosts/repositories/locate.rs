@@ -12,7 +12,7 @@ const PROBE_BYTES_MAX: usize = 4096;
 const ROOT_DEPTH_MAX: usize = 2;
 
 /// The result has no token.
-pub(super) async fn locate(
+pub(crate) async fn locate(
     client: &reqwest::Client,
     address: &str,
     kind: Option<HostKind>,
@@ -25,12 +25,7 @@ pub(super) async fn locate(
     let origin = url.origin().ascii_serialization();
     let hosted = |kind, depth: usize| {
         let root = parts[..depth].iter().fold(origin.clone(), |root, part| format!("{root}/{part}"));
-        let api_url = match kind {
-            HostKind::GitHub if root == "https://github.com" => "https://api.github.com".to_owned(),
-            HostKind::GitHub => format!("{root}/api/v3"),
-            HostKind::GitLab => format!("{root}/api/v4"),
-            HostKind::Gitea | HostKind::Git => format!("{root}/api/v1"),
-        };
+        let api_url = api_url(kind, &root);
         let path = parts[depth..].join("/");
         Remote {
             kind,
@@ -63,6 +58,16 @@ pub(super) async fn locate(
         }
     }
     plain(address, None)
+}
+
+/// The API of the host whose pages are at `root`.
+pub(crate) fn api_url(kind: HostKind, root: &str) -> String {
+    match kind {
+        HostKind::GitHub if root == "https://github.com" => "https://api.github.com".to_owned(),
+        HostKind::GitHub => format!("{root}/api/v3"),
+        HostKind::GitLab => format!("{root}/api/v4"),
+        HostKind::Gitea | HostKind::Git => format!("{root}/api/v1"),
+    }
 }
 
 /// Refuses credentials, because the address is stored and shown as it is.

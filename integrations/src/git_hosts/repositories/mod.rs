@@ -18,7 +18,7 @@ mod identity;
 mod issues;
 mod labels;
 mod line_comments;
-mod locate;
+pub(super) mod locate;
 mod merge_rules;
 mod new_review;
 mod pages;

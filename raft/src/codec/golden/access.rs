@@ -102,6 +102,7 @@ fn token() -> AccessToken {
         expires_at: Some(Timestamp(3)),
         revoked_at: Some(Timestamp(2)),
         repositories: vec![],
+        sign_in: None,
     }
 }
 

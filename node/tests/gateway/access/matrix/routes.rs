@@ -91,6 +91,13 @@ admin        -   GET,PUT    access
 admin        -   GET,POST   access/tokens
 admin        -   GET,DELETE access/tokens/:token
 admin        -   POST       access/invites
+open         -   GET        access/sign-in
+open         -   POST       access/sign-in/start access/sign-in/finish access/sign-in/tokens
+identified   -   POST       access/sign-in/codes
+admin        -   PUT,DELETE access/sign-in
+admin        -   GET        access/grants
+admin        -   POST       access/grants/:none
+admin        -   DELETE     access/grants/:none access/users/:none
 admin        -   GET        access/log access/log/stream
 identified   -   GET        access/me
 token        -   POST       access/session
