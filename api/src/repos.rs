@@ -103,6 +103,21 @@ pub struct RepoSettings {
     /// Whether a caller without a token may read the repository's runs and their logs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub public: Option<bool>,
+    /// How many tasks of the repository run at once. 0 selects the default, `maxConcurrentTasks`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_running_tasks: Option<u32>,
+    /// How many of its runs are at work at once. 0 selects the default, `maxConcurrentWorkflows`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_active_runs: Option<u32>,
+    /// How many live runs it has, with their child runs. 0 selects the default, a quarter of the cluster's limit.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_live_runs: Option<u32>,
+    /// The size of the compiled files of its live runs, in MiB. 0 selects the default, 256.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_definition_mib: Option<u32>,
+    /// The longest `timeout` of a fork's run or step. 0 selects the default, 6 hours.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fork_timeout: Option<Millis>,
 }
 
 macro_rules! debug_without_fields {
@@ -184,9 +199,46 @@ pub struct RepoView {
     /// Whether a caller without a token may read the repository's runs and their logs.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub public: bool,
+    /// The limits of the repository's own commits. Absent before version 6 of the rules.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub limits: Option<RepoLimits>,
+    /// The limits of all its forks together.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fork_limits: Option<RepoLimits>,
+    /// The longest `timeout` of a fork's run or step, in milliseconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fork_timeout_ms: Option<u64>,
     /// Only after a change of `grantActions`: the granted actions that the token cannot carry out.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
+}
+
+/// The limits of a repository or of its forks, with their current use.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct RepoLimits {
+    /// The tasks that occupy a worker's slot.
+    pub running_tasks: RepoLoad,
+    /// The runs that count towards `maxConcurrentWorkflows`.
+    pub active_runs: RepoLoad,
+    /// The runs that have not ended, with their child runs.
+    pub live_runs: RepoLoad,
+    /// The size of the compiled files of the live runs.
+    pub definition_bytes: RepoLoad,
+}
+
+/// One limit with its current use.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct RepoLoad {
+    /// The current amount. It can exceed `max`, for example after the limit was lowered.
+    pub used: u64,
+    /// At this amount, further work waits.
+    pub max: u64,
 }
 
 /// What the runs of a repository may use, unless they come from a fork.

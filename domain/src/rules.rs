@@ -78,6 +78,8 @@ pub enum RuleChange {
     MergesWaitWithoutSlot,
     /// The triggers `review` and `comment` run a file of the default branch on a pull request.
     PullRequestsGetReviews,
+    /// Repositories take turns, and each has limits. A fork's priority and time limits are capped.
+    RepositoriesHaveShares,
 }
 
 impl RuleChange {
@@ -97,6 +99,7 @@ impl RuleChange {
             | RuleChange::BlockedRunsLeaveQueues
             | RuleChange::StatusesStandForPushes
             | RuleChange::HeadsHaveRows
+            | RuleChange::RepositoriesHaveShares
             | RuleChange::HeadsKeepStatuses
             | RuleChange::HeadsHaveChecks
             | RuleChange::BusyModelsAreAwaited

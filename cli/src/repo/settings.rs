@@ -45,6 +45,21 @@ pub struct SettingsArgs {
     /// Lets callers without a token read runs and their logs, but no artifacts
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     public: Option<bool>,
+    /// Limits the tasks that run at once; forks get half of each limit, and 0 restores a default
+    #[arg(long, value_name = "COUNT")]
+    max_running_tasks: Option<u32>,
+    /// Limits the runs that are at work at once
+    #[arg(long, value_name = "COUNT")]
+    max_active_runs: Option<u32>,
+    /// Limits the runs that have not ended, with their items and blocks
+    #[arg(long, value_name = "COUNT")]
+    max_live_runs: Option<u32>,
+    /// Limits the size of the compiled files of these runs
+    #[arg(long, value_name = "MIB")]
+    max_definition_mib: Option<u32>,
+    /// Caps the timeout of a fork's runs and steps [default: 6h]
+    #[arg(long, value_name = "DURATION", value_parser = values::duration)]
+    fork_timeout: Option<Duration>,
 }
 
 impl SettingsArgs {
@@ -61,6 +76,11 @@ impl SettingsArgs {
         settings.grant_submodules = self.grant_submodules.map(without_empty);
         settings.public_badge = self.public_badge;
         settings.public = self.public;
+        settings.max_running_tasks = self.max_running_tasks;
+        settings.max_active_runs = self.max_active_runs;
+        settings.max_live_runs = self.max_live_runs;
+        settings.max_definition_mib = self.max_definition_mib;
+        settings.fork_timeout = self.fork_timeout.map(Into::into);
         if let Some(labels) = self.grant_workers.map(without_empty) {
             let labels: Result<_, String> = labels.iter().map(|label| values::label(label)).collect();
             settings.grant_workers =

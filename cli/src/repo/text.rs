@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use orc_client::wire::{DeliveryView, GitView, Page, RepoView, VerdictView};
+use orc_client::wire::{DeliveryView, GitView, Page, RepoLimits, RepoLoad, RepoView, VerdictView};
 
 use crate::{
     Failure, Out,
@@ -15,7 +15,7 @@ pub(super) const COLUMNS: [Column<RepoView>; 7] = [
     column("HOST", |repo, _| repo.host.clone()),
     text_column("BRANCH", |repo, _| repo.default_branch.clone()),
     column("VERDICT", |repo, _| values::or_dash(repo.verdict.as_ref().map(|of| style::status(&of.status)))),
-    optional_column("POLL", |repo, _| interval(repo)),
+    optional_column("POLL", |repo, _| interval(repo.poll_ms)),
     column("LAST DELIVERY", |repo, out| last_delivery(repo.last_delivery.as_ref(), out)),
     wide("URL", |repo, _| repo.url.clone()),
 ];
@@ -67,7 +67,7 @@ pub(super) fn details(repo: &RepoView, out: &Out) -> String {
         ("public runs", on(repo.public)),
         ("trusted tags", repo.tags.join(", ")),
         ("hook", repo.hook_url.clone().unwrap_or_default()),
-        ("poll", interval(repo)),
+        ("poll", interval(repo.poll_ms)),
         ("notifications", on(repo.notifies)),
         ("workers", workers.join(", ")),
         ("state keys", grants.state.join(", ")),
@@ -76,6 +76,11 @@ pub(super) fn details(repo: &RepoView, out: &Out) -> String {
         ("actions", grants.actions.join(", ")),
         ("messages", on(grants.messages)),
         ("submodules", grants.submodules.join(", ")),
+        ("running tasks", load(repo, |limits| &limits.running_tasks, 1)),
+        ("active runs", load(repo, |limits| &limits.active_runs, 1)),
+        ("live runs", load(repo, |limits| &limits.live_runs, 1)),
+        ("definition MiB", load(repo, |limits| &limits.definition_bytes, 1 << 20)),
+        ("fork timeout", interval(repo.fork_timeout_ms)),
         ("last delivery", last_delivery(repo.last_delivery.as_ref(), out)),
     ];
     let mut text = format!("{}  {}", style::bold(&repo.name), repo.url);
@@ -87,6 +92,16 @@ pub(super) fn details(repo: &RepoView, out: &Out) -> String {
     let given = rows.into_iter().chain(schedules).filter(|(_, value)| !value.is_empty());
     text.extend(given.map(|(name, value)| format!("\n  {name:<16}{value}")));
     text
+}
+
+/// Such as `3 of 50; forks 25 of 25 (full)`.
+fn load(repo: &RepoView, select: fn(&RepoLimits) -> &RepoLoad, unit: u64) -> String {
+    let (Some(own), Some(forks)) = (&repo.limits, &repo.fork_limits) else { return String::new() };
+    let [own, forks] = [own, forks].map(select).map(|load| {
+        let full = if load.used >= load.max { " (full)" } else { "" };
+        format!("{} of {}{full}", load.used.div_ceil(unit), load.max.div_ceil(unit))
+    });
+    format!("{own}; forks {forks}")
 }
 
 /// The distinct reasons for the verdict `none`, as notes.
@@ -123,8 +138,8 @@ pub(crate) fn commit(git: &GitView) -> String {
     format!("{} {place} at {} by {}: {}", git.repo, short_sha(&git.sha), git.author, git.message)
 }
 
-fn interval(repo: &RepoView) -> String {
-    repo.poll_ms.map(|millis| values::millis(Some(millis))).unwrap_or_default()
+fn interval(length_ms: Option<u64>) -> String {
+    length_ms.map(|millis| values::millis(Some(millis))).unwrap_or_default()
 }
 
 fn short_reference(delivery: &DeliveryView) -> &str {

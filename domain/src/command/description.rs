@@ -36,6 +36,7 @@ impl Feature {
     pub const SUBMODULE_GRANTS: Feature = Feature { rules_min: Rules::V6, name: "a grant of submodules" };
     pub const REPOSITORY_TOKENS: Feature =
         Feature { rules_min: Rules::V6, name: "limiting a token to repositories" };
+    pub const REPOSITORY_LIMITS: Feature = Feature { rules_min: Rules::V6, name: "a limit of a repository" };
     pub const PUBLIC_RUNS: Feature = Feature { rules_min: Rules::V6, name: "making runs public" };
     pub const PUBLIC_BADGE: Feature = Feature { rules_min: Rules::V6, name: "a public badge" };
     pub const REF_PATTERNS: Feature =

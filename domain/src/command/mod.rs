@@ -599,6 +599,10 @@ impl RepositoryCommand {
                 .on(name)
                 .using(settings.has_public_badge.then_some(Feature::PUBLIC_BADGE))
                 .using(settings.has_public_runs.then_some(Feature::PUBLIC_RUNS))
+                .using(
+                    (settings.limits != crate::RepositoryLimits::default())
+                        .then_some(Feature::REPOSITORY_LIMITS),
+                )
                 .since(settings.fields_rules_min(), "the id of a repository")
                 .since(settings.grants.fields_rules_min(), Feature::SUBMODULE_GRANTS.name),
             RepositoryCommand::Remove { name } => Operation::RemoveRepository.on(name),

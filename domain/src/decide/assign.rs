@@ -10,6 +10,7 @@ use crate::{
         component::Component,
         ids::{Priority, TaskId, Token},
         run::RunStatus,
+        share::Share,
         step::StepOutcome,
         task::Task,
     },
@@ -27,7 +28,7 @@ pub(crate) fn suspend_idle(state: &State) -> Option<Event> {
 
 /// Starts or continues the next queued run, if the concurrency limit allows it.
 pub(crate) fn admit(state: &State) -> Option<Event> {
-    let run = state.indexes.next_run(state.config().runs_active_max)?;
+    let run = state.indexes.admission.next(state.config().runs_active_max, |share| state.run_turn(share))?;
     let next = state.runs.get(&run).expect("a run in the index is live");
     if next.status == RunStatus::Woken {
         return Some(Event::RunContinued { run });
@@ -86,16 +87,21 @@ fn start(state: &State, task: &Task, worker: &Component) -> Event {
     }
 }
 
-/// The task at the front selects an action and a priority. Among their tasks, fairness keys take turns.
+/// If the foremost task has a share, the shares take turns. The task at the front of the chosen work then selects an
+/// action and a priority. Among their tasks, fairness keys take turns.
 fn next_task(state: &State) -> Option<(TaskId, &Component)> {
-    let ((_, oldest), front, worker) = front_queue(state)?;
-    let Some(rotation) = state.indexes.scheduler.rotation(front.action, front.priority) else {
+    let mut foremost = front_queue(state, |_| true)?;
+    if foremost.1.share.is_some() {
+        let share = next_share(state);
+        foremost = front_queue(state, |queue| queue.share == share)?;
+    }
+    let ((_, oldest), front, worker) = foremost;
+    let Some(rotation) = state.indexes.scheduler.rotation_of(&front) else {
         return Some((oldest, worker));
     };
     let mut best = None;
-    for (_, queue) in
-        state.indexes.open_queues(front.priority).filter(|(_, queue)| queue.action == front.action)
-    {
+    let queues = state.indexes.open_queues(front.priority);
+    for (_, queue) in queues.filter(|(_, queue)| (queue.action, queue.share) == (front.action, front.share)) {
         let unkeyed = queue.head.unkeyed.map(|position| (rotation.unkeyed, position));
         if let Some(turn) = unkeyed.into_iter().chain(queue.head.keyed).min()
             && best.is_none_or(|(best, _)| turn < best)
@@ -107,8 +113,27 @@ fn next_task(state: &State) -> Option<(TaskId, &Component)> {
     best.map(|((_, (_, next)), worker)| (next, worker))
 }
 
-/// Finds the queue with the foremost task among those that have an available worker.
-fn front_queue(state: &State) -> Option<((Place, TaskId), ReadyQueue<'_>, &Component)> {
+/// Finds the share with the lowest turn among those that can start a task.
+fn next_share(state: &State) -> Option<&Share> {
+    let mut best = None;
+    for (_, queue) in Priority::ALL.into_iter().flat_map(|(priority, _)| state.indexes.open_queues(priority))
+    {
+        if let Some(share) = queue.share
+            && let Some(turn) = state.task_turn(share).zip(queue.head.oldest)
+            && best.is_none_or(|(best, _)| turn < best)
+            && worker_for(state, &queue).is_some()
+        {
+            best = Some((turn, share));
+        }
+    }
+    best.map(|(_, share)| share)
+}
+
+/// Finds the queue with the foremost task among the wanted ones that have an available worker.
+fn front_queue(
+    state: &State,
+    is_wanted: impl Fn(&ReadyQueue<'_>) -> bool,
+) -> Option<((Place, TaskId), ReadyQueue<'_>, &Component)> {
     let head_start = state.config().head_start;
     let mut best: Option<((Place, TaskId), ReadyQueue<'_>, &Component)> = None;
     for (priority, _) in Priority::ALL {
@@ -119,6 +144,7 @@ fn front_queue(state: &State) -> Option<((Place, TaskId), ReadyQueue<'_>, &Compo
                 break;
             }
             if let Some(oldest) = queue.oldest(head_start)
+                && is_wanted(&queue)
                 && best.as_ref().is_none_or(|(best, ..)| oldest < *best)
                 && let Some(worker) = worker_for(state, &queue)
             {
@@ -135,7 +161,10 @@ pub(super) fn has_free_worker(state: &State, task: &Task) -> bool {
 
 fn worker_for<'a>(state: &'a State, queue: &ReadyQueue<'_>) -> Option<&'a Component> {
     let ReadyQueue { action, labels, .. } = *queue;
-    if state.meta.paused_actions.contains(action) || state.indexes.scheduler.is_limited(action) {
+    if state.meta.paused_actions.contains(action)
+        || state.indexes.scheduler.is_limited(action)
+        || queue.share.is_some_and(|share| state.task_turn(share).is_none())
+    {
         return None;
     }
     let has_provider = LazyCell::new(|| has_worker_with_provider(state, queue));

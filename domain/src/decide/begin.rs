@@ -172,7 +172,8 @@ impl<'a> StepContext<'a> {
                 vec![self.started(None), emitted, self.ended(StepOutcome::Completed(Json::null()))]
             }
             (StepKind::ForEach { .. }, StepInput::Items(items)) => {
-                vec![self.started(None), Event::ForEachStarted { run, step, items: items.to_vec().into() }]
+                let started = vec![Event::ForEachStarted { run, step, items: items.to_vec().into() }];
+                self.start_with(None, super::share::check_children(self.state, self.run).map(|()| started))
             }
             (StepKind::Workflow { detach, .. }, StepInput::Child(start, continued)) => {
                 self.start_with(Some(start.inputs.clone()), self.called(start, *continued, *detach))
@@ -296,7 +297,7 @@ impl<'a> StepContext<'a> {
         }
         super::workflow::check_not_retired(self.state, &workflow.name, workflow.version)
             .map_err(|retired| Failure::new("WORKFLOW_RETIRED", format!("{retired}")))?;
-        child::check_room(self.state, detach)?;
+        child::check_room(self.state, self.run, detach)?;
         let blank = child::blank(self.state, self.run, Role::Step(self.place));
         let mut create = CreateRun {
             definition: *definition,

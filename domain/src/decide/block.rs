@@ -40,7 +40,7 @@ pub(super) fn start(
     if let Some(skipped) = environment::skip_local(context) {
         return Ok(vec![skipped]);
     }
-    child::check_room(state, false)?;
+    child::check_room(state, run, false)?;
     let mut create = child_run(context, block, 0, start.inputs.as_ref(), Round::default());
     if let Some(ContinuedBlock { earlier, carried, kept, extension }) = &start.continued {
         create.earlier = Some(Earlier { run: *earlier, how: Repeat::Retry });

@@ -10,7 +10,7 @@ use crate::{
         groups::order,
         join,
         join_items::JoinedItems,
-        legacy, run,
+        legacy, run, share,
         step::{self, steps_of, too_large},
         truncate::{shorten_printed, within},
     },
@@ -65,12 +65,12 @@ fn is_full(state: &State, detach: bool) -> bool {
     state.runs.len() >= times * state.config().runs_live_max as usize
 }
 
-pub(super) fn check_room(state: &State, detach: bool) -> Result<(), Failure> {
+pub(super) fn check_room(state: &State, parent: &Run, detach: bool) -> Result<(), Failure> {
     if is_full(state, detach) {
         let message = "there are too many live runs: start fewer at once, or raise `maxLiveRuns`";
         return Err(Failure::new("LIMIT_EXCEEDED", message));
     }
-    Ok(())
+    share::check_children(state, parent)
 }
 
 /// Creates a child run. Unless the child has a concurrency group, it starts immediately and shares its
@@ -113,6 +113,11 @@ fn item(state: &State, run: RunId, step: StepIx, index: u32) -> Option<&ForEachI
 /// Starts more items of a `foreach`, up to its concurrency limit. Ends the step if no item is left.
 /// For a block, starts the next round instead.
 pub(super) fn feed(state: &State, id: RunId, place: StepIx) -> Vec<Event> {
+    feed_after(state, id, place, 0)
+}
+
+/// `planned` counts the child runs of the same decision, which the state does not have yet.
+fn feed_after(state: &State, id: RunId, place: StepIx, planned: u32) -> Vec<Event> {
     let Some(run) = state.runs.get(&id) else { return Vec::new() };
     let step = &run.steps[usize::from(place)];
     if step.block_progress().is_some() {
@@ -134,6 +139,9 @@ pub(super) fn feed(state: &State, id: RunId, place: StepIx) -> Vec<Event> {
     let parallel_max = if at_once { *parallel_max } else { 1 };
     let starts = run.status == RunStatus::Running && !run.is_winding_down() && !is_stopping;
     let mut free = if starts { parallel_max.saturating_sub(progress.running) } else { 0 };
+    // One item always runs, because its end starts the next ones.
+    free = free
+        .min(share::room_for_items(state, run).saturating_sub(planned).max(u32::from(progress.running == 0)));
     if order::begins_with_group(state, step::definition(state, run), *block) {
         let previous = progress.next.checked_sub(1).and_then(|index| item(state, id, place, index)?.run);
         free = free.min(u32::from(previous.is_none_or(|previous| !order::is_arriving(state, previous))));
@@ -152,7 +160,14 @@ pub(super) fn feed(state: &State, id: RunId, place: StepIx) -> Vec<Event> {
 /// Calls [`feed`] for every `foreach` and block of a run.
 pub(super) fn feed_all(state: &State, id: RunId) -> Vec<Event> {
     let steps = state.runs.get(&id).map_or(0, |run| run.steps.len());
-    (0..).take(steps).flat_map(|place| feed(state, id, place)).collect()
+    let (mut events, mut planned) = (Vec::new(), 0);
+    for place in (0..).take(steps) {
+        for event in feed_after(state, id, place, planned) {
+            planned += u32::from(matches!(event, Event::RunCreated(_)));
+            events.push(event);
+        }
+    }
+    events
 }
 
 /// Ends a `foreach` step, either with the ordered outputs of its items or with a failure.

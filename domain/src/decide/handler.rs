@@ -92,7 +92,7 @@ pub(super) fn evaluated(state: &State, run: &Run, evaluation: &Evaluation) -> Op
     {
         let outputs =
             if let Evaluation::Outputs(outputs) = evaluation { outputs.clone() } else { Json::null() };
-        return Some(vec![end_event(run, *conclusion, outputs, reported_failure(run, definition))]);
+        return Some(vec![end_event(run, *conclusion, outputs, reported_failure(state, run, definition))]);
     }
     match (evaluation, run.block_step()) {
         (Evaluation::Failed(failure), _) => Some(returned(state, run, Err(failure))),
@@ -145,14 +145,14 @@ fn conclude(state: &State, run: &Run, definition: &Definition, conclusion: Concl
         },
         Conclusion::Failure | Conclusion::Cancelled | Conclusion::TimedOut => Json::null(),
     });
-    end_event(run, conclusion, outputs, reported_failure(run, definition))
+    end_event(run, conclusion, outputs, reported_failure(state, run, definition))
 }
 
 /// Returns the error to report with the run's conclusion, including the failures of its handlers. If the run
 /// is itself a handler that timed out, the error describes the timeout.
-fn reported_failure(run: &Run, definition: &Definition) -> Option<Failure> {
+fn reported_failure(state: &State, run: &Run, definition: &Definition) -> Option<Failure> {
     let late = || {
-        let limit = definition.timeout.as_millis();
+        let limit = state.allowed_timeout(&run.origin, definition.timeout).as_millis();
         let message = format!("it took longer than the workflow's `timeout`, {limit} ms, and was stopped");
         Failure::new("WORKFLOW_TIMEOUT", message)
     };

@@ -43,6 +43,7 @@ mod repository;
 pub mod run;
 pub mod schedule;
 pub mod scheduling;
+mod share;
 mod sign_in;
 pub mod signal;
 pub mod stalled;

@@ -41,6 +41,7 @@ pub(super) fn create(state: &State, create: &CreateRun) -> Decided {
     let mut created = Box::new(create.clone());
     let holds = super::commit::prepare(state, &mut created)?;
     let cancels = groups::enter(state, &mut created, None)?;
+    super::share::check_run(state, create, !cancels.is_empty())?;
     let mut events = Vec::new();
     if !state.definitions.contains(&create.definition) {
         let unknown = Rejection::DefinitionUnknown { definition: create.definition };

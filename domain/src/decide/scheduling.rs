@@ -89,6 +89,7 @@ pub(super) fn due(state: &State, row: &Text) -> Vec<Event> {
         SchedulerRow::ActionLimit(..)
         | SchedulerRow::Turn(..)
         | SchedulerRow::Rotation(..)
+        | SchedulerRow::LastTurns(..)
         | SchedulerRow::Newest(_) => {
             unreachable!("this kind of row has no deadline")
         }

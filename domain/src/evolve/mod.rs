@@ -30,6 +30,7 @@ mod rows;
 mod run;
 mod schedule;
 mod scheduling;
+mod share;
 mod sign_in;
 mod task;
 mod trust;

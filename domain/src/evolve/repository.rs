@@ -29,6 +29,7 @@ pub(super) fn changed(state: &mut State, event: &RepositoryEvent) {
 fn removed(state: &mut State, name: &Text) {
     super::delivery::repository_removed(state, name);
     super::environment::repository_removed(state, name);
+    super::share::repository_removed(state, name);
     super::commit_status::repository_removed(state, name);
     super::access::delete_secrets(state, |scope| scope.repo == *name);
     state.repositories.remove(name);

@@ -23,6 +23,7 @@ use crate::{
 impl State {
     pub(super) fn add_run(&mut self, run: Run) {
         self.indexes.add_run(&run, IndexSettings::of(&self.meta));
+        self.indexes.shares.set_run(&run, &self.definitions, true);
         self.runs.insert(run.id, run);
     }
 
@@ -49,6 +50,7 @@ impl State {
         if let Some(run) = self.runs.get(&id) {
             let definition = run.definition;
             self.indexes.remove_run(run, IndexSettings::of(&self.meta));
+            self.indexes.shares.set_run(run, &self.definitions, false);
             self.runs.archive(&id);
             self.archive_if_unused(&definition);
         }

@@ -24,6 +24,7 @@ use crate::{
 pub(super) fn created(state: &mut State, create: &CreateRun) {
     let definition = state.definitions.get(&create.definition).expect("definitions are added before runs");
     let mut run = Run::created(create, definition, state.meta.now, state.meta.rev);
+    run.priority = state.allowed_priority(&run.origin, run.priority);
     let around = create.parent.as_ref().and_then(|parent| state.runs.get(&parent.run));
     run.retention = run.retention.or(around.and_then(|around| around.retention));
     if state.rules() >= Rules::V1 {
@@ -61,7 +62,9 @@ pub(super) fn started(state: &mut State, id: RunId) {
             .is_some_and(|parent| matches!(parent.role, Role::Item { .. } | Role::Round { .. }))
     };
     let run = state.runs.get(&id).filter(limited);
-    let timeout = run.and_then(|run| state.definitions.get(&run.definition)).map(|def| def.timeout);
+    let timeout = run.and_then(|run| {
+        Some(state.allowed_timeout(&run.origin, state.definitions.get(&run.definition)?.timeout))
+    });
     state.change_run(id, |run| {
         set_run_status(run, RunStatus::Running);
         (run.started_at, run.awaits_lineage) = (Some(now), false);
@@ -228,7 +231,10 @@ pub(super) fn step_started(state: &mut State, id: RunId, place: StepIx, config: 
         | StepKind::Emit { .. }
         | StepKind::Stop(_) => (StepStatus::Running, None),
     };
-    let task = Task::of_step(run, place, step, config, now);
+    let mut task = Task::of_step(run, place, step, config, now);
+    if let Some(task) = &mut task {
+        super::share::join(state, &run.origin, task);
+    }
     state.change_run(id, |run| {
         let step = &mut run.steps[place as usize];
         set_step_status(step, next);

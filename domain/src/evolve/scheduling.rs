@@ -4,7 +4,7 @@ use alloc::{format, vec::Vec};
 
 use crate::{
     event::Event,
-    evolve::{checkpoint, job, workspace},
+    evolve::{checkpoint, job, share, workspace},
     model::{
         component::{DISK_LABEL, WORKFLOWS_LABEL},
         ids::{ComponentId, TaskId, Text, Timestamp},
@@ -15,7 +15,7 @@ use crate::{
         workspace::Workspace,
     },
     rules::Rules,
-    state::State,
+    state::{State, indexes::scheduling::ReadyQueue},
 };
 
 /// Handles the events that remove a task from its queue or from the state, while the task is still there.
@@ -25,12 +25,14 @@ pub(super) fn before(state: &mut State, event: &Event) {
     }
     match event {
         Event::TaskAssigned { task, .. } => {
-            let is_plain = |task: &Task| task.placement.is_none() && state.scheduler.is_empty();
+            let is_plain =
+                |task: &Task| task.placement.is_none() && task.share.is_none() && state.scheduler.is_empty();
             if let Some(task) = state.tasks.share(task).filter(|task| !is_plain(task)) {
                 if task.repeated_step().is_none() {
                     count_start(state, &task);
                 }
                 take_turn(state, &task);
+                share::task_assigned(state, &task);
                 workspace::assigned(state, &task);
             }
         }
@@ -65,6 +67,9 @@ pub(super) fn after(state: &mut State, event: &Event) {
             for id in ids {
                 name_workflow(state, id);
             }
+        }
+        Event::RunStarted { run } | Event::RunContinued { run } if !state.repositories.is_empty() => {
+            share::run_admitted(state, run);
         }
         Event::TaskCreated(task) => task.rate_limits().iter().for_each(|limit| tighten(state, limit)),
         Event::SessionEnded { component, until: Some(until), .. } if state.rules() >= Rules::V5 => {
@@ -186,7 +191,7 @@ fn tighten(state: &mut State, rate: &RateLimit) {
 /// Moves the task's key back by its stride. A key that could not use its turns does not save them up.
 fn take_turn(state: &mut State, task: &Task) {
     let scheduler = &state.indexes.scheduler;
-    let Some(mut rotation) = scheduler.rotation(&task.action, task.priority) else { return };
+    let Some(mut rotation) = scheduler.rotation_of(&ReadyQueue::of(task)) else { return };
     let key = task.turn_key();
     let turn = key.as_ref().and_then(|key| scheduler.lanes.turns.get(key)).unwrap_or(&rotation.unkeyed);
     rotation.served = rotation.served.max(*turn);
@@ -195,7 +200,7 @@ fn take_turn(state: &mut State, task: &Task) {
         Some(key) => set_row(state, SchedulerRow::Turn(key, next), true),
         None => rotation.unkeyed = next,
     }
-    set_row(state, SchedulerRow::Rotation(task.action.clone(), task.priority, rotation), true);
+    set_row(state, SchedulerRow::Rotation(task.rotation_name(), task.priority, rotation), true);
 }
 
 /// Gives a key a turn when its first task is queued, and forgets the key when its last task leaves. A new key

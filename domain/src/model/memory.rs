@@ -1,10 +1,12 @@
-//! Estimates the memory of a definition, for the limits of caches. The estimate depends on the platform, so no
-//! decision may use it.
+//! Estimates the memory of a definition, for the limits of caches and repositories. Decisions use the estimate, so it
+//! is the same on all platforms, and a change needs a new version of the rules.
 
 use crate::{Definition, Json, Retry, StepDef, StepKind, Text};
 
 /// The memory of a text besides its characters: the pointer, the reference counts and the allocator's rounding.
 const TEXT_OVERHEAD: usize = 48;
+/// The memory of a step besides its lists and texts.
+const STEP_OVERHEAD: usize = 640;
 
 impl Definition {
     /// Templates and inherited settings can make this a hundred times the size of the source.
@@ -19,7 +21,7 @@ fn step(step: &StepDef) -> usize {
             + texts(scheduling.rate_limits.iter().map(|limit| &limit.key))
             + texts(scheduling.fairness.iter().map(|fairness| &fairness.key))
     });
-    size_of::<StepDef>()
+    STEP_OVERHEAD
         + size_of_val(&*step.needs)
         + size_of_val(&*step.followers)
         + texts([&step.id, &step.name].into_iter().chain(&step.only_if))

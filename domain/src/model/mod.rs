@@ -38,6 +38,7 @@ pub mod round;
 pub mod run;
 pub mod schedule;
 pub mod scheduling;
+pub mod share;
 pub mod sign_in;
 pub mod snapshot;
 mod sorted_text;

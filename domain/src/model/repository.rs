@@ -63,6 +63,7 @@ pub struct RepositorySettings {
     pub has_public_badge: bool,
     /// Whether a caller without a token may read the runs of the repository's files, and their logs.
     pub has_public_runs: bool,
+    pub limits: crate::RepositoryLimits,
 }
 
 layout! {
@@ -72,6 +73,7 @@ layout! {
     4 since V6: id_on_host;
     5 since V6: has_public_badge;
     6 since V6: has_public_runs;
+    7 since V6: limits;
 }
 
 impl RepositorySettings {
@@ -200,4 +202,7 @@ pub enum RepositoryRejection {
     EnvironmentUnknown(Text),
     #[error("no default branch has the schedule {0}")]
     ScheduleUnknown(Text),
+    /// The repository has no room for a further run. The text names the limit.
+    #[error("{0}")]
+    AtLimit(Text),
 }

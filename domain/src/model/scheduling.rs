@@ -10,6 +10,7 @@ use crate::model::{
     group::NewestHolder,
     ids::{ActionName, BlockIx, ComponentId, Labels, Priority, RunId, TaskId, Text, Timestamp},
     run::Failure,
+    share::{LastTurns, Share, rotation_name},
     task::Task,
     workspace::{TaskWorkspace, WorkspaceKey},
 };
@@ -203,11 +204,15 @@ impl Task {
     }
 
     pub(crate) fn turn_key(&self) -> Option<TurnKey> {
-        self.fairness().map(|fairness| (self.action.clone(), self.priority, fairness.key.clone()))
+        self.fairness().map(|fairness| (self.rotation_name(), self.priority, fairness.key.clone()))
+    }
+
+    pub(crate) fn rotation_name(&self) -> Text {
+        rotation_name(&self.action, self.share.as_deref())
     }
 }
 
-/// A fairness key among the tasks of one action and priority.
+/// A fairness key among the tasks of one action, share and priority.
 pub type TurnKey = (ActionName, Priority, Text);
 
 /// One fact that the scheduler remembers between assignments. Add new variants only at the end.
@@ -222,6 +227,8 @@ pub enum SchedulerRow {
     /// Tasks wait for this disk, and its worker is not connected. They fail at the given time.
     Absence(Text, Timestamp),
     Newest(NewestHolder),
+    /// Exists until the repository is removed.
+    LastTurns(Share, LastTurns),
 }
 
 impl SchedulerRow {
@@ -236,6 +243,9 @@ impl SchedulerRow {
             SchedulerRow::Rotation(action, priority, _) => format!("r{}{action}", priority.level()).into(),
             SchedulerRow::Absence(disk, _) => format!("d{disk}").into(),
             SchedulerRow::Newest(holder) => NewestHolder::row_key(&holder.workflow, &holder.group),
+            SchedulerRow::LastTurns(share, _) => {
+                format!("s{}{}", u8::from(share.is_of_forks), share.repo).into()
+            }
         }
     }
 
@@ -246,6 +256,7 @@ impl SchedulerRow {
             SchedulerRow::ActionLimit(..)
             | SchedulerRow::Turn(..)
             | SchedulerRow::Rotation(..)
+            | SchedulerRow::LastTurns(..)
             | SchedulerRow::Newest(_) => None,
         }
     }

@@ -1,6 +1,6 @@
 //! A task: a unit of work for a worker, with its attempts.
 
-use alloc::{boxed::Box, collections::BTreeSet, vec::Vec};
+use alloc::{boxed::Box, collections::BTreeSet, sync::Arc, vec::Vec};
 use core::time::Duration;
 use serde::{Deserialize, Serialize};
 
@@ -78,6 +78,7 @@ pub struct Task {
     /// The number of attempts that ended before the task's own work began, or to wait for a model or a merge.
     /// `attempts` excludes them.
     pub withdrawn_count: u32,
+    pub share: Option<Arc<crate::Share>>,
 }
 
 layout! {
@@ -91,6 +92,7 @@ layout! {
     6 since V5: time_left;
     7 since V6: job;
     8 since V6: withdrawn_count;
+    9 since V6: share;
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -238,6 +240,7 @@ impl Task {
             time_left: None,
             job: None,
             withdrawn_count: 0,
+            share: None,
             workflow: None,
         }
     }

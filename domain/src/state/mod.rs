@@ -13,6 +13,7 @@ pub mod indexes;
 mod job;
 pub mod listed;
 pub mod scheduling;
+mod shares;
 pub mod table;
 
 use alloc::{

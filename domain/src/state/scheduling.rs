@@ -9,6 +9,7 @@ use crate::{
         ids::{ActionName, ComponentId, RunId, Text, Timestamp},
         run::Run,
         scheduling::{RateLimit, RateWindow, SchedulerRow},
+        share::{Resource, Share},
         task::{Task, WakeUp},
         workspace::{Workspace, WorkspaceKey, WorkspaceStatus},
     },
@@ -94,17 +95,19 @@ impl State {
             action_limits: self.action_limits().clone(),
             absences: scheduler.disks.absences.clone(),
             draining: draining.collect(),
+            shortages: self.shortages(),
         }
     }
 }
 
-/// The rate limits and disks that hold tasks back at one moment.
+/// The limits and disks that hold work back at one moment.
 #[derive(Debug, Clone, Default)]
 pub struct Obstacles {
     reached: BTreeMap<RateLimit, Timestamp>,
     action_limits: BTreeMap<ActionName, RateLimit>,
     absences: BTreeMap<Text, Timestamp>,
     draining: BTreeMap<Text, ComponentId>,
+    shortages: BTreeMap<(Share, Resource), u64>,
 }
 
 /// Why a queued task does not start, even if workers have free slots.
@@ -142,6 +145,11 @@ impl Obstacles {
         self.of_workspace(task)
             .or(own.map(|(until, limit)| Obstacle::RateLimit { limit, until }))
             .or(of_action.map(|(until, limit)| Obstacle::ActionLimit { limit, until }))
+    }
+
+    /// The limit, if the share has reached it.
+    pub fn reached_by(&self, share: &Share, resource: Resource) -> Option<u64> {
+        self.shortages.get(&(share.clone(), resource)).copied()
     }
 
     fn of_workspace(&self, task: &Task) -> Option<Obstacle> {

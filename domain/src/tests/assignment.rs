@@ -13,9 +13,16 @@ use crate::{
 /// The next task and its worker, found without the index of workers.
 pub(crate) fn scan(state: &State) -> Option<(TaskId, &Component)> {
     let served = |queue| Some((scan_workers(state, &queue)?, queue));
-    let queues: Vec<_> = state.indexes.all_queues().filter_map(served).collect();
+    let mut queues: Vec<_> = state.indexes.all_queues().filter_map(served).collect();
+    queues.retain(|(_, queue)| queue.share.is_none_or(|share| state.task_turn(share).is_some()));
+    let (_, foremost) = queues.iter().min_by_key(|(_, queue)| queue.oldest(state.config().head_start))?;
+    let turns = queues
+        .iter()
+        .filter_map(|(_, queue)| Some((state.task_turn(queue.share?), queue.head.oldest, queue.share?)));
+    let share = foremost.share.and(turns.min()).map(|(.., share)| share);
+    queues.retain(|(_, queue)| queue.share == share);
     let (worker, front) = queues.iter().min_by_key(|(_, queue)| queue.oldest(state.config().head_start))?;
-    let Some(rotation) = state.indexes.scheduler.rotation(front.action, front.priority) else {
+    let Some(rotation) = state.indexes.scheduler.rotation_of(front) else {
         return Some((front.head.oldest?.1, *worker));
     };
     let rivals =

@@ -31,6 +31,8 @@ pub async fn add(gateway: Arc<Gateway>, call: Call) -> Answered {
     let (changes, hook_base) = (body.settings.unwrap_or_default(), checked_base(body.hook_base)?);
     let unknown_kind = || Refusal::invalid("/host", "`host` is one of gitea, github, gitlab and git");
     let advice = ssh_advice(&body.url);
+    // This also refuses invalid settings before the host gets a hook.
+    let RepositorySettings { poll, limits, .. } = changed(RepositorySettings::default(), &changes)?;
     let request = ConnectRequest {
         url: body.url,
         token: body.token.unwrap_or_default(),
@@ -38,8 +40,7 @@ pub async fn add(gateway: Arc<Gateway>, call: Call) -> Answered {
         name: body.name,
         kind: body.host.map(|name| HostKind::named(&name).ok_or_else(unknown_kind)).transpose()?,
         api_url: body.api_url,
-        // This also refuses invalid settings before the host gets a hook.
-        poll: changed(RepositorySettings::default(), &changes)?.poll,
+        poll,
         hook_base: gateway.hook_base(hook_base.as_deref()),
     };
     gateway
@@ -47,6 +48,9 @@ pub async fn add(gateway: Arc<Gateway>, call: Call) -> Answered {
         .await?;
     if changes.grant_submodules.as_ref().is_some_and(|patterns| !patterns.is_empty()) {
         gateway.require_rules(Feature::SUBMODULE_GRANTS).await?;
+    }
+    if limits != orc_domain::RepositoryLimits::default() {
+        gateway.require_rules(Feature::REPOSITORY_LIMITS).await?;
     }
     if changes.public == Some(true) {
         gateway.require_rules(Feature::PUBLIC_RUNS).await?;

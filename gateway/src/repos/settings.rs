@@ -82,6 +82,17 @@ pub(super) fn changed(
     grants.messages = changes.grant_messages.unwrap_or(grants.messages);
     settings.has_public_badge = changes.public_badge.unwrap_or(settings.has_public_badge);
     settings.has_public_runs = changes.public.unwrap_or(settings.has_public_runs);
+    let limits = &mut settings.limits;
+    for (limit, given) in [
+        (&mut limits.running_tasks, changes.max_running_tasks),
+        (&mut limits.active_runs, changes.max_active_runs),
+        (&mut limits.live_runs, changes.max_live_runs),
+        (&mut limits.definition_mib, changes.max_definition_mib),
+    ] {
+        *limit = given.or(*limit).filter(|count| *count > 0);
+    }
+    limits.fork_timeout =
+        changes.fork_timeout.map(Duration::from).or(limits.fork_timeout).filter(|time| !time.is_zero());
     settings.check()?;
     if let Some(text) = changes.grant_submodules.iter().flatten().find(|text| !submodules::is_pattern(text)) {
         let message =

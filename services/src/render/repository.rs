@@ -2,8 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use orc_api::{DeliveryView, GitView, Millis, Raw, RepoFileView, RepoScheduleView, RepoView};
-use orc_domain::{Delivery, FileSchedule, GitOrigin, HostKind, Intake, Repository, Run, Text};
+use orc_api::{
+    DeliveryView, GitView, Millis, Raw, RepoFileView, RepoLimits, RepoLoad, RepoScheduleView, RepoView,
+};
+use orc_domain::{
+    Delivery, FileSchedule, GitOrigin, HostKind, Intake, Repository, Resource, RuleChange, Run, Share, State,
+    Text,
+};
 use orc_workflow::definition::{Compiled, DefinitionErrors};
 
 use super::{texts, time};
@@ -30,6 +35,25 @@ pub fn view(row: &Repository, last: Option<&Delivery>) -> RepoView {
     view.grants.submodules = texts(&grants.submodules);
     view.created_at = time(row.created_at);
     view.last_delivery = last.map(delivery);
+    view
+}
+
+pub fn add_limits(view: &mut RepoView, state: &State, row: &Repository) {
+    if state.has(RuleChange::RepositoriesHaveShares) {
+        [view.limits, view.fork_limits] = [false, true]
+            .map(|is_of_forks| Some(limits(state, &Share { repo: row.name.clone(), is_of_forks })));
+        view.fork_timeout_ms = Some(Millis::from(row.settings.limits.fork_timeout_max()).0);
+    }
+}
+
+fn limits(state: &State, share: &Share) -> RepoLimits {
+    let mut view = RepoLimits::default();
+    [view.running_tasks, view.active_runs, view.live_runs, view.definition_bytes] =
+        Resource::ALL.map(|resource| {
+            let (load, mut view) = (state.load(share, resource), RepoLoad::default());
+            (view.used, view.max) = (load.used, load.max);
+            view
+        });
     view
 }
 

@@ -45,6 +45,7 @@ impl Repositories {
         let read = move |state: &State| {
             let source = DeliverySource::Repository(row.name.clone());
             let mut view = render::view(&row, state.deliveries_of(&source).next());
+            render::add_limits(&mut view, state, &row);
             view.verdict = verdicts::of_default_branch(state, &row).map(|(_, verdict)| verdict);
             if let Some(intake) = state.intakes.get(&row.name) {
                 view.schedules = intake

@@ -14,6 +14,15 @@ export type Repository = {
     schedules?: RepositorySchedule[];
     badgeUrl?: string;
     public?: boolean;
+    limits?: Record<string, {
+        used: number;
+        max: number;
+    }>;
+    forkLimits?: Record<string, {
+        used: number;
+        max: number;
+    }>;
+    forkTimeoutMs?: number;
     warnings?: string[];
     lastDelivery?: Delivery;
 };
@@ -76,6 +85,11 @@ export type RepositorySettings = {
     tags?: string[];
     publicBadge?: boolean;
     public?: boolean;
+    maxRunningTasks?: number;
+    maxActiveRuns?: number;
+    maxLiveRuns?: number;
+    maxDefinitionMib?: number;
+    forkTimeout?: number | string;
     grantWorkers?: Record<string, string>;
     grantState?: string[];
     grantEvents?: string[];

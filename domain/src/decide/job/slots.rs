@@ -2,7 +2,8 @@
 
 use super::{interrupt, worker_fault};
 use crate::{
-    Component, ComponentId, Event, JobEvent, RuleChange, Run, State, Step, StepStatus, Task, Text, WakeUp,
+    Component, ComponentId, Event, JobEvent, Resource, RuleChange, Run, Share, State, Step, StepStatus, Task,
+    Text, WakeUp,
     model::{
         component::DISK_LABEL,
         job::{EXIT_LABEL, ONE_JOB},
@@ -28,7 +29,8 @@ pub(crate) fn started_instead<'a>(state: &'a State, chosen: &Task, worker: &Comp
     chosen.workspace().filter(|used| used.worker.is_none())?;
     let keeps_turns =
         |started: &&Task| started.priority >= chosen.priority && started.fairness() == chosen.fairness();
-    first_on_disk(state, worker).filter(keeps_turns)
+    let started = queued_on(state, worker.labels.get(DISK_LABEL)?).filter(|task| task.share == chosen.share);
+    first_for(state, worker, started).filter(keeps_turns)
 }
 
 /// Frees a slot whose job does not continue at once.
@@ -76,10 +78,15 @@ fn first_for<'a>(
 ) -> Option<&'a Task> {
     worker.live_session().filter(|_| !worker.has_drain_expired)?;
     let scheduler = &state.indexes.scheduler;
+    let has_room = |share: &Share| {
+        let load = state.load(share, Resource::RunningTasks);
+        load.used < load.max + state.kept_slots(share)
+    };
     let can_start = |task: &&Task| {
         task.wake_up() == Some(WakeUp::Queue)
             && worker.capabilities.contains(&task.action)
             && worker.accepts(task)
+            && task.share.as_deref().is_none_or(has_room)
             && !state.meta.paused_actions.contains(&task.action)
             && !scheduler.is_limited(&task.action)
             && !task.rate_limits().iter().any(|limit| scheduler.lanes.is_reached(limit))

@@ -139,7 +139,9 @@ fn append(job: &mut JobRecord, step: JobStep) {
 /// The last running attempt of a job leaves its slot to the next step.
 fn keep_slot(state: &mut State, task: &Task) {
     let (Some(used), Some(running)) = (task.workspace(), &task.assignment) else { return };
-    if state.tasks_in(&used.key).all(|other| other.id == task.id || other.assignment.is_none()) {
+    if state.tasks_in(&used.key).all(|other| other.id == task.id || other.assignment.is_none())
+        && !super::share::ends_turn(state, task)
+    {
         change(state, task, |job| job.reserved_on = Some(running.component.clone()));
     }
 }
@@ -312,7 +314,11 @@ fn deal_turns(state: &mut State, key: &WorkspaceKey) {
 fn set_turn(state: &mut State, task: &Task, turn: JobTurn, cause: &Text) {
     let earlier = if let JobTurn::Repeats(step) = &turn { Some(step) } else { None };
     let Some(step) = state.definition_of(task, earlier) else { return };
-    let (limits, now) = ((step.timeout, step.heartbeat_timeout), state.meta.now);
+    let timeout = state
+        .runs_around(task)
+        .next()
+        .map_or(step.timeout, |run| state.allowed_timeout(&run.origin, step.timeout));
+    let (limits, now) = ((timeout, step.heartbeat_timeout), state.meta.now);
     state.change_task(&task.id, |task| {
         (task.timeout, task.heartbeat_timeout) = limits;
         task.queued_at = now;

@@ -9,8 +9,10 @@ use crate::{
         group::GroupKey,
         ids::RunId,
         run::{Run, RunStatus},
+        share::Share,
     },
-    rules::Rules,
+    rules::{RuleChange, Rules},
+    state::indexes::lanes::{set_entry, set_member},
 };
 
 /// The position by time and priority, and then by arrival in the group.
@@ -24,6 +26,8 @@ pub(crate) struct Candidate {
     /// Child runs do not count towards `maxConcurrentWorkflows`.
     child: bool,
     group: Option<(GroupKey, u32)>,
+    /// Only set for a top-level run.
+    share: Option<Share>,
 }
 
 /// Whether a run holds or needs a run slot.
@@ -53,6 +57,7 @@ impl Candidate {
                 phase: Phase::Suspended,
                 child: run.parent.is_some(),
                 group: None,
+                share: None,
             };
         }
         let place = match &run.membership {
@@ -75,6 +80,10 @@ impl Candidate {
             },
             child: run.parent.is_some(),
             group: run.group_key(rules).zip(run.group.as_ref().map(|group| group.limit)),
+            share: run
+                .origin
+                .share()
+                .filter(|_| run.parent.is_none() && rules.has(RuleChange::RepositoriesHaveShares)),
         }
     }
 }
@@ -105,8 +114,11 @@ pub(crate) struct Admission {
     executing: BTreeSet<RunId>,
     queued: u32,
     suspended: u32,
-    /// The top-level runs that can start or continue as soon as a run slot is free.
+    /// The top-level runs without a share that can start or continue as soon as a run slot is free.
     open: BTreeSet<(Place, RunId)>,
+    open_by_share: BTreeMap<Share, BTreeSet<(Place, RunId)>>,
+    executing_by_share: BTreeMap<Share, BTreeSet<RunId>>,
+    shares: BTreeMap<RunId, Share>,
     /// Children that can start.
     open_children: BTreeSet<(Place, RunId)>,
     groups: BTreeMap<GroupKey, Group>,
@@ -114,20 +126,24 @@ pub(crate) struct Admission {
 
 impl Admission {
     pub(crate) fn enter(&mut self, candidate: Candidate) {
-        let Candidate { run, phase, child, group } = candidate;
+        let Candidate { run, phase, child, group, share } = candidate;
+        if let Some(share) = share {
+            set_entry(&mut self.executing_by_share, &share, &run, phase == Phase::Executing);
+            self.shares.insert(run, share);
+        }
         if !child {
             match phase {
                 Phase::Queued(_) => self.queued += 1,
                 Phase::Woken(place) => {
                     self.queued += 1;
-                    self.open.insert((place, run));
+                    self.set_open(false, (place, run), true);
                 }
                 Phase::Executing => drop(self.executing.insert(run)),
                 Phase::Suspended => self.suspended += 1,
             }
         }
         match (group, phase) {
-            (None, Phase::Queued(place)) => drop(self.list(child).insert((place, run))),
+            (None, Phase::Queued(place)) => self.set_open(child, (place, run), true),
             (None, _) => {}
             (Some((key, limit)), phase) => self.change_group(key, |group| match phase {
                 Phase::Queued(place) => drop(group.waiting[usize::from(child)].insert((place, run), limit)),
@@ -137,30 +153,38 @@ impl Admission {
     }
 
     pub(crate) fn leave(&mut self, candidate: &Candidate) {
-        let Candidate { run, phase, child, group } = candidate;
+        let Candidate { run, phase, child, group, share } = candidate;
         if !child {
             match phase {
                 Phase::Queued(_) => self.queued -= 1,
                 Phase::Woken(place) => {
                     self.queued -= 1;
-                    self.open.remove(&(*place, *run));
+                    self.set_open(false, (*place, *run), false);
                 }
                 Phase::Executing => drop(self.executing.remove(run)),
                 Phase::Suspended => self.suspended -= 1,
             }
         }
         match (group, phase) {
-            (None, Phase::Queued(place)) => drop(self.list(*child).remove(&(*place, *run))),
+            (None, Phase::Queued(place)) => self.set_open(*child, (*place, *run), false),
             (None, _) => {}
             (Some((key, _)), phase) => self.change_group(key.clone(), |group| match phase {
                 Phase::Queued(place) => drop(group.waiting[usize::from(*child)].remove(&(*place, *run))),
                 Phase::Woken(_) | Phase::Executing | Phase::Suspended => drop(group.active.remove(run)),
             }),
         }
+        if let Some(share) = share {
+            set_entry(&mut self.executing_by_share, share, run, false);
+            self.shares.remove(run);
+        }
     }
 
-    fn list(&mut self, child: bool) -> &mut BTreeSet<(Place, RunId)> {
-        if child { &mut self.open_children } else { &mut self.open }
+    fn set_open(&mut self, child: bool, entry: (Place, RunId), is_in: bool) {
+        match self.shares.get(&entry.1) {
+            Some(share) => set_entry(&mut self.open_by_share, share, &entry, is_in),
+            None if child => set_member(&mut self.open_children, Some(entry), is_in),
+            None => set_member(&mut self.open, Some(entry), is_in),
+        }
     }
 
     fn change_group(&mut self, key: GroupKey, change: impl FnOnce(&mut Group)) {
@@ -172,18 +196,35 @@ impl Admission {
             self.groups.remove(&key);
         }
         for (child, (before, after)) in [false, true].into_iter().zip(before.into_iter().zip(after)) {
-            let list = self.list(child);
             if let Some(first) = before {
-                list.remove(&first);
+                self.set_open(child, first, false);
             }
-            list.extend(after);
+            if let Some(first) = after {
+                self.set_open(child, first, true);
+            }
         }
     }
 
-    /// The next run to start or to continue; `limit` is `maxConcurrentWorkflows`.
-    pub(crate) fn next(&self, limit: u32) -> Option<RunId> {
-        let whole = self.open.first().filter(|_| self.executing.len() < limit as usize);
-        self.open_children.first().into_iter().chain(whole).min().map(|(_, run)| *run)
+    /// The next run to start or to continue; `limit` is `maxConcurrentWorkflows`. If the foremost run has a share,
+    /// the share with the lowest `turn` gets the slot. A share without a turn is at its limit.
+    pub(crate) fn next<T: Ord>(&self, limit: u32, turn: impl Fn(&Share) -> Option<T>) -> Option<RunId> {
+        if self.executing.len() >= limit as usize {
+            return self.open_children.first().map(|(_, run)| *run);
+        }
+        let shared =
+            || self.open_by_share.iter().filter_map(|(share, open)| Some((turn(share)?, open.first()?)));
+        let other = self.open_children.first().into_iter().chain(self.open.first()).min();
+        let foremost = other.filter(|other| shared().all(|(_, first)| *other < first));
+        foremost.or_else(|| Some(shared().min()?.1)).map(|(_, run)| *run)
+    }
+
+    /// The shares with a run that needs only a slot.
+    pub(crate) fn waiting_shares(&self) -> impl Iterator<Item = &Share> {
+        self.open_by_share.keys()
+    }
+
+    pub(crate) fn executing_by_share(&self) -> &BTreeMap<Share, BTreeSet<RunId>> {
+        &self.executing_by_share
     }
 
     /// The top-level runs that hold a run slot.
@@ -193,7 +234,8 @@ impl Admission {
 
     /// The number of top-level runs that have started, or need only a slot to start.
     pub(crate) fn demand(&self) -> usize {
-        self.executing.len() + self.suspended as usize + self.open.len()
+        let shared: usize = self.open_by_share.values().map(BTreeSet::len).sum();
+        self.executing.len() + self.suspended as usize + self.open.len() + shared
     }
 
     /// The number of top-level runs that are suspended or paused.

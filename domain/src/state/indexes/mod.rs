@@ -10,6 +10,7 @@ mod lanes;
 mod messages;
 mod outputs;
 pub(crate) mod scheduling;
+mod shares;
 mod stuck;
 mod subsets;
 mod workers;
@@ -17,6 +18,7 @@ mod workers;
 use alloc::{
     boxed::Box,
     collections::{BTreeMap, BTreeSet, btree_map::Entry},
+    sync::Arc,
     vec::Vec,
 };
 use core::time::Duration;
@@ -66,12 +68,19 @@ pub(crate) enum Due {
 /// A position in a queue. Lower values come first. Each priority level adds a head start.
 pub(crate) type Place = u64;
 
-/// Tasks with the same action, labels and priority are in the same queue. The flag separates the tasks with
+/// Tasks with the same demands, priority and share are in the same queue. The last flag separates the tasks with
 /// rate limits or a fairness key, whose order is kept in [`lanes`].
-type Queue = (ActionName, Labels, Priority, Option<crate::WorkflowName>, bool);
+type Queue = (ActionName, Labels, Priority, Option<crate::WorkflowName>, Option<Arc<crate::Share>>, bool);
 
 fn queue_of(task: &Task) -> Queue {
-    (task.action.clone(), task.labels.clone(), task.priority, task.workflow.clone(), task.is_paced())
+    (
+        task.action.clone(),
+        task.labels.clone(),
+        task.priority,
+        task.workflow.clone(),
+        task.share.clone(),
+        task.is_paced(),
+    )
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -102,6 +111,7 @@ pub(crate) struct Indexes {
     /// The deleted state keys, sorted by the log index of their deletion.
     keys_deleted: BTreeSet<(u64, StateKey)>,
     pub(crate) scheduler: scheduling::Scheduler,
+    pub(crate) shares: shares::Shares,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -147,7 +157,9 @@ impl Indexes {
         state.scheduler.iter().for_each(|(key, row)| indexes.replace_scheduler_row(key, None, Some(row)));
         state.workspaces.iter().for_each(|(_, workspace)| indexes.set_workspace(workspace, None, true));
         for (_, run) in state.runs.all_held() {
-            indexes.add_run(&run.clone().into_whole(), settings);
+            let run = run.clone().into_whole();
+            indexes.add_run(&run, settings);
+            indexes.shares.set_run(&run, &state.definitions, true);
         }
         for (_, task) in state.tasks.iter() {
             indexes.add_task(task, None);
@@ -248,6 +260,7 @@ impl Indexes {
             self.due.insert((at, Due::Task(task.id)));
         }
         self.backlog.add(task);
+        self.shares.set_task(task, true);
         self.scheduler.set_task(task, true);
         if task.status == TaskStatus::Queued && !task.is_held() {
             self.set_queued(task, true);
@@ -268,6 +281,7 @@ impl Indexes {
             self.due.remove(&(at, Due::Task(task.id)));
         }
         self.backlog.remove(task);
+        self.shares.set_task(task, false);
         self.scheduler.set_task(task, false);
         if task.status == TaskStatus::Queued && !task.is_held() {
             self.set_queued(task, false);
@@ -440,11 +454,6 @@ impl Indexes {
     /// Returns an idle run that has not been suspended yet.
     pub(crate) fn next_idle_run(&self) -> Option<RunId> {
         self.idle.first()
-    }
-
-    /// The next run to start or continue, if the concurrency limit allows it.
-    pub(crate) fn next_run(&self, limit: u32) -> Option<RunId> {
-        self.admission.next(limit)
     }
 
     /// The top-level runs that count towards `maxConcurrentWorkflows`.

@@ -12,6 +12,7 @@ use crate::{
         ids::{ActionName, ComponentId, Labels, Priority, TaskId, Text, Timestamp},
         names::WorkflowName,
         scheduling::{RateLimit, Rotation, SchedulerRow},
+        share::{LastTurns, Share, rotation_name},
         task::{Task, WakeUp},
         workspace::{Workspace, WorkspaceKey},
     },
@@ -39,6 +40,7 @@ pub(crate) struct Scheduler {
     pub limited_workers: BTreeMap<Text, BTreeSet<ComponentId>>,
     /// The keys of the rows of newest holders: those of stored workflows, and those of files.
     pub newest: [BTreeSet<(Age, Text)>; 2],
+    pub last_turns: BTreeMap<Share, LastTurns>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -67,13 +69,21 @@ pub(crate) struct ReadyQueue<'a> {
     pub action: &'a ActionName,
     pub labels: &'a Labels,
     pub workflow: Option<&'a WorkflowName>,
+    pub share: Option<&'a Share>,
     pub priority: Priority,
     pub head: Head,
 }
 
 impl<'a> ReadyQueue<'a> {
-    fn new((action, labels, priority, workflow, _): &'a Queue, head: Head) -> Self {
-        ReadyQueue { action, labels, workflow: workflow.as_ref(), priority: *priority, head }
+    fn new((action, labels, priority, workflow, share, _): &'a Queue, head: Head) -> Self {
+        ReadyQueue {
+            action,
+            labels,
+            workflow: workflow.as_ref(),
+            share: share.as_deref(),
+            priority: *priority,
+            head,
+        }
     }
 
     /// The demands of one task, without its position.
@@ -82,6 +92,7 @@ impl<'a> ReadyQueue<'a> {
             action: &task.action,
             labels: &task.labels,
             workflow: task.workflow.as_ref(),
+            share: task.share.as_deref(),
             priority: task.priority,
             head: Head::default(),
         }
@@ -210,6 +221,9 @@ impl Scheduler {
             SchedulerRow::Newest(holder) => {
                 set_member(&mut self.newest[holder.list()], Some((holder.age, row.key())), is_in);
             }
+            SchedulerRow::LastTurns(share, turns) => {
+                set_value(&mut self.last_turns, share.clone(), is_in.then_some(*turns));
+            }
             SchedulerRow::Absence(disk, until) => {
                 set_value(&mut self.disks.absences, disk.clone(), is_in.then_some(*until));
                 self.disks.check(disk);
@@ -219,6 +233,13 @@ impl Scheduler {
 
     pub(crate) fn rotation(&self, action: &ActionName, priority: Priority) -> Option<Rotation> {
         self.rotations.get(&(action.clone(), priority)).copied()
+    }
+
+    pub(crate) fn rotation_of(&self, queue: &ReadyQueue<'_>) -> Option<Rotation> {
+        if self.rotations.is_empty() {
+            return None;
+        }
+        self.rotation(&rotation_name(queue.action, queue.share), queue.priority)
     }
 
     /// Whether the action has reached the limit that an operator set.

@@ -246,6 +246,7 @@ pub(super) fn task() -> Task {
         time_left: None,
         job: None,
         withdrawn_count: 0,
+        share: None,
         workflow: None,
     }
 }

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use orc_api::WaitingFor;
 use orc_domain::{
-    BlockProgress, ClusterConfig, Component, Definition, ForEachProgress, Group, Run, RunId, RunStatus,
-    StepIx, StepStatus, Task, TaskStatus, Work,
+    BlockProgress, ClusterConfig, Component, Definition, ForEachProgress, Group, Resource, Run, RunId,
+    RunStatus, Share, StepIx, StepStatus, Task, TaskStatus, Work,
 };
 
 use super::{approval_view::approvers, family_view::step_id, placement_view};
@@ -127,6 +127,9 @@ impl WaitContext {
                 ..reason("limit", format!("{limit} tasks run, which is maxConcurrentTasks"))
             };
         }
+        if let Some(waiting) = self.of_share(task.share.as_deref(), Resource::RunningTasks) {
+            return waiting;
+        }
         let mut detail = match task.workspace().filter(|workspace| workspace.worker.is_some()) {
             Some(workspace) => format!("the worker with its workspace `{}` is busy", workspace.key.name),
             None => format!("every component that offers `{action}` is busy"),
@@ -136,6 +139,23 @@ impl WaitContext {
                 .map(|fairness| format!("; its fairness key `{}` takes turns with others", fairness.key)),
         );
         WaitingFor { on: fitting, ..reason("slot", detail) }
+    }
+
+    /// Explains that a repository, or its forks, have reached a limit.
+    fn of_share(&self, share: Option<&Share>, resource: Resource) -> Option<WaitingFor> {
+        let detail = resource.shortage(share?, self.census.obstacles.reached_by(share?, resource)?);
+        Some(WaitingFor { on: vec![resource.setting().to_owned()], ..reason("limit", &*detail) })
+    }
+
+    /// Explains that a `foreach` starts fewer items than its file allows.
+    fn of_items(&self, run: &Run, step_index: StepIx) -> Option<WaitingFor> {
+        let Work::ForEach(progress) = run.steps.get(usize::from(step_index))?.work.as_deref()? else {
+            return None;
+        };
+        let share = run.origin.share().filter(|_| progress.running + progress.ended < progress.total);
+        let mut waiting = self.of_share(share.as_ref(), Resource::LiveRuns)?;
+        waiting.detail = waiting.detail.map(|limit| format!("{}; {limit}", foreach_progress(progress)));
+        Some(waiting)
     }
 
     /// Whether a task is waiting because no connected worker can take it.
@@ -161,7 +181,7 @@ impl WaitContext {
             StepStatus::Pending => self.of_pending(run, definition, step_index),
             StepStatus::Evaluating => Some(reason("evaluation", "the leader evaluates its expressions")),
             StepStatus::Waiting | StepStatus::Running if step.work.is_some() => {
-                of_work(run, definition, step_index)
+                self.of_items(run, step_index).or_else(|| of_work(run, definition, step_index))
             }
             StepStatus::Waiting => {
                 let until = step.wakes_at.map(time);
@@ -173,6 +193,12 @@ impl WaitContext {
                     until: Some(time(open.until)),
                     ..reason("approval", UNANSWERED)
                 }),
+                // The run holds its tasks back until it has a slot again.
+                None if run.status == RunStatus::Woken
+                    && task.is_some_and(|task| task.status == TaskStatus::Queued && task.held) =>
+                {
+                    self.of_whole(run)
+                }
                 None => task.and_then(|task| self.of_task(task)),
             },
             StepStatus::Completed
@@ -222,6 +248,12 @@ impl WaitContext {
                     return grouped;
                 }
                 let limit = self.config.runs_active_max;
+                let counts = &self.census.counts;
+                if counts.runs_active - counts.runs_waiting < limit as usize
+                    && let Some(waiting) = self.of_share(run.origin.share().as_ref(), Resource::ActiveRuns)
+                {
+                    return Some(waiting);
+                }
                 let on = held_by("maxConcurrentWorkflows", &self.census.executing_runs);
                 Some(WaitingFor {
                     on,

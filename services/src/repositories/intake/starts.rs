@@ -5,7 +5,7 @@ use std::sync::Arc;
 use orc_actors::plan::{PlanError, request::RunRequest};
 use orc_domain::{
     CreateRun, Failure, GitEvent, GitOrigin, IntakeCommand, Json, Limited, Mark, PendingDelivery, RefChange,
-    Rejection, RuleChange, StartedBy, TITLE_LABEL, Text,
+    Rejection, RepositoryRejection, RuleChange, StartedBy, TITLE_LABEL, Text,
 };
 use orc_internal::git_host::HostError;
 use orc_workflow::definition::{
@@ -121,7 +121,11 @@ impl Turn<'_> {
                 Ok(Err(error)) => ("INVALID_DEFINITION", format!("{}: {error}", file.path)),
                 Ok(Ok(create)) => match self.send(start(create)).await {
                     Err(RepositoryError::Rejected(rejection))
-                        if !matches!(rejection, Rejection::LimitExceeded { what: Limited::Runs, .. }) =>
+                        if !matches!(
+                            rejection,
+                            Rejection::LimitExceeded { what: Limited::Runs, .. }
+                                | Rejection::Repository(RepositoryRejection::AtLimit(_))
+                        ) =>
                     {
                         ("START_REFUSED", format!("{}: {rejection}", file.path))
                     }

@@ -142,7 +142,13 @@ impl Turn<'_> {
                     self.give_up(&pending, &error).await?;
                     continue;
                 }
-                Err(error @ RepositoryError::Host(_)) => ended = Err(error),
+                // The limit of the forks or the branches must not hold up the default branch.
+                Err(
+                    error @ (RepositoryError::Host(_)
+                    | RepositoryError::Rejected(Rejection::Repository(RepositoryRejection::AtLimit(
+                        _,
+                    )))),
+                ) => ended = Err(error),
                 Err(error) => return Err(error),
             }
             blocked.insert(lane);
