@@ -19,6 +19,10 @@ pub struct SetEnvironment {
     /// One of these users must approve each deployment. An empty list asks for no approval.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub approvers: Option<Vec<String>>,
+    /// The name of the token whose workers execute the deployments, and nothing else. An empty text frees them.
+    /// A token that is limited to repositories cannot set this field.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub workers: Option<String>,
     /// Ends the hold of a restored cluster. The body then has no other field.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub release: bool,
@@ -37,6 +41,9 @@ pub struct EnvironmentView {
     pub tags: Vec<String>,
     /// The users who may approve. Empty if deployments need no approval.
     pub approvers: Vec<String>,
+    /// The name of the token whose workers execute the deployments.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub workers: Option<String>,
     /// Whether each deployment needs an approval, because the cluster was restored from a backup.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub held: bool,

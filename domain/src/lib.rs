@@ -67,7 +67,7 @@ pub use crate::model::child::{
     Parent, Repeat, ReusedItems, Role,
 };
 pub use crate::model::commit_status::{CommitStatus, Mark, StatusMark, StatusRun};
-pub use crate::model::component::{Component, ComponentStatus, HeldAttempt, Session, SessionEnd};
+pub use crate::model::component::{Component, ComponentStatus, HeldAttempt, Session, SessionEnd, TaskSource};
 pub use crate::model::component::{FORKS_LABEL, provider_label};
 pub use crate::model::config::{ClusterConfig, ConfigError, Switches};
 pub use crate::model::control::{FlowEvent, Manual, RunFlow, Stopped};

@@ -37,6 +37,9 @@ pub enum EnvCommand {
         /// Makes each deployment wait for the approval of one of these users
         #[arg(long, value_name = "USER", value_delimiter = ',')]
         approvers: Option<Vec<String>>,
+        /// Runs the deployments on the workers of the token with this name, which then take nothing else
+        #[arg(long, value_name = "TOKEN", conflicts_with = "release")]
+        workers: Option<String>,
         /// Ends the hold that a restore from a backup has put on the environment
         #[arg(long, conflicts_with_all = ["branches", "tags", "approvers"])]
         release: bool,
@@ -60,12 +63,13 @@ pub struct Names {
     name: String,
 }
 
-const COLUMNS: [Column<EnvironmentView>; 6] = [
+const COLUMNS: [Column<EnvironmentView>; 7] = [
     column("ENVIRONMENT", |row, _| row.name.clone()),
     text_column("FROM", |row, _| sources(row)),
     optional_column("APPROVERS", |row, _| {
         if row.held { "held since a restore".to_owned() } else { row.approvers.join(", ") }
     }),
+    optional_column("WORKERS", |row, _| row.workers.clone().unwrap_or_default()),
     column("DEPLOYED", |row, out| values::or_dash(row.deployed.as_ref().map(|last| deployment(last, out)))),
     optional_column("SINCE THEN", |row, out| {
         let later = row.latest.as_ref().filter(|_| row.latest != row.deployed);
@@ -81,10 +85,11 @@ pub(super) async fn run(
     command: EnvCommand,
 ) -> Result<(), Failure> {
     match command {
-        EnvCommand::Set { names: Names { repo, name }, branches, tags, approvers, release } => {
+        EnvCommand::Set { names: Names { repo, name }, branches, tags, approvers, workers, release } => {
             let mut body = SetEnvironment::default();
             [body.branches, body.tags] = [branches, tags].map(|list| list.map(ref_patterns));
             (body.approvers, body.release) = (approvers.map(without_empty), release);
+            body.workers = workers;
             let row =
                 with_timeout(global, async { Ok(repos.set_environment(&repo, &name, &body).await?) }).await?;
             let approval = match row.approvers.is_empty() {
@@ -92,7 +97,11 @@ pub(super) async fn run(
                 true => "without approval".to_owned(),
                 false => format!("after the approval of {}", row.approvers.join(" or ")),
             };
-            out.item(&row, &name, || format!("{repo} deploys to {name} from {}, {approval}", sources(&row)))
+            let on =
+                row.workers.as_ref().map(|token| format!(", on the workers of {token}")).unwrap_or_default();
+            out.item(&row, &name, || {
+                format!("{repo} deploys to {name} from {}, {approval}{on}", sources(&row))
+            })
         }
         EnvCommand::List { repo } => {
             let page = with_timeout(global, async { Ok(repos.environments(&repo).await?) }).await?;

@@ -606,7 +606,9 @@ impl RepositoryCommand {
                 .since(settings.fields_rules_min(), "the id of a repository")
                 .since(settings.grants.fields_rules_min(), Feature::SUBMODULE_GRANTS.name),
             RepositoryCommand::Remove { name } => Operation::RemoveRepository.on(name),
-            RepositoryCommand::SetEnvironment { name, .. } => Operation::SetEnvironment.on(name),
+            RepositoryCommand::SetEnvironment { name, change, .. } => Operation::SetEnvironment
+                .on(name)
+                .since(change.fields_rules_min(), "this setting of an environment"),
             RepositoryCommand::RemoveEnvironment { name, .. } => Operation::RemoveEnvironment.on(name),
             RepositoryCommand::ReleaseEnvironment { name, .. } => {
                 Operation::SetEnvironment.on(name).since(Rules::V6, "the release of an environment")

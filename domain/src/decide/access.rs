@@ -148,7 +148,11 @@ impl NewToken {
     }
 
     fn check_repositories(&self) -> Result<(), Rejection> {
-        if !self.roles.is_empty() || self.limits != TokenLimits::default() {
+        let is_worker = self.repositories.iter().all(|entry| {
+            entry.roles == [AccessRole::Worker] && matches!(entry.selector, RepositorySelector::Pattern(_))
+        });
+        let actions = if is_worker { self.limits.actions.clone() } else { Vec::new() };
+        if !self.roles.is_empty() || self.limits != (TokenLimits { actions, ..TokenLimits::default() }) {
             let message = "a token for repositories cannot be limited to workflows, keys or actions, and has no other roles: create two tokens";
             return Err(Rejection::Invalid(message.into()));
         }
@@ -159,11 +163,11 @@ impl NewToken {
                 "a token cannot be limited to more than {PATTERNS_MAX} patterns or {REPOSITORIES_PER_TOKEN_MAX} repositories"
             )));
         }
-        self.repositories.iter().try_for_each(check_repository_roles)
+        self.repositories.iter().try_for_each(|entry| check_repository_roles(entry, is_worker))
     }
 }
 
-pub(super) fn check_repository_roles(entry: &RepositoryRoles) -> Result<(), Rejection> {
+pub(super) fn check_repository_roles(entry: &RepositoryRoles, is_worker: bool) -> Result<(), Rejection> {
     use AccessRole::{Approver, Developer, Operator, Viewer, Worker};
     if let RepositorySelector::Pattern(pattern) = &entry.selector
         && !Repository::is_name(&pattern.replace('*', "x"))
@@ -176,12 +180,12 @@ pub(super) fn check_repository_roles(entry: &RepositoryRoles) -> Result<(), Reje
         return Err(Rejection::Invalid("a token needs at least one role".into()));
     }
     let unfit = entry.roles.iter().find(|role| !matches!(role, Viewer | Developer | Approver | Operator));
-    let Some(role) = unfit else { return Ok(()) };
+    let Some(role) = unfit.filter(|_| !is_worker) else { return Ok(()) };
     let advice = match role {
-        Worker => "choose the workers of a repository with `orc repo set NAME --grant-workers`",
-        _ => "use viewer, developer, approver or operator",
+        Worker => " together with other roles: create two tokens",
+        _ => ": use viewer, developer, approver, operator or worker",
     };
-    Err(Rejection::Invalid(format!("the role `{}` cannot be limited to repositories: {advice}", role.name())))
+    Err(Rejection::Invalid(format!("the role `{}` cannot be limited to repositories{advice}", role.name())))
 }
 
 /// A name has no `,`, which separates starters, and no `:`, which marks the name of a task or a user.

@@ -91,9 +91,9 @@ fn start(state: &State, task: &Task, worker: &Component) -> Event {
 /// action and a priority. Among their tasks, fairness keys take turns.
 fn next_task(state: &State) -> Option<(TaskId, &Component)> {
     let mut foremost = front_queue(state, |_| true)?;
-    if foremost.1.share.is_some() {
+    if foremost.1.source.share.is_some() {
         let share = next_share(state);
-        foremost = front_queue(state, |queue| queue.share == share)?;
+        foremost = front_queue(state, |queue| queue.source.share == share)?;
     }
     let ((_, oldest), front, worker) = foremost;
     let Some(rotation) = state.indexes.scheduler.rotation_of(&front) else {
@@ -101,7 +101,9 @@ fn next_task(state: &State) -> Option<(TaskId, &Component)> {
     };
     let mut best = None;
     let queues = state.indexes.open_queues(front.priority);
-    for (_, queue) in queues.filter(|(_, queue)| (queue.action, queue.share) == (front.action, front.share)) {
+    for (_, queue) in
+        queues.filter(|(_, queue)| (queue.action, queue.source.share) == (front.action, front.source.share))
+    {
         let unkeyed = queue.head.unkeyed.map(|position| (rotation.unkeyed, position));
         if let Some(turn) = unkeyed.into_iter().chain(queue.head.keyed).min()
             && best.is_none_or(|(best, _)| turn < best)
@@ -118,7 +120,7 @@ fn next_share(state: &State) -> Option<&Share> {
     let mut best = None;
     for (_, queue) in Priority::ALL.into_iter().flat_map(|(priority, _)| state.indexes.open_queues(priority))
     {
-        if let Some(share) = queue.share
+        if let Some(share) = queue.source.share
             && let Some(turn) = state.task_turn(share).zip(queue.head.oldest)
             && best.is_none_or(|(best, _)| turn < best)
             && worker_for(state, &queue).is_some()
@@ -163,7 +165,7 @@ fn worker_for<'a>(state: &'a State, queue: &ReadyQueue<'_>) -> Option<&'a Compon
     let ReadyQueue { action, labels, .. } = *queue;
     if state.meta.paused_actions.contains(action)
         || state.indexes.scheduler.is_limited(action)
-        || queue.share.is_some_and(|share| state.task_turn(share).is_none())
+        || queue.source.share.is_some_and(|share| state.task_turn(share).is_none())
     {
         return None;
     }
@@ -177,7 +179,7 @@ fn worker_for<'a>(state: &'a State, queue: &ReadyQueue<'_>) -> Option<&'a Compon
 }
 
 fn serves(state: &State, worker: &Component, queue: &ReadyQueue<'_>) -> bool {
-    state.rules() < Rules::V5 || worker.serves(queue.workflow)
+    state.rules() < Rules::V5 || worker.serves(queue.source)
 }
 
 /// Whether the queue can wait for a worker that is known to have its provider, even if that worker is busy.

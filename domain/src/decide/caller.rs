@@ -4,10 +4,10 @@
 use alloc::format;
 
 use crate::{
-    AccessCommand, AccessMode, AccessRejection, AccessToken, Author, Caller, Command, ComponentId, CreateRun,
-    Event, LOCAL_NAME, MessageCommand, Rejection, State, Text, TokenKind, USER_LABEL,
+    AccessCommand, AccessMode, AccessRejection, Author, Caller, Command, ComponentId, CreateRun, Event,
+    LOCAL_NAME, MessageCommand, Rejection, State, Text, TokenKind, USER_LABEL,
     decide::{Decided, access, component, legacy, trust},
-    model::component::WORKFLOWS_LABEL,
+    model::component::{REPOSITORIES_LABEL, WORKFLOWS_LABEL},
     state::access::add_starter,
 };
 
@@ -61,9 +61,11 @@ pub(crate) fn decide_by(state: &State, command: &Command, by: &Author) -> Decide
             let mut info = info.clone();
             info.labels.insert(USER_LABEL.into(), by.name.clone());
             if let Caller::Token(id) = by.caller
-                && let Some(limit) = state.tokens.get(&id).and_then(AccessToken::worker_limit)
+                && let Some(token) = state.tokens.get(&id)
             {
-                info.labels.insert(WORKFLOWS_LABEL.into(), limit);
+                info.labels.extend(token.worker_limit().map(|limit| (Text::from(WORKFLOWS_LABEL), limit)));
+                info.labels
+                    .extend(token.repository_limit().map(|limit| (Text::from(REPOSITORIES_LABEL), limit)));
             }
             component::register(state, &info)
         }

@@ -105,9 +105,7 @@ fn lacks_worker(state: &State, run: &Run, now: Timestamp) -> bool {
     tasks.any(|task| {
         task.status == TaskStatus::Queued
             && task.queued_at + WORKER_GRACE <= now
-            && !state
-                .workers_for(&task.action, &task.labels)
-                .any(|worker| worker.fits(&task.action, &task.labels))
+            && !state.workers_for(&task.action, &task.labels).any(|worker| worker.accepts(task))
             && state.workers_for(&task.action, &Labels::new()).next().is_some()
     }) || children.any(|child| lacks_worker(state, child, now))
 }

@@ -11,7 +11,7 @@ use crate::{
         begin::StepContext,
         hold,
         lineage::{does_same_work, drop_outdated, outdated},
-        repository,
+        repository, reservation,
     },
 };
 
@@ -28,7 +28,7 @@ pub(super) fn set(state: &State, repo: &Text, name: &Text, change: &ProtectionCh
     if old.is_none() && state.environments_of(repo).count() >= Environment::COUNT_MAX as usize {
         return Err(Rejection::LimitExceeded { what: Limited::Environments, limit: Environment::COUNT_MAX });
     }
-    let (row, ProtectionChange { branches, tags, approvers }) =
+    let (row, ProtectionChange { branches, tags, approvers, .. }) =
         (old.cloned().unwrap_or_default(), change.clone());
     let old = row.protection.clone();
     let asks_again = approvers.as_ref().is_some_and(|new| *new != old.approvers);
@@ -38,7 +38,7 @@ pub(super) fn set(state: &State, repo: &Text, name: &Text, change: &ProtectionCh
         approvers: approvers.unwrap_or(old.approvers),
     };
     let row = Environment { name: name.clone(), protection: protection.clone(), ..row };
-    let mut events = Vec::new();
+    let mut events = reservation::set_workers(state, repo, &row, change.workers.as_ref())?;
     for (run, git) in waiting(state, repo, name) {
         if !protection.allows(state.rules(), git) {
             events.push(hold::failed(run, not_allowed(git, name)));
@@ -68,6 +68,9 @@ fn check_change(name: &str, change: &ProtectionChange) -> Result<(), Rejection> 
 
 pub(super) fn remove(state: &State, repo: &Text, name: &Text) -> Decided {
     known(state, repo, name)?;
+    if state.environment(repo, name).is_some_and(|row| row.workers.is_some()) {
+        reservation::check_idle(state, repo, name)?;
+    }
     let removed = RepositoryEvent::EnvironmentRemoved { name: repo.clone(), environment: name.clone() };
     let failed =
         waiting(state, repo, name).into_iter().map(|(run, git)| hold::failed(run, unknown(git, name)));

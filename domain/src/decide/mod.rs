@@ -40,6 +40,7 @@ pub mod partial;
 mod question;
 pub mod queue;
 mod repository;
+mod reservation;
 pub mod run;
 pub mod schedule;
 pub mod scheduling;

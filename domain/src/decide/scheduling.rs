@@ -90,6 +90,7 @@ pub(super) fn due(state: &State, row: &Text) -> Vec<Event> {
         | SchedulerRow::Turn(..)
         | SchedulerRow::Rotation(..)
         | SchedulerRow::LastTurns(..)
+        | SchedulerRow::ReservedToken(_)
         | SchedulerRow::Newest(_) => {
             unreachable!("this kind of row has no deadline")
         }

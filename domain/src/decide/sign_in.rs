@@ -219,7 +219,7 @@ fn grant(state: &State, request: &NewGrant) -> Facts {
     let (old, roles) = (state.grantees.get(name), sorted(roles.iter()));
     let mut new = old.cloned().unwrap_or_default();
     new.grant(&roles, patterns);
-    new.repositories.iter().try_for_each(check_repository_roles)?;
+    new.repositories.iter().try_for_each(|entry| check_repository_roles(entry, false))?;
     if new.repositories.len() > PATTERNS_MAX {
         return Err(too_many());
     }

@@ -12,7 +12,7 @@ use crate::{
         task::Task,
     },
     rules::Rules,
-    state::{State, indexes::scheduling::ReadyQueue},
+    state::State,
 };
 
 /// Suspends an idle run. If the run uses the default time limit, its timeout clock stops. However, the clock
@@ -137,11 +137,9 @@ fn lacks_worker(state: &State, id: RunId) -> bool {
         return false;
     };
     let has_worker = |task: &Task| {
-        state.workers_for(&task.action, &task.labels).any(|worker| {
-            worker.session.is_some()
-                && worker.fits(&task.action, &task.labels)
-                && worker.serves(ReadyQueue::of(task).workflow)
-        })
+        state
+            .workers_for(&task.action, &task.labels)
+            .any(|worker| worker.session.is_some() && worker.accepts(task))
     };
     let mut tasks = (0..).take(run.steps.len()).filter_map(|place| state.tasks.get(&TaskId::Step(id, place)));
     !tasks.all(|task| task.is_parked() || has_worker(task))

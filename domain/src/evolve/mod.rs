@@ -26,6 +26,7 @@ mod legacy;
 mod message;
 mod question;
 pub(crate) mod repository;
+mod reservation;
 mod rows;
 mod run;
 mod schedule;
@@ -292,6 +293,8 @@ fn component_changed(state: &mut State, event: &Event) {
                 draining: known.is_some_and(|known| known.draining),
                 drain_until: known.and_then(|known| known.drain_until),
                 has_drain_expired: known.is_some_and(|known| known.has_drain_expired),
+                repository_limit: reservation::repository_limit(state, &info.labels),
+                is_reserved: reservation::is_reserved(state, &info.labels),
                 session: known.and_then(|known| known.session.clone()),
                 ttl: info.ttl,
                 idle_since: known.map_or(Some(now), |known| known.idle_since),

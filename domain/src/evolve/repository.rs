@@ -14,6 +14,9 @@ pub(super) fn changed(state: &mut State, event: &RepositoryEvent) {
         RepositoryEvent::EnvironmentSet { name, environment, protection } => {
             super::environment::set(state, name, environment, protection);
         }
+        RepositoryEvent::EnvironmentWorkersSet { name, environment, workers } => {
+            super::reservation::workers_set(state, name, environment, workers.as_ref());
+        }
         RepositoryEvent::EnvironmentRemoved { name, environment } => {
             super::environment::removed(state, name, environment);
         }

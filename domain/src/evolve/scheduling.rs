@@ -58,6 +58,7 @@ pub(super) fn after(state: &mut State, event: &Event) {
             name_workflow(state, id);
             if state.tasks.get(&id).is_some_and(|task| task.placement.is_some()) {
                 workspace::step_started(state, *run, *step);
+                super::reservation::leave_barred_worker(state, &id);
                 join_windows(state, &id);
             }
         }
@@ -108,7 +109,7 @@ fn name_workflow(state: &mut State, id: TaskId) {
     let is_served = limited
         .values()
         .filter_map(|ids| state.components.get(ids.first()?))
-        .any(|worker| worker.serves(workflow.as_ref()));
+        .any(|worker| worker.serves_workflow(workflow.as_ref()));
     if is_served {
         state.change_task(&id, |task| task.workflow = workflow);
     }

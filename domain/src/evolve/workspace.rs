@@ -33,10 +33,14 @@ pub(super) fn step_started(state: &mut State, id: RunId, place: StepIx) {
     let owner = state.runs_within_workflow(run).find(|run| run.block == used.owner).unwrap_or(run);
     let key =
         WorkspaceKey { run: state.workspace_holder(owner).id, owner: used.owner, name: used.name.clone() };
+    let separate = key_for_deployment(state, run, &key);
+    let declared_name = separate.is_some().then(|| used.name.clone());
+    let key = separate.unwrap_or(key);
     let key = key_for_cleanup(state, run, &key).unwrap_or(key);
     let blocks = enclosing_blocks(state, run, key.run);
     let mut workspace = state.workspaces.get(&key).cloned().unwrap_or_else(|| Workspace {
         used_within: blocks.clone(),
+        declared_name,
         ..Workspace::new(key.clone(), state.meta.seq)
     });
     let task = TaskId::Step(id, place);
@@ -63,6 +67,13 @@ pub(super) fn step_started(state: &mut State, id: RunId, place: StepIx) {
         attach(task, &workspace);
     });
     state.put_workspace(workspace);
+}
+
+/// The workers of an environment take no other step, so a deployment cannot share a workspace with steps outside it.
+fn key_for_deployment(state: &State, run: &Run, key: &WorkspaceKey) -> Option<WorkspaceKey> {
+    let own @ (environment, _) = state.reservation(run)?;
+    let is_shared = state.reservation(state.runs.get(&key.run)?) != Some(own);
+    is_shared.then(|| WorkspaceKey { name: format!("{}@{environment}", key.name).into(), ..key.clone() })
 }
 
 /// The `finally` of a lost job gets a checkout of its own. A rollback does not, because it may need the job's files.
@@ -121,7 +132,12 @@ fn labels_of_all_steps(
     let is_met = |labels: &Labels| {
         let mut workers =
             state.workers_with_disk(labels).filter(|worker| worker.session.is_some() && !worker.draining);
-        workers.any(|worker| worker.satisfies(labels) && confined.is_none_or(|task| worker.accepts(task)))
+        workers.any(|worker| {
+            worker.satisfies(labels)
+                && confined.map_or(!worker.is_reserved && worker.repository_limit.is_none(), |task| {
+                    worker.accepts(task)
+                })
+        })
     };
     with_actions.into_iter().chain([labels]).find(is_met).unwrap_or_default()
 }
@@ -285,9 +301,11 @@ pub(super) fn take_over(state: &mut State, create: &CreateRun) {
             Some(_) => WorkspaceStatus::Lost,
             None => status,
         };
+        let is_touched =
+            touched.contains(&WorkspaceKey { name: workspace.name_in_definition().clone(), ..key.clone() });
         let is_wanted = match status {
-            WorkspaceStatus::Ready => continues || touched.contains(&key),
-            WorkspaceStatus::Away => workspace.has_files && touched.contains(&key),
+            WorkspaceStatus::Ready => continues || is_touched,
+            WorkspaceStatus::Away => workspace.has_files && is_touched,
             WorkspaceStatus::Unbound | WorkspaceStatus::Lost => false,
         };
         if is_wanted && workspace.expires_at.is_some() {

@@ -247,6 +247,16 @@ impl AccessToken {
         is_limited.then(|| self.limits.workflows.join(",").into())
     }
 
+    /// Such a token has no other role. The rules apply its limit when they assign tasks.
+    pub fn is_repository_worker(&self) -> bool {
+        self.repositories.first().is_some_and(|entry| entry.roles == [AccessRole::Worker])
+    }
+
+    /// The value of [`Component::repository_limit`](crate::Component::repository_limit) for this token's workers.
+    pub fn repository_limit(&self) -> Option<Text> {
+        self.is_repository_worker().then(|| self.repository_patterns().join(",").into())
+    }
+
     pub fn is_valid(&self, now: Timestamp) -> bool {
         self.revoked_at.is_none() && self.expires_at.is_none_or(|end| now < end)
     }

@@ -9,7 +9,11 @@ use crate::model::{
     ids::{ActionName, ComponentId, Labels, NodeId, SessionId, TaskId, Text, Timestamp, Token},
     task::Task,
 };
-use crate::{WorkflowName, pattern::Pattern, stored::layout};
+use crate::{
+    Share, WorkflowName,
+    pattern::{Pattern, glob_matches},
+    stored::layout,
+};
 
 /// Identifies the folder in which a worker keeps workspaces. The value survives a restart of the worker.
 pub(crate) const DISK_LABEL: &str = "orc.disk";
@@ -26,6 +30,8 @@ pub(crate) const HOST_LABEL: &str = "orc.host";
 pub(crate) const ACTION_PREFIX: &str = "orc.action.";
 /// The patterns of the workflows to which a worker is limited, separated by commas. They come from its token.
 pub(crate) const WORKFLOWS_LABEL: &str = "orc.workflows";
+/// The same for repositories.
+pub(crate) const REPOSITORIES_LABEL: &str = "orc.repos";
 /// `true` on a worker that accepts the scripts of forks.
 pub const FORKS_LABEL: &str = "orc.forks";
 /// Replaces [`FORKS_LABEL`] for the tests of an agent's commit. A worker that runs agents already executes such code.
@@ -88,6 +94,10 @@ pub struct Component {
     pub rounds: u64,
     /// The drain deadline has passed, so the component's jobs get no further steps there.
     pub has_drain_expired: bool,
+    /// The patterns of the repositories to which the worker's token is limited, separated by commas.
+    pub repository_limit: Option<Text>,
+    /// An environment has named the worker's token, so the worker takes only deployments.
+    pub is_reserved: bool,
 }
 
 layout! {
@@ -95,6 +105,26 @@ layout! {
     fixed: id name kind version capabilities labels slots registered_at draining drain_until session ttl
         [idle_since] rounds;
     4 since V6: has_drain_expired;
+    5 since V6: repository_limit;
+    6 since V6: is_reserved;
+}
+
+/// The facts about a task that the limits of workers apply to. See the fields of [`Task`].
+#[derive(Debug, Clone, Copy, Default)]
+pub struct TaskSource<'a> {
+    pub workflow: Option<&'a WorkflowName>,
+    pub share: Option<&'a Share>,
+    pub is_reserved: bool,
+}
+
+impl Task {
+    pub fn source(&self) -> TaskSource<'_> {
+        TaskSource {
+            workflow: self.workflow.as_ref(),
+            share: self.share.as_deref(),
+            is_reserved: self.is_reserved,
+        }
+    }
 }
 
 /// One connection of a component.
@@ -156,8 +186,20 @@ impl Component {
         self.labels.get(WORKFLOWS_LABEL)
     }
 
+    /// Whether all limits of the worker allow such a task.
+    pub fn serves(&self, source: TaskSource<'_>) -> bool {
+        let includes = |limit: &Text| {
+            source
+                .share
+                .is_some_and(|share| limit.split(',').any(|pattern| glob_matches(pattern, &share.repo)))
+        };
+        (source.is_reserved || !self.is_reserved)
+            && self.repository_limit.as_ref().is_none_or(includes)
+            && self.serves_workflow(source.workflow)
+    }
+
     /// Whether the worker's limit, if it has one, includes the workflow. See [`Task::workflow`].
-    pub fn serves(&self, workflow: Option<&WorkflowName>) -> bool {
+    pub fn serves_workflow(&self, workflow: Option<&WorkflowName>) -> bool {
         let Some(limit) = self.workflow_limit() else { return true };
         let mut patterns = limit.split(',').filter_map(|pattern| pattern.parse::<Pattern>().ok());
         workflow.is_some_and(|name| patterns.any(|pattern| pattern.matches(name.as_str())))
@@ -220,7 +262,7 @@ impl Component {
 
     /// Whether the component's labels allow it to run the task.
     pub fn accepts(&self, task: &Task) -> bool {
-        self.fits(&task.action, &task.labels) && self.serves(task.workflow.as_ref())
+        self.fits(&task.action, &task.labels) && self.serves(task.source())
     }
 
     /// Like [`Component::accepts`], for an action and labels that no task has yet.

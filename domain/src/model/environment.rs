@@ -21,6 +21,8 @@ pub struct Environment {
     pub rolled_back: Vec<Text>,
     /// After a restore, the target may have a newer commit than `latest`. Each deployment then needs an approval.
     pub is_held: bool,
+    /// The name of the token whose workers execute the deployments, and nothing else.
+    pub workers: Option<Text>,
 }
 
 layout! {
@@ -28,6 +30,7 @@ layout! {
     fixed: name protection [deployed] latest;
     4 since V6: rolled_back;
     5 since V6: is_held;
+    6 since V6: workers;
 }
 
 impl Environment {
@@ -68,11 +71,19 @@ impl Protection {
 }
 
 /// `None` keeps a list, so that a change of the branches cannot remove the approvers.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ProtectionChange {
     pub branches: Option<Vec<Text>>,
     pub tags: Option<Vec<Text>>,
     pub approvers: Option<Vec<Text>>,
+    /// An empty text clears [`Environment::workers`].
+    pub workers: Option<Text>,
+}
+
+layout! {
+    ProtectionChange;
+    fixed: branches tags [approvers];
+    4 since V6: workers;
 }
 
 /// Where the commit of a deployment stands in the history of its repository.

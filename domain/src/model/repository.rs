@@ -185,6 +185,7 @@ pub enum RepositoryEvent {
     EnvironmentRemoved { name: Text, environment: Text },
     EnvironmentHeld { name: Text, environment: Text },
     EnvironmentReleased { name: Text, environment: Text },
+    EnvironmentWorkersSet { name: Text, environment: Text, workers: Option<Text> },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]

@@ -229,6 +229,8 @@ pub enum SchedulerRow {
     Newest(NewestHolder),
     /// Exists until the repository is removed.
     LastTurns(Share, LastTurns),
+    /// The workers of the tokens with this name take only deployments. The row outlasts its environment.
+    ReservedToken(Text),
 }
 
 impl SchedulerRow {
@@ -243,6 +245,7 @@ impl SchedulerRow {
             SchedulerRow::Rotation(action, priority, _) => format!("r{}{action}", priority.level()).into(),
             SchedulerRow::Absence(disk, _) => format!("d{disk}").into(),
             SchedulerRow::Newest(holder) => NewestHolder::row_key(&holder.workflow, &holder.group),
+            SchedulerRow::ReservedToken(name) => format!("e{name}").into(),
             SchedulerRow::LastTurns(share, _) => {
                 format!("s{}{}", u8::from(share.is_of_forks), share.repo).into()
             }
@@ -257,6 +260,7 @@ impl SchedulerRow {
             | SchedulerRow::Turn(..)
             | SchedulerRow::Rotation(..)
             | SchedulerRow::LastTurns(..)
+            | SchedulerRow::ReservedToken(_)
             | SchedulerRow::Newest(_) => None,
         }
     }

@@ -79,6 +79,8 @@ pub struct Task {
     /// `attempts` excludes them.
     pub withdrawn_count: u32,
     pub share: Option<Arc<crate::Share>>,
+    /// The step is in an environment that has its own workers. Unlike a label, no file can set this.
+    pub is_reserved: bool,
 }
 
 layout! {
@@ -93,6 +95,7 @@ layout! {
     7 since V6: job;
     8 since V6: withdrawn_count;
     9 since V6: share;
+    10 since V6: is_reserved;
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -241,6 +244,7 @@ impl Task {
             job: None,
             withdrawn_count: 0,
             share: None,
+            is_reserved: false,
             workflow: None,
         }
     }

@@ -44,6 +44,8 @@ pub struct Workspace {
     pub checkpoint: Option<Box<WorkspaceCheckpoint>>,
     /// Set by the first assignment, if that worker knows jobs.
     pub job: Option<Box<JobRecord>>,
+    /// The name in the definition, if this is the separate workspace of an environment with its own workers.
+    pub declared_name: Option<Text>,
 }
 
 layout! {
@@ -51,6 +53,7 @@ layout! {
     fixed: key id disk worker has_files is_lost keep [expires_at] used_within;
     4 since V5: checkpoint;
     5 since V6: job;
+    6 since V6: declared_name;
 }
 
 impl Workspace {
@@ -75,7 +78,13 @@ impl Workspace {
             used_within: Vec::new(),
             checkpoint: None,
             job: None,
+            declared_name: None,
         }
+    }
+
+    /// The name by which steps refer to the workspace.
+    pub fn name_in_definition(&self) -> &Text {
+        self.declared_name.as_ref().unwrap_or(&self.key.name)
     }
 
     pub(crate) fn checkout_job(&self) -> Option<&JobRecord> {

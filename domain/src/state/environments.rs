@@ -1,6 +1,6 @@
 //! Reads of environments, and of the runs that wait for an approval to start.
 
-use crate::{Environment, GitOrigin, Run, State};
+use crate::{Environment, GitOrigin, Run, State, Text};
 
 impl State {
     pub fn environment(&self, repo: &str, name: &str) -> Option<&Environment> {
@@ -16,6 +16,15 @@ impl State {
     pub(crate) fn environment_for(&self, git: &GitOrigin, name: &str) -> Option<&Environment> {
         let repository = self.repositories.get(&git.repo).filter(|row| git.is_of(row))?;
         self.environment(&repository.name, name)
+    }
+
+    /// The nearest environment around a run that has its own workers, and the name of their token.
+    pub(crate) fn reservation(&self, run: &Run) -> Option<(&Text, &Text)> {
+        let git = run.origin.git.as_deref()?;
+        self.with_ancestors(run).find_map(|around| {
+            let row = self.environment_for(git, around.environment()?)?;
+            Some((&row.name, row.workers.as_ref()?))
+        })
     }
 
     /// The runs of a repository that have a [`Run::held_step`], each with its commit.

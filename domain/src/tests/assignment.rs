@@ -14,13 +14,13 @@ use crate::{
 pub(crate) fn scan(state: &State) -> Option<(TaskId, &Component)> {
     let served = |queue| Some((scan_workers(state, &queue)?, queue));
     let mut queues: Vec<_> = state.indexes.all_queues().filter_map(served).collect();
-    queues.retain(|(_, queue)| queue.share.is_none_or(|share| state.task_turn(share).is_some()));
+    queues.retain(|(_, queue)| queue.source.share.is_none_or(|share| state.task_turn(share).is_some()));
     let (_, foremost) = queues.iter().min_by_key(|(_, queue)| queue.oldest(state.config().head_start))?;
-    let turns = queues
-        .iter()
-        .filter_map(|(_, queue)| Some((state.task_turn(queue.share?), queue.head.oldest, queue.share?)));
-    let share = foremost.share.and(turns.min()).map(|(.., share)| share);
-    queues.retain(|(_, queue)| queue.share == share);
+    let turns = queues.iter().filter_map(|(_, queue)| {
+        Some((state.task_turn(queue.source.share?), queue.head.oldest, queue.source.share?))
+    });
+    let share = foremost.source.share.and(turns.min()).map(|(.., share)| share);
+    queues.retain(|(_, queue)| queue.source.share == share);
     let (worker, front) = queues.iter().min_by_key(|(_, queue)| queue.oldest(state.config().head_start))?;
     let Some(rotation) = state.indexes.scheduler.rotation_of(front) else {
         return Some((front.head.oldest?.1, *worker));
@@ -35,7 +35,7 @@ pub(crate) fn scan(state: &State) -> Option<(TaskId, &Component)> {
 }
 
 fn scan_workers<'a>(state: &'a State, queue: &ReadyQueue<'_>) -> Option<&'a Component> {
-    let ReadyQueue { action, labels, workflow, .. } = *queue;
+    let ReadyQueue { action, labels, source, .. } = *queue;
     if state.meta.paused_actions.contains(action) || state.indexes.scheduler.is_limited(action) {
         return None;
     }
@@ -43,7 +43,7 @@ fn scan_workers<'a>(state: &'a State, queue: &ReadyQueue<'_>) -> Option<&'a Comp
     let mut workers: Vec<&Component> = state.components.iter().map(|(_, worker)| worker).collect();
     workers.retain(|worker| worker.capabilities.contains(action));
     workers.retain(|worker| if is_plain { worker.has_labels(labels) } else { worker.fits(action, labels) });
-    workers.retain(|worker| state.rules() < Rules::V5 || worker.serves(workflow));
+    workers.retain(|worker| state.rules() < Rules::V5 || worker.serves(source));
     workers.retain(|worker| worker.session.is_some() && !worker.draining && worker.slots > 0);
     if !is_plain && workers.iter().any(|worker| !worker.is_fallback(labels)) {
         workers.retain(|worker| !worker.is_fallback(labels));

@@ -142,8 +142,8 @@ impl History {
         let (branches, approvers) = (some(["main", "topic"], 80), some([ANN, BOB], 50));
         let change = ProtectionChange {
             branches: Some(branches.clone()),
-            tags: None,
             approvers: Some(approvers.clone()),
+            ..ProtectionChange::default()
         };
         self.protection = Some(Protection { branches, tags: Vec::new(), approvers });
         self.send(

@@ -53,7 +53,7 @@ fn a_token_of_repositories_has_no_other_rights() {
     let mut cases = vec![
         (NewToken { roles: vec![Viewer], ..valid.clone() }, "no other roles"),
         (NewToken { limits, ..valid.clone() }, "two tokens"),
-        (token(1, vec![entry("web", Worker)]), "--grant-workers"),
+        (token(1, vec![entry("web", Worker), entry("web", Viewer)]), "with other roles"),
         (token(1, vec![entry("web", Viewer); 33]), "32 patterns"),
     ];
     cases.extend([Admin, Metrics, Starter].map(|role| (token(1, vec![entry("web", role)]), "use viewer")));

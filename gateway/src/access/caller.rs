@@ -100,11 +100,12 @@ impl Caller {
     }
 
     /// Whether the caller's roles cover a need, whatever the access mode. A limited token is never an admin.
-    /// Roles within repositories do not count.
+    /// Roles within repositories do not count, except that of a worker.
     pub fn has(&self, need: Need) -> bool {
         match &self.principal {
             Principal::Anonymous => need == Need::Open,
             Principal::Token(_) if need == Need::Admin && self.is_limited() => false,
+            Principal::Token(token) if token.is_repository_worker() => covers(AccessRole::Worker, need),
             Principal::Token(token) => {
                 !need.requires_role() || token.roles.iter().any(|role| covers(*role, need))
             }
@@ -117,9 +118,11 @@ impl Caller {
     pub fn is_limited_to_repositories(&self) -> bool {
         let covers_route = |role: &AccessRole| self.endpoint.needs.iter().any(|need| covers(*role, *need));
         self.is_visitor
-            || self
-                .token()
-                .is_some_and(|token| !token.repositories.is_empty() && !token.roles.iter().any(covers_route))
+            || self.token().is_some_and(|token| {
+                !token.repositories.is_empty()
+                    && !token.is_repository_worker()
+                    && !token.roles.iter().any(covers_route)
+            })
     }
 
     /// Whether the caller reaches only certain workflows, keys or repositories.

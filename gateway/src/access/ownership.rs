@@ -60,7 +60,9 @@ impl Gateway {
         self.check_owner(caller, &row.id)?;
         self.check_actions(caller, &row.capabilities)?;
         let limit = caller.token().and_then(AccessToken::worker_limit);
-        let lacks_limit = limit.is_some() && limit.as_ref() != row.workflow_limit();
+        let repositories = caller.token().and_then(AccessToken::repository_limit);
+        let lacks_limit = (limit.is_some() && limit.as_ref() != row.workflow_limit())
+            || (repositories.is_some() && repositories != row.repository_limit);
         if lacks_limit || (row.owner().is_none() && self.enforces()) {
             let Component { id, name, kind, version, capabilities, labels, slots, ttl, .. } = row.clone();
             let info = RegisterComponent { id, name, kind, version, capabilities, labels, slots, ttl };

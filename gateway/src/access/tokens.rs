@@ -31,8 +31,9 @@ pub async fn create(gateway: Arc<Gateway>, call: Call) -> Answered {
     let request: CreateToken = call.json()?;
     let roles = roles(&request)?;
     let ttl = ttl(request.ttl, &roles)?;
+    let has_own_limits = request.repos.is_empty() || roles == [AccessRole::Worker];
+    let limits = limits(&request, if has_own_limits { &roles[..] } else { &[] })?;
     let (roles, repositories) = place_roles(roles, &request.repos);
-    let limits = limits(&request, &roles)?;
     let generated = generate(Kind::Token, "");
     let id = generated.id.parse().expect("a generated id is valid");
     let new = NewToken {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use orc_api::{EnvironmentView, Page, SetEnvironment};
+use orc_api::{EnvironmentView, Page, SetEnvironment, codes};
 use orc_domain::{ProtectionChange, RepositoryCommand, RepositoryRejection, State, Text};
 use orc_services::render::environment::view;
 
@@ -33,7 +33,12 @@ pub async fn set(gateway: Arc<Gateway>, call: Call) -> Answered {
     gateway.check_ref_patterns("/tags", body.tags.as_deref()).await?;
     let [branches, tags, approvers] = [body.branches, body.tags, body.approvers]
         .map(|list| list.map(|list| list.into_iter().map(Text::from).collect::<Vec<_>>()));
-    let change = ProtectionChange { branches, tags, approvers };
+    // The administrator of one repository could otherwise take over the workers of another.
+    if body.workers.is_some() && call.caller.is_limited() {
+        let refusal = Refusal::new(codes::FORBIDDEN, "a token for repositories may not choose workers");
+        gateway.deny(&call.caller, refusal.hint("ask an operator of the cluster"))?;
+    }
+    let change = ProtectionChange { branches, tags, approvers, workers: body.workers.map(Text::from) };
     let command = match (body.release, name.clone(), environment.clone()) {
         (false, name, environment) => RepositoryCommand::SetEnvironment { name, environment, change },
         (true, ..) if change != ProtectionChange::default() => {

@@ -10,6 +10,7 @@ pub(super) fn kind(event: &RepositoryEvent) -> &'static str {
         RepositoryEvent::Put { .. } => "repository.set",
         RepositoryEvent::Removed { .. } => "repository.removed",
         RepositoryEvent::EnvironmentSet { .. } => "environment.set",
+        RepositoryEvent::EnvironmentWorkersSet { .. } => "environment.workers",
         RepositoryEvent::EnvironmentRemoved { .. } => "environment.removed",
         RepositoryEvent::EnvironmentHeld { .. } => "environment.held",
         RepositoryEvent::EnvironmentReleased { .. } => "environment.released",
@@ -27,6 +28,12 @@ pub(super) fn describe(event: &RepositoryEvent) -> EventContent {
                 .with("approvers", texts(&protection.approvers));
             (name, data)
         }
+        RepositoryEvent::EnvironmentWorkersSet { name, environment, workers } => (
+            name,
+            Data::default()
+                .text("environment", environment)
+                .text("workers", workers.as_deref().unwrap_or_default()),
+        ),
         RepositoryEvent::EnvironmentRemoved { name, environment }
         | RepositoryEvent::EnvironmentHeld { name, environment }
         | RepositoryEvent::EnvironmentReleased { name, environment } => {

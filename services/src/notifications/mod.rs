@@ -134,6 +134,7 @@ impl Notifier {
                 RepositoryEvent::EnvironmentSet { .. }
                 | RepositoryEvent::EnvironmentRemoved { .. }
                 | RepositoryEvent::EnvironmentHeld { .. }
+                | RepositoryEvent::EnvironmentWorkersSet { .. }
                 | RepositoryEvent::EnvironmentReleased { .. } => {}
             },
             _ => {}

@@ -10,6 +10,7 @@ pub fn view(row: &Environment) -> EnvironmentView {
     let mut view = EnvironmentView::default();
     view.name = row.name.to_string();
     [view.branches, view.tags, view.approvers] = [branches, tags, approvers].map(|list| texts(list));
+    view.workers = row.workers.as_deref().map(str::to_owned);
     view.held = row.is_held;
     view.deployed = row.deployed.as_ref().map(deployment);
     view.latest = row.latest.as_ref().map(deployment);

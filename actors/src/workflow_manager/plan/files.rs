@@ -37,9 +37,17 @@ impl Gone {
         }
         let id = run.id;
         let ready = archive.inspect(move |state| {
-            let rows = state.workspaces_of(id).into_iter();
-            let ready = rows.filter(|(row, status)| state.can_take_over(row, *status));
-            ready.map(|(row, _)| (row.key.owner, row.key.name)).collect::<Workspaces>()
+            // Deployments on their own workers give one name several workspaces.
+            let (mut ready, mut missing) = (Workspaces::new(), Workspaces::new());
+            for (row, status) in state.workspaces_of(id) {
+                let name = (row.key.owner, row.name_in_definition().clone());
+                if state.can_take_over(&row, status) {
+                    ready.insert(name);
+                } else if row.has_files || row.is_lost {
+                    missing.insert(name);
+                }
+            }
+            &ready - &missing
         });
         let ready = ready.await?;
         for (place, _) in (0..).zip(&run.steps) {

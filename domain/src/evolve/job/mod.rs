@@ -235,7 +235,7 @@ pub(super) fn changed(state: &mut State, event: &JobEvent) {
     }
 }
 
-fn interrupt(state: &mut State, key: &WorkspaceKey, cause: &str) {
+pub(super) fn interrupt(state: &mut State, key: &WorkspaceKey, cause: &str) {
     state.change_job(key, |job| (job.is_interrupted, job.cause) = (true, Some(cause.into())));
     state.indexes.scheduler.jobs.unsettled.insert(key.clone());
 }

@@ -68,9 +68,10 @@ pub(crate) enum Due {
 /// A position in a queue. Lower values come first. Each priority level adds a head start.
 pub(crate) type Place = u64;
 
-/// Tasks with the same demands, priority and share are in the same queue. The last flag separates the tasks with
+/// Tasks with the same demands, priority and source are in the same queue. The last flag separates the tasks with
 /// rate limits or a fairness key, whose order is kept in [`lanes`].
-type Queue = (ActionName, Labels, Priority, Option<crate::WorkflowName>, Option<Arc<crate::Share>>, bool);
+type Queue =
+    (ActionName, Labels, Priority, Option<crate::WorkflowName>, Option<Arc<crate::Share>>, bool, bool);
 
 fn queue_of(task: &Task) -> Queue {
     (
@@ -79,6 +80,7 @@ fn queue_of(task: &Task) -> Queue {
         task.priority,
         task.workflow.clone(),
         task.share.clone(),
+        task.is_reserved,
         task.is_paced(),
     )
 }

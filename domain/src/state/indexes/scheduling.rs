@@ -7,10 +7,9 @@ use core::time::Duration;
 use crate::{
     Table,
     model::{
-        component::{Component, DISK_LABEL},
+        component::{Component, DISK_LABEL, TaskSource},
         group::Age,
         ids::{ActionName, ComponentId, Labels, Priority, TaskId, Text, Timestamp},
-        names::WorkflowName,
         scheduling::{RateLimit, Rotation, SchedulerRow},
         share::{LastTurns, Share, rotation_name},
         task::{Task, WakeUp},
@@ -41,6 +40,7 @@ pub(crate) struct Scheduler {
     /// The keys of the rows of newest holders: those of stored workflows, and those of files.
     pub newest: [BTreeSet<(Age, Text)>; 2],
     pub last_turns: BTreeMap<Share, LastTurns>,
+    pub reserved_tokens: BTreeSet<Text>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -68,19 +68,21 @@ pub(crate) struct Jobs {
 pub(crate) struct ReadyQueue<'a> {
     pub action: &'a ActionName,
     pub labels: &'a Labels,
-    pub workflow: Option<&'a WorkflowName>,
-    pub share: Option<&'a Share>,
+    pub source: TaskSource<'a>,
     pub priority: Priority,
     pub head: Head,
 }
 
 impl<'a> ReadyQueue<'a> {
-    fn new((action, labels, priority, workflow, share, _): &'a Queue, head: Head) -> Self {
+    fn new((action, labels, priority, workflow, share, is_reserved, _): &'a Queue, head: Head) -> Self {
         ReadyQueue {
             action,
             labels,
-            workflow: workflow.as_ref(),
-            share: share.as_deref(),
+            source: TaskSource {
+                workflow: workflow.as_ref(),
+                share: share.as_deref(),
+                is_reserved: *is_reserved,
+            },
             priority: *priority,
             head,
         }
@@ -91,8 +93,7 @@ impl<'a> ReadyQueue<'a> {
         ReadyQueue {
             action: &task.action,
             labels: &task.labels,
-            workflow: task.workflow.as_ref(),
-            share: task.share.as_deref(),
+            source: task.source(),
             priority: task.priority,
             head: Head::default(),
         }
@@ -224,6 +225,9 @@ impl Scheduler {
             SchedulerRow::LastTurns(share, turns) => {
                 set_value(&mut self.last_turns, share.clone(), is_in.then_some(*turns));
             }
+            SchedulerRow::ReservedToken(name) => {
+                set_member(&mut self.reserved_tokens, Some(name.clone()), is_in)
+            }
             SchedulerRow::Absence(disk, until) => {
                 set_value(&mut self.disks.absences, disk.clone(), is_in.then_some(*until));
                 self.disks.check(disk);
@@ -239,7 +243,7 @@ impl Scheduler {
         if self.rotations.is_empty() {
             return None;
         }
-        self.rotation(&rotation_name(queue.action, queue.share), queue.priority)
+        self.rotation(&rotation_name(queue.action, queue.source.share), queue.priority)
     }
 
     /// Whether the action has reached the limit that an operator set.

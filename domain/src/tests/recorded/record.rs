@@ -118,9 +118,8 @@ fn rules_min(command: &Command) -> Rules {
         | Command::LimitAction { .. }
         | Command::Artifact(_) => Rules::V3,
         Command::CreateTasks { tasks } if tasks.iter().any(|task| task.scheduling.is_some()) => Rules::V3,
-        Command::Repository(_) | Command::RetireVersions { .. } | Command::SetVarsWithReaders { .. } => {
-            Rules::V5
-        }
+        Command::Repository(_) => command.describe().feature.rules_min.max(Rules::V5),
+        Command::RetireVersions { .. } | Command::SetVarsWithReaders { .. } => Rules::V5,
         Command::FailTaskWithOutput { .. } => Rules::V1,
         Command::Budget(command) if matches!(**command, crate::BudgetCommand::SpendGuess { .. }) => Rules::V6,
         Command::Budget(_) => Rules::V5,

@@ -83,6 +83,7 @@ fn workspace() -> Workspace {
         keep: Some(MINUTE),
         expires_at: Some(Timestamp(7)),
         used_within: vec![(0, 2)],
+        declared_name: None,
         checkpoint: None,
         job: None,
     }

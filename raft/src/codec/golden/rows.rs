@@ -247,6 +247,7 @@ pub(super) fn task() -> Task {
         job: None,
         withdrawn_count: 0,
         share: None,
+        is_reserved: false,
         workflow: None,
     }
 }
@@ -345,6 +346,8 @@ pub(super) fn component() -> Component {
         draining: false,
         drain_until: Some(Timestamp(9)),
         has_drain_expired: false,
+        repository_limit: None,
+        is_reserved: false,
         session: Some(Session {
             id: SessionId(Uuid::from_u128(8)),
             node: NodeId(3),

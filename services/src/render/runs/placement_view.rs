@@ -6,7 +6,7 @@ use orc_api::{
     WaitingFor,
     abilities::{DISK, HOST, HOST_AGENTS, SETUP, advice},
 };
-use orc_domain::{Component, Labels, Obstacle, Task};
+use orc_domain::{Component, Labels, Obstacle, Task, USER_LABEL};
 
 use super::waiting_view::reason;
 use crate::render::time;
@@ -43,13 +43,22 @@ pub fn of_absent_worker(task: &Task, workers: &[Arc<Component>]) -> Option<Waiti
 
 /// Says what the connected `workers` lack for this task. The labels that `orc` sets are put into words.
 pub fn missing(task: &Task, workers: &[&Component]) -> String {
-    let is_barred =
-        |worker: &&&Component| worker.satisfies(&task.labels) && !worker.serves(task.workflow.as_ref());
+    let is_barred = |worker: &&&Component| worker.satisfies(&task.labels) && !worker.serves(task.source());
     if let Some(worker) = workers.iter().find(is_barred) {
-        let limit = worker.workflow_limit().cloned().unwrap_or_default();
+        // The reader may belong to another team, so the text names no repository.
+        let work = match worker.workflow_limit() {
+            _ if worker.is_reserved && !task.is_reserved => "the deployments of its environment".to_owned(),
+            Some(limit) => format!("unedited runs of the stored workflows `{limit}`"),
+            None => "the files of the repositories to which its token is limited".to_owned(),
+        };
+        return format!("the worker {} takes only {work}", worker.id);
+    }
+    if let Some(token) = task.labels.get(USER_LABEL).filter(|_| task.is_reserved)
+        && workers.iter().all(|worker| worker.owner() != Some(token))
+    {
         return format!(
-            "the worker {} takes only unedited runs of the stored workflows `{limit}`",
-            worker.id
+            "its environment needs a worker with the token `{token}` that offers `{}`",
+            task.action
         );
     }
     let lacking = task.labels.iter().filter(|(name, value)| {

@@ -1,5 +1,6 @@
 //! `orc repo check`: finds out whether the files of a default branch can run, before an agent is paid.
 
+mod deployments;
 mod files;
 mod findings;
 mod host;
@@ -78,8 +79,10 @@ impl Repositories {
         self.check_hook(repository, &host, findings).await;
 
         let components = self.cluster.inspect(all_components).await?;
-        let demands = workers::demands(&files, repository, has_agent_workers);
-        let with_key = workers::check(&demands, &components, findings);
+        let name = repository.name.clone();
+        let tokens = self.cluster.inspect(move |state| deployments::tokens(state, &name)).await?;
+        let demands = workers::demands(&files, repository, &tokens, has_agent_workers);
+        let with_key = workers::check(&demands, repository, &components, findings);
         keys::check(coordinator, &with_key, findings).await;
         Ok(())
     }

@@ -10,11 +10,13 @@ use orc_api::{
     repo_actions::{LAND, PULL_REQUEST},
 };
 use orc_domain::{
-    Component, ComponentId, ComponentStatus, Definition, Labels, Repository, StepKind, Text, provider_label,
+    Component, ComponentId, ComponentStatus, Definition, Labels, Repository, Share, StepKind, TaskSource,
+    Text, provider_label,
 };
 use serde_json::Value;
 
 use super::{
+    deployments::{self, Tokens},
     files::{Files, valid},
     findings::Findings,
 };
@@ -32,16 +34,23 @@ pub(super) struct Demand {
     place: String,
     action: Text,
     labels: Labels,
+    /// The token of the workers of the step's environment.
+    token: Option<Text>,
     is_claude: bool,
     /// Whether the file passes a key to its agent.
     has_key: bool,
 }
 
 /// `has_agent_workers` is false under rules that give an agent's commit only to the workers for forks.
-pub(super) fn demands(files: &Files, repository: &Repository, has_agent_workers: bool) -> BTreeSet<Demand> {
+pub(super) fn demands(
+    files: &Files,
+    repository: &Repository,
+    tokens: &Tokens,
+    has_agent_workers: bool,
+) -> BTreeSet<Demand> {
     let (granted, mut all) = (&repository.settings.grants.workers, BTreeSet::new());
     for (path, definition, event) in valid(&files.all) {
-        for mut demand in of_file(path, definition, granted) {
+        for mut demand in of_file(path, definition, granted, tokens) {
             // The other actions of a review execute nothing of its commit.
             if event.is_review() && matches!(&*demand.action, "run" | "agent") {
                 demand.labels.extend([AGENT_COMMITS.pair::<Text>(), CHECKOUT.pair(), REVIEW.pair()]);
@@ -55,24 +64,33 @@ pub(super) fn demands(files: &Files, repository: &Repository, has_agent_workers:
         let mut labels = granted.clone();
         labels.extend([consent.pair::<Text>(), CHECKOUT.pair()]);
         let of_commit =
-            of_file(&format!("{} for an agent's commit", file.path), &compiled.definition, &labels);
-        all.extend(of_commit.into_iter().filter(|demand| &*demand.action == "run"));
+            of_file(&format!("{} for an agent's commit", file.path), &compiled.definition, &labels, tokens);
+        all.extend(of_commit.into_iter().filter(|demand| &*demand.action == "run" && demand.token.is_none()));
     }
     all
 }
 
-fn of_file(place: &str, definition: &Definition, added: &Labels) -> Vec<Demand> {
+fn of_file(place: &str, definition: &Definition, added: &Labels, tokens: &Tokens) -> Vec<Demand> {
     let has_key = CLAUDE_KEYS.iter().any(|name| definition.source.as_str().contains(name));
     let mut all = Vec::new();
-    for step in definition.all_steps() {
+    for (step, token) in deployments::steps(definition, tokens) {
         let StepKind::Task { action, config, .. } = &step.kind else { continue };
         let mut labels = step.labels.clone();
         labels.retain(|_, value| !value.contains("${{"));
-        labels.extend(added.clone());
+        if token.is_none() {
+            labels.extend(added.clone());
+        }
         let is_claude = &**action == "agent"
             && serde_json::from_str::<Value>(config.as_str())
                 .is_ok_and(|config| config["provider"].as_str().is_none_or(|name| name == CLAUDE_CODE));
-        all.push(Demand { place: place.to_owned(), action: action.clone(), labels, is_claude, has_key });
+        all.push(Demand {
+            place: place.to_owned(),
+            action: action.clone(),
+            labels,
+            token: token.cloned(),
+            is_claude,
+            has_key,
+        });
     }
     all
 }
@@ -80,13 +98,15 @@ fn of_file(place: &str, definition: &Definition, added: &Labels) -> Vec<Demand> 
 /// Returns the workers whose own key an agent may use.
 pub(super) fn check(
     demands: &BTreeSet<Demand>,
+    repository: &Repository,
     components: &[Arc<Component>],
     findings: &mut Findings,
 ) -> BTreeSet<ComponentId> {
     let (mut passed, mut with_key) = (BTreeSet::new(), BTreeSet::new());
+    let share = Share { repo: repository.name.clone(), is_of_forks: false };
     for demand in demands {
         let offering: Vec<&Component> =
-            components.iter().map(|row| &**row).filter(|row| offers(row, &demand.action)).collect();
+            components.iter().map(|row| &**row).filter(|row| offers(row, demand, &share)).collect();
         let fitting: Vec<&Component> =
             offering.iter().copied().filter(|worker| worker.fits(&demand.action, &demand.labels)).collect();
         if fitting.is_empty() {
@@ -127,11 +147,16 @@ impl Demand {
 }
 
 /// A worker that is limited to stored workflows takes no file of a repository.
-fn offers(worker: &Component, action: &Text) -> bool {
+fn offers(worker: &Component, demand: &Demand, share: &Share) -> bool {
     worker.status() == ComponentStatus::Connected
         && worker.slots > 0
-        && worker.capabilities.contains(action)
-        && worker.serves(None)
+        && worker.capabilities.contains(&demand.action)
+        && worker.serves(TaskSource {
+            workflow: None,
+            share: Some(share),
+            is_reserved: demand.token.is_some(),
+        })
+        && demand.token.as_ref().is_none_or(|token| worker.owner() == Some(token))
         && !worker.labels.contains_key(UNFIT_LABEL)
 }
 
@@ -143,7 +168,8 @@ fn explain_absence(demand: &Demand, offering: &[&Component], findings: &mut Find
             name if name.starts_with("repo.") => "orc worker --allow repo".to_owned(),
             name => format!("orc worker --exec '{name}=COMMAND'"),
         };
-        return findings.fail("workers", format!("no available worker offers `{action}`"), fix);
+        let of = demand.token.as_ref().map(|token| format!(" of the token `{token}`")).unwrap_or_default();
+        return findings.fail("workers", format!("no available worker{of} offers `{action}`"), fix);
     }
     let message = format!("no worker that offers `{action}` can run {place}");
     let is_lacking = |(name, value): &(&Text, &Text)| {

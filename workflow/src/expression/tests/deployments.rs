@@ -49,8 +49,11 @@ impl Shop {
     }
 
     fn set(&mut self, branches: Option<&str>, approvers: Option<&str>) {
-        let change =
-            ProtectionChange { branches: branches.map(list), tags: None, approvers: approvers.map(list) };
+        let change = ProtectionChange {
+            branches: branches.map(list),
+            approvers: approvers.map(list),
+            ..ProtectionChange::default()
+        };
         self.send(RepositoryCommand::SetEnvironment {
             name: REPO.into(),
             environment: "prod".into(),
