@@ -55,6 +55,7 @@ mod sign_in;
 mod store;
 mod stored_fields;
 mod tasks;
+mod teams;
 mod timeouts;
 mod truncation;
 mod trust;
