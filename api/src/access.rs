@@ -267,7 +267,7 @@ pub struct CreateToken {
     #[cfg_attr(test, schemars(with = "Vec<crate::openapi::Glob>"))]
     pub actions: Vec<String>,
     /// Gives the roles only within the repositories that match these patterns. `*` matches any text. Excludes the
-    /// other limits.
+    /// other limits, except for the `actions` of a worker.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub repos: Vec<String>,
 }

@@ -76,6 +76,7 @@ INVALID_BODIES = [
     ("an app needs a key and GitHub", "POST /repos(/{repo}/repair)?", "^an app needs its|^only GitHub has apps"),
     ("a manual run must fit its ref", "POST /repos/{repo}/runs", "^inputs belong to|its full id|not contain the"),
     ("a fork's files stay unread", "GET /repos/{repo}/files", "not a pull request$"),
+    ("the token must exist", "PUT /repos/{repo}/environments/{environment}", "no valid token with this name"),
     ("a release changes no setting", "PUT /repos/{repo}/environments/{environment}", "make two calls$"),
     ("a name has its own syntax", "POST /repos(/{repo}/runs)?", "cannot name a repository|^`file` must be"),
     ("each setting has its own range", "POST /repos|PATCH /repos/{repo}", "`poll`|is not a pattern|has at most"),
