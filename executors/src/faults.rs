@@ -13,6 +13,7 @@ use orc_client::wire::{LogStream, Raw};
 use orc_client::{TaskCtx, TaskError, TaskHandler};
 
 use crate::workspaces::space::{Level, Space};
+use crate::workspaces::usage::Room;
 use crate::{Workdir, Workspaces};
 
 /// The step's own work has not begun, or its job can start again without a loss.
@@ -99,6 +100,12 @@ impl TaskHandler for Guarded {
             }
             let result = match space.measure() {
                 Level::Full => Err(TaskError::new(WORKER_UNFIT, "the worker's disk is full")),
+                _ if ctx.action() == "run" && is_of_fork(&ctx) => tokio::select! {
+                    result = inner.run(ctx.clone(), payload) => result,
+                    () = takes_reserve(&ctx, &workspaces, room) => {
+                        return Err(logged(&ctx, disk_full(space, DISK_FULL, "a fork may not use its reserve")));
+                    }
+                },
                 _ => inner.run(ctx.clone(), payload).await,
             };
             let Some(mut fault) = fault_in(&ctx, space, began, result.as_ref().err()) else { return result };
@@ -108,11 +115,7 @@ impl TaskHandler for Guarded {
             {
                 fault = TaskError::new(WORKER_UNFIT, fault.message);
             }
-            ctx.log_to(
-                &LogStream::System,
-                format!("A fault of the worker has ended this attempt: {}", fault.message),
-            );
-            Err(fault)
+            Err(logged(&ctx, fault))
         }
         .boxed()
     }
@@ -125,6 +128,29 @@ impl TaskHandler for Guarded {
         }
         labels
     }
+}
+
+pub(crate) fn is_of_fork(ctx: &TaskCtx) -> bool {
+    ctx.setup().is_some_and(|setup| setup.step.contains_key("confined"))
+}
+
+/// Returns when an attempt keeps the worker from taking tasks. Without a workspace, its part cannot be measured.
+async fn takes_reserve(ctx: &TaskCtx, workspaces: &Workspaces, room: Room) {
+    loop {
+        workspaces.space().await_shortage().await;
+        let Some(order) = ctx.setup().and_then(|setup| setup.workspace.as_ref()) else { return };
+        if workspaces.has_filled(&order.id, room).await {
+            return;
+        }
+    }
+}
+
+fn logged(ctx: &TaskCtx, fault: TaskError) -> TaskError {
+    ctx.log_to(
+        &LogStream::System,
+        format!("A fault of the worker has ended this attempt: {}", fault.message),
+    );
+    fault
 }
 
 fn fault_in(ctx: &TaskCtx, space: &Space, began: Instant, error: Option<&TaskError>) -> Option<TaskError> {

@@ -217,7 +217,7 @@ impl Workdir {
         };
         let mut workspace =
             crate::setup::unless_cancelled(ctx, entered).await?.map_err(crate::faults::before_start)?;
-        if ctx.setup().is_some_and(|setup| setup.step.contains_key("confined")) {
+        if crate::faults::is_of_fork(ctx) {
             File::create(workspace.private.join(crate::workspaces::space::FORK_FILE)).ok();
         }
         drop(crate::setup::unless_cancelled(ctx, crate::change::Aside::turn(&workspace.private)).await?);

@@ -135,7 +135,7 @@ impl Checkout {
             Box::pin(lfs::fetch(source, folder)).await?;
         }
         if self.submodules {
-            let is_of_fork = ctx.setup().is_some_and(|setup| setup.step.contains_key("confined"));
+            let is_of_fork = crate::faults::is_of_fork(ctx);
             let (origin, grant) = (commit.url.as_str(), commit.grant.as_ref());
             let submodules = Submodules { ctx, origin, grant, depth, is_isolated, is_of_fork };
             for inner in Box::pin(submodules.fetch(folder)).await? {

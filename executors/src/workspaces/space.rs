@@ -24,6 +24,8 @@ const MEASURE_INTERVAL: Duration = Duration::from_millis(100);
 const EVICTION_INTERVAL: Duration = Duration::from_secs(1);
 /// After a fault, a worker takes no task for this long, so that another worker gets the next attempt.
 const REST: Duration = Duration::from_secs(5);
+/// If the removal of ended workspaces has not restored the reserve within this time, forks must give up their files.
+const SHORTAGE_GRACE: Duration = Duration::from_secs(3);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Level {
@@ -49,6 +51,7 @@ struct Seen {
     reserve_bytes: Option<u64>,
     full_at: Option<Instant>,
     low_at: Option<Instant>,
+    low_since: Option<Instant>,
     rest: Option<(Instant, &'static str)>,
 }
 
@@ -72,6 +75,7 @@ impl Space {
         let (mut seen, now) = (self.seen(), Instant::now());
         seen.full_at = (level == Level::Full).then_some(now).or(seen.full_at);
         seen.low_at = (level <= Level::Low).then_some(now).or(seen.low_at);
+        seen.low_since = seen.low_since.or(Some(now)).filter(|_| level <= Level::Low);
         seen.rest.take_if(|(until, _)| *until <= now);
         let low = (level <= Level::Low)
             .then(|| format!("too little space is free in {:.150}", folder.to_string_lossy()));
@@ -90,6 +94,18 @@ impl Space {
         let (current, seen) = (self.measure(), self.seen());
         let past = [(seen.full_at, Level::Full), (seen.low_at, Level::Low)];
         past.into_iter().find(|(at, _)| *at >= Some(start)).map_or(current, |(_, level)| level)
+    }
+
+    /// Returns once the disk has stayed below its reserve, and after a pause in any case.
+    pub(crate) async fn await_shortage(&self) {
+        sleep(EVICTION_INTERVAL).await;
+        while !self.stays_low() {
+            sleep(EVICTION_INTERVAL).await;
+        }
+    }
+
+    fn stays_low(&self) -> bool {
+        self.seen().low_since.is_some_and(|since| since.elapsed() >= SHORTAGE_GRACE)
     }
 
     pub(crate) fn rest(&self, why: &'static str) {
@@ -153,7 +169,7 @@ pub(super) async fn watch(claim: Weak<Claim>, client: Client) {
 }
 
 /// Removes ended workspaces while room is needed: those of forks first, and then in the order of their expiry.
-/// The packages of `tools` go last.
+/// The packages of `tools` go last. If the disk stays low, the idle workspaces of live forks count as ended.
 async fn evict(claim: Arc<Claim>, client: &Client) {
     if !claim.space.needs_room() {
         return;
@@ -164,7 +180,10 @@ async fn evict(claim: Arc<Claim>, client: &Client) {
         let Ok(known) = client.workspaces().on_disk(&root.disk.id).await else { continue };
         for workspace in known.items.iter().filter(|workspace| folders.contains(&workspace.id)) {
             let folder = root.path.join(&workspace.id);
-            ended.extend(workspace.expires_at.map(|at| (!folder.join(FORK_FILE).exists(), at.0, folder)));
+            let (is_fork, expiry) = (folder.join(FORK_FILE).exists(), workspace.expires_at.map(|at| at.0));
+            if expiry.is_some() || (is_fork && claim.space.stays_low()) {
+                ended.push((expiry.is_none(), !is_fork, expiry, folder));
+            }
         }
     }
     ended.sort();
