@@ -13,7 +13,13 @@ export default defineConfig(({ command }) => ({
     modulePreload: false,
     // Names without hashes keep the history of `dist` readable. Nodes send an ETag instead.
     rolldownOptions: {
-      output: { entryFileNames: 'app.js', chunkFileNames: '[name].js', assetFileNames: '[name][extname]' },
+      output: {
+        // One file compresses better than several.
+        codeSplitting: { groups: [{ name: 'app', tags: ['$initial'] }] },
+        entryFileNames: 'app.js',
+        chunkFileNames: '[name].js',
+        assetFileNames: '[name][extname]',
+      },
     },
   },
   test: {

@@ -137,6 +137,8 @@ test('a repository shows its deployment, its runs by branch, and why a commit st
   await expectAccessible(page, 'repository-deliveries');
   await page.getByRole('main').getByRole('link', { name: 'Settings' }).click();
   await page.getByText('Every 1.0 s').waitFor();
+  await rowOf(page, 'Running tasks').waitFor();
+  await expectAccessible(page, 'repository-settings');
 
   await page.getByTestId('run-repository').click();
   await page.getByLabel('Branch or tag').fill('round-totals');
@@ -164,6 +166,62 @@ test('secrets are listed with the runs that get them', async () => {
   await page.getByRole('navigation', { name: 'Views' }).getByRole('link', { name: 'Secrets' }).click();
   await rowOf(page, 'CHAT_URL').getByText('All workflows outside repositories').waitFor();
   await expectAccessible(page, 'secrets');
+});
+
+test('a secret is stored, replaced and deleted, and a run gets its lines unchanged', async () => {
+  const page = await dashboard.open(`${PAGE}?tab=secrets`, PHONE);
+  await page.getByTestId('new-secret').click();
+  await page.getByLabel('Name').fill('DEPLOY_TOKEN');
+  await page.getByLabel('Value').fill('an old value');
+  await page.getByLabel('Available to').selectOption('Deployments to production');
+  await page.getByTestId('submit').click();
+  await page.getByRole('alert').getByText('exists already').waitFor();
+  await page.getByLabel('Name').fill('SSH_KEY');
+  await page.getByLabel('Available to').selectOption('All runs except those of forks');
+  await expectAccessible(page, 'secret-new-phone');
+  await submit(page, 'Stored SSH_KEY');
+  await page.getByRole('button', { name: 'Dismiss' }).click();
+  await expectAccessible(page, 'repository-secrets-phone');
+
+  const key = 'first line\nsecond line\n';
+  await rowOf(page, 'SSH_KEY').getByTestId('replace-secret').click();
+  await page.getByLabel('Value').fill(key);
+  await submit(page, 'Stored SSH_KEY');
+  const steps = [{ env: { KEY: `\${{ secrets.SSH_KEY }}` }, run: `test "$KEY" = '${key}'` }];
+  const file = JSON.stringify({ name: 'Key', triggers: { push: {} }, steps });
+  expect(await dashboard.statusOf((await push('key', 'Use a key', { '.orc/ci.yaml': file })).id)).toBe(
+    'completed',
+  );
+
+  await rowOf(page, 'SSH_KEY').getByTestId('delete-secret').click();
+  await submit(page, 'Deleted SSH_KEY');
+  await rowOf(page, 'SSH_KEY').waitFor({ state: 'detached' });
+});
+
+test('an environment is created, edited without undoing another change, and removed', async () => {
+  const page = await dashboard.open(PAGE);
+  await page.getByTestId('new-environment').click();
+  await page.getByLabel(/^Name/).fill('production');
+  await page.getByLabel('Branches').fill('main, release/*');
+  await page.getByLabel(/^Tags/).fill('v*');
+  await page.getByTestId('submit').click();
+  await page.getByRole('alert').getByText('exists already').waitFor();
+  await page.getByLabel(/^Name/).fill('staging');
+  await expectAccessible(page, 'environment-new');
+  await submit(page, 'Saved staging');
+
+  await rowOf(page, 'main, release/*, tag v*').getByTestId('edit-environment').click();
+  await page.getByLabel(/^Tags/).fill('');
+  await dashboard.call('PUT', `${API}/environments/staging`, { approvers: ['ann'] });
+  await page.getByTestId('submit').click();
+  await expect
+    .poll(async () => (await dashboard.call('GET', `${API}/environments`)).items[1])
+    .toMatchObject({ branches: ['main', 'release/*'], tags: [], approvers: ['ann'] });
+
+  await rowOf(page, 'staging').getByTestId('remove-environment').click();
+  await page.getByLabel('to confirm').fill('staging');
+  await submit(page, 'Removed staging');
+  await rowOf(page, 'staging').waitFor({ state: 'detached' });
 });
 
 test('a cache is listed and deleted', async () => {

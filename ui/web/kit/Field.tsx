@@ -21,6 +21,30 @@ export function Field(props: { label: string; hint?: ComponentChildren; children
   );
 }
 
+/** A line for names or patterns, which a browser must not complete or correct. */
+export function TextField(props: {
+  label: string;
+  name: string;
+  value?: string;
+  hint?: string;
+  required?: boolean;
+}) {
+  const { label, hint, value, ...input } = props;
+  return (
+    <Field label={label} hint={hint}>
+      <input {...input} defaultValue={value} autocomplete="off" autocapitalize="none" spellcheck={false} />
+    </Field>
+  );
+}
+
+/** The values of a text in which commas separate them. */
+export function listValue(text: string): string[] {
+  return text
+    .split(',')
+    .map((value) => value.trim())
+    .filter(Boolean);
+}
+
 /** The field `reason` of a dialog that stops work. */
 export function ReasonField() {
   return (

@@ -11,7 +11,7 @@ export interface Column<T> {
   cell: (row: T) => ComponentChildren;
   /**
    * `number` aligns to the right, `wide-only` hides the column on a phone, `wrap` allows several lines,
-   * `name` limits the width, and `rest` takes the remaining width.
+   * `name` limits the width, `folds` lets a `row` break between its parts, and `rest` takes the remaining width.
    */
   class?: string;
 }

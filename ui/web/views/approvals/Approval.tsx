@@ -3,6 +3,7 @@
 import { useLoad, useQuery } from '../../api/query';
 import { identity, may } from '../../api/session';
 import type { Api } from '../../api/types';
+import { deferred } from '../../app/deferred';
 import { link } from '../../app/location';
 import { Button } from '../../kit/Button';
 import { Json } from '../../kit/Code';
@@ -16,9 +17,7 @@ import { ItemName } from './ItemName';
 import { requestOf, type Verdict } from './request';
 import './approvals.css';
 
-const loadCode = () => import('./Subject');
-// The node that served the page may be gone by the time a subject is shown.
-setTimeout(() => loadCode().catch(() => {}), 2000);
+const loadCode = deferred(() => import('./Subject'));
 
 /** The element is made once, because the run is refreshed every few seconds and a diff is large. */
 async function loadView(id: string, signal: AbortSignal) {
@@ -37,8 +36,8 @@ export function Approval({ approval, isBrief }: { approval: Api<'ApprovalView'>;
   });
   const subject = shown.data?.element;
   const caller = identity.value;
-  // Only the run has its user, and the stored workflow that the limits of a token apply to.
-  const needsRun = caller?.mode === 'on' && (selfApproval === false || !may('read'));
+  // Only the run has its user, and the stored workflow or repository that the limits of a token apply to.
+  const needsRun = caller?.mode === 'on' && (selfApproval === false || !may('approve'));
   const run = useQuery('/runs/{id}', needsRun && { path: { id: runId } }, { live: false }).data;
   const isOwnRun = selfApproval === false && run && run.labels['orc.user'] === caller?.name;
   const button = (verdict: Verdict) => (

@@ -1,4 +1,5 @@
 import { useLoad } from '../../api/query';
+import { loadDialogs } from '../../app/deferred';
 import { counted, duration } from '../../format/text';
 import { Button } from '../../kit/Button';
 import { Json } from '../../kit/Code';
@@ -7,7 +8,6 @@ import { openDialog } from '../../kit/Dialog';
 import { Card, currentTab, Facts, PageHeader, Tabs } from '../../kit/Layout';
 import { Loaded, Notice, Prose } from '../../kit/Notice';
 import { now } from '../../kit/Time';
-import { AddNode } from './AddNode';
 import { openTransfer, takeSnapshot, whyNoTransfer } from './actions';
 import { disagreements, isVoter, quorumStatement, spareVoters } from './agreement';
 import { conditionOf, failedChecks, Health } from './Health';
@@ -78,7 +78,11 @@ function Actions({ seen }: { seen: Survey }) {
       <Button id="take-snapshot" need="operate" onClick={takeSnapshot}>
         Take a Raft snapshot
       </Button>
-      <Button id="add-node" need="operate" onClick={() => openDialog(<AddNode nodes={seen.nodes} />)}>
+      <Button
+        id="add-node"
+        need="operate"
+        onClick={() => loadDialogs().then(({ AddNode }) => openDialog(<AddNode nodes={seen.nodes} />))}
+      >
         Add a node
       </Button>
       <Button

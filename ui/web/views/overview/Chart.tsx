@@ -2,15 +2,14 @@
 
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { Api } from '../../api/types';
+import { deferred } from '../../app/deferred';
 import { theme, timeZone } from '../../app/preferences';
 import { prefersDark } from '../../kit/media';
 import { ErrorNotice } from '../../kit/Notice';
 import type { Plot } from './plot';
 import { minuteOf } from './totals';
 
-const loadPlot = () => import('./plot');
-// The node that served the page may be gone by the time a chart is shown.
-setTimeout(() => loadPlot().catch(() => {}), 2000);
+const loadPlot = deferred(() => import('./plot'));
 
 export interface Line {
   field: Exclude<keyof Api<'ActivityBucket'>, 'at'>;

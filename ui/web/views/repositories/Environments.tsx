@@ -1,7 +1,11 @@
 // What each environment of a repository has deployed, and who may deploy to it.
 
 import { useQuery } from '../../api/query';
+import { may } from '../../api/session';
 import type { Api } from '../../api/types';
+import { loadDialogs } from '../../app/deferred';
+import { Button } from '../../kit/Button';
+import { openDialog } from '../../kit/Dialog';
 import { Card } from '../../kit/Layout';
 import { Status } from '../../kit/Status';
 import { type Column, PagedTable } from '../../kit/Table';
@@ -9,16 +13,22 @@ import { Time } from '../../kit/Time';
 import { RunLink } from '../run/RunLink';
 import { Sha, shortRef } from './change';
 
+type Environment = Api<'EnvironmentView'>;
+
 export function Environments({ repo }: { repo: Api<'RepoView'> }) {
   const query = useQuery('/repos/{repo}/environments', { path: { repo: repo.name } });
-  const columns: Column<Api<'EnvironmentView'>>[] = [
+  const columns: Column<Environment>[] = [
     { title: 'Environment', cell: ({ name }) => name },
     {
       title: 'Deployed',
+      class: 'folds',
       cell: ({ deployed }) => (deployed ? <Deployment deployment={deployed} /> : 'Nothing yet'),
     },
     {
       title: 'Later attempt',
+      class: query.data?.items.some(({ latest, deployed }) => latest?.at !== deployed?.at)
+        ? 'folds'
+        : 'wide-only',
       cell: ({ latest, deployed }) =>
         latest && latest.at !== deployed?.at && <Deployment deployment={latest} />,
     },
@@ -35,21 +45,61 @@ export function Environments({ repo }: { repo: Api<'RepoView'> }) {
         held ? 'Held since a restore: each deployment asks' : approvers.join(', ') || 'No approval',
     },
   ];
-  const empty = (
-    <>
-      No environments. <code>orc repo env set</code> creates one.
-    </>
+  for (const [title, setting] of [
+    ['Workers', 'workers'],
+    ['Audience', 'audience'],
+  ] as const) {
+    if (query.data?.items.some((environment) => environment[setting])) {
+      columns.push({ title, class: 'name wide-only', cell: (environment) => environment[setting] });
+    }
+  }
+  const mayChange = may('operate', { repo: repo.name });
+  if (mayChange)
+    columns.push({
+      title: 'Change',
+      class: 'folds',
+      cell: (row) => <Buttons repo={repo.name} environment={row} />,
+    });
+  const openNew = () =>
+    loadDialogs().then(({ EditEnvironment }) => openDialog(<EditEnvironment repo={repo.name} />));
+  const create = mayChange && (
+    <Button id="new-environment" onClick={openNew}>
+      New environment
+    </Button>
   );
   return (
-    <Card title="Environments" flush>
+    <Card title="Environments" actions={create} flush>
       <PagedTable
         label="Environments"
         query={query}
         columns={columns}
         rowKey={({ name }) => name}
-        empty={empty}
+        empty="No environments. An administrator of the repository can add one."
       />
     </Card>
+  );
+}
+
+function Buttons(props: { repo: string; environment: Environment }) {
+  const button = (verb: 'Edit' | 'Release' | 'Remove') => (
+    <Button
+      id={`${verb.toLowerCase()}-environment`}
+      kind={verb === 'Remove' ? 'danger' : undefined}
+      label={`${verb} ${props.environment.name}`}
+      onClick={async () => {
+        const Dialog = (await loadDialogs())[`${verb}Environment`];
+        openDialog(<Dialog {...props} />);
+      }}
+    >
+      {verb}
+    </Button>
+  );
+  return (
+    <span class="row">
+      {button('Edit')}
+      {props.environment.held && button('Release')}
+      {button('Remove')}
+    </span>
   );
 }
 

@@ -18,6 +18,7 @@ import { SecretsTable } from '../secrets/Secrets';
 import { HostLink } from './change';
 import { Environments } from './Environments';
 import { Files, Schedules } from './Files';
+import { Limits } from './Limits';
 import { HOSTS } from './Repositories';
 import { RunDialog } from './RunDialog';
 import { Verdict, Verdicts } from './Verdicts';
@@ -122,6 +123,7 @@ function Settings({ repo }: Props) {
     Notifications: repo.notifies ? 'On' : 'Off',
     Badge: repo.badgeUrl ? <CopyId id={repo.badgeUrl} /> : 'Off',
     'Public runs': repo.public ? 'On' : 'Off',
+    'Timeout of forks': repo.forkTimeoutMs && duration(repo.forkTimeoutMs),
     'Trusted tags': listed(repo.tags),
   };
   const grants = {
@@ -142,6 +144,7 @@ function Settings({ repo }: Props) {
         <Card title="Grants">
           <Facts facts={grants} />
         </Card>
+        <Limits repo={repo} />
       </div>
       <p class="hint">
         <code>orc repo set</code> changes these settings.

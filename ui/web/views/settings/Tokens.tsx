@@ -2,6 +2,7 @@ import { api } from '../../api/client';
 import { useQuery } from '../../api/query';
 import { identity } from '../../api/session';
 import type { Api } from '../../api/types';
+import { loadDialogs } from '../../app/deferred';
 import { param } from '../../app/location';
 import { Button } from '../../kit/Button';
 import { CopyId } from '../../kit/Copy';
@@ -11,7 +12,6 @@ import { type Column, PagedTable } from '../../kit/Table';
 import { Time } from '../../kit/Time';
 import { toast } from '../../kit/Toasts';
 import { limitsOf } from './limits';
-import { NewToken } from './NewToken';
 
 type Token = Api<'TokenInfo'>;
 
@@ -42,7 +42,11 @@ const COLUMNS: Column<Token>[] = [
 export function Tokens() {
   const query = useQuery('/access/tokens', { query: { cursor: param('cursor'), limit: 200 } });
   const create = (
-    <Button id="new-token" kind="primary" onClick={() => openDialog(<NewToken />)}>
+    <Button
+      id="new-token"
+      kind="primary"
+      onClick={() => loadDialogs().then(({ NewToken }) => openDialog(<NewToken />))}
+    >
       New token
     </Button>
   );

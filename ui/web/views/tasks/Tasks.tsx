@@ -1,5 +1,6 @@
 import { useLive } from '../../api/live';
 import { useQuery } from '../../api/query';
+import { loadDialogs } from '../../app/deferred';
 import { link, param } from '../../app/location';
 import { count } from '../../format/text';
 import { Button } from '../../kit/Button';
@@ -10,7 +11,6 @@ import { Notice } from '../../kit/Notice';
 import { Backlog } from './Backlog';
 import { DeadLetters } from './DeadLetters';
 import { LinkedLines } from './links';
-import { ScheduleTask } from './ScheduleTask';
 import { TaskPanel } from './TaskPanel';
 import { TasksTable } from './TasksTable';
 import './tasks.css';
@@ -33,7 +33,12 @@ export function Tasks() {
   return (
     <>
       <PageHeader title="Tasks">
-        <Button id="schedule-task" need="write" kind="primary" onClick={() => openDialog(<ScheduleTask />)}>
+        <Button
+          id="schedule-task"
+          need="write"
+          kind="primary"
+          onClick={() => loadDialogs().then(({ ScheduleTask }) => openDialog(<ScheduleTask />))}
+        >
           Schedule a task
         </Button>
       </PageHeader>
