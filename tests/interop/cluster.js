@@ -46,12 +46,15 @@ export async function eventually(what, probe, withinMs = WITHIN_MS, pauseMs = 10
 /** Creates a temporary folder. It is removed when the process exits, after the programs that use it. */
 export function temporaryFolder() {
   const folder = mkdtempSync(join(tmpdir(), "orc-interop-"));
-  if (folders.push(folder) === 1) {
-    process.on("exit", () => folders.forEach((path) => rmSync(path, { recursive: true, force: true })));
-  }
+  if (folders.push(folder) === 1) process.on("exit", removeTemporaryFolders);
   return folder;
 }
 const folders = [];
+
+/** Tests under Vitest call this themselves, because it ends their process with a signal. */
+export function removeTemporaryFolders() {
+  for (const path of folders) rmSync(path, { recursive: true, force: true });
+}
 
 /**
  * Starts a program that inherits only `PATH`. `options` are those of `spawn`.

@@ -1,15 +1,12 @@
 // Signing in, and which buttons each token gets.
 
-import type { Page } from 'playwright-core';
 import { beforeAll, expect, onTestFinished, test } from 'vitest';
 import { expectAccessible } from './support/checks';
-import { useDashboard } from './support/dashboard';
+import { PHONE, useDashboard } from './support/dashboard';
 import { Repository } from './support/repository';
+import { actionsOf } from './support/steps';
 
 const dashboard = useDashboard(3, '--access', 'on');
-
-/** Buttons that change nothing in the cluster. */
-const HARMLESS = /^(copy|export|download|log|select)-|-events?$|^(save-view|sign-out|show-shortcuts)$/;
 
 let waiting: string;
 let ended: string;
@@ -132,9 +129,17 @@ test('a visitor reads the log of a public run, and can sign in there', async () 
   await expectAccessible(page, 'public-run');
   expect([...refused]).toEqual(['/api/v1/access/me']);
   await page.getByRole('button', { name: 'Sign in' }).click();
-  await page.getByLabel('Token').fill(await dashboard.token({ name: 'eve', roles: ['developer'] }));
+  const { id, token } = await dashboard.call('POST', '/access/tokens', { name: 'eve', roles: ['developer'] });
+  await page.getByLabel('Token').fill(token);
   await page.keyboard.press('Enter');
   await page.getByTestId('run-again').waitFor();
+
+  // The browser keeps the cookie of an ended session.
+  await dashboard.call('DELETE', `/access/tokens/${id}`);
+  await page.setViewportSize(PHONE.viewport);
+  await page.reload();
+  await page.getByText('This run is public').waitFor();
+  await expectAccessible(page, 'public-run-phone');
 });
 
 /** Connects a repository, and returns its failed run. */
@@ -161,18 +166,4 @@ async function signIn(request: object) {
   const refused: string[] = [];
   page.on('response', (response) => response.status() === 403 && refused.push(response.url()));
   return { page, refused };
-}
-
-/** Opens a view, and returns the ids of its buttons that change something. */
-async function actionsOf(page: Page, view: string): Promise<string[]> {
-  const loading = new Set();
-  page.on('request', (request) => request.url().includes('/stream') || loading.add(request));
-  page.on('requestfinished', (request) => loading.delete(request));
-  page.on('requestfailed', (request) => loading.delete(request));
-  await page.goto(new URL(`/ui/${view}`, page.url()).href);
-  await page.getByRole('heading', { level: 1 }).waitFor();
-  await expect.poll(async () => (await page.locator('[aria-busy=true]').count()) + loading.size).toBe(0);
-  const buttons = page.locator('main button.button[data-testid]');
-  const ids = await buttons.evaluateAll((all) => all.map((button) => button.dataset.testid));
-  return [...new Set(ids)].filter((id) => !HARMLESS.test(id)).sort();
 }

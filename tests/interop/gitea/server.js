@@ -61,7 +61,7 @@ class Gitea {
   #t;
   #folder = temporaryFolder();
   #file = join(this.#folder, "app.ini");
-  #password = randomUUID();
+  password = randomUUID();
 
   constructor(t, port) {
     this.#t = t;
@@ -73,7 +73,7 @@ class Gitea {
     writeFileSync(this.#file, settings(this.#folder, this.port));
     for (const path of [this.#folder, this.#file]) chownSync(path, ACCOUNT.uid, ACCOUNT.gid);
     await this.start();
-    const account = ["--username=dev", `--password=${this.#password}`, "--email=dev@example.test"];
+    const account = ["--username=dev", `--password=${this.password}`, "--email=dev@example.test"];
     const creation = this.#run("admin", "user", "create", "--admin", ...account);
     assert.equal(await creation.exited, 0, creation.output);
     this.owner = { name: "dev", token: await this.token("dev") };
@@ -92,20 +92,20 @@ class Gitea {
 
   /** Creates an ordinary account, and returns its `name` and `token`. */
   async user(name, scopes) {
-    const account = { username: name, email: `${name}@example.test`, password: this.#password };
+    const account = { username: name, email: `${name}@example.test`, password: this.password };
     await this.call("POST", "/admin/users", { ...account, must_change_password: false });
     return { name, token: await this.token(name, scopes) };
   }
 
   /** Creates another token of an account. */
   async token(name, scopes = ["all"]) {
-    const user = { name, token: this.#password };
+    const user = { name, token: this.password };
     return (await this.call("POST", `/users/${name}/tokens`, { name: randomUUID(), scopes }, user)).sha1;
   }
 
   /** Creates the token of an account with this `label`, and revokes the earlier one. */
   async replaceToken(name, label) {
-    const [path, user] = [`/users/${name}/tokens`, { name, token: this.#password }];
+    const [path, user] = [`/users/${name}/tokens`, { name, token: this.password }];
     await this.request("DELETE", `${path}/${label}`, undefined, user);
     return (await this.call("POST", path, { name: label, scopes: ["write:repository"] }, user)).sha1;
   }

@@ -22,6 +22,10 @@ export class Dashboard {
   /** A client of the JavaScript library, as an admin if access is on. */
   client!: Client;
   urls: string[] = [];
+  /** Further addresses that pages may call, such as that of a provider. */
+  otherUrls: string[] = [];
+  /** The file with the cluster's authority, if access is on. */
+  ca?: string;
   #browser?: Browser;
 
   constructor(readonly cluster = new Cluster()) {}
@@ -36,6 +40,7 @@ export class Dashboard {
       new RegExp(`export ${name}='?([^'\\n]+)`).exec(this.cluster.banner)?.[1];
     const [tokenFile, ca] = [exported('ORC_TOKEN_FILE'), exported('ORC_CA')];
     this.urls = this.cluster.url.map((url: string) => (ca ? url.replace('http:', 'https:') : url));
+    this.ca = ca;
     this.client = new Client({ url: this.urls, tokenFile, ca });
     this.cluster.client = this.client;
     await eventually(async () => (await this.call('GET', '/cluster')).nodes.length === nodeCount);
@@ -92,7 +97,7 @@ export class Dashboard {
     });
     context.setDefaultTimeout(PATIENCE_MS);
     const page = await context.newPage();
-    const faults = watchForFaults(page, this.urls);
+    const faults = watchForFaults(page, [...this.urls, ...this.otherUrls]);
     onTestFinished(async () => {
       await context.close();
       expect(faults).toEqual([]);

@@ -19,7 +19,7 @@ export class SeparateHosts extends Cluster {
     const file = (name: string) => join(this.#folder, name);
     const orc = (...words: string[]) => execFileSync(ORC, words, { encoding: 'utf8', stdio: 'pipe' });
     orc('cluster', 'key', 'new', file('cluster.pem'));
-    const port = 10_000 + Math.floor(Math.random() * 20_000);
+    const { port } = this;
     for (let id = 1; id <= nodeCount; id++) {
       const host = `127.0.0.${id + 1}`;
       const child = spawn(

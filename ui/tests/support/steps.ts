@@ -1,6 +1,10 @@
 // Steps on a page that several tests take.
 
 import type { Page } from 'playwright-core';
+import { expect } from 'vitest';
+
+/** Buttons that change nothing in the cluster. */
+const HARMLESS = /^(copy|export|download|log|select)-|-events?$|^(save-view|sign-out|show-shortcuts)$/;
 
 /** Submits the open dialog, and waits for the toast with this text. */
 export async function submit(page: Page, result: string): Promise<void> {
@@ -28,4 +32,18 @@ export async function shownRunId(page: Page, old?: string): Promise<string> {
 export async function runAgain(page: Page, how: 'retry' | 'rerun' | 'rerun-from-step'): Promise<void> {
   await page.getByTestId('run-again').click();
   await page.getByTestId(how).click();
+}
+
+/** Opens a view, and returns the ids of its buttons that change something. */
+export async function actionsOf(page: Page, view: string): Promise<string[]> {
+  const loading = new Set();
+  page.on('request', (request) => request.url().includes('/stream') || loading.add(request));
+  page.on('requestfinished', (request) => loading.delete(request));
+  page.on('requestfailed', (request) => loading.delete(request));
+  await page.goto(new URL(`/ui/${view}`, page.url()).href);
+  await page.getByRole('heading', { level: 1 }).waitFor();
+  await expect.poll(async () => (await page.locator('[aria-busy=true]').count()) + loading.size).toBe(0);
+  const buttons = page.locator('main button.button[data-testid]');
+  const ids = await buttons.evaluateAll((all) => all.map((button) => button.dataset.testid));
+  return [...new Set(ids)].filter((id) => !HARMLESS.test(id)).sort();
 }

@@ -3,12 +3,14 @@
 import { signal } from '@preact/signals';
 import { setClockFrom } from './clock';
 import { isObject, parseJson } from './json';
-import { backOff, currentNode, leaveNode, NODES, nodeAnswered, nodeIsSilent } from './nodes';
+import { backOff, currentNode, HOME_NODE, leaveNode, nodeAnswered, nodeIsSilent, usableNodes } from './nodes';
 import type { Answer, Api, Method, Options, Route } from './types';
 
 /** How long a node may take to begin its answer. */
 const SILENCE_MAX_MS = 10_000;
 const CALL_MAX_MS = 30_000;
+/** The end of a sign-in waits up to a minute for the provider. */
+const SINGLE_CALL_MAX_MS = 70_000;
 const RESUBMIT_WITHIN_MS = 600_000;
 /** These calls ignore idempotency keys, so they are repeated only if they certainly had no effect. */
 const NOT_REPEATABLE = /^\/(access\/tokens$|components\/broadcast|components\/\{id\}\/messages)/;
@@ -86,7 +88,7 @@ export async function call(method: Method, route: string, request: Request): Pro
       const failure = error instanceof ApiError ? error : unreachable(method);
       const { status, retryable, executed } = failure.problem;
       // A node on another host may lack the cookie that the other nodes accept.
-      const triesNextNode = status === 401 && failures < NODES.length;
+      const triesNextNode = status === 401 && failures < usableNodes.length;
       // The caller repeats a removal, on the node that is already moving the files.
       const isFinal = status === 504 || (method === 'delete' && isMovingFiles(failure));
       const canRepeat = retryable && !isFinal && (isRepeatable || executed === false);
@@ -101,6 +103,22 @@ export async function call(method: Method, route: string, request: Request): Pro
   }
 }
 
+/** Calls the page's own node without a retry, for a call that sets a cookie or uses up a code. */
+export async function callOnce<M extends Method, R extends Route<M>>(
+  method: M,
+  route: R,
+  body?: Options<M, R>['body'],
+): Promise<Answer<M, R>> {
+  const init = { method, headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) };
+  try {
+    return (await read(
+      await send(HOME_NODE, HOME_NODE + route.slice(1), init, SINGLE_CALL_MAX_MS),
+    )) as Answer<M, R>;
+  } catch (error) {
+    throw error instanceof ApiError ? error : new Error(`${location.host} does not answer: try again`);
+  }
+}
+
 /** A person who submits an unanswered write again means the same write, so it keeps its key. */
 function startWrite(content: string): Write {
   const earlier = unanswered;
@@ -110,9 +128,14 @@ function startWrite(content: string): Write {
 }
 
 /** Sends one request. Returns a successful response before its body has arrived. */
-export async function send(node: string, url: string, init: RequestInit): Promise<Response> {
+export async function send(
+  node: string,
+  url: string,
+  init: RequestInit,
+  silenceMaxMs = SILENCE_MAX_MS,
+): Promise<Response> {
   const silence = new AbortController();
-  const timer = setTimeout(() => silence.abort(), SILENCE_MAX_MS);
+  const timer = setTimeout(() => silence.abort(), silenceMaxMs);
   const signal = init.signal ? AbortSignal.any([init.signal, silence.signal]) : silence.signal;
   try {
     // Without `no-store`, a browser holds a request back while an equal one is open in another tab.

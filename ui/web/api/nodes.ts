@@ -9,6 +9,9 @@ export const HOME_NODE = new URL('../api/v1/', document.baseURI).href;
 /** The address of the API on each node, with a slash at the end. */
 export const NODES = [HOME_NODE, ...(named.match(/\S+/g) ?? []).map((origin) => `${origin}/api/v1/`)];
 
+/** The nodes that calls fail over to. */
+export let usableNodes = NODES;
+
 /** The node that calls and the event stream use. */
 export const currentNode = signal(HOME_NODE);
 
@@ -17,6 +20,12 @@ export const offlineSince = signal<number | undefined>(undefined);
 
 let lastAnswerAt = Date.now();
 const silent = new Set<string>();
+
+/** Only one host has the cookie of a sign-in through a provider. */
+export function keepToCurrentHost(isKept: boolean): void {
+  const { hostname } = new URL(currentNode.peek());
+  usableNodes = NODES.filter((node) => !isKept || new URL(node).hostname === hostname);
+}
 
 export function nodeAnswered(node: string): void {
   if (silent.has(currentNode.peek())) currentNode.value = node;
@@ -27,18 +36,18 @@ export function nodeAnswered(node: string): void {
 
 export function nodeIsSilent(node: string): void {
   silent.add(node);
-  if (silent.size === NODES.length) offlineSince.value = lastAnswerAt;
+  if (usableNodes.every((usable) => silent.has(usable))) offlineSince.value = lastAnswerAt;
   leaveNode(node);
 }
 
 /** Moves on to the next node, unless a concurrent call has already done so. */
 export function leaveNode(node: string): void {
   if (currentNode.peek() === node)
-    currentNode.value = NODES[(NODES.indexOf(node) + 1) % NODES.length] ?? node;
+    currentNode.value = usableNodes[(usableNodes.indexOf(node) + 1) % usableNodes.length] ?? node;
 }
 
 /** Waits before the next try. Every node is tried once without delay. */
 export function backOff(failures: number): Promise<void> {
-  const delay = failures < NODES.length ? 0 : Math.min(100 * failures, 1500) * (0.5 + Math.random());
+  const delay = failures < usableNodes.length ? 0 : Math.min(100 * failures, 1500) * (0.5 + Math.random());
   return new Promise((resolve) => setTimeout(resolve, delay));
 }

@@ -2,7 +2,7 @@
 
 import { effect, signal } from '@preact/signals';
 import { api, isSignedOut, send } from './client';
-import { currentNode, HOME_NODE, NODES } from './nodes';
+import { currentNode, HOME_NODE, keepToCurrentHost, NODES } from './nodes';
 import type { Api } from './types';
 
 export type Need = 'read' | 'write' | 'approve' | 'operate' | 'admin';
@@ -20,6 +20,8 @@ effect(() => {
   if (isSignedOut.value) identity.value = undefined;
 });
 
+effect(() => keepToCurrentHost(Boolean(identity.value?.signedInAt)));
+
 export function isLimitedToRepos(): boolean {
   return identity.value?.mode === 'on' && Boolean(identity.value.repos?.length);
 }
@@ -33,14 +35,21 @@ export async function loadIdentity(): Promise<void> {
 /** Whether the cluster would accept a call. Pages hide what it would refuse. */
 export function may(need: Need, scope: Scope = {}): boolean {
   const caller = identity.value;
-  if (!caller?.permissions?.includes(need)) return false;
-  if (isLimitedToRepos()) return (caller.repos ?? []).some((pattern) => matchesRepo(pattern, scope.repo));
+  if (reposWith(need).some((pattern) => matchesRepo(pattern, scope.repo))) return true;
+  if (!caller?.permissions?.includes(need) || isLimitedToRepos()) return false;
   if (caller.mode !== 'on' || !(caller.workflows?.length || caller.keys?.length)) return true;
   return matchesAny(caller.workflows, scope.workflow) || matchesAny(caller.keys, scope.key);
 }
 
+/** The names and patterns of the repositories in which the caller has a role that meets the need. */
+export function reposWith(need: Need): string[] {
+  const permissions = identity.value?.repoPermissions ?? {};
+  return Object.keys(permissions).filter((pattern) => permissions[pattern]?.includes(need));
+}
+
 function matchesRepo(pattern: string, repo: string | undefined): boolean {
-  const source = pattern.replaceAll('.', '\\.').replaceAll('*', '.*');
+  if (!pattern.includes('*')) return pattern === repo;
+  const source = pattern.replace(/[^\w*]/g, '\\$&').replaceAll('*', '.*');
   return repo !== undefined && new RegExp(`^${source}$`).test(repo);
 }
 

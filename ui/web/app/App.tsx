@@ -2,7 +2,7 @@ import { useEffect, useErrorBoundary, useRef } from 'preact/hooks';
 import { isSignedOut } from '../api/client';
 import { offlineSince } from '../api/nodes';
 import { useLoad } from '../api/query';
-import { identity, isLimitedToRepos, loadIdentity } from '../api/session';
+import { identity, loadIdentity } from '../api/session';
 import { closeDialog, DialogHost } from '../kit/Dialog';
 import { PageHeader } from '../kit/Layout';
 import { ErrorNotice, Loaded, Notice } from '../kit/Notice';
@@ -13,7 +13,7 @@ import { Navigation } from './Navigation';
 import { PublicRun } from './PublicRun';
 import { VIEWS } from './routes';
 import { SignIn } from './SignIn';
-import { allowedSections, SECTIONS } from './sections';
+import { allowedSections, SECTIONS, startPath } from './sections';
 
 export function App() {
   const caller = useLoad([], loadIdentity, { everyMs: 30_000, live: false });
@@ -52,16 +52,13 @@ export function App() {
 function View() {
   const [error] = useErrorBoundary();
   const [path = '', id, ...rest] = segments();
-  const allowed = allowedSections();
-  // The start page of a limited token is its repositories, or else its first section.
-  const start = isLimitedToRepos() ? 'repositories' : allowed[0]?.path;
-  const section = SECTIONS.find((section) => section.path === (path || start));
+  const section = SECTIONS.find((section) => section.path === (path || startPath()));
   const views = section && VIEWS[section.path];
   if (error) return <Unavailable title="This view failed" reason={`${error}. Load the page again`} />;
   if (!section || !views || rest.length > 0 || (id && !views.Detail)) {
     return <Unavailable title="Page not found" reason="the dashboard has no view with this address" />;
   }
-  if (!allowed.includes(section)) {
+  if (!allowedSections().includes(section)) {
     return <Unavailable title={section.title} reason="your token does not allow this view" />;
   }
   return id && views.Detail ? <views.Detail id={id} /> : <views.List />;

@@ -9,7 +9,7 @@ import { isNarrow } from '../kit/media';
 import { isUp } from '../views/cluster/agreement';
 import { link, segments } from './location';
 import { Palette } from './Palette';
-import { allowedSections } from './sections';
+import { allowedSections, startPath } from './sections';
 
 export function Navigation({ onSkip }: { onSkip: () => void }) {
   // This call also notices a node that has fallen silent, long before the stream would.
@@ -42,7 +42,7 @@ export function Navigation({ onSkip }: { onSkip: () => void }) {
 
 /** A phone shows the groups only on request. */
 function Sections({ counts }: { counts: Record<string, string> }) {
-  const [current = ''] = segments();
+  const [current] = segments();
   const [isExpanded, setExpanded] = useState(false);
   useEffect(() => setExpanded(false), [current]);
   const sections = allowedSections();
@@ -51,7 +51,11 @@ function Sections({ counts }: { counts: Record<string, string> }) {
     sections
       .filter(({ group }) => group === name)
       .map(({ path, title }) => (
-        <a key={path} href={link([path])} aria-current={path === current ? 'page' : undefined}>
+        <a
+          key={path}
+          href={link([path])}
+          aria-current={path === (current ?? (identity.value && startPath())) ? 'page' : undefined}
+        >
           {title} <span class="number">{counts[path]}</span>
         </a>
       ));

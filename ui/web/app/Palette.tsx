@@ -2,7 +2,7 @@
 
 import { useState } from 'preact/hooks';
 import { useQuery } from '../api/query';
-import { may } from '../api/session';
+import { isLimitedToRepos, may } from '../api/session';
 import { closeDialog, Dialog } from '../kit/Dialog';
 import { link, navigate } from './location';
 import { theme } from './preferences';
@@ -76,7 +76,7 @@ export function Palette() {
 function useEntries(typed: string): Entry[] {
   const once = { everyMs: Infinity };
   const workflows = useQuery('/workflows', may('read') && { query: { limit: 500 } }, once).data?.items ?? [];
-  const search = may('read') && typed.length > 2 && { query: { q: typed, limit: 5 } };
+  const search = (may('read') || isLimitedToRepos()) && typed.length > 2 && { query: { q: typed, limit: 5 } };
   const runs = useQuery('/runs', search, once).data?.items ?? [];
   const to = (kind: string, text: string, href: string) => ({ kind, text, run: () => navigate(href) });
   const buttons = document.querySelectorAll<HTMLElement>('.page-header .button[aria-disabled=false]');

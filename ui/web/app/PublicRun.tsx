@@ -15,7 +15,7 @@ export function PublicRun({ id }: { id: string }) {
     <>
       <main class="public-run stack">
         <div class="row end">
-          <span class="muted">This run is public. Its artifacts need a token.</span>
+          <span class="muted">This run is public. Members sign in for its artifacts.</span>
           <button type="button" class="button" onClick={() => setWantsSignIn(true)}>
             Sign in
           </button>

@@ -37,3 +37,8 @@ export const SECTIONS: Section[] = [
 export function allowedSections(): Section[] {
   return SECTIONS.filter((section) => may('read') || section.allowsLimited?.());
 }
+
+/** The start page of a limited token is its repositories, or else its first section. */
+export function startPath(): string | undefined {
+  return isLimitedToRepos() ? 'repositories' : allowedSections()[0]?.path;
+}

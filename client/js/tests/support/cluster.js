@@ -10,13 +10,13 @@ export class Cluster {
   /** The current process and the address of each node, by id. */
   nodes = new Map();
   banner = '';
+  /** Below the ports of outgoing connections. `orc dev` skips ports that are busy. */
+  port = 10_000 + Math.floor(Math.random() * 20_000);
   #child;
 
   async start(nodeCount, flags) {
-    // Below the ports of outgoing connections. `orc dev` skips ports that are busy.
-    const port = 10_000 + Math.floor(Math.random() * 20_000);
     const delay = flags.includes('--restart-delay') ? [] : ['--restart-delay', '1s'];
-    const options = ['--ephemeral', '--nodes', nodeCount, '--port', port, ...delay, ...flags];
+    const options = ['--ephemeral', '--nodes', nodeCount, '--port', this.port, ...delay, ...flags];
     this.#child = spawn(findProgram(), ['dev', ...options], {
       stdio: ['ignore', 'pipe', 'pipe'],
     });

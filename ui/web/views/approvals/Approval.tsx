@@ -114,5 +114,6 @@ function ReviewLink({ runId }: { runId: string }) {
 /** Until access is on, the person names themselves, so every approval is theirs to decide. */
 export function isAmongApprovers({ approvers }: Api<'ApprovalView'>): boolean {
   const caller = identity.value;
-  return caller?.mode !== 'on' || approvers.length === 0 || approvers.includes(caller.name ?? '');
+  const isCaller = (name: string) => (caller?.signedInAt ? name.toLowerCase() : name) === caller?.name;
+  return caller?.mode !== 'on' || approvers.length === 0 || approvers.some(isCaller);
 }

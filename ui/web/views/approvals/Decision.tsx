@@ -3,6 +3,8 @@
 import { useState } from 'preact/hooks';
 import { hasCode } from '../../api/answers';
 import { api } from '../../api/client';
+import { clusterNow } from '../../api/clock';
+import { signInAtProvider } from '../../api/provider';
 import { identity } from '../../api/session';
 import type { Api } from '../../api/types';
 import { remembered } from '../../app/preferences';
@@ -14,6 +16,9 @@ import { InputFields, readForm, schemaForm } from '../forms/InputFields';
 import { ItemName } from './ItemName';
 import { requestOf, type Verdict } from './request';
 
+/** The cluster refuses an older sign-in. The dialog says so before the person has typed an answer. */
+const SIGN_IN_AGE_MAX_MS = 3_600_000;
+
 const lastName = remembered('approver', '');
 
 interface Props {
@@ -23,7 +28,21 @@ interface Props {
   digest?: string;
 }
 
-export function Decision({ approval, verdict, digest }: Props) {
+export function Decision(props: Props) {
+  const signedInAt = identity.value?.signedInAt;
+  const [isStale] = useState(signedInAt && clusterNow() - Date.parse(signedInAt) > SIGN_IN_AGE_MAX_MS);
+  if (!isStale) return <DecisionForm {...props} />;
+  return (
+    <FormDialog title="Sign in again" submit="Sign in again" onSubmit={() => signInAtProvider()}>
+      <p>
+        A decision needs a sign-in of the last hour, which confirms your rights. You then return to this page.
+      </p>
+    </FormDialog>
+  );
+}
+
+function DecisionForm({ approval, verdict, digest }: Props) {
+  const [isStale, setStale] = useState(false);
   const { prompt, schema, options, isQuestion, wording } = requestOf(approval);
   const [action, result] = wording[verdict];
   const form = verdict === 'approve' && schema !== undefined ? schemaForm(schema) : undefined;
@@ -39,7 +58,10 @@ export function Decision({ approval, verdict, digest }: Props) {
           data: form && readForm(form, data),
         },
       })
-      .catch(dropHintAboutForm);
+      .catch((error) => {
+        setStale(hasCode(error, 'SIGN_IN_STALE'));
+        return dropHintAboutForm(error);
+      });
     lastName.value = by ?? '';
     toast(`${result} by ${decided.by}`);
     // The closing dialog returns the focus to a button that is about to disappear.
@@ -48,9 +70,9 @@ export function Decision({ approval, verdict, digest }: Props) {
   return (
     <FormDialog
       title={`${action} “${approval.workflow}: ${approval.stepName}”`}
-      submit={action}
+      submit={isStale ? 'Sign in again' : action}
       danger={verdict === 'reject'}
-      onSubmit={decide}
+      onSubmit={isStale ? () => signInAtProvider() : decide}
     >
       <p class="approval-prompt">
         <ItemName runId={approval.runId} />

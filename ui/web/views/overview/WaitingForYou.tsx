@@ -1,20 +1,23 @@
 // The approvals that the user may decide, oldest first. The card is absent while there are none.
 
 import { useQuery } from '../../api/query';
-import { may } from '../../api/session';
+import { may, reposWith } from '../../api/session';
 import { link, linkHere, param } from '../../app/location';
 import { count } from '../../format/text';
 import { Card } from '../../kit/Layout';
 import { ErrorNotice } from '../../kit/Notice';
 import { Approval, isAmongApprovers } from '../approvals/Approval';
+import { scopeOfName } from '../runs/permissions';
 
 const SHOWN_AT_FIRST = 5;
 /** The cluster cannot filter by approver, so one large page is searched. */
 const SEARCHED_MAX = 500;
 
 export function WaitingForYou() {
-  const { data, error } = useQuery('/approvals', may('approve') && { query: { limit: SEARCHED_MAX } });
-  const own = data?.items.filter(isAmongApprovers) ?? [];
+  const isApprover = may('approve') || reposWith('approve').length > 0;
+  const { data, error } = useQuery('/approvals', isApprover && { query: { limit: SEARCHED_MAX } });
+  const own =
+    data?.items.filter((item) => isAmongApprovers(item) && may('approve', scopeOfName(item.workflow))) ?? [];
   const shown = param('approvals') === 'all' ? own : own.slice(0, SHOWN_AT_FIRST);
   if (own.length === 0 && !data?.nextCursor && error === undefined) return null;
   return (

@@ -5,6 +5,7 @@ import { may } from '../../api/session';
 import type { Api } from '../../api/types';
 import { loadDialogs } from '../../app/deferred';
 import { Button } from '../../kit/Button';
+import { CopyId } from '../../kit/Copy';
 import { openDialog } from '../../kit/Dialog';
 import { Card } from '../../kit/Layout';
 import { Status } from '../../kit/Status';
@@ -14,6 +15,22 @@ import { RunLink } from '../run/RunLink';
 import { Sha, shortRef } from './change';
 
 type Environment = Api<'EnvironmentView'>;
+
+const WORKERS: Column<Environment> = {
+  title: 'Workers',
+  class: 'name wide-only',
+  cell: ({ workers }) => workers,
+};
+const IDENTITY: Column<Environment> = {
+  title: 'Audience and subject',
+  class: 'wrap wide-only',
+  cell: ({ audience, subject }) => (
+    <>
+      <p>{audience}</p>
+      {subject && <CopyId id={subject} />}
+    </>
+  ),
+};
 
 export function Environments({ repo }: { repo: Api<'RepoView'> }) {
   const query = useQuery('/repos/{repo}/environments', { path: { repo: repo.name } });
@@ -45,14 +62,9 @@ export function Environments({ repo }: { repo: Api<'RepoView'> }) {
         held ? 'Held since a restore: each deployment asks' : approvers.join(', ') || 'No approval',
     },
   ];
-  for (const [title, setting] of [
-    ['Workers', 'workers'],
-    ['Audience', 'audience'],
-  ] as const) {
-    if (query.data?.items.some((environment) => environment[setting])) {
-      columns.push({ title, class: 'name wide-only', cell: (environment) => environment[setting] });
-    }
-  }
+  const all = query.data?.items ?? [];
+  if (all.some(({ workers }) => workers)) columns.push(WORKERS);
+  if (all.some(({ audience }) => audience)) columns.push(IDENTITY);
   const mayChange = may('operate', { repo: repo.name });
   if (mayChange)
     columns.push({

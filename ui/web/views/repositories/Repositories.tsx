@@ -2,6 +2,7 @@ import { allPages } from '../../api/answers';
 import { api } from '../../api/client';
 import { useLive } from '../../api/live';
 import { useLoad } from '../../api/query';
+import { isLimitedToRepos } from '../../api/session';
 import type { Api } from '../../api/types';
 import { link, param } from '../../app/location';
 import { count } from '../../format/text';
@@ -11,6 +12,7 @@ import { Card, PageHeader } from '../../kit/Layout';
 import { Loaded } from '../../kit/Notice';
 import { type Column, Table } from '../../kit/Table';
 import { LastDelivery } from '../hooks/Deliveries';
+import { WaitingForYou } from '../overview/WaitingForYou';
 import { Verdict } from './Verdicts';
 
 const SHOWN_MAX = 100;
@@ -41,7 +43,9 @@ export function Repositories() {
   const query = useLoad([], (signal) => allPages((query) => api.get('/repos', { query, signal })));
   const matching =
     query.data?.filter(({ name }) => name.toLowerCase().includes(param('q').toLowerCase())) ?? [];
-  const firstStep = (
+  const firstStep = isLimitedToRepos() ? (
+    'None of your repositories is connected. An operator of the cluster can connect one.'
+  ) : (
     <div class="stack">
       No repository is connected. This command gives one CI:
       <Command text="orc repo add https://git.example.test/acme/shop" />
@@ -52,6 +56,7 @@ export function Repositories() {
       <PageHeader title="Repositories">
         <TextFilter name="q" label="Name" />
       </PageHeader>
+      {isLimitedToRepos() && <WaitingForYou />}
       <Card flush>
         <Loaded query={query}>
           {(all) => (

@@ -24,7 +24,7 @@ export function EditEnvironment({ repo, environment: old }: Partial<Props> & { r
     const body = {
       branches: list('branches'),
       tags: list('tags'),
-      approvers: list('approvers')?.map((name) => (name.startsWith('user:') ? name.toLowerCase() : name)),
+      approvers: list('approvers'),
       workers: text('workers'),
       audience: text('audience'),
     };

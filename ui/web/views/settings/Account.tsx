@@ -1,3 +1,4 @@
+import { signInAtProvider } from '../../api/provider';
 import { identity, signOut } from '../../api/session';
 import { SignInForm } from '../../app/SignIn';
 import { Button } from '../../kit/Button';
@@ -18,17 +19,28 @@ export function Account() {
     );
   }
   const leave = caller.kind === 'session' && (
-    <Button id="sign-out" onClick={signOut}>
-      Sign out
-    </Button>
+    <>
+      {caller.signedInAt && (
+        <Button id="sign-in-again" onClick={() => signInAtProvider()}>
+          Refresh rights
+        </Button>
+      )}
+      <Button id="sign-out" onClick={signOut}>
+        Sign out
+      </Button>
+    </>
   );
+  const repos = Object.entries(caller.repoPermissions ?? {}).map(([repo, needs]) => (
+    <p key={repo}>{`${repo}: ${needs.join(', ')}`}</p>
+  ));
   return (
     <Card title="Account" actions={leave}>
       <Facts
         facts={{
           'Signed in as': caller.name,
-          Roles: caller.roles.join(', '),
-          Limits: limitsOf(caller),
+          Roles: !(caller.signedInAt && caller.repos?.length) && caller.roles.join(', '),
+          Limits: repos.length === 0 && limitsOf(caller),
+          Repositories: repos.length > 0 && repos,
           'Session ends': caller.expiresAt && <Time at={caller.expiresAt} />,
           Access:
             caller.mode === 'on'
