@@ -47,6 +47,8 @@ def before_call(_: HookContext, case: Case[Any], kwargs: dict[str, Any]) -> None
     shorten_waits(case)
     if case.path.startswith("/api/v1/repos"):
         keep_local(case.body)
+    if case.path.endswith("/sign-in") and isinstance(case.body, dict) and isinstance(case.body.get("url"), str):
+        case.body["url"] = resources.provider_url  # The node would contact a generated address.
     if case.path_parameters.get("id") == own_token_id:
         case.path_parameters["id"] = "unknown"
 

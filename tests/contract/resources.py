@@ -3,6 +3,7 @@
 The cluster has no real worker, so no script or HTTP step of a generated workflow is ever executed.
 """
 
+import hashlib
 import io
 import itertools
 import os
@@ -18,6 +19,7 @@ from typing import Any
 
 import httpx
 
+import provider
 from document import Json, Operation
 from processes import PATIENCE, until
 
@@ -66,6 +68,7 @@ def archive() -> bytes:
 class Resources:
     def __init__(self, url: str, token: str, ca: str) -> None:
         self.token = token
+        self.provider_url = provider.start()
         self._numbers = itertools.count()
         self._folder = tempfile.TemporaryDirectory()
         self._http = httpx.Client(
@@ -85,12 +88,17 @@ class Resources:
             "BATCH": self._batch,
             "BUDGET": self._budget,
             "CACHE": self._stored_files,
+            "CALLBACK_QUERY": self._begun_sign_in,
+            "CHALLENGE": self._sign_in,
             "CHECKOUT_TASK": self._attempt_of_repository,
             "DEAD_TASK": self._dead_task,
             "DELIVERY_TOKEN": self._durable_message,
             "ENDED_RUN": self._ended_run,
             "FENCING_TOKEN": self._attempt,
+            "LOGIN_CODE": self._sign_in,
             "MESSAGE": self._durable_message,
+            "PERSON": self._provider,
+            "PROVIDER_URL": self._provider,
             "QUESTION": self._question,
             "REPO": self._connected_repository,
             "REPO_URL": lambda: {"REPO_URL": self.new_repository()},
@@ -104,6 +112,8 @@ class Resources:
         for name in sorted(operation.example_variables):
             if name not in variables:
                 variables |= makers[name]()
+        if operation.id in ("getSignIn", "removeSignIn", "startSignIn"):
+            self._provider()
         if operation.id == "resumeRun":
             self.call("POST", f"/runs/{variables['RUN']}/pause")
         if operation.id == "sendComponentHeartbeat":
@@ -167,6 +177,32 @@ class Resources:
     def _token(self) -> Variables:
         token = {"name": "reader", "roles": ["viewer"], "keys": ["app.*"]}
         return {"TOKEN_ID": self.call("POST", "/access/tokens", token)["id"]}
+
+    def _provider(self) -> Variables:
+        self._http.delete("/access/sign-in")
+        self.call("PUT", "/access/sign-in", {"url": self.provider_url, "clientId": "orc", "clientSecret": "a secret"})
+        self.call("POST", "/access/grants/user:ann", {"roles": ["viewer"]})
+        return {"PROVIDER_URL": self.provider_url, "PERSON": "user:ann"}
+
+    def _begun_sign_in(self) -> Variables:
+        self._provider()
+        state = httpx.URL(self.call("POST", "/access/sign-in/start")["url"]).params["state"]
+        return {"CALLBACK_QUERY": f"code=1&state={state}", "SIGN_IN_COOKIE": self._cookie("__Host-orc-sign-in")}
+
+    def _sign_in(self) -> Variables:
+        self.call("POST", "/access/sign-in/finish", {"query": self._begun_sign_in()["CALLBACK_QUERY"]})
+        challenge = hashlib.sha256(b"verifier").hexdigest()
+        request = self._http.build_request("POST", "/access/sign-in/codes", json={"challenge": challenge})
+        del request.headers["Authorization"]
+        return {
+            "CHALLENGE": challenge,
+            "LOGIN_CODE": self._http.send(request).json()["code"],
+            "SESSION_COOKIE": self._cookie("__Host-orc"),
+            "VERIFIER": "verifier",
+        }
+
+    def _cookie(self, name: str) -> str:
+        return f"{name}={self._http.cookies[name]}"
 
     def _attempt(self) -> Variables:
         worker = self._new_worker()

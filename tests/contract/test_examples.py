@@ -63,7 +63,8 @@ def run_example(
     """Returns the status, the media type and the body."""
     (folder / "files.tar").write_bytes(resources.archive())
     options = ["silent", "show-error", "noproxy = *", f'cacert = "{cluster.ca}"', "dump-header = head"]
-    if "Authorization" not in operation.example and operation.definition["security"]:
+    has_credential = "Authorization" in operation.example or "--cookie" in operation.example
+    if not has_credential and operation.definition["security"]:
         options.append(f'header = "Authorization: Bearer {cluster.admin_token}"')
     (folder / ".curlrc").write_text("\n".join(options))
     command = ["bash", "-uc", "exec " + operation.example.replace(document.SERVER, cluster.urls[0])]

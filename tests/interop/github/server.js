@@ -56,7 +56,7 @@ export async function serve(t, basePath, handle) {
       pathname,
       query: searchParams,
       headers: incoming.headers,
-      body: received.length === 0 ? undefined : JSON.parse(received),
+      body: received.length === 0 ? undefined : parse(received, incoming.headers["content-type"]),
       at: performance.now(),
     };
     double.requests.push(request);
@@ -70,6 +70,9 @@ export async function serve(t, basePath, handle) {
   t.after(() => server.close().closeAllConnections());
   return double;
 }
+
+const parse = (body, type) =>
+  type === "application/x-www-form-urlencoded" ? Object.fromEntries(new URLSearchParams(String(body))) : JSON.parse(body);
 
 /** Matches a route such as `GET /repos/{owner}`. Only `{path}` may have slashes. */
 export const patternOf = (route) =>
