@@ -162,6 +162,7 @@ NOT_RUN = {
         NotRun("the output ", "is a log line that node/tests/gateway checks", None),
         NotRun("TOKEN=", "is a part of a script; see node/tests/gateway", None),
     ],
+    "docs/guides/sign-in.md": [NotRun("orc ", "needs a provider; tests/interop runs such commands against Gitea")],
     "docs/guides/workers.md": [RUST],
     "docs/integrations/postgresql.md": [
         NotRun("docker compose", "needs an image from a registry"),
