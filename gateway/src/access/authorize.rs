@@ -85,7 +85,9 @@ impl Gateway {
             return Ok(());
         }
         if is_required {
-            caller.is_visitor = matches!(identified, Err(Reason::Missing))
+            // The cookie of an ended session must not hide a public run.
+            caller.is_visitor = identified.is_err()
+                && !has_bearer(headers)
                 && channel.is_none()
                 && caller.endpoint.serves_public_runs()
                 && self.cluster.has_public_runs();

@@ -38,8 +38,11 @@ pub async fn run(gateway: Arc<Gateway>, call: Call) -> Answered {
     let id = call.run_id()?;
     gateway.await_consistency(&call).await?;
     let run = gateway.run(id).await?;
-    let (report, definition) =
+    let (mut report, definition) =
         (gateway.report(&run).await?, gateway.cluster.find_definition(run.definition).await?);
+    if let Some(rights) = gateway.repository_filter(&call.caller) {
+        rights.hide_called_workflows(&run, &mut report).await?;
+    }
     let steps = definition.as_deref().map_or(&[][..], |definition| definition.block(run.block));
     let mut explanation = explain::run(&report, steps);
     for step in report.steps().filter(|step| step.items.is_some()) {
