@@ -23,6 +23,9 @@ pub(super) const REPOSITORIES_PER_TOKEN_MAX: usize = 1_000;
 const SECRETS_MAX: u32 = 1_000;
 const SEALED_BYTES_MAX: usize = 160 * 1024;
 const SEALED_TOTAL_MIB_MAX: usize = 1;
+/// The room of one repository, for callers that are operators only there.
+const REPOSITORY_SECRETS_MAX: usize = 100;
+const REPOSITORY_SEALED_KIB_MAX: usize = 192;
 const EXAMPLES_MAX: usize = 10;
 
 pub(super) fn decide(state: &State, command: &AccessCommand, by: Option<&Author>) -> Decided {
@@ -62,6 +65,9 @@ pub(super) fn decide(state: &State, command: &AccessCommand, by: Option<&Author>
                 None => "(trusted runs)",
             };
             check_room(state, name, sealed)?;
+            if by.is_some_and(|by| operates_only_repositories(state, by)) {
+                check_repository_room(state, &scope.repo, name, sealed)?;
+            }
             vec![AccessFact::SecretSet { name: name.clone(), workflows: vec![users.into()] }]
         }
         AccessCommand::RewrapSecret { name, old, .. } => {
@@ -282,6 +288,30 @@ fn check_room(state: &State, name: &Text, sealed: &Sealed) -> Result<(), Rejecti
         let message =
             format!("all secrets together have at most {SEALED_TOTAL_MIB_MAX} MiB: delete unused ones");
         return Err(Rejection::Invalid(message));
+    }
+    Ok(())
+}
+
+fn operates_only_repositories(state: &State, by: &Author) -> bool {
+    let Caller::Token(id) = &by.caller else { return false };
+    state.tokens.get(id).is_some_and(|token| {
+        !token.repositories.is_empty()
+            && !token.roles.iter().any(|role| matches!(role, AccessRole::Operator | AccessRole::Admin))
+    })
+}
+
+fn check_repository_room(state: &State, repo: &Text, name: &Text, sealed: &Sealed) -> Result<(), Rejection> {
+    let (mut count, mut bytes) = (1, sealed.bytes.len());
+    for (known, row) in state.secrets.iter() {
+        if known != name && row.scope.as_ref().is_some_and(|scope| scope.repo == *repo) {
+            count += 1;
+            bytes += row.sealed.bytes.len();
+        }
+    }
+    if count > REPOSITORY_SECRETS_MAX || bytes > REPOSITORY_SEALED_KIB_MAX << 10 {
+        return Err(Rejection::Invalid(format!(
+            "a repository has room for {REPOSITORY_SECRETS_MAX} secrets with {REPOSITORY_SEALED_KIB_MAX} KiB: delete unused ones, or ask an operator of the cluster to store this one"
+        )));
     }
     Ok(())
 }

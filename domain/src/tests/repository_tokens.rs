@@ -104,3 +104,27 @@ fn random_sessions_have_roles_only_in_their_repositories() {
         }
     }
 }
+
+#[test]
+fn the_operator_of_a_repository_cannot_use_up_the_room_for_secrets() {
+    let set = |repo: &str, number: usize, bytes: usize| {
+        let scope = SecretScope { repo: repo.into(), environment: None, for_branches: false };
+        let sealed = Sealed { key_id: "k".into(), bytes: vec![1; bytes] };
+        Command::from(AccessCommand::SetScopedSecret {
+            name: format!("{repo}:K{number}").into(),
+            sealed,
+            scope,
+        })
+    };
+    let limited = |command: Command| command.by(Caller::Token(id(1)), None);
+    let mut cluster = Cluster::new();
+    cluster.ok(AccessCommand::AddToken(token(1, vec![entry("*", Operator)])).into());
+    for (repo, count, bytes) in [("many", 100, 1), ("large", 3, 64 << 10)] {
+        cluster.ok(put(repo, false));
+        for number in (0..count).chain([0]) {
+            cluster.ok(limited(set(repo, number, bytes)));
+        }
+        assert!(cluster.refused(limited(set(repo, count, 1))).to_string().contains("has room for"));
+        cluster.ok(set(repo, count, 1));
+    }
+}

@@ -1,7 +1,7 @@
 //! Holds the decrypted secrets of a node in memory. A value that was replaced or deleted stays hidden while an
 //! attempt that may have received it is running.
 
-use std::{cmp::Reverse, collections::BTreeMap, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use orc_domain::{AccessRows, State, StoredSecret, Text, Timestamp, WorkflowName};
 use orc_internal::redaction::Redactor;
@@ -14,7 +14,7 @@ use crate::{
     settings::Secrets,
 };
 
-/// The maximum size of all former values. Beyond it, the oldest ones are no longer hidden.
+/// The maximum size of all former values. Beyond it, the repository with the most bytes loses its oldest ones.
 const FORMER_BYTES_MAX: usize = 512 << 10;
 /// A former value stays hidden at least this long, because a lagging node may still deliver it.
 const GRACE: Duration = Duration::from_secs(60);
@@ -86,9 +86,13 @@ impl KnownSecrets {
 
     /// Like [`KnownSecrets::get`], but ignores the node's own secrets.
     pub(super) fn stored(&self, name: &str, workflow: Option<&WorkflowName>) -> Result<&str, Absence> {
+        // The key decides, because a deleted secret has no row.
+        if repository_of(name).is_some() {
+            return Err(Absence::OutOfScope);
+        }
         let row = self.rows.secrets.get(name).ok_or(Absence::NotSet)?;
         let is_allowed = row.workflows.is_empty() || workflow.is_some_and(|workflow| is_named(row, workflow));
-        if !is_allowed || row.scope.is_some() {
+        if !is_allowed {
             return Err(Absence::OutOfScope);
         }
         self.values.get(name).map(|value| &**value).ok_or(Absence::Unreadable)
@@ -121,19 +125,33 @@ impl KnownSecrets {
     }
 
     fn forget_former(&mut self, unused_before: Timestamp) {
-        let mut newest_first: Vec<_> = std::mem::take(&mut self.former).into_iter().collect();
-        newest_first.sort_by_key(|(_, at)| Reverse(*at));
-        let mut bytes = 0;
-        self.former.extend(newest_first.into_iter().take_while(|((_, value), at)| {
-            bytes += value.len();
-            bytes <= FORMER_BYTES_MAX && *at + GRACE >= unused_before
-        }));
+        self.former.retain(|_, at| *at + GRACE >= unused_before);
+        while let Some(secret) = self.excess_former() {
+            self.former.remove(&secret);
+        }
+    }
+
+    fn excess_former(&self) -> Option<(Text, Text)> {
+        let mut bytes = BTreeMap::<Option<&str>, usize>::new();
+        for (name, value) in self.former.keys() {
+            *bytes.entry(repository_of(name)).or_default() += value.len();
+        }
+        if bytes.values().sum::<usize>() <= FORMER_BYTES_MAX {
+            return None;
+        }
+        let (largest, _) = bytes.into_iter().max_by_key(|(_, count)| *count)?;
+        let own = self.former.iter().filter(|((name, _), _)| repository_of(name) == largest);
+        own.min_by_key(|(_, at)| **at).map(|(secret, _)| secret.clone())
     }
 
     pub(super) fn hidden(&self) -> impl Iterator<Item = (&str, &str)> {
         let former = self.former.keys().map(|(name, value)| (&**name, &**value));
         self.values.iter().map(|(name, value)| (&**name, &**value)).chain(former).chain(self.local.iter())
     }
+}
+
+fn repository_of(key: &str) -> Option<&str> {
+    key.split_once(':').map(|(repo, _)| repo)
 }
 
 fn is_named(row: &StoredSecret, workflow: &WorkflowName) -> bool {
@@ -182,5 +200,16 @@ mod tests {
         assert!(known.hidden().eq([("A", "first"), ("A", "second")]), "the oldest value exceeds the limit");
         known.forget_former(Timestamp(3) + GRACE);
         assert!(known.hidden().eq([("A", "second")]));
+    }
+
+    #[test]
+    fn the_former_values_of_a_repository_do_not_affect_other_work() {
+        let huge = "x".repeat(FORMER_BYTES_MAX);
+        let former = [("pay/api:A", "older", 1), ("web/shop:A", huge.as_str(), 2)]
+            .map(|(name, value, at)| ((name.into(), value.into()), Timestamp(at)));
+        let mut known = KnownSecrets { former: former.into(), ..KnownSecrets::default() };
+        known.forget_former(Timestamp(0));
+        assert!(known.hidden().eq([("pay/api:A", "older")]));
+        assert!(matches!(known.get("pay/api:A", None), Err(Absence::OutOfScope)));
     }
 }
