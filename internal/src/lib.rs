@@ -7,6 +7,8 @@ pub mod git_host;
 pub mod git_protocol;
 pub mod hosts;
 pub mod json_text;
+#[cfg(feature = "jwt")]
+pub mod jwt;
 pub mod locks;
 pub mod model_key;
 pub mod outside;

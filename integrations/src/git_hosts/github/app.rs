@@ -6,13 +6,9 @@ use std::{
     time::{Duration, UNIX_EPOCH},
 };
 
-use aws_lc_rs::{
-    rand::SystemRandom,
-    signature::{RSA_PKCS1_SHA256, RsaKeyPair},
-};
-use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
+use aws_lc_rs::signature::RsaKeyPair;
 use orc_client::wire::Timestamp;
-use orc_internal::outside::Credential;
+use orc_internal::{jwt, outside::Credential};
 use parking_lot::Mutex;
 use reqwest::{Method, StatusCode};
 use rustls::pki_types::{PrivateKeyDer, pem::PemObject};
@@ -142,12 +138,7 @@ impl App {
             parse_key(reread(&self.pem)?.expose()).ok_or_else(|| Failure::Outage(NOT_A_KEY.to_owned()))?;
         let (issued, expires) = (now().saturating_sub(JWT_BEFORE), now() + JWT_AFTER);
         let claims = json!({"iss": self.id, "iat": issued.as_secs(), "exp": expires.as_secs()});
-        let encode = |part: Value| URL_SAFE_NO_PAD.encode(part.to_string());
-        let signed = format!("{}.{}", encode(json!({"alg": "RS256", "typ": "JWT"})), encode(claims));
-        let mut signature = vec![0; key.public_modulus_len()];
-        key.sign(&RSA_PKCS1_SHA256, &SystemRandom::new(), signed.as_bytes(), &mut signature)
-            .expect("the key is valid, and the signature has the length of its modulus");
-        Ok(format!("{signed}.{}", URL_SAFE_NO_PAD.encode(signature)))
+        Ok(jwt::sign(&key, None, &claims))
     }
 }
 
