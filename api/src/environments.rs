@@ -23,6 +23,9 @@ pub struct SetEnvironment {
     /// A token that is limited to repositories cannot set this field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub workers: Option<String>,
+    /// The `aud` of the identity tokens that deployments get. An empty text stops these tokens.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub audience: Option<String>,
     /// Ends the hold of a restored cluster. The body then has no other field.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub release: bool,
@@ -44,6 +47,12 @@ pub struct EnvironmentView {
     /// The name of the token whose workers execute the deployments.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub workers: Option<String>,
+    /// The `aud` of the identity tokens. Without it, deployments get none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub audience: Option<String>,
+    /// The `sub` of the identity tokens, if there is an audience.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub subject: Option<String>,
     /// Whether each deployment needs an approval, because the cluster was restored from a backup.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub held: bool,

@@ -128,6 +128,15 @@ routes! {
     /// `PUT` creates or replaces a secret. `DELETE` deletes it.
     SECRET = "/api/v1/secrets/{name}": PUT [Operate, Secret], DELETE [Operate, Secret];
 
+    /// `PUT` enables identity tokens, `GET` describes their issuer, and `DELETE` disables them.
+    ISSUER = "/api/v1/identity": GET [Admin], PUT [Admin], DELETE [Admin];
+    /// `POST` publishes the next key for identity tokens.
+    ISSUER_ROTATE = "/api/v1/identity/rotate": POST [Admin];
+    /// `GET` the document that leads the verifier of an identity token to the keys.
+    ISSUER_DISCOVERY = "/.well-known/openid-configuration": GET [Open];
+    /// `GET` the public keys of identity tokens.
+    ISSUER_KEYS = "/.well-known/jwks.json": GET [Open];
+
     /// `POST` creates a schedule. `GET` lists schedules.
     SCHEDULES = "/api/v1/schedules": GET [Read] "orc schedule list", POST [Write] @adds;
     /// `GET` reads a schedule. `PUT` creates or changes it. `DELETE` deletes it.

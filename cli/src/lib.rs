@@ -22,6 +22,7 @@ mod doctor;
 mod event;
 mod failure;
 mod healthcheck;
+mod identity;
 mod init;
 pub mod logging;
 mod login;
@@ -235,6 +236,9 @@ pub enum Command {
     /// Manages secrets, which workflows use by name
     #[command(subcommand, alias = "secrets")]
     Secret(secret::SecretCommand),
+    /// Manages identity tokens, which replace stored cloud keys
+    #[command(subcommand)]
+    Identity(identity::IdentityCommand),
     /// Signs in or checks a token, and saves it with the addresses as the current context
     Login(login::LoginArgs),
     /// Removes the saved token of a context, and ends its sign-in
@@ -323,6 +327,7 @@ async fn execute(
         Command::Workflow(command) => workflow::run(&global, &out, command).await,
         Command::Schedule(command) => schedule::run(&global, &out, command).await,
         Command::Secret(command) => secret::run(&global, &out, command).await,
+        Command::Identity(command) => identity::run(&global, &out, command).await,
         Command::Dev(args) => dev::command::run(&global, args).await,
         Command::Server(args) => node.serve(global.verbose, &args).await,
         Command::Bench(args) => bench::command::run(&global, &out, *args).await,

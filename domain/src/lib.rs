@@ -144,6 +144,7 @@ pub use crate::rules::{RuleChange, Rules};
 pub use crate::state::backlog::{ActionBacklog, Demand};
 pub use crate::state::checkpoint::Continuation;
 pub use crate::state::held::{Held, Packed, PackedSummary, Packer};
+pub use crate::state::identity::{DeploymentIdentity, NoIdentity};
 pub use crate::state::indexes::{Counts, StuckSearch};
 pub use crate::state::listed::{Facet, Listed};
 pub use crate::state::scheduling::{Obstacle, Obstacles};

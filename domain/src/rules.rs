@@ -49,6 +49,8 @@ pub enum RuleChange {
     DeploymentsFollowHistory,
     /// A restored cluster asks before each deployment, until an operator releases the environment.
     RestoresHoldDeployments,
+    /// The run of a deployment stores who approved it, for its identity tokens.
+    DeploymentsKeepApprover,
     /// A restored cluster ends the pending statuses of the runs that began after its backup.
     RestoresEndLostStatuses,
     /// Deleting a branch or tag cancels its runs.
@@ -94,6 +96,7 @@ impl RuleChange {
             | RuleChange::ForksAreReadAfterApproval
             | RuleChange::DeploymentsFollowHistory
             | RuleChange::RestoresHoldDeployments
+            | RuleChange::DeploymentsKeepApprover
             | RuleChange::RestoresEndLostStatuses
             | RuleChange::DeletedRefsCancelRuns
             | RuleChange::BlockedRunsLeaveQueues

@@ -11,6 +11,7 @@ mod cluster;
 mod components;
 mod events;
 mod http;
+mod issuer;
 mod logs;
 mod manual;
 mod repos;

@@ -6,6 +6,7 @@ pub mod artifacts;
 pub mod budgets;
 pub mod events;
 pub mod health;
+pub mod identity;
 pub mod manual;
 pub mod metrics;
 pub mod notifications;

@@ -75,6 +75,7 @@ INVALID_BODIES = [
     ("a pattern has its own syntax", "POST /access/tokens|PUT /secrets/{name}", "is not a pattern|patterns of at most"),
     ("the fields of a secret depend on its name", "PUT /secrets/{name}", "applies only to"),
     ("a secret must fit into a variable", "PUT /secrets/{name}", "has a NUL byte"),
+    ("an address has its own syntax", "PUT /identity", "^an issuer is"),
     ("an address must fit its host", "POST /repos", "--poll"),
     ("submodules need a host", "POST /repos|PATCH /repos/{repo}", "^a grant of submodules needs"),
     ("an app needs a key and GitHub", "POST /repos(/{repo}/repair)?", "^an app needs its|^only GitHub has apps"),

@@ -152,6 +152,10 @@ NOT_RUN = {
         NotRun("name: Deploy", "needs a project that deploys", check_workflow),
     ],
     "docs/guides/github-actions.md": [NotRun("name: CI", "needs images from a registry", check_workflow)],
+    "docs/guides/identity-tokens.md": [
+        NotRun("orc identity|orc .*acme/shop", "needs a host; tests/interop runs such commands against Gitea"),
+        NotRun("name: Deploy", "needs a cloud", check_workflow),
+    ],
     "docs/guides/messages.md": [RUST],
     "docs/guides/repositories.md": [
         NotRun("orc .*acme/shop", "needs a host; tests/interop runs such commands against Gitea"),

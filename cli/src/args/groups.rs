@@ -8,7 +8,7 @@ const GROUPS: [(&str, &[&str]); 7] = [
     ("Workflows", &["repo", "workflow", "schedule", "secret", "cache", "budget"]),
     ("Workers and data", &["worker", "component", "action", "bridge", "mcp", "state", "event"]),
     ("Cluster", &["server", "cluster", "status", "doctor", "healthcheck", "bench"]),
-    ("Access", &["login", "logout", "whoami", "context", "access", "token", "audit"]),
+    ("Access", &["login", "logout", "whoami", "context", "access", "token", "identity", "audit"]),
     ("This program", &["options", "completions", "man", "version"]),
 ];
 

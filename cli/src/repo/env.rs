@@ -40,6 +40,9 @@ pub enum EnvCommand {
         /// Runs the deployments on the workers of the token with this name, which then take nothing else
         #[arg(long, value_name = "TOKEN", conflicts_with = "release")]
         workers: Option<String>,
+        /// Gives the deployments an identity token for this audience, as `secrets.ORC_ID_TOKEN`
+        #[arg(long, conflicts_with = "release")]
+        audience: Option<String>,
         /// Ends the hold that a restore from a backup has put on the environment
         #[arg(long, conflicts_with_all = ["branches", "tags", "approvers"])]
         release: bool,
@@ -63,19 +66,21 @@ pub struct Names {
     name: String,
 }
 
-const COLUMNS: [Column<EnvironmentView>; 7] = [
+const COLUMNS: [Column<EnvironmentView>; 9] = [
     column("ENVIRONMENT", |row, _| row.name.clone()),
     text_column("FROM", |row, _| sources(row)),
     optional_column("APPROVERS", |row, _| {
         if row.held { "held since a restore".to_owned() } else { row.approvers.join(", ") }
     }),
     optional_column("WORKERS", |row, _| row.workers.clone().unwrap_or_default()),
+    optional_column("AUDIENCE", |row, _| row.audience.clone().unwrap_or_default()),
     column("DEPLOYED", |row, out| values::or_dash(row.deployed.as_ref().map(|last| deployment(last, out)))),
     optional_column("SINCE THEN", |row, out| {
         let later = row.latest.as_ref().filter(|_| row.latest != row.deployed);
         later.map(|later| deployment(later, out)).unwrap_or_default()
     }),
     wide("RUN", |row, _| values::or_dash(row.latest.as_ref().map(|last| last.run_id.clone()))),
+    wide("SUBJECT", |row, _| values::or_dash(row.subject.clone())),
 ];
 
 pub(super) async fn run(
@@ -85,11 +90,19 @@ pub(super) async fn run(
     command: EnvCommand,
 ) -> Result<(), Failure> {
     match command {
-        EnvCommand::Set { names: Names { repo, name }, branches, tags, approvers, workers, release } => {
+        EnvCommand::Set {
+            names: Names { repo, name },
+            branches,
+            tags,
+            approvers,
+            workers,
+            audience,
+            release,
+        } => {
             let mut body = SetEnvironment::default();
             [body.branches, body.tags] = [branches, tags].map(|list| list.map(ref_patterns));
             (body.approvers, body.release) = (approvers.map(without_empty), release);
-            body.workers = workers;
+            (body.workers, body.audience) = (workers, audience);
             let row =
                 with_timeout(global, async { Ok(repos.set_environment(&repo, &name, &body).await?) }).await?;
             let approval = match row.approvers.is_empty() {
@@ -99,8 +112,13 @@ pub(super) async fn run(
             };
             let on =
                 row.workers.as_ref().map(|token| format!(", on the workers of {token}")).unwrap_or_default();
+            let subject = row
+                .subject
+                .as_ref()
+                .map(|subject| format!("\nits identity tokens have the subject {subject}"))
+                .unwrap_or_default();
             out.item(&row, &name, || {
-                format!("{repo} deploys to {name} from {}, {approval}{on}", sources(&row))
+                format!("{repo} deploys to {name} from {}, {approval}{on}{subject}", sources(&row))
             })
         }
         EnvCommand::List { repo } => {

@@ -33,6 +33,7 @@ impl Feature {
     pub const REPOSITORIES: Feature = Feature { rules_min: Rules::V5, name: "a repository" };
     pub const GITHUB_APP: Feature = Feature { rules_min: Rules::V6, name: "a GitHub App" };
     pub const SIGN_IN: Feature = Feature { rules_min: Rules::V6, name: "sign-in" };
+    pub const IDENTITY_TOKENS: Feature = Feature { rules_min: Rules::V6, name: "an identity token" };
     pub const SUBMODULE_GRANTS: Feature = Feature { rules_min: Rules::V6, name: "a grant of submodules" };
     pub const REPOSITORY_TOKENS: Feature =
         Feature { rules_min: Rules::V6, name: "limiting a token to repositories" };

@@ -39,6 +39,7 @@ pub(super) fn set(state: &State, repo: &Text, name: &Text, change: &ProtectionCh
     };
     let row = Environment { name: name.clone(), protection: protection.clone(), ..row };
     let mut events = reservation::set_workers(state, repo, &row, change.workers.as_ref())?;
+    events.extend(set_audience(repo, &row, change));
     for (run, git) in waiting(state, repo, name) {
         if !protection.allows(state.rules(), git) {
             events.push(hold::failed(run, not_allowed(git, name)));
@@ -51,9 +52,23 @@ pub(super) fn set(state: &State, repo: &Text, name: &Text, change: &ProtectionCh
     Ok(events)
 }
 
+fn set_audience(repo: &Text, row: &Environment, change: &ProtectionChange) -> Option<Event> {
+    let audience = Some(change.audience.clone()?).filter(|text| !text.is_empty());
+    (audience != row.audience).then(|| {
+        let (name, environment) = (repo.clone(), row.name.clone());
+        Event::Repository(Box::new(RepositoryEvent::EnvironmentAudienceSet { name, environment, audience }))
+    })
+}
+
 fn check_change(name: &str, change: &ProtectionChange) -> Result<(), Rejection> {
     if !Environment::is_name(name) {
         return Err(Rejection::Invalid(Environment::NAME_RULE.to_string()));
+    }
+    let audience = change.audience.as_deref().unwrap_or_default();
+    if audience.len() > TEXT_BYTES_MAX || !audience.bytes().all(|byte| byte.is_ascii_graphic()) {
+        return Err(Rejection::Invalid(format!(
+            "the audience of an environment has at most {TEXT_BYTES_MAX} ASCII characters, and no spaces"
+        )));
     }
     for list in [&change.branches, &change.tags, &change.approvers].into_iter().flatten() {
         if list.len() > LIST_LENGTH_MAX || list.iter().any(|text| !(1..=TEXT_BYTES_MAX).contains(&text.len()))

@@ -2,7 +2,7 @@
 
 use alloc::sync::Arc;
 
-use crate::{Run, RunId, RunStatus, State, StepIx, StepStatus, decide::hold::DURATION_MAX};
+use crate::{RuleChange, Run, RunId, RunStatus, State, StepIx, StepStatus, Text, decide::hold::DURATION_MAX};
 
 /// Follows the request of any approval.
 pub(super) fn requested(state: &mut State, id: RunId, place: StepIx) {
@@ -20,9 +20,11 @@ pub(super) fn requested(state: &mut State, id: RunId, place: StepIx) {
 }
 
 /// Follows the answer to any approval. After a rejection, the next event ends the run.
-pub(super) fn decided(state: &mut State, id: RunId, approved: bool) {
+pub(super) fn decided(state: &mut State, id: RunId, approved: bool, by: &Text) {
     let Some(place) = state.runs.get(&id).and_then(Run::held_step) else { return };
+    let approver = (approved && state.has(RuleChange::DeploymentsKeepApprover)).then(|| by.clone());
     state.change_run(id, |run| {
+        run.approved_by = approver.filter(|_| run.wanted_environment().is_some());
         let step = &mut run.steps[usize::from(place)];
         (step.status, step.started_at, step.wakes_at, step.work) = (StepStatus::Pending, None, None, None);
         // A retry copies the origin, and so needs no second approval of the commit.

@@ -166,7 +166,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event) {
         Event::HandlerEnded { run, job, outcome } => child::handler_ended(state, *run, *job, outcome),
         Event::Flow { run, event } => flow::changed(state, *run, event),
         Event::HandlersDropped { run } => legacy::handlers_dropped(state, *run),
-        Event::ApprovalDecided { run, approved, .. } => hold::decided(state, *run, *approved),
+        Event::ApprovalDecided { run, approved, by, .. } => hold::decided(state, *run, *approved, by),
         Event::Question(event) => question::changed(state, event),
         // These events change no rows.
         Event::Emitted { .. } | Event::Posted(..) | Event::Workflow(WorkflowEvent::StartsSkipped(_)) => {}

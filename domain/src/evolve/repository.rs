@@ -14,6 +14,10 @@ pub(super) fn changed(state: &mut State, event: &RepositoryEvent) {
         RepositoryEvent::EnvironmentSet { name, environment, protection } => {
             super::environment::set(state, name, environment, protection);
         }
+        RepositoryEvent::EnvironmentAudienceSet { name, environment, audience } => {
+            let key = crate::Environment::key(name, environment);
+            state.environments.update(&key, |row| row.audience.clone_from(audience));
+        }
         RepositoryEvent::EnvironmentWorkersSet { name, environment, workers } => {
             super::reservation::workers_set(state, name, environment, workers.as_ref());
         }

@@ -23,6 +23,8 @@ pub struct Environment {
     pub is_held: bool,
     /// The name of the token whose workers execute the deployments, and nothing else.
     pub workers: Option<Text>,
+    /// The `aud` of the identity tokens. Without it, deployments get none.
+    pub audience: Option<Text>,
 }
 
 layout! {
@@ -31,6 +33,7 @@ layout! {
     4 since V6: rolled_back;
     5 since V6: is_held;
     6 since V6: workers;
+    7 since V6: audience;
 }
 
 impl Environment {
@@ -78,12 +81,15 @@ pub struct ProtectionChange {
     pub approvers: Option<Vec<Text>>,
     /// An empty text clears [`Environment::workers`].
     pub workers: Option<Text>,
+    /// An empty text clears [`Environment::audience`].
+    pub audience: Option<Text>,
 }
 
 layout! {
     ProtectionChange;
     fixed: branches tags [approvers];
     4 since V6: workers;
+    5 since V6: audience;
 }
 
 /// Where the commit of a deployment stands in the history of its repository.

@@ -186,6 +186,7 @@ pub enum RepositoryEvent {
     EnvironmentHeld { name: Text, environment: Text },
     EnvironmentReleased { name: Text, environment: Text },
     EnvironmentWorkersSet { name: Text, environment: Text, workers: Option<Text> },
+    EnvironmentAudienceSet { name: Text, environment: Text, audience: Option<Text> },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]

@@ -126,6 +126,8 @@ pub struct Run {
     pub awaits_lineage: bool,
     /// The values of `::add-mask::` that steps have passed on, as JSON strings. Only set for a top-level run.
     pub masks: Vec<Json>,
+    /// The user who released this deployment. Only set for the child run that holds the environment.
+    pub approved_by: Option<Text>,
 }
 
 layout! {
@@ -141,6 +143,7 @@ layout! {
     8 since V5: binding;
     9 since V6: awaits_lineage;
     10 since V6: masks;
+    11 since V6: approved_by;
 }
 
 /// A run's concurrency group.
@@ -212,6 +215,7 @@ impl Run {
             is_uninterruptible: false,
             has_released_slot: false,
             awaits_lineage: false,
+            approved_by: None,
             masks: create.masks.clone(),
         }
     }

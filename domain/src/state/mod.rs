@@ -9,6 +9,7 @@ pub mod checkpoint;
 mod environments;
 mod groups;
 pub mod held;
+pub(crate) mod identity;
 pub mod indexes;
 mod job;
 pub mod listed;

@@ -188,3 +188,21 @@ fn only_a_current_approver_releases_a_deployment() {
     cluster.ok(RepositoryCommand::Remove { name: REPO.into() }.into());
     assert!(cluster.state.environments.is_empty());
 }
+
+#[test]
+fn an_audience_is_one_short_word_and_needs_new_rules() {
+    let set = |audience: &str| {
+        let change = ProtectionChange { audience: Some(audience.into()), ..ProtectionChange::default() };
+        Command::from(RepositoryCommand::SetEnvironment {
+            name: REPO.into(),
+            environment: "prod".into(),
+            change,
+        })
+    };
+    assert_eq!(set("").describe().feature.rules_min, Rules::V6);
+    let mut cluster = connected();
+    cluster.ok(set("api://exchange"));
+    for audience in ["a b", "a\n", &"a".repeat(257)] {
+        assert!(cluster.refused(set(audience)).to_string().contains("the audience"));
+    }
+}

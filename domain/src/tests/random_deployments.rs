@@ -21,6 +21,8 @@ struct History {
     rng: Rng,
     /// `None` while the environment is removed.
     protection: Option<Protection>,
+    /// Empty while the environment gives no identity tokens.
+    audience: &'static str,
     /// For each top-level run, the number of the push or forced retry that asked for it.
     ranks: BTreeMap<RunId, u128>,
     approvers: BTreeMap<RunId, Text>,
@@ -69,6 +71,7 @@ impl History {
             cluster: connected(),
             rng: Rng(seed),
             protection: None,
+            audience: "",
             ranks: BTreeMap::new(),
             approvers: BTreeMap::new(),
             approved_commits: BTreeSet::new(),
@@ -96,7 +99,7 @@ impl History {
             53..58 => self.send(Command::ResumeRun { run }),
             58..64 => self.protect(),
             64 => {
-                (self.protection, self.deployed) = (None, None);
+                (self.protection, self.deployed, self.audience) = (None, None, "");
                 self.send(
                     RepositoryCommand::RemoveEnvironment { name: REPO.into(), environment: "prod".into() }
                         .into(),
@@ -140,7 +143,10 @@ impl History {
             names.into_iter().filter(|_| self.rng.chance(percent)).map(Text::from).collect()
         };
         let (branches, approvers) = (some(["main", "topic"], 80), some([ANN, BOB], 50));
+        let audience = self.rng.pick(&[None, Some(""), Some("a"), Some("b")]).flatten();
+        self.audience = audience.unwrap_or(self.audience);
         let change = ProtectionChange {
+            audience: audience.map(Text::from),
             branches: Some(branches.clone()),
             approvers: Some(approvers.clone()),
             ..ProtectionChange::default()
@@ -218,6 +224,23 @@ impl History {
             .filter(|(_, run)| matches!(run.block, DEPLOY | UNDO) && run.started_at.is_some());
         assert!(inside.count() <= 1, "two runs work in the environment");
         assert_eq!(state.indexes, crate::state::indexes::Indexes::of(state));
+        for (_, run) in state.runs.iter() {
+            self.check_identity(run);
+        }
+    }
+
+    fn check_identity(&self, run: &Run) {
+        let branch = run.origin.git.as_ref().and_then(|git| git.branch.as_ref());
+        let is_allowed =
+            self.protection.as_ref().zip(branch).is_some_and(|(Protection { branches, .. }, branch)| {
+                branches.contains(branch) || (branches.is_empty() && &**branch == "main")
+            });
+        let deploys = matches!(run.block, DEPLOY | UNDO) && run.started_at.is_some();
+        let parent = run.parent.as_ref().filter(|_| deploys && is_allowed && !self.audience.is_empty());
+        let expected = parent.map(|parent| (parent.run, self.audience, self.approvers.get(&run.id)));
+        let identity = self.cluster.state.identity_of(run.id).ok();
+        let found = identity.as_ref().map(|found| (found.run, &*found.audience, found.approved_by.as_ref()));
+        assert_eq!(found, expected, "{run:?}");
     }
 
     fn check_start(&mut self, id: RunId) {

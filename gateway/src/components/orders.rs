@@ -1,7 +1,7 @@
 //! Builds the messages that a component receives through a WebSocket session or a poll. Secrets are filled
 //! into the payload of a task here, just before the task leaves the node.
 
-use std::{cell::LazyCell, collections::BTreeMap};
+use std::collections::BTreeMap;
 
 use orc_actors::Delivery;
 use orc_api::{
@@ -10,11 +10,10 @@ use orc_api::{
     setup::{Grace, Setup, TaskSecrets, WithSetup, WorkspaceOrder},
 };
 use orc_domain::{
-    Command, Definition, Failure, Json, QueuedMessage, Repeat, Role, Run, Step, StepDef, StepKind,
-    StepStatus, Task, TaskId, Token,
+    Command, Definition, Failure, QueuedMessage, Repeat, Role, Run, Step, StepDef, StepKind, StepStatus,
+    Task, TaskId, Token,
 };
 use orc_services::{budgets, repositories::check_pull_request};
-use orc_workflow::expression::fill_secrets;
 use serde_json::{Map, Value};
 
 use super::rebuild;
@@ -129,8 +128,8 @@ impl Gateway {
         if task.repeated_step().is_some_and(|repeated| repeated.has_effects) {
             return Ok(None);
         }
-        let Some((filled, used)) = self.with_secrets(holder.as_deref().unwrap_or(run), config, &payload)?
-        else {
+        let filled = self.secrets.fill(task, holder.as_deref().unwrap_or(run), config, &payload).await?;
+        let Some((filled, used)) = filled else {
             return Ok(None);
         };
         order.payload = render::raw(&filled);
@@ -189,26 +188,6 @@ impl Gateway {
         }
         let earlier = run.earlier.as_ref().filter(|earlier| reuses && earlier.how == Repeat::Retry);
         setup.retry_of = earlier.map(|earlier| earlier.run.to_string());
-    }
-
-    /// Returns the payload with its secrets, and these secrets. `None` if the step uses none.
-    fn with_secrets(
-        &self,
-        run: &Run,
-        config: &Json,
-        payload: &Json,
-    ) -> Result<Option<(Json, TaskSecrets)>, Failure> {
-        let known = LazyCell::new(|| self.secrets.current());
-        let mut used = TaskSecrets::default();
-        let filled = fill_secrets(config, payload, |name| {
-            known.of_run(&self.cluster, run, name).ok().inspect(|value| used.insert(name, value))
-        });
-        filled.map(|filled| filled.zip(Some(used))).map_err(|name| {
-            let hint = known.of_run(&self.cluster, run, &name).err().unwrap_or_default();
-            let message = format!("{} has no secret {name}: {hint}", self.cluster.node());
-            tracing::warn!("{message}");
-            Failure::new(codes::SECRET_MISSING, message)
-        })
     }
 
     /// Fails an attempt that this node cannot deliver. The task is retried, possibly through another node.

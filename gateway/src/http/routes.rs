@@ -16,6 +16,7 @@ use crate::{
     components::{self, attempts, durable, messages, poll, session},
     dashboard, events,
     http::{call::Call, channel as calls, reply::Answered},
+    issuer,
     logs::{self, store as logs_take, stream as logs_stream},
     manual, repos,
     runs::{self, approvals, batches, explain, family, repeat as repeats, start as runs_start, steps},
@@ -169,6 +170,10 @@ static HANDLERS: &[((&str, &str), Handler)] = handlers! {
     REPO_ENVIRONMENT => PUT repos::environments::set, DELETE repos::environments::remove;
     SECRETS => GET secrets::list;
     SECRET => PUT secrets::put, DELETE secrets::delete;
+    ISSUER => GET issuer::get, PUT issuer::enable, DELETE issuer::disable;
+    ISSUER_ROTATE => POST issuer::rotate;
+    ISSUER_DISCOVERY => GET issuer::discovery;
+    ISSUER_KEYS => GET issuer::keys;
     RUN_ARTIFACTS => GET artifacts::lists::of_run;
     TASK_ARTIFACTS => POST artifacts::upload::artifact;
     TASK_CACHES => POST artifacts::upload::cache;

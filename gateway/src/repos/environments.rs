@@ -19,7 +19,7 @@ use crate::{
 pub async fn list(gateway: Arc<Gateway>, call: Call) -> Answered {
     let repo = gateway.repository(&call).await?;
     let read = move |state: &State| -> Vec<EnvironmentView> {
-        state.environments_of(&repo.name).map(view).collect()
+        state.environments_of(&repo.name).map(|row| view(&repo, row)).collect()
     };
     let items = gateway.cluster.inspect(read).await?;
     Ok(Reply::json(&Page { items, next_cursor: None, total: None, total_is_exact: None }))
@@ -38,7 +38,8 @@ pub async fn set(gateway: Arc<Gateway>, call: Call) -> Answered {
         let refusal = Refusal::new(codes::FORBIDDEN, "a token for repositories may not choose workers");
         gateway.deny(&call.caller, refusal.hint("ask an operator of the cluster"))?;
     }
-    let change = ProtectionChange { branches, tags, approvers, workers: body.workers.map(Text::from) };
+    let [workers, audience] = [body.workers, body.audience].map(|text| text.map(Text::from));
+    let change = ProtectionChange { branches, tags, approvers, workers, audience };
     let command = match (body.release, name.clone(), environment.clone()) {
         (false, name, environment) => RepositoryCommand::SetEnvironment { name, environment, change },
         (true, ..) if change != ProtectionChange::default() => {
@@ -49,8 +50,10 @@ pub async fn set(gateway: Arc<Gateway>, call: Call) -> Answered {
     let accepted = gateway.command(&call, command.into()).await?;
     gateway.cluster.wait_applied(accepted.rev).await?;
     let removed = RepositoryRejection::EnvironmentUnknown(environment.clone());
-    let found =
-        gateway.cluster.inspect(move |state| state.environment(&name, &environment).map(view)).await?;
+    let read = move |state: &State| {
+        Some(view(state.repositories.get(&name)?, state.environment(&name, &environment)?))
+    };
+    let found = gateway.cluster.inspect(read).await?;
     Ok(Reply::json(&found.ok_or(removed)?).rev(accepted.rev).replayed(accepted.replayed))
 }
 

@@ -24,6 +24,17 @@ pub const CUT_MARK: &str = "…";
 const HIDDEN: &str = "***";
 /// Follows the words "the secret" in the notice about a masked value.
 pub const MASK_NAME: &str = "of `add-mask`";
+/// The id of every key that signs identity tokens begins with this text.
+pub const SIGNING_KEY_PREFIX: &str = "orc-id-";
+/// `{"kid":"` and [`SIGNING_KEY_PREFIX`] in base64, and that text in base64 again, at each of the three offsets.
+const IDENTITY_TOKEN_STARTS: [&str; 4] = [
+    "eyJraWQiOiJvcmMtaWQt",
+    "ZXlKcmFXUWlPaUp2Y21NdGFX",
+    "eUpyYVdRaU9pSnZjbU10YVdR",
+    "SnJhV1FpT2lKdmNtTXRhV1F0",
+];
+/// The length of an identity token's signature. A shorter text is no complete token.
+const SIGNATURE_BYTES: usize = 342;
 /// The minimum number of digits for a number to be redacted. Shorter numbers are likely to be harmless values
 /// such as ports and years.
 const DIGITS_MIN: usize = 6;
@@ -316,11 +327,14 @@ pub fn secret_in_patch<'s>(
 ) -> Option<String> {
     // A shorter value would be found in ordinary code.
     let redactor = Redactor::new(secrets.filter(|(_, value)| value.len() >= PIECE_BYTES));
+    let patch = String::from_utf8_lossy(patch);
+    let added: String = patch.split_inclusive('\n').filter_map(|line| line.strip_prefix('+')).collect();
+    if identity_tokens(&added).any(|place| place.len() > SIGNATURE_BYTES) {
+        return Some(orc_api::ID_TOKEN_SECRET.to_owned());
+    }
     if redactor.names.is_empty() {
         return None;
     }
-    let patch = String::from_utf8_lossy(patch);
-    let added: String = patch.split_inclusive('\n').filter_map(|line| line.strip_prefix('+')).collect();
     let mut found = (0..added.len()).step_by(WINDOW_BYTES).flat_map(|start| {
         let end = added.floor_char_boundary(start + WINDOW_BYTES + redactor.margin_bytes());
         redactor.find(&added[added.floor_char_boundary(start)..end], Cuts::default(), &|_, part| {
@@ -344,10 +358,26 @@ fn document_at<'f>(json: &str, start: usize, found: &'f [Found]) -> Option<&'f F
 /// Finds the credentials of `orc` in a text that begins at `offset`.
 fn tokens(text: &str, offset: usize, is_cut: bool) -> Vec<Found> {
     // This test is several times faster than the search for positions.
-    if !text.contains("orc") {
+    if !text.contains("orc") && !IDENTITY_TOKEN_STARTS.iter().any(|start| text.contains(start)) {
         return Vec::new();
     }
     let begun = is_cut.then(|| credential::begun_at_end(text)).flatten();
-    let places = credential::find(text).chain(begun.filter(|place| place.len() >= PIECE_BYTES));
+    let places = credential::find(text)
+        .chain(identity_tokens(text))
+        .chain(begun.filter(|place| place.len() >= PIECE_BYTES));
     places.map(|place| Found { place: offset + place.start..offset + place.end, secret: None }).collect()
+}
+
+/// No node stores an identity token, so only its header tells it from other text.
+fn identity_tokens(text: &str) -> impl Iterator<Item = Range<usize>> {
+    let is_inside = |letter: char| letter.is_ascii_alphanumeric() || "-_.".contains(letter);
+    IDENTITY_TOKEN_STARTS.into_iter().flat_map(move |header| {
+        let mut end = 0;
+        std::iter::from_fn(move || {
+            let start = end + text[end..].find(header)?;
+            end =
+                start + text[start..].split(|letter| !is_inside(letter)).next()?.trim_end_matches('.').len();
+            Some(start..end)
+        })
+    })
 }

@@ -11,6 +11,7 @@ pub(super) fn kind(event: &RepositoryEvent) -> &'static str {
         RepositoryEvent::Removed { .. } => "repository.removed",
         RepositoryEvent::EnvironmentSet { .. } => "environment.set",
         RepositoryEvent::EnvironmentWorkersSet { .. } => "environment.workers",
+        RepositoryEvent::EnvironmentAudienceSet { .. } => "environment.audience",
         RepositoryEvent::EnvironmentRemoved { .. } => "environment.removed",
         RepositoryEvent::EnvironmentHeld { .. } => "environment.held",
         RepositoryEvent::EnvironmentReleased { .. } => "environment.released",
@@ -27,6 +28,9 @@ pub(super) fn describe(event: &RepositoryEvent) -> EventContent {
                 .with("tags", texts(&protection.tags))
                 .with("approvers", texts(&protection.approvers));
             (name, data)
+        }
+        RepositoryEvent::EnvironmentAudienceSet { name, environment, audience } => {
+            (name, Data::default().text("environment", environment).maybe("audience", audience.as_deref()))
         }
         RepositoryEvent::EnvironmentWorkersSet { name, environment, workers } => (
             name,

@@ -134,6 +134,7 @@ impl Notifier {
                 RepositoryEvent::EnvironmentSet { .. }
                 | RepositoryEvent::EnvironmentRemoved { .. }
                 | RepositoryEvent::EnvironmentHeld { .. }
+                | RepositoryEvent::EnvironmentAudienceSet { .. }
                 | RepositoryEvent::EnvironmentWorkersSet { .. }
                 | RepositoryEvent::EnvironmentReleased { .. } => {}
             },

@@ -1,16 +1,18 @@
 //! Converts environments and their deployments to the bodies of the API.
 
 use orc_api::{DeploymentView, EnvironmentView};
-use orc_domain::{Deployment, Environment, Protection};
+use orc_domain::{Deployment, Environment, Protection, Repository};
 
 use super::{texts, time};
 
-pub fn view(row: &Environment) -> EnvironmentView {
+pub fn view(repository: &Repository, row: &Environment) -> EnvironmentView {
     let Protection { branches, tags, approvers } = &row.protection;
     let mut view = EnvironmentView::default();
     view.name = row.name.to_string();
     [view.branches, view.tags, view.approvers] = [branches, tags, approvers].map(|list| texts(list));
     view.workers = row.workers.as_deref().map(str::to_owned);
+    view.audience = row.audience.as_deref().map(str::to_owned);
+    view.subject = row.audience.as_ref().and_then(|_| repository.subject_of(&row.name));
     view.held = row.is_held;
     view.deployed = row.deployed.as_ref().map(deployment);
     view.latest = row.latest.as_ref().map(deployment);

@@ -3,6 +3,7 @@
 
 mod cipher;
 mod credentials;
+mod delivery;
 mod file_key;
 mod masks;
 mod missing;

@@ -9,7 +9,7 @@ use crate::replica::Cluster;
 
 impl KnownSecrets {
     /// The value that a task of this run gets. The error tells the user how to provide it.
-    pub fn of_run(&self, cluster: &Cluster, run: &Run, name: &str) -> Result<&str, String> {
+    pub(super) fn of_run(&self, cluster: &Cluster, run: &Run, name: &str) -> Result<&str, String> {
         let stored = run.origin.trusted_workflow();
         let own = || self.get(name, stored).map_err(|absence| absence.hint(name));
         let Some(git) = run.origin.git.as_deref() else { return own() };

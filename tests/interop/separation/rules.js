@@ -22,12 +22,14 @@ export const RULES = {
   // They need no role, and say nothing about a repository.
   neutral: ids(`
     getSignIn startSignIn finishSignIn createLoginCode redeemLoginCode
+    getDiscoveryDocument getPublicKeys
     getAuthority getIdentity signOut signIn openCallChannel deliverHook getInfo getOpenApi getRepoBadge
     getWorkflowSchema getManual explainProblem getManualPage checkLiveness checkReadiness
   `),
   // Refused for every token that is limited to repositories.
   closed: ids(`
     setSignIn removeSignIn listGrants addGrant revokeGrants releaseUser
+    enableIssuer getIssuer rotateSigningKey disableIssuer
     getAccess setAccess createInvitation rotateKey listAudit streamAudit listTokens createToken revokeToken getToken
     listActionLimits removeActionLimit setActionLimit pauseAction resumeAction getActivity listBatches startBatch
     getBatch cancelBatch listBudgets raiseBudget getCluster countArtifacts downloadBackup getClusterConfig

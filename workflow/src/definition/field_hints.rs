@@ -3,7 +3,7 @@
 use super::suggest::did_you_mean;
 
 /// The names that other tools use, a field that the same map must allow, and the hint. `""` fits any map.
-const FOREIGN: [(&[&str], &str, &str); 41] = [
+const FOREIGN: [(&[&str], &str, &str); 42] = [
     (&["on"], "triggers", "write `triggers`, such as `triggers: { push: {}, pullRequest: {} }`"),
     (&["jobs", "stages"], "steps", JOBS),
     (&["run-name"], "title", "write `title`"),
@@ -54,7 +54,8 @@ const FOREIGN: [(&[&str], &str, &str); 41] = [
     ),
     (&["defaults"], "needs", "write `shell` and `workdir` on each script, or in `defaults` at the top"),
     (&["permissions"], "needs", NO_TOKEN),
-    (&["contents", "id-token", "packages", "pages", "pull-requests", "issues", "checks"], "start", NO_TOKEN),
+    (&["contents", "packages", "pages", "pull-requests", "issues", "checks"], "start", NO_TOKEN),
+    (&["id-token"], "start", ID_TOKEN),
     (
         &["retention-days"],
         "",
@@ -85,6 +86,9 @@ pub(super) const CRON: &str = "write `cron: [{ schedule: \"0 3 * * *\" }]`";
 
 pub(super) const JOBS: &str = "write `steps` as a list, in which a job is a step with `id` and its own `steps`. To \
                                start the jobs at once, add `mode: graph`, and `workspace: true` on each";
+
+pub(super) const ID_TOKEN: &str = "remove it: a step reads `secrets.ORC_ID_TOKEN` if its `environment` has an audience, \
+                                   which `orc repo env set --audience` sets";
 
 pub(super) const NO_TOKEN: &str = "remove it: a run gets no token for the git host, so store one with `orc secret set --repo`, \
                         and pass it in `env`";

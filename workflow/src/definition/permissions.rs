@@ -4,7 +4,7 @@ use orc_domain::{Permissions, Text};
 
 use super::{
     error::code,
-    field_hints::NO_TOKEN,
+    field_hints::{ID_TOKEN, NO_TOKEN},
     read::{Reader, is_extension},
     tree::Node,
 };
@@ -18,7 +18,7 @@ pub(super) fn read(reader: &mut Reader<'_>, root: &Node) -> Option<Box<Permissio
     let (node, known) = (&entry.value, ["state", "events", "start"]);
     if is_of_github(node) && known.iter().all(|field| node.get(field).is_none()) {
         reader.report.at_key(entry, code::UNKNOWN_FIELD, "this is the `permissions` of GitHub Actions");
-        reader.report.hint(NO_TOKEN);
+        reader.report.hint(if node.get("id-token").is_some() { ID_TOKEN } else { NO_TOKEN });
         return None;
     }
     reader.fields(node, "`permissions`", &known, &[]);

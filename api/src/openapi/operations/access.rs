@@ -13,7 +13,10 @@ pub fn access() -> Area {
         title: "Access",
         description: "These calls manage [credentials and roles](/docs/reference/access). In the examples, \
                       `$ORC_TOKEN` is a token with the role `admin`, and `$TOKEN_ID` the id of another token.",
-        operations: [credentials(), sign_in(), grants(), administration()].into_iter().flatten().collect(),
+        operations: [credentials(), sign_in(), grants(), administration(), issuer()]
+            .into_iter()
+            .flatten()
+            .collect(),
     }
 }
 
@@ -134,5 +137,26 @@ fn administration() -> Vec<Operation> {
                 "How far the [rotation](/docs/operations/rotate-keys) has come, and what to do next.",
             )
             .fails(&[409]),
+    ]
+}
+
+fn issuer() -> Vec<Operation> {
+    vec![
+        put(ISSUER, "enableIssuer", "Enable identity tokens")
+            .about("Access must be on. If [identity tokens](/docs/guides/identity-tokens) are enabled, their keys stay.")
+            .writes()
+            .body::<EnableIssuer>(r#"{"issuer": "https://id.example.test"}"#)
+            .ok::<IssuerView>("The issuer and its keys."),
+        get(ISSUER, "getIssuer", "Get the issuer").reads().ok::<IssuerView>("The issuer and its keys."),
+        post(ISSUER_ROTATE, "rotateSigningKey", "Rotate the signing key")
+            .writes()
+            .optional_body::<RotateSigningKey>(r#"{"now": false}"#)
+            .ok::<IssuerView>("The issuer and its keys."),
+        get(ISSUER_DISCOVERY, "getDiscoveryDocument", "Get the discovery document")
+            .ok::<DiscoveryDocument>("The issuer, and the address of its keys.")
+            .fails(&[404]),
+        get(ISSUER_KEYS, "getPublicKeys", "Get the public keys")
+            .ok::<JsonWebKeySet>("The keys that verify identity tokens. The list is empty while they are disabled."),
+        delete(ISSUER, "disableIssuer", "Disable identity tokens").writes().empty(204, "All signing keys are deleted."),
     ]
 }

@@ -192,6 +192,7 @@ pub(super) fn run() -> Run {
         is_uninterruptible: false,
         has_released_slot: false,
         awaits_lineage: false,
+        approved_by: None,
         masks: Vec::new(),
     }
 }

@@ -94,6 +94,7 @@ fn a_habit_from_github_gets_one_error_that_names_the_right_form() {
             "run: x",
             ":2:1 error: this is the `permissions`",
         ),
+        ("permissions: { id-token: write }", "run: x", "`secrets.ORC_ID_TOKEN`"),
         ("permissions: read-all", "run: x", "hint: remove it"),
         ("templates: { t: { steps: [run: x] } }", "uses: t, secrets: inherit", "hint: remove it"),
         ("", "workflow: other, secrets: inherit", "hint: list the names"),

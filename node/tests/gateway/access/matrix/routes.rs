@@ -17,6 +17,7 @@ use std::collections::BTreeSet;
 const TABLE: &str = "
 open         -   GET        /healthz /readyz /docs/ /docs/:none /docs/problems/:none access/ca.pem openapi.json
 open         -   GET        repos/:none/badge.svg
+open         -   GET        /.well-known/openid-configuration /.well-known/jwks.json
 open         -   POST       hooks/:workflow/:none
 any          -   GET        info calls schemas/workflow.json
 metrics      -   GET        /metrics
@@ -87,6 +88,8 @@ operate      -   PUT        cluster/config
 operate      -   GET        cluster/backup
 operate      -   POST       cluster/nodes cluster/nodes/:node/promote cluster/transfer-leadership
 operate      -   POST       cluster/snapshot cluster/upgrade
+admin        -   GET,PUT,DELETE identity
+admin        -   POST       identity/rotate
 admin        -   GET,PUT    access
 admin        -   GET,POST   access/tokens
 admin        -   GET,DELETE access/tokens/:token
