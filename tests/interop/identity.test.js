@@ -146,6 +146,17 @@ describe("three nodes and Gitea", () => {
     await cluster.call("DELETE", path);
   });
 
+  test("a repository's operator cannot move a subject away from reserved workers", async () => {
+    const path = `${pathOf(repo)}/environments/reserved`;
+    await cluster.token("worker");
+    await cluster.call("PUT", path, { workers: "worker" });
+    const { token } = await cluster.call("POST", "/access/tokens", { name: "team", roles: ["operator"], repos: ["*"] });
+    const remove = () => cluster.request("DELETE", path, undefined, { authorization: `Bearer ${token}` });
+    assert.equal((await remove()).status, 403);
+    await cluster.call("PUT", path, { workers: "" });
+    assert.equal((await remove()).status, 204);
+  });
+
   test("old and new tokens are valid across a rotation and a failover", async () => {
     await orc(cluster, "identity", "rotate");
     const [old, next] = (await cluster.call("GET", "/identity")).keys;

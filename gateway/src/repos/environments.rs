@@ -33,10 +33,8 @@ pub async fn set(gateway: Arc<Gateway>, call: Call) -> Answered {
     gateway.check_ref_patterns("/tags", body.tags.as_deref()).await?;
     let [branches, tags, approvers] = [body.branches, body.tags, body.approvers]
         .map(|list| list.map(|list| list.into_iter().map(Text::from).collect::<Vec<_>>()));
-    // The administrator of one repository could otherwise take over the workers of another.
-    if body.workers.is_some() && call.caller.is_limited() {
-        let refusal = Refusal::new(codes::FORBIDDEN, "a token for repositories may not choose workers");
-        gateway.deny(&call.caller, refusal.hint("ask an operator of the cluster"))?;
+    if body.workers.is_some() {
+        check_chooses_workers(&gateway, &call)?;
     }
     let [workers, audience] = [body.workers, body.audience].map(|text| text.map(Text::from));
     let change = ProtectionChange { branches, tags, approvers, workers, audience };
@@ -60,9 +58,26 @@ pub async fn set(gateway: Arc<Gateway>, call: Call) -> Answered {
 /// `DELETE /repos/{repo}/environments/{environment}`
 pub async fn remove(gateway: Arc<Gateway>, call: Call) -> Answered {
     let (name, environment) = names(&call)?;
+    gateway.cluster.read_barrier().await?;
+    let key = (name.clone(), environment.clone());
+    let workers = move |state: &State| state.environment(&key.0, &key.1)?.workers.clone();
+    if gateway.cluster.inspect(workers).await?.is_some() {
+        check_chooses_workers(&gateway, &call)?;
+    }
     let accepted =
         gateway.command(&call, RepositoryCommand::RemoveEnvironment { name, environment }.into()).await?;
     Ok(Reply::nothing().rev(accepted.rev).replayed(accepted.replayed))
+}
+
+/// The administrator of one repository could otherwise take over the workers of another, or deploy on shared ones.
+fn check_chooses_workers(gateway: &Gateway, call: &Call) -> Result<(), Refusal> {
+    if call.caller.is_limited() {
+        let detail =
+            "a token for repositories may not choose workers, or remove an environment that has them";
+        let refusal = Refusal::new(codes::FORBIDDEN, detail);
+        gateway.deny(&call.caller, refusal.hint("ask an operator of the cluster"))?;
+    }
+    Ok(())
 }
 
 fn names(call: &Call) -> Result<(Text, Text), Refusal> {
