@@ -114,6 +114,7 @@ pub use crate::model::question::{
 pub use crate::model::repository::{
     Grants, HostKind, Repository, RepositoryCommand, RepositoryEvent, RepositoryRejection, RepositorySettings,
 };
+pub use crate::model::reservation::WorkerTokens;
 pub use crate::model::rights::{NOT_GRANTED, Rights};
 pub use crate::model::round::{BlockProgress, BlockStart, ContinuedBlock, Round, RunExtension};
 pub use crate::model::run::{Conclusion, Failure, Group, Run, RunStatus};

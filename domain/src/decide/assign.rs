@@ -87,13 +87,13 @@ fn start(state: &State, task: &Task, worker: &Component) -> Event {
     }
 }
 
-/// If the foremost task has a share, the shares take turns. The task at the front of the chosen work then selects an
+/// The share whose turn it is competes with the tasks that have none. The task at the front then selects an
 /// action and a priority. Among their tasks, fairness keys take turns.
 fn next_task(state: &State) -> Option<(TaskId, &Component)> {
     let mut foremost = front_queue(state, |_| true)?;
     if foremost.1.source.share.is_some() {
         let share = next_share(state);
-        foremost = front_queue(state, |queue| queue.source.share == share)?;
+        foremost = front_queue(state, |queue| queue.source.share.is_none() || queue.source.share == share)?;
     }
     let ((_, oldest), front, worker) = foremost;
     let Some(rotation) = state.indexes.scheduler.rotation_of(&front) else {

@@ -14,6 +14,7 @@ pub(super) fn set_workers(state: &State, repo: &Text, row: &Environment, asked: 
     }
     if let Some(name) = &workers {
         check_token(state, repo, name)?;
+        check_unshared(state, repo, name)?;
     }
     check_idle(state, repo, &row.name)?;
     let set =
@@ -24,11 +25,12 @@ pub(super) fn set_workers(state: &State, repo: &Text, row: &Environment, asked: 
 /// The messages do not quote the name, because a caller may have sent a whole token in its place.
 fn check_token(state: &State, repo: &Text, name: &Text) -> Result<(), Rejection> {
     let repository = super::repository::known(state, repo)?;
-    let mut roles = (state.valid_tokens().filter(|token| token.name == *name))
-        .flat_map(|token| token.roles.iter().copied().chain(token.roles_in(repository)));
+    let mut roles =
+        (state.valid_tokens().filter(|token| token.name == *name && token.worker_limit().is_none()))
+            .flat_map(|token| token.roles.iter().copied().chain(token.roles_in(repository)));
     if !roles.any(|role| role == AccessRole::Worker) {
         return Err(Rejection::Invalid(format!(
-            "no valid token with this name has the role `worker` for {repo}: run `orc token create NAME --role worker`"
+            "no valid token with this name has the role `worker` for the files of {repo}: run `orc token create NAME --role worker`"
         )));
     }
     let reserved = &state.indexes.scheduler.reserved_tokens;
@@ -38,6 +40,26 @@ fn check_token(state: &State, repo: &Text, name: &Text) -> Result<(), Rejection>
         )));
     }
     Ok(())
+}
+
+/// Any other work on the workers could read the secrets of a deployment.
+fn check_unshared(state: &State, repo: &Text, name: &Text) -> Result<(), Rejection> {
+    let mut naming = state.environments.iter().filter(|(_, row)| row.workers.as_ref() == Some(name));
+    if naming.any(|(key, row)| *key != Environment::key(repo, &row.name)) {
+        return Err(Rejection::Invalid(format!(
+            "an environment of another repository has the workers of `{name}`: create a token with another name"
+        )));
+    }
+    let owned = state
+        .running()
+        .iter()
+        .filter(|(id, _)| state.components.get(id).is_some_and(|worker| worker.owner() == Some(name)));
+    let mut tasks = owned.flat_map(|(_, tasks)| tasks).filter_map(|id| state.tasks.get(id));
+    let Some(other) = tasks.find(|task| !task.is_reserved) else { return Ok(()) };
+    Err(Rejection::Invalid(format!(
+        "a worker of `{name}` is executing {}, which is no deployment: stop these workers first",
+        other.id
+    )))
 }
 
 /// The later steps of a started deployment would go to other workers, without its files.

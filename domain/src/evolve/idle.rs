@@ -24,10 +24,17 @@ pub(super) fn waits(state: &mut State, id: RunId) {
     }
     let now = state.meta.now;
     let stops = has_default_timeout(state, id) && !has_queued_child(state, id) && !lacks_worker(state, id);
+    // The clock of a fork never stops. Its run gets the longest time limit instead.
+    let latest = state
+        .runs
+        .get(&id)
+        .and_then(|run| Some(run.started_at? + state.limits_of_fork(&run.origin)?.fork_timeout_max()));
     state.change_run(id, |run| {
         set_run_status(run, RunStatus::Waiting);
-        if stops {
-            run.stop_clock(now);
+        match latest {
+            _ if !stops => {}
+            Some(latest) => run.deadline = run.deadline.map(|deadline| deadline.max(latest)),
+            None => run.stop_clock(now),
         }
     });
 }

@@ -233,7 +233,7 @@ pub(super) fn step_started(state: &mut State, id: RunId, place: StepIx, config: 
     };
     let mut task = Task::of_step(run, place, step, config, now);
     if let Some(task) = &mut task {
-        super::share::join(state, &run.origin, task);
+        super::share::join(state, run, task);
     }
     state.change_run(id, |run| {
         let step = &mut run.steps[place as usize];

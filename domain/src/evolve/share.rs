@@ -1,10 +1,15 @@
 //! Puts the tasks of a commit into their share, and records the turns of shares.
 
 use super::scheduling::set_row;
-use crate::{LastTurns, Origin, Role, RunId, SchedulerRow, Share, State, Task, Text};
+use crate::{LastTurns, Role, Run, RunId, SchedulerRow, Share, State, Task, Text};
 
-pub(super) fn join(state: &State, origin: &Origin, task: &mut Task) {
-    if let Some(share) = state.share_of(origin) {
+/// The tasks of a called workflow take the turns of its caller.
+pub(super) fn join(state: &State, run: &Run, task: &mut Task) {
+    let origin = &run.origin;
+    if origin.git.is_some()
+        && let Some(share) = state.share_of(&state.top_level(run).origin)
+    {
+        task.workflow = origin.trusted_workflow().cloned();
         task.share = Some(share.into());
         task.priority = state.allowed_priority(origin, task.priority);
         task.timeout = state.allowed_timeout(origin, task.timeout);

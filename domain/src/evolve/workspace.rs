@@ -52,7 +52,7 @@ pub(super) fn step_started(state: &mut State, id: RunId, place: StepIx) {
     // The demands of later steps must not exclude every worker that a commit may use.
     let confined = run.origin.git.as_ref().and_then(|_| state.tasks.get(&task));
     let labels = if workspace.disk.is_none() {
-        labels_of_all_steps(state, definition, &key, confined)
+        labels_of_all_steps(state, definition, &workspace, confined)
     } else {
         Labels::new()
     };
@@ -105,13 +105,12 @@ fn enclosing_blocks(state: &State, run: &Run, holder: RunId) -> Vec<(BlockIx, St
 fn labels_of_all_steps(
     state: &State,
     definition: &Definition,
-    key: &WorkspaceKey,
+    workspace: &Workspace,
     confined: Option<&Task>,
 ) -> Labels {
     let (mut labels, mut actions, mut has_script) = (Labels::new(), BTreeSet::new(), false);
     let mut has_agent = false;
-    let steps = definition.steps.iter().chain(definition.blocks.iter().flatten());
-    for step in steps.filter(|step| key_of(step, key.run).as_ref() == Some(key)) {
+    for step in steps_in(state, definition, workspace, confined) {
         labels.extend(step.labels.clone());
         if let StepKind::Task { action, .. } = &step.kind {
             has_script |= needs_host(action, &step.labels);
@@ -140,6 +139,34 @@ fn labels_of_all_steps(
         })
     };
     with_actions.into_iter().chain([labels]).find(is_met).unwrap_or_default()
+}
+
+/// The steps that share a workspace with this task. Those on the workers of another token have a separate one.
+fn steps_in<'a>(
+    state: &State,
+    definition: &'a Definition,
+    workspace: &Workspace,
+    task: Option<&Task>,
+) -> Vec<&'a StepDef> {
+    let key = WorkspaceKey { name: workspace.name_in_definition().clone(), ..workspace.key.clone() };
+    let own = task.filter(|task| task.is_reserved).and_then(|task| task.labels.get(crate::USER_LABEL));
+    let tokens = task
+        .and_then(|task| task.share.as_ref())
+        .map(|share| state.worker_tokens(&share.repo))
+        .unwrap_or_default();
+    let is_whole = tokens.is_empty() || (own.is_some() && workspace.declared_name.is_none());
+    let mut steps: Vec<&StepDef> = if is_whole {
+        definition.all_steps().collect()
+    } else {
+        definition
+            .steps_with_token(&tokens)
+            .into_iter()
+            .filter(|(_, token)| *token == own)
+            .map(|(step, _)| step)
+            .collect()
+    };
+    steps.retain(|step| key_of(step, key.run).as_ref() == Some(&key));
+    steps
 }
 
 fn key_of(step: &StepDef, run: RunId) -> Option<WorkspaceKey> {
@@ -181,7 +208,7 @@ pub(super) fn moved(state: &mut State, key: &WorkspaceKey) {
         let definition =
             state.definitions.get(&run.definition).expect("a live run's definition is in memory");
         let confined = run.origin.git.as_ref().and_then(|_| state.tasks.get(&id));
-        let mut labels = labels_of_all_steps(state, definition, key, confined);
+        let mut labels = labels_of_all_steps(state, definition, &workspace, confined);
         state.change_task(&id, |task| {
             labels.append(&mut task.labels);
             task.labels = labels;

@@ -188,10 +188,13 @@ impl Component {
 
     /// Whether all limits of the worker allow such a task.
     pub fn serves(&self, source: TaskSource<'_>) -> bool {
+        // A called workflow has the secrets of the cluster.
+        let is_own = source.workflow.is_none() || source.is_reserved;
         let includes = |limit: &Text| {
-            source
-                .share
-                .is_some_and(|share| limit.split(',').any(|pattern| glob_matches(pattern, &share.repo)))
+            is_own
+                && source
+                    .share
+                    .is_some_and(|share| limit.split(',').any(|pattern| glob_matches(pattern, &share.repo)))
         };
         (source.is_reserved || !self.is_reserved)
             && self.repository_limit.as_ref().is_none_or(includes)

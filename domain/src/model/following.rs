@@ -115,7 +115,8 @@ impl SkippedStartCause {
     pub fn of(rejection: &Rejection) -> SkippedStartCause {
         match rejection {
             Rejection::WorkflowPaused { .. } => SkippedStartCause::WorkflowPaused,
-            Rejection::LimitExceeded { .. } => SkippedStartCause::RunLimit,
+            Rejection::LimitExceeded { .. }
+            | Rejection::Repository(crate::RepositoryRejection::AtLimit(_)) => SkippedStartCause::RunLimit,
             Rejection::GroupBusy { .. } => SkippedStartCause::GroupBusy,
             _ => SkippedStartCause::Refused,
         }

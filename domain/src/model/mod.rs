@@ -33,6 +33,7 @@ pub mod message;
 pub mod names;
 pub mod question;
 pub mod repository;
+pub mod reservation;
 pub mod rights;
 pub mod round;
 pub mod run;

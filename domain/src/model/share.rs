@@ -38,7 +38,7 @@ impl Origin {
     pub fn share(&self) -> Option<Share> {
         let git =
             self.git.as_ref().filter(|git| self.trusted_workflow().is_none() && !git.is_approval_run)?;
-        Some(Share { repo: git.repo.clone(), is_of_forks: git.is_fork() })
+        Some(Share { repo: git.repo.clone(), is_of_forks: git.is_fork() && !git.tests_agent_commit })
     }
 }
 

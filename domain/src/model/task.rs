@@ -69,8 +69,8 @@ pub struct Task {
     pub history: Vec<Attempt>,
     pub placement: Option<Box<Placement>>,
     pub overdue: Option<Box<Overdue>>,
-    /// The stored workflow of the step, but only if a worker is limited to it. Each value has its own queues,
-    /// and an assignment looks at all queues.
+    /// The stored workflow of the step, but only if a worker is limited to it or the task has a share. Each value
+    /// has its own queues, and an assignment looks at all queues.
     pub workflow: Option<crate::WorkflowName>,
     /// The rest of the attempt's timeout, from a question until the attempt continues.
     pub time_left: Option<Duration>,

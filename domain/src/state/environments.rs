@@ -1,6 +1,6 @@
 //! Reads of environments, and of the runs that wait for an approval to start.
 
-use crate::{Environment, GitOrigin, Run, State, Text};
+use crate::{Environment, GitOrigin, Run, State, Text, WorkerTokens};
 
 impl State {
     pub fn environment(&self, repo: &str, name: &str) -> Option<&Environment> {
@@ -16,6 +16,10 @@ impl State {
     pub(crate) fn environment_for(&self, git: &GitOrigin, name: &str) -> Option<&Environment> {
         let repository = self.repositories.get(&git.repo).filter(|row| git.is_of(row))?;
         self.environment(&repository.name, name)
+    }
+
+    pub fn worker_tokens(&self, repo: &str) -> WorkerTokens {
+        self.environments_of(repo).filter_map(|row| Some((row.name.clone(), row.workers.clone()?))).collect()
     }
 
     /// The nearest environment around a run that has its own workers, and the name of their token.

@@ -88,7 +88,7 @@ impl State {
     }
 
     /// Reviews and the tests of an agent's commit execute a file of the repository itself, which needs no caps.
-    fn limits_of_fork(&self, origin: &Origin) -> Option<RepositoryLimits> {
+    pub(crate) fn limits_of_fork(&self, origin: &Origin) -> Option<RepositoryLimits> {
         origin
             .git
             .as_ref()

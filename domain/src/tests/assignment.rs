@@ -15,18 +15,19 @@ pub(crate) fn scan(state: &State) -> Option<(TaskId, &Component)> {
     let served = |queue| Some((scan_workers(state, &queue)?, queue));
     let mut queues: Vec<_> = state.indexes.all_queues().filter_map(served).collect();
     queues.retain(|(_, queue)| queue.source.share.is_none_or(|share| state.task_turn(share).is_some()));
-    let (_, foremost) = queues.iter().min_by_key(|(_, queue)| queue.oldest(state.config().head_start))?;
     let turns = queues.iter().filter_map(|(_, queue)| {
         Some((state.task_turn(queue.source.share?), queue.head.oldest, queue.source.share?))
     });
-    let share = foremost.source.share.and(turns.min()).map(|(.., share)| share);
-    queues.retain(|(_, queue)| queue.source.share == share);
+    let share = turns.min().map(|(.., share)| share);
+    queues.retain(|(_, queue)| queue.source.share.is_none() || queue.source.share == share);
     let (worker, front) = queues.iter().min_by_key(|(_, queue)| queue.oldest(state.config().head_start))?;
     let Some(rotation) = state.indexes.scheduler.rotation_of(front) else {
         return Some((front.head.oldest?.1, *worker));
     };
-    let rivals =
-        queues.iter().filter(|(_, queue)| (queue.action, queue.priority) == (front.action, front.priority));
+    let rivals = queues.iter().filter(|(_, queue)| {
+        (queue.action, queue.priority, queue.source.share)
+            == (front.action, front.priority, front.source.share)
+    });
     let turns = rivals.flat_map(|(worker, queue)| {
         let unkeyed = queue.head.unkeyed.map(|position| (rotation.unkeyed, position));
         unkeyed.into_iter().chain(queue.head.keyed).map(move |turn| (turn, *worker))

@@ -205,17 +205,16 @@ impl Admission {
         }
     }
 
-    /// The next run to start or to continue; `limit` is `maxConcurrentWorkflows`. If the foremost run has a share,
-    /// the share with the lowest `turn` gets the slot. A share without a turn is at its limit.
+    /// The next run to start or to continue; `limit` is `maxConcurrentWorkflows`. Only the share with the
+    /// lowest `turn` competes with the other runs. A share without a turn is at its limit.
     pub(crate) fn next<T: Ord>(&self, limit: u32, turn: impl Fn(&Share) -> Option<T>) -> Option<RunId> {
         if self.executing.len() >= limit as usize {
             return self.open_children.first().map(|(_, run)| *run);
         }
-        let shared =
-            || self.open_by_share.iter().filter_map(|(share, open)| Some((turn(share)?, open.first()?)));
-        let other = self.open_children.first().into_iter().chain(self.open.first()).min();
-        let foremost = other.filter(|other| shared().all(|(_, first)| *other < first));
-        foremost.or_else(|| Some(shared().min()?.1)).map(|(_, run)| *run)
+        let shares =
+            self.open_by_share.iter().filter_map(|(share, open)| Some((turn(share)?, open.first()?)));
+        let firsts = [self.open_children.first(), self.open.first(), shares.min().map(|(_, first)| first)];
+        firsts.into_iter().flatten().min().map(|(_, run)| *run)
     }
 
     /// The shares with a run that needs only a slot.

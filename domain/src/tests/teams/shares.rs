@@ -168,3 +168,28 @@ fn limits_and_workers_of_environments_need_version_6_of_the_rules() {
         assert_eq!(command.describe().feature.rules_min, Rules::V6);
     }
 }
+
+#[test]
+fn a_waiting_fork_times_out() {
+    let mut teams = Teams::new();
+    let mut waiting = items(2, step("pause", &[], StepKind::Delay { duration: HOUR * 24 }));
+    waiting.options.has_default_timeout = Some(true);
+    teams.push(SHOP, Trust::Fork, waiting);
+    for expected in [RunStatus::Waiting, RunStatus::TimedOut] {
+        teams.cluster.pass(HOUR * 3);
+        assert_eq!(teams.cluster.run(1).status, expected);
+    }
+}
+
+#[test]
+fn a_turn_does_not_put_a_newer_task_before_one_without_a_repository() {
+    let mut teams = Teams::new();
+    teams.hire("ci", 1, None);
+    teams.push(SHOP, Trust::Branch, job(&[]));
+    teams.push(SHOP, Trust::Branch, job(&[]));
+    teams.cluster.pass(Duration::from_secs(1));
+    teams.send(Command::CreateTasks { tasks: vec![new_task(1, "run", &[])] });
+    teams.push(PAY, Trust::Branch, job(&[]));
+    teams.free_slot();
+    assert_eq!(teams.cluster.task(1).status, TaskStatus::Running);
+}

@@ -86,11 +86,14 @@ fn only_clearing_the_setting_frees_the_workers() {
 fn a_started_job_leaves_a_worker_that_becomes_reserved() {
     let mut teams = Teams::new();
     teams.hire("prod", 1, None);
-    teams.push(SHOP, Trust::Branch, file(vec![script(&[]); 2], None));
+    teams.push(SHOP, Trust::Branch, file(vec![script(&[]), pause(), script(&[])], None));
     teams.hire("ci", 1, None);
+    assert!(teams.cluster.refused(reserve("prod")).to_string().contains("stop these workers first"));
+    teams.free_slot();
     teams.send(reserve("prod"));
-    for worker in ["prod", "ci", "ci"] {
-        assert_eq!(teams.attempts(), [(1, worker)]);
+    teams.cluster.pass(Duration::from_secs(60));
+    for _ in 0..2 {
+        assert_eq!(teams.attempts(), [(1, "ci")]);
         teams.free_slot();
     }
     assert_eq!(teams.cluster.run(1).status, RunStatus::Completed);

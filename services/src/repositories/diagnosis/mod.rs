@@ -1,6 +1,5 @@
 //! `orc repo check`: finds out whether the files of a default branch can run, before an agent is paid.
 
-mod deployments;
 mod files;
 mod findings;
 mod host;
@@ -80,7 +79,7 @@ impl Repositories {
 
         let components = self.cluster.inspect(all_components).await?;
         let name = repository.name.clone();
-        let tokens = self.cluster.inspect(move |state| deployments::tokens(state, &name)).await?;
+        let tokens = self.cluster.inspect(move |state| state.worker_tokens(&name)).await?;
         let demands = workers::demands(&files, repository, &tokens, has_agent_workers);
         let with_key = workers::check(&demands, repository, &components, findings);
         keys::check(coordinator, &with_key, findings).await;

@@ -11,12 +11,11 @@ use orc_api::{
 };
 use orc_domain::{
     Component, ComponentId, ComponentStatus, Definition, Labels, Repository, Share, StepKind, TaskSource,
-    Text, provider_label,
+    Text, WorkerTokens, provider_label,
 };
 use serde_json::Value;
 
 use super::{
-    deployments::{self, Tokens},
     files::{Files, valid},
     findings::Findings,
 };
@@ -45,7 +44,7 @@ pub(super) struct Demand {
 pub(super) fn demands(
     files: &Files,
     repository: &Repository,
-    tokens: &Tokens,
+    tokens: &WorkerTokens,
     has_agent_workers: bool,
 ) -> BTreeSet<Demand> {
     let (granted, mut all) = (&repository.settings.grants.workers, BTreeSet::new());
@@ -70,10 +69,10 @@ pub(super) fn demands(
     all
 }
 
-fn of_file(place: &str, definition: &Definition, added: &Labels, tokens: &Tokens) -> Vec<Demand> {
+fn of_file(place: &str, definition: &Definition, added: &Labels, tokens: &WorkerTokens) -> Vec<Demand> {
     let has_key = CLAUDE_KEYS.iter().any(|name| definition.source.as_str().contains(name));
     let mut all = Vec::new();
-    for (step, token) in deployments::steps(definition, tokens) {
+    for (step, token) in definition.steps_with_token(tokens) {
         let StepKind::Task { action, config, .. } = &step.kind else { continue };
         let mut labels = step.labels.clone();
         labels.retain(|_, value| !value.contains("${{"));

@@ -111,7 +111,9 @@ impl Pace {
                 {
                     self.limited_until = now + RATE_LIMIT_MAX.min(*wait);
                 }
-                self.failed(&error);
+                if !error.is_at_limit() {
+                    self.failed(&error);
+                }
                 let longest = if error.needs_repair() { INTERVAL_MAX } else { times().pause_max };
                 (self.pause.max(PAUSE_MIN) * 2).min(longest)
             }
@@ -120,6 +122,15 @@ impl Pace {
 }
 
 impl RepositoryError {
+    pub(super) fn is_at_limit(&self) -> bool {
+        matches!(
+            self,
+            RepositoryError::Rejected(orc_domain::Rejection::Repository(
+                orc_domain::RepositoryRejection::AtLimit(_)
+            ))
+        )
+    }
+
     /// Whether the same call will keep failing until a person acts.
     pub(super) fn needs_repair(&self) -> bool {
         match self {

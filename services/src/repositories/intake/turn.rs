@@ -21,6 +21,8 @@ use crate::{
 
 /// After this time, a delivery that the host cannot serve stops holding up the later ones of its ref.
 const RETRY_FOR: Duration = Duration::from_secs(3_600);
+/// How many refs may wait at a limit of the repository. A comparison finds the commits of the others again.
+const AT_LIMIT_MAX: usize = 100;
 
 pub(super) struct Turn<'a> {
     pub(super) service: &'a Repositories,
@@ -142,13 +144,15 @@ impl Turn<'_> {
                     self.give_up(&pending, &error).await?;
                     continue;
                 }
-                // The limit of the forks or the branches must not hold up the default branch.
-                Err(
-                    error @ (RepositoryError::Host(_)
-                    | RepositoryError::Rejected(Rejection::Repository(RepositoryRejection::AtLimit(
-                        _,
-                    )))),
-                ) => ended = Err(error),
+                // The commits that wait at a limit must leave room for those of the default branch.
+                Err(error)
+                    if error.is_at_limit() && blocked.len() >= AT_LIMIT_MAX && pending.started.is_empty() =>
+                {
+                    self.give_up(&pending, &error).await?;
+                    continue;
+                }
+                Err(error) if error.is_at_limit() => ended = ended.and(Err(error)),
+                Err(error @ RepositoryError::Host(_)) => ended = Err(error),
                 Err(error) => return Err(error),
             }
             blocked.insert(lane);
