@@ -58,7 +58,11 @@ impl Team {
         let later = commits[0].changes.extract_if(.., |path, _| path.starts_with(".orc/")).collect();
         self.perform(Step::Push { commits, refs: refs.clone() }).await?;
         let is_polled = self.steps.u32(..7) == 0 && !self.with(|repository| repository.is_calm);
-        self.add_repository(json!({"tags": ["v*"], "poll": if is_polled { "10s" } else { "0s" }})).await?;
+        let mut settings = json!({"tags": ["v*"], "poll": if is_polled { "10s" } else { "0s" }});
+        if self.with(|repository| repository.history % 5 == 4 && !repository.is_calm) {
+            (settings["maxRunningTasks"], settings["maxActiveRuns"]) = (json!(2), json!(2));
+        }
+        self.add_repository(settings).await?;
         let mut environments = json!({"staging": {}, "production": {"tags": ["v*", "!v*-rc*"]}});
         for (name, settings) in environments.as_object_mut().into_iter().flatten() {
             settings["approvers"] = if self.steps.u32(..3) == 0 { json!(["admin"]) } else { json!([]) };
