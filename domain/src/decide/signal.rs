@@ -89,12 +89,23 @@ impl Verdict<'_> {
         if !self_approval && state.is_starter(run, self.by) {
             return Err(AccessRejection::SelfApproval { name: self.by.clone() }.into());
         }
+        // A sign-in makes every writer an approver, and a run does not know which of them has pushed.
+        let may_have_pushed =
+            approvers.is_empty() && self.is_by_person(state) && state.is_started_by_commit(run);
+        if self.approved && !self_approval && may_have_pushed {
+            let message = "the approval has `selfApproval: false`, and the cluster cannot tell who has pushed this commit: name its `approvers` in the workflow";
+            return Err(Rejection::Invalid(message.into()));
+        }
         Ok(())
+    }
+
+    fn is_by_person(&self, state: &State) -> bool {
+        state.rules() >= crate::Rules::V6 && self.by.starts_with(crate::Grantee::USER)
     }
 
     /// An empty list allows every name. A person's name is in lower case, but their host may show capitals.
     pub(super) fn is_allowed_by(&self, state: &State, approvers: &[Text]) -> bool {
-        let ignores_case = state.rules() >= crate::Rules::V6 && self.by.starts_with(crate::Grantee::USER);
+        let ignores_case = self.is_by_person(state);
         approvers.is_empty()
             || approvers
                 .iter()

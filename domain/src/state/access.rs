@@ -41,6 +41,12 @@ impl State {
         self.labels_upwards(run).any(|labels| has_starter(labels, name))
     }
 
+    /// Whether a commit, and no user, has started a live run.
+    pub(crate) fn is_started_by_commit(&self, run: RunId) -> bool {
+        self.runs.get(&run).is_some_and(|run| run.origin.git.is_some())
+            && self.labels_upwards(run).flat_map(starters).next().is_none()
+    }
+
     /// While access is on, a request or workflow file cannot name the users of a run.
     pub(crate) fn drop_claimed_users(&self, labels: &mut Labels) {
         if !labels.is_empty() && self.access().mode == AccessMode::On {

@@ -162,6 +162,14 @@ fn an_approval_needs_a_sign_in_of_the_last_hour() {
 }
 
 #[test]
+fn a_writer_is_not_the_second_person_for_a_push() {
+    let mut cluster = commits::connected();
+    cluster.ok(commits::request(&cluster, 1, commits::branch("main"), (*reviewed()).clone()));
+    assert!(cluster.refused(approve(run_id(1), USER)).to_string().contains("name its `approvers`"));
+    cluster.ok(approve(run_id(1), "release"));
+}
+
+#[test]
 fn a_user_has_few_rows_and_expired_ones_go_away() {
     let mut cluster = with_provider();
     for number in 1..=33 {
