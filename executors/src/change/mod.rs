@@ -153,7 +153,7 @@ impl Baseline {
         let mut baseline =
             unless_cancelled(ctx, Self::read(root, working, commit, private, options)).await??;
         let repository = root.join(&baseline.inside);
-        for folder in OuterFolder::all_of(place) {
+        for folder in OuterFolder::all_of(place).into_iter().chain([OuterFolder::git(root, &repository)]) {
             let watched =
                 unless_cancelled(ctx, folder.watch(&repository, private, baseline.is_first)).await?;
             baseline.outer_folders.extend(watched.map_err(failed)?);

@@ -1,4 +1,5 @@
-//! Finds the work of an agent in the folders that the worker gives its step besides the repository. See decision 098.
+//! Finds the work of an agent in the folders that the worker gives its step besides the repository's files.
+//! See decision 098.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -25,6 +26,9 @@ const CACHES_IN_HOME: &str = ".claude .claude.json* .codex .gemini .npm .yarn/be
 /// The state of agents, and the leftovers of test runners.
 const CACHES_IN_TEMP: &str =
     "claude-* cc-socks* node-compile-cache v8-compile-cache* jest_* pytest-of-* hsperfdata_*";
+/// The parts of `.git` that staging, commits and merges write, and the files that wait there during a check.
+const HISTORY: &str = "*HEAD *MSG *MERGE* index sharedindex.* objects logs packed-refs refs/heads refs/remotes \
+    shallow lfs modules info branches description hooks/*.sample orc-*";
 const STAMP_BYTES: usize = 16;
 
 #[derive(Clone, Debug, Default)]
@@ -39,6 +43,8 @@ pub(super) struct OuterFolder {
     pub(super) kind: Kind,
     /// The worker does not know which programs use a folder of the operator.
     is_of_operator: bool,
+    /// A folder above `path` that no step can replace with a link. By default, it is the parent.
+    anchor: Option<PathBuf>,
     /// The private file with the stamps of the entries that the first agent found.
     record: PathBuf,
     pub(super) needed: Needed,
@@ -51,6 +57,8 @@ pub(super) enum Kind {
     OfJob,
     /// Contains the repository, and may arrive with an agent's files from a checkpoint.
     Root,
+    /// The `.git` of the repository, which may arrive in the same way.
+    Git,
     /// No other step prepares or uses it. With `is_restored`, it may arrive with an agent's files too.
     OfAttempt { is_restored: bool },
 }
@@ -114,6 +122,17 @@ impl OuterFolder {
         Self::new(path, "~".into(), CACHES_IN_HOME)
     }
 
+    /// A clone lacks the agent's settings, hooks and tags. No file there counts as prepared, because tools rewrite them.
+    pub(super) fn git(root: &Path, repository: &Path) -> Self {
+        let mut folder = Self {
+            kind: Kind::Git,
+            anchor: Some(root.to_owned()),
+            ..Self::new(repository.join(".git"), ".git".into(), "*")
+        };
+        folder.staying.extend(HISTORY.split_whitespace().map(|part| format!("./{part}")));
+        folder
+    }
+
     fn new(path: PathBuf, name: PathBuf, caches: &'static str) -> Self {
         Self { path, name, caches, staying: vec![STORE_OUTSIDE.to_owned()], ..Self::default() }
     }
@@ -125,7 +144,7 @@ impl OuterFolder {
         private: &Path,
         is_first: bool,
     ) -> io::Result<Option<Self>> {
-        if self.path.starts_with(repository) {
+        if self.kind != Kind::Git && self.path.starts_with(repository) {
             return Ok(None);
         }
         let inside = repository.strip_prefix(&self.path);
@@ -142,7 +161,8 @@ impl OuterFolder {
                 }
                 return Ok(Some(self));
             }
-            let is_restored = matches!(self.kind, Kind::Root | Kind::OfAttempt { is_restored: true });
+            let is_restored =
+                matches!(self.kind, Kind::Root | Kind::Git | Kind::OfAttempt { is_restored: true });
             // Without a listing, every entry counts as the agent's.
             let listing = self.list(is_cancelled).ok().filter(|_| is_first || !is_restored);
             let paths = Vec::from_iter(
@@ -162,6 +182,10 @@ impl OuterFolder {
     }
 
     pub(super) fn written(self, is_cancelled: &dyn Fn() -> bool) -> io::Result<Option<Written>> {
+        // An agent may remove its `.git`.
+        if self.kind == Kind::Git && self.open().is_err() {
+            return Ok(None);
+        }
         let listing = self.list(is_cancelled).map_err(about(&self.name))?;
         let record = fs::read(&self.record)?;
         let found = BTreeSet::from_iter(record.as_chunks::<STAMP_BYTES>().0);
@@ -209,8 +233,10 @@ impl OuterFolder {
 
     /// A link in the place of a folder could lead to the worker's own home.
     fn open(&self) -> io::Result<File> {
-        match self.path.parent().zip(self.path.file_name()).filter(|_| !self.is_of_operator) {
-            Some((parent, name)) => open_inside(parent, Path::new(name), false),
+        match self.anchor.as_deref().or(self.path.parent()).filter(|_| !self.is_of_operator) {
+            Some(anchor) => {
+                open_inside(anchor, self.path.strip_prefix(anchor).map_err(io::Error::other)?, false)
+            }
             None => File::open(&self.path),
         }
     }
