@@ -12,7 +12,9 @@ import subprocess
 import sys
 import tarfile
 import time
+from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
+from threading import Thread
 from typing import Any
 
 sys.path.append(str(Path(__file__).resolve().parents[2] / "tools"))
@@ -95,6 +97,7 @@ PATHS = [
     f"{HOOK}/deliveries",
     "/secrets",
     "/access/tokens",
+    "/access/grants",
     "/access/log?limit=20",
 ]
 
@@ -118,6 +121,7 @@ def main(folder: Path) -> None:
         call("POST", f"/approvals/{approval['id']}/approve", {"digest": approval["digest"]})
         time.sleep(LOG_BUNDLE_SECONDS)
         started |= start_deployment(processes.data("shop"))
+        store_teams()
         moves = "/events?types=workflow.workspaceMoved"
         until("the workspace leaves its disk", lambda: call("GET", moves)["items"], within=120)
         recorded = leave_work_and_read(ended, started)
@@ -219,7 +223,32 @@ def start_deployment(clone: Path) -> dict[str, str]:
     # The node reports a missing repository once. In the test, that report would change the deliveries.
     shutil.rmtree(clone)
     until("a poll fails", lambda: call("GET", REPO)["lastDelivery"]["result"] == "failed")
-    return {"commit": run, "repair": repair["id"], "deployment": deployment}
+    # The test cannot complete this run, because a deployment needs the history of its repository.
+    return {"unchecked commit": run, "repair": repair["id"], "deployment": deployment}
+
+
+def store_teams() -> None:
+    call("POST", "/access/tokens", {"name": "web", "roles": ["developer"], "repos": ["sh*"]})
+    call("POST", "/access/tokens", {"name": "prod", "roles": ["worker"]})
+    cluster.orc("repo", "set", "shop", "--public", "--max-running-tasks=8", "--fork-timeout=1h")
+    cluster.orc("identity", "enable", "--issuer=https://id.example.test")
+    cluster.orc("repo", "env", "set", "shop", "cloud", "--workers=prod", "--audience=cloud.example.test")
+    with HTTPServer(("127.0.0.1", 0), Provider) as provider:
+        Thread(target=provider.serve_forever, daemon=True).start()
+        url = f"http://127.0.0.1:{provider.server_port}"
+        call("PUT", "/access/sign-in", {"url": url, "kind": "oidc", "clientId": "orc", "clientSecret": "for this test"})
+        provider.shutdown()
+    cluster.orc("access", "grant", "user:ann", "--role=viewer", "--repos=shop")
+
+
+class Provider(BaseHTTPRequestHandler):
+    """Serves only the discovery document of OpenID Connect."""
+
+    def do_GET(self) -> None:
+        self.send_response(200 if self.path.startswith("/.well-known/") else 404)
+        self.end_headers()
+        fields = ("issuer", "authorization_endpoint", "token_endpoint")
+        self.wfile.write(json.dumps(dict.fromkeys(fields, f"http://{self.headers['host']}")).encode())
 
 
 def leave_work_and_read(ended: list[str], started: dict[str, str]) -> dict[str, Any]:
