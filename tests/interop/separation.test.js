@@ -160,7 +160,7 @@ describe("the separation of repositories", () => {
 
   test("the command line creates such a token and works with it", async () => {
     const create = (...flags) => cluster.orc(["token", "create", "web", "--repos=web/*", "--quiet", ...flags]);
-    assert.match((await create("--role=worker")).output, /`worker` cannot be limited to repositories/);
+    assert.match((await create("--role=admin")).output, /`admin` cannot be limited to repositories/);
     assert.match((await create("--role=viewer", "--keys=a")).output, /create two tokens/);
     const env = { ORC_TOKEN: (await create("--role=developer")).stdout.trim() };
     assert.match((await cluster.orc(["whoami"], env)).output, /developer\n.*repos +web\/\*/);
