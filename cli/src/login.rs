@@ -99,7 +99,7 @@ fn addresses(global: &Global, args: &LoginArgs, saved: &Contexts) -> Result<Vec<
         true if is_new => global.addr.clone(),
         true => Target::select(global)?.addresses,
     };
-    Ok(Client::builder().nodes(addresses).without_token().build()?.nodes().to_vec())
+    Ok(Client::builder().nodes(addresses).without_token().plain_http().build()?.nodes().to_vec())
 }
 
 /// Returns `--context`, else `ORC_CONTEXT` if no context has that name yet.
@@ -147,7 +147,7 @@ async fn authority(global: &Global, args: &LoginArgs, context: &Context) -> Resu
             "--ca and --fingerprint verify only https:// addresses: add https://".to_owned(),
         ));
     }
-    let builder = connect::with_time_limits(global, Client::builder()).context(context);
+    let builder = connect::with_time_limits(global, Client::builder()).context(context).plain_http();
     if let Some(file) = &args.ca {
         let unusable = || {
             Failure::Usage("--ca: the file cannot be read, or holds no certificate in PEM form".to_owned())
