@@ -153,7 +153,8 @@ NOT_RUN = {
     ],
     "docs/guides/github-actions.md": [NotRun("name: CI", "needs images from a registry", check_workflow)],
     "docs/guides/identity-tokens.md": [
-        NotRun("orc identity|orc .*acme/shop", "needs a host; tests/interop runs such commands against Gitea"),
+        NotRun("orc identity", "names an issuer; tests/interop runs such commands", None),
+        NotRun("orc .*acme/shop", "needs a host; tests/interop runs such commands against Gitea"),
         NotRun("name: Deploy", "needs a cloud", check_workflow),
     ],
     "docs/guides/messages.md": [RUST],
@@ -166,7 +167,11 @@ NOT_RUN = {
         NotRun("the output ", "is a log line that node/tests/gateway checks", None),
         NotRun("TOKEN=", "is a part of a script; see node/tests/gateway", None),
     ],
-    "docs/guides/sign-in.md": [NotRun("orc ", "needs a provider; tests/interop runs such commands against Gitea")],
+    "docs/guides/sign-in.md": [
+        NotRun("orc .*https:", "names a host; tests/interop runs such commands against Gitea", None),
+        NotRun("orc ", "needs a provider; tests/interop runs such commands against Gitea"),
+    ],
+    "docs/guides/teams.md": [NotRun("orc |ORC_TOKEN=", "needs connected repositories; see tests/interop")],
     "docs/guides/workers.md": [RUST],
     "docs/integrations/postgresql.md": [
         NotRun("docker compose", "needs an image from a registry"),
