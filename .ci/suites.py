@@ -18,7 +18,7 @@ from typing import Any
 
 from nodes import Cluster
 from processes import Failed, temporary_processes
-from tiers import record_passed, suites_to_skip
+from tiers import record_passed, suites_to_defer, suites_to_skip
 
 WITH_REPORTS = (
     "conformance", "contract", "install-ci", "interfaces", "interop", "test-build", "test-ci", "test-dashboard",
@@ -34,9 +34,13 @@ POLL_S = 2
 
 def main(record: Path | None, only: set[str]) -> int:
     elapsed_s = int(os.environ.get("ELAPSED_S", "0"))
-    skipped = suites_to_skip(record, elapsed_s) if record and not os.environ.get("ALL_SUITES") else set()
+    skipped: set[str] = set()
     if only:
         skipped = set(SUITES) - only
+    elif record and not os.environ.get("ALL_SUITES"):
+        if deferred := suites_to_defer(record, elapsed_s):
+            print(f"CI: WARNING: no time for these changed suites, which stay due: {', '.join(sorted(deferred))}")
+        skipped = suites_to_skip(record, elapsed_s) | deferred
     if skipped:
         print(f"CI: `.ci/run --all` also runs {', '.join(sorted(skipped))}", flush=True)
     with temporary_processes() as processes, Cluster(processes, settings=SETTINGS) as cluster:

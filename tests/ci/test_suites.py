@@ -57,6 +57,14 @@ def test_a_late_run_skips_the_turn_but_no_changed_suite(tmp_path: Path) -> None:
     assert "sim-ci" in [error.split()[0] for error in errors_of(folder, record)]
 
 
+def test_a_late_run_defers_slow_suites_after_a_wide_change_but_no_failed_one(tmp_path: Path) -> None:
+    folder, record = clone(tmp_path / "clone", "contract laws-ci sim-ci: ; false"), tmp_path / "record"
+    changed = dict.fromkeys(("histories", "laws-ci", "sim-ci", "test-js", "test-python"), "other content")
+    record.write_text(json.dumps(changed | {"contract": None}))
+    assert [error.split()[0] for error in errors_of(folder, record, elapsed_s=3600)] == ["contract", "laws-ci"]
+    assert json.loads(record.read_text())["sim-ci"] == "other content"
+
+
 def test_named_suites_run_alone_and_only_their_results_are_recorded(tmp_path: Path) -> None:
     folder, record = clone(tmp_path / "clone", "lint sim-ci: ; false"), tmp_path / "record"
     record.write_text('{"contract": null, "histories": null}')
