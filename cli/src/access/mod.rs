@@ -23,7 +23,8 @@ use crate::{
 #[derive(Debug, Subcommand)]
 pub enum AccessCommand {
     /// Shows the access mode, the links between the nodes, and the calls that `on` would refuse
-    #[command(after_help = "Example:\n  orc --local data access status")]
+    // `s` would otherwise also abbreviate `sign-in`.
+    #[command(alias = "s", after_help = "Example:\n  orc --local data access status")]
     Status,
     /// Accepts every call, and counts the calls that `on` would refuse
     #[command(after_help = "Example:\n  orc --local data access observe")]
