@@ -53,9 +53,7 @@ pub(crate) enum NotMasked {
     )]
     Full,
     #[error(
-        "a value of {COMMAND} cannot be hidden, because the two streams of this container have no fixed order: use an \
-         image with /bin/sh, and no `.` or `-` in the names of variables. A script can instead have the comment \
-         `# add-mask`, which holds back the first 16 MiB of its log. Replace the value if the log shows it"
+        "an agent must print {COMMAND} to standard output, because the two streams of this container have no fixed order"
     )]
     Unordered,
     #[error("later steps cannot hide a value of {COMMAND}, because the workspace cannot keep it: {0}")]
@@ -116,6 +114,14 @@ impl Masks {
         let added = self.hide(text)?;
         let Some(file) = &self.file else { return Ok(()) };
         exports::add_masks(file, &added).map_err(NotMasked::Unsaved)
+    }
+
+    /// Stores all known values for later steps.
+    pub(crate) fn store_all(&self) {
+        let values = self.values().clone();
+        if let Some(Err(error)) = self.file.as_ref().map(|file| exports::add_masks(file, &values)) {
+            self.refuse(&NotMasked::Unsaved(error));
+        }
     }
 
     /// Hides the masks in the complete lines of a program's output, but stores none. Returns whether one was new.

@@ -203,7 +203,6 @@ async fn run(ctx: TaskCtx, mut run: Run, scripts: Scripts) -> Result<Value, Task
         env: files.added_to(run.env),
         credentials,
         masks: Some(masks.clone()),
-        names_masks: run.script.contains(masks::COMMAND.trim_matches(':')),
         timeout: run.timeout.map(Duration::from),
         output_bytes: TAIL_BYTES,
         output_log: OutputLog::Lines,

@@ -67,8 +67,6 @@ pub(crate) struct Program {
     pub(crate) credentials: Vec<(String, String)>,
     /// Further values to hide. With `None`, the program cannot add any.
     pub(crate) masks: Option<Masks>,
-    /// Whether the text of the script shows that it adds masks.
-    pub(crate) names_masks: bool,
     pub(crate) input: Vec<u8>,
     pub(crate) timeout: Option<Duration>,
     /// How many bytes of standard output are kept. The limit for standard error is always [`TAIL_BYTES`].

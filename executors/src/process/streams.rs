@@ -20,8 +20,8 @@ use crate::redaction::Redaction;
 
 pub(super) type Stream = Box<dyn AsyncRead + Send + Unpin>;
 
-const HELD: &str = "The log appears when the script ends, because the script hides values, and the two streams of this \
-                    container have no fixed order. For a live log, use an image with /bin/sh and `mergeStreams: true`";
+const HELD: &str = "The log appears when the script ends, because the two streams of this container have no fixed \
+                    order. For a live log, use an image with /bin/sh and `mergeStreams: true`";
 
 /// How the program of a stream has ended.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -69,10 +69,8 @@ pub(super) fn read(child: &mut Child, program: &Program, ctx: &TaskCtx) -> (Read
     let passed = env::vars_os().filter(|variable| inherits_all || program.env.contains(variable));
     let of_stderr =
         Redaction::with_credentials(ctx, &[credentials::among(passed), program.credentials.clone()].concat());
-    let of_stdout = Redaction {
-        keeps_json: matches!(program.output_log, OutputLog::Formatted(_) | OutputLog::Sent(_)),
-        ..of_stderr.clone()
-    };
+    let is_protocol = matches!(program.output_log, OutputLog::Formatted(_) | OutputLog::Sent(_));
+    let of_stdout = Redaction { keeps_json: is_protocol, ..of_stderr.clone() };
     let [of_stdout, of_stderr] = [of_stdout, of_stderr].map(|known| known.with_masks(program.masks.clone()));
     let (stdout, stderr) =
         (child.stdout.take().expect("stdout is piped"), child.stderr.take().expect("stderr is piped"));
@@ -85,10 +83,10 @@ pub(super) fn read(child: &mut Child, program: &Program, ctx: &TaskCtx) -> (Read
     let streams: [Stream; 2] = [Box::new(stdout), Box::new(stderr)];
     let [stdout, stderr] = match masks.filter(|_| program.relays_streams) {
         Some(masks) => {
-            if program.names_masks {
+            if !is_protocol {
                 ctx.log_to(&LogStream::System, HELD);
             }
-            relay(streams, masks, program.names_masks)
+            relay(streams, masks, is_protocol)
         }
         None => streams,
     };

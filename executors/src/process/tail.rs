@@ -21,6 +21,8 @@ use crate::redaction::{Redaction, in_outputs};
 /// Limits how much output is still read after the program has exited. The reader task alternates between
 /// reading a chunk and logging it. This number of switches is enough to empty the pipe.
 const SWITCHES_MAX: u32 = 256;
+/// A relayed stream begins only when the other one has ended.
+const RELAY_GRACE: Duration = Duration::from_secs(30);
 
 /// The last bytes of a stream.
 #[derive(Clone, Debug, Default)]
@@ -112,7 +114,7 @@ pub(super) struct Reader {
     /// Counts how often the background task has switched between reading a chunk and logging it. The count is
     /// even while the task is reading.
     switches: Arc<AtomicU32>,
-    switches_max: u32,
+    is_relayed: bool,
     /// Returns the log, which holds an unfinished last line until the exit status is known.
     task: JoinHandle<Option<Lines>>,
 }
@@ -144,12 +146,12 @@ impl Reader {
             }
             log
         });
-        Self { tail, switches, switches_max: SWITCHES_MAX, task }
+        Self { tail, switches, is_relayed: false, task }
     }
 
     /// For a stream that holds more than a pipe, and that no descendant process can keep open.
     pub(super) fn without_limit(mut self) -> Self {
-        self.switches_max = u32::MAX;
+        self.is_relayed = true;
         self
     }
 
@@ -157,6 +159,8 @@ impl Reader {
     /// The method gives up if no data arrives for `grace`, because a surviving descendant process may be
     /// keeping the stream open.
     pub(super) async fn finish(mut self, grace: Duration, exit: Exit) -> Tail {
+        let (grace, switches_max) =
+            if self.is_relayed { (RELAY_GRACE, u32::MAX) } else { (grace, SWITCHES_MAX) };
         let begun = self.switches.load(Ordering::Relaxed);
         let mut before = begun;
         loop {
@@ -168,7 +172,7 @@ impl Reader {
             }
             let now = self.switches.load(Ordering::Relaxed);
             let only_reads = now == before && now.is_multiple_of(2);
-            if only_reads || now.wrapping_sub(begun) > self.switches_max {
+            if only_reads || now.wrapping_sub(begun) > switches_max {
                 break;
             }
             before = now;
