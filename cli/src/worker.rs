@@ -96,6 +96,10 @@ pub struct WorkerArgs {
     /// at most 1024]
     #[arg(long, env = "ORC_WORKER_MIN_FREE_MIB", value_name = "MIB")]
     min_free_mib: Option<u32>,
+    /// Space for copies of caches, artifacts and repositories, in MiB; 0 keeps none [default: a tenth of the disk,
+    /// at most 10240]
+    #[arg(long, env = "ORC_WORKER_COPIES_MIB", value_name = "MIB")]
+    copies_mib: Option<u32>,
     /// Stays with the first node of --addr that answers, instead of moving to the leader
     #[arg(long, env = "ORC_WORKER_NO_FOLLOW_LEADER", value_parser = clap::builder::FalseyValueParser::new())]
     no_follow_leader: bool,
@@ -124,6 +128,9 @@ pub(super) async fn run(global: &Global, args: WorkerArgs) -> Result<(), Failure
     }
     if let Some(mib) = args.min_free_mib {
         workdir = workdir.with_min_free(u64::from(mib) << 20);
+    }
+    if let Some(mib) = args.copies_mib {
+        workdir = workdir.with_copies(u64::from(mib) << 20);
     }
     let isolation = args.isolation.probe(&actions, &workdir).await?;
     workdir = workdir.with_env(env).with_isolation(Isolation { network, ..isolation });

@@ -11,6 +11,7 @@ use orc_client::{TaskCtx, TaskError};
 
 use crate::setup::StepSetup;
 use crate::stable_folder::StableFolder;
+use crate::workspaces::copies::Copies;
 use crate::{Isolation, Workspace, Workspaces, process};
 
 /// The placeholder for the run's id in a folder name.
@@ -55,6 +56,7 @@ pub(crate) struct AttemptDir {
     pub(crate) workspace: Option<Workspace>,
     /// Whether the folder ends with the attempt.
     pub(crate) is_temporary: bool,
+    pub(crate) copies: Option<Copies>,
     _run: Option<FolderLock>,
     _stable: Option<StableFolder>,
 }
@@ -62,7 +64,7 @@ pub(crate) struct AttemptDir {
 impl AttemptDir {
     pub(crate) fn inside(root: PathBuf, step_dir: Option<PathBuf>) -> Self {
         let path = step_dir.map_or_else(|| root.clone(), |step_dir| root.join(step_dir));
-        Self { path, root, workspace: None, is_temporary: false, _run: None, _stable: None }
+        Self { path, root, workspace: None, is_temporary: false, copies: None, _run: None, _stable: None }
     }
 
     /// The worker's own folder around the working directory, if there is one. Its path repeats for caches.
@@ -125,6 +127,13 @@ impl Workdir {
     #[must_use]
     pub fn with_min_free(self, bytes: u64) -> Self {
         self.workspaces.iter().for_each(|workspaces| workspaces.space().set_reserve(bytes));
+        self
+    }
+
+    /// Limits the space for copies of caches, artifacts and repositories. Call [`Workdir::with_workspaces`] first.
+    #[must_use]
+    pub fn with_copies(self, bytes_max: u64) -> Self {
+        self.workspaces.iter().for_each(|workspaces| workspaces.limit_copies(bytes_max));
         self
     }
 
@@ -228,6 +237,16 @@ impl Workdir {
     /// Returns the working directory of an attempt. `temp_dir` is the attempt's temporary folder. `step_dir`
     /// is the `workdir` setting of the step.
     pub(crate) async fn enter(
+        &self,
+        ctx: &TaskCtx,
+        step_dir: Option<PathBuf>,
+        temp_dir: &Path,
+    ) -> Result<AttemptDir, TaskError> {
+        let dir = self.choose(ctx, step_dir, temp_dir).await?;
+        Ok(AttemptDir { copies: self.workspaces.as_ref().and_then(Workspaces::copies), ..dir })
+    }
+
+    async fn choose(
         &self,
         ctx: &TaskCtx,
         step_dir: Option<PathBuf>,

@@ -4,6 +4,7 @@
 //! root as a disk. A workspace is the folder `BASE/ROOT/ID/work`, and its attempts lock `BASE/ROOT/ID`.
 //! If it has caches, `stable_paths` keeps its folder `work` in another place.
 
+pub(crate) mod copies;
 pub(crate) mod packages;
 pub(crate) mod space;
 mod stable_paths;
@@ -24,6 +25,7 @@ use orc_client::{Client, TaskCtx, TaskError};
 use serde::{Deserialize, Serialize};
 use tokio::task::spawn_blocking;
 
+use self::copies::Copies;
 use self::stable_paths::StablePaths;
 use crate::checkpoint::effects::Overlap;
 use crate::files::{about, remove_tree};
@@ -50,6 +52,7 @@ struct Claim {
     base: PathBuf,
     root: Root,
     space: space::Space,
+    copies: Copies,
     _lock: File,
 }
 
@@ -112,6 +115,15 @@ impl Workspaces {
 
     pub(crate) fn space(&self) -> &space::Space {
         &self.0.space
+    }
+
+    /// Returns `None` if the worker keeps no copies.
+    pub(crate) fn copies(&self) -> Option<Copies> {
+        (self.0.copies.bytes_max() > 0).then(|| self.0.copies.clone())
+    }
+
+    pub(crate) fn limit_copies(&self, bytes: u64) {
+        self.0.copies.set_limit(bytes);
     }
 
     pub(crate) fn room(&self) -> usage::Room {
@@ -243,7 +255,13 @@ impl Claim {
         })?;
         let lock = File::open(&root.path)?;
         lock.try_lock()?;
-        Ok(Self { base, space: space::Space::new(&root.path), root, _lock: lock })
+        Ok(Self {
+            copies: Copies::in_base(&base),
+            base,
+            space: space::Space::new(&root.path),
+            root,
+            _lock: lock,
+        })
     }
 
     /// Lists the workspaces of this worker, and those of the cluster's stopped workers in the same base.

@@ -1,4 +1,4 @@
-//! Watches the free space of a worker, and removes the workspaces of ended runs when it is low.
+//! Watches the free space of a worker, and removes copies and the workspaces of ended runs when it is low.
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
@@ -32,7 +32,7 @@ pub(crate) enum Level {
     Full,
     /// Below the reserve. The worker only finishes its jobs.
     Low,
-    /// Below twice the reserve. Ended workspaces are removed.
+    /// Below twice the reserve. Copies and ended workspaces are removed.
     Tight,
     Ample,
 }
@@ -161,6 +161,10 @@ pub(super) async fn watch(claim: Weak<Claim>, client: Client) {
     };
     let evicting = async {
         while let Some(claim) = claim.upgrade() {
+            if claim.copies.may_exceed_limit() || claim.space.needs_room() {
+                let claim = claim.clone();
+                spawn_blocking(move || claim.copies.evict(&|| claim.space.needs_room())).await.ok();
+            }
             evict(claim, &client).await;
             sleep(EVICTION_INTERVAL).await;
         }

@@ -30,18 +30,27 @@ impl Room {
     }
 }
 
-/// Whether the files in these folders reach one of the limits. Links inside them are not followed.
-pub(super) fn reaches(mut folders: Vec<PathBuf>, bytes_max: u64, inodes_max: u64) -> bool {
+/// Whether the files in these folders reach one of the limits.
+pub(super) fn reaches(folders: Vec<PathBuf>, bytes_max: u64, inodes_max: u64) -> bool {
+    bytes_below(folders, bytes_max, inodes_max).is_none()
+}
+
+pub(super) fn bytes_in(folder: &Path) -> u64 {
+    bytes_below(vec![folder.to_owned()], u64::MAX, u64::MAX).unwrap_or(u64::MAX)
+}
+
+/// The space that the files in these folders take, or `None` if they reach a limit. Links are not followed.
+fn bytes_below(mut folders: Vec<PathBuf>, bytes_max: u64, inodes_max: u64) -> Option<u64> {
     let (mut bytes, mut inodes) = (0, 0);
     while let Some(folder) = folders.pop() {
         for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
             let Ok(found) = entry.metadata() else { continue };
             (bytes, inodes) = (bytes + found.blocks() * BLOCK_BYTES, inodes + 1);
             if bytes >= bytes_max || inodes >= inodes_max {
-                return true;
+                return None;
             }
             folders.extend(found.is_dir().then(|| entry.path()));
         }
     }
-    false
+    Some(bytes)
 }
