@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::Timestamp;
+use crate::{AddedQuery, Timestamp};
 
 /// Refers to a stored file. A step's output has one reference for each of its artifacts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -55,6 +55,12 @@ pub struct Artifact {
     /// Whether the cache belongs to runs of files, and not to the stored workflow of that name.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub inline: bool,
+    /// The length of the zstd stream in the store. Absent if the file is stored without compression.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stored_bytes: Option<u64>,
+    /// The SHA-256 hash of that stream.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stored_sha256: Option<String>,
 }
 
 impl Artifact {
@@ -73,6 +79,8 @@ impl Artifact {
             nodes: None,
             scope: None,
             inline: false,
+            stored_bytes: None,
+            stored_sha256: None,
         }
     }
 
@@ -113,6 +121,41 @@ pub struct UploadQuery {
     /// If set, the node refuses content that has another hash.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sha256: Option<String>,
+    /// Set if the body is compressed. `bytes` and `sha256` still describe the plain content.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub encoding: Option<FileEncoding>,
+}
+
+/// The query of a download.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct DownloadQuery {
+    /// Asks for the compressed stream of a file that has `storedBytes`. Ranges and the `ETag` then refer to it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub encoding: Option<FileEncoding>,
+}
+
+impl AddedQuery for DownloadQuery {
+    const NAMES: &[&str] = &["encoding"];
+}
+
+/// The compression of a file during a transfer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub enum FileEncoding {
+    /// One or more zstd frames with a window of at most 2 MiB.
+    Zstd,
+}
+
+impl FileEncoding {
+    /// The binary logarithm of the largest window. Level 3 of zstd uses this window.
+    pub const WINDOW_LOG_MAX: u32 = 21;
+    /// A new frame should begin after this many plain bytes, because a range is read from the start of its frame.
+    pub const FRAME_BYTES: u64 = 32 << 20;
 }
 
 /// Asks for the cache that a task should restore.

@@ -7,12 +7,13 @@ use tokio::io::{AsyncWrite, AsyncWriteExt};
 use tokio::time::timeout;
 
 use super::failover::{Failover, SILENCE_MAX};
-use crate::wire::{ArtifactRef, Problem, codes, paths};
+use crate::wire::{self, ArtifactRef, DownloadQuery, FileEncoding, Problem, codes, paths};
 use crate::{Client, Error, TransportError};
 
 /// An artifact or cache that is being downloaded. Dropping it ends the download.
 pub struct ArtifactDownload {
     file: ArtifactRef,
+    query: DownloadQuery,
     failover: Failover,
     response: Option<Response>,
     received: u64,
@@ -20,8 +21,17 @@ pub struct ArtifactDownload {
 }
 
 impl ArtifactDownload {
-    pub(super) fn new(client: Client, file: ArtifactRef) -> Self {
-        Self { file, failover: Failover::new(client), response: None, received: 0, hash: Sha256::new() }
+    pub(super) fn new(client: Client, file: ArtifactRef, encoding: Option<FileEncoding>) -> Self {
+        let mut query = DownloadQuery::default();
+        query.encoding = encoding;
+        Self {
+            file,
+            query,
+            failover: Failover::new(client),
+            response: None,
+            received: 0,
+            hash: Sha256::new(),
+        }
     }
 
     /// Receives the next part of the file. Returns `None` once the whole file has arrived with the right hash.
@@ -75,7 +85,8 @@ impl ArtifactDownload {
     }
 
     async fn request(&self) -> Result<Response, Error> {
-        let url = format!("{}{}", self.failover.node(), paths::fill(paths::ARTIFACT_CONTENT, &self.file.id));
+        let path = paths::fill(paths::ARTIFACT_CONTENT, &self.file.id);
+        let url = format!("{}{path}{}", self.failover.node(), wire::write_query(&self.query));
         let request = self.failover.client.http().get(url).header(RANGE, format!("bytes={}-", self.received));
         let response = self.failover.send(request).await?;
         if self.received > 0 && response.status() != StatusCode::PARTIAL_CONTENT {

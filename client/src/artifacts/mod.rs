@@ -10,7 +10,7 @@ use reqwest::Method;
 pub use self::{download::ArtifactDownload, upload::Upload};
 use crate::http::Call;
 use crate::wire::{
-    Artifact, ArtifactRef, ArtifactsQuery, Checkpoint, FindCache, FindCheckpoint, Page, paths,
+    Artifact, ArtifactRef, ArtifactsQuery, Checkpoint, FileEncoding, FindCache, FindCheckpoint, Page, paths,
 };
 use crate::{Client, Error};
 
@@ -32,7 +32,14 @@ impl Artifacts {
     /// Prepares the download of an artifact or cache. The first read starts the transfer.
     #[must_use]
     pub fn download(&self, file: &ArtifactRef) -> ArtifactDownload {
-        ArtifactDownload::new(self.client.clone(), file.clone())
+        ArtifactDownload::new(self.client.clone(), file.clone(), None)
+    }
+
+    /// Prepares the download of a file's zstd stream. Returns `None` if the file is stored without compression.
+    #[must_use]
+    pub fn download_compressed(&self, file: &Artifact) -> Option<ArtifactDownload> {
+        let stream = ArtifactRef::new(&file.id, file.stored_sha256.as_ref()?, file.stored_bytes?);
+        Some(ArtifactDownload::new(self.client.clone(), stream, Some(FileEncoding::Zstd)))
     }
 
     /// Reads the description of an artifact or cache.

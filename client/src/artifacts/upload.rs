@@ -13,7 +13,7 @@ use tokio::{fs::File, io::AsyncReadExt};
 use super::Artifacts;
 use super::failover::{Failover, SILENCE_MAX};
 use crate::Error;
-use crate::wire::{self, Artifact, Problem, UploadQuery, codes, paths};
+use crate::wire::{self, Artifact, FileEncoding, Problem, UploadQuery, codes, paths};
 
 const PIECE: usize = 512 << 10;
 
@@ -25,6 +25,11 @@ pub struct Upload {
 }
 
 impl Upload {
+    /// See [`FileEncoding::WINDOW_LOG_MAX`].
+    pub const WINDOW_LOG_MAX: u32 = FileEncoding::WINDOW_LOG_MAX;
+    /// See [`FileEncoding::FRAME_BYTES`].
+    pub const FRAME_BYTES: u64 = FileEncoding::FRAME_BYTES;
+
     /// An artifact of a step's running attempt. It replaces the task's earlier artifact of that name.
     #[must_use]
     pub fn artifact(task: &str, token: u64, name: &str) -> Self {
@@ -45,7 +50,7 @@ impl Upload {
         Self { path: paths::fill(paths::TASK_CHECKPOINTS, task), ..Self::artifact(task, token, name) }
     }
 
-    /// Announces a lower bound for the length, so that a file beyond a limit is refused at the start.
+    /// Announces a lower bound for the plain length, so that a file beyond a limit is refused at the start.
     #[must_use]
     pub fn at_least(mut self, bytes: u64) -> Self {
         self.query.bytes = Some(bytes);
@@ -70,6 +75,28 @@ impl Artifacts {
         let length = tokio::fs::metadata(path).await.map_err(unreadable)?.len();
         let open = || stream::once(File::open(path.to_owned())).map_ok(pieces).try_flatten();
         self.upload(&upload.clone().at_least(length), open).await
+    }
+
+    /// Like [`Artifacts::upload`], but `open(true)` returns the content as a zstd stream. If the node accepts
+    /// only plain content, as older releases do, `open(false)` is called and must return that.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`Artifacts::upload`].
+    pub async fn upload_compressed<S>(
+        &self,
+        upload: &Upload,
+        mut open: impl FnMut(bool) -> S,
+    ) -> Result<Artifact, Error>
+    where
+        S: Stream<Item = io::Result<Bytes>> + Send + 'static,
+    {
+        let mut compressed = upload.clone();
+        compressed.query.encoding = Some(FileEncoding::Zstd);
+        match self.upload(&compressed, || open(true)).await {
+            Err(error) if error.code() == codes::BAD_REQUEST => {}
+            stored => return stored,
+        }
+        self.upload(upload, || open(false)).await
     }
 
     /// Stores a stream, and returns once its content is durable. If a node fails, `open` is called again
@@ -137,7 +164,9 @@ async fn send(
     let file: Artifact = serde_json::from_slice(&answer).map_err(Error::Decode)?;
     // The node changes a transcript in which it finds a secret.
     let is_transcript = wire::transcript::attempt_of(&upload.query.name).is_some();
-    if !is_transcript && file.sha256 != format!("{:x}", sent.lock().hash.clone().finalize()) {
+    let received =
+        if upload.query.encoding.is_some() { file.stored_sha256.as_ref() } else { Some(&file.sha256) };
+    if !is_transcript && received != Some(&format!("{:x}", sent.lock().hash.clone().finalize())) {
         let detail = format!("the content was damaged on its way to {}", failover.node());
         return Err(Error::Problem(Box::new(Problem::new(codes::STORE_UNAVAILABLE, detail))));
     }

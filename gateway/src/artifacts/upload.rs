@@ -68,6 +68,9 @@ async fn store(
         let detail = format!("a name or key must have 1 to {NAME_MAX} bytes and no control characters");
         return Err(Refusal::bad_request(detail));
     }
+    if query.encoding.is_some() {
+        return Err(Refusal::bad_request("this file cannot be sent compressed").hint("omit `encoding`"));
+    }
     query.bytes = header_number(&call.headers).map(|length| length as u64).or(query.bytes);
     gateway.cluster.read_barrier().await?;
     gateway.confirm(&call.caller)?;
