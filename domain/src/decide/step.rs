@@ -140,6 +140,7 @@ pub(super) const RUN_FAILED: &str = "the run failed";
 /// Completes a step with the result of its work. If the step declares `outputs`, they are evaluated first.
 pub(super) fn complete(state: &State, run: &Run, step: StepIx, output: Json) -> Vec<Event> {
     match super::masks::keep(state, run.id, step, &output) {
+        Ok(None) => store_output(state, run, step, output),
         Ok(masks) => masks.into_iter().chain(store_output(state, run, step, output)).collect(),
         Err(failure) => vec![Event::StepEnded { run: run.id, step, outcome: StepOutcome::Failed(failure) }],
     }

@@ -56,6 +56,9 @@ pub(super) fn step_ended(state: &mut State, id: RunId, place: StepIx, outcome: &
 
 /// Precedes the start of any step. An environment has one deployment at a time, so a running one is the step's own.
 pub(super) fn step_works(state: &mut State, id: RunId, place: StepIx) {
+    if state.environments.is_empty() {
+        return;
+    }
     let Some(run) = state.runs.get(&id).filter(|run| run.origin.git.is_some()) else { return };
     if !state.has(RuleChange::SkippedBlocksDeployNothing) || !may_deploy(step_def(state, run, place)) {
         return;

@@ -37,11 +37,15 @@ pub(crate) fn hide_in_title(state: &State, event: &mut Event) {
 pub(crate) fn hide_in_events(state: &mut State, first: usize) {
     let runs = &state.runs;
     let mut known: Option<(RunId, MaskedValues)> = None;
+    let mut unmasked: Option<RunId> = None;
     for recorded in &mut state.journal.events[first..] {
+        let Some(id) = recorded.event.run().filter(|id| unmasked != Some(*id)) else { continue };
         // Only events of runs that were live in this entry carry data, so all nodes find the same rows.
-        let own = recorded.event.run().and_then(|run| runs.latest(&run));
-        let top = successors(own, |run| runs.latest(&run.parent.as_ref()?.run)).last();
-        let Some(top) = top.filter(|top| !top.masks.is_empty()) else { continue };
+        let top = successors(runs.latest(&id), |run| runs.latest(&run.parent.as_ref()?.run)).last();
+        let Some(top) = top.filter(|top| !top.masks.is_empty()) else {
+            unmasked = Some(id);
+            continue;
+        };
         known = known.filter(|(run, _)| *run == top.id);
         let (_, values) = known.get_or_insert_with(|| (top.id, MaskedValues::new(&top.masks)));
         hide_in_event(values, &mut Arc::make_mut(recorded).event);
