@@ -99,7 +99,7 @@ fn addresses(global: &Global, args: &LoginArgs, saved: &Contexts) -> Result<Vec<
         true if is_new => global.addr.clone(),
         true => Target::select(global)?.addresses,
     };
-    Ok(Client::builder().nodes(addresses).without_token().plain_http().build()?.nodes().to_vec())
+    Ok(Client::builder().nodes(addresses).without_token().build()?.nodes().to_vec())
 }
 
 /// Returns `--context`, else `ORC_CONTEXT` if no context has that name yet.
@@ -190,7 +190,7 @@ async fn authority_of_node(
     let address = &node.nodes()[0];
     if args.fingerprint.is_none() {
         // `ORC_CA` may be newer than the saved authority.
-        let with_variable = Client::builder().nodes([address]).without_token().build()?;
+        let with_variable = Client::builder().nodes([address]).without_token().plain_http().build()?;
         let differs = with_variable.ca().is_some_and(|ca| Some(ca) != node.ca());
         for node in [node].into_iter().chain(differs.then_some(&with_variable)) {
             match node.probe(paths::HEALTHZ).await {
