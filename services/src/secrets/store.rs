@@ -3,6 +3,7 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
+use orc_api::split_secret_name;
 use orc_domain::{AccessRows, State, StoredSecret, Text, Timestamp, WorkflowName};
 use orc_internal::redaction::Redactor;
 use orc_workflow::pattern::Pattern;
@@ -87,7 +88,7 @@ impl KnownSecrets {
     /// Like [`KnownSecrets::get`], but ignores the node's own secrets.
     pub(super) fn stored(&self, name: &str, workflow: Option<&WorkflowName>) -> Result<&str, Absence> {
         // The key decides, because a deleted secret has no row.
-        if repository_of(name).is_some() {
+        if matches!(split_secret_name(name), Some((Some(_), ..))) {
             return Err(Absence::OutOfScope);
         }
         let row = self.rows.secrets.get(name).ok_or(Absence::NotSet)?;
@@ -134,13 +135,16 @@ impl KnownSecrets {
     fn excess_former(&self) -> Option<(Text, Text)> {
         let mut bytes = BTreeMap::<Option<&str>, usize>::new();
         for (name, value) in self.former.keys() {
-            *bytes.entry(repository_of(name)).or_default() += value.len();
+            *bytes.entry(split_secret_name(name).and_then(|(repo, ..)| repo)).or_default() += value.len();
         }
         if bytes.values().sum::<usize>() <= FORMER_BYTES_MAX {
             return None;
         }
         let (largest, _) = bytes.into_iter().max_by_key(|(_, count)| *count)?;
-        let own = self.former.iter().filter(|((name, _), _)| repository_of(name) == largest);
+        let own = self
+            .former
+            .iter()
+            .filter(|((name, _), _)| split_secret_name(name).and_then(|(repo, ..)| repo) == largest);
         own.min_by_key(|(_, at)| **at).map(|(secret, _)| secret.clone())
     }
 
@@ -148,10 +152,6 @@ impl KnownSecrets {
         let former = self.former.keys().map(|(name, value)| (&**name, &**value));
         self.values.iter().map(|(name, value)| (&**name, &**value)).chain(former).chain(self.local.iter())
     }
-}
-
-fn repository_of(key: &str) -> Option<&str> {
-    key.split_once(':').map(|(repo, _)| repo)
 }
 
 fn is_named(row: &StoredSecret, workflow: &WorkflowName) -> bool {
