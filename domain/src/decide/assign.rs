@@ -28,7 +28,11 @@ pub(crate) fn suspend_idle(state: &State) -> Option<Event> {
 
 /// Starts or continues the next queued run, if the concurrency limit allows it.
 pub(crate) fn admit(state: &State) -> Option<Event> {
-    let run = state.indexes.admission.next(state.config().runs_active_max, |share| state.run_turn(share))?;
+    let run = state.indexes.admission.next(
+        state.config().runs_active_max,
+        |share| state.run_turn(share),
+        |share| state.keeps_last_slot_from(share),
+    )?;
     let next = state.runs.get(&run).expect("a run in the index is live");
     if next.status == RunStatus::Woken {
         return Some(Event::RunContinued { run });

@@ -2,7 +2,7 @@
 
 use alloc::format;
 
-use crate::{CreateRun, Failure, Load, Origin, RepositoryRejection, Resource, Run, State, Trust};
+use crate::{CreateRun, Failure, Load, RepositoryRejection, Resource, Run, State};
 
 /// Checks a new top-level run. A run that replaces others may exceed the limits, because it frees their room.
 pub(super) fn check_run(
@@ -21,7 +21,7 @@ pub(super) fn check_run(
     for (resource, set) in [(Resource::LiveRuns, limits.live_runs)].into_iter().chain(of_bytes) {
         let Load { used, max } = state.load(&share, resource);
         let allowed = if replaces { 2 * max } else { max };
-        if used >= allowed && (set.is_some() || !is_trusted(&create.origin)) {
+        if used >= allowed && (set.is_some() || !create.origin.has_trusted_commit()) {
             return Err(RepositoryRejection::AtLimit(resource.shortage(&share, max)));
         }
     }
@@ -38,15 +38,13 @@ pub(super) fn room_for_items(state: &State, run: &Run) -> u32 {
 /// Started runs need their children to finish, so these may exceed the limit. An untrusted commit is stopped before
 /// it fills the cluster in this way.
 pub(super) fn check_children(state: &State, run: &Run) -> Result<(), Failure> {
-    let Some(share) = state.share_of(&run.origin).filter(|_| !is_trusted(&run.origin)) else { return Ok(()) };
+    let Some(share) = state.share_of(&run.origin).filter(|_| !run.origin.has_trusted_commit()) else {
+        return Ok(());
+    };
     let Load { used, max } = state.load(&share, Resource::LiveRuns);
     if used <= (2 * max).max(share.part_of(u64::from(state.config().runs_live_max / 2))) {
         return Ok(());
     }
     let shortage = Resource::LiveRuns.shortage(&share, max);
     Err(Failure::new("LIMIT_EXCEEDED", format!("{shortage}, or start fewer blocks and items at once")))
-}
-
-fn is_trusted(origin: &Origin) -> bool {
-    origin.git.as_ref().is_some_and(|git| git.trust == Trust::Trusted)
 }

@@ -37,7 +37,8 @@ pub(crate) fn release_slot(state: &State, next: Option<&Event>) -> Vec<Event> {
 /// Finds a stalled run whose slot the cluster or its own share lacks.
 fn stalled_holder(state: &State) -> Option<&Run> {
     let admission = &state.indexes.admission;
-    let is_short = admission.demand() > state.config().runs_active_max as usize;
+    let is_short = admission.demand() > state.config().runs_active_max as usize
+        || admission.waiting_shares().any(|share| state.keeps_last_slot_from(share));
     let of_cluster = is_short.then(|| admission.executing());
     let full = admission.waiting_shares().filter(|share| state.run_turn(share).is_none());
     let of_shares = full.filter_map(|share| admission.executing_by_share().get(share));

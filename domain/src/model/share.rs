@@ -5,7 +5,7 @@ use alloc::format;
 use core::{fmt, time::Duration};
 use serde::{Deserialize, Serialize};
 
-use crate::{ActionName, Origin, Text, stored::layout};
+use crate::{ActionName, Origin, Text, Trust, stored::layout};
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Share {
@@ -39,6 +39,11 @@ impl Origin {
         let git =
             self.git.as_ref().filter(|git| self.trusted_workflow().is_none() && !git.is_approval_run)?;
         Some(Share { repo: git.repo.clone(), is_of_forks: git.is_fork() && !git.tests_agent_commit })
+    }
+
+    /// The default limits of a share do not hold back such a run.
+    pub(crate) fn has_trusted_commit(&self) -> bool {
+        self.git.as_ref().is_some_and(|git| git.trust == Trust::Trusted)
     }
 }
 

@@ -64,6 +64,19 @@ impl State {
         (!load.is_full()).then(|| (load.used, self.last_turns(share).run))
     }
 
+    /// Whether the share's repository holds all run slots but one. Its untrusted commits leave that one to the other
+    /// repositories, unless an operator has allowed it all slots.
+    pub(crate) fn keeps_last_slot_from(&self, share: &Share) -> bool {
+        let (admission, slots) = (&self.indexes.admission, self.config().runs_active_max);
+        let own = admission.executing_by_share().iter().take_while(|(holder, _)| holder.repo == share.repo);
+        let held: usize = own.map(|(_, runs)| runs.len()).sum();
+        held > 0
+            && held + 1 == slots as usize
+            && self.repositories.len() > 1
+            && held == admission.executing().len()
+            && self.limits_of(&share.repo).active_runs.is_none_or(|set| set < slots)
+    }
+
     pub(crate) fn last_turns(&self, share: &Share) -> LastTurns {
         self.indexes.scheduler.last_turns.get(share).copied().unwrap_or_default()
     }
@@ -74,7 +87,10 @@ impl State {
         let pairs = shares.flat_map(|(share, _)| Resource::ALL.map(|resource| (share, resource)));
         let reached = pairs.filter_map(|(share, resource)| {
             let load = self.load(share, resource);
-            load.is_full().then(|| ((share.clone(), resource), load.max))
+            let is_last = resource == Resource::ActiveRuns && self.keeps_last_slot_from(share);
+            let max =
+                if is_last { load.max.min(u64::from(self.config().runs_active_max) - 1) } else { load.max };
+            (load.is_full() || is_last).then(|| ((share.clone(), resource), max))
         });
         reached.collect()
     }

@@ -28,6 +28,7 @@ pub(crate) struct Candidate {
     group: Option<(GroupKey, u32)>,
     /// Only set for a top-level run.
     share: Option<Share>,
+    is_trusted: bool,
 }
 
 /// Whether a run holds or needs a run slot.
@@ -58,6 +59,7 @@ impl Candidate {
                 child: run.parent.is_some(),
                 group: None,
                 share: None,
+                is_trusted: false,
             };
         }
         let place = match &run.membership {
@@ -84,6 +86,7 @@ impl Candidate {
                 .origin
                 .share()
                 .filter(|_| run.parent.is_none() && rules.has(RuleChange::RepositoriesHaveShares)),
+            is_trusted: run.origin.has_trusted_commit(),
         }
     }
 }
@@ -117,8 +120,11 @@ pub(crate) struct Admission {
     /// The top-level runs without a share that can start or continue as soon as a run slot is free.
     open: BTreeSet<(Place, RunId)>,
     open_by_share: BTreeMap<Share, BTreeSet<(Place, RunId)>>,
+    /// The runs of trusted commits among these.
+    open_trusted: BTreeMap<Share, BTreeSet<(Place, RunId)>>,
     executing_by_share: BTreeMap<Share, BTreeSet<RunId>>,
-    shares: BTreeMap<RunId, Share>,
+    /// The share of each run, and whether its commit is trusted.
+    shares: BTreeMap<RunId, (Share, bool)>,
     /// Children that can start.
     open_children: BTreeSet<(Place, RunId)>,
     groups: BTreeMap<GroupKey, Group>,
@@ -126,10 +132,10 @@ pub(crate) struct Admission {
 
 impl Admission {
     pub(crate) fn enter(&mut self, candidate: Candidate) {
-        let Candidate { run, phase, child, group, share } = candidate;
+        let Candidate { run, phase, child, group, share, is_trusted } = candidate;
         if let Some(share) = share {
             set_entry(&mut self.executing_by_share, &share, &run, phase == Phase::Executing);
-            self.shares.insert(run, share);
+            self.shares.insert(run, (share, is_trusted));
         }
         if !child {
             match phase {
@@ -153,7 +159,7 @@ impl Admission {
     }
 
     pub(crate) fn leave(&mut self, candidate: &Candidate) {
-        let Candidate { run, phase, child, group, share } = candidate;
+        let Candidate { run, phase, child, group, share, .. } = candidate;
         if !child {
             match phase {
                 Phase::Queued(_) => self.queued -= 1,
@@ -181,7 +187,10 @@ impl Admission {
 
     fn set_open(&mut self, child: bool, entry: (Place, RunId), is_in: bool) {
         match self.shares.get(&entry.1) {
-            Some(share) => set_entry(&mut self.open_by_share, share, &entry, is_in),
+            Some((share, is_trusted)) => {
+                set_entry(&mut self.open_by_share, share, &entry, is_in);
+                set_entry(&mut self.open_trusted, share, &entry, is_in && *is_trusted);
+            }
             None if child => set_member(&mut self.open_children, Some(entry), is_in),
             None => set_member(&mut self.open, Some(entry), is_in),
         }
@@ -207,12 +216,19 @@ impl Admission {
 
     /// The next run to start or to continue; `limit` is `maxConcurrentWorkflows`. Only the share with the
     /// lowest `turn` competes with the other runs. A share without a turn is at its limit.
-    pub(crate) fn next<T: Ord>(&self, limit: u32, turn: impl Fn(&Share) -> Option<T>) -> Option<RunId> {
+    pub(crate) fn next<T: Ord>(
+        &self,
+        limit: u32,
+        turn: impl Fn(&Share) -> Option<T>,
+        needs_trust: impl Fn(&Share) -> bool,
+    ) -> Option<RunId> {
         if self.executing.len() >= limit as usize {
             return self.open_children.first().map(|(_, run)| *run);
         }
-        let shares =
-            self.open_by_share.iter().filter_map(|(share, open)| Some((turn(share)?, open.first()?)));
+        let shares = self.open_by_share.iter().filter_map(|(share, open)| {
+            let open = if needs_trust(share) { self.open_trusted.get(share)? } else { open };
+            Some((turn(share)?, open.first()?))
+        });
         let firsts = [self.open_children.first(), self.open.first(), shares.min().map(|(_, first)| first)];
         firsts.into_iter().flatten().min().map(|(_, run)| *run)
     }

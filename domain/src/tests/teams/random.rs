@@ -50,8 +50,10 @@ fn after_any_flood_another_repository_gets_the_next_free_slot() {
         let _reporter = SeedReporter(seed);
         let (mut teams, mut rng) = (Teams::new(), Rng(seed));
         teams.cluster.configure(|config| (config.runs_active_max, config.runs_live_max) = (4, 100));
-        teams.hire("ci", 1 + rng.below(3) as u32, None);
         let trust = rng.pick(&LEVELS).unwrap();
+        // Only trusted commits may execute in all run slots.
+        let slots = 1 + rng.below(if trust == Trust::Trusted { 3 } else { 8 }) as u32;
+        teams.hire("ci", slots, None);
         for _ in 0..=rng.below(12) {
             let flood = match rng.below(5) {
                 0 => items(150, pause()),
@@ -64,6 +66,7 @@ fn after_any_flood_another_repository_gets_the_next_free_slot() {
         }
         let main = teams.push(PAY, Trust::Trusted, job(&[]));
         if !teams.attempts().contains(&(main, "ci")) {
+            assert_eq!(teams.attempts().len(), slots as usize, "the job waits beside a free slot");
             teams.free_slot();
         }
         teams.send(teams.completion(step_task(main, 0)));

@@ -17,6 +17,38 @@ fn ten_files_of_a_fork_leave_run_slots_to_others() {
 }
 
 #[test]
+fn branches_and_forks_leave_the_last_run_slot_to_other_work() {
+    for fork_count in [0, 5] {
+        let mut teams = Teams::new();
+        teams.hire("ci", 20, None);
+        for number in 0..10 {
+            teams.push(SHOP, if number < fork_count { Trust::Fork } else { Trust::Branch }, job(&[]));
+        }
+        let share = Share { repo: SHOP.into(), is_of_forks: false };
+        assert_eq!(teams.cluster.state.obstacles().reached_by(&share, Resource::ActiveRuns), Some(9));
+        for (repo, trust) in [(PAY, Trust::Branch), (SHOP, Trust::Trusted)] {
+            let run = teams.push(repo, trust, job(&[]));
+            assert!(teams.attempts().contains(&(run, "ci")), "{repo}");
+            teams.send(teams.completion(step_task(run, 0)));
+            assert_eq!(teams.attempts().len(), 9);
+        }
+        teams.send(limit(SHOP, RepositoryLimits { active_runs: Some(10), ..RepositoryLimits::default() }));
+        assert_eq!(teams.attempts().len(), 10);
+    }
+}
+
+#[test]
+fn branches_without_a_worker_do_not_keep_a_tenth_one_waiting() {
+    let mut teams = Teams::new();
+    teams.hire("ci", 1, None);
+    for _ in 0..9 {
+        teams.push(SHOP, Trust::Branch, job(&[("pool", "none")]));
+    }
+    let last = teams.push(SHOP, Trust::Branch, job(&[]));
+    assert_eq!(teams.attempts(), [(last, "ci")]);
+}
+
+#[test]
 fn another_repository_gets_the_next_slot_before_urgent_items() {
     for (trust, files, slots) in [(Trust::Fork, 1, 1), (Trust::Fork, 1, 3), (Trust::Branch, 12, 2)] {
         let mut teams = Teams::new();
