@@ -12,8 +12,8 @@ use orc_client::wire::setup::WorkspaceOrder;
 use orc_client::wire::{LogStream, Raw};
 use orc_client::{TaskCtx, TaskError, TaskHandler};
 
+use crate::reserve::ReserveGuard;
 use crate::workspaces::space::{Level, Space};
-use crate::workspaces::usage::Room;
 use crate::{Workdir, Workspaces};
 
 /// The step's own work has not begun, or its job can start again without a loss.
@@ -100,12 +100,13 @@ impl TaskHandler for Guarded {
             }
             let result = match space.measure() {
                 Level::Full => Err(TaskError::new(WORKER_UNFIT, "the worker's disk is full")),
-                _ if ctx.action() == "run" && is_of_fork(&ctx) => tokio::select! {
-                    result = inner.run(ctx.clone(), payload) => result,
-                    () = takes_reserve(&ctx, &workspaces, room) => {
-                        return Err(logged(&ctx, disk_full(space, DISK_FULL, "a fork may not use its reserve")));
-                    }
-                },
+                level if ctx.action() == "run" => {
+                    let guard = ReserveGuard { ctx: &ctx, workspaces: &workspaces, began, level, room };
+                    let Some(result) = guard.watch(inner.run(ctx.clone(), payload)).await else {
+                        return Err(logged(&ctx, disk_full(space, DISK_FULL, "this job took its reserve")));
+                    };
+                    result
+                }
                 _ => inner.run(ctx.clone(), payload).await,
             };
             let Some(mut fault) = fault_in(&ctx, space, began, result.as_ref().err()) else { return result };
@@ -132,17 +133,6 @@ impl TaskHandler for Guarded {
 
 pub(crate) fn is_of_fork(ctx: &TaskCtx) -> bool {
     ctx.setup().is_some_and(|setup| setup.step.contains_key("confined"))
-}
-
-/// Returns when an attempt keeps the worker from taking tasks. Without a workspace, its part cannot be measured.
-async fn takes_reserve(ctx: &TaskCtx, workspaces: &Workspaces, room: Room) {
-    loop {
-        workspaces.space().await_shortage().await;
-        let Some(order) = ctx.setup().and_then(|setup| setup.workspace.as_ref()) else { return };
-        if workspaces.has_filled(&order.id, room).await {
-            return;
-        }
-    }
 }
 
 fn logged(ctx: &TaskCtx, fault: TaskError) -> TaskError {
@@ -177,7 +167,7 @@ fn fault_in(ctx: &TaskCtx, space: &Space, began: Instant, error: Option<&TaskErr
     was_full.then(|| disk_full(space, code, &error.message))
 }
 
-fn repeatable_job(ctx: &TaskCtx) -> Option<&WorkspaceOrder> {
+pub(crate) fn repeatable_job(ctx: &TaskCtx) -> Option<&WorkspaceOrder> {
     ctx.setup()?.workspace.as_ref().filter(|order| order.repeatable)
 }
 

@@ -27,6 +27,7 @@ mod proxy;
 mod redaction;
 mod repo;
 mod reports;
+mod reserve;
 mod run;
 mod sandbox;
 mod services;

@@ -176,6 +176,7 @@ async fn run(ctx: TaskCtx, mut run: Run, scripts: Scripts) -> Result<Value, Task
     let folder = Folder::new().map_err(before_start)?;
     let files = Files::write(folder.path(), &run, &shell).map_err(before_start)?;
     let dir = scripts.workdir.enter(&ctx, run.workdir.take(), &files.work).await?;
+    crate::reserve::add_folders(folder.path(), &dir);
     let (exports, mut path_front) = (Exports::of(&ctx, &dir, &setup), String::new());
     if let Some(exports) = &exports {
         path_front = exports.apply(&ctx, &mut run.env)?;

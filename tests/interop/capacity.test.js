@@ -154,15 +154,27 @@ scenario("a limited worker takes only its repositories, and reads nothing", {}, 
   }
 });
 
-scenario("a job is green although a fork fills the disk", AS_ROOT, async (t) => {
-  const disk = temporaryFolder();
-  execFileSync("mount", ["-t", "tmpfs", "-o", "size=24m", "tmpfs", disk]);
-  t.after(() => execFileSync("umount", ["--lazy", disk]));
-  await hire(t, "ci", ["--allow-forks", "--slots=2", `--workspaces=${disk}`]);
-  await propose([{ steps: [{ run: "head -c 25M /dev/zero >big || sleep 300" }] }]);
-  await eventually("the disk is full", () => statfsSync(disk).bavail === 0, undefined, 10);
-  await assertGreen(await pushToOther());
-});
+const FILL = "head -c 25M /dev/zero >big ||";
+const FILL_AND_SLEEP = { run: `${FILL} sleep 300` };
+// A step with effects completes despite the full disk, so its files stay.
+const FILL_AND_GO_ON = { run: `${FILL} true`, effects: true };
+for (const [cause, start] of Object.entries({
+  "a fork": () => propose([{ steps: [FILL_AND_SLEEP] }]),
+  "a default branch": () => push(shop, [FILL_AND_SLEEP]),
+  "a branch that then waits": () => push(shop, [FILL_AND_GO_ON, { delay: "1h" }, SLEEP], "waits"),
+  "a branch without a workspace": () => push(shop, [{ ...FILL_AND_SLEEP, workspace: false, effects: true }], "bare"),
+})) {
+  scenario(`a job is green although ${cause} fills the disk`, AS_ROOT, async (t) => {
+    const TMPDIR = temporaryFolder();
+    execFileSync("mount", ["-t", "tmpfs", "-o", "size=24m", "tmpfs", TMPDIR]);
+    t.after(() => execFileSync("umount", ["--lazy", TMPDIR]));
+    const flags = ["--allow-forks", "--slots=2", `--workspaces=${TMPDIR}/disk`];
+    await hire(t, "ci", flags, (args, env) => cluster.start(t, args, { ...env, TMPDIR }));
+    await start();
+    await eventually("the disk is full", () => statfsSync(TMPDIR).bavail < 64, undefined, 10);
+    await assertGreen(await pushToOther());
+  });
+}
 
 scenario("a job is green while a fork holds all the processes that it can get", AS_ROOT, async (t) => {
   // The kernel counts the processes of a user, and does not limit root.

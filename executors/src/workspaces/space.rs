@@ -1,5 +1,6 @@
 //! Watches the free space of a worker, and removes copies and the workspaces of ended runs when it is low.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
@@ -26,6 +27,8 @@ const EVICTION_INTERVAL: Duration = Duration::from_secs(1);
 const REST: Duration = Duration::from_secs(5);
 /// If the removal of ended workspaces has not restored the reserve within this time, forks must give up their files.
 const SHORTAGE_GRACE: Duration = Duration::from_secs(3);
+/// A branch may use the reserve for this long to finish its job, unless the disk gets full.
+const BRANCH_GRACE: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Level {
@@ -52,6 +55,8 @@ struct Seen {
     full_at: Option<Instant>,
     low_at: Option<Instant>,
     low_since: Option<Instant>,
+    /// The workspaces of the branches that have caused the present shortage.
+    causes: BTreeSet<String>,
     rest: Option<(Instant, &'static str)>,
 }
 
@@ -76,6 +81,7 @@ impl Space {
         seen.full_at = (level == Level::Full).then_some(now).or(seen.full_at);
         seen.low_at = (level <= Level::Low).then_some(now).or(seen.low_at);
         seen.low_since = seen.low_since.or(Some(now)).filter(|_| level <= Level::Low);
+        seen.causes.retain(|_| level <= Level::Low);
         seen.rest.take_if(|(until, _)| *until <= now);
         let low = (level <= Level::Low)
             .then(|| format!("too little space is free in {:.150}", folder.to_string_lossy()));
@@ -106,6 +112,21 @@ impl Space {
 
     fn stays_low(&self) -> bool {
         self.seen().low_since.is_some_and(|since| since.elapsed() >= SHORTAGE_GRACE)
+    }
+
+    /// Whether the branches that have caused a shortage must give up their files.
+    pub(crate) fn is_branch_grace_over(&self) -> bool {
+        let seen = self.seen();
+        let grace = if seen.full_at >= seen.low_since { SHORTAGE_GRACE } else { BRANCH_GRACE };
+        seen.low_since.is_some_and(|since| since.elapsed() >= grace)
+    }
+
+    pub(crate) fn add_cause(&self, workspace: &str) {
+        self.seen().causes.insert(workspace.to_owned());
+    }
+
+    pub(crate) fn is_cause(&self, workspace: &str) -> bool {
+        self.seen().causes.contains(workspace)
     }
 
     pub(crate) fn rest(&self, why: &'static str) {
@@ -185,7 +206,8 @@ async fn evict(claim: Arc<Claim>, client: &Client) {
         for workspace in known.items.iter().filter(|workspace| folders.contains(&workspace.id)) {
             let folder = root.path.join(&workspace.id);
             let (is_fork, expiry) = (folder.join(FORK_FILE).exists(), workspace.expires_at.map(|at| at.0));
-            if expiry.is_some() || (is_fork && claim.space.stays_low()) {
+            let is_cause = claim.space.is_cause(&workspace.id) && claim.space.is_branch_grace_over();
+            if expiry.is_some() || is_cause || (is_fork && claim.space.stays_low()) {
                 ended.push((expiry.is_none(), !is_fork, expiry, folder));
             }
         }

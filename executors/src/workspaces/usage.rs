@@ -25,7 +25,7 @@ impl Room {
     }
 
     /// Whether the files in these folders take a quarter of the room.
-    pub(super) fn is_taken_by(self, folders: Vec<PathBuf>) -> bool {
+    pub(crate) fn is_taken_by(self, folders: Vec<PathBuf>) -> bool {
         reaches(folders, self.bytes / 4, self.inodes / 4)
     }
 }

@@ -76,6 +76,9 @@ impl Gateway {
             (order.payload, setup.step) = split;
             setup.requested_at = setup.step.get("cache").and_then(|_| self.requested_at(id));
         }
+        if let Some((_, run, _)) = place.as_ref().filter(|_| order.action == "run") {
+            orc_services::repositories::limit_disk(&self.cluster, run, &mut setup);
+        }
         if let Some(git) = place.as_ref().and_then(|(_, run, _)| run.origin.repository_file()) {
             self.add_commit(&mut setup.step, git);
             if order.action == orc_api::repo_actions::PULL_REQUEST {

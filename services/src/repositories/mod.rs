@@ -8,6 +8,7 @@ mod comment_text;
 mod connect;
 mod deliveries;
 mod diagnosis;
+mod disk;
 mod inputs;
 pub mod intake;
 mod reference;
@@ -34,6 +35,7 @@ use orc_raft::error::ReadError;
 use crate::{Proposer, replica::Cluster, secrets::RepositoryCredentials};
 pub use actions::{BuiltCommit, WorkerReport, check_pull_request};
 pub use connect::{ConnectRequest, Connection, name_in_hook, ssh_advice};
+pub use disk::limit_disk;
 pub use statuses::{COMMENTS_KEY, Render, Reporter};
 pub use submodules::host_address;
 

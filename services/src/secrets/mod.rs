@@ -7,7 +7,7 @@ mod delivery;
 mod file_key;
 mod masks;
 mod missing;
-mod of_run;
+pub(crate) mod of_run;
 mod redaction;
 mod setting;
 mod store;

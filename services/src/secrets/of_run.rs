@@ -66,7 +66,7 @@ fn advice(git: &GitOrigin, environment: Option<&str>, name: &str) -> String {
 }
 
 /// The nearest environment around a run whose checks have passed.
-pub(super) fn environment(cluster: &Cluster, run: &Run) -> Option<Text> {
+pub(crate) fn environment(cluster: &Cluster, run: &Run) -> Option<Text> {
     run.environment().cloned().or_else(|| ancestors(cluster, run).find_map(|run| run.environment().cloned()))
 }
 
