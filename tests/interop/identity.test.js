@@ -192,7 +192,7 @@ test("signing keys outlast the cluster key, but not a restore", async (t) => {
   const [cluster, repository] = [await startCluster(t, { access: true }), new Repository("shop")];
   const [[node], [saved, backup, key]] = [cluster.nodes, ["token", "backup", "key"].map((name) => join(cluster.folder, name))];
   const run = `printf %s $TOKEN >${saved}; echo $TOKEN; printf %s $TOKEN | base64 -w0`;
-  const encode = `for user in a: ab: abc:; do printf %s $user$(cat ${saved}) | base64 -w0; echo; done`;
+  const encode = `for user in a: ab: abc:; do printf %s $user$(cat ${saved}) | base64 -w0; echo; echo $user$(cat ${saved}) | base64; done`;
   const steps = [{ id: "deploy", environment: "live", timeout: "2h", run, ...READS_TOKEN }, { id: "later", run: encode }];
   const triggers = { push: { branches: ["other"] } };
   repository.commit({ ".orc/ci.yaml": JSON.stringify({ name: "CI", triggers, checkout: false, steps }) });

@@ -5,6 +5,7 @@ mod patterns;
 mod screen;
 #[cfg(test)]
 mod tests;
+mod wrapped;
 
 use std::{collections::BTreeSet, fmt, ops::Range};
 
@@ -17,6 +18,7 @@ use serde::de::IgnoredAny;
 pub use orc_domain::secret_forms::{MaskFinder, SECRET_BYTES_MIN, Words};
 use patterns::{Matcher, PIECE_BYTES, Pattern, rewritten};
 pub use screen::ScreenRedactor;
+pub use wrapped::without_token_lines;
 
 /// Marks the place at which a log line or an error message was cut.
 pub const CUT_MARK: &str = "…";
@@ -88,6 +90,8 @@ pub struct Redactor {
     plain: Matcher,
     /// Matches the values in a text whose escapes are decoded. Escapes within the values are decoded as well.
     unquoted: Matcher,
+    /// The whole values, each with the index of its name.
+    values: BTreeSet<(usize, String)>,
     /// Whether any value contains a space, which URLs may encode as `+`.
     has_space: bool,
     /// The values that could appear in JSON as unquoted numbers.
@@ -134,6 +138,7 @@ impl Redactor {
                 let encodings = Encodings::of(&text);
                 plain.extend(encodings.plain.into_iter().map(pattern));
                 unquoted.extend(encodings.decoded.into_iter().map(pattern));
+                redactor.values.extend(is_whole.then_some((secret, text)));
             }
         }
         redactor.has_space = unquoted.iter().any(|pattern| pattern.bytes.contains(&b' '));
@@ -245,14 +250,12 @@ impl Redactor {
         };
         let mut found = search(&self.plain, text.as_bytes());
         found.extend(tokens(text, 0, is_cut));
+        found.extend(self.find_wrapped(text, wanted));
         let words = self.words.find(text).into_iter();
         found.extend(words.map(|(place, _)| Found { place, secret: Some(self.names.len() - 1) }));
         let mut search_decoded = |matcher: &Matcher, decoded: &DecodedText| {
-            let (mut inside, mut offset) = (search(matcher, &decoded.bytes), 0);
-            for chunk in decoded.bytes.utf8_chunks() {
-                inside.extend(tokens(chunk.valid(), offset, is_cut && chunk.invalid().is_empty()));
-                offset += chunk.valid().len() + chunk.invalid().len();
-            }
+            let mut inside = search(matcher, &decoded.bytes);
+            inside.extend(tokens_in_bytes(&decoded.bytes, is_cut));
             // Keep only the matches that needed decoding, since the literal search covers the rest. Text
             // without escapes could match a decoded secret without being the secret itself.
             let original =
@@ -273,6 +276,29 @@ impl Redactor {
             }
         }
         found.sort_unstable_by_key(|one| one.place.start);
+        found
+    }
+
+    /// Searches base64 of several lines. In a log, each line is a text of its own, and has only a piece.
+    fn find_wrapped(&self, text: &str, wanted: Wanted<'_>) -> Vec<Found> {
+        let wanted = |secret: usize, part: Part| wanted(&self.names[secret], part);
+        let mut found = Vec::new();
+        for block in wrapped::blocks(text) {
+            let secrets = self.plain.find(&block.bytes, Cuts::default(), &wanted);
+            // Binary data has a shorter value by chance.
+            let secrets = secrets.into_iter().filter(|one| one.place.len() >= PIECE_BYTES);
+            for Found { place, secret } in secrets.chain(tokens_in_bytes(&block.bytes, false)) {
+                found.extend(block.places(place).map(|place| Found { place, secret }));
+            }
+        }
+        if !self.values.is_empty()
+            && let Some(line) = wrapped::Line::at_end_of(text)
+            && let Some((secret, _)) = self.values.iter().find(|(secret, value)| {
+                wanted(*secret, Part::Piece) && wanted(*secret, Part::Line) && line.has_piece_of(value)
+            })
+        {
+            found.push(Found { place: line.place, secret: Some(*secret) });
+        }
         found
     }
 
@@ -329,7 +355,10 @@ pub fn secret_in_patch<'s>(
     let redactor = Redactor::new(secrets.filter(|(_, value)| value.len() >= PIECE_BYTES));
     let patch = String::from_utf8_lossy(patch);
     let added: String = patch.split_inclusive('\n').filter_map(|line| line.strip_prefix('+')).collect();
-    if identity_tokens(&added).any(|place| place.len() > SIGNATURE_BYTES) {
+    let has_token = |text: &str| identity_tokens(text).any(|place| place.len() > SIGNATURE_BYTES);
+    if has_token(&added)
+        || wrapped::blocks(&added).iter().any(|block| has_token(&String::from_utf8_lossy(&block.bytes)))
+    {
         return Some(orc_api::ID_TOKEN_SECRET.to_owned());
     }
     if redactor.names.is_empty() {
@@ -355,6 +384,17 @@ fn document_at<'f>(json: &str, start: usize, found: &'f [Found]) -> Option<&'f F
     here.find(|one| serde_json::from_str::<IgnoredAny>(&json[one.place.clone()]).is_ok())
 }
 
+fn tokens_in_bytes(bytes: &[u8], is_cut: bool) -> Vec<Found> {
+    let (mut found, mut offset) = (Vec::new(), 0);
+    for chunk in bytes.utf8_chunks() {
+        if chunk.valid().len() >= PIECE_BYTES {
+            found.extend(tokens(chunk.valid(), offset, is_cut && chunk.invalid().is_empty()));
+        }
+        offset += chunk.valid().len() + chunk.invalid().len();
+    }
+    found
+}
+
 /// Finds the credentials of `orc` in a text that begins at `offset`.
 fn tokens(text: &str, offset: usize, is_cut: bool) -> Vec<Found> {
     // This test is several times faster than the search for positions.
@@ -370,14 +410,17 @@ fn tokens(text: &str, offset: usize, is_cut: bool) -> Vec<Found> {
 
 /// No node stores an identity token, so only its header tells it from other text.
 fn identity_tokens(text: &str) -> impl Iterator<Item = Range<usize>> {
-    let is_inside = |letter: char| letter.is_ascii_alphanumeric() || "-_.".contains(letter);
     IDENTITY_TOKEN_STARTS.into_iter().flat_map(move |header| {
         let mut end = 0;
         std::iter::from_fn(move || {
             let start = end + text[end..].find(header)?;
-            end =
-                start + text[start..].split(|letter| !is_inside(letter)).next()?.trim_end_matches('.').len();
+            end = start
+                + text[start..].split(|letter| !is_in_token(letter)).next()?.trim_end_matches('.').len();
             Some(start..end)
         })
     })
+}
+
+fn is_in_token(letter: char) -> bool {
+    letter.is_ascii_alphanumeric() || "-_.".contains(letter)
 }

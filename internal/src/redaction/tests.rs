@@ -82,6 +82,54 @@ fn a_secret_is_found_in_base64_wherever_it_begins() {
     }
 }
 
+/// Wraps base64 of the value at each offset in a line. Checks that `hide` leaves no 8 bytes of `secret`.
+fn check_wrapped(value: &str, secret: &str, hide: impl Fn(&[&str]) -> String) {
+    for (columns, before) in [60, 64, 76].into_iter().flat_map(|columns| (0..57).map(move |at| (columns, at)))
+    {
+        let text = STANDARD_NO_PAD.encode(format!("{}{value}\n", ":".repeat(before)));
+        let lines: Vec<&str> =
+            text.as_bytes().chunks(columns).map(|line| str::from_utf8(line).unwrap()).collect();
+        let (shown, end) = (hide(&lines), before + value.len());
+        for at in (end - secret.len()) * 4 / 3..end * 4 / 3 - 12 {
+            assert!(!shown.contains(&text[at..at + 12]), "{before} bytes before it:\n{shown}");
+        }
+    }
+}
+
+fn random_text(length: usize) -> String {
+    let mut rng = fastrand::Rng::with_seed(1);
+    (0..length).map(|at| if at % 8 == 0 { rng.uppercase() } else { rng.alphanumeric() }).collect()
+}
+
+#[test]
+fn a_secret_is_hidden_in_wrapped_base64_of_a_longer_text() {
+    for secret in [random_text(40), random_text(150)] {
+        let finder = finder(&[&secret]);
+        let hide = |line: &&str| finder.redact(line).unwrap_or_else(|| (*line).to_owned()) + "\n";
+        check_wrapped(&secret, &secret, |lines| lines.iter().map(hide).collect());
+        check_wrapped(&secret, &secret, |lines| finder.redact(&lines.join("\r\n  ")).unwrap());
+        check_wrapped(&secret, &secret, |lines| {
+            finder.redact_json(&format!("{:?}", lines.join("\n"))).unwrap()
+        });
+        let similar = STANDARD_NO_PAD.encode(format!("{secret:.20}{}", ":".repeat(37)));
+        assert_eq!(finder.redact(&format!("{similar}\n{similar}")), None);
+    }
+}
+
+#[test]
+fn an_unknown_identity_token_is_hidden_in_wrapped_base64() {
+    let signature = random_text(SIGNATURE_BYTES);
+    let token = format!("{}{}.e30.{signature}", IDENTITY_TOKEN_STARTS[0], "MDAw".repeat(20));
+    check_wrapped(&token, &signature, |lines| without_token_lines(&lines.join("\n")).unwrap());
+    check_wrapped(&token, &token, |lines| {
+        let patch = format!("+{}", lines.join("\n+"));
+        assert!(secret_in_patch(patch.as_bytes(), std::iter::empty()).is_some());
+        finder(&[]).redact(&lines.join("\n")).unwrap()
+    });
+    let ordinary = STANDARD_NO_PAD.encode("The deployment has ended");
+    assert_eq!(without_token_lines(&format!("{ordinary}\nInternationalization\n{signature:.64}")), None);
+}
+
 #[test]
 fn each_of_many_similar_secrets_is_found() {
     let values: Vec<String> = (0..1000).map(|number| format!("key-{number}")).collect();

@@ -14,7 +14,7 @@ use crate::{
     secrets::{Cipher, Setting},
 };
 
-const SETTING: &str = "identity";
+pub(crate) const SETTING: &str = "identity";
 const URL_BYTES_MAX: usize = 255;
 
 /// The stored value.

@@ -7,14 +7,14 @@ use std::{
     sync::Arc,
 };
 
-use orc_api::LOG_LINE_BYTES_MAX;
+use orc_api::{ID_TOKEN_SECRET, LOG_LINE_BYTES_MAX};
 use orc_domain::{GitOrigin, Json, Rights, Run, StepKind, TaskId, Trust, WorkflowName};
-use orc_internal::redaction::{Cuts, End, Part, Redacted, Redactor, secret_in_patch};
+use orc_internal::redaction::{Cuts, End, Part, Redacted, Redactor, secret_in_patch, without_token_lines};
 use orc_workflow::expression::fill_secrets;
 use serde_json::value::{RawValue, to_raw_value};
 
 use super::{Absence, SecretStore, masks, of_run, store::KnownSecrets};
-use crate::replica::Cluster;
+use crate::{identity, replica::Cluster};
 
 /// The JavaScript library cuts an error message at this many UTF-16 units.
 const JAVASCRIPT_MESSAGE_UNITS: usize = 4096;
@@ -46,6 +46,8 @@ struct Scope {
     /// Secrets that only other steps can get. Hiding their pieces would confirm a guess byte by byte.
     named: BTreeSet<String>,
     is_fork: bool,
+    /// Whether any step of the file asks for an identity token.
+    has_identity: bool,
 }
 
 impl SecretStore {
@@ -80,7 +82,13 @@ impl Redaction<'_> {
         };
         let end = if may_be_cut(&text) { End::Cut } else { End::Complete };
         let redacted = self.known.redactor.redact_message(&text, end, &wanted);
-        redacted.map_or(text, |redacted| redacted.text)
+        let text = redacted.map_or(text, |redacted| redacted.text);
+        if !self.known.rows.sealed_settings.contains_key(identity::SETTING) {
+            return text;
+        }
+        without_token_lines(&text)
+            .filter(|_| self.scope().is_none_or(|scope| scope.has_identity))
+            .unwrap_or(text)
     }
 
     /// Redacts the output of an attempt. `end` says how its streams have ended.
@@ -231,6 +239,7 @@ impl Scope {
             self.named.clear();
         }
         self.is_fork = git.is_fork();
+        self.has_identity = !git.is_fork() && names.contains(ID_TOKEN_SECRET);
         for (key, _) in known.hidden().filter(|_| !git.is_fork()) {
             // A deleted secret has no row any more, so only its key tells its repository.
             let Some((Some(repo), within, name)) = orc_api::split_secret_name(key) else { continue };
