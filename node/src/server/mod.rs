@@ -30,7 +30,7 @@ use orc_gateway::{
     settings::PublicUrl,
     starting,
 };
-use orc_internal::git_host::GitHosts;
+use orc_internal::{git_host::GitHosts, sign_in::Providers};
 use orc_raft::identity::Identity;
 use orc_raft::phases::Phases;
 use orc_raft::replica::{Limits, Mode, Replica, ReplicaOptions, StartFailure, Timings};
@@ -79,15 +79,23 @@ pub async fn run(
     secrets: Secrets,
     shutdown: impl Future<Output = ()> + Send,
 ) -> Result<(), ServerError> {
-    run_with_hosts(config, secrets, None, shutdown).await
+    run_with_hosts(config, secrets, Hosts::default(), shutdown).await
 }
 
-/// Like [`run`]. The simulation replaces the client for Git hosts with `hosts`.
+/// Replacements for the clients of other systems.
+#[doc(hidden)]
+#[derive(Clone, Default)]
+pub struct Hosts {
+    pub git: Option<Arc<dyn GitHosts>>,
+    pub sign_in: Option<Arc<dyn Providers>>,
+}
+
+/// Like [`run`], for the simulation.
 #[doc(hidden)]
 pub async fn run_with_hosts(
     config: ServerConfig,
     secrets: Secrets,
-    hosts: Option<Arc<dyn GitHosts>>,
+    hosts: Hosts,
     shutdown: impl Future<Output = ()> + Send,
 ) -> Result<(), ServerError> {
     // On its own thread, consensus needs few wake-ups, and a busy gateway cannot delay its heartbeats.
@@ -105,7 +113,7 @@ async fn run_with(
     consensus: &DedicatedRuntime,
     mut config: ServerConfig,
     secrets: Secrets,
-    hosts: Option<Arc<dyn GitHosts>>,
+    hosts: Hosts,
     shutdown: impl Future<Output = ()> + Send,
 ) -> Result<(), ServerError> {
     let mut shutdown = std::pin::pin!(shutdown);
@@ -214,7 +222,7 @@ async fn disk_full(config: &ServerConfig, mut room: watch::Receiver<DiskSpace>) 
 async fn open_services(
     config: &ServerConfig,
     secrets: Secrets,
-    hosts: Option<Arc<dyn GitHosts>>,
+    hosts: Hosts,
     replica: Replica,
     room: watch::Receiver<DiskSpace>,
     jobs: Jobs,
@@ -225,7 +233,10 @@ async fn open_services(
     let (folder, limits) = (task_logs::folder(&config.data_dir), config.task_logs);
     let failed = |source| ServerError::Logs { folder: task_logs::folder(&config.data_dir), source };
     #[cfg(feature = "integrations")]
-    let hosts = hosts.or_else(|| Some(git_hosts::open(config, &cluster, &jobs)));
+    let hosts = Hosts {
+        git: hosts.git.or_else(|| Some(git_hosts::open(config, &cluster, &jobs))),
+        sign_in: hosts.sign_in.or_else(|| Some(Arc::new(orc_integrations::sign_in::OAuth::default()))),
+    };
     let logs = blocking_io(move || LogStore::open(folder, limits, &jobs)).await.map_err(failed)?;
     let open_artifacts = {
         let (folder, settings) = (config.data_dir.clone(), config.artifacts.clone());
@@ -236,11 +247,8 @@ async fn open_services(
     let logs = TaskLogs::new(logs, cluster.clone(), artifacts.clone());
     let secrets = Arc::new(SecretStore::new(secrets, cluster.clone(), catalog.clone()));
     let (access, waiters) = (Arc::new(AccessMonitor::new(cluster.clone())), Default::default());
-    let repositories = Repositories::new(cluster.clone(), hosts);
-    #[cfg(feature = "integrations")]
-    let sign_ins = SignIns::new(cluster.clone(), Some(Arc::new(orc_integrations::sign_in::OAuth::default())));
-    #[cfg(not(feature = "integrations"))]
-    let sign_ins = SignIns::new(cluster.clone(), None);
+    let repositories = Repositories::new(cluster.clone(), hosts.git);
+    let sign_ins = SignIns::new(cluster.clone(), hosts.sign_in);
     Ok(Services {
         cluster,
         catalog,

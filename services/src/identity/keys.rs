@@ -75,20 +75,26 @@ impl KeyRing {
 
 impl SigningKey {
     pub async fn generate() -> SigningKey {
-        let generated = tokio::task::spawn_blocking(|| RsaKeyPair::generate(KeySize::Rsa2048)).await;
+        let generated = orc_runtime::blocking(|| RsaKeyPair::generate(KeySize::Rsa2048)).await;
         let pair = generated.expect("the task does not panic").expect("the system provides randomness");
         let public: &[u8] = pair.public_key().as_ref();
         let modulus = public.strip_prefix(BEFORE_MODULUS).and_then(|rest| rest.strip_suffix(AFTER_MODULUS));
+        let pkcs8 = URL_SAFE_NO_PAD.encode(pair.as_der().expect("a new key can be encoded").as_ref());
+        // A simulation cannot seed the key, and its log entries must have the same sizes in each replay.
+        let width = if orc_runtime::SIMULATED { 2_048 } else { 0 };
         SigningKey {
             id: format!("{SIGNING_KEY_PREFIX}{}", Uuid::new_v4().simple()),
             modulus: URL_SAFE_NO_PAD.encode(modulus.expect("DER has one encoding for a key of this size")),
-            pkcs8: URL_SAFE_NO_PAD.encode(pair.as_der().expect("a new key can be encoded").as_ref()),
+            pkcs8: format!("{pkcs8:width$}"),
             ..SigningKey::default()
         }
     }
 
     pub fn sign(&self, claims: &Value) -> Result<String, IssuerError> {
-        let pair = URL_SAFE_NO_PAD.decode(&self.pkcs8).ok().and_then(|der| RsaKeyPair::from_pkcs8(&der).ok());
+        let pair = URL_SAFE_NO_PAD
+            .decode(self.pkcs8.trim_end())
+            .ok()
+            .and_then(|der| RsaKeyPair::from_pkcs8(&der).ok());
         Ok(jwt::sign(&pair.ok_or(IssuerError::Unreadable)?, Some(&self.id), claims))
     }
 }

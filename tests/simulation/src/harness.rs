@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use anyhow::Result;
+use anyhow::{Result, bail, ensure};
 use fastrand::Rng;
 use orc_check::{
     guards::Injection,
@@ -22,6 +22,9 @@ use crate::{
     artifacts::Artifacts,
     http::{ApiRequest, Http, Reply},
 };
+
+const TRIES_MAX: u32 = 200;
+const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 /// The phases of a simulation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -174,6 +177,24 @@ impl Harness {
     /// Sends a request to a random member, on a new connection. Returns `None` if there is no answer.
     pub async fn ask(&self, request: ApiRequest<'_>, rng: &mut Rng) -> Option<Reply> {
         Http::default().call(&Harness::http(self.random_member(rng)), request).await.ok()
+    }
+
+    /// Repeats a request until a node accepts or refuses it. An earlier try may still take effect afterwards.
+    pub async fn call(&self, request: ApiRequest<'_>, rng: &mut Rng) -> Result<Reply> {
+        for _ in 0..TRIES_MAX {
+            match self.ask(request.clone(), rng).await {
+                Some(reply) if !reply.status.is_server_error() => return Ok(reply),
+                Some(_) | None => tokio::time::sleep(RETRY_PAUSE).await,
+            }
+        }
+        bail!("no node answers {} {}", request.method, request.path)
+    }
+
+    /// Like [`Harness::call`], but a refusal is an error.
+    pub async fn require(&self, request: ApiRequest<'_>, rng: &mut Rng) -> Result<Reply> {
+        let (path, reply) = (request.path, self.call(request, rng).await?);
+        ensure!(reply.status.is_success(), "{path}: {}", reply.body);
+        Ok(reply)
     }
 
     /// Adds a node and returns its number.

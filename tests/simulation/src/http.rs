@@ -18,7 +18,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// In a secured cluster, the token of each request that names no other. A process simulates only one seed.
 pub static ADMIN_TOKEN: OnceLock<String> = OnceLock::new();
 
-/// A request to a path below `/api/v1`.
+/// A request to a path below `/api/v1`, or to an open document of the issuer.
+#[derive(Clone)]
 pub struct ApiRequest<'a> {
     pub method: Method,
     pub path: &'a str,
@@ -65,6 +66,8 @@ pub struct Reply {
     pub status: StatusCode,
     /// The log index from the `orc-index` header.
     pub rev: Option<u64>,
+    /// The name and value of the last cookie that the answer sets.
+    pub cookie: Option<String>,
     pub body: Value,
 }
 
@@ -94,9 +97,11 @@ impl Http {
             return Err(Failed::Unknown);
         };
         let rev = head.headers.get("orc-index").and_then(|value| value.to_str().ok()?.parse().ok());
+        let cookie = head.headers.get_all("set-cookie").iter().next_back();
+        let cookie = cookie.and_then(|line| Some(line.to_str().ok()?.split(';').next()?.to_owned()));
         let bytes = body.to_bytes();
         let body = if bytes.is_empty() { Ok(Value::Null) } else { serde_json::from_slice(&bytes) };
-        Ok(Reply { status: head.status, rev, body: body.map_err(|_| Failed::Unknown)? })
+        Ok(Reply { status: head.status, rev, cookie, body: body.map_err(|_| Failed::Unknown)? })
     }
 
     /// Makes a call that must succeed, because no fault is active.
@@ -109,9 +114,10 @@ impl Http {
 
     /// Sends a request whose answer may be an endless stream.
     pub async fn send(&mut self, node: &str, request: ApiRequest<'_>) -> Result<Response<Incoming>, Failed> {
+        let base = if request.path.starts_with("/.well-known/") { "" } else { "/api/v1" };
         let mut outgoing = Request::builder()
             .method(request.method)
-            .uri(format!("/api/v1{}", request.path))
+            .uri(format!("{base}{}", request.path))
             .header("host", node)
             .header("content-type", "application/json");
         if let Some(token) = request.token {

@@ -39,7 +39,7 @@ pub fn outcome(
         Err(Failed::NotSent) => return Outcome::Rejected { conflict: false },
         Err(Failed::Unknown) => return Outcome::Unknown,
     };
-    let Reply { status, rev, body } = reply;
+    let Reply { status, rev, body, .. } = reply;
     match (status.is_success(), rev) {
         (true, Some(rev)) => Outcome::Ok(answer(Answer { rev, ..Answer::default() }, &body)),
         (false, Some(rev)) if reads && status == StatusCode::NOT_FOUND => {

@@ -4,14 +4,12 @@ use std::{
     cell::RefCell,
     collections::{BTreeMap, BTreeSet},
     rc::Rc,
-    sync::Arc,
     time::Duration,
 };
 
 use anyhow::{Result, anyhow};
 use fastrand::Rng;
 use orc_domain::Rules;
-use orc_internal::git_host::GitHosts;
 use orc_node::{
     config::{Layer, Layers, Secrets, ServerConfig},
     server,
@@ -39,7 +37,7 @@ pub struct Nodes {
     /// version.
     programs: RefCell<Option<Programs>>,
     /// Set if the nodes have connected repositories.
-    pub git_host: RefCell<Option<Arc<dyn GitHosts>>>,
+    pub hosts: RefCell<server::Hosts>,
 }
 
 /// Simulates upgrades and downgrades. Each node starts on an old version of the program. After a restart, the
@@ -119,11 +117,11 @@ pub fn add(sim: &mut Sim<'_>, harness: &Rc<Harness>, nodes: &Rc<Nodes>, node: u6
         let (harness, nodes, joins) = (harness.clone(), nodes.clone(), joins.clone());
         async move {
             nodes.booted(node);
-            let git_host = nodes.git_host.borrow().clone();
+            let hosts = nodes.hosts.borrow().clone();
             let config =
-                config(node, &joins, nodes.rules(node), harness.is_secured.get(), git_host.is_some())?;
+                config(node, &joins, nodes.rules(node), harness.is_secured.get(), hosts.git.is_some())?;
             let ended =
-                server::run_with_hosts(config, Secrets::default(), git_host, std::future::pending()).await;
+                server::run_with_hosts(config, Secrets::default(), hosts, std::future::pending()).await;
             // Only a removed node may exit. Its host stays idle until the simulation switches it off.
             let is_refused = ended.as_ref().is_err_and(|error| error.exit_code() == EXIT_REFUSED);
             if is_refused && harness.leaving.get() == Some(node) {

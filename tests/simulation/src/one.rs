@@ -16,6 +16,7 @@ use std::{
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use fastrand::Rng;
 use orc_check::{linear::Limits, replay::Folder, verdict::Verdict};
+use orc_node::server::Hosts;
 use orc_runtime::{
     simulation,
     tls::{ClusterKey, KEY_FILE},
@@ -167,7 +168,7 @@ fn simulate(folder: &Path, seed: u64, args: &Args) -> Result<Simulated> {
     nodes.begin(rng.fork());
     let git_host = args.git.then(Arc::<Host>::default);
     if let Some(host) = &git_host {
-        nodes.git_host.replace(Some(host.clone()));
+        nodes.hosts.replace(Hosts { git: Some(host.clone()), sign_in: Some(host.clone()) });
         harness.is_secured.set(true);
     } else if rng.bool() {
         nodes.begin_old(rng.fork());

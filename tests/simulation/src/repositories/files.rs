@@ -3,7 +3,11 @@
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::git::{BRANCHES, Files, MAIN, TAGS};
+use super::{
+    deployers,
+    git::{BRANCHES, Files, MAIN, TAGS},
+    repository::Repository,
+};
 
 /// The text of a file that does not compile.
 pub const INVALID: &str = r#"{"name": "Invalid", "stpes": []}"#;
@@ -41,10 +45,13 @@ impl File {
     }
 
     /// `edition` changes only the text. In every third one, [`File::Lib`] has no trigger for pushes.
-    pub fn text(self, edition: usize) -> String {
+    pub fn text(self, edition: usize, repository: &Repository) -> String {
         let test = json!({"id": "test", "sandbox": true, "run": format!("grep -q good {}", self.tested())});
         let deploy = |environment: &str| {
-            let env = json!({"TARGET": format!("${{{{ secrets.{} }}}}", environment.to_uppercase())});
+            let mut env = json!({"TARGET": format!("${{{{ secrets.{} }}}}", environment.to_uppercase())});
+            if deployers::worker_of(repository).is_some() {
+                env["IDENTITY"] = json!("${{ secrets.ORC_ID_TOKEN }}");
+            }
             json!({"id": "deploy", "environment": environment, "env": env, "run": "echo $ORC_GIT_SHA >> $TARGET"})
         };
         let with = |mut step: Value, field: &str, value: Value| {

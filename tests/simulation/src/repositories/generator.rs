@@ -70,8 +70,9 @@ impl Generator<'_> {
     pub fn first(&mut self) -> Step {
         let library = self.rng.bool().then_some(File::Lib);
         let workflows = [File::Ci, File::Release].into_iter().chain(library);
-        let mut changes: Changes =
-            workflows.map(|file| (file.path().to_owned(), Some(file.text(self.rng.usize(..3))))).collect();
+        let mut changes: Changes = workflows
+            .map(|file| (file.path().to_owned(), Some(file.text(self.rng.usize(..3), self.repository))))
+            .collect();
         changes.extend(["src/a", "lib/a"].map(|path| (path.to_owned(), Some("good".to_owned()))));
         let commits = vec![NewCommit { parents: Vec::new(), changes, message: "Start".to_owned() }];
         Step::Push { commits, refs: BTreeMap::from([(MAIN.to_owned(), Some(0))]) }
@@ -175,7 +176,7 @@ impl Generator<'_> {
             121..123 => Step::RunAgain { reference: self.reference(|name| !name.starts_with(FORKED))?.0 },
             123..126 => {
                 let changes = Changes::from([
-                    (File::Probe.path().to_owned(), Some(File::Probe.text(0))),
+                    (File::Probe.path().to_owned(), Some(File::Probe.text(0, self.repository))),
                     ("src/a".to_owned(), Some("good for a stranger".to_owned())),
                 ]);
                 Step::Rename {
@@ -227,7 +228,7 @@ impl Generator<'_> {
     fn changes(&mut self, parent: Id) -> Changes {
         let commits = &self.repository.commits;
         let (next, has) = (commits.0.len(), |file: File| commits.0[parent].files.contains_key(file.path()));
-        let workflow = |file: File| (file.path().to_owned(), Some(file.text(next)));
+        let workflow = |file: File| (file.path().to_owned(), Some(file.text(next, self.repository)));
         let (path, text) = match self.rng.u32(..100) {
             0..25 => ("src/a".to_owned(), Some(format!("good {next}"))),
             25..38 => ("src/a".to_owned(), Some(format!("bad {next}"))),

@@ -2,6 +2,7 @@
 //! to 11 are checked for each.
 
 mod courier;
+mod deployers;
 mod files;
 mod forum;
 mod generator;
@@ -13,6 +14,7 @@ mod record;
 mod repository;
 mod restore;
 mod scripts;
+mod sign_ins;
 mod team;
 mod verdicts;
 
@@ -61,19 +63,30 @@ pub async fn run(harness: Rc<Harness>, host: Arc<Host>, is_calm: bool, mut rng: 
     let world = World::new(harness.clone(), host);
     let mut teams: Vec<Team> =
         (0..count(is_calm)).map(|history| world.add(history, is_calm, rng.fork())).collect();
-    let executed = world.clone();
-    let scripts: Scripts =
-        Rc::new(move |order, rng| Box::pin(scripts::execute(executed.clone(), order, rng)));
-    world.start(scripts, &mut rng).await?;
+    world.start(scripts::of_worker(&world, None), &mut rng).await?;
+    let tokens = if is_calm { Vec::new() } else { deployers::prepare(&harness, &mut rng).await? };
     try_join_all(teams.iter_mut().map(Team::connect)).await?;
-    let disturbance = if is_calm { None } else { Some(rng.fork()) };
-    tokio::try_join!(try_join_all(teams.iter_mut().map(Team::work)), disturb(&world, disturbance))?;
+    deployers::start(&world, tokens, &mut rng);
+    let (work, mut keys) = (try_join_all(teams.iter_mut().map(Team::work)), Vec::new());
+    if is_calm {
+        work.await?;
+    } else {
+        sign_ins::set_provider(&harness, &mut rng).await?;
+        let (faults, people) = (disturb(&world, rng.fork()), sign_ins::run(&world, rng.fork()));
+        (.., keys) = tokio::try_join!(work, faults, people, deployers::rotate_keys(&harness, rng.fork()))?;
+    }
     harness.enter(Phase::Convergence);
+    if !is_calm {
+        deployers::enable_identity(&harness, &mut rng).await?;
+    }
     restore::release(&world, &mut teams).await?;
     let ended = settle(&world, &mut teams).await;
     let step_count = world.write_steps(teams.iter())?;
     world.check(|laws| laws.check_safety()).and(ended)?;
     world.check_coverage()?;
+    if !is_calm {
+        deployers::check(&world, &keys, &mut rng).await?;
+    }
     Ok(step_count)
 }
 
@@ -82,8 +95,8 @@ pub fn count(is_calm: bool) -> usize {
 }
 
 /// Starts the faults of the cluster, or restores a single node from a backup, or leaves that node alone.
-async fn disturb(world: &World, rng: Option<Rng>) -> Result<()> {
-    let (Some(mut rng), harness) = (rng, &world.harness) else { return Ok(()) };
+async fn disturb(world: &World, mut rng: Rng) -> Result<()> {
+    let harness = &world.harness;
     sleep(Duration::from_secs(rng.u64(5..40))).await;
     match rng.u32(..3) {
         0 if harness.nodes == 1 => return restore::restore(world, &mut rng).await,
@@ -135,6 +148,10 @@ impl World {
         content.repositories.push(repository);
         self.records.borrow_mut().push(Record::default());
         Team::new(self.clone(), history, rng)
+    }
+
+    fn is_restored(&self) -> bool {
+        self.records.borrow()[0].restored.is_some()
     }
 
     /// Returns the number of steps.

@@ -43,6 +43,9 @@ pub struct Execution {
     pub deploys: bool,
     /// The history and the name of each secret that the worker has received.
     pub secrets: Vec<(usize, String)>,
+    /// The name of the worker, if an environment has reserved it.
+    pub reserved_worker: Option<&'static str>,
+    pub identity_token: Option<String>,
 }
 
 pub struct Approval {

@@ -47,7 +47,7 @@ pub fn restore_disk(sim: &mut Sim<'_>) -> Result<()> {
 }
 
 pub(super) async fn release(world: &World, teams: &mut [Team]) -> Result<()> {
-    if world.records.borrow()[0].restored.is_some() {
+    if world.is_restored() {
         for restore in world.records.borrow_mut().iter_mut().filter_map(|record| record.restored.as_mut()) {
             restore.released_at = elapsed();
         }

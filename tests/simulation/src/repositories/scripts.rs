@@ -12,7 +12,10 @@ use super::{
     git::{BRANCHES, TAGS, of_sha},
     record::Execution,
 };
-use crate::{session::failure, system::elapsed};
+use crate::{
+    session::{Scripts, failure},
+    system::elapsed,
+};
 
 const SECRET_PREFIX: &str = "secret-of-";
 
@@ -20,7 +23,17 @@ pub fn secret_value(history: usize, name: &str) -> String {
     format!("{SECRET_PREFIX}{history}-{name}.")
 }
 
-pub async fn execute(world: Rc<World>, order: Value, mut rng: Rng) -> Value {
+pub fn of_worker(world: &Rc<World>, reserved_worker: Option<&'static str>) -> Scripts {
+    let world = world.clone();
+    Rc::new(move |order, rng| Box::pin(execute(world.clone(), reserved_worker, order, rng)))
+}
+
+async fn execute(
+    world: Rc<World>,
+    reserved_worker: Option<&'static str>,
+    order: Value,
+    mut rng: Rng,
+) -> Value {
     let variable = |name: &str| order["payload"]["env"][name].as_str().filter(|text| !text.is_empty());
     let file = variable("FILE").and_then(File::at).expect("each file names itself");
     let (history, commit) = variable("ORC_GIT_SHA").and_then(of_sha).expect("each script has a commit");
@@ -41,8 +54,22 @@ pub async fn execute(world: Rc<World>, order: Value, mut rng: Rng) -> Value {
     let deploys = variable("TARGET").is_some();
     let takes = Duration::from_millis(rng.u64(100..if deploys { 1_500 } else { 6_000 }));
     let (at, ends_at) = (elapsed(), elapsed() + takes);
-    let execution = Execution { at, ends_at, run, inner_run, file, commit, reference, deploys, secrets };
+    let mut execution = Execution {
+        at,
+        ends_at,
+        run,
+        inner_run,
+        file,
+        commit,
+        reference,
+        deploys,
+        secrets,
+        reserved_worker,
+        identity_token: None,
+    };
     tracing::info!(history, ?execution, "a script begins");
+    // The signature differs in each replay, so it must stay out of the trace.
+    execution.identity_token = variable("IDENTITY").map(str::to_owned);
     world.records.borrow_mut()[history].executions.push(execution);
     sleep(takes).await;
     if deploys || file.passes(&world.host.lock().repositories[history].commits.0[commit].files) {

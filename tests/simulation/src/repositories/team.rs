@@ -2,14 +2,14 @@
 
 use std::{collections::BTreeMap, rc::Rc, time::Duration};
 
-use anyhow::{Result, bail, ensure};
+use anyhow::{Result, bail};
 use fastrand::Rng;
 use hyper::Method;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use super::{
-    World,
+    World, deployers,
     files::SECRETS,
     generator::{Generator, NewCommit, Step},
     host::URL,
@@ -22,8 +22,6 @@ use crate::{
     system::elapsed,
 };
 
-const TRIES_MAX: u32 = 200;
-const RETRY_PAUSE: Duration = Duration::from_millis(500);
 /// All work of one step ends within this time, if nothing fails.
 const CALM_PAUSE: Duration = Duration::from_secs(25);
 
@@ -66,6 +64,9 @@ impl Team {
         let mut environments = json!({"staging": {}, "production": {"tags": ["v*", "!v*-rc*"]}});
         for (name, settings) in environments.as_object_mut().into_iter().flatten() {
             settings["approvers"] = if self.steps.u32(..3) == 0 { json!(["admin"]) } else { json!([]) };
+            if let Some(worker) = self.with(|repository| deployers::worker_of(repository)) {
+                (settings["workers"], settings["audience"]) = (json!(worker), json!(deployers::AUDIENCE));
+            }
             self.require(
                 Method::PUT,
                 &format!("/repos/{}/environments/{name}", self.name()),
@@ -256,24 +257,17 @@ impl Team {
     }
 
     async fn require(&mut self, method: Method, path: &str, body: Value) -> Result<Value> {
-        let reply = self.call(method, path, body).await?;
-        ensure!(reply.status.is_success(), "{path}: {}", reply.body);
-        Ok(reply.body)
+        let request = self.request(method, path, body);
+        Ok(self.world.harness.require(request, &mut self.rng).await?.body)
     }
 
-    /// Repeats a call until a node accepts or refuses it.
     async fn call(&mut self, method: Method, path: &str, body: Value) -> Result<Reply> {
-        let key = format!("{:x}", self.rng.u128(..));
-        for _ in 0..TRIES_MAX {
-            let mut request = ApiRequest::new(method.clone(), path);
-            if !body.is_null() {
-                request = request.json(body.clone()).header("idempotency-key", &key);
-            }
-            match self.world.harness.ask(request, &mut self.rng).await {
-                Some(reply) if !reply.status.is_server_error() => return Ok(reply),
-                Some(_) | None => sleep(RETRY_PAUSE).await,
-            }
-        }
-        bail!("no node answers {method} {path}")
+        let request = self.request(method, path, body);
+        self.world.harness.call(request, &mut self.rng).await
+    }
+
+    fn request<'a>(&mut self, method: Method, path: &'a str, body: Value) -> ApiRequest<'a> {
+        let (request, key) = (ApiRequest::new(method, path), format!("{:x}", self.rng.u128(..)));
+        if body.is_null() { request } else { request.json(body).header("idempotency-key", key) }
     }
 }
