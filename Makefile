@@ -89,7 +89,7 @@ lint: setup lint-python ## format, lints and docs
 	$(CLIPPY_OTHER) benches/libraries/Cargo.toml -- -D warnings
 	RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --features tokio/test-util
 
-TYPED_SCRIPTS := .ci/*.py tools/{build,machine,nodes,processes}.py benches/{bench_artifacts,bench_history,bench_libraries,history,soak,libraries/*}.py deploy/packaging/*.py
+TYPED_SCRIPTS := .ci/*.py tools/{build,machine,nodes,processes}.py benches/{bench_artifacts,bench_ci,bench_history,bench_libraries,history,soak,ci/*,libraries/*}.py deploy/packaging/*.py
 MYPY = $(IN_PYTHON_ENV) MYPYPATH=tools:tests/manual mypy --strict --cache-dir=/dev/null
 
 lint-python: ## Ruff and mypy on the Python code of tests, tools and examples

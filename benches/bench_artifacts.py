@@ -20,7 +20,7 @@ from pathlib import Path
 from typing import Any
 
 from bench_growth import three_nodes
-from machine import free_ports
+from machine import free_ports, peak_mib
 from peers import install
 from processes import Failed, Processes, is_open, temporary_processes
 
@@ -124,8 +124,7 @@ class Transfer:
 
     def record_peaks(self) -> None:
         for name, process in self.processes.running.items():
-            status = Path(f"/proc/{process.pid}/status").read_text()
-            self.peaks[name] = int(status.split("VmHWM:")[1].split()[0]) // 1024
+            self.peaks[name] = int(peak_mib(process.pid))
 
 
 def scp(processes: Processes, source: Path, digest: str) -> float:

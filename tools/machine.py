@@ -39,6 +39,11 @@ def resident_mib(pid: int) -> float:
     return int(fields[1]) * os.sysconf("SC_PAGE_SIZE") / 2**20
 
 
+def peak_mib(pid: int) -> float:
+    """Returns the highest resident memory that a running process has had, without its children."""
+    return int(Path(f"/proc/{pid}/status").read_text().split("VmHWM:")[1].split()[0]) / 1024
+
+
 def disk_mib(folder: Path) -> float:
     """Counts a file once, even if snapshots have further links to it."""
     blocks = {}

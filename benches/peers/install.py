@@ -138,5 +138,5 @@ def which(binary, source):
     return path
 
 
-def say(text):
+def say(text: str) -> None:
     print(f"• {text}", file=sys.stderr, flush=True)
