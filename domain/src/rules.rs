@@ -61,6 +61,8 @@ pub enum RuleChange {
     StatusesStandForPushes,
     /// Each ref has a row of its own.
     HeadsHaveRows,
+    /// Task logs are compressed, on the nodes and in their bundles.
+    LogsAreCompressed,
     /// The limit of unsent statuses drops none of the newest commit of a ref.
     HeadsKeepStatuses,
     /// A branch or pull request keeps the results of its newest commit.
@@ -102,6 +104,7 @@ impl RuleChange {
             | RuleChange::BlockedRunsLeaveQueues
             | RuleChange::StatusesStandForPushes
             | RuleChange::HeadsHaveRows
+            | RuleChange::LogsAreCompressed
             | RuleChange::RepositoriesHaveShares
             | RuleChange::HeadsKeepStatuses
             | RuleChange::HeadsHaveChecks

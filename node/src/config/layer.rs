@@ -12,7 +12,7 @@ use orc_workflow::definition::suggest::did_you_mean;
 
 /// Names of the server settings, as in the configuration file. Command-line flags have the same names with
 /// `--` in front.
-pub(super) const KEYS: [&str; 74] = [
+pub(super) const KEYS: [&str; 75] = [
     "node-id",
     "data-dir",
     "listen",
@@ -52,6 +52,7 @@ pub(super) const KEYS: [&str; 74] = [
     "limits",
     "raft",
     "snapshot",
+    "task-logs.bytes-per-step",
     "task-logs.bytes-per-run",
     "task-logs.bytes",
     "task-logs.age",

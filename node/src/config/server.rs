@@ -414,8 +414,11 @@ impl Reader<'_> {
 
     fn task_logs(&mut self) -> LogLimits {
         let default = LogLimits::default();
+        let [step_bytes, owner_bytes] = ["task-logs.bytes-per-step", "task-logs.bytes-per-run"]
+            .map(|key| self.layers.get(key).is_some().then(|| self.size(key, 0, "256KiB", "1GiB")));
         LogLimits {
-            owner_bytes: self.size("task-logs.bytes-per-run", default.owner_bytes, "256KiB", "1GiB"),
+            step_bytes,
+            owner_bytes,
             total_bytes: self.size("task-logs.bytes", default.total_bytes, "1MiB", "1024GiB"),
             age_max: self.duration("task-logs.age", default.age_max),
         }
@@ -542,8 +545,11 @@ mod tests {
             .map(|time| time.as_millis());
         assert_eq!(millis, [100, 500, 1000]);
         assert_eq!((config.cluster, config.ephemeral), (ClusterConfig::default(), false));
-        let LogLimits { owner_bytes, total_bytes, age_max } = config.task_logs;
-        assert_eq!((owner_bytes, total_bytes, age_max.as_secs()), (10 << 20, 1 << 30, 7 * 24 * 3600));
+        let LogLimits { step_bytes, owner_bytes, total_bytes, age_max } = config.task_logs;
+        assert_eq!(
+            (step_bytes, owner_bytes, total_bytes, age_max.as_secs()),
+            (None, None, 1 << 30, 7 * 24 * 3600)
+        );
         assert_eq!((config.events.count, config.events.age.as_secs()), (1_000_000, 7 * 24 * 3600));
     }
 

@@ -12,10 +12,12 @@ use std::{
 
 use uuid::Uuid;
 
-use crate::task_logs::Owner;
+use crate::task_logs::{Owner, limits::RATIO_MAX};
 
+/// The ending of a file that is not yet part of its log.
+pub(super) const PARTIAL: &str = ".partial";
 /// The assumed size of a disk block. Even a short file occupies a whole block.
-const BLOCK_BYTES: u64 = 4096;
+const DISK_BLOCK_BYTES: u64 = 4096;
 /// The maximum number of logs that wait for a notice about unwritten lines.
 const UNWRITTEN_MAX: usize = 4096;
 
@@ -28,24 +30,26 @@ pub(super) struct Index {
     pub(super) deleted_unstored: Option<u64>,
     /// The number of lines of each log that could not be written, until a notice says so.
     pub(super) unwritten: BTreeMap<Owner, u64>,
+    /// Whether a session has waited in vain since the writer last made progress.
+    pub(super) is_stalled: bool,
 }
 
-/// The offsets of the lines of a log that are not in the artifact store.
+/// The files of a log with lines that are not in the artifact store.
 pub(super) struct Unstored {
     pub(super) owner: Owner,
-    pub(super) start: u64,
-    pub(super) end: u64,
-    /// Changes when the log is thinned, and must be stored again.
-    thinned_end: Option<u64>,
+    pub(super) files: Vec<LogFile>,
 }
+
+/// The owner, the last offset and the size of each piece that a node has stored.
+pub(super) type StoredPieces = BTreeSet<(Uuid, u64, u64)>;
 
 #[derive(Debug)]
 struct Log {
     /// The log's files, oldest first.
     files: Vec<LogFile>,
     written_at: u64,
-    /// The offset up to which the lines are in the artifact store.
-    stored: u64,
+    /// The log needs no thinning until it has more counted bytes than this.
+    thinning_bytes: u64,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -56,38 +60,70 @@ pub(super) struct LogFile {
     pub(super) length: u64,
     /// The number of lines before this file that were deleted together with their files.
     pub(super) lines_before: u64,
-    /// The offset of the last line, if lines were removed from the file.
-    pub(super) thinned_end: Option<u64>,
+    /// The offset of the last line, if the file is thinned or compressed.
+    pub(super) stated_end: Option<u64>,
+    /// The size of the lines, if the file is a compressed block.
+    pub(super) text_bytes: Option<u64>,
+    /// The offset up to which the lines are in the artifact store.
+    pub(super) stored: u64,
     /// Whether this process appends to the file.
     pub(super) is_open: bool,
 }
 
 impl LogFile {
+    pub(super) fn open_at(start: u64) -> LogFile {
+        LogFile {
+            start,
+            length: 0,
+            lines_before: 0,
+            stated_end: None,
+            text_bytes: None,
+            stored: start,
+            is_open: true,
+        }
+    }
+
+    pub(super) fn is_block(&self) -> bool {
+        self.text_bytes.is_some()
+    }
+
+    /// Whether both describe one file, which may have grown.
+    pub(super) fn is_same(&self, other: &LogFile) -> bool {
+        (self.start, self.stated_end, self.text_bytes) == (other.start, other.stated_end, other.text_bytes)
+            && (self.stated_end.is_none() || self.length == other.length)
+    }
+
+    /// The size that counts towards the limits of a step and a run.
+    pub(super) fn counted_bytes(&self) -> u64 {
+        self.length.max(self.text_bytes.unwrap_or(0) / RATIO_MAX)
+    }
+
     pub(super) fn end(&self) -> u64 {
-        self.thinned_end.unwrap_or(self.start + self.length)
+        self.stated_end.unwrap_or(self.start + self.length)
     }
 
     pub(super) fn path(&self, folder: &Path, owner: Owner) -> PathBuf {
-        let end = self.thinned_end.map(|end| format!(".{end:x}")).unwrap_or_default();
-        folder.join(format!("{owner}.{:x}.{:x}{end}.log", self.start, self.lines_before))
+        let end = self.stated_end.map(|end| format!(".{end:x}")).unwrap_or_default();
+        let ending = self.text_bytes.map_or_else(|| "log".to_owned(), |bytes| format!("{bytes:x}.zst"));
+        folder.join(format!("{owner}.{:x}.{:x}{end}.{ending}", self.start, self.lines_before))
     }
 
     fn of_name(name: &str) -> Option<(Owner, LogFile)> {
-        let mut parts = name.strip_suffix(".log")?.split('.');
+        let mut parts = name.strip_suffix(".log").or_else(|| name.strip_suffix(".zst"))?.split('.');
         let (owner, start, before) = (parts.next()?, parts.next()?, parts.next()?);
         let number = |text| u64::from_str_radix(text, 16).ok();
         let file = LogFile {
-            start: number(start)?,
-            length: 0,
             lines_before: number(before)?,
-            thinned_end: parts.next().and_then(number),
+            stated_end: parts.next().and_then(number),
+            text_bytes: parts.next().and_then(number),
             is_open: false,
+            ..LogFile::open_at(number(start)?)
         };
         Some((owner.parse().ok()?, file))
     }
 
     fn cost(&self) -> u64 {
-        self.length.next_multiple_of(BLOCK_BYTES)
+        self.length.next_multiple_of(DISK_BLOCK_BYTES)
     }
 }
 
@@ -100,6 +136,9 @@ impl Index {
         for entry in fs::read_dir(folder)? {
             let entry = entry?;
             let Some((owner, mut file)) = entry.file_name().to_str().and_then(LogFile::of_name) else {
+                if entry.file_name().to_string_lossy().ends_with(PARTIAL) {
+                    fs::remove_file(entry.path())?;
+                }
                 continue;
             };
             let metadata = entry.metadata()?;
@@ -108,9 +147,12 @@ impl Index {
             let written_at = written.map_or(0, |at| u64::try_from(at.as_millis()).unwrap_or(u64::MAX));
             found.push((owner, file, written_at));
         }
-        found.sort_unstable_by_key(|(_, file, _)| (file.start, u64::MAX - file.end()));
+        // Of two files with the same offsets, the one with less text has the newer notice.
+        found.sort_unstable_by_key(|(_, file, _)| {
+            (file.start, u64::MAX - file.end(), file.text_bytes.unwrap_or(file.length), file.is_block())
+        });
         for (owner, file, written_at) in found {
-            // A crash can leave the files from which a thinned file was made.
+            // A crash can leave the files from which a thinned or compressed file was made.
             if file.end() <= index.end(owner) {
                 fs::remove_file(file.path(folder, owner))?;
             } else {
@@ -125,39 +167,65 @@ impl Index {
         self.logs.get(&owner).map(|log| log.files.clone()).unwrap_or_default()
     }
 
+    pub(super) fn last(&self, owner: Owner) -> Option<LogFile> {
+        self.logs.get(&owner)?.files.last().copied()
+    }
+
     /// The byte offset at which a log ends.
     pub(super) fn end(&self, owner: Owner) -> u64 {
-        self.logs.get(&owner).and_then(|log| log.files.last()).map_or(0, LogFile::end)
+        self.last(owner).map_or(0, |file| file.end())
     }
 
     /// Adds a file, or replaces the one with the same offset.
-    pub(super) fn put(&mut self, owner: Owner, file: LogFile, written_at: u64) {
-        let log = self.logs.entry(owner).or_insert_with(|| Log { files: Vec::new(), written_at, stored: 0 });
+    pub(super) fn put(&mut self, owner: Owner, mut file: LogFile, written_at: u64) {
+        let log = self.logs.entry(owner).or_insert_with(|| Log {
+            files: Vec::new(),
+            written_at,
+            thinning_bytes: 0,
+        });
         self.unstored.insert(owner);
         log.written_at = log.written_at.max(written_at);
         self.bytes += file.cost();
         match log.files.binary_search_by_key(&file.start, |known| known.start) {
-            Ok(place) => self.bytes -= std::mem::replace(&mut log.files[place], file).cost(),
+            Ok(place) => {
+                if log.files[place].is_same(&file) {
+                    file.stored = log.files[place].stored;
+                }
+                self.bytes -= std::mem::replace(&mut log.files[place], file).cost();
+            }
             Err(place) => log.files.insert(place, file),
         }
     }
 
-    /// Replaces all files of a log.
-    pub(super) fn put_thinned(&mut self, owner: Owner, file: LogFile) {
-        let files = self.logs.remove(&owner).map(|log| log.files).unwrap_or_default();
-        self.bytes -= files.iter().map(LogFile::cost).sum::<u64>();
-        self.put(owner, file, now_ms());
+    /// Replaces some files of a log. Both lists are sorted.
+    pub(super) fn replace(&mut self, owner: Owner, old: &[LogFile], new: &[LogFile]) {
+        let Some(log) = self.logs.get_mut(&owner) else { return };
+        let has =
+            |files: &[LogFile], start: u64| files.binary_search_by_key(&start, |file| file.start).is_ok();
+        let gone = log.files.extract_if(.., |file| has(old, file.start) && !has(new, file.start));
+        self.bytes -= gone.map(|file| file.cost()).sum::<u64>();
+        new.iter().for_each(|file| self.put(owner, *file, 0));
+    }
+
+    pub(super) fn thinning_bytes(&self, owner: Owner) -> u64 {
+        self.logs.get(&owner).map_or(0, |log| log.thinning_bytes)
+    }
+
+    pub(super) fn defer_thinning(&mut self, owner: Owner, until_bytes: u64) {
+        if let Some(log) = self.logs.get_mut(&owner) {
+            log.thinning_bytes = until_bytes;
+        }
     }
 
     /// Returns up to `count` logs with new lines. Short ones come first, so that a flood does not delay them.
     pub(super) fn unstored(&self, count: usize) -> Vec<Unstored> {
         let unstored = |&owner: &Owner| {
-            let log = &self.logs[&owner];
-            Unstored { owner, start: log.stored, end: self.end(owner), thinned_end: log.files[0].thinned_end }
+            let files = self.logs[&owner].files.iter().filter(|file| file.stored < file.end());
+            Unstored { owner, files: files.copied().collect() }
         };
         let mut logs: Vec<Unstored> = self.unstored.iter().take(count).map(unstored).collect();
         logs.sort_by_cached_key(|log| {
-            log.end.saturating_sub(log.start.max(self.logs[&log.owner].files[0].start))
+            log.files.iter().map(|file| file.length.min(file.end() - file.stored)).sum::<u64>()
         });
         logs
     }
@@ -170,25 +238,37 @@ impl Index {
         self.unstored.iter().map(|owner| self.logs[owner].written_at).min()
     }
 
-    /// Records that the lines before each `start` are stored.
+    /// Takes over the `stored` offsets of the files that were not replaced meanwhile.
     pub(super) fn mark_stored(&mut self, logs: &[Unstored]) {
-        for &Unstored { owner, start, thinned_end, .. } in logs {
-            if let Some(log) = self.logs.get_mut(&owner).filter(|log| log.files[0].thinned_end == thinned_end)
-            {
-                log.stored = start;
-                if start >= self.end(owner) {
-                    self.unstored.remove(&owner);
+        for Unstored { owner, files } in logs {
+            let Some(log) = self.logs.get_mut(owner) else { continue };
+            for file in files {
+                if let Ok(place) = log.files.binary_search_by_key(&file.start, |known| known.start)
+                    && log.files[place].is_same(file)
+                {
+                    log.files[place].stored = file.stored;
                 }
+            }
+            if log.files.iter().all(|file| file.stored >= file.end()) {
+                self.unstored.remove(owner);
             }
         }
     }
 
     /// Takes over the stored offsets after a restart. Logs that have expired in the store are not stored again.
-    pub(super) fn resume(&mut self, ends: &BTreeMap<Uuid, u64>, expired_until: u64) {
+    pub(super) fn resume(&mut self, pieces: &StoredPieces, expired_until: u64) {
         let mut logs = self.unstored(usize::MAX);
         for log in &mut logs {
-            let has_expired = self.logs[&log.owner].written_at <= expired_until;
-            log.start = if has_expired { log.end } else { ends.get(&log.owner.id()).copied().unwrap_or(0) };
+            let (id, has_expired) = (log.owner.id(), self.logs[&log.owner].written_at <= expired_until);
+            let end =
+                pieces.range((id, 0, 0)..=(id, u64::MAX, u64::MAX)).next_back().map_or(0, |(_, end, _)| *end);
+            for file in &mut log.files {
+                if has_expired || pieces.contains(&(id, file.end(), file.length)) {
+                    file.stored = file.end();
+                } else if !file.is_block() {
+                    file.stored = end.clamp(file.start, file.end());
+                }
+            }
         }
         self.mark_stored(&logs);
     }
@@ -248,7 +328,7 @@ mod tests {
     }
 
     fn file(start: u64, length: u64) -> LogFile {
-        LogFile { start, length, lines_before: 7, thinned_end: None, is_open: false }
+        LogFile { length, lines_before: 7, is_open: false, ..LogFile::open_at(start) }
     }
 
     #[test]
@@ -270,12 +350,19 @@ mod tests {
             index.put(owner(number), file(0, 4000), u64::try_from(number).expect("small"));
         }
         index.put(owner(10), file(0, 4096), 10);
-        assert_eq!(index.bytes(), 10 * BLOCK_BYTES, "a file that grew counts once, and as a whole block");
+        assert_eq!(
+            index.bytes(),
+            10 * DISK_BLOCK_BYTES,
+            "a file that grew counts once, and as a whole block"
+        );
         assert_eq!(index.take_old(3, u64::MAX).len(), 2, "expired logs are removed");
-        assert_eq!(index.take_old(0, 8 * BLOCK_BYTES), [], "logs within the size limit are not removed");
-        let gone = index.take_old(0, 7 * BLOCK_BYTES);
+        assert_eq!(index.take_old(0, 8 * DISK_BLOCK_BYTES), [], "logs within the size limit are not removed");
+        let gone = index.take_old(0, 7 * DISK_BLOCK_BYTES);
         assert_eq!(gone.iter().map(|(owner, _)| *owner).collect::<Vec<_>>(), [owner(3), owner(4)]);
-        assert_eq!((index.bytes(), index.end(owner(4)), index.end(owner(5))), (6 * BLOCK_BYTES, 0, 4000));
+        assert_eq!(
+            (index.bytes(), index.end(owner(4)), index.end(owner(5))),
+            (6 * DISK_BLOCK_BYTES, 0, 4000)
+        );
     }
 
     #[test]
@@ -285,10 +372,21 @@ mod tests {
             index.put(owner(number), file(0, 10), 1);
         }
         let mut logs = index.unstored(9);
-        logs.iter_mut().for_each(|log| log.start = log.end);
-        index.put_thinned(owner(1), LogFile { thinned_end: Some(10), ..file(0, 5) });
+        logs.iter_mut().for_each(|log| log.files[0].stored = 10);
+        index.replace(owner(1), &[file(0, 10)], &[LogFile { stated_end: Some(10), ..file(0, 5) }]);
         index.mark_stored(&logs);
-        let left: Vec<_> = index.unstored(9).iter().map(|log| (log.owner, log.start)).collect();
+        let left: Vec<_> = index.unstored(9).iter().map(|log| (log.owner, log.files[0].stored)).collect();
         assert_eq!(left, [(owner(1), 0)]);
+    }
+
+    #[test]
+    fn a_restart_stores_only_the_blocks_that_the_store_lacks() {
+        let (mut index, id) = (Index::default(), owner(1).id());
+        let block = |start| LogFile { stated_end: Some(start + 50), text_bytes: Some(50), ..file(start, 9) };
+        for file in [block(0), block(100), file(200, 50)] {
+            index.put(owner(1), file, 1);
+        }
+        index.resume(&[(id, 50, 20), (id, 150, 9), (id, 230, 30)].into(), 0);
+        assert_eq!(index.unstored(9)[0].files, [block(0), LogFile { stored: 230, ..file(200, 50) }]);
     }
 }

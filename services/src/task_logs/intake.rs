@@ -12,9 +12,9 @@ use orc_api::{
     LogStream, cut_log_line, log_line_end,
     session::{Log, Logged},
 };
-use orc_domain::{ComponentId, Job, Role, Run, RunId, StepIx, TaskId, Token};
+use orc_domain::{ComponentId, Job, Role, RuleChange, Run, RunId, StepIx, TaskId, Token};
 
-use super::{Batch, Owner, Record, TaskLogs};
+use super::{Batch, Owner, Record, TaskLogs, limits::LogKind};
 use crate::{replica::Cluster, secrets::SecretStore};
 
 /// Once a session tracks this many attempts, it forgets the attempts of ended tasks.
@@ -28,22 +28,29 @@ pub struct LogIntake {
     secrets: Arc<SecretStore>,
     logs: Arc<TaskLogs>,
     known: BTreeMap<TaskId, LoggingAttempt>,
-    /// Whether the last batch timed out waiting for queue space. If so, the next batch does not wait.
-    overloaded: bool,
 }
 
 /// An attempt that has already sent log lines through this session.
 struct LoggingAttempt {
     token: u64,
     attempt: u32,
-    /// The log and the step. They are kept, because the task's run may end before its last line arrives.
-    place: (Owner, Option<StepIx>),
+    /// It is kept, because the task's run may end before its last line arrives.
+    place: Place,
+}
+
+/// Where the lines of a task belong.
+#[derive(Clone, Copy)]
+struct Place {
+    owner: Owner,
+    /// The step to record with each line.
+    step: Option<StepIx>,
+    is_fork: bool,
 }
 
 impl LogIntake {
     pub fn new(component: ComponentId, secrets: Arc<SecretStore>, logs: Arc<TaskLogs>) -> LogIntake {
         logs.sessions.fetch_add(1, Ordering::Relaxed);
-        LogIntake { component, secrets, logs, known: BTreeMap::new(), overloaded: false }
+        LogIntake { component, secrets, logs, known: BTreeMap::new() }
     }
 
     /// Stores log lines. An attempt may keep logging when it is no longer current, for example while the
@@ -64,15 +71,13 @@ impl LogIntake {
                 self.known.retain(|task, _| cluster.task(task).is_some());
             }
             let runs = enclosing_runs(cluster, task).await;
-            let place = log_owner(task, |run| runs.get(run).cloned());
+            let place = place_of(task, |run| runs.get(run).cloned());
             self.known.insert(task, LoggingAttempt { token, attempt, place });
         }
         let Some(known) = self.known.get(&task).filter(|_| count > 0) else { return };
         let batch = Batch::at(known.place, cluster, &self.secrets, task, known.attempt, log.lines);
-        let within = if self.overloaded { Duration::ZERO } else { QUEUE_TIMEOUT };
-        self.overloaded = self.logs.local.append_or_wait(batch, within).await.is_err();
-        if self.overloaded {
-            self.logs.local.index.lock().count_unwritten(known.place.0, count);
+        if self.logs.local.append_or_wait(batch, QUEUE_TIMEOUT).await.is_err() {
+            self.logs.local.index.lock().count_unwritten(known.place.owner, count);
         }
         self.logs.announce().await;
     }
@@ -104,12 +109,16 @@ impl Drop for LogIntake {
     }
 }
 
-/// The runs of the blocks and items around a task, even if they have ended.
+/// The runs around a task, up to that of its workflow, even if they have ended.
 async fn enclosing_runs(cluster: &Cluster, task: TaskId) -> BTreeMap<RunId, Arc<Run>> {
     let (mut runs, mut next) = (BTreeMap::new(), task.step().map(|(run, _)| run));
     while let Some(id) = next {
-        let run = cluster.find_run(id).await.ok().flatten().filter(|run| run.block > 0);
-        next = run.as_ref().and_then(|run| run.parent.as_ref()).map(|parent| parent.run);
+        let run = cluster.find_run(id).await.ok().flatten();
+        next = run
+            .as_ref()
+            .filter(|run| run.block > 0)
+            .and_then(|run| run.parent.as_ref())
+            .map(|parent| parent.run);
         runs.extend(run.map(|run| (id, run)));
     }
     runs
@@ -125,11 +134,11 @@ impl Batch {
         attempt: u32,
         lines: Vec<Logged>,
     ) -> Batch {
-        Batch::at(log_owner(task, |run| cluster.run(run)), cluster, secrets, task, attempt, lines)
+        Batch::at(place_of(task, |run| cluster.run(run)), cluster, secrets, task, attempt, lines)
     }
 
     fn at(
-        (owner, step): (Owner, Option<StepIx>),
+        Place { owner, step, is_fork }: Place,
         cluster: &Cluster,
         secrets: &SecretStore,
         task: TaskId,
@@ -157,14 +166,19 @@ impl Batch {
                 text,
             })
         };
-        Batch { owner, records: lines.into_iter().flat_map(record).collect() }
+        let kind = match (cluster.rules().has(RuleChange::LogsAreCompressed), is_fork) {
+            (false, _) => LogKind::Plain,
+            (true, false) => LogKind::Compressed,
+            (true, true) => LogKind::Fork,
+        };
+        Batch { owner, records: lines.into_iter().flat_map(record).collect(), kind }
     }
 }
 
-/// Determines where the log lines of a task belong. Returns the log's owner (a run or task) and the
-/// step to record with each line.
-fn log_owner(task: TaskId, find: impl Fn(&RunId) -> Option<Arc<Run>>) -> (Owner, Option<StepIx>) {
-    let Some((mut run, step)) = task.step() else { return (Owner::from(task), None) };
+fn place_of(task: TaskId, find: impl Fn(&RunId) -> Option<Arc<Run>>) -> Place {
+    let Some((mut run, step)) = task.step() else {
+        return Place { owner: Owner::from(task), step: None, is_fork: false };
+    };
     let mut place = Some(step);
     while let Some(row) = find(&run).filter(|row| row.block > 0)
         && let Some(parent) = &row.parent
@@ -172,7 +186,8 @@ fn log_owner(task: TaskId, find: impl Fn(&RunId) -> Option<Arc<Run>>) -> (Owner,
         run = parent.run;
         place = step_of(parent.role);
     }
-    (Owner::Run(run), place)
+    let is_fork = find(&run).is_some_and(|row| row.origin.git.as_ref().is_some_and(|git| git.is_fork()));
+    Place { owner: Owner::Run(run), step: place, is_fork }
 }
 
 /// The parent's step under which the lines of a child run are recorded.

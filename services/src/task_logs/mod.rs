@@ -1,4 +1,4 @@
-//! Task logs. Each node stores the logs of its connected components. The logs are kept in size-limited files,
+//! Task logs. Each node stores the logs of its connected components. The logs are kept in compressed files,
 //! and copied to the artifact store in bundles. Readers merge the logs of all nodes. See decision 064.
 
 mod chunk;
@@ -6,12 +6,16 @@ mod gaps;
 mod gather;
 mod index;
 mod intake;
+mod limits;
+mod line;
 mod merge;
 mod pack;
 mod peer;
 mod read;
 mod reconnect;
+mod rewrite;
 mod service;
+mod shares;
 mod ship;
 mod spans;
 mod store;
@@ -19,7 +23,7 @@ mod thin;
 mod view;
 mod writer;
 
-use std::{fmt, path::PathBuf, str::FromStr, time::Duration};
+use std::{fmt, path::PathBuf, str::FromStr};
 
 use orc_api::LogStream;
 use orc_domain::{BadId, RunId, StepIx, TaskId};
@@ -29,6 +33,7 @@ use uuid::Uuid;
 pub use self::{
     gather::{Gathered, LogCursor, ask, gather, merge_nodes},
     intake::{LogIntake, step_of},
+    limits::LogLimits,
     peer::{Answer, Request},
     read::{FoundLine, LineFilter},
     service::TaskLogs,
@@ -36,24 +41,6 @@ pub use self::{
     store::LogStore,
     view::Log,
 };
-
-/// Limits for the logs stored on a node.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct LogLimits {
-    /// The maximum size of the log of one run or task. The attempts with the most lines lose them first.
-    pub owner_bytes: u64,
-    /// The maximum total size of all logs. The least recently written logs are deleted first.
-    pub total_bytes: u64,
-    /// How long a log is kept after its last line.
-    pub age_max: Duration,
-}
-
-impl Default for LogLimits {
-    fn default() -> Self {
-        let age_max = Duration::from_secs(7 * 24 * 3600);
-        LogLimits { owner_bytes: 10 << 20, total_bytes: 1 << 30, age_max }
-    }
-}
 
 /// The run or task that a log belongs to. The log of a run includes the lines of its items and handlers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -134,6 +121,7 @@ impl Record {
 pub struct Batch {
     pub owner: Owner,
     pub records: Vec<Record>,
+    kind: limits::LogKind,
 }
 
 /// The folder for logs within a node's data folder.

@@ -1,13 +1,13 @@
 //! Builds the content of a bundle, from new lines or from small bundles.
 
-use std::{collections::BTreeMap, io, sync::Arc};
+use std::{collections::BTreeMap, io, ops::Range, sync::Arc};
 
 use orc_domain::{Artifact, LogPiece, NodeId, State, Timestamp};
 use uuid::Uuid;
 
 use super::{
     LogStore,
-    chunk::Chunk,
+    chunk::is_frame,
     index::Unstored,
     spans::{Places, Spans},
 };
@@ -34,12 +34,18 @@ impl Packed {
         let mut logs = store.index.lock().unstored(LOGS_PER_BUNDLE);
         for log in &mut logs {
             let mut spans = Spans::of(Places { local: Some(store), stored: None }, log.owner).await?;
-            while log.start < log.end && self.bytes.len() < BUNDLE_BYTES {
-                let chunk = spans.next(log.start, false).await?;
-                log.start = chunk.as_ref().map_or(log.end, |chunk| chunk.end);
-                if let Some(chunk) = chunk {
-                    self.add(log.owner.id(), chunk);
+            let mut offset = 0;
+            for file in &mut log.files {
+                offset = file.stored.max(offset);
+                while offset < file.end() && self.bytes.len() < BUNDLE_BYTES {
+                    // Reading unpacks a block, so a damaged one never replaces its stored copy.
+                    let chunk = spans.next(offset, false).await?;
+                    offset = chunk.as_ref().map_or(file.end(), |chunk| chunk.end);
+                    if let Some(chunk) = chunk {
+                        self.add(log.owner.id(), chunk.start..chunk.end, &chunk.frame.unwrap_or(chunk.bytes));
+                    }
                 }
+                file.stored = offset;
             }
         }
         let is_complete = logs.len() < LOGS_PER_BUNDLE && self.bytes.len() < BUNDLE_BYTES;
@@ -62,20 +68,25 @@ impl Packed {
         pieces.sort_unstable_by_key(|(piece, _)| *piece);
         let mut packed = Packed::default();
         for (LogPiece { owner, start, end, .. }, bytes) in pieces {
-            packed.add(owner, Chunk { start, end, bytes });
+            packed.add(owner, start..end, &bytes);
         }
         Ok(packed)
     }
 
-    fn add(&mut self, owner: Uuid, chunk: Chunk) {
-        let (position, bytes) = (self.bytes.len() as u64, chunk.bytes.len() as u64);
+    /// A piece has plain lines or one block.
+    fn add(&mut self, owner: Uuid, Range { start, end }: Range<u64>, content: &[u8]) {
+        let (position, bytes) = (self.bytes.len() as u64, content.len() as u64);
+        let can_grow =
+            |last: &LogPiece| last.bytes < PIECE_BYTES && !is_frame(&self.bytes[last.position as usize..]);
         match self.pieces.last_mut() {
-            Some(last) if (last.owner, last.end) == (owner, chunk.start) && last.bytes < PIECE_BYTES => {
-                (last.end, last.bytes) = (chunk.end, last.bytes + bytes);
+            Some(last)
+                if (last.owner, last.end) == (owner, start) && can_grow(last) && !is_frame(content) =>
+            {
+                (last.end, last.bytes) = (end, last.bytes + bytes);
             }
-            _ => self.pieces.push(LogPiece { owner, start: chunk.start, end: chunk.end, position, bytes }),
+            _ => self.pieces.push(LogPiece { owner, start, end, position, bytes }),
         }
-        self.bytes.extend(chunk.bytes);
+        self.bytes.extend_from_slice(content);
     }
 }
 

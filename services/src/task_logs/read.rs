@@ -12,7 +12,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::task_logs::{
     Answer, Owner, Record, Request,
-    chunk::{Chunk, number_field},
+    chunk::Chunk,
+    line::{Line, number_field},
     merge::{Source, merge},
     spans::{LOST, Places, Spans},
 };
@@ -100,9 +101,24 @@ impl Matcher {
         self.searches.iter().all(|search| search.is_match(bytes))
     }
 
-    /// The lines of a chunk that may match.
+    /// The lines of a chunk that may match. Of consecutive lines of one attempt, only the first is parsed.
     fn candidates<'a>(&self, chunk: &'a Chunk) -> Vec<(u64, &'a [u8])> {
-        if self.may_match(&chunk.bytes) { chunk.lines() } else { Vec::new() }
+        let mut lines = if self.may_match(&chunk.bytes) { chunk.lines() } else { Vec::new() };
+        let LineFilter { child, steps, excluded, .. } = &self.wanted;
+        if child.is_some() || steps.is_some() || !excluded.is_empty() {
+            let (mut last, mut is_wanted) = (None, true);
+            lines.retain(|&(_, line)| {
+                let writer = Line::split(line).map(|line| line.writer);
+                if writer.is_none() || writer != last {
+                    let Ok(record) = serde_json::from_slice::<Record>(line) else {
+                        return self.may_match(line);
+                    };
+                    (last, is_wanted) = (writer, self.wanted.accepts(&record, true));
+                }
+                is_wanted
+            });
+        }
+        lines
     }
 
     fn record(&self, line: &[u8]) -> Option<Record> {
@@ -214,7 +230,8 @@ async fn count(spans: &mut Spans<'_>, matcher: &Arc<Matcher>) -> io::Result<u64>
         let (matcher, after) = (matcher.clone(), std::mem::replace(&mut offset, chunk.end));
         let count = move || {
             let lines = matcher.candidates(&chunk).into_iter();
-            lines.filter(|(to, line)| *to > after && !is_gap(line) && matcher.record(line).is_some()).count()
+            let has_text = |line: &[u8]| matcher.wanted.text.is_none() || matcher.record(line).is_some();
+            lines.filter(|(to, line)| *to > after && !is_gap(line) && has_text(line)).count()
         };
         total += orc_runtime::reading(count).await.map_err(io::Error::other)? as u64;
     }

@@ -1,7 +1,6 @@
 //! The job that copies this node's new log lines to the artifact store, and deletes expired bundles.
 
 use std::{
-    collections::BTreeMap,
     io,
     sync::{Arc, atomic::Ordering},
     time::Duration,
@@ -15,7 +14,7 @@ use uuid::Uuid;
 
 use super::{
     TaskLogs,
-    index::now_ms,
+    index::{StoredPieces, now_ms},
     pack::{Packed, to_merge},
 };
 
@@ -83,20 +82,19 @@ impl Shipper<'_> {
         let (cluster, node) = (&self.logs.cluster, self.source.node);
         cluster.read_barrier().await.map_err(io::Error::other)?;
         let stored = cluster.inspect(move |state| {
-            let (mut ends, mut expired) = (BTreeMap::<Uuid, u64>::new(), 0);
+            let (mut pieces, mut expired) = (StoredPieces::new(), 0);
             for (file, bundle) in state.log_bundles() {
                 if file.id() == LogBundle::EXPIRED {
                     expired = bundle.until.0;
                 }
-                for piece in bundle.pieces.iter().filter(|_| bundle.source.node == node) {
-                    let end = ends.entry(piece.owner).or_default();
-                    *end = piece.end.max(*end);
+                if bundle.source.node == node {
+                    pieces.extend(bundle.pieces.iter().map(|piece| (piece.owner, piece.end, piece.bytes)));
                 }
             }
-            (ends, expired)
+            (pieces, expired)
         });
-        let (ends, expired) = stored.await.map_err(io::Error::other)?;
-        self.logs.local.index.lock().resume(&ends, expired);
+        let (pieces, expired) = stored.await.map_err(io::Error::other)?;
+        self.logs.local.index.lock().resume(&pieces, expired);
         Ok(())
     }
 

@@ -6,7 +6,12 @@ use std::{cmp::Reverse, fs::File, io, sync::Arc};
 use orc_api::dropped_log_lines;
 use orc_domain::{Artifact, LogPiece, NodeId, State};
 
-use super::{LogStore, Owner, TaskLogs, chunk::Chunk, index::LogFile, thin};
+use super::{
+    LogStore, Owner, TaskLogs,
+    chunk::{Chunk, is_frame, is_loss},
+    index::LogFile,
+    shares::RUN_REASON,
+};
 
 /// How often the files of a log may be replaced during one read.
 const REPLANS_MAX: u32 = 8;
@@ -41,9 +46,7 @@ impl Span {
 
     fn is_same(&self, other: &Span) -> bool {
         match (&self.place, &other.place) {
-            (Place::File(one), Place::File(two)) => {
-                (one.start, one.thinned_end) == (two.start, two.thinned_end)
-            }
+            (Place::File(one), Place::File(two)) => one.is_same(two),
             (Place::Bundle(one, _), Place::Bundle(two, _)) => one.id() == two.id(),
             _ => false,
         }
@@ -62,9 +65,10 @@ impl<'a> Spans<'a> {
     pub(super) async fn of(places: Places<'a>, owner: Owner) -> io::Result<Spans<'a>> {
         let files = places.local.map(|store| store.index.lock().files(owner)).unwrap_or_default();
         let of_file = |file: &LogFile| Span { start: file.start, end: file.end(), place: Place::File(*file) };
-        let mut spans: Vec<Span> = files.iter().filter(|file| file.length > 0).map(of_file).collect();
+        let mut spans: Vec<Span> =
+            files.iter().filter(|file| file.length > 0 || file.is_block()).map(of_file).collect();
         if let Some(first) = files.first().filter(|file| file.lines_before > 0) {
-            spans.push(Span::notice(first.start, 0, dropped_log_lines(first.lines_before, thin::REASON)));
+            spans.push(Span::notice(first.start, 0, dropped_log_lines(first.lines_before, RUN_REASON)));
         }
         if let Some((logs, node)) = places.stored {
             let stored = logs.cluster.inspect(move |state| stored_spans(state, node, owner));
@@ -82,11 +86,7 @@ impl<'a> Spans<'a> {
         while let Some(place) = self.nearest(offset, is_backwards) {
             let span = self.spans[place].clone();
             match self.load(&span, offset, is_backwards).await {
-                Err(error)
-                    if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::UnexpectedEof) =>
-                {
-                    self.replace(place).await?;
-                }
+                Err(error) if is_loss(&error) => self.replace(place).await?,
                 loaded => return loaded.map(Some),
             }
         }
@@ -121,23 +121,31 @@ impl<'a> Spans<'a> {
             Place::Bundle(file, piece) => {
                 let (logs, _) = self.places.stored.expect("a bundle has a store");
                 let read = logs.artifacts.read_logs(file, piece.position..piece.position + piece.bytes).await;
-                read.map_err(io::Error::other)?.ok_or(io::ErrorKind::NotFound)?
+                let bytes = read.map_err(io::Error::other)?.ok_or(io::ErrorKind::NotFound)?;
+                if is_frame(&bytes) {
+                    let unpack = move || Chunk::of_frame(start, end, bytes);
+                    return orc_runtime::reading(unpack).await.map_err(io::Error::other)?;
+                }
+                bytes
             }
             Place::Notice { at, text } => {
                 let fields = format!(r#""to":{end},"dropped":0,"at":{at},"attempt":0,"stream":"system""#);
                 format!("{{{fields},\"text\":\"{text}\"}}\n").into_bytes()
             }
         };
-        Ok(Chunk { start, end, bytes })
+        Ok(Chunk::plain(start, end, bytes))
     }
 
-    /// Handles a span whose file is gone. Unless the file was thinned or merged meanwhile, it is lost.
+    /// Handles a span whose file is gone. Unless the file was rewritten or merged meanwhile, it is lost.
     async fn replace(&mut self, place: usize) -> io::Result<()> {
-        let (gone, now) = (self.spans.remove(place), Spans::of(self.places, self.owner).await?.spans);
+        let end = self.end();
+        let (gone, mut now) = (self.spans.remove(place), Spans::of(self.places, self.owner).await?.spans);
         if now.iter().any(|span| span.is_same(&gone)) {
             let at = if let Place::Bundle(file, _) = &gone.place { file.at.0 } else { 0 };
             self.spans.push(Span::notice(gone.end, at, LOST.to_owned()));
         } else if self.replans < REPLANS_MAX {
+            // Newer files would be compressed too before the read reaches them.
+            now.retain(|span| span.start < end);
             (self.spans, self.replans) = (now, self.replans + 1);
         } else {
             return Err(io::Error::other("the log changes faster than it can be read"));
@@ -154,5 +162,7 @@ fn stored_spans(state: &State, node: NodeId, owner: Owner) -> Vec<Span> {
             Some(Span { start: piece.start, end: piece.end, place })
         }));
     }
+    // A block wins over the pieces inside it, such as the notice about a damaged local copy.
+    spans.sort_by_key(|span| (span.start, Reverse(span.end)));
     spans
 }

@@ -2,6 +2,7 @@
 //! it is being written.
 
 use std::{
+    collections::BTreeMap,
     fs,
     io::{self, Write},
     os::unix::fs::OpenOptionsExt,
@@ -29,6 +30,13 @@ use crate::task_logs::{
 
 /// The total size of the batches that wait for the writer.
 const QUEUE_BYTES_MAX: usize = 16 * 1024 * 1024;
+/// A large batch waits while the queue has this size, because readers wait for the whole queue.
+const BACKLOG_BYTES: usize = 1024 * 1024;
+/// Large batches that can wait leave the rest of the queue to the lines of quiet steps.
+const LARGE_BACKLOG_BYTES_MAX: usize = QUEUE_BYTES_MAX / 4 * 3;
+const SMALL_BATCH_BYTES: usize = 16 * 1024;
+/// A batch that a busy writer never takes is refused after this multiple of its waiting time.
+const WAITS_MAX: u32 = 5;
 /// Memory that a line needs in addition to its text, in bytes.
 const LINE_COST: usize = 64;
 /// How long a reader waits for earlier lines to be written.
@@ -68,6 +76,7 @@ impl LogStore {
             failing: false,
             charged: 0,
             writing: None,
+            thinnings: BTreeMap::new(),
         };
         let commands = WriteQueue::start(writer, jobs)?;
         Ok(Arc::new(LogStore {
@@ -86,32 +95,35 @@ impl LogStore {
     /// # Errors
     /// `Overloaded`: the queue is full, and no line was accepted.
     pub fn append(&self, batch: Batch) -> Result<(), Overloaded> {
-        self.offer(batch).map_err(|_| Overloaded)
+        self.offer(batch, QUEUE_BYTES_MAX).map_err(|_| Overloaded)
     }
 
-    /// Queues lines, waiting for space in the queue if necessary.
+    /// Queues lines. Waits up to `within` for a short queue, and longer for space while the writer makes progress.
     ///
     /// # Errors
-    /// Returns `Overloaded` if the queue is still full after the time `within`. No line is accepted then.
+    /// `Overloaded`: the queue is full, and no line was accepted. While the writer hangs, no further call waits.
     pub async fn append_or_wait(&self, mut batch: Batch, within: Duration) -> Result<(), Overloaded> {
-        let deadline = Instant::now() + within;
-        let mut grown = self.grown.clone();
+        let (begun, mut grown) = (Instant::now(), self.grown.clone());
         loop {
             grown.mark_unchanged();
-            batch = match self.offer(batch) {
+            let is_stalled = self.index.lock().is_stalled;
+            let is_urgent = is_stalled || begun.elapsed() >= within;
+            batch = match self.offer(batch, if is_urgent { LARGE_BACKLOG_BYTES_MAX } else { BACKLOG_BYTES }) {
                 Ok(()) => return Ok(()),
+                Err(_) if is_stalled || begun.elapsed() >= within * WAITS_MAX => return Err(Overloaded),
                 Err(refused) => refused,
             };
-            if !matches!(timeout_at(deadline, grown.changed()).await, Ok(Ok(()))) {
-                return Err(Overloaded);
+            if !matches!(timeout(within, grown.changed()).await, Ok(Ok(()))) {
+                self.index.lock().is_stalled = true;
             }
         }
     }
 
-    /// Queues lines, or returns them if the queue is full.
-    fn offer(&self, batch: Batch) -> Result<(), Batch> {
+    /// Queues lines, or returns them if the queue is full. Only a small batch passes a backlog beyond `backlog_max`.
+    fn offer(&self, batch: Batch, backlog_max: usize) -> Result<(), Batch> {
         let bytes = batch.records.iter().map(|record| record.text.len() + LINE_COST).sum::<usize>();
-        if self.queued.fetch_add(bytes, Ordering::AcqRel) + bytes > QUEUE_BYTES_MAX {
+        let backlog = self.queued.fetch_add(bytes, Ordering::AcqRel);
+        if backlog + bytes > QUEUE_BYTES_MAX || (bytes > SMALL_BATCH_BYTES && backlog > backlog_max) {
             self.queued.fetch_sub(bytes, Ordering::AcqRel);
             return Err(batch);
         }

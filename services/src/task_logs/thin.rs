@@ -1,157 +1,154 @@
-//! Shortens a full log. The attempts with the most lines lose their oldest lines, and a notice counts them.
+//! Shortens a full log, one chunk at a time, so that the writer can take new lines in between. A first pass
+//! measures the attempts, and a second one rewrites the files that lose lines.
 
 use std::{
-    collections::HashMap,
-    fs::{self, File, OpenOptions},
-    io::{self, BufRead, BufWriter, Write},
-    os::unix::fs::OpenOptionsExt,
-    path::Path,
+    fs::File,
+    io::{self, Write},
+    path::{Path, PathBuf},
 };
 
-use orc_api::dropped_log_lines;
+use parking_lot::Mutex;
 
 use super::{
     Owner,
-    chunk::{Chunk, number_field},
-    index::LogFile,
+    chunk::{Chunk, is_loss},
+    index::{Index, LogFile},
+    limits::Quota,
+    line::Line,
+    rewrite::Rewrite,
+    shares::{BYTE_COST, Shares, Verdict},
 };
 
-pub(super) const REASON: &str = "only so much of a log is kept (task-logs.bytes-per-run)";
-/// What its offset adds to a line, and what a notice takes, at most.
-const OFFSET_BYTES: u64 = 27;
-const NOTICE_BYTES: u64 = 320;
-/// Writers are grouped more coarsely if each would keep less than this.
-const SHARE_BYTES_MIN: u64 = 1024;
-
-#[derive(Clone, Copy, PartialEq)]
-enum Grouping {
-    Attempt,
-    Step,
-    Whole,
-}
-
-/// The bytes of each group.
-type Sizes = HashMap<Vec<u8>, u64>;
-
-/// Copies at most `budget` bytes of a log to one new file. `files` must not be empty.
-pub(super) fn thin(folder: &Path, owner: Owner, files: &[LogFile], budget: u64) -> io::Result<LogFile> {
-    let (grouping, sizes) = measure(folder, owner, files, budget)?;
-    let share = share(&sizes, budget.saturating_sub(sizes.len() as u64 * NOTICE_BYTES));
-    let mut groups: HashMap<_, _> = sizes.into_iter().map(|(group, left)| (group, (left, 0))).collect();
-    let partial = folder.join("thinning");
-    let open = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&partial)?;
-    let mut out = BufWriter::new(open);
-    visit(folder, owner, files, |offset, line| {
-        let group = line.group(grouping);
-        let Some((left, dropped)) = groups.get_mut(group).filter(|(left, _)| *left > share) else {
-            write!(out, r#"{{"to":{offset},"#)?;
-            return out.write_all(line.fields);
-        };
-        (*left, *dropped) = (left.saturating_sub(line.bytes()), *dropped + line.count);
-        if *left > share {
-            return Ok(());
-        }
-        let attempt = if grouping == Grouping::Attempt { "" } else { r#""attempt":0,"# };
-        let (at, group, text) =
-            (line.at, String::from_utf8_lossy(group), dropped_log_lines(*dropped, REASON));
-        write!(out, r#"{{"to":{offset},"dropped":{dropped},"at":{at},{group}{attempt}"#)?;
-        writeln!(out, r#""stream":"system","text":"{text}"}}"#)
-    })?;
-    out.flush()?;
-    let (length, thinned_end) = (out.get_ref().metadata()?.len(), files.last().map(LogFile::end));
-    let thinned = LogFile { length, thinned_end, is_open: false, ..files[0] };
-    fs::rename(partial, thinned.path(folder, owner))?;
-    Ok(thinned)
-}
-
-fn measure(folder: &Path, owner: Owner, files: &[LogFile], budget: u64) -> io::Result<(Grouping, Sizes)> {
-    let mut sizes = Sizes::new();
-    for grouping in [Grouping::Attempt, Grouping::Step, Grouping::Whole] {
-        sizes.clear();
-        visit(folder, owner, files, |_, line| {
-            let group = line.group(grouping);
-            match sizes.get_mut(group) {
-                Some(size) => *size += line.bytes(),
-                None => _ = sizes.insert(group.to_vec(), line.bytes()),
-            }
-            Ok(())
-        })?;
-        if sizes.len() as u64 * SHARE_BYTES_MIN <= budget {
-            return Ok((grouping, sizes));
-        }
-    }
-    Ok((Grouping::Whole, sizes))
-}
-
-/// The largest number of bytes that every group may keep.
-fn share(sizes: &Sizes, mut budget: u64) -> u64 {
-    let mut sizes: Vec<u64> = sizes.values().copied().collect();
-    sizes.sort_unstable();
-    for (place, size) in sizes.iter().enumerate() {
-        let equal = budget / (sizes.len() - place) as u64;
-        if *size > equal {
-            return equal;
-        }
-        budget -= size;
-    }
-    u64::MAX
-}
-
-fn visit(
-    folder: &Path,
+pub(super) struct Thinning {
+    folder: PathBuf,
     owner: Owner,
-    files: &[LogFile],
-    mut take: impl FnMut(u64, Line<'_>) -> io::Result<()>,
-) -> io::Result<()> {
-    for file in files {
-        let (open, mut offset) = (File::open(file.path(folder, owner))?, file.start);
-        while offset < file.end() {
-            let chunk = Chunk::after(&open, file, offset)?;
-            for (offset, line) in chunk.lines() {
-                Line::split(line).map_or(Ok(()), |line| take(offset, line))?;
-            }
-            offset = chunk.end;
-        }
-    }
-    Ok(())
+    pub(super) quota: Quota,
+    files: Vec<LogFile>,
+    /// The files that the first pass could not read. They stay, so that readers turn to their stored copies.
+    lost: Vec<LogFile>,
+    /// The pass has handled the lines up to here.
+    offset: u64,
+    is_measured: bool,
+    shares: Shares,
+    rewrite: Rewrite,
 }
 
-/// A stored line. Parsing its JSON would keep the writer from new lines for too long.
-struct Line<'a> {
-    /// Everything after the brace and the offset.
-    fields: &'a [u8],
-    /// The number of lines that this line stands for.
-    count: u64,
-    at: u64,
-    /// The fields `step`, `task` and `attempt`.
-    writer: &'a [u8],
-}
-
-impl<'a> Line<'a> {
-    fn split(line: &'a [u8]) -> Option<Line<'a>> {
-        let fields = line.strip_prefix(b"{")?;
-        let fields = number_field(fields, r#""to":"#).map_or(fields, |(_, rest)| rest);
-        let (count, rest) = number_field(fields, r#""dropped":"#).unwrap_or((1, fields));
-        let (at, rest) = number_field(rest, r#""at":"#)?;
-        let mut length = 0;
-        while !rest[length..].starts_with(br#""stream":"#) {
-            length += (&rest[length..]).skip_until(b',').ok().filter(|skipped| *skipped > 0)?;
+impl Thinning {
+    /// The files must not grow any more.
+    pub(super) fn new(folder: &Path, owner: Owner, files: Vec<LogFile>, quota: Quota) -> Thinning {
+        Thinning {
+            folder: folder.to_owned(),
+            owner,
+            quota,
+            files,
+            lost: Vec::new(),
+            offset: 0,
+            is_measured: false,
+            shares: Shares::new(quota),
+            rewrite: Rewrite::new(folder, owner, quota),
         }
-        Some(Line { fields, count, at, writer: &rest[..length] })
     }
 
-    fn bytes(&self) -> u64 {
-        self.fields.len() as u64 + OFFSET_BYTES
-    }
-
-    fn group(&self, grouping: Grouping) -> &'a [u8] {
-        let unused = match grouping {
-            Grouping::Attempt => 0,
-            Grouping::Step => {
-                number_field(self.writer, r#""step":"#).map_or(self.writer, |(_, rest)| rest).len()
+    /// Continues for at least this many counted bytes. Returns whether the work is done.
+    pub(super) fn advance(&mut self, mut bytes: u64, index: &Mutex<Index>) -> io::Result<bool> {
+        while bytes > 0 {
+            let place = self.files.partition_point(|file| file.end() <= self.offset);
+            if let Some(&file) = self.files.get(place) {
+                bytes = bytes.saturating_sub(self.take_chunk(&file)?);
+            } else if !self.is_measured && self.shares.divide() {
+                (self.is_measured, self.offset) = (true, 0);
+            } else {
+                self.rewrite.commit(index)?;
+                self.plan_next(&mut index.lock());
+                return Ok(true);
             }
-            Grouping::Whole => self.writer.len(),
+        }
+        Ok(false)
+    }
+
+    /// Returns the counted bytes of the chunk.
+    fn take_chunk(&mut self, file: &LogFile) -> io::Result<u64> {
+        let Some(chunk) = self.read(file)? else {
+            self.offset = file.end();
+            return self.rewrite.close().map(|()| 0);
         };
-        &self.writer[..self.writer.len() - unused]
+        let text_bytes = file.text_bytes.unwrap_or(file.length).max(1);
+        let byte_cost = (file.counted_bytes() * BYTE_COST).div_ceil(text_bytes);
+        if self.is_measured {
+            self.cut(file, &chunk, byte_cost)?;
+        } else {
+            for (_, bytes, line) in lines_after(&chunk, self.offset) {
+                self.shares.measure(&line, bytes.len() as u64 * byte_cost);
+            }
+        }
+        self.offset = chunk.end;
+        Ok(chunk.bytes.len() as u64 * byte_cost / BYTE_COST)
     }
+
+    /// Both passes must see the same lines, so a file that is lost in between ends the thinning.
+    fn read(&mut self, file: &LogFile) -> io::Result<Option<Chunk>> {
+        if self.lost.contains(file) {
+            return Ok(None);
+        }
+        let read = File::open(file.path(&self.folder, self.owner)).and_then(|open| {
+            if open.metadata()?.len() < file.length {
+                return Err(io::ErrorKind::UnexpectedEof.into());
+            }
+            Chunk::after(&open, file, self.offset)
+        });
+        match read {
+            Err(error) if is_loss(&error) && !self.is_measured && self.offset <= file.start => {
+                self.lost.push(*file);
+                Ok(None)
+            }
+            read => read.map(Some),
+        }
+    }
+
+    fn cut(&mut self, file: &LogFile, chunk: &Chunk, byte_cost: u64) -> io::Result<()> {
+        // Small blocks are joined with their neighbours.
+        let is_full_block = file.text_bytes.is_some_and(|bytes| bytes >= self.quota.block_bytes() / 2);
+        let mut stays = is_full_block && self.offset <= file.start;
+        let (mut text, mut previous) = (Vec::new(), None);
+        for (offset, bytes, line) in lines_after(chunk, self.offset) {
+            let verdict = self.shares.judge(&line, bytes.len() as u64 * byte_cost);
+            stays &= matches!(verdict, Verdict::Keep);
+            let fields = match &verdict {
+                Verdict::Keep => line.fields,
+                Verdict::Replace(notice) => notice.as_bytes(),
+                Verdict::Drop => continue,
+            };
+            // Readers of a plain file search for an offset, so each of its lines must state one.
+            let follows = previous.replace(offset).is_some_and(|last| last + bytes.len() as u64 == offset);
+            if follows && self.quota.is_compressed && matches!(verdict, Verdict::Keep) {
+                text.extend_from_slice(bytes);
+            } else {
+                write!(text, r#"{{"to":{offset},"#)?;
+                text.extend_from_slice(fields);
+            }
+        }
+        if stays {
+            return self.rewrite.close();
+        }
+        if chunk.end >= file.end() {
+            self.rewrite.replaced.push(*file);
+        }
+        self.rewrite.add(file, chunk.start.max(self.offset), chunk.end, &text)
+    }
+
+    /// Measuring reads the whole log, so it waits for some growth even if a step is close to its limit.
+    fn plan_next(&self, index: &mut Index) {
+        let files = index.files(self.owner);
+        let measured = files.iter().filter(|file| file.end() <= self.offset);
+        let bytes: u64 = measured.map(LogFile::counted_bytes).sum();
+        let next = bytes + self.shares.step_room().max(bytes / 16);
+        let limit = self.quota.owner_bytes;
+        index.defer_thinning(self.owner, if bytes <= limit { next.min(limit) } else { next });
+    }
+}
+
+/// After a crash, a file can begin with the last lines of the file before it.
+fn lines_after(chunk: &Chunk, after: u64) -> impl Iterator<Item = (u64, &[u8], Line<'_>)> {
+    let lines = chunk.lines().into_iter().filter(move |(offset, _)| *offset > after);
+    lines.filter_map(|(offset, bytes)| Some((offset, bytes, Line::split(bytes)?)))
 }

@@ -1,6 +1,7 @@
-//! The thread that writes log files, shortens full logs and deletes old ones.
+//! The thread that writes and compresses log files, shortens full logs and deletes old ones.
 
 use std::{
+    collections::BTreeMap,
     fs::{self, OpenOptions},
     io::{self, Write},
     os::unix::fs::OpenOptionsExt,
@@ -24,7 +25,9 @@ use tokio::sync::{oneshot, watch};
 use crate::task_logs::{
     Batch, LogLimits, Owner, Record,
     index::{Index, LogFile, now_ms},
-    thin::thin,
+    limits::{BLOCK_BYTES, LogKind, Quota},
+    rewrite::{Rewrite, remove},
+    thin::Thinning,
 };
 
 const JOB: &str = "taskLogs";
@@ -32,8 +35,12 @@ const JOB: &str = "taskLogs";
 const QUEUE_MAX: usize = 4096;
 /// Interval between searches for expired logs.
 const SWEEP: Duration = Duration::from_secs(60);
-/// The maximum number of commands to process before readers are notified.
-const BURST_MAX: usize = 256;
+/// How long commands are processed before readers and waiting sessions are notified.
+const BURST_TIME: Duration = Duration::from_millis(2);
+/// Each new byte of a log pays for this many bytes of its thinning, so the log grows by an eighth meanwhile.
+const THINNING_PACE: u64 = 16;
+/// A thinning begins with this many bytes, which completes it for a small log.
+const THINNING_START_BYTES: u64 = 1 << 20;
 /// A new file starts at the time in milliseconds, shifted by this many bits. A node that has lost or deleted a
 /// file therefore never uses its offsets again.
 const OFFSET_BITS: u32 = 20;
@@ -87,6 +94,7 @@ pub(super) struct LogWriter {
     pub(super) charged: usize,
     /// The log and the number of lines of that batch, until they are written.
     pub(super) writing: Option<(Owner, u64)>,
+    pub(super) thinnings: BTreeMap<Owner, Thinning>,
 }
 
 impl LogWriter {
@@ -99,12 +107,20 @@ impl LogWriter {
         self.sweep(now_ms());
         let mut swept = Instant::now();
         loop {
-            let first = match commands.recv_timeout(SWEEP) {
+            let wait = if self.thinnings.is_empty() { SWEEP } else { Duration::ZERO };
+            let first = match commands.recv_timeout(wait) {
                 Ok(command) => Some(command),
                 Err(RecvTimeoutError::Timeout) => None,
                 Err(RecvTimeoutError::Disconnected) => return,
             };
-            self.execute(first.into_iter().chain(commands.try_iter().take(BURST_MAX)));
+            if first.is_none()
+                && let Some(&owner) = self.thinnings.keys().next()
+            {
+                self.continue_thinning(owner, 1);
+            }
+            let begun = Instant::now();
+            let next = || if begun.elapsed() < BURST_TIME { commands.try_recv().ok() } else { None };
+            self.execute(first.into_iter().chain(std::iter::from_fn(next)));
             if swept.elapsed() >= SWEEP || self.index.lock().bytes() > self.limits.total_bytes {
                 self.sweep(now_ms());
                 swept = Instant::now();
@@ -134,6 +150,7 @@ impl LogWriter {
         if self.queued.load(Ordering::Acquire) == 0 {
             self.report_unwritten();
         }
+        self.index.lock().is_stalled = false;
         self.grown.send_replace(());
     }
 
@@ -157,41 +174,48 @@ impl LogWriter {
         loop {
             let Some((owner, lines)) = self.index.lock().unwritten.pop_first() else { return };
             let text = dropped_log_lines(lines, "the node's disk was too slow or failed");
-            if self.append(&Batch { owner, records: vec![Record::notice(now_ms(), text)] }).is_err() {
+            let mut line = Vec::new();
+            if encode(&Record::notice(now_ms(), text), &mut line)
+                .and_then(|()| self.write(owner, &line))
+                .is_err()
+            {
                 return self.index.lock().count_unwritten(owner, lines);
             }
         }
     }
 
-    /// Appends lines to a log. A log that exceeds its limit is thinned to half of it.
-    fn append(&self, batch: &Batch) -> io::Result<()> {
+    fn append(&mut self, batch: &Batch) -> io::Result<()> {
         let (owner, mut text) = (batch.owner, Vec::new());
-        for record in &batch.records {
-            serde_json::to_writer(&mut text, record)?;
-            text.push(b'\n');
-        }
-        if text.is_empty() {
-            return Ok(());
-        }
-        self.write(owner, &text)?;
-        let files = self.index.lock().files(owner);
-        if files.iter().map(|file| file.length).sum::<u64>() > self.limits.owner_bytes {
-            let intact: Vec<LogFile> =
-                files.iter().copied().filter(|file| self.is_intact(owner, file)).collect();
-            if !intact.is_empty() {
-                let thinned = thin(&self.folder, owner, &intact, self.limits.owner_bytes / 2)?;
-                self.index.lock().put_thinned(owner, thinned);
-                files.iter().for_each(|file| self.remove(owner, file));
+        // A node that is starting may not have applied the raise of the rules again.
+        let is_outdated =
+            batch.kind == LogKind::Plain && self.index.lock().files(owner).iter().any(LogFile::is_block);
+        let quota = self.limits.quota(if is_outdated { LogKind::Compressed } else { batch.kind });
+        for (left, record) in (0..batch.records.len() as u64).rev().zip(&batch.records) {
+            encode(record, &mut text)?;
+            if left > 0 && (text.len() as u64) < quota.block_bytes() / 4 {
+                continue;
             }
+            let file = self.write(owner, &text)?;
+            self.writing = (left > 0).then_some((owner, left));
+            if !quota.is_compressed {
+                self.limit(owner, quota, text.len() as u64);
+            } else if file.length >= quota.block_bytes() {
+                if let Err(error) = self.compress(owner, file, quota) {
+                    tracing::warn!(%owner, %error, "a part of a log stays uncompressed");
+                }
+                let added = self.index.lock().last(owner).unwrap_or(file).counted_bytes();
+                self.limit(owner, quota, added);
+            }
+            text.clear();
         }
         Ok(())
     }
 
-    fn write(&self, owner: Owner, text: &[u8]) -> io::Result<()> {
-        let last = self.index.lock().files(owner).pop();
+    /// Returns the file that received the lines.
+    fn write(&self, owner: Owner, text: &[u8]) -> io::Result<LogFile> {
+        let last = self.index.lock().last(owner);
         let mut file = last.filter(|file| file.is_open && self.is_intact(owner, file)).unwrap_or_else(|| {
-            let start = last.map_or(0, |file| file.end() + 1).max(now_ms() << OFFSET_BITS);
-            LogFile { start, length: 0, lines_before: 0, thinned_end: None, is_open: true }
+            LogFile::open_at(last.map_or(0, |file| file.end() + 1).max(now_ms() << OFFSET_BITS))
         });
         let path = file.path(&self.folder, owner);
         let open = || OpenOptions::new().append(true).create(true).mode(0o600).open(&path);
@@ -206,7 +230,7 @@ impl LogWriter {
         }
         file.length += text.len() as u64;
         self.index.lock().put(owner, file, now_ms());
-        Ok(())
+        Ok(file)
     }
 
     /// Another program may have deleted or truncated the file.
@@ -214,20 +238,74 @@ impl LogWriter {
         fs::metadata(file.path(&self.folder, owner)).is_ok_and(|found| found.len() == file.length)
     }
 
-    fn sweep(&self, now: u64) {
+    /// Turns the open file into a block.
+    fn compress(&self, owner: Owner, file: LogFile, quota: Quota) -> io::Result<()> {
+        self.close(owner, file);
+        // A larger file is from before the rules were raised. It stays plain until the log is thinned.
+        if file.length > 2 * BLOCK_BYTES {
+            return Ok(());
+        }
+        let mut rewrite = Rewrite::new(&self.folder, owner, quota);
+        rewrite.add(&file, file.start, file.end(), &fs::read(file.path(&self.folder, owner))?)?;
+        rewrite.replaced.push(file);
+        rewrite.commit(&self.index)
+    }
+
+    fn close(&self, owner: Owner, file: LogFile) {
+        self.index.lock().put(owner, LogFile { is_open: false, ..file }, 0);
+    }
+
+    /// Starts or continues the thinning of a log that has grown by `added` counted bytes.
+    fn limit(&mut self, owner: Owner, quota: Quota, added: u64) {
+        let bytes =
+            if self.start_thinning(owner, quota) { THINNING_START_BYTES } else { added * THINNING_PACE };
+        self.continue_thinning(owner, bytes);
+    }
+
+    fn start_thinning(&mut self, owner: Owner, quota: Quota) -> bool {
+        let mut files = self.index.lock().files(owner);
+        // The newest lines count when their compressed size is known.
+        files.pop_if(|file| file.is_open && quota.is_compressed);
+        let bytes: u64 = files.iter().map(LogFile::counted_bytes).sum();
+        if self.thinnings.contains_key(&owner)
+            || bytes <= quota.step_bytes.max(self.index.lock().thinning_bytes(owner))
+        {
+            return false;
+        }
+        // A thinning that fails is repeated after some growth.
+        self.index.lock().defer_thinning(owner, bytes + bytes / 16);
+        files.iter().filter(|file| file.is_open).for_each(|file| self.close(owner, *file));
+        self.thinnings.insert(owner, Thinning::new(&self.folder, owner, files, quota));
+        true
+    }
+
+    fn continue_thinning(&mut self, owner: Owner, bytes: u64) {
+        let Some(mut thinning) = self.thinnings.remove(&owner) else { return };
+        match thinning.advance(bytes, &self.index) {
+            Ok(false) => _ = self.thinnings.insert(owner, thinning),
+            // The lines that arrived meanwhile may exceed a limit again. A plain log may have become a compressed one.
+            Ok(true) if thinning.quota.is_compressed => _ = self.start_thinning(owner, thinning.quota),
+            Ok(true) => {}
+            Err(error) => tracing::warn!(%owner, %error, "a full log cannot be shortened"),
+        }
+    }
+
+    fn sweep(&mut self, now: u64) {
         let age_max = u64::try_from(self.limits.age_max.as_millis()).unwrap_or(u64::MAX);
         let before = now.saturating_sub(age_max);
         let old = self.index.lock().take_old(before, self.limits.total_bytes);
         if !old.is_empty() {
             tracing::info!(files = old.len(), "old logs of tasks are removed");
         }
-        old.iter().for_each(|(owner, file)| self.remove(*owner, file));
-    }
-
-    fn remove(&self, owner: Owner, file: &LogFile) {
-        let path = file.path(&self.folder, owner);
-        if let Err(error) = fs::remove_file(&path) {
-            tracing::warn!(path = %path.display(), %error, "an old log cannot be removed");
+        for (owner, file) in old {
+            self.thinnings.remove(&owner);
+            remove(&file.path(&self.folder, owner));
         }
     }
+}
+
+fn encode(record: &Record, text: &mut Vec<u8>) -> io::Result<()> {
+    serde_json::to_writer(&mut *text, record)?;
+    text.push(b'\n');
+    Ok(())
 }

@@ -18,6 +18,17 @@ impl Fixture {
         assert_eq!(post_lines(&self.api(), self.task_id(), token, &line.to_string()).await.status, 204);
     }
 
+    /// Logs numbered lines of 1,000 bytes, and returns them.
+    async fn flood(&self, numbers: std::ops::Range<usize>) -> String {
+        let (api, token) = (self.api(), self.task["token"].as_u64().expect("a token"));
+        let lines: Vec<String> = numbers.map(|number| format!("{number:01000}")).collect();
+        for batch in lines.chunks(500) {
+            let body: Vec<String> = batch.iter().map(|text| json!({ "text": text }).to_string()).collect();
+            assert_eq!(post_lines(&api, self.task_id(), token, &body.join("\n")).await.status, 204);
+        }
+        lines.join("\n") + "\n"
+    }
+
     async fn until_stored(&self) {
         until(|| async { (self.client.cluster().artifact_counts().await.ok()?.files > 0).then_some(()) })
             .await;
@@ -54,6 +65,42 @@ async fn a_removed_node_hands_over_its_newest_lines() {
     fixture.log("the-line").await;
     fixture.remove_oldest(1, &[]).await;
     assert_eq!(fixture.lines().await, "the-line\n");
+}
+
+#[tokio::test]
+async fn a_long_log_is_stored_compressed_and_outlives_its_node() {
+    let mut fixture = Fixture::new(3, &[]).await;
+    let lines = fixture.flood(0..11_000).await;
+    fixture.remove_oldest(1, &[]).await;
+    assert!(fixture.lines().await == lines);
+    let bytes: u64 = fixture.files(2).iter().flat_map(fs::metadata).map(|file| file.len()).sum();
+    assert!((1..4 << 20).contains(&bytes), "{bytes}");
+}
+
+#[tokio::test]
+async fn the_store_drops_the_middle_of_a_long_step_too() {
+    let mut fixture = Fixture::new(3, &["--set=task-logs.bytes-per-step=256KiB"]).await;
+    let first = fixture.flood(0..1_000).await;
+    fixture.until_stored().await;
+    let last = fixture.flood(1_000..4_000).await;
+    fixture.remove_oldest(1, &[]).await;
+    let lines = fixture.lines().await;
+    let notice = format!("\n{} lines were dropped here", 4_001 - lines.lines().count());
+    assert!(
+        lines.starts_with(&first[..100_000])
+            && lines.ends_with(&last[2_900_000..])
+            && lines.contains(&notice)
+    );
+}
+
+#[tokio::test]
+async fn logs_stay_plain_under_the_rules_of_an_older_release() {
+    let fixture = Fixture::new(1, &["--set=rules=5"]).await;
+    let lines = fixture.flood(0..1_000).await;
+    let files = || fs::read_dir(fixture.folder.path().join("1/logs")).expect("the folder").flatten();
+    let plain_bytes =
+        || files().flat_map(|file| fs::read_to_string(file.path())).map(|text| text.len()).sum::<usize>();
+    until(|| async { (plain_bytes() > lines.len()).then_some(()) }).await;
 }
 
 #[tokio::test]
