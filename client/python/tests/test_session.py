@@ -15,6 +15,7 @@ from websockets.sync.server import serve
 
 from orc import OrcError, TaskError, UsageError, Worker, message, task
 from orc._worker import attempts, link
+from orc._worker.outbox import Outbox
 
 
 class Session:
@@ -211,6 +212,19 @@ def test_dropped_log_lines_are_reported(cluster):
     *kept, notice = lines
     assert {line["text"] for line in kept} == {"x" * 16_384 + "…", "…" + "x" * 2047 + "!"}
     assert (notice["stream"], int(notice["text"].split()[0])) == ("system", 200 - len(kept))
+
+
+def test_a_flood_drops_no_line_of_a_quiet_attempt():
+    async def sent():
+        outbox = Outbox()
+        for _ in range(200):
+            outbox.log(("noisy", 1), "stdout", "x" * 10_000)
+        outbox.log(("quiet", 2), "stdout", "the cause")
+        return b"".join(await outbox.frames())
+
+    frames = asyncio.run(sent())
+    assert b"the cause" in frames
+    assert frames.count(b"were dropped") == 1
 
 
 def test_a_drain_continues_in_the_next_session(cluster):

@@ -3,7 +3,6 @@
 //! lines were dropped.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
@@ -21,6 +20,10 @@ const BATCH_TIME: Duration = Duration::from_millis(50);
 const BATCH_BYTES: usize = 64 * 1024;
 /// The capacity of a worker's log buffer in bytes, including lines that are being sent to a node.
 const BYTES_MAX: usize = 1024 * 1024;
+/// Callers that can wait fill only this much, which leaves room for the lines of callers that cannot.
+const WAITING_BYTES_MAX: usize = BYTES_MAX / 4 * 3;
+/// The capacity for attempts with at most one batch of lines, so that a flood of another attempt drops none of them.
+const QUIET_BYTES_MAX: usize = 2 * BYTES_MAX;
 /// The overhead of each buffered line in bytes. It counts towards the buffer's capacity.
 const LINE_OVERHEAD: usize = 64;
 /// How long an attempt waits for buffer space if no node is accepting log lines. Waiting longer would not
@@ -62,6 +65,8 @@ struct Attempt {
     dropped: u64,
     /// The number of this attempt's lines that are being sent to a node.
     taken: u64,
+    /// The size of the lines that were added since the last successful write.
+    added_bytes: usize,
 }
 
 impl Logs {
@@ -74,12 +79,10 @@ impl Logs {
     /// is dropped, the text is not added.
     pub(super) async fn add_when_room(&self, order: &TaskOrder, stream: &LogStream, text: &str) {
         loop {
-            let mut room = pin!(self.0.room.notified());
-            room.as_mut().enable();
-            let until = {
+            let (room, until) = {
                 let mut waiting = self.0.waiting.lock();
                 match waiting.room_deadline(text) {
-                    Some(until) if until > Instant::now() => until,
+                    Some(until) if until > Instant::now() => (self.0.room.notified(), until),
                     Some(_) | None => return self.add_to(&mut waiting, order, stream, text),
                 }
             };
@@ -143,7 +146,7 @@ impl Logs {
         waiting.taken = 0;
         waiting.full_since = None;
         waiting.attempts.retain(|_, attempt| {
-            attempt.taken = 0;
+            (attempt.taken, attempt.added_bytes) = (0, 0);
             !attempt.lines.is_empty() || attempt.dropped > 0
         });
         self.0.room.notify_waiters();
@@ -180,8 +183,11 @@ impl Buffer {
             lines: VecDeque::new(),
             dropped: 0,
             taken: 0,
+            added_bytes: 0,
         });
-        while self.bytes + self.taken + cost(&line) > BYTES_MAX {
+        attempt.added_bytes = attempt.added_bytes.saturating_add(cost(&line));
+        let capacity = if attempt.added_bytes <= BATCH_BYTES { QUIET_BYTES_MAX } else { BYTES_MAX };
+        while self.bytes + self.taken + cost(&line) > capacity {
             attempt.dropped += 1;
             match attempt.lines.pop_front() {
                 Some(oldest) => self.bytes -= cost(&oldest),
@@ -201,7 +207,7 @@ impl Buffer {
         let cost: usize = lines(text).map(|line| line.len().min(most) + LINE_OVERHEAD + of_end(line)).sum();
         // Text that exceeds the buffer's capacity would never fit, so an empty buffer accepts text of any
         // size.
-        if used == 0 || used + cost <= BYTES_MAX {
+        if used == 0 || used + cost <= WAITING_BYTES_MAX {
             return None;
         }
         Some(*self.full_since.get_or_insert_with(Instant::now) + BACKPRESSURE_TIMEOUT)
@@ -324,6 +330,25 @@ mod tests {
         assert!(first[0].text.starts_with("77 lines were dropped here"), "{}", first[0].text);
         assert!(first[1].text.starts_with("0077"), "the oldest lines are dropped first");
         assert_eq!(lines.last().map(|log| log.task_id.as_str()), Some("t2"));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_flood_drops_no_line_of_a_quiet_attempt() {
+        let logs = Logs::default();
+        add(&logs, 1, &"noise\n".repeat(BYTES_MAX / LINE_OVERHEAD));
+        logs.take();
+        add(&logs, 2, "first\nsecond");
+        assert_eq!(texts(&logs), ["first", "second"]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_notice_drops_no_line_of_a_writer_that_waits() {
+        use futures::FutureExt;
+        let (logs, order, line) = (Logs::default(), order(1), "x".repeat(1024 - LINE_OVERHEAD));
+        let fits = |_: &usize| logs.add_when_room(&order, &LogStream::Stdout, &line).now_or_never().is_some();
+        let count = (0..2_000).take_while(fits).count();
+        add(&logs, 1, "a warning");
+        assert_eq!(logs.waiting(1).len(), count + 1);
     }
 
     #[tokio::test(start_paused = true)]

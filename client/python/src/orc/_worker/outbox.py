@@ -18,6 +18,7 @@ AttemptId = tuple[str, int]
 BATCH_DELAY = 0.05
 BATCH_BYTES_MAX = 256 << 10
 LOG_BYTES_MAX = 1 << 20
+QUIET_BYTES_MAX = 64 << 10
 LINE_BYTES_MAX = 16 << 10
 END_BYTES = 2 << 10
 LOG_WAIT_MAX = 1.0
@@ -35,6 +36,7 @@ class Outbox:
         self._room = threading.Condition()
         self._lines: dict[AttemptId, list[bytes]] = {}
         self._log_bytes = 0
+        self._attempt_bytes: Counter[AttemptId] = Counter()
         self._dropped: Counter[AttemptId] = Counter()
         self._alive: set[AttemptId] = set()
         self._is_scheduled = False
@@ -61,7 +63,10 @@ class Outbox:
         with self._room:
             if threading.get_ident() != self._loop_thread and not self._dropped:
                 self._room.wait_for(lambda: self._log_bytes < LOG_BYTES_MAX, LOG_WAIT_MAX)
-            if self._log_bytes < LOG_BYTES_MAX:
+            # A flood of one attempt leaves room for the others.
+            is_quiet = self._attempt_bytes[attempt] < QUIET_BYTES_MAX
+            if self._log_bytes < LOG_BYTES_MAX * (2 if is_quiet else 1):
+                self._attempt_bytes[attempt] += len(line)
                 self._lines.setdefault(attempt, []).append(line)
                 self._log_bytes += len(line)
             else:
@@ -93,6 +98,7 @@ class Outbox:
             lines, dropped, alive = self._lines, self._dropped, self._alive
             self._lines, self._dropped, self._alive = {}, Counter(), set()
             self._log_bytes, self._is_scheduled = 0, False
+            self._attempt_bytes.clear()
             self._room.notify_all()
         if alive:
             yield encode("heartbeat", attempts=[reference(attempt) for attempt in alive])
