@@ -121,12 +121,13 @@ async fn show(out: &Out, source: &LogSource, mut query: LogsQuery, args: LinesAr
             note_missing_nodes(&next, &page.missing);
             next.missing.retain(|node| !page.missing.contains(node));
             next.missing.extend(page.missing);
-            page = LogPage { items: [page.items, next.items].concat(), ..next };
+            page.items.append(&mut next.items);
+            page = LogPage { items: page.items, ..next };
         }
         return out.document(&page);
     }
     loop {
-        page.items.iter().try_for_each(|line| print(out, line))?;
+        print_page(out, &page)?;
         if !page.more {
             return Ok(());
         }
@@ -146,7 +147,7 @@ async fn follow(out: &Out, mut pages: LogFollower) -> Result<(), Failure> {
         };
         let Some(page) = page.transpose()? else { return Ok(()) };
         note_missing_nodes(&page, &missing);
-        page.items.iter().try_for_each(|line| print(out, line))?;
+        print_page(out, &page)?;
         missing = page.missing;
     }
 }
@@ -156,6 +157,10 @@ fn note_missing_nodes(page: &LogPage, reported: &[String]) {
     for node in page.missing.iter().filter(|node| !reported.contains(node)) {
         note(&format!("{node} does not answer: its newest log lines may be missing"));
     }
+}
+
+fn print_page(out: &Out, page: &LogPage) -> Result<(), Failure> {
+    out.at_once(|out| page.items.iter().try_for_each(|line| print(out, line)))
 }
 
 fn print(out: &Out, line: &LogLine) -> Result<(), Failure> {

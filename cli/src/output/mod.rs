@@ -304,6 +304,17 @@ impl Out {
         written(terminal::print_line(std::io::stdout().lock(), text))
     }
 
+    /// Collects the lines that `print` prints, and writes them at once.
+    pub(crate) fn at_once(&self, print: impl FnOnce(&Out) -> Result<(), Failure>) -> Result<(), Failure> {
+        if !matches!(self.sink, Sink::Stdout) {
+            return print(self);
+        }
+        let buffered = self.buffered();
+        print(&buffered)?;
+        let lines = buffered.take_buffered_lines();
+        written(terminal::print_lines(std::io::stdout().lock(), lines.iter().map(String::as_str)))
+    }
+
     /// Prints the text unless it is empty.
     pub(crate) fn text(&self, text: &str) -> Result<(), Failure> {
         if text.is_empty() { Ok(()) } else { self.whole_line(text) }

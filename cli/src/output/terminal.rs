@@ -11,6 +11,7 @@ use std::{
 
 use anstream::{
     AutoStream, ColorChoice,
+    adapter::strip_bytes,
     stream::{AsLockedWrite, RawStream},
 };
 
@@ -30,12 +31,28 @@ pub(super) fn color_code(parameters: &str) -> String {
 
 /// Prints a line. A pipe without colors gets no escape sequences, but keeps other characters, which may be data.
 pub(crate) fn print_line<S: RawStream + AsLockedWrite>(stream: S, text: &str) -> io::Result<()> {
-    let mut stream = AutoStream::auto(stream);
-    if stream.is_terminal() || stream.current_choice() != ColorChoice::Never {
-        writeln!(stream, "{}", printable(text))
-    } else {
-        writeln!(stream, "{text}")
+    print_lines(stream, [text])
+}
+
+/// Like [`print_line`], but with one write for all lines.
+pub(crate) fn print_lines<'a, S: RawStream + AsLockedWrite>(
+    stream: S,
+    lines: impl IntoIterator<Item = &'a str>,
+) -> io::Result<()> {
+    let (stream, mut bytes) = (AutoStream::auto(stream), Vec::new());
+    let (is_terminal, has_colors) = (stream.is_terminal(), stream.current_choice() != ColorChoice::Never);
+    for line in lines {
+        let shown = (is_terminal || has_colors).then(|| printable(line));
+        let line = shown.as_deref().unwrap_or(line).as_bytes();
+        if has_colors {
+            bytes.extend_from_slice(line);
+        } else {
+            // Each line is stripped alone, so that an unfinished escape sequence hides no later line.
+            strip_bytes(line).for_each(|piece| bytes.extend_from_slice(piece));
+        }
+        bytes.push(b'\n');
     }
+    stream.into_inner().write_all(&bytes)
 }
 
 /// Returns the text as a terminal may receive it.
@@ -166,5 +183,12 @@ mod tests {
         let shown = printable(&serde_json::to_string(&text).unwrap());
         assert!(!shown.contains(is_control));
         assert_eq!(serde_json::from_str::<String>(&shown).unwrap(), text);
+    }
+
+    #[test]
+    fn an_unfinished_escape_sequence_hides_no_later_line() {
+        let mut printed = Vec::<u8>::new();
+        print_lines(&mut printed, ["one\u{1b}]0;title", "", "two"]).expect("a buffer");
+        assert!(printed.starts_with(b"one") && printed.ends_with(b"\n\ntwo\n"));
     }
 }

@@ -37,7 +37,7 @@ const MERGE_WINDOW: Duration = Duration::from_millis(30);
 /// The delay before retrying a node that did not answer.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The maximum number of lines in one page.
-const PAGE: usize = 500;
+const PAGE: usize = 2_000;
 
 /// `GET /runs/{id}/logs/stream`
 pub async fn of_run(gateway: Arc<Gateway>, call: Call) -> Answered {
