@@ -173,6 +173,9 @@ impl Workdir {
         let (mut setup, isolation) = (StepSetup::of(ctx)?, &self.isolation);
         setup.must_be_isolated =
             isolation.is_required_of_all || (isolation.is_required_of_scripts && ctx.action() == "run");
+        if let Some(checkout) = &mut setup.checkout {
+            checkout.copies = self.workspaces.as_ref().and_then(Workspaces::copies);
+        }
         isolation.check(&setup).map(|()| setup)
     }
 

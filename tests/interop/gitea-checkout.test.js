@@ -1,7 +1,7 @@
 // The worker's part of a repository's run, against a real Gitea and with access on.
 
 import assert from "node:assert/strict";
-import { createHash } from "node:crypto";
+import { createHash, randomBytes } from "node:crypto";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { after, before, test } from "node:test";
 
@@ -43,6 +43,20 @@ test("a private commit is checked out once at depth 1, and scripts find no crede
   const found = atob(encoded);
   assert.ok(found.includes(`url = ${shop.url}.git`), found);
   assert.ok(!found.includes(shop.owner.token) && !/authorization|orct_/i.test(found), found);
+});
+
+test("a matrix downloads a commit once, and the next commit costs only its change", async () => {
+  const steps = [{ matrix: { item: [1, 2, 3, 4, 5, 6, 7, 8] }, workspace: false, run: "git fsck; test -s noise" }];
+  const noise = randomBytes(100_000).toString("hex");
+  for (const [content, expected] of [
+    [noise, 1],
+    [`${noise}\nmore`, 0],
+  ]) {
+    const { id } = await run({ steps }, { noise: content });
+    const { stdout } = await cluster.orc(["runs", "logs", id]);
+    const sizes = [...stdout.matchAll(/Fetched (\d+) bytes/g)].map((found) => Number(found[1]));
+    assert.deepEqual([sizes.length, sizes.filter((bytes) => bytes > 5_000).length], [8, expected], stdout);
+  }
 });
 
 test("a cache neither replaces a file of the commit nor brings back a deleted one", async () => {

@@ -1,9 +1,10 @@
 //! Builds a repository with one commit checked out, in a folder that no script can reach yet.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
+use std::fs::{self, File};
 use std::io::{self, BufReader, ErrorKind};
 use std::path::Path;
+use std::sync::atomic::Ordering;
 
 use super::source::{RETRY_PAUSE, Source};
 use super::{Commit, git, protocol};
@@ -23,13 +24,13 @@ pub(super) struct Fetch<'a> {
 impl Fetch<'_> {
     pub(super) async fn run(&self) -> io::Result<()> {
         self.without_files().await?;
-        git::run(self.folder, &["reset", "--quiet", "--hard", &self.commit.sha, "--"]).await.map(drop)
+        git::write_files(self.folder, &self.commit.sha).await
     }
 
     pub(super) async fn without_files(&self) -> io::Result<()> {
         let (Commit { sha, branch, url, .. }, folder) = (self.commit, self.folder);
-        for id in self.commit.target.iter().chain(&self.commit.others).chain([sha]) {
-            if ![40, 64].contains(&id.len()) || !id.bytes().all(|digit| digit.is_ascii_hexdigit()) {
+        for id in self.commit.ids() {
+            if !protocol::is_id(id.as_bytes()) {
                 return Err(io::Error::other(format!("`{id}` is not the full id of a commit")));
             }
         }
@@ -58,33 +59,26 @@ impl Fetch<'_> {
     }
 
     async fn try_download(&self) -> io::Result<()> {
-        let (references, sha) = (self.references().await?, &self.commit.sha);
-        let further = self.commit.target.iter().chain(&self.commit.others);
-        let wanted: BTreeSet<&String> = references.values().chain([sha]).chain(further).collect();
-        let mut arguments: Vec<String> = wanted.iter().map(|id| format!("want {id}")).collect();
-        arguments.extend((self.depth > 0).then(|| format!("deepen {}", self.depth)));
-        arguments.extend(["ofs-delta", "no-progress", "done"].map(String::from));
-        let answer =
-            self.source.upload_pack(protocol::request("fetch", sha, &arguments), self.folder).await?;
-        let ((reader, writer), mut index) =
-            (io::pipe()?, git::command(self.folder, &["index-pack", "--stdin"]));
-        index.stdin(reader);
-        let copy = tokio::task::spawn_blocking(move || protocol::copy_pack(BufReader::new(answer), writer));
-        let shallow = match (git::output(index).await, copy.await?) {
-            (_, Err(error)) if error.kind() != ErrorKind::BrokenPipe => return Err(error),
-            (indexed, copied) => indexed.and(copied)?,
-        };
-        let boundary = self.folder.join(".git/shallow");
-        if !shallow.is_empty() {
-            fs::write(boundary, shallow)?;
-        } else if boundary.exists() {
-            fs::remove_file(boundary)?;
+        let references = self.references().await?;
+        let mut tips = Vec::from_iter(self.commit.ids().chain(references.values()).cloned());
+        let mut seen = BTreeSet::new();
+        tips.retain(|id| seen.insert(id.clone()));
+        Box::pin(self.objects(tips)).await?;
+        if references.is_empty() {
+            return Ok(());
         }
         let updates: String =
             references.iter().map(|(name, id)| format!("update {name}\0{id}\0\0")).collect();
         git::feed(git::command(self.folder, &["update-ref", "-z", "--stdin"]), updates.as_bytes())
             .await
             .map(drop)
+    }
+
+    pub(super) async fn ask(&self, command: &str, arguments: &[String]) -> io::Result<File> {
+        let request = protocol::request(command, &self.commit.sha, arguments);
+        let answer = self.source.upload_pack(request, self.folder).await?;
+        self.commit.store.fetched_bytes.fetch_add(answer.metadata()?.len(), Ordering::Relaxed);
+        Ok(answer)
     }
 
     /// The references to create, with their ids. The run's tag names the run's commit, even if it has moved.
@@ -105,8 +99,7 @@ impl Fetch<'_> {
         };
         let mut arguments = vec!["peel".to_owned()];
         arguments.extend(prefixes.iter().map(|prefix| format!("ref-prefix {prefix}")));
-        let answer =
-            self.source.upload_pack(protocol::request("ls-refs", sha, &arguments), self.folder).await?;
+        let answer = self.ask("ls-refs", &arguments).await?;
         for found in protocol::references(BufReader::new(answer))? {
             let is_wanted =
                 if tag.as_ref() == Some(&found.name) { found.commit == *sha } else { self.depth == 0 };

@@ -1,10 +1,13 @@
 //! Runs git without the configuration of the worker's machine, so that a commit cannot select a hook or filter.
 
+use std::fs::File;
 use std::io::{self, Seek, Write};
 use std::path::Path;
 use std::process::Stdio;
 
 use tokio::process::Command;
+
+const WRITERS_MAX: usize = 8;
 
 pub(crate) fn command(folder: &Path, arguments: &[&str]) -> Command {
     let mut command = Command::new("git");
@@ -18,12 +21,22 @@ pub(crate) async fn run(folder: &Path, arguments: &[&str]) -> io::Result<Vec<u8>
     output(command(folder, arguments)).await
 }
 
-pub(crate) async fn feed(mut command: Command, input: &[u8]) -> io::Result<Vec<u8>> {
-    let mut file = tempfile::tempfile()?;
-    file.write_all(input)?;
-    file.rewind()?;
-    command.stdin(file);
+/// Moves `HEAD` to a commit, and writes its files. Git uses several processes only for 100 files or more.
+pub(super) async fn write_files(folder: &Path, commit: &str) -> io::Result<()> {
+    let writers = std::thread::available_parallelism().map_or(1, |cores| cores.get().min(WRITERS_MAX));
+    let setting = format!("checkout.workers={writers}");
+    run(folder, &["-c", &setting, "reset", "--quiet", "--hard", commit, "--"]).await.map(drop)
+}
+
+pub(crate) async fn feed(mut command: Command, bytes: &[u8]) -> io::Result<Vec<u8>> {
+    command.stdin(input(bytes)?);
     output(command).await
+}
+
+pub(super) fn input(bytes: &[u8]) -> io::Result<File> {
+    let mut file = tempfile::tempfile()?;
+    file.write_all(bytes)?;
+    file.rewind().map(|()| file)
 }
 
 pub(crate) async fn output(mut command: Command) -> io::Result<Vec<u8>> {

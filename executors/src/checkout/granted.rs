@@ -9,7 +9,7 @@ use orc_internal::submodules::is_granted;
 use reqwest::Url;
 use serde::Deserialize;
 
-use super::{Commit, fetch::Fetch, git, source::Source};
+use super::{Commit, fetch::Fetch, git, source::Source, store::Store};
 
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
@@ -37,9 +37,11 @@ impl Grant {
         folder: &Path,
         links: &BTreeMap<PathBuf, String>,
         depth: u32,
+        store: &Store,
     ) -> io::Result<()> {
-        let submodules = self.select(folder, links).await?;
-        for submodule in &submodules {
+        let mut submodules = self.select(folder, links).await?;
+        for submodule in &mut submodules {
+            submodule.commit.store = store.of_submodule(&submodule.commit.url);
             let filled = submodule.fill(Source::Submodule(ctx, &submodule.path), folder, depth).await;
             filled.map_err(|error| io::Error::other(format!("the submodule {}: {error}", submodule.path)))?;
         }

@@ -3,10 +3,10 @@
 use std::path::Path;
 use std::{fs, io};
 
-use super::{fetch::Fetch, git};
+use super::{fetch::Fetch, git, protocol::WHOLE_HISTORY};
 
-/// The depths at which the merge base is searched. For git, the last one means the whole history.
-pub(super) const DEPTHS: [u32; 3] = [50, 1_000, 0x7fff_ffff];
+/// The depths at which the merge base is searched.
+pub(super) const DEPTHS: [u32; 3] = [50, 1_000, WHOLE_HISTORY];
 const PERSON: [(&str, &str); 3] =
     [("NAME", "orc"), ("EMAIL", "orc@noreply.invalid"), ("DATE", "946684800 +0000")];
 /// The attributes of a pull request could hide a conflict, or make a fresh checkout count as changed.
@@ -18,18 +18,21 @@ pub(super) async fn check_out(fetch: Fetch<'_>, target: &str) -> io::Result<()> 
     let attributes = fetch.folder.join(".git/info/attributes");
     fs::create_dir_all(fetch.folder.join(".git/info"))?;
     fs::write(&attributes, NO_ATTRIBUTES)?;
-    git::run(fetch.folder, &["reset", "--quiet", "--hard", &fetch.commit.sha, "--"]).await?;
+    git::write_files(fetch.folder, &fetch.commit.sha).await?;
     merge(fetch.folder, &fetch.commit.sha, target).await?;
     fs::remove_file(attributes)?;
+    if git::run(fetch.folder, &["ls-files", ":(icase)*.gitattributes"]).await?.is_empty() {
+        return Ok(());
+    }
     // Without an index, git writes each file again, now with the attributes of the merge.
     git::run(fetch.folder, &["read-tree", "--empty"]).await?;
-    git::run(fetch.folder, &["reset", "--quiet", "--hard"]).await.map(drop)
+    git::write_files(fetch.folder, "HEAD").await
 }
 
 /// Leaves the head unmerged, with the history that `git diff TARGET...HEAD` needs.
 pub(super) async fn check_out_head(fetch: Fetch<'_>, target: &str) -> io::Result<()> {
     fetch_to_merge_base(fetch, target).await?;
-    git::run(fetch.folder, &["reset", "--quiet", "--hard", &fetch.commit.sha, "--"]).await.map(drop)
+    git::write_files(fetch.folder, &fetch.commit.sha).await
 }
 
 async fn fetch_to_merge_base(mut fetch: Fetch<'_>, target: &str) -> io::Result<()> {

@@ -1,4 +1,4 @@
-//! Checks out the commit of a run, once for each workspace. See decision 072.
+//! Checks out the commit of a run, once for each workspace. See decisions 072 and 110.
 
 pub(crate) mod commit;
 mod fetch;
@@ -7,13 +7,16 @@ mod granted;
 pub(crate) mod history;
 mod lfs;
 mod merge;
+mod objects;
 mod protocol;
 pub(crate) mod source;
+mod store;
 mod submodules;
 #[cfg(test)]
 mod tests;
 
 use std::path::{Path, PathBuf};
+use std::sync::atomic::Ordering;
 use std::time::Instant;
 use std::{fs, io};
 
@@ -23,8 +26,9 @@ use serde::Deserialize;
 
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) use self::protocol::fuzz_packets;
-use self::{fetch::Fetch, granted::Grant, source::Source, submodules::Submodules};
+use self::{fetch::Fetch, granted::Grant, source::Source, store::Store, submodules::Submodules};
 use crate::files::remove_tree;
+use crate::workspaces::copies::Copies;
 
 /// This file in a workspace's private folder lists the commit's files. It exists once the checkout is complete.
 pub(crate) const LIST: &str = "checkout";
@@ -40,6 +44,8 @@ pub(crate) struct Checkout {
     commit: Option<Commit>,
     /// `orc run` sets this in a clone.
     clone: Option<LocalClone>,
+    #[serde(skip)]
+    pub(crate) copies: Option<Copies>,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -58,6 +64,10 @@ struct Commit {
     url: String,
     /// Absent for a plain repository, and in the orders of older nodes.
     grant: Option<Grant>,
+    /// The ids of the cluster and of the repository. Older nodes send none, so the worker keeps no objects for them.
+    repository: Option<String>,
+    #[serde(skip)]
+    store: Store,
 }
 
 #[derive(Debug, Deserialize)]
@@ -109,10 +119,21 @@ impl Checkout {
 
     async fn build(&self, ctx: &TaskCtx, folder: &Path, is_isolated: bool) -> io::Result<Vec<u8>> {
         let (began, depth) = (Instant::now(), self.depth.unwrap_or(1));
+        let is_of_fork = crate::faults::is_of_fork(ctx);
         let (source, commit) = match (&self.commit, &self.clone) {
             (Some(commit), _) => {
                 let target = commit.target.clone().filter(|_| self.merge || commit.base.is_some());
-                (Source::Node(ctx), Commit { target, ..commit.clone() })
+                let store = Store {
+                    copies: self.copies.clone().filter(|_| commit.repository.is_some()),
+                    repository: format!(
+                        "{}\0{}",
+                        commit.repository.as_deref().unwrap_or_default(),
+                        commit.url
+                    ),
+                    is_of_fork,
+                    ..Store::default()
+                };
+                (Source::Node(ctx), Commit { target, store, ..commit.clone() })
             }
             (None, Some(clone)) => (Source::Clone(&clone.path), clone.commit(is_isolated).await?),
             (None, None) => {
@@ -132,13 +153,12 @@ impl Checkout {
             None => fetch.run().await?,
         }
         if self.lfs {
-            Box::pin(lfs::fetch(source, folder)).await?;
+            Box::pin(lfs::fetch(source, &commit.store, folder)).await?;
         }
         if self.submodules {
-            let is_of_fork = crate::faults::is_of_fork(ctx);
             let (origin, grant) = (commit.url.as_str(), commit.grant.as_ref());
             let submodules = Submodules { ctx, origin, grant, depth, is_isolated, is_of_fork };
-            for inner in Box::pin(submodules.fetch(folder)).await? {
+            for inner in Box::pin(submodules.fetch(folder, &commit.store)).await? {
                 if self.lfs && Box::pin(lfs::has_pointers(&inner)).await {
                     let warning = format!(
                         "Warning: the LFS files of the submodule {} stay pointers. Run `git lfs pull` there in a script",
@@ -149,9 +169,17 @@ impl Checkout {
             }
         }
         let list = git::run(folder, &["ls-files", "-z", "--recurse-submodules"]).await?;
+        let bytes = commit.store.fetched_bytes.load(Ordering::Relaxed);
+        ctx.log_to(&LogStream::System, format!("Fetched {bytes} bytes"));
         let seconds = began.elapsed().as_secs_f64();
         ctx.log_to(&LogStream::System, format!("Checked out {:.12} in {seconds:.2} s", commit.sha));
         Ok(list)
+    }
+}
+
+impl Commit {
+    fn ids(&self) -> impl Iterator<Item = &String> {
+        std::iter::once(&self.sha).chain(&self.target).chain(&self.others)
     }
 }
 
@@ -171,11 +199,8 @@ impl LocalClone {
             sha: self.sha.clone(),
             branch: self.branch.clone(),
             tag: self.tag.clone(),
-            target: None,
-            base: None,
-            others: Vec::new(),
             url,
-            grant: None,
+            ..Commit::default()
         })
     }
 }

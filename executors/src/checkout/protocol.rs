@@ -1,8 +1,19 @@
-//! Writes the requests and reads the answers of version 2 of git's protocol, as far as a first fetch needs them.
+//! Writes the requests and reads the answers of version 2 of git's protocol, as far as a checkout needs them.
 
+use std::collections::BTreeSet;
 use std::io::{self, Read, Write};
 
 use orc_internal::git_protocol;
+
+/// The depth that git takes for an unlimited one.
+pub(super) const WHOLE_HISTORY: u32 = 0x7fff_ffff;
+
+/// How an answer changes the `shallow` commits of its request.
+#[derive(Debug, Default)]
+pub(super) struct BoundaryChange {
+    pub(super) added: BTreeSet<String>,
+    pub(super) removed: BTreeSet<String>,
+}
 
 /// A branch or tag of the repository.
 pub(super) struct Reference {
@@ -40,21 +51,24 @@ pub(super) fn references(mut answer: impl Read) -> io::Result<Vec<Reference>> {
     Ok(references)
 }
 
-/// Copies the pack in the answer to `fetch`, and returns the content for `.git/shallow`.
-pub(super) fn copy_pack(mut answer: impl Read, mut pack: impl Write) -> io::Result<Vec<u8>> {
-    let mut shallow = Vec::new();
+/// Copies the pack in the answer to `fetch`.
+pub(super) fn copy_pack(mut answer: impl Read, mut pack: impl Write) -> io::Result<BoundaryChange> {
+    let mut change = BoundaryChange::default();
     while let Some(packet) = next_packet(&mut answer)? {
         if let Some(bytes) = packet.strip_prefix(b"\x01") {
             pack.write_all(bytes)?;
-        } else if let Some(id) = packet.strip_prefix(b"shallow ").map(<[u8]>::trim_ascii) {
-            if !is_id(id) {
-                return Err(unexpected());
-            }
-            shallow.extend_from_slice(id);
-            shallow.push(b'\n');
+        } else if let Some(id) = packet.strip_prefix(b"shallow ") {
+            change.added.insert(read_id(id)?);
+        } else if let Some(id) = packet.strip_prefix(b"unshallow ") {
+            change.removed.insert(read_id(id)?);
         }
     }
-    Ok(shallow)
+    Ok(change)
+}
+
+fn read_id(line: &[u8]) -> io::Result<String> {
+    let id = line.trim_ascii();
+    is_id(id).then(|| String::from_utf8_lossy(id).into_owned()).ok_or_else(unexpected)
 }
 
 /// Returns `None` at the end of the answer, and an empty packet between its sections.
@@ -72,7 +86,7 @@ fn next_packet(answer: &mut impl Read) -> io::Result<Option<Vec<u8>>> {
     }
 }
 
-fn is_id(id: &[u8]) -> bool {
+pub(super) fn is_id(id: &[u8]) -> bool {
     matches!(id.len(), 40 | 64) && id.iter().all(u8::is_ascii_hexdigit)
 }
 
@@ -110,11 +124,11 @@ pub(crate) fn fuzz_packets(bytes: &[u8]) {
         }
     }
     let mut pack = Vec::<u8>::new();
-    if let Ok(shallow) = copy_pack(bytes, &mut pack) {
+    if let Ok(change) = copy_pack(bytes, &mut pack) {
         let complete = complete.expect("a cut or refused pack is an error");
         let pieces = Vec::from_iter(complete.into_iter().filter_map(|packet| packet.strip_prefix(b"\x01")));
         assert_eq!(pack, pieces.concat());
-        assert!(String::from_utf8_lossy(&shallow).lines().all(is_hex), "{shallow:?}");
+        assert!(change.added.union(&change.removed).all(|id| is_hex(id)), "{change:?}");
     }
 
     let text = String::from_utf8_lossy(&bytes[..bytes.len().min(16 * 1024)]);

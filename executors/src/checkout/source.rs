@@ -12,7 +12,7 @@ use super::git;
 use crate::files::about;
 
 /// A repository's steps have one attempt, and a restart of the host must not make a commit red.
-const OUTAGE_MAX: Duration = Duration::from_secs(300);
+pub(super) const OUTAGE_MAX: Duration = Duration::from_secs(300);
 pub(super) const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Copy)]

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use orc_client::TaskCtx;
 use reqwest::Url;
 
-use super::{git, granted::Grant};
+use super::{git, granted::Grant, store::Store};
 use crate::process::{self, Folder, Program};
 
 const SUBMODULES_MAX: usize = 1000;
@@ -31,7 +31,7 @@ pub(super) struct Submodules<'a> {
 
 impl Submodules<'_> {
     /// Goes down one level at a time, because each level names further addresses. Returns the submodules' folders.
-    pub(super) async fn fetch(&self, root: &Path) -> io::Result<Vec<PathBuf>> {
+    pub(super) async fn fetch(&self, root: &Path, store: &Store) -> io::Result<Vec<PathBuf>> {
         let mut fetched = Vec::new();
         let (mut open, home) = (vec![root.to_owned()], Folder::new().map_err(io::Error::other)?);
         for _ in 0..SUBMODULES_MAX {
@@ -43,7 +43,7 @@ impl Submodules<'_> {
             git::run(&folder, &["submodule", "init"]).await?;
             let links = links(&folder).await?;
             if let Some(grant) = self.grant.filter(|grant| !grant.patterns.is_empty()) {
-                Box::pin(grant.fetch(self.ctx, &folder, &links, self.depth)).await?;
+                Box::pin(grant.fetch(self.ctx, &folder, &links, self.depth, store)).await?;
             }
             self.check(&git::run(&folder, &["config", "--local", "--list", "-z"]).await?)?;
             self.update(&folder, &home).await?;

@@ -87,6 +87,7 @@ impl Gateway {
             let repository = self.repository_of_commit(git);
             let url = repository.as_ref().map_or("", |repository| &*repository.settings.clone_url);
             let mut commit = json!({"sha": git.sha, "branch": git.branch, "tag": git.tag, "target": git.target, "url": url});
+            commit["repository"] = json!(format!("{}/{}", self.cluster.replica().cluster(), git.repo_id));
             if git.event.is_review() {
                 commit["base"] = json!(git.base);
             }

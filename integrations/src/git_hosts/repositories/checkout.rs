@@ -78,9 +78,10 @@ pub(super) async fn read(
     Ok(Box::new(content))
 }
 
-/// A worker may want the ids that another node has listed. A search for an ancestor has a `have`, and needs no refs.
+/// A worker may want the ids that another node has listed. A search for an ancestor needs no refs. Only that search
+/// has a `have` without `thin-pack`.
 fn further_wants<'r>(request: &'r str, sha: &str) -> Vec<&'r str> {
-    if request.contains("have ") {
+    if request.contains("have ") && !request.contains("thin-pack") {
         return Vec::new();
     }
     let ids = request.split("want ").skip(1).filter_map(|rest| rest.lines().next());
@@ -197,5 +198,7 @@ mod tests {
             let text = request("fetch", false, &arguments.map(String::from));
             assert_eq!(further_wants(&text, "aa").concat(), expected, "{text}");
         }
+        let of_worker = request("fetch", false, &["want bb", "thin-pack", "have aa"].map(String::from));
+        assert_eq!(further_wants(&of_worker, "aa"), ["bb"]);
     }
 }

@@ -1,5 +1,7 @@
 //! Tests checkouts from a local clone, which answers in the same protocol as a host.
 
+mod stored;
+
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -141,7 +143,7 @@ async fn an_isolated_step_reads_no_repository_of_the_machine() {
         is_isolated: true,
         is_of_fork: false,
     };
-    let refused = submodules.fetch(&scene.0.path().join("work")).await.unwrap_err();
+    let refused = submodules.fetch(&scene.0.path().join("work"), &Store::default()).await.unwrap_err();
     assert!(refused.to_string().contains("is refused"), "{refused}");
 }
 
@@ -242,4 +244,15 @@ async fn a_current_branch_needs_no_merge_and_a_conflict_names_its_files() {
     scene.sh("cd clone; git checkout main; echo four >file; git commit -am four");
     let conflict = scene.merge("outdated").await.unwrap_err();
     assert!(conflict.to_string().contains("in file. Update the branch"), "{conflict}");
+}
+
+#[tokio::test]
+async fn the_files_of_a_merge_follow_its_attributes() {
+    let scene = Scene::new("");
+    scene.sh(
+        "cd clone; git switch -c topic v1; mkdir in; echo a >in/text; echo 'text eol=crlf' >in/.gitattributes
+        git add .; git commit -m attributes",
+    );
+    scene.merge("merged").await.unwrap();
+    assert_eq!(fs::read(scene.0.path().join("merged/in/text")).unwrap(), b"a\r\n");
 }
