@@ -5,15 +5,13 @@ mod cache;
 mod cache_paths;
 mod restore;
 mod test_reports;
+mod transfers;
 
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
-use std::pin::pin;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
-use std::time::{Duration, Instant};
 
 use orc_client::wire::container::{Container, Service};
 use orc_client::wire::{ArtifactRef, LogStream, codes};
@@ -23,10 +21,10 @@ use serde_json::{Map, Value, json};
 use tokio::sync::{Mutex, OwnedMutexGuard};
 
 use self::cache::{CachePart, CacheSetup, Home};
-use self::cache_paths::Base;
 pub(crate) use self::test_reports::ExpectedReports;
+use self::transfers::Destination;
 use crate::checkout::Checkout;
-use crate::files::{self, Restoring, Selection, Sources, UnpackError, Unpacked};
+use crate::files::{self, Selection, Sources};
 use crate::job::ConfinedFolders;
 use crate::sandbox::SandboxSetup;
 use crate::store_outage::{Work, wait_out};
@@ -34,8 +32,6 @@ use crate::toolchains::Toolchain;
 use crate::workdir::AttemptDir;
 
 pub(crate) const FILES_FAILED: &str = "FILES_FAILED";
-/// The time between two log lines about a long transfer.
-const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
@@ -92,14 +88,6 @@ struct FilesSetup {
     from: Value,
     path: Value,
     name: String,
-}
-
-/// Where an archive is unpacked.
-#[derive(Clone, Copy)]
-enum Destination<'a> {
-    /// This folder inside the working directory.
-    Files(&'a str),
-    Cache(Base),
 }
 
 /// Deserializes a list of strings, in which expressions may have produced numbers or nested lists.
@@ -264,40 +252,6 @@ impl Prepared<'_> {
         Ok(())
     }
 
-    /// A step continues after a failed download of its cache, so a cache is verified before it is unpacked.
-    async fn download(
-        &self,
-        name: &str,
-        file: &ArtifactRef,
-        destination: Destination<'_>,
-    ) -> Result<Unpacked, TaskError> {
-        let shared = match (destination, &self.home) {
-            (Destination::Cache(Base::Home), Some(Home::Host(home))) => home,
-            _ => &self.dir.root,
-        };
-        let _turn = self.unless_cancelled(turn_to_unpack(shared)).await?;
-        let (target, cache) = match destination {
-            Destination::Files(path) => (self.open(path, true), None),
-            Destination::Cache(base) => {
-                let cache = Restoring { before: self.time_before_sources(), kept: self.sources_in(base) };
-                (self.open_base(base, true), Some(cache))
-            }
-        };
-        let target = target.map_err(files_failed)?;
-        let (download, progress) = (self.client()?.artifacts().download(file), AtomicU64::new(0));
-        let began = Instant::now();
-        let work = files::receive(download, target, cache, &progress, self.ctx.cancelled());
-        match self.with_progress(&format!("Downloading {name}"), file.bytes, &progress, work).await {
-            Ok(unpacked) => {
-                self.log(format!("Downloaded {name}: {}", summary(unpacked.entries, began)));
-                Ok(unpacked)
-            }
-            Err(_) if self.ctx.is_cancelled() => Err(stopped()),
-            Err(UnpackError::Download(error)) => Err(transfer_failed(error)),
-            Err(UnpackError::Files(error)) => Err(files_failed(error)),
-        }
-    }
-
     /// Uploads the artifacts, saves the cache, and adds `artifacts` and `cacheHit` to the output. `failure` is
     /// the error of the program. The result is the first error of the attempt. `leave` receives the output
     /// before each upload, because the attempt may run out of time during it.
@@ -349,7 +303,7 @@ impl Prepared<'_> {
     }
 
     async fn store(&self, name: &str, artifact: &ArtifactSetup) -> Result<Option<ArtifactRef>, TaskError> {
-        let upload = Upload::artifact(self.ctx.task_id(), self.ctx.token(), name);
+        let upload = |_: bool| Upload::artifact(self.ctx.task_id(), self.ctx.token(), name);
         let selection = self.open("", false).and_then(|folder| Selection::new(folder, &artifact.paths));
         let selection = selection.map(|selection| selection.following_links(self.seen_at(&self.dir.path)));
         let stored = self.upload(&format!("artifact {name}"), upload, selection).await;
@@ -365,31 +319,6 @@ impl Prepared<'_> {
             self.log(format!("Skipped artifact {name}: {reason}"));
         }
         Ok(stored)
-    }
-
-    /// Returns `None` if no file matches the paths.
-    async fn upload(
-        &self,
-        name: &str,
-        upload: Upload,
-        selection: io::Result<Selection>,
-    ) -> Result<Option<ArtifactRef>, TaskError> {
-        let (selection, began) = (Arc::new(selection.map_err(files_failed)?), Instant::now());
-        let survey = files::measure(selection.clone()).await.map_err(files_failed)?;
-        for warning in survey.warnings(name) {
-            self.log(format!("Warning: {warning}"));
-        }
-        if !survey.has_files {
-            return Ok(None);
-        }
-        let (store, upload) = (self.client()?.artifacts(), upload.at_least(survey.bytes));
-        let progress = Arc::new(AtomicU64::new(0));
-        let work = store.upload(&upload, || files::packed(selection.clone(), progress.clone()));
-        let stored =
-            self.with_progress(&format!("Uploading {name}"), survey.bytes, &progress, Box::pin(work)).await;
-        let reference = stored.map_err(transfer_failed)?.reference();
-        self.log(format!("Uploaded {name}: {}", summary(survey.entries, began)));
-        Ok(Some(reference))
     }
 
     /// Opens a folder inside the working directory. An isolated step reaches only its mounted folder.
@@ -421,23 +350,6 @@ impl Prepared<'_> {
             false => self.dir.root.canonicalize().unwrap_or_else(|_| self.dir.root.clone()),
         };
         root.join(inside).components().collect()
-    }
-
-    async fn with_progress<T>(
-        &self,
-        title: &str,
-        total: u64,
-        done: &AtomicU64,
-        work: impl Future<Output = T>,
-    ) -> T {
-        self.log(format!("{title} ({})", size(total)));
-        let mut work = pin!(work);
-        loop {
-            match tokio::time::timeout(PROGRESS_INTERVAL, &mut work).await {
-                Ok(result) => return result,
-                Err(_) => self.log(format!("{title}: {} so far", size(done.load(Ordering::Relaxed)))),
-            }
-        }
     }
 
     /// Sends heartbeats while `work` runs, and drops it if the attempt is cancelled.
@@ -509,19 +421,6 @@ pub(crate) fn transfer_failed(error: orc_client::Error) -> TaskError {
     }
 }
 
-fn summary(entries: u64, began: Instant) -> String {
-    let unit = if entries == 1 { "entry" } else { "entries" };
-    format!("{entries} {unit} in {:.2} s", began.elapsed().as_secs_f64())
-}
-
-fn size(bytes: u64) -> String {
-    match bytes {
-        0..1024 => format!("{bytes} B"),
-        1024..1_048_576 => format!("{:.1} KiB", bytes as f64 / 1024.0),
-        _ => format!("{:.1} MiB", bytes as f64 / 1_048_576.0),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use std::os::unix::fs::{MetadataExt, symlink};
@@ -551,6 +450,6 @@ mod tests {
             prepared.open("", false).unwrap().metadata().unwrap().ino(),
             moved.metadata().unwrap().ino()
         );
-        assert!(prepared.open_base(Base::Home, false).is_err());
+        assert!(prepared.open_base(cache_paths::Base::Home, false).is_err());
     }
 }

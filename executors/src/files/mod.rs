@@ -1,6 +1,8 @@
 //! Packs files into tar streams and unpacks them. A script may change the tree at the same time, so all
 //! access goes through open folders, and the kernel follows no symbolic link.
 
+mod compression;
+mod kept;
 mod links;
 mod listing;
 mod pack;
@@ -20,12 +22,13 @@ use std::path::{Component, Path, PathBuf};
 use rustix::fs::{Mode, OFlags, mkdirat, openat};
 use rustix::io::Errno;
 
+pub(crate) use kept::{Origin, open_copy};
 pub(crate) use listing::{Listed, Listing};
 pub(crate) use pack::Selection;
 pub(crate) use patterns::Patterns;
 pub(crate) use sources::Sources;
+pub(crate) use transfer::{Content, Packing, Source, hash, measure, receive, until_dropped};
 pub use transfer::{UnpackError, unpack_artifact};
-pub(crate) use transfer::{hash, measure, packed, receive, until_dropped};
 pub(crate) use unpack::{Restoring, Unpacked, unpack_without};
 
 /// The maximum number of files, folders and links in one archive.

@@ -1,21 +1,24 @@
 //! Finds the files that match a list of patterns and writes them as a tar stream.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::ffi::OsStr;
 use std::fs::File;
-use std::io::{self, Read, Write};
+use std::io::{self, BufReader, Read, Write};
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{AtFlags, Dir, FileType, Stat, fstat, readlinkat, statat};
+use rustix::fs::{AtFlags, Dir, DirEntry, FileType, Stat, fstat, readlinkat, statat};
 use rustix::io::Errno;
 use sha2::{Digest, Sha256};
 use tar::{Builder, EntryType, Header};
 
 use super::{
-    PathSample, Sources, about, check_limits, invalid, links, open_below, open_file, open_folder,
-    patterns::Patterns,
+    PIECE_BYTES, PathSample, Sources, about, check_limits, invalid, links, open_below, open_file,
+    open_folder, patterns::Patterns,
 };
+
+/// The number of names of one folder that are sorted together, and of files whose further hard links are recognized.
+const NAMES_IN_MEMORY_MAX: usize = 100_000;
 
 /// The files in a folder that match a list of patterns. A matching folder is selected with its content.
 pub(crate) struct Selection {
@@ -24,6 +27,7 @@ pub(crate) struct Selection {
     /// The path at which scripts see the folder. Links are followed only if it is set.
     seen_at: Option<PathBuf>,
     excluded: Sources,
+    keeps_hard_links: bool,
 }
 
 /// The content of a selection.
@@ -33,6 +37,7 @@ pub(crate) struct Survey {
     pub(crate) bytes: u64,
     /// Whether any entry is a file or a link.
     pub(crate) has_files: bool,
+    pub(crate) has_hard_links: bool,
     /// The patterns that match nothing, each with the symbolic link that it would have to pass.
     pub(crate) unmatched: Vec<(String, Option<PathBuf>)>,
     /// The links whose target is not selected.
@@ -72,6 +77,27 @@ pub(super) struct Found<'a> {
     pub(super) stat: Stat,
 }
 
+/// The first path of each file that has several. Beside the inode, the key has the time of the last change,
+/// because a new file may get the inode of a removed one.
+#[derive(Default)]
+struct FirstPaths(HashMap<[i128; 4], PathBuf>);
+
+impl FirstPaths {
+    fn before(&mut self, found: &Found<'_>) -> Option<PathBuf> {
+        let stat = &found.stat;
+        if !found.kind.is_file() || stat.st_nlink < 2 {
+            return None;
+        }
+        let key: [i128; 4] =
+            [stat.st_dev.into(), stat.st_ino.into(), stat.st_mtime.into(), stat.st_mtime_nsec.into()];
+        let first = self.0.get(&key).cloned();
+        if first.is_none() && self.0.len() < NAMES_IN_MEMORY_MAX {
+            self.0.insert(key, found.path.to_owned());
+        }
+        first
+    }
+}
+
 struct Walk<'a> {
     selection: &'a Selection,
     is_cancelled: &'a dyn Fn() -> bool,
@@ -82,7 +108,13 @@ struct Walk<'a> {
 
 impl Selection {
     pub(crate) fn new(folder: File, patterns: &[String]) -> io::Result<Self> {
-        Ok(Self { folder, patterns: Patterns::new(patterns)?, seen_at: None, excluded: Sources::default() })
+        Ok(Self {
+            folder,
+            patterns: Patterns::new(patterns)?,
+            seen_at: None,
+            excluded: Sources::default(),
+            keeps_hard_links: false,
+        })
     }
 
     /// Follows each link that a pattern names as a folder, if its target is inside the selection's folder.
@@ -94,17 +126,27 @@ impl Selection {
         Self { excluded, ..self }
     }
 
+    /// By default, each hard link becomes a copy, because programs of release 0.2.0 cannot unpack one.
+    pub(crate) fn keeping_hard_links(self, keeps_hard_links: bool) -> Self {
+        Self { keeps_hard_links, ..self }
+    }
+
     pub(super) fn measure(&self, is_cancelled: &dyn Fn() -> bool) -> io::Result<Survey> {
         let (mut survey, mut unmatched) = (Survey::default(), Vec::from_iter(&self.patterns.included));
+        let (user, mut first_paths) = (rustix::process::geteuid().as_raw(), FirstPaths::default());
         let unreadable = self.walk(is_cancelled, &mut |found| {
-            if found.kind.is_file() {
+            if found.kind.is_file() && (found.stat.st_uid != user || found.stat.st_mode & 0o400 == 0) {
                 // During the upload, this error would look like a passing fault.
                 open_file(found.parent, found.name)?;
             } else if found.kind.is_symlink() && self.seen_at.is_some() && !self.has_target_of(found) {
                 survey.dangling.add(found.path);
             }
             survey.entries += 1;
-            survey.bytes += found.bytes();
+            if self.keeps_hard_links && first_paths.before(found).is_some() {
+                survey.has_hard_links = true;
+            } else {
+                survey.bytes = survey.bytes.saturating_add(found.bytes());
+            }
             survey.has_files |= !found.kind.is_dir();
             unmatched.retain(|pattern| !pattern.matches(found.path));
             Ok(())
@@ -200,8 +242,19 @@ impl Selection {
     }
 
     pub(super) fn pack(&self, output: impl Write, is_cancelled: &dyn Fn() -> bool) -> io::Result<()> {
-        let mut archive = Builder::new(output);
-        self.walk(is_cancelled, &mut |found| append(&mut archive, found))?;
+        let (mut archive, mut first_paths) = (Builder::new(output), FirstPaths::default());
+        self.walk(is_cancelled, &mut |found| match if self.keeps_hard_links {
+            first_paths.before(found)
+        } else {
+            None
+        } {
+            Some(first) => {
+                let link = Found { kind: EntryType::Link, ..*found };
+                let header = header_of(&mut archive, &link, first.as_os_str().as_bytes())?;
+                archive.append(&header, io::empty())
+            }
+            None => append(&mut archive, found),
+        })?;
         archive.into_inner()?.flush()
     }
 
@@ -213,15 +266,15 @@ impl Selection {
     ) -> io::Result<PathSample> {
         let mut walk =
             Walk { selection: self, is_cancelled, visit, entries: 0, unreadable: PathSample::default() };
-        walk.folder(&self.folder, Path::new(""), false)?;
+        walk.folder(&self.folder, Dir::read_from(&self.folder)?, Path::new(""), false)?;
         Ok(walk.unreadable)
     }
 }
 
 impl Walk<'_> {
-    fn folder(&mut self, parent: &File, parent_path: &Path, is_whole: bool) -> io::Result<()> {
+    fn folder(&mut self, parent: &File, list: Dir, parent_path: &Path, is_whole: bool) -> io::Result<()> {
         let patterns = &self.selection.patterns;
-        for entry in Dir::read_from(parent)? {
+        for entry in sorted(list) {
             if (self.is_cancelled)() {
                 return Err(io::ErrorKind::BrokenPipe.into());
             }
@@ -253,7 +306,7 @@ impl Walk<'_> {
             if kind.is_dir() {
                 let opened = followed.map_or_else(|| open_folder(parent, name, false), Ok);
                 // Opening `.` also needs the permission to enter the folder.
-                match opened.and_then(|folder| open_folder(&folder, OsStr::new("."), false)) {
+                match opened.and_then(|folder| Ok((open_folder(&folder, OsStr::new("."), false)?, folder))) {
                     Err(error)
                         if error.kind() == io::ErrorKind::PermissionDenied
                             && !is_selected
@@ -263,12 +316,25 @@ impl Walk<'_> {
                     }
                     // The folder has just been removed.
                     Err(error) if error.kind() == io::ErrorKind::NotFound && !is_selected => {}
-                    opened => self.folder(&opened.map_err(about(path))?, path, is_selected)?,
+                    opened => {
+                        let (list, folder) = opened.map_err(about(path))?;
+                        self.folder(&folder, Dir::new(list)?, path, is_selected)?;
+                    }
                 }
             }
         }
         Ok(())
     }
+}
+
+/// In the order of their names, equal files give equal archives on all file systems.
+fn sorted(mut list: Dir) -> impl Iterator<Item = Result<DirEntry, Errno>> {
+    let mut first = Vec::from_iter(list.by_ref().take(NAMES_IN_MEMORY_MAX));
+    first.sort_unstable_by(|a, b| {
+        a.as_ref().ok().map(DirEntry::file_name).cmp(&b.as_ref().ok().map(DirEntry::file_name))
+    });
+    let rest = (first.len() == NAMES_IN_MEMORY_MAX).then_some(list);
+    first.into_iter().chain(rest.into_iter().flatten())
 }
 
 /// Returns `None` for sockets, pipes and devices, and for a file that has just been removed.
@@ -292,6 +358,23 @@ impl Found<'_> {
 }
 
 pub(super) fn append(archive: &mut Builder<impl Write>, found: &Found<'_>) -> io::Result<()> {
+    let target =
+        found.kind.is_symlink().then(|| readlinkat(found.parent, found.name, Vec::new())).transpose()?;
+    let header = header_of(archive, found, target.unwrap_or_default().as_bytes())?;
+    if !found.kind.is_file() {
+        return archive.append(&header, io::empty());
+    }
+    let mut content = open_file(found.parent, found.name)?.take(found.bytes());
+    let capacity = found.bytes().min(PIECE_BYTES as u64) as usize;
+    archive.append(&header, BufReader::with_capacity(capacity, &mut content))?;
+    if content.limit() > 0 {
+        return Err(io::Error::other("the file became shorter while it was being read"));
+    }
+    Ok(())
+}
+
+/// Also appends the entries that extend the header. `target` is empty unless the entry is a link.
+fn header_of(archive: &mut Builder<impl Write>, found: &Found<'_>, target: &[u8]) -> io::Result<Header> {
     // A plain header has whole seconds, but build tools compare the times of files more finely.
     if found.kind.is_file() && found.stat.st_mtime_nsec != 0 {
         let time = format!("{}.{:09}", found.stat.st_mtime, found.stat.st_mtime_nsec);
@@ -304,10 +387,7 @@ pub(super) fn append(archive: &mut Builder<impl Write>, found: &Found<'_>) -> io
     header.set_uid(0);
     header.set_gid(0);
     header.set_size(found.bytes());
-    if found.kind.is_symlink() {
-        let target = readlinkat(found.parent, found.name, Vec::new())?;
-        set_name(archive, EntryType::GNULongLink, &mut header.as_old_mut().linkname, target.as_bytes())?;
-    }
+    set_name(archive, EntryType::GNULongLink, &mut header.as_old_mut().linkname, target)?;
     set_name(
         archive,
         EntryType::GNULongName,
@@ -315,15 +395,7 @@ pub(super) fn append(archive: &mut Builder<impl Write>, found: &Found<'_>) -> io
         found.path.as_os_str().as_bytes(),
     )?;
     header.set_cksum();
-    if !found.kind.is_file() {
-        return archive.append(&header, io::empty());
-    }
-    let mut content = open_file(found.parent, found.name)?.take(found.bytes());
-    archive.append(&header, &mut content)?;
-    if content.limit() > 0 {
-        return Err(io::Error::other("the file became shorter while it was being read"));
-    }
-    Ok(())
+    Ok(header)
 }
 
 /// Fills a name field of a header. A longer name goes into an extra entry before that header. The builder's

@@ -1,11 +1,12 @@
 //! The glob patterns that select the files of an artifact or a cache.
 
+use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 
 use globset::{GlobBuilder, GlobMatcher};
 
-use super::{about, invalid, names};
+use super::{about, invalid, names, open_below};
 
 #[derive(Default)]
 pub(crate) struct Patterns {
@@ -56,6 +57,14 @@ impl Patterns {
     pub(crate) fn names_folder(&self, path: &Path) -> bool {
         self.included.iter().any(|Pattern { prefix, enters_prefix, .. }| {
             prefix.starts_with(path) && (*enters_prefix || prefix != path)
+        })
+    }
+
+    /// Whether the folder lacks each path with which a pattern begins.
+    pub(crate) fn are_absent_in(&self, folder: &File) -> bool {
+        self.included.iter().all(|pattern| {
+            let opened = folder.try_clone().and_then(|folder| open_below(folder, &pattern.prefix, false));
+            opened.is_err_and(|error| error.kind() == io::ErrorKind::NotFound)
         })
     }
 

@@ -5,7 +5,11 @@ use std::process::Command;
 use tar::{Archive, Builder, EntryType, Header};
 use tempfile::TempDir;
 
-use super::{unpack::unpack, *};
+use super::*;
+
+fn unpack(archive: &[u8], target: File, cache: Option<Restoring>) -> io::Result<Unpacked> {
+    unpack::unpack(archive, u64::MAX, target, cache)
+}
 
 fn shell(folder: &TempDir, script: &str) -> String {
     let output = Command::new("sh").args(["-ec", script]).current_dir(folder).output().unwrap();
@@ -139,8 +143,9 @@ fn a_conflict_with_a_folder_is_permanent_and_can_be_found_before_writing() {
     for (source, target) in [(0, 1), (1, 0)] {
         let (source, target) = (tree(trees[source]), tree(trees[target]));
         let (archive, open) = (pack(&source, "n").unwrap(), |folder| File::open(folder).unwrap());
-        unpack::check_conflicts(&archive[..], &open(&source)).unwrap();
-        let early = unpack::check_conflicts(&archive[..], &open(&target)).unwrap_err();
+        unpack::check_conflicts(&archive[..], u64::MAX, &open(&source), &Sources::default()).unwrap();
+        let early =
+            unpack::check_conflicts(&archive[..], u64::MAX, &open(&target), &Sources::default()).unwrap_err();
         let late = unpack(&archive[..], open(&target), None).unwrap_err();
         assert_eq!((late.kind(), late.to_string()), (ErrorKind::InvalidInput, early.to_string()));
     }
@@ -207,4 +212,66 @@ fn late_times_move_before_the_limit_and_keep_their_order() {
         ["d", "c", "b", "a"].map(|name| target.path().join(name).metadata().unwrap().modified().unwrap());
     assert!(times.is_sorted_by(|earlier, later| earlier < later) && times[3] < limit, "{times:?}");
     assert_eq!(shell(&target, "stat --printf %Y d"), "500");
+}
+
+#[test]
+fn hard_links_and_holes_do_not_multiply_in_a_cache() {
+    let source = tree(
+        "mkdir a b; seq 99999 > a/f; ln a/f a/g; ln a/f b/h; truncate -s 40M hole; cp hole tail; echo >> tail",
+    );
+    let selection = Selection::new(File::open(&source).unwrap(), &[".".to_owned()]).unwrap();
+    assert!(!selection.measure(&|| false).unwrap().has_hard_links);
+    let (selection, mut archive, mut stored) = (selection.keeping_hard_links(true), Vec::new(), Vec::new());
+    let survey = selection.measure(&|| false).unwrap();
+    selection.pack(&mut archive, &|| false).unwrap();
+    assert!(survey.has_hard_links && (survey.bytes..(81 << 20)).contains(&(archive.len() as u64)));
+    compression::compress(archive.chunks(100_000).map(<[u8]>::to_vec), &mut stored).unwrap();
+    assert!(stored.len() < 200_000, "{}", stored.len());
+    let (target, list) = (tree(""), "ls -AR; stat -c '%h %s' */* hole; cksum */* tail; du -sm");
+    for _ in 0..2 {
+        let input = compression::decompressed(&stored[..]).unwrap();
+        unpack::unpack(input, archive.len() as u64, File::open(&target).unwrap(), Some(Restoring::default()))
+            .unwrap();
+        assert_eq!(shell(&target, list), shell(&source, list));
+    }
+}
+
+#[test]
+fn a_hard_link_reaches_neither_the_outside_nor_the_checkout() {
+    let folder = tree("mkdir in out; touch out/f in/source in/built; ln -s ../out in/link");
+    let outside = folder.path().join("out/f");
+    for first in ["../out/f", "link/f", outside.to_str().unwrap(), "./source", "built"] {
+        let (mut archive, mut header) = (Builder::new(Vec::new()), Header::new_gnu());
+        header.set_entry_type(EntryType::Link);
+        header.set_size(0);
+        archive.append_link(&mut header, "new", first).unwrap();
+        let cache = Restoring { kept: Sources::new(b"source"), ..Restoring::default() };
+        let unpacked = unpack(
+            &archive.into_inner().unwrap(),
+            File::open(folder.path().join("in")).unwrap(),
+            Some(cache),
+        );
+        assert_eq!(
+            [unpacked.is_ok(), folder.path().join("in/new").exists()],
+            [first == "built"; 2],
+            "{first}"
+        );
+    }
+}
+
+#[test]
+fn a_file_beyond_the_stated_size_is_refused_before_it_is_read() {
+    let (folder, archive) = (tree(""), archive_with(EntryType::Regular, "f", &[1; 9000]));
+    let error = unpack::unpack(&archive[..512], 9000, File::open(&folder).unwrap(), None).unwrap_err();
+    assert!(error.to_string().contains("more than its stated 9000 bytes"), "{error}");
+}
+
+#[test]
+fn entries_are_packed_in_the_order_of_their_names() {
+    let archive = pack(&tree("touch c f a e b d"), ".").unwrap();
+    let mut archive = Archive::new(&archive[..]);
+    assert_eq!(
+        Vec::from_iter(archive.entries().unwrap().map(|entry| entry.unwrap().path_bytes()[0])),
+        b"abcdef"
+    );
 }

@@ -2,22 +2,27 @@
 //! When a transfer is dropped, its queue closes and its thread ends.
 
 use std::fs::File;
-use std::io::{self, BufWriter, Cursor, Read, Seek, Write};
+use std::io::{self, BufReader, BufWriter, Cursor, Read, Seek, Write};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use futures::Stream;
+use futures::StreamExt;
+use futures::stream::BoxStream;
 use orc_client::ArtifactDownload;
+use orc_client::wire::Artifact;
 use rustix::fs::{Mode, OFlags, openat};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::spawn_blocking;
 
 use super::{
     PIECE_BYTES, Selection, about,
+    compression::{compress, decompressed},
+    kept::Draft,
     pack::Survey,
     unpack::{Restoring, Unpacked, check_conflicts, unpack},
 };
+use crate::workspaces::copies::Copies;
 
 const QUEUED_PIECES_MAX: usize = 4;
 
@@ -40,33 +45,57 @@ pub enum UnpackError {
 /// Returns an [`UnpackError`]. The files that were complete before the error remain.
 pub async fn unpack_artifact(download: ArtifactDownload, into: &Path) -> Result<u64, UnpackError> {
     let target = std::fs::create_dir_all(into).and_then(|()| File::open(into)).map_err(about(into))?;
-    Ok(receive(download, target, None, &AtomicU64::new(0), std::future::pending()).await?.entries)
+    let content =
+        Content { source: Source::Download(Box::new(download)), is_compressed: false, bytes_max: u64::MAX };
+    Ok(receive(content, target, None, &AtomicU64::new(0), std::future::pending()).await?.entries)
 }
 
-/// Unpacks a download and counts its bytes in `progress`. For a cache, the target stays unchanged
+/// The bytes of a stored archive.
+pub(crate) struct Content {
+    pub(crate) source: Source,
+    pub(crate) is_compressed: bool,
+    /// The stated length of the plain archive.
+    pub(crate) bytes_max: u64,
+}
+
+pub(crate) enum Source {
+    Download(Box<ArtifactDownload>),
+    Verified(File),
+}
+
+/// Unpacks an archive and counts the downloaded bytes in `progress`. For a cache, the target stays unchanged
 /// until the whole download has been verified and has no conflict with the target. Writing has stopped when
 /// this function returns.
 pub(crate) async fn receive(
-    mut download: ArtifactDownload,
+    Content { source, is_compressed, bytes_max }: Content,
     target: File,
     cache: Option<Restoring>,
     progress: &AtomicU64,
     cancelled: impl Future<Output = ()>,
 ) -> Result<Unpacked, UnpackError> {
     let (sender, pieces) = mpsc::channel(QUEUED_PIECES_MAX);
+    let (mut download, mut input) = match source {
+        Source::Download(download) => {
+            (Some(download), Incoming { pieces, piece: Some(Cursor::default()), spooled: None })
+        }
+        Source::Verified(file) => (None, Incoming { pieces, piece: None, spooled: Some(file) }),
+    };
     let writer = spawn_blocking(move || {
-        let mut input = Incoming { pieces, piece: Some(Cursor::default()), spooled: None };
-        if cache.is_some() {
+        if cache.is_some() && input.spooled.is_none() {
             input.spool(&target)?;
-            check_conflicts(&mut input, &target)?;
+        }
+        if let Some(cache) = cache.as_ref().filter(|cache| !cache.is_absent) {
+            check_conflicts(plain(&mut input, is_compressed)?, bytes_max, &target, &cache.kept)?;
             input.spooled.as_mut().map_or(Ok(()), Seek::rewind)?;
         }
-        let unpacked = unpack(&mut input, target, cache)?;
+        let unpacked = unpack(plain(&mut input, is_compressed)?, bytes_max, target, cache)?;
         // The hash is known only after the last byte, which may follow the archive's end marker.
         io::copy(&mut input, &mut io::sink()).map(|_| unpacked)
     });
     let forward = async {
-        while let Some(piece) = download.next_piece().await? {
+        while let Some(download) = &mut download
+            && let Some(piece) = download.next_piece().await?
+        {
             progress.fetch_add(piece.len() as u64, Ordering::Relaxed);
             if sender.send(Some(piece)).await.is_err() {
                 return Ok(());
@@ -85,6 +114,12 @@ pub(crate) async fn receive(
     let written = writer.await.map_err(io::Error::other)?;
     forwarded?;
     Ok(written?)
+}
+
+fn plain<'a>(input: impl Read + 'a, is_compressed: bool) -> io::Result<BufReader<Box<dyn Read + 'a>>> {
+    let input: Box<dyn Read + 'a> =
+        if is_compressed { Box::new(decompressed(input)?) } else { Box::new(input) };
+    Ok(BufReader::with_capacity(PIECE_BYTES, input))
 }
 
 /// Reads a download. A piece of `None` marks its verified end, and a closed queue marks an abort.
@@ -122,8 +157,8 @@ impl<P: AsRef<[u8]>> Read for Incoming<P> {
 }
 
 /// Counts the selected files and their bytes.
-pub(crate) async fn measure(selection: Arc<Selection>) -> io::Result<Survey> {
-    until_dropped(move |is_cancelled| selection.measure(is_cancelled)).await
+pub(crate) async fn measure(selection: Selection) -> io::Result<(Selection, Survey)> {
+    until_dropped(move |is_cancelled| selection.measure(is_cancelled).map(|survey| (selection, survey))).await
 }
 
 /// Hashes the names and contents of the selected files.
@@ -143,34 +178,94 @@ pub(crate) async fn until_dropped<T: Send + 'static>(
     answer.await.map_err(io::Error::other)?
 }
 
-/// Returns the tar stream of a selection, and counts its bytes in `progress`.
-pub(crate) fn packed<P: From<Vec<u8>>>(
+/// Packs a selection for each try of an upload, and keeps the bytes of the last try.
+pub(crate) struct Packing {
     selection: Arc<Selection>,
+    copies: Option<Copies>,
+    /// Counts the plain bytes.
     progress: Arc<AtomicU64>,
-) -> impl Stream<Item = io::Result<P>> + Send {
-    let (sender, mut pieces) = mpsc::channel(QUEUED_PIECES_MAX);
-    spawn_blocking(move || {
-        let output = BufWriter::with_capacity(PIECE_BYTES, Outgoing(&sender));
-        if let Err(error) = selection.pack(output, &|| sender.is_closed()) {
+    draft: Option<oneshot::Receiver<Option<Draft>>>,
+}
+
+impl Packing {
+    pub(crate) fn new(selection: Selection, copies: Option<Copies>, progress: Arc<AtomicU64>) -> Self {
+        Self { selection: Arc::new(selection), copies, progress, draft: None }
+    }
+
+    pub(crate) fn start<P: From<Vec<u8>> + 'static>(
+        &mut self,
+        is_compressed: bool,
+    ) -> BoxStream<'static, io::Result<P>> {
+        let (sender, mut pieces) = mpsc::channel::<io::Result<Vec<u8>>>(QUEUED_PIECES_MAX);
+        let (selection, copies, progress) =
+            (self.selection.clone(), self.copies.clone(), self.progress.clone());
+        let (finished, draft) = oneshot::channel();
+        self.draft = Some(draft);
+        progress.store(0, Ordering::Relaxed);
+        spawn_blocking(move || {
+            let mut draft = copies.and_then(Draft::new);
+            let output = in_pieces(|piece| {
+                draft = draft.take().and_then(|draft| draft.with(piece));
+                sender.blocking_send(Ok(piece.to_vec())).map_err(|_| io::ErrorKind::BrokenPipe.into())
+            });
+            let pack = |output: &mut dyn Write| {
+                let counted = in_pieces(|piece| {
+                    progress.fetch_add(piece.len() as u64, Ordering::Relaxed);
+                    if sender.is_closed() {
+                        Err(io::ErrorKind::BrokenPipe.into())
+                    } else {
+                        output.write_all(piece)
+                    }
+                });
+                selection.pack(counted, &|| sender.is_closed())
+            };
+            let packed = encode(pack, output, is_compressed);
             // Sending fails only if the upload has already ended.
-            sender.blocking_send(Err(error)).ok();
+            match packed {
+                Ok(()) => finished.send(draft).ok(),
+                Err(error) => sender.blocking_send(Err(error)).ok(),
+            };
+        });
+        futures::stream::poll_fn(move |context| pieces.poll_recv(context).map_ok(P::from)).boxed()
+    }
+
+    pub(crate) fn keep_as(self, stored: &Artifact) {
+        if let Some(draft) = self.draft.and_then(|mut draft| draft.try_recv().ok()?) {
+            draft.keep_as(stored);
         }
-    });
-    progress.store(0, Ordering::Relaxed);
-    futures::stream::poll_fn(move |context| {
-        pieces.poll_recv(context).map_ok(|piece| {
-            progress.fetch_add(piece.len() as u64, Ordering::Relaxed);
-            P::from(piece)
-        })
+    }
+}
+
+/// Compresses on one thread while `pack` reads files on another.
+fn encode(
+    pack: impl FnOnce(&mut dyn Write) -> io::Result<()> + Send,
+    mut output: impl Write,
+    is_compressed: bool,
+) -> io::Result<()> {
+    if !is_compressed {
+        return pack(&mut output).and_then(|()| output.flush());
+    }
+    let (sender, pieces) = std::sync::mpsc::sync_channel(QUEUED_PIECES_MAX);
+    std::thread::scope(|scope| {
+        let packer = std::thread::Builder::new().spawn_scoped(scope, move || {
+            pack(&mut Outgoing(|piece: &[u8]| {
+                sender.send(piece.to_vec()).map_err(|_| io::Error::from(io::ErrorKind::BrokenPipe))
+            }))
+        })?;
+        let compressed = compress(pieces, output);
+        compressed.and(packer.join().unwrap_or_else(|_| Err(io::Error::other("packing panicked"))))
     })
 }
 
-struct Outgoing<'a>(&'a mpsc::Sender<io::Result<Vec<u8>>>);
+fn in_pieces<F: FnMut(&[u8]) -> io::Result<()>>(send: F) -> BufWriter<Outgoing<F>> {
+    BufWriter::with_capacity(PIECE_BYTES, Outgoing(send))
+}
 
-impl Write for Outgoing<'_> {
+struct Outgoing<F>(F);
+
+impl<F: FnMut(&[u8]) -> io::Result<()>> Write for Outgoing<F> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.0.blocking_send(Ok(bytes.to_vec())).map_err(|_| io::ErrorKind::BrokenPipe)?;
-        Ok(bytes.len())
+        (self.0)(bytes).map(|()| bytes.len())
     }
 
     fn flush(&mut self) -> io::Result<()> {

@@ -4,11 +4,12 @@
 use std::cell::Cell;
 use std::ffi::{OsStr, OsString};
 use std::fs::{File, Permissions};
-use std::io::{self, BufWriter, ErrorKind, Read, Write};
+use std::io::{self, ErrorKind, Read};
 use std::os::fd::AsRawFd;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::{FileExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
 use std::time::{Duration, SystemTime};
 
 use rustix::fs::{
@@ -17,12 +18,16 @@ use rustix::fs::{
 use tar::{Archive, Entry, EntryType};
 
 use super::{
-    PIECE_BYTES, PathSample, Sources, about, check_limits, invalid, names, not_a_folder, open_file,
-    open_folder,
+    PIECE_BYTES, PathSample, Sources, about, check_limits, invalid, names, not_a_folder, open_below,
+    open_file, open_folder,
 };
 
 /// The maximum size of the headers of one entry. The tar reader keeps them in memory.
 const HEADER_BYTES_MAX: u64 = 1024 * 1024;
+/// A piece of a file that equals this one becomes a hole.
+static ZEROS: [u8; 64 * 1024] = [0; 64 * 1024];
+/// A file without a name gets its name through `/proc`.
+static HAS_PROC: LazyLock<bool> = LazyLock::new(|| Path::new("/proc/self/fd").exists());
 
 /// The result of unpacking an archive.
 #[derive(Debug)]
@@ -38,11 +43,19 @@ pub(crate) struct Restoring {
     /// All modification times end up earlier than this time.
     pub(crate) before: Option<SystemTime>,
     pub(crate) kept: Sources,
+    /// Whether the target has none of the cache's paths, so that no search for conflicts is needed.
+    pub(crate) is_absent: bool,
 }
 
-pub(super) fn unpack(input: impl Read, target: File, cache: Option<Restoring>) -> io::Result<Unpacked> {
-    let Restoring { before, kept } = cache.unwrap_or_default();
-    write_entries(input, target, before, &|path| kept.contains(path))
+/// `bytes_max` is the stated length of the archive. Only a cache may have hard links.
+pub(super) fn unpack(
+    input: impl Read,
+    bytes_max: u64,
+    target: File,
+    cache: Option<Restoring>,
+) -> io::Result<Unpacked> {
+    let is_kept = |path: &Path| cache.as_ref().is_some_and(|cache| cache.kept.contains(path));
+    write_entries(input, bytes_max, target, cache.as_ref(), &is_kept)
 }
 
 pub(crate) fn unpack_without(
@@ -50,40 +63,78 @@ pub(crate) fn unpack_without(
     target: File,
     is_skipped: &dyn Fn(&Path) -> bool,
 ) -> io::Result<()> {
-    write_entries(input, target, None, is_skipped).map(drop)
+    write_entries(input, u64::MAX, target, None, is_skipped).map(drop)
 }
 
 fn write_entries(
     input: impl Read,
+    bytes_max: u64,
     target: File,
-    before: Option<SystemTime>,
+    cache: Option<&Restoring>,
     is_skipped: &dyn Fn(&Path) -> bool,
 ) -> io::Result<Unpacked> {
+    let before = cache.and_then(|cache| cache.before);
     let mut cursor = Cursor { target, before, open: Vec::new(), replaced: PathSample::default() };
-    let entries = for_each_entry(input, |path, entry| {
-        if is_skipped(path) { io::copy(entry, &mut io::sink()).map(drop) } else { cursor.write(path, entry) }
+    let entries = for_each_entry(input, bytes_max, |path, entry| match cache {
+        _ if is_skipped(path) => io::copy(entry, &mut io::sink()).map(drop),
+        Some(cache) if entry.header().entry_type().is_hard_link() => {
+            cursor.hard_link(&first_path(entry, &cache.kept)?, path)
+        }
+        _ => cursor.write(path, entry),
     })?;
     cursor.enter(&[])?;
     Ok(Unpacked { entries, replaced: cursor.replaced })
 }
 
 /// Fails if a path is a folder in the archive but not in the target, or the reverse. Writes nothing.
-pub(super) fn check_conflicts(input: impl Read, target: &File) -> io::Result<()> {
-    for_each_entry(input, |path, entry| {
+pub(super) fn check_conflicts(
+    input: impl Read,
+    bytes_max: u64,
+    target: &File,
+    kept: &Sources,
+) -> io::Result<()> {
+    // Neighbouring entries share their folders, so these two answers save most system calls.
+    let (mut last_folder, mut last_missing) = (PathBuf::new(), PathBuf::new());
+    for_each_entry(input, bytes_max, |path, entry| {
+        if entry.header().entry_type().is_hard_link() && !kept.contains(path) {
+            first_path(entry, kept)?;
+        }
         let (names, mut prefix) = (names(path)?, PathBuf::new());
         for (depth, name) in (1..).zip(&names) {
             prefix.push(name);
-            let Ok(found) = statat(target, &prefix, AtFlags::SYMLINK_NOFOLLOW) else { break };
             let needs_folder = depth < names.len() || entry.header().entry_type().is_dir();
+            if prefix == last_missing {
+                break;
+            }
+            if needs_folder && last_folder.starts_with(&prefix) {
+                continue;
+            }
+            let Ok(found) = statat(target, &prefix, AtFlags::SYMLINK_NOFOLLOW) else {
+                last_missing = prefix;
+                break;
+            };
             match (needs_folder, FileType::from_raw_mode(found.st_mode) == FileType::Directory) {
                 (true, false) => return Err(not_a_folder(name)),
                 (false, true) => return Err(folder_in_the_way()),
-                _ => {}
+                (true, true) => last_folder.clone_from(&prefix),
+                (false, false) => {}
             }
         }
         io::copy(entry, &mut io::sink()).map(drop)
     })
     .map(drop)
+}
+
+/// The path of the file that a hard link names. Through a link to a source, a build would change the checkout.
+fn first_path(link: &Entry<'_, impl Read>, kept: &Sources) -> io::Result<PathBuf> {
+    let first = PathBuf::from_iter(names(&link.link_name()?.unwrap_or_default())?);
+    if kept.contains(&first) {
+        return Err(invalid(format!(
+            "it is a hard link to {}, which belongs to the checkout",
+            first.display()
+        )));
+    }
+    Ok(first)
 }
 
 fn folder_in_the_way() -> io::Error {
@@ -93,15 +144,20 @@ fn folder_in_the_way() -> io::Error {
 /// Returns the number of entries. `visit` must read the content of each file.
 fn for_each_entry<R: Read>(
     input: R,
+    bytes_max: u64,
     mut visit: impl FnMut(&Path, &mut Entry<'_, Limited<'_, R>>) -> io::Result<()>,
 ) -> io::Result<u64> {
-    let (allowance, mut count) = (Cell::new(HEADER_BYTES_MAX), 0);
+    let (allowance, mut count, mut bytes) = (Cell::new(HEADER_BYTES_MAX), 0, 0);
     let mut archive = Archive::new(Limited { input, allowance: &allowance });
     for entry in archive.entries()? {
         let mut entry = entry?;
         let path = entry.path()?.into_owned();
         count += 1;
         check_limits(count, path.iter().count())?;
+        bytes = entry.raw_file_position().max(bytes).saturating_add(entry.size());
+        if bytes > bytes_max {
+            return Err(invalid(format!("the archive unpacks to more than its stated {bytes_max} bytes")));
+        }
         allowance.set(u64::MAX);
         visit(&path, &mut entry).map_err(about(&path))?;
         allowance.set(HEADER_BYTES_MAX);
@@ -186,6 +242,23 @@ impl Cursor {
         }
     }
 
+    fn hard_link(&mut self, first: &Path, path: &Path) -> io::Result<()> {
+        let names = names(path)?;
+        let Some((name, parents)) = names.split_last() else { return Ok(()) };
+        let (folder, first) =
+            first.parent().zip(first.file_name()).ok_or_else(|| invalid("the link has no target"))?;
+        let folder = open_below(self.target.try_clone()?, folder, false)?;
+        let parent = self.enter(parents)?;
+        let inode = |folder: &File, name: &OsStr| {
+            statat(folder, name, AtFlags::SYMLINK_NOFOLLOW).map(|found| (found.st_dev, found.st_ino))
+        };
+        // A rename between two names of one file would leave both.
+        if inode(parent, name).is_ok_and(|present| inode(&folder, first) == Ok(present)) {
+            return Ok(());
+        }
+        link(parent, name, |name| Ok(linkat(&folder, first, parent, name, AtFlags::empty())?))
+    }
+
     /// Moves to a folder, and creates it if necessary.
     fn enter(&mut self, names: &[&OsStr]) -> io::Result<&File> {
         let shared = self.open.iter().zip(names).take_while(|(open, name)| open.name == **name).count();
@@ -236,26 +309,23 @@ fn write_file(
     attributes: Attributes,
 ) -> io::Result<Option<Present>> {
     let (flags, mode) = (OFlags::RDWR | OFlags::CLOEXEC, Mode::RUSR | Mode::WUSR);
-    let mut fill = |file: &File| {
-        let capacity = entry.size().min(PIECE_BYTES as u64) as usize;
-        let mut writer = BufWriter::with_capacity(capacity, file);
-        if io::copy(entry, &mut writer)? != entry.size() {
-            return Err(io::Error::new(ErrorKind::UnexpectedEof, "the archive ends inside this file"));
-        }
-        writer.flush()?;
-        attributes.apply(file)
-    };
+    let mut fill = |file: &File| write_content(entry, file).and_then(|()| attributes.apply(file));
     // A file without a name disappears if the process is killed. Some file systems lack this feature.
-    if let Ok(file) = openat(parent, ".", flags | OFlags::TMPFILE, mode).map(File::from) {
+    if *HAS_PROC && let Ok(file) = openat(parent, ".", flags | OFlags::TMPFILE, mode).map(File::from) {
+        fill(&file)?;
         let source = format!("/proc/self/fd/{}", file.as_raw_fd());
-        if Path::new(&source).exists() {
-            fill(&file)?;
-            let present = compare(parent, name, &file).ok();
-            if present != Some(Present::Equal) {
-                link(parent, name, |name| Ok(linkat(CWD, &source, parent, name, AtFlags::SYMLINK_FOLLOW)?))?;
-            }
-            return Ok(present);
+        let create = |name: &OsStr| {
+            linkat(CWD, &source, parent, name, AtFlags::SYMLINK_FOLLOW).map_err(io::Error::from)
+        };
+        match create(name) {
+            Err(error) if error.kind() == ErrorKind::AlreadyExists => {}
+            created => return created.map(|()| None),
         }
+        let present = compare(parent, name, &file).ok();
+        if present != Some(Present::Equal) {
+            replace(parent, name, create)?;
+        }
+        return Ok(present);
     }
     let mut present = None;
     replace(parent, name, |temporary| {
@@ -265,6 +335,24 @@ fn write_file(
         Ok(())
     })?;
     Ok(present)
+}
+
+fn write_content(entry: &mut Entry<'_, impl Read>, file: &File) -> io::Result<()> {
+    let (bytes, mut ends_with_hole) = (entry.size(), false);
+    let length_at = |offset: u64| (bytes - offset).min(ZEROS.len() as u64) as usize;
+    let mut piece = vec![0; length_at(0)];
+    for offset in (0..bytes).step_by(ZEROS.len()) {
+        piece.truncate(length_at(offset));
+        entry.read_exact(&mut piece).map_err(|error| match error.kind() {
+            ErrorKind::UnexpectedEof => io::Error::new(error.kind(), "the archive ends inside this file"),
+            _ => error,
+        })?;
+        ends_with_hole = piece == ZEROS;
+        if !ends_with_hole {
+            file.write_all_at(&piece, offset)?;
+        }
+    }
+    if ends_with_hole { file.set_len(bytes) } else { Ok(()) }
 }
 
 /// How an existing file differs from the one in the archive.

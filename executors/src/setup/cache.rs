@@ -1,11 +1,13 @@
 //! Restores and saves the file caches of a step. A failure here is logged, and never fails the step.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
+use orc_client::wire::Artifact;
 use orc_client::{TaskError, Upload};
 use serde::{Deserialize, Deserializer, de::Error as _};
 use serde_json::{Value, json};
@@ -15,7 +17,7 @@ use super::cache_paths::{Base, by_base};
 use super::{
     Destination, FILES_FAILED, Prepared, StepSetup, When, files_failed, leaves, text_list, transfer_failed,
 };
-use crate::files::{self, Selection, Sources};
+use crate::files::{self, Patterns, Restoring, Selection, Sources};
 use crate::workdir::AttemptDir;
 
 /// Follows the key if the step failed. Such files may be incomplete, so they must never be an exact match.
@@ -79,7 +81,7 @@ impl StepSetup {
 
 /// The files of a cache that are in one folder. They are stored as one archive.
 pub(super) struct CachePart {
-    base: Base,
+    pub(super) base: Base,
     patterns: Vec<String>,
     key: String,
     /// The absolute paths that the files may contain. Empty for a relocatable cache.
@@ -87,18 +89,28 @@ pub(super) struct CachePart {
     /// The items of the matrices around the step, and its tools.
     variant: Vec<Value>,
     saves_after_failure: bool,
+    /// Whether the download failed, so that a stored cache with this key is no reason to skip the upload.
+    must_replace: bool,
 }
 
 impl CachePart {
     /// The name of a key in the store. It begins with a hash, so other patterns, locations or items never match.
-    fn stored_name(&self, key: &str) -> String {
+    /// Workers of release 0.2.0 cannot unpack hard links, so such archives have names that they never ask for.
+    fn stored_name(&self, key: &str, has_hard_links: bool) -> String {
         let mut identity = json!([self.base.prefix(), BTreeSet::from_iter(&self.patterns), self.location]);
         if !self.variant.is_empty() {
             identity = json!([identity, self.variant]);
         }
+        if has_hard_links {
+            identity = json!([identity, "hard links"]);
+        }
         let digits = format!("{:x}", Sha256::digest(identity.to_string()));
         format!("{digits:.8}:{key}")
     }
+}
+
+fn stored_key(cache: &Artifact) -> &str {
+    cache.name.split_once(':').map_or("", |(_, key)| key)
 }
 
 impl Prepared<'_> {
@@ -119,7 +131,15 @@ impl Prepared<'_> {
             let saves_after_failure = cache.when == When::Always;
             let tools = self.setup.toolchains.iter().map(|toolchain| Value::from(toolchain.identity()));
             let variant = cache.matrix.iter().cloned().chain(tools).collect();
-            let part = CachePart { base, patterns, key: key.clone(), location, variant, saves_after_failure };
+            let mut part = CachePart {
+                base,
+                patterns,
+                key: key.clone(),
+                location,
+                variant,
+                saves_after_failure,
+                must_replace: false,
+            };
             let restored = self.restore_part(&part, &cache.restore_keys).await;
             let is_hit = matches!(&restored, Ok(Some(found)) if *found == key);
             self.cache_hit &= is_hit;
@@ -127,6 +147,7 @@ impl Prepared<'_> {
             // After a failure to unpack, the folder may hold less than the stored cache.
             let saves = restored.as_ref().map_or_else(|error| error.code != FILES_FAILED, |_| !is_hit);
             if let Err(error) = restored {
+                part.must_replace = true;
                 let rest = if saves { "" } else { " and will not be saved" };
                 self.log(format!("Warning: the cache was not restored{rest}: {}", error.message));
             }
@@ -151,9 +172,14 @@ impl Prepared<'_> {
         Ok(format!("{key}{dash}{digits:.32}"))
     }
 
+    pub(super) fn restoring(&self, part: &CachePart, target: &File) -> Restoring {
+        let is_absent = Patterns::new(&part.patterns).is_ok_and(|patterns| patterns.are_absent_in(target));
+        Restoring { before: self.time_before_sources(), kept: self.sources_in(part.base), is_absent }
+    }
+
     /// A time before the run wrote any file. If a cached build were newer than the run's sources, `make` would
     /// skip them.
-    pub(super) fn time_before_sources(&self) -> Option<SystemTime> {
+    fn time_before_sources(&self) -> Option<SystemTime> {
         let requested = Duration::from_millis(self.ctx.setup()?.requested_at?.0);
         SystemTime::UNIX_EPOCH.checked_add(requested.saturating_sub(CLOCK_LAG_MAX))
     }
@@ -172,13 +198,10 @@ impl Prepared<'_> {
         part: &CachePart,
         restore_keys: &[String],
     ) -> Result<Option<String>, TaskError> {
-        let (key, store) = (&part.key, self.client()?.artifacts());
+        let key = &part.key;
         let failed = part.saves_after_failure.then(|| format!("{key}{FAILED}"));
-        let prefixes: Vec<String> =
-            failed.iter().chain(restore_keys).map(|key| part.stored_name(key)).collect();
-        let name = part.stored_name(key);
-        let found = store.find_cache(self.ctx.task_id(), &name, &prefixes);
-        let Some(found) = self.unless_cancelled(found).await?.map_err(transfer_failed)? else {
+        let prefixes = Vec::from_iter(failed.iter().chain(restore_keys).cloned());
+        let Some(found) = self.unless_cancelled(self.find(part, &prefixes)).await?? else {
             let note = part
                 .location
                 .first()
@@ -186,10 +209,27 @@ impl Prepared<'_> {
             self.log(format!("There is no cache for the key {key}{}", note.unwrap_or_default()));
             return Ok(None);
         };
-        let found_key = found.name.split_once(':').map_or("", |(_, key)| key);
-        self.download(&format!("cache {found_key}"), &found.reference(), Destination::Cache(part.base))
+        let found_key = stored_key(&found);
+        self.download(&format!("cache {found_key}"), &found.reference(), Destination::Cache(part, &found))
             .await?;
         Ok(Some(found_key.to_owned()))
+    }
+
+    /// Asks for both names of the cache, and chooses between the answers in the node's own order.
+    async fn find(&self, part: &CachePart, prefixes: &[String]) -> Result<Option<Artifact>, TaskError> {
+        let store = &self.client()?.artifacts();
+        let ask = |has_hard_links: bool| {
+            let name = part.stored_name(&part.key, has_hard_links);
+            let prefixes = Vec::from_iter(prefixes.iter().map(|key| part.stored_name(key, has_hard_links)));
+            async move { store.find_cache(self.ctx.task_id(), &name, &prefixes).await }
+        };
+        let (plain, linked) = tokio::try_join!(ask(false), ask(true)).map_err(transfer_failed)?;
+        Ok(plain.into_iter().chain(linked).min_by_key(|file| {
+            let key = stored_key(file);
+            let prefix = (key != part.key)
+                .then(|| prefixes.iter().position(|prefix| key.starts_with(prefix.as_str())));
+            (prefix, file.scope.is_none(), Reverse(file.created_at.0))
+        }))
     }
 
     pub(super) async fn save_caches(&self, has_failed: bool) {
@@ -215,9 +255,19 @@ impl Prepared<'_> {
             return Err(TaskError::permanent(FILES_FAILED, "its key is empty"));
         }
         let key = format!("{}{}", part.key, if has_failed { FAILED } else { "" });
-        let upload = Upload::cache(self.ctx.task_id(), self.ctx.token(), &part.stored_name(&key));
+        // Shards that end together take turns, so only the first one packs. A fork delays no trusted run.
+        let turn = PathBuf::from(format!("cache {} {}", self.setup.confined, part.stored_name(&key, false)));
+        let _turn = self.unless_cancelled(super::turn_to_unpack(&turn)).await?;
+        if !part.must_replace && self.unless_cancelled(self.find(part, &[])).await??.is_some() {
+            self.log(format!("Another step has stored the cache {}", part.key));
+            return Ok(());
+        }
+        let upload = |has_hard_links: bool| {
+            Upload::cache(self.ctx.task_id(), self.ctx.token(), &part.stored_name(&key, has_hard_links))
+        };
         let (name, selection) = (format!("cache {key}"), self.select(part.base, &part.patterns));
-        let selection = selection.map(|selection| selection.without(self.sources_in(part.base)));
+        let selection =
+            selection.map(|selection| selection.without(self.sources_in(part.base)).keeping_hard_links(true));
         let stored = self.unless_cancelled(self.upload(&name, upload, selection)).await??;
         let empty = || {
             let why = super::no_match(&self.folder_of(part.base), &part.patterns);
@@ -231,7 +281,7 @@ impl Prepared<'_> {
         Selection::new(self.open_base(base, false)?, patterns)
     }
 
-    pub(super) fn sources_in(&self, base: Base) -> Sources {
+    fn sources_in(&self, base: Base) -> Sources {
         let folder = self.folder_of(base);
         let inside = folder.strip_prefix(self.seen_at(&self.dir.root));
         inside.map(|inside| self.sources.seen_from(inside)).unwrap_or_default()

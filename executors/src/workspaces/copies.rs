@@ -53,6 +53,12 @@ impl Copies {
         self.0.bytes_max.load(Ordering::Relaxed)
     }
 
+    /// The size of the largest new copy. It leaves most of the free space to the steps.
+    pub(crate) fn room(&self) -> u64 {
+        let disk = rustix::fs::statvfs(&self.0.folder).ok().filter(|disk| disk.f_blocks > 0);
+        self.bytes_max().min(disk.map_or(u64::MAX, |disk| disk.f_bavail.saturating_mul(disk.f_frsize) / 8))
+    }
+
     pub(crate) fn set_limit(&self, bytes: u64) {
         self.0.bytes_max.store(bytes, Ordering::Relaxed);
         self.0.may_exceed_limit.store(true, Ordering::Relaxed);
@@ -70,7 +76,12 @@ impl Copies {
 
     pub(crate) fn try_hold(&self, name: &str) -> io::Result<Option<HeldCopy>> {
         let path = self.0.folder.join(name);
-        DirBuilder::new().recursive(true).mode(0o700).create(&path)?;
+        match DirBuilder::new().recursive(true).mode(0o700).create(&path) {
+            // The holder has just removed the folder.
+            Err(error)
+                if error.kind() == ErrorKind::AlreadyExists && !path.is_file() && !path.is_symlink() => {}
+            created => created?,
+        }
         Ok(try_lock(&path)?.map(|lock| HeldCopy { path, copies: self.clone(), lock }))
     }
 
@@ -120,7 +131,8 @@ impl HeldCopy {
 
 impl Drop for HeldCopy {
     fn drop(&mut self) {
-        self.lock.0.set_modified(SystemTime::now()).ok();
+        // Only an empty folder can be removed in this way.
+        fs::remove_dir(&self.path).or_else(|_| self.lock.0.set_modified(SystemTime::now())).ok();
         self.lock.0.unlock().ok();
         self.copies.0.may_exceed_limit.store(true, Ordering::Relaxed);
     }

@@ -10,7 +10,7 @@ use crate::{
     driver::{PollingWorker, ended, id_of, start_run, start_with},
     examples::Fixture,
     node::until,
-    workspace_files::{logs, retry, run, stdout},
+    workspace_files::{logs, orc, retry, run, stdout},
 };
 
 async fn with_worker() -> Fixture {
@@ -266,4 +266,52 @@ async fn each_item_of_a_matrix_restores_its_own_cache_in_any_order() {
             assert_eq!([0, 1].map(|item| &view["steps"][0]["output"][item]["stdout"]), expected);
         }
     }
+}
+
+fn eight(mut step: Value) -> Value {
+    step["foreach"] = json!({"items": Vec::from_iter(1..=8), "maxParallel": 8});
+    step
+}
+
+#[tokio::test]
+async fn eight_items_download_once_and_replace_a_damaged_copy() {
+    let mut fixture = Fixture::new().await;
+    let base = fixture.path("base");
+    fixture.worker("scripts", &["--allow=run", "--slots=8", "--workspaces", base.to_str().unwrap()]).await;
+    let damage = "for f in */content; do printf damage | dd of=$f bs=1 seek=999 conv=notrunc; done";
+    let cache = json!({"key": "k", "paths": "c", "relocatable": true});
+    let check = json!({"run": "seq 9999 | cmp - a; cmp a c", "files": "make.a", "cache": cache});
+    for (between, from_copy, repaired) in [("true", 16, 0), (damage, 14, 2), ("rm */content", 14, 0)] {
+        let mut definition = workflow(json!([
+            {"id": "make", "run": "seq 9999 | tee a > c", "artifacts": {"a": "a"}, "cache": cache},
+            {"run": between, "workdir": base.join("copies")},
+            eight(check.clone()),
+        ]));
+        definition["name"] = format!("c{from_copy}{repaired}").into();
+        let view = run(&fixture.client, &definition, "completed").await;
+        let logs = orc(&fixture.client, &["logs", view["id"].as_str().unwrap()]).await;
+        let counts = ["from this worker's copy", "was damaged"].map(|text| logs.matches(text).count());
+        assert_eq!(counts, [from_copy, repaired], "{logs}");
+    }
+}
+
+#[tokio::test]
+async fn shards_store_one_cache_with_its_hard_links_also_without_copies() {
+    let mut fixture = Fixture::new().await;
+    fixture.worker("scripts", &["--allow=run", "--slots=8", "--copies-mib=0"]).await;
+    let cache = |key: &str| json!({"key": key, "restoreKeys": "k", "paths": "d", "relocatable": true});
+    let steps = json!([
+        eight(json!({"run": "mkdir -p d; echo 1 > d/a; rm -f d/b; ln d/a d/b", "cache": cache("k1")})),
+        {"run": "stat -c %h d/a; rm d/b", "cache": cache("k2")},
+        {"run": "stat -c %h d/a", "cache": cache("k3")},
+        {"run": "stat -c %h d/a", "cache": cache("k1")},
+    ]);
+    let view = run(&fixture.client, &workflow(steps), "completed").await;
+    assert_eq!([1, 2, 3].map(|step| stdout(&view, step)), ["2", "1", "2"]);
+    let logs = orc(&fixture.client, &["logs", view["id"].as_str().unwrap()]).await;
+    assert_eq!(
+        ["Uploaded cache k1", "worker's copy"].map(|text| logs.matches(text).count()),
+        [1, 0],
+        "{logs}"
+    );
 }

@@ -40,7 +40,7 @@ pub async fn retry(node: &NodeClient, run: &Value) -> Value {
     .await
 }
 
-async fn orc(node: &NodeClient, arguments: &[&str]) -> String {
+pub async fn orc(node: &NodeClient, arguments: &[&str]) -> String {
     let mut command = Command::new(env!("CARGO_BIN_EXE_orc"));
     let output = command.args(["--addr", &node.base]).args(arguments).output().await.expect("it starts");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
