@@ -1,6 +1,7 @@
 //! The folders that the steps of one workspace share besides the workspace itself. See decision 091.
 
 mod confined;
+mod same_path;
 mod temp;
 
 use std::collections::BTreeMap;
@@ -10,6 +11,7 @@ use std::path::PathBuf;
 use orc_client::TaskError;
 
 pub(crate) use confined::{ConfinedFolders, is_mount_link, mount_point};
+pub(crate) use same_path::{Launcher, SamePath};
 pub(crate) use temp::{TempFolder, remove_temp_folder, temp_folder_of};
 
 use crate::Workdir;

@@ -73,7 +73,9 @@ impl StepSetup {
             env.entry("HOME".to_owned()).or_insert_with(|| crate::container::HOME.to_owned());
             return Some(Home::Container(self.home_parent(dir, attempt)));
         }
-        let home = env.get("HOME").map(PathBuf::from).or_else(std::env::home_dir)?;
+        let real =
+            |home: &String| dir.same_path().map_or_else(|| home.clone(), |same_path| same_path.real(home));
+        let home = env.get("HOME").map(real).map(PathBuf::from).or_else(std::env::home_dir)?;
         env.insert("HOME".to_owned(), home.display().to_string());
         home.is_absolute().then_some(Home::Host(home))
     }
@@ -187,7 +189,7 @@ impl Prepared<'_> {
     fn location(&self) -> Vec<String> {
         let mut folders = vec![self.seen_at(&self.dir.path), self.seen_at(&self.dir.root)];
         if let Some(Home::Host(home)) = &self.home {
-            folders.push(home.clone());
+            folders.push(self.dir.seen_on_machine(home));
         }
         folders.iter().map(|folder| folder.display().to_string()).collect()
     }

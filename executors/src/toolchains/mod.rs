@@ -71,7 +71,8 @@ pub(crate) async fn install(
     let cache = PackageCache::in_base(workspaces.base());
     let installer = Installer { ctx, program, cache, credentials: mirrors::credentials() };
     for (tool, version) in wanted {
-        let toolchain = Toolchain::new(tool, version, &parent.join(COPIES), is_confined);
+        let mut toolchain = Toolchain::new(tool, version, &parent.join(COPIES), is_confined);
+        toolchain.seen = dir.seen_on_machine(&toolchain.seen);
         let exact = installer.ensure(&toolchain).await?;
         setup.toolchains.push(Toolchain { exact, ..toolchain });
     }

@@ -315,3 +315,35 @@ async fn shards_store_one_cache_with_its_hard_links_also_without_copies() {
         "{logs}"
     );
 }
+
+#[tokio::test]
+async fn eight_parallel_runs_at_the_same_path_hit_one_cache_and_test_their_own_files() {
+    let probe = tokio::process::Command::new("unshare").args(["-rm", "perl", "-e1"]).output().await;
+    if !crate::needs::met(probe.is_ok_and(|output| output.status.success()), "perl and user namespaces") {
+        return;
+    }
+    let mut fixture = Fixture::new().await;
+    fixture.worker("scripts", &["--allow=run", "--slots=8", "--same-path"]).await;
+    fixture.client.put("/cluster/config", r#"{"maxConcurrentWorkflows":8}"#).await.ok(200);
+    let (node, gate) = (&fixture.client, PollingWorker::new(&fixture.client, "gate", &["gate"]).await);
+    let project = |value: u32| {
+        let mut project = python_project(value, &json!({"action": "gate"}));
+        project["steps"][3]["run"] = "echo .venv/bin >> $ORC_PATH; echo SEEN=$PWD >> $ORC_ENV".into();
+        let test = "test $SEEN:$ORC_WORKSPACE = $PWD:$PWD; touch ~/f; echo $(ls ..) $(python -c 'import app; print(app.value)')";
+        project["steps"].as_array_mut().unwrap().push(json!({"run": test}));
+        project
+    };
+    let main = project(0);
+    tokio::join!(run(node, &main, "completed"), gate.complete(json!({})));
+    let mut branches = Vec::new();
+    for value in 1..=8 {
+        branches.push((value, start_run(node, &project(value)).await, gate.take().await));
+    }
+    for (.., task) in &branches {
+        gate.finish(task, json!({})).await;
+    }
+    for (value, id, _) in branches {
+        let view = ended(node, &id).await;
+        assert_eq!((is_hit(&view, 1), stdout(&view, 4)), (true, &*format!("home id work {value}")));
+    }
+}

@@ -1,0 +1,25 @@
+# Mounts a folder in a new namespace, and becomes the program. Arguments: UNSHARE MOUNT FROM TO DIR PROGRAM [ARGUMENT...]
+# UNSHARE and MOUNT are the numbers of these system calls.
+my ($unshare, $mount, $from, $to, $dir, @program) = @ARGV;
+my ($CLONE_NEWNS, $CLONE_NEWUSER, $MS_BIND, $MS_REC, $MS_SLAVE) = (0x20000, 0x10000000, 0x1000, 0x4000, 0x80000);
+my ($user, $group, $root) = ($>, $) + 0, '/');
+
+sub fail {
+    print STDERR "$_[0]: $!\n";
+    exit 127;
+}
+
+# A user namespace disables sudo, so it is the second choice.
+if (syscall($unshare, $CLONE_NEWNS) != 0) {
+    syscall($unshare, $CLONE_NEWNS | $CLONE_NEWUSER) == 0 or fail 'no mount namespace can be made';
+    for (['setgroups', 'deny'], ['uid_map', "$user $user 1"], ['gid_map', "$group $group 1"]) {
+        my ($name, $content) = @$_;
+        open my $file, '>', "/proc/self/$name" or fail "$name cannot be opened";
+        syswrite $file, $content or fail "$name cannot be written";
+    }
+}
+syscall($mount, 0, $root, 0, $MS_REC | $MS_SLAVE, 0) == 0 or fail 'the mounts cannot be made private';
+syscall($mount, $from, $to, 0, $MS_REC | $MS_BIND, 0) == 0 or fail "$from cannot be mounted";
+chdir $dir or fail "$dir cannot be entered";
+delete $ENV{PERL_BADLANG};
+exec { $program[0] } @program or fail "$program[0] could not be started";

@@ -1,0 +1,97 @@
+//! Shows the folders of parallel jobs at one path, so that they can share caches. See decision 062.
+//!
+//! Each program gets a mount namespace in which its job's numbered folder covers the parent of all such folders.
+//! A numbered path that ends up in a cache therefore leads nowhere, and never into another run.
+
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+use std::{fs, io};
+
+use crate::Workspace;
+use crate::process::Program;
+
+/// The folders of a job that its programs use.
+const FOLDERS: [&str; 3] = ["work", "home", "tools"];
+/// Keeps perl from warning about a step's `LANG`.
+const QUIET: (&str, &str) = ("PERL_BADLANG", "0");
+
+/// The start of a call that is known to make mount namespaces on this machine.
+#[derive(Clone, Debug)]
+pub(crate) struct Launcher(Vec<OsString>);
+
+impl Launcher {
+    /// `paths` is the parent of the numbered folders.
+    pub(crate) async fn probe(paths: &Path) -> io::Result<Self> {
+        let [unshare, mount] = match std::env::consts::ARCH {
+            "x86_64" => ["272", "165"],
+            "aarch64" | "riscv64" => ["97", "40"],
+            other => return Err(io::Error::other(format!("{other} processors are not supported"))),
+        };
+        let perl =
+            crate::sandbox::on_path("perl").ok_or_else(|| io::Error::other("perl is not on the PATH"))?;
+        // With `-t`, perl ignores a step's `PERL5OPT`. `-X` turns off the warnings that come with it.
+        let options = ["-t", "-X", "-e", include_str!("same_path.pl"), unshare, mount];
+        fs::create_dir_all(paths)?;
+        let mut trial = tokio::process::Command::new(&perl);
+        trial.args(options).args([paths; 3]).arg(&perl).arg("-e1").env_clear().stdin(Stdio::null());
+        let output = trial.kill_on_drop(true).output().await?;
+        if !output.status.success() {
+            return Err(io::Error::other(String::from_utf8_lossy(&output.stderr).trim().to_owned()));
+        }
+        // Without these files, `docker run -v "$PWD:/src"` would silently work in a new folder that all jobs share.
+        for name in FOLDERS {
+            fs::File::create(paths.join(name))?;
+        }
+        Ok(Self([perl.into_os_string()].into_iter().chain(options.map(OsString::from)).collect()))
+    }
+
+    /// Returns `None` unless the workspace has a numbered path, which only its caches give it.
+    pub(crate) fn for_job(&self, workspace: &Workspace) -> Option<SamePath> {
+        let real = workspace.path().parent().filter(|real| *real != workspace.private)?;
+        Some(SamePath {
+            launcher: self.clone(),
+            real: real.to_str()?.to_owned(),
+            seen: real.parent()?.to_str()?.to_owned(),
+        })
+    }
+}
+
+/// Translates between the paths of the worker and those of a job's programs.
+#[derive(Clone, Debug)]
+pub(crate) struct SamePath {
+    launcher: Launcher,
+    real: String,
+    seen: String,
+}
+
+impl SamePath {
+    /// Expects the worker's paths in the program's folder and variables.
+    pub(crate) fn wrap(&self, program: &mut Program) {
+        let dir = self.seen(program.dir.as_deref().unwrap_or(Path::new(".")));
+        for (_, value) in &mut program.env {
+            if let Some(text) = value.to_str() {
+                *value = moved(text, &self.real, &self.seen).into();
+            }
+        }
+        program.env.push((QUIET.0.into(), QUIET.1.into()));
+        let places: [OsString; 3] = [self.real.clone().into(), self.seen.clone().into(), dir.into()];
+        program.argv.splice(..0, self.launcher.0.iter().cloned().chain(places));
+    }
+
+    pub(crate) fn seen(&self, path: &Path) -> PathBuf {
+        path.strip_prefix(&self.real)
+            .map_or_else(|_| path.to_owned(), |inside| Path::new(&self.seen).join(inside))
+    }
+
+    /// Puts the worker's paths into a text that a program has written.
+    pub(crate) fn real(&self, text: &str) -> String {
+        moved(text, &self.seen, &self.real)
+    }
+}
+
+fn moved(text: &str, from: &str, to: &str) -> String {
+    FOLDERS
+        .iter()
+        .fold(text.to_owned(), |text, name| text.replace(&format!("{from}/{name}"), &format!("{to}/{name}")))
+}
