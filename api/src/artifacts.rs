@@ -118,6 +118,12 @@ pub struct UploadQuery {
     /// A lower bound for the length. It lets the node refuse a large file before the file is sent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bytes: Option<u64>,
+    /// Only for a checkpoint: makes the file a link of the chain that was found with this `chainSeq`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub chain_seq: Option<u64>,
+    /// With `chainSeq`: how many links stay before the new one. The default is 0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub position: Option<u8>,
     /// If set, the node refuses content that has another hash.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sha256: Option<String>,

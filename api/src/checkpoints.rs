@@ -20,6 +20,7 @@ pub struct FindCheckpoint {
 /// The files from which a task continues. Only the workers of the run's running tasks can download them.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct Checkpoint {
     /// The last state of the conversation.
@@ -30,4 +31,13 @@ pub struct Checkpoint {
     pub base: Option<ArtifactRef>,
     /// The later changes to the folder.
     pub changes: Option<ArtifactRef>,
+    /// The links of the conversation, if it is stored as a chain. They are complete unless `conversation` is null.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub conversation_chain: Vec<ArtifactRef>,
+    /// The links of the folder, if it is stored as a chain. They are complete unless `base` is null.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub folder_chain: Vec<ArtifactRef>,
+    /// The upload of the next link needs this number. Absent if the rules or other workers are too old for chains.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub chain_seq: Option<u64>,
 }

@@ -60,7 +60,8 @@ pub use crate::model::budget::{
 pub use crate::model::cache::{CACHE_SCOPE_LABEL, CacheEvent, CacheKey, CacheScope, CachedOutput};
 pub use crate::model::check::{Check, Checks};
 pub use crate::model::checkpoint::{
-    Checkpoint, CheckpointCommand, CheckpointOwner, CheckpointPart, WorkspaceCheckpoint,
+    Checkpoint, CheckpointCommand, CheckpointLink, CheckpointOwner, CheckpointPart, CheckpointSubject,
+    WorkspaceCheckpoint,
 };
 pub use crate::model::child::{
     CHUNK_ITEMS, Earlier, ForEachItem, ForEachItems, ForEachItemsKey, ForEachProgress, Handling, Item, Job,

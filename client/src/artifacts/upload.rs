@@ -50,6 +50,13 @@ impl Upload {
         Self { path: paths::fill(paths::TASK_CHECKPOINTS, task), ..Self::artifact(task, token, name) }
     }
 
+    /// Makes a part of a checkpoint follow the first `position` links of the chain that was found with `chain_seq`.
+    #[must_use]
+    pub fn in_chain(mut self, chain_seq: u64, position: u8) -> Self {
+        (self.query.chain_seq, self.query.position) = (Some(chain_seq), Some(position));
+        self
+    }
+
     /// Announces a lower bound for the plain length, so that a file beyond a limit is refused at the start.
     #[must_use]
     pub fn at_least(mut self, bytes: u64) -> Self {

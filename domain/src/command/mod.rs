@@ -553,6 +553,9 @@ impl Command {
                 _ => unaudited().since(Rules::V4, "access control"),
             },
             Command::Artifact(ArtifactCommand::Logs(_)) => unaudited().since(Rules::V5, "a stored log"),
+            Command::Artifact(ArtifactCommand::Checkpoint(command)) if command.begins_link() => {
+                unaudited().since(Rules::V6, "a chain of checkpoints")
+            }
             Command::Artifact(ArtifactCommand::Checkpoint(_)) => unaudited().since(Rules::V5, "a checkpoint"),
             Command::Artifact(ArtifactCommand::MarkFound(_)) => unaudited().since(Rules::V5, "a found file"),
             Command::Artifact(_) => unaudited().since(Rules::V3, "an artifact or cache"),

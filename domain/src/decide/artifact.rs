@@ -115,7 +115,7 @@ fn finish(state: &State, id: ArtifactId, content: &ArtifactContent, limits: Arti
         return Ok(deleted([file], ArtifactDeletion::Aborted));
     }
     let mut events = match &file.checkpoint {
-        Some(checkpoint) => super::checkpoint::replace(state, file, checkpoint)?,
+        Some(checkpoint) => super::checkpoint::replace(state, file, checkpoint, content)?,
         None => deleted(earlier, ArtifactDeletion::Replaced),
     };
     if file.is_cache() {

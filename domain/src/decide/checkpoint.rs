@@ -3,9 +3,9 @@
 use alloc::{boxed::Box, vec::Vec};
 
 use crate::{
-    Artifact, ArtifactDeletion, ArtifactEvent, ArtifactRejection, Rejection, State,
+    Artifact, ArtifactContent, ArtifactDeletion, ArtifactEvent, ArtifactRejection, Rejection, State,
     decide::artifact,
-    model::checkpoint::{Checkpoint, CheckpointCommand, CheckpointPart, CheckpointSlot},
+    model::checkpoint::{Checkpoint, CheckpointCommand, CheckpointPart, CheckpointSubject},
 };
 
 pub(super) fn decide(state: &State, command: &CheckpointCommand) -> Result<Vec<ArtifactEvent>, Rejection> {
@@ -13,15 +13,19 @@ pub(super) fn decide(state: &State, command: &CheckpointCommand) -> Result<Vec<A
         CheckpointCommand::Begin { upload, part, session, key } => {
             let stale = Rejection::StaleAttempt { task: upload.task, token: upload.token };
             let task = state.tasks.get(&upload.task).ok_or(stale)?;
-            let owner = match part {
-                CheckpointPart::Conversation => state.conversation_owner(task, session.as_deref())?,
-                _ => state.folder_owner(task)?,
+            let owner = match part.subject() {
+                CheckpointSubject::Conversation => state.conversation_owner(task, session.as_deref())?,
+                CheckpointSubject::Folder => state.folder_owner(task)?,
+            };
+            let seq = match part {
+                CheckpointPart::Link(link) => link.read_seq.min(state.meta.seq),
+                _ => state.meta.seq,
             };
             let checkpoint = Checkpoint {
                 owner: Some(owner),
                 part: *part,
                 key: key.clone(),
-                begun_seq: state.meta.seq + 1,
+                begun_seq: seq + 1,
                 open_step: Some(state.path_of_task(task)?.into()),
             };
             artifact::begin(state, upload, Some(Box::new(checkpoint)))
@@ -33,24 +37,37 @@ pub(super) fn decide(state: &State, command: &CheckpointCommand) -> Result<Vec<A
     }
 }
 
-/// Deletes the files that a finished upload replaces. A new base also voids the changes to the old one.
+/// Deletes the files that a finished upload replaces: the one in its slot, and those that build on that one.
 pub(super) fn replace(
     state: &State,
     file: &Artifact,
     new: &Checkpoint,
+    content: &ArtifactContent,
 ) -> Result<Vec<ArtifactEvent>, ArtifactRejection> {
     let owner = new.owner.as_ref().ok_or(ArtifactRejection::Superseded(file.id()))?;
     state.check_session(owner, file.upload.task)?;
-    let stored = |slot| state.checkpoint(owner, slot);
-    let (own, other) = match new.part.slot() {
-        CheckpointSlot::Conversation => (stored(CheckpointSlot::Conversation), None),
-        CheckpointSlot::Base => (stored(CheckpointSlot::Base), stored(CheckpointSlot::Changes)),
-        CheckpointSlot::Changes => (stored(CheckpointSlot::Changes), stored(CheckpointSlot::Base)),
+    let stored = state.checkpoint_files(owner, new.part.subject());
+    let (kept, replaced): (Vec<_>, Vec<_>) = stored
+        .iter()
+        .copied()
+        .partition(|(_, known)| known.part.slot() < new.part.slot() && new.part != CheckpointPart::Unsaved);
+    // A client repeats an upload whose answer was lost. Two other uploads that began together have no known order.
+    let is_overtaken = stored.iter().any(|(file, known)| {
+        let is_repeated = file.content.as_ref().is_some_and(|own| own.sha256 == content.sha256);
+        known.begun_seq > new.begun_seq || (known.begun_seq == new.begun_seq && !is_repeated)
+    });
+    let fits = match new.part {
+        CheckpointPart::Link(link) => {
+            kept.len() == usize::from(link.position)
+                && kept.iter().all(|(file, known)| known.part.is_link() && file.seq < new.begun_seq)
+        }
+        _ => kept.iter().all(|(_, known)| !known.part.is_link()),
     };
-    let mut known = own.into_iter().chain(other).filter_map(|file| file.checkpoint.as_deref());
-    if known.any(|known| known.begun_seq > new.begun_seq) {
+    if is_overtaken || !fits {
         return Err(ArtifactRejection::Superseded(file.id()));
     }
-    let voided = other.filter(|_| matches!(new.part, CheckpointPart::Base | CheckpointPart::Unsaved));
-    Ok(artifact::deleted(own.into_iter().chain(voided), ArtifactDeletion::Replaced))
+    // The event names the file in the upload's own slot first.
+    let (own, others): (Vec<_>, Vec<_>) =
+        replaced.into_iter().partition(|(_, known)| known.part.slot() == new.part.slot());
+    Ok(artifact::deleted(own.into_iter().chain(others).map(|(file, _)| file), ArtifactDeletion::Replaced))
 }

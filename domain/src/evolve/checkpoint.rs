@@ -5,14 +5,16 @@ use alloc::{boxed::Box, vec::Vec};
 
 use crate::{
     Artifact, ArtifactId, CreateRun, Repeat, RunId, State, TaskId, Text, WorkspaceKey,
-    model::checkpoint::{Checkpoint, CheckpointOwner, CheckpointPart, CheckpointSlot, WorkspaceCheckpoint},
+    model::checkpoint::{
+        Checkpoint, CheckpointOwner, CheckpointPart, CheckpointSlot, CheckpointSubject, WorkspaceCheckpoint,
+    },
 };
 
 pub(super) fn stored(state: &mut State, file: &Artifact, part: CheckpointPart) {
     let Some(CheckpointOwner::Workspace(name)) = file.checkpoint_owner() else { return };
     let task = state.tasks.get(&file.upload.task);
     let Some(workspace) = task.and_then(|task| state.workspace_of(task)) else { return };
-    if part == CheckpointPart::Conversation {
+    if part.subject() == CheckpointSubject::Conversation {
         return state
             .change_job(&workspace.key.clone(), |job| _ = job.effect_files.insert(file.upload.token));
     }
@@ -21,7 +23,7 @@ pub(super) fn stored(state: &mut State, file: &Artifact, part: CheckpointPart) {
     checkpoint.finished.retain(|(id, token)| {
         *id != file.upload.task && state.tasks.get(id).is_some_and(|task| task.is_current(*token))
     });
-    if part == CheckpointPart::Final {
+    if part.is_final() {
         checkpoint.finished.push((file.upload.task, file.upload.token));
     }
     state.change_workspace(&key, |workspace| workspace.checkpoint = Some(checkpoint));
@@ -84,18 +86,18 @@ pub(super) fn release_workspace(state: &mut State, key: &WorkspaceKey) {
     let Some(row) = state.workspaces.share(key) else { return };
     release_folder(state, key);
     for attempt in row.job.iter().flat_map(|job| &job.effect_files) {
-        release(state, &CheckpointOwner::of_effects(*attempt), CheckpointSlot::Conversation);
+        release(state, &CheckpointOwner::of_effects(*attempt), CheckpointSubject::Conversation);
     }
 }
 
 pub(super) fn release_folder(state: &mut State, key: &WorkspaceKey) {
     let Some(owner) = state.workspaces.get(key).map(crate::Workspace::checkpoint_owner) else { return };
-    release(state, &owner, CheckpointSlot::Base);
-    release(state, &owner, CheckpointSlot::Changes);
+    release(state, &owner, CheckpointSubject::Folder);
 }
 
-fn release(state: &mut State, owner: &CheckpointOwner, slot: CheckpointSlot) {
-    if let Some(file) = state.checkpoint(owner, slot).map(Artifact::id) {
+fn release(state: &mut State, owner: &CheckpointOwner, subject: CheckpointSubject) {
+    let files = Vec::from_iter(state.checkpoint_files(owner, subject).iter().map(|(file, _)| file.id()));
+    for file in files {
         change(state, file, |checkpoint| checkpoint.owner = None);
     }
 }
@@ -114,7 +116,7 @@ fn of_run(state: &State, run: RunId) -> Vec<ArtifactId> {
     if index.is_empty() {
         return files;
     }
-    let from = |owner| index.range((owner, CheckpointSlot::Conversation)..);
+    let from = |owner| index.range((owner, CheckpointSlot(CheckpointSubject::Conversation, 0))..);
     let sessions = from(CheckpointOwner::Session(run, Text::default()))
         .take_while(|((owner, _), _)| matches!(owner, CheckpointOwner::Session(of, _) if *of == run));
     let steps = from(CheckpointOwner::Step(run, Text::default()))

@@ -17,7 +17,7 @@ pub struct Checkpoint {
     pub part: CheckpointPart,
     /// The key with which the node has encrypted the content.
     pub key: Sealed,
-    /// The sequence number of the event that began the upload.
+    /// The sequence number of the event that began the upload. A link begins when its worker reads the chain.
     pub begun_seq: u64,
     /// The path of the step that stored the file, until that step completes.
     pub open_step: Option<Text>,
@@ -45,22 +45,52 @@ pub enum CheckpointPart {
     Final,
     /// Marks a folder that the worker could not pack, for example because it is too large.
     Unsaved,
+    /// Requires [`Rules::V6`](crate::Rules::V6).
+    Link(CheckpointLink),
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum CheckpointSlot {
-    Conversation,
-    Base,
-    Changes,
+/// One file of a chain. It may refer to the content of all earlier links, and replaces all later ones.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CheckpointLink {
+    pub subject: CheckpointSubject,
+    /// The number of earlier links.
+    pub position: u8,
+    /// The sequence number of the state in which the worker has read the chain.
+    pub read_seq: u64,
+    /// See [`CheckpointPart::Final`].
+    pub is_final: bool,
 }
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum CheckpointSubject {
+    Conversation,
+    Folder,
+}
+
+/// A subject, and a position among its files.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct CheckpointSlot(pub(crate) CheckpointSubject, pub(crate) u8);
 
 impl CheckpointPart {
+    pub fn subject(self) -> CheckpointSubject {
+        self.slot().0
+    }
+
     pub(crate) fn slot(self) -> CheckpointSlot {
         match self {
-            Self::Conversation => CheckpointSlot::Conversation,
-            Self::Base => CheckpointSlot::Base,
-            Self::Changes | Self::Final | Self::Unsaved => CheckpointSlot::Changes,
+            Self::Conversation => CheckpointSlot(CheckpointSubject::Conversation, 0),
+            Self::Base => CheckpointSlot(CheckpointSubject::Folder, 0),
+            Self::Changes | Self::Final | Self::Unsaved => CheckpointSlot(CheckpointSubject::Folder, 1),
+            Self::Link(link) => CheckpointSlot(link.subject, link.position),
         }
+    }
+
+    pub(crate) fn is_link(self) -> bool {
+        matches!(self, Self::Link(_))
+    }
+
+    pub(crate) fn is_final(self) -> bool {
+        matches!(self, Self::Final | Self::Link(CheckpointLink { is_final: true, .. }))
     }
 }
 
@@ -81,4 +111,10 @@ pub enum CheckpointCommand {
     Begin { upload: ArtifactUpload, part: CheckpointPart, session: Option<Text>, key: Sealed },
     /// Stores the same key, encrypted with another key of the cluster.
     Rewrap { id: ArtifactId, key: Sealed },
+}
+
+impl CheckpointCommand {
+    pub(crate) fn begins_link(&self) -> bool {
+        matches!(self, Self::Begin { part, .. } if part.is_link())
+    }
 }

@@ -1,11 +1,13 @@
 //! Queries about checkpoints: which files a task continues from, and whether a workspace can move.
 
-use alloc::{format, string::String};
+use alloc::{format, string::String, vec::Vec};
 
 use crate::{
-    Artifact, ArtifactRejection, Role, Run, State, StepIx, Task, TaskId, Workspace,
-    model::checkpoint::{CheckpointOwner, CheckpointPart, CheckpointSlot},
-    model::job::EFFECTS_SESSION,
+    Artifact, ArtifactRejection, Component, Role, Rules, Run, State, StepIx, Task, TaskId, Workspace,
+    model::checkpoint::{
+        CHECKPOINT_LABEL, Checkpoint, CheckpointOwner, CheckpointPart, CheckpointSlot, CheckpointSubject,
+    },
+    model::job::{EFFECTS_SESSION, JOB_LABEL},
 };
 
 /// The files from which a task continues.
@@ -16,6 +18,12 @@ pub struct Continuation<'a> {
     pub is_interrupted: bool,
     pub base: Option<&'a Artifact>,
     pub changes: Option<&'a Artifact>,
+    /// The links that a new one can follow. They are complete if `conversation` is set.
+    pub conversation_chain: Vec<&'a Artifact>,
+    /// The same for the folder and `base`.
+    pub folder_chain: Vec<&'a Artifact>,
+    /// The sequence number of this state, if the task should store links.
+    pub chain_seq: Option<u64>,
 }
 
 impl State {
@@ -28,10 +36,11 @@ impl State {
     ) -> Result<Continuation<'_>, ArtifactRejection> {
         let task = self.tasks.get(&task).ok_or(ArtifactRejection::NoStep)?;
         let owner = self.conversation_owner(task, session)?;
-        let conversation = self.checkpoint(&owner, CheckpointSlot::Conversation);
-        let is_interrupted = conversation.is_some_and(|file| self.is_work_of(task, file));
-        let conversation =
-            conversation.filter(|file| !file.is_lost() && (is_interrupted || session.is_some()));
+        let files = self.checkpoint_files(&owner, CheckpointSubject::Conversation);
+        let last = files.last().map(|(file, _)| *file);
+        let is_interrupted = last.is_some_and(|file| self.is_work_of(task, file));
+        let is_whole = files.iter().all(|(file, _)| !file.is_lost());
+        let conversation = last.filter(|_| is_whole && (is_interrupted || session.is_some()));
         let folder = match self.workspace_of(task) {
             Some(workspace) => self.workspace_files(workspace),
             None => {
@@ -39,7 +48,33 @@ impl State {
             }
         };
         let (base, changes) = folder.unzip();
-        Ok(Continuation { conversation, is_interrupted, base, changes: changes.flatten() })
+        Ok(Continuation {
+            conversation,
+            is_interrupted,
+            base,
+            changes: changes.flatten(),
+            conversation_chain: self.chain(&owner, CheckpointSubject::Conversation),
+            folder_chain: self.chain(&self.folder_owner(task)?, CheckpointSubject::Folder),
+            chain_seq: self.allows_chains(task).then_some(self.meta.seq),
+        })
+    }
+
+    fn chain(&self, owner: &CheckpointOwner, subject: CheckpointSubject) -> Vec<&Artifact> {
+        let files = self.checkpoint_files(owner, subject).into_iter();
+        files.map_while(|(file, own)| (own.part.is_link() && !file.is_lost()).then_some(file)).collect()
+    }
+
+    /// Only workers that know jobs can read a chain. A job demands such a worker, but a conversation does not.
+    fn allows_chains(&self, task: &Task) -> bool {
+        let is_older = |worker: &Component| {
+            worker.session.is_some()
+                && worker.labels.contains_key(CHECKPOINT_LABEL.0)
+                && !worker.labels.contains_key(JOB_LABEL.0)
+                && worker.capabilities.iter().any(|action| &**action == "agent")
+        };
+        self.rules() >= Rules::V6
+            && self.workspace_of(task).is_none_or(|workspace| workspace.job.is_some())
+            && !self.components.iter().any(|(_, worker)| is_older(worker))
     }
 
     /// Whether a checkpoint has the work of all steps that completed in the workspace.
@@ -66,8 +101,16 @@ impl State {
         })
     }
 
-    pub(crate) fn checkpoint(&self, owner: &CheckpointOwner, slot: CheckpointSlot) -> Option<&Artifact> {
-        self.artifacts.get(self.indexes.artifacts.checkpoints.get(&(owner.clone(), slot))?)
+    /// The stored files of a subject, in the order of their slots.
+    pub(crate) fn checkpoint_files(
+        &self,
+        owner: &CheckpointOwner,
+        subject: CheckpointSubject,
+    ) -> Vec<(&Artifact, &Checkpoint)> {
+        let key = |position| (owner.clone(), CheckpointSlot(subject, position));
+        let ids = self.indexes.artifacts.checkpoints.range(key(0)..=key(u8::MAX));
+        let files = ids.filter_map(|(_, id)| self.artifacts.get(id));
+        files.filter_map(|file| Some((file, file.checkpoint.as_deref()?))).collect()
     }
 
     pub(crate) fn conversation_owner(
@@ -91,7 +134,8 @@ impl State {
         owner: &CheckpointOwner,
         task: TaskId,
     ) -> Result<(), ArtifactRejection> {
-        let last = self.checkpoint(owner, CheckpointSlot::Conversation).map(|file| &file.upload);
+        let last =
+            self.checkpoint_files(owner, CheckpointSubject::Conversation).pop().map(|(file, _)| &file.upload);
         let is_live = |id: TaskId| self.tasks.get(&id).is_some_and(|other| !other.status.is_terminal());
         match last.filter(|last| last.task != task && is_live(last.task)) {
             Some(last) => Err(ArtifactRejection::SessionInUse(last.step.clone())),
@@ -132,13 +176,13 @@ impl State {
         (changes.unwrap_or(base).checkpoint.as_ref()?.begun_seq > outdated_seq).then_some((base, changes))
     }
 
+    /// Returns the first file, and the last one if there are several.
     fn folder_files(&self, owner: &CheckpointOwner) -> Option<(&Artifact, Option<&Artifact>)> {
-        let base = self.checkpoint(owner, CheckpointSlot::Base).filter(|file| !file.is_lost())?;
-        let changes = self.checkpoint(owner, CheckpointSlot::Changes);
-        let is_usable = |file: &Artifact| {
-            !file.is_lost() && file.checkpoint.as_ref().is_some_and(|own| own.part != CheckpointPart::Unsaved)
-        };
-        changes.is_none_or(is_usable).then_some((base, changes))
+        let files = self.checkpoint_files(owner, CheckpointSubject::Folder);
+        let ((base, first), later) = files.split_first()?;
+        let is_usable = first.part.slot().1 == 0
+            && files.iter().all(|(file, own)| !file.is_lost() && own.part != CheckpointPart::Unsaved);
+        is_usable.then_some((*base, later.last().map(|(file, _)| *file)))
     }
 
     fn run_and_step(&self, task: &Task) -> Result<(&Run, StepIx), ArtifactRejection> {

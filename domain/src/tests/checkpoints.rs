@@ -4,7 +4,9 @@ use crate::{
     CheckpointPart::{Base, Changes, Conversation, Final, Unsaved},
     state::indexes::Indexes,
     tests::{
-        workspaces::{GRACE, code, join, leave, placed, repeat, shared},
+        histories::{SeedReporter, seeds},
+        random::Rng,
+        workspaces::{GRACE, code, join, join_offering, leave, placed, repeat, shared},
         *,
     },
 };
@@ -35,9 +37,13 @@ fn begin(cluster: &mut Cluster, task: TaskId, part: CheckpointPart, session: Opt
 
 /// Returns whether the file was stored.
 fn finish(cluster: &mut Cluster, id: ArtifactId) -> bool {
+    finish_with(cluster, id, 0)
+}
+
+fn finish_with(cluster: &mut Cluster, id: ArtifactId, hash: u8) -> bool {
     let content =
-        ArtifactContent { sha256: [0; 32], bytes: 1, place: ArtifactPlace::Nodes(vec![NodeId(1)]) }.into();
-    let limits = ArtifactLimits { file: 9, run: 9, caches: 0 };
+        ArtifactContent { sha256: [hash; 32], bytes: 1, place: ArtifactPlace::Nodes(vec![NodeId(1)]) }.into();
+    let limits = ArtifactLimits { file: 9, run: 99, caches: 0 };
     cluster.propose(Command::Artifact(ArtifactCommand::Finish { id, content, limits }));
     cluster.state.artifacts.get(&id).is_some_and(|file| file.content.is_some())
 }
@@ -163,4 +169,93 @@ fn the_key_of_a_checkpoint_follows_the_key_of_the_cluster() {
     cluster.ok(Command::Artifact(ArtifactCommand::Checkpoint(rewrap.into())));
     let base = cluster.state.continuation(step_task(1, 0), None).unwrap().base.unwrap();
     assert_eq!(base.checkpoint.as_ref().unwrap().key, key("new"));
+}
+
+/// Like [`started`], but only Ann knows chains.
+fn started_job(rules: Rules) -> Cluster {
+    let mut cluster = Cluster::under(rules);
+    join(&mut cluster, ANN, 1, &[("orc.disk", ANN), ("orc.job", "1")]);
+    cluster.start_run(1, vec![shared(&[]), StepDef { id: "next".into(), ..shared(&[0]) }]);
+    join(&mut cluster, "old", 9, &[("orc.disk", "old"), ("orc.checkpoint", "1")]);
+    cluster
+}
+
+fn link(cluster: &Cluster, subject: CheckpointSubject, position: u8, is_final: bool) -> CheckpointPart {
+    CheckpointPart::Link(CheckpointLink { subject, position, read_seq: cluster.state.meta.seq, is_final })
+}
+
+#[test]
+fn chains_are_offered_only_if_every_worker_can_continue_them() {
+    let is_offered =
+        |cluster: &Cluster| cluster.state.continuation(step_task(1, 0), None).unwrap().chain_seq.is_some();
+    let mut cluster = started_job(Rules::LATEST);
+    assert_eq!([&cluster, &started_job(Rules::V5), &started()].map(is_offered), [true, false, false]);
+    join_offering(&mut cluster, BOB, 1, &[("orc.checkpoint", "1")], "agent");
+    assert!(!is_offered(&cluster));
+}
+
+#[test]
+fn a_chain_moves_only_to_a_current_worker_and_is_released_whole() {
+    let (mut cluster, [first, next]) = (started_job(Rules::LATEST), [step_task(1, 0), step_task(1, 1)]);
+    for position in 0..3 {
+        for subject in [CheckpointSubject::Conversation, CheckpointSubject::Folder] {
+            let part = link(&cluster, subject, position, position == 2);
+            put(&mut cluster, first, part, Some("dev"));
+        }
+    }
+    cluster.complete(first, "null");
+    leave(&mut cluster, ANN);
+    cluster.pass(GRACE);
+    assert_eq!(placed(&cluster, 1, 1), None);
+    join(&mut cluster, BOB, 1, &[("orc.disk", BOB), ("orc.checkpoint", "1"), ("orc.job", "1")]);
+    assert_eq!(placed(&cluster, 1, 1), Some((BOB, true)));
+    assert_eq!((finds(&cluster, next, Some("dev")), wanted(&cluster).len()), (Some(false), 6));
+
+    let found = cluster.state.continuation(next, Some("dev")).unwrap();
+    for id in [found.conversation_chain[1].id(), found.folder_chain[1].id()] {
+        cluster.ok(Command::Artifact(ArtifactCommand::Move { id, add: None, remove: vec![NodeId(1)] }));
+    }
+    let found = cluster.state.continuation(next, Some("dev")).unwrap();
+    assert_eq!((found.conversation, found.base, found.folder_chain.len()), (None, None, 1));
+    cluster.complete(next, "null");
+    cluster.pass(Duration::from_hours(1));
+    assert!(wanted(&cluster).is_empty());
+}
+
+/// Each request is the next checkpoint of one worker. It may arrive late, twice or never.
+#[test]
+fn random_delays_neither_break_a_chain_nor_turn_it_back() {
+    let task = step_task(1, 0);
+    let chain = |cluster: &Cluster| {
+        Vec::from_iter(
+            cluster.state.continuation(task, None).unwrap().folder_chain.into_iter().map(Artifact::id),
+        )
+    };
+    for seed in seeds(64) {
+        let (_reporter, mut rng, mut cluster) = (SeedReporter(seed), Rng(seed), started_job(Rules::LATEST));
+        let (mut requests, mut newest) = (Vec::new(), 0);
+        for last in 0..40 {
+            let mut kept = chain(&cluster);
+            kept.truncate(rng.below(8) as usize);
+            requests.push((link(&cluster, CheckpointSubject::Folder, kept.len() as u8, false), kept));
+            for arrival in 0..rng.below(3) {
+                let number = last - rng.below(3).min(last);
+                let (part, kept) = &requests[number as usize];
+                let id = begin(&mut cluster, task, *part, None);
+                if finish_with(&mut cluster, id, number as u8) {
+                    assert_eq!(chain(&cluster), [kept.as_slice(), &[id]].concat());
+                    assert!(number >= newest);
+                    newest = number;
+                } else {
+                    assert!(number < last || arrival > 0, "an undisturbed upload is stored");
+                    cluster.ok(Command::Artifact(ArtifactCommand::Abort(id)));
+                }
+                assert_eq!(wanted(&cluster), chain(&cluster));
+            }
+        }
+        let of_other_base = begin(&mut cluster, task, Changes, None);
+        assert!(!finish(&mut cluster, of_other_base));
+        put(&mut cluster, task, Base, None);
+        assert!(chain(&cluster).is_empty());
+    }
 }

@@ -17,7 +17,13 @@ pub(super) fn join(cluster: &mut Cluster, name: &str, slots: u32, pairs: &[(&str
     join_offering(cluster, name, slots, pairs, "b");
 }
 
-fn join_offering(cluster: &mut Cluster, name: &str, slots: u32, pairs: &[(&str, &str)], action: &str) {
+pub(super) fn join_offering(
+    cluster: &mut Cluster,
+    name: &str,
+    slots: u32,
+    pairs: &[(&str, &str)],
+    action: &str,
+) {
     let Command::RegisterComponent(mut info) = registration(name, slots) else { unreachable!() };
     info.labels = labels(pairs);
     info.capabilities = vec!["a".into(), action.into()];

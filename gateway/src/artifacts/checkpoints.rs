@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use orc_api::{Checkpoint, FindCheckpoint, codes};
+use orc_api::{FindCheckpoint, codes};
 use orc_domain::{Artifact, Rejection, Rules, State, Token};
-use orc_services::artifacts::view;
+use orc_services::artifacts::checkpoints::describe;
 
 use crate::{
     Gateway,
@@ -27,12 +27,7 @@ pub async fn find(gateway: Arc<Gateway>, call: Call) -> Answered {
         if !state.tasks.get(&task).is_some_and(|row| row.is_current(token)) {
             return Err(Rejection::StaleAttempt { task, token });
         }
-        let (found, mut answer) =
-            (state.continuation(task, wanted.session.as_deref())?, Checkpoint::default());
-        [answer.conversation, answer.base, answer.changes] = [found.conversation, found.base, found.changes]
-            .map(|file| file.map(|file| view::artifact(file).reference()));
-        answer.interrupted = found.is_interrupted;
-        Ok(answer)
+        Ok(describe(&state.continuation(task, wanted.session.as_deref())?))
     };
     Ok(Reply::json(&gateway.cluster.inspect(find).await??))
 }

@@ -3,6 +3,7 @@
 
 mod bucket;
 mod census;
+pub mod checkpoints;
 mod copies;
 mod disk;
 mod download;

@@ -8,7 +8,7 @@ use futures::{StreamExt, stream};
 use orc_api::UploadQuery;
 use orc_domain::{
     Artifact, ArtifactCommand, ArtifactContent, ArtifactId, ArtifactKind, ArtifactPlace, ArtifactRejection,
-    ArtifactUpload, CheckpointCommand, CheckpointPart, TaskId, Token, Unavailable,
+    ArtifactUpload, CheckpointCommand, TaskId, Token, Unavailable,
 };
 use sha2::{Digest, Sha256};
 use tokio::time::{Instant, sleep, timeout};
@@ -45,7 +45,8 @@ impl ArtifactStore {
         let (id, step) = (ArtifactId(Uuid::now_v7()), view::step_path(&self.cluster, task).into());
         let (name, token) = (query.name.as_str().into(), Token(query.token));
         let key = (kind == ArtifactKind::Checkpoint).then(FileKey::generate);
-        self.propose(begin(self, ArtifactUpload { id, kind, name, task, token, step }, key.as_ref())).await?;
+        self.propose(begin(self, ArtifactUpload { id, kind, name, task, token, step }, query, key.as_ref()))
+            .await?;
         let storing = async {
             let (file, content) = transfer(self, id, query, body, key).await?;
             confirm.await?;
@@ -75,16 +76,14 @@ impl ArtifactStore {
 }
 
 /// Only a checkpoint has a `key`.
-fn begin(store: &ArtifactStore, upload: ArtifactUpload, key: Option<&FileKey>) -> ArtifactCommand {
+fn begin(
+    store: &ArtifactStore,
+    upload: ArtifactUpload,
+    query: &UploadQuery,
+    key: Option<&FileKey>,
+) -> ArtifactCommand {
     let Some(key) = key else { return ArtifactCommand::Begin(Box::new(upload)) };
-    let (part, session) = match &*upload.name {
-        "/base" => (CheckpointPart::Base, None),
-        "/changes" => (CheckpointPart::Changes, None),
-        "/final" => (CheckpointPart::Final, None),
-        "/unsaved" => (CheckpointPart::Unsaved, None),
-        "/conversation" => (CheckpointPart::Conversation, None),
-        _ => (CheckpointPart::Conversation, Some(upload.name.clone())),
-    };
+    let (part, session) = super::checkpoints::part_of(query);
     let key = key.seal(Cipher::current(&store.cluster).as_ref(), upload.id);
     ArtifactCommand::Checkpoint(Box::new(CheckpointCommand::Begin { upload, part, session, key }))
 }

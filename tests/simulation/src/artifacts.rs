@@ -27,6 +27,8 @@ pub struct Artifacts {
     contents: RefCell<BTreeMap<String, Value>>,
     /// The run of each artifact that a later step was given. Other uploads may be replaced by a retry.
     finished: RefCell<BTreeMap<String, String>>,
+    /// A task that has found another chain than it had stored.
+    broken_chain: RefCell<Option<String>>,
     /// Whether the seed must finish at least one artifact.
     pub are_expected: Cell<bool>,
 }
@@ -43,6 +45,9 @@ impl Artifacts {
 
 /// Stores the artifact `file` of an assignment, and returns its reference.
 pub async fn upload(harness: &Harness, order: &Value, token: Option<&str>, rng: &mut Rng) -> Option<Value> {
+    if order["token"].as_u64()?.is_multiple_of(4) {
+        extend_chain(harness, order, token, rng).await;
+    }
     let path = format!("/tasks/{}/artifacts?name=file&token={}", order["taskId"].as_str()?, order["token"]);
     // A few files have more than one block.
     let content = json!(path.repeat(if order["token"].as_u64()?.is_multiple_of(16) { 4000 } else { 10 }));
@@ -50,6 +55,31 @@ pub async fn upload(harness: &Harness, order: &Value, token: Option<&str>, rng: 
     let file = harness.ask(request, rng).await.filter(|reply| reply.status.is_success())?.body;
     harness.artifacts.contents.borrow_mut().insert(file["id"].as_str()?.to_owned(), content);
     Some(json!({"id": file["id"], "sha256": file["sha256"], "bytes": file["bytes"]}))
+}
+
+/// Stores links of a conversation. After each acknowledged one, the chain must have the contents that were sent.
+async fn extend_chain(harness: &Harness, order: &Value, token: Option<&str>, rng: &mut Rng) -> Option<()> {
+    let (path, attempt) = (format!("/tasks/{}/checkpoints", order["taskId"].as_str()?), &order["token"]);
+    let find = format!("{path}/find");
+    let mut expected: Option<Vec<Value>> = None;
+    for turn in 0..4 {
+        let request = ApiRequest::new(Method::POST, &find).token(token).json(json!({"token": attempt}));
+        let found = harness.ask(request, rng).await?.body;
+        let seq = found["chainSeq"].as_u64()?;
+        let links = found["conversationChain"].as_array().into_iter().flatten();
+        let mut hashes = Vec::from_iter(links.map(|link| link["sha256"].clone()));
+        if expected.is_some_and(|expected| expected != hashes) {
+            harness.artifacts.broken_chain.replace(Some(format!("{path}: {found}")));
+        }
+        hashes.truncate(rng.usize(1..3));
+        let upload =
+            format!("{path}?name=%2Fconversation&token={attempt}&chainSeq={seq}&position={}", hashes.len());
+        let request = ApiRequest::new(Method::POST, &upload).token(token).json(json!([attempt, turn]));
+        let reply = harness.ask(request, rng).await;
+        let stored = reply.filter(|reply| reply.status.is_success());
+        expected = stored.map(|reply| [hashes, vec![reply.body["sha256"].clone()]].concat());
+    }
+    Some(())
 }
 
 /// Reads random artifacts during the faults.
@@ -66,6 +96,8 @@ pub async fn check_some(harness: Rc<Harness>, mut rng: Rng) -> Result<()> {
 
 /// Reads every artifact, once all nodes are running again.
 pub async fn check_all(harness: &Harness, rng: &mut Rng) -> Result<()> {
+    let broken = harness.artifacts.broken_chain.take();
+    ensure!(broken.is_none(), "P1: a chain differs from its uploads: {broken:?}");
     let finished = harness.artifacts.finished.take();
     ensure!(!finished.is_empty() || !harness.artifacts.are_expected.get(), "no step received an artifact");
     for (id, run) in finished {

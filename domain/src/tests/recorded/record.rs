@@ -103,6 +103,7 @@ fn rules_min(command: &Command) -> Rules {
         Command::TriggerLabelledSchedule { .. } => Rules::V5,
         Command::Delivery(_) => Rules::V5,
         Command::PlanTitledSchedule(plan) if !plan.labels.is_empty() => Rules::V5,
+        Command::Artifact(ArtifactCommand::Checkpoint(command)) if command.begins_link() => Rules::V6,
         Command::Artifact(ArtifactCommand::Logs(_) | ArtifactCommand::Checkpoint(_)) => Rules::V5,
         Command::Artifact(ArtifactCommand::MarkFound(_)) => Rules::V5,
         Command::Access(_) | Command::Repository(_) if command.describe().feature.rules_min == Rules::V6 => {
