@@ -65,10 +65,10 @@ pub(crate) fn time_for_uploads(ctx: &TaskCtx) -> Duration {
 pub(crate) async fn in_spare_time<T>(
     ctx: &TaskCtx,
     upload: impl Future<Output = Result<T, orc_client::Error>>,
-) -> Result<(), TaskError> {
+) -> Result<T, TaskError> {
     let limit = ctx.time_left().filter(|_| !ctx.is_cancelled()).map_or(Duration::MAX, |left| left / 3);
     let ended = timeout(limit, upload).await.map_err(|_| TaskError { retryable: true, ..out_of_time() })?;
-    ended.map(drop).map_err(transfer_failed)
+    ended.map_err(transfer_failed)
 }
 
 pub(crate) fn out_of_time() -> TaskError {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
@@ -34,6 +35,8 @@ const CLEANUP_INTERVAL: Duration = Duration::from_secs(600);
 pub struct Workdir {
     shared: Option<Arc<Shared>>,
     pub(crate) checkpoints: crate::checkpoint::Settings,
+    /// Whether agents work in this directory or in one of its clones.
+    pub(crate) has_agents: Arc<AtomicBool>,
     pub(crate) workspaces: Option<Workspaces>,
     env: Vec<(String, String)>,
     pub(crate) isolation: Arc<Isolation>,
@@ -198,6 +201,7 @@ impl Workdir {
             isolation.is_required_of_all || (isolation.is_required_of_scripts && ctx.action() == "run");
         if let Some(checkout) = &mut setup.checkout {
             checkout.copies = self.workspaces.as_ref().and_then(Workspaces::copies);
+            checkout.is_stamped = self.has_agents.load(Ordering::Relaxed);
         }
         isolation.check(&setup).map(|()| setup)
     }

@@ -1,7 +1,8 @@
 // Law 8 with real git, scripts and disks: a verdict does not depend on what happens to a worker.
 
 import assert from "node:assert/strict";
-import { cpSync, writeFileSync } from "node:fs";
+import { randomBytes } from "node:crypto";
+import { cpSync, rmSync, writeFileSync } from "node:fs";
 import { describe, test } from "node:test";
 
 import { eventually, temporaryFolder } from "./cluster.js";
@@ -201,6 +202,59 @@ describe("a job", { concurrency: 3 }, () => {
 
     assert.equal((await team.assertEnds(await team.retry(runId), "failed")).error.code, "EXIT_1");
     assert.deepEqual([team.lines("edited").length, team.lines("built").length], [1, 2]);
+  });
+
+  test("stores only the changes of its agent, and keeps them after a build that is too large", async (t) => {
+    const team = await startTeam(t);
+    await team.orc("repo", "set", "app", "--grant-actions=run,agent");
+    const edit = "test -e added || head -c 400000 /dev/urandom >added; echo | tee -a added $OUTSIDE/edited >>file-7; git add file-7";
+    const flags = [`--agent=editor=${edit}; echo done`, "--checkpoint-mib=1"];
+    const worker = team.worker("one", { flags });
+    const files = Object.fromEntries(Array.from({ length: 500 }, (_, n) => [`file-${n}`, randomBytes(3000)]));
+    const check = { run: "test $(wc -l <$OUTSIDE/edited) = 11", max: 11 };
+    const state = "git fsck; { git status --short; git log; cat added file-*; } | cksum >>$OUTSIDE/states";
+    const steps = [
+      { id: "edit", sandbox: false, agent: { provider: "editor", prompt: "Edit", check } },
+      { id: "build", run: `${BUILD.run}; truncate -s 3M build/out` },
+      { id: "test", run: `${state}; ${GATE}; test -s build/out` },
+    ];
+    const runId = await team.push(steps, { ...files, ".gitignore": "build\n" });
+    await team.awaitLines("waiting", 1);
+    await worker.kill();
+    team.openGate();
+    team.worker("two", { flags });
+
+    await team.assertEnds(runId, "completed");
+    const [before, after] = team.lines("states");
+    assert.deepEqual([team.lines("edited").length, team.lines("built"), after], [11, ["one", "two"], before]);
+    const { items } = await team.cluster.call("GET", `/events?run=${runId}&since=0&types=artifact.stored`);
+    const sizes = items.filter(({ data }) => data.checkpoint).map(({ data }) => data.storedBytes ?? data.bytes);
+    const bytes = sizes.reduce((sum, size) => sum + size);
+    assert.ok(sizes.length > 22 && bytes < 800_000, `${sizes}`);
+  });
+
+  test("keeps the checkpoint of its agent while the host lacks the commit", async (t) => {
+    const team = await startTeam(t);
+    await team.orc("repo", "set", "app", "--grant-actions=run,agent");
+    const flags = ["--agent=editor=echo done | tee -a work $OUTSIDE/edited"];
+    const worker = team.worker("one", { flags });
+    const agent = { id: "edit", sandbox: false, agent: { provider: "editor", prompt: "Edit" } };
+    const runId = await team.push([agent, { id: "test", run: `${GATE}; test -s work` }]);
+    await team.awaitLines("waiting", 1);
+    const backup = temporaryFolder();
+    team.git("clone", "--bare", ".", backup);
+    team.git("reset", "--hard", "HEAD~");
+    team.git("reflog", "expire", "--expire=now", "--all");
+    team.git("gc", "--prune=now");
+    rmSync(`${team.cluster.nodes[0].dataDir}/mirrors`, { recursive: true, maxRetries: 3 });
+    await worker.kill();
+    team.openGate();
+    team.worker("two", { flags });
+
+    assert.match((await team.assertEnds(runId, "failed")).error.message, /checkpoint builds on it/);
+    team.git("fetch", backup, "main:kept");
+    const retried = await team.assertEnds(await team.retry(runId), "completed");
+    assert.match(await team.orc("runs", "logs", retried.id), /Restored the folder/);
   });
 
   for (const [name, codes] of [["no", ["EXIT_1"]], ["an", ["WORKSPACE_LOST", "EXIT_1"]]]) {

@@ -109,6 +109,8 @@ pub(super) struct Checkpoints {
     private: PathBuf,
     /// Holds `private` for a step without a workspace.
     temporary: Option<Folder>,
+    /// Holds the notes about the stored links of the conversation.
+    links: Option<Folder>,
     /// The files that [`Checkpoints::begin`] restores.
     earlier_folder: Option<Checkpoint>,
     earlier_data: Option<File>,
@@ -182,6 +184,7 @@ impl Checkpoints {
             folder: (is_stored && (dir.workspace.is_some() || dir.is_temporary)).then_some(folder),
             private,
             temporary,
+            links: is_stored.then(private_folder).transpose()?,
             earlier_folder: None,
             earlier_data: None,
             continued: Continued::Fresh,
@@ -205,7 +208,9 @@ impl Checkpoints {
         lock(&self.progress).head.folder = identity;
         let found = checkpoint::find(&self.ctx, session).await?;
         let Some(file) = &found.conversation else { return Ok(false) };
-        let mut data = checkpoint::download(&self.ctx, file, &self.private).await.map_err(afresh_if_lost)?;
+        let data =
+            checkpoint::download_conversation(&self.ctx, file, &found.conversation_chain, &self.private);
+        let mut data = Box::pin(data).await.map_err(afresh_if_lost)?;
         let earlier = read_section(&mut data).and_then(|head| Ok(json_text::parse_as::<Head>(&head)?));
         let (earlier, mut head) = (earlier.map_err(files_failed)?, lock(&self.progress).head.clone());
 
@@ -397,7 +402,9 @@ impl Checkpoints {
         });
         let file = packed.await?;
         self.save_folder().await?;
-        checkpoint::upload(&self.ctx, name, file.path()).await
+        let links =
+            self.links.as_ref().expect("a step with checkpoints has this folder").path().join("links");
+        Box::pin(checkpoint::upload_conversation(&self.ctx, name, file.path(), &links)).await
     }
 
     async fn save_folder(&self) -> Result<(), TaskError> {

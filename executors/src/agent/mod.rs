@@ -95,6 +95,7 @@ pub use providers::Agents;
 /// ```
 #[must_use]
 pub fn agent_handler(agents: Agents) -> Arc<dyn TaskHandler> {
+    agents.workdir.has_agents.store(true, std::sync::atomic::Ordering::Relaxed);
     crate::faults::guarded(&agents.workdir.clone(), Handler { agents: Arc::new(agents) })
 }
 

@@ -27,6 +27,7 @@ use serde::Deserialize;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) use self::protocol::fuzz_packets;
 use self::{fetch::Fetch, granted::Grant, source::Source, store::Store, submodules::Submodules};
+use crate::checkpoint::Origin;
 use crate::files::remove_tree;
 use crate::workspaces::copies::Copies;
 
@@ -46,6 +47,9 @@ pub(crate) struct Checkout {
     clone: Option<LocalClone>,
     #[serde(skip)]
     pub(crate) copies: Option<Copies>,
+    /// Whether checkpoints may build on the checkout. That costs a listing of its files.
+    #[serde(skip)]
+    pub(crate) is_stamped: bool,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -102,10 +106,21 @@ impl Checkout {
             let merge = git::run(&draft, &["rev-parse", "HEAD"]).await?;
             crate::change::record_merge(private, String::from_utf8_lossy(&merge).trim())?;
         }
+        let origin = if self.is_stamped { Origin::of(ctx, &draft).await } else { None };
         move_entries(&draft, root)?;
+        if let Some(origin) = origin {
+            // Without stamps, a checkpoint stores the commit's files too.
+            origin.stamp(root, private, &list).await.ok();
+        }
         fs::write(draft.join(LIST), &list)?;
         fs::rename(draft.join(LIST), private.join(LIST))?;
         fs::remove_dir(draft).map(|()| list)
+    }
+
+    /// Repeats a checkout that a checkpoint describes, without submodules. Another worker wrote that description,
+    /// so it reaches only the task's repository, and none of this worker's clones and copies.
+    pub(crate) async fn repeat(self, ctx: &TaskCtx, folder: &Path) -> io::Result<Vec<u8>> {
+        Self { submodules: false, clone: None, copies: None, ..self }.build(ctx, folder, true).await
     }
 
     /// The run's commit, unless the checkout merges it with a target.

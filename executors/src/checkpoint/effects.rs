@@ -22,7 +22,7 @@ use orc_client::{TaskCtx, TaskError};
 use rustix::fs::{AtFlags, unlinkat};
 use tempfile::NamedTempFile;
 
-use super::archive::open_root;
+use super::archive::{list, open_root};
 use super::{StoredFolder, check_size, read_section, write_section};
 use crate::Workspace;
 use crate::exports::{FILE, FILES, add_masks, masks};
@@ -140,10 +140,6 @@ impl Baseline<'_> {
             warn(&error.message);
         }
     }
-}
-
-fn list(folder: &StoredFolder, is_cancelled: &dyn Fn() -> bool) -> io::Result<Listing> {
-    Listing::of(open_root(folder)?, &["*"], is_cancelled)
 }
 
 /// Returns `None` if the step has left nothing. Without `before`, only the exports are stored.

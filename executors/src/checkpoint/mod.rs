@@ -1,15 +1,20 @@
 //! Stores a folder in the cluster, and rebuilds it on any worker. See decision 077.
 
 mod archive;
+mod chain;
+mod commit;
+mod delta;
 pub(crate) mod effects;
+mod links;
 #[cfg(test)]
 pub(crate) mod tests;
 
 use std::fs::File;
-use std::io::{self, Seek};
+use std::io::{self, BufReader, Seek};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime};
 
+use futures::FutureExt;
 use orc_client::wire::setup::WorkspaceOrder;
 use orc_client::wire::{ArtifactRef, Checkpoint, LogStream, codes};
 use orc_client::{Artifacts, TaskCtx, TaskError, Upload};
@@ -17,13 +22,18 @@ use tempfile::NamedTempFile;
 
 use self::archive::{BASE_LIST, Packed, remove};
 pub(crate) use self::archive::{check_size, read_optional, read_section, write_section, write_whole};
-use crate::files::until_dropped;
+pub(crate) use self::commit::Origin;
+use self::links::{LinkedFolder, NextLink};
+pub(crate) use self::links::{download_conversation, upload_conversation};
+use crate::files::{file_pieces, until_dropped};
 use crate::setup::{files_failed, transfer_failed, turn_to_unpack};
 use crate::store_outage::{Work, in_spare_time, out_of_time, time_for_uploads, wait_out};
 use crate::{Workspace, Workspaces};
 
 /// The private file with a random name for the folder and its copies. Only a folder with checkpoints has it.
 const IDENTITY: &str = "identity";
+/// The private folder with the notes about the links of a folder.
+const NOTES: &str = "checkpoint-links";
 const WORKSPACE_LOST: &str = "WORKSPACE_LOST";
 /// How often a folder is read if it changes meanwhile.
 const READS_MAX: usize = 3;
@@ -83,6 +93,15 @@ impl StoredFolder {
 
     async fn upload_state(&self, ctx: &TaskCtx, is_final: bool) -> Result<(), TaskError> {
         self.check_tools(ctx).await?;
+        let (found, name) = (find(ctx, None).await?, if is_final { "/final" } else { "/changes" });
+        if let Some(chain_seq) = found.chain_seq {
+            remove(&self.private.join(BASE_LIST)).map_err(files_failed)?;
+            let (notes, folder) = (self.private.join(NOTES), self.clone());
+            let next = NextLink { name, notes: &notes, stored: found.folder_chain, chain_seq };
+            return next
+                .store(ctx, move |chain, is_cancelled| links::pack_folder(&folder, chain, is_cancelled))
+                .await;
+        }
         let mut packed = self.pack(true).await?;
         if let Some(list) = packed.base_list.take() {
             // After an interrupted upload, it is unknown which base the cluster has.
@@ -94,7 +113,7 @@ impl StoredFolder {
             }
             packed = self.pack(false).await?;
         }
-        upload(ctx, if is_final { "/final" } else { "/changes" }, packed.file.path()).await
+        upload(ctx, name, packed.file.path()).await
     }
 
     /// Fails if a workspace would lose packages on another worker. Without a workspace, no later step needs them.
@@ -114,17 +133,7 @@ impl StoredFolder {
 
     async fn pack(&self, may_rebase: bool) -> Result<Packed, TaskError> {
         let folder = self.clone();
-        let packed = until_dropped(move |is_cancelled| {
-            let pack = || archive::pack(&folder, may_rebase, is_cancelled);
-            for _ in 1..READS_MAX {
-                match pack() {
-                    Err(error) if matches!(error.kind(), io::ErrorKind::Other | io::ErrorKind::NotFound) => {}
-                    packed => return packed,
-                }
-            }
-            pack()
-        });
-        packed.await.map_err(files_failed)
+        read_steadily(move |is_cancelled| archive::pack(&folder, may_rebase, is_cancelled)).await
     }
 
     /// Replaces the content of the folder. `held` lasts until the last write, even if the future is dropped.
@@ -135,22 +144,48 @@ impl StoredFolder {
         held: impl Send + 'static,
     ) -> Result<(), TaskError> {
         let missing = || TaskError::permanent(codes::ARTIFACT_LOST, "the folder has no current checkpoint");
-        let began = Instant::now();
-        let base = download(ctx, found.base.as_ref().ok_or_else(missing)?, &self.private).await?;
-        let changes = match &found.changes {
-            Some(changes) => Some(download(ctx, changes, &self.private).await?),
-            None => None,
-        };
-        let folder = self.clone();
-        let unpacked = until_dropped(move |_| {
-            let _held = held;
-            archive::unpack(&folder, base, changes)
-        });
-        unpacked.await.map_err(files_failed)?;
+        let (began, base) = (Instant::now(), found.base.as_ref().ok_or_else(missing)?);
+        if found.folder_chain.is_empty() {
+            let base = BufReader::new(download(ctx, base, &self.private).await?);
+            let changes = match &found.changes {
+                Some(changes) => Some(BufReader::new(download(ctx, changes, &self.private).await?)),
+                None => None,
+            };
+            let folder = self.clone();
+            let unpacked = until_dropped(move |_| {
+                let _held = held;
+                archive::unpack(&folder, base, changes, || Ok(()))
+            });
+            unpacked.await.map_err(files_failed)?;
+        } else {
+            let links = links::download_all(ctx, &found.folder_chain, &self.private).await?;
+            let linked = until_dropped(move |_| LinkedFolder::open(&links)).await.map_err(files_failed)?;
+            let checkout = match &linked.omitted {
+                Some(omitted) => Some(omitted.origin.repeat(ctx, &self.private).boxed().await?),
+                None => None,
+            };
+            linked.unpack(self, checkout, held).await.map_err(files_failed)?;
+        }
         let seconds = began.elapsed().as_secs_f64();
         ctx.log_to(&LogStream::System, format!("Restored the folder from its checkpoint in {seconds:.2} s"));
         Ok(())
     }
+}
+
+/// Packs on another thread, and begins again if the files change meanwhile.
+async fn read_steadily<T: Send + 'static>(
+    pack: impl Fn(&dyn Fn() -> bool) -> io::Result<T> + Send + 'static,
+) -> Result<T, TaskError> {
+    let packed = until_dropped(move |is_cancelled| {
+        for _ in 1..READS_MAX {
+            match pack(is_cancelled) {
+                Err(error) if matches!(error.kind(), io::ErrorKind::Other | io::ErrorKind::NotFound) => {}
+                packed => return packed,
+            }
+        }
+        pack(is_cancelled)
+    });
+    packed.await.map_err(files_failed)
 }
 
 /// Enters a workspace that has a checkpoint, and rebuilds it if this worker lacks its files.
@@ -212,13 +247,19 @@ pub(crate) async fn find(ctx: &TaskCtx, session: Option<&str>) -> Result<Checkpo
     Box::pin(store(ctx)?.find_checkpoint(ctx.task_id(), ctx.token(), session)).await.map_err(transfer_failed)
 }
 
-pub(crate) async fn upload(ctx: &TaskCtx, name: &str, file: &Path) -> Result<(), TaskError> {
-    let upload = Upload::checkpoint(ctx.task_id(), ctx.token(), name);
-    in_spare_time(ctx, Box::pin(store(ctx)?.upload_file(&upload, file))).await
+async fn upload(ctx: &TaskCtx, name: &str, file: &Path) -> Result<(), TaskError> {
+    send(ctx, Upload::checkpoint(ctx.task_id(), ctx.token(), name), file).await.map(drop)
+}
+
+/// Returns the id of the stored file.
+async fn send(ctx: &TaskCtx, upload: Upload, file: &Path) -> Result<String, TaskError> {
+    let (store, upload) = (store(ctx)?, upload.at_least(file.metadata().map_err(files_failed)?.len()));
+    let sent = store.upload_compressed(&upload, |is_compressed| file_pieces(file, is_compressed));
+    Ok(in_spare_time(ctx, Box::pin(sent)).await?.id)
 }
 
 /// Returns the verified content, in a file without a name on the disk of `folder`.
-pub(crate) async fn download(ctx: &TaskCtx, file: &ArtifactRef, folder: &Path) -> Result<File, TaskError> {
+async fn download(ctx: &TaskCtx, file: &ArtifactRef, folder: &Path) -> Result<File, TaskError> {
     wait_out(ctx, Work::Pending, || download_once(ctx, file, folder)).await
 }
 

@@ -3,7 +3,16 @@
 use std::fs;
 use std::process::Command;
 
+use serde_json::{Value, json};
+
+use super::chain::{Chain, LINKS_MAX};
+use super::commit::Repeated;
 use super::*;
+
+/// Each checkout has its own packs.
+const DESCRIBE: &str =
+    "{ find . -mindepth 1 -printf '%p %M %l\\n'; find . -type f | xargs cksum; } | grep -v /pack- | sort";
+const GIT: &str = "git -c user.name=a -c user.email=a@example.com";
 
 pub(crate) fn shell(folder: &Path, script: &str) -> String {
     let mut command = Command::new("sh");
@@ -16,7 +25,7 @@ pub(crate) fn shell(folder: &Path, script: &str) -> String {
 fn folder(parent: &Path, name: &str) -> StoredFolder {
     let private = parent.join(name);
     fs::create_dir_all(private.join("work")).unwrap();
-    StoredFolder { root: private.join("work"), private, bytes_max: 2 << 20 }
+    StoredFolder { root: private.join("work"), private, bytes_max: 32 << 20 }
 }
 
 #[test]
@@ -39,9 +48,140 @@ fn a_rebuilt_folder_equals_the_original() {
     assert!(changes.file.as_file().metadata().unwrap().len() < 20_000);
 
     shell(&new.root, "touch leftover");
-    archive::unpack(&new, base.file.reopen().unwrap(), changes.file.reopen().ok()).unwrap();
-    let describe = "{ find . -mindepth 1 -printf '%p %M %l\\n'; find . -type f | xargs cksum; } | sort";
-    assert_eq!(shell(&new.root, describe), shell(&old.root, describe));
+    archive::unpack(&new, base.file.reopen().unwrap(), changes.file.reopen().ok(), || Ok(())).unwrap();
+    assert_eq!(shell(&new.root, DESCRIBE), shell(&old.root, DESCRIBE));
     let moved = fs::read_to_string(new.private.join(crate::exports::FILE)).unwrap();
     assert!(moved.contains(new.root.join("bin").to_str().unwrap()), "{moved}");
+}
+
+/// The links that a cluster would have.
+#[derive(Default)]
+struct Store {
+    listed: Vec<ArtifactRef>,
+    files: Vec<File>,
+}
+
+impl Store {
+    /// Returns the length of the upload.
+    fn save(&mut self, folder: &StoredFolder, is_answered: bool) -> u64 {
+        let chain = Chain::open(&folder.private.join(NOTES), &self.listed).unwrap();
+        let link = links::pack_folder(folder, &chain, &|| false).unwrap();
+        let (id, bytes) = (crate::random_name(), link.encoded.file.as_file().metadata().unwrap().len());
+        if is_answered {
+            chain.append(&id, &link).unwrap();
+        }
+        self.listed.truncate(chain.next_position().into());
+        self.files.truncate(self.listed.len());
+        self.listed.push(ArtifactRef::new(id, "", bytes));
+        self.files.push(link.encoded.file.into_file());
+        bytes
+    }
+
+    async fn restore(&self, folder: &StoredFolder, checkout: Option<Repeated>) -> io::Result<()> {
+        let links = self.files.iter().map(|file| file.try_clone().unwrap()).collect();
+        LinkedFolder::open(&links)?.unpack(folder, checkout, ()).await
+    }
+}
+
+#[tokio::test]
+async fn a_chain_holds_each_change_once_through_folds_and_lost_answers() {
+    let parent = tempfile::tempdir().unwrap();
+    let ([old, new], mut store) = (["old", "new"].map(|name| folder(parent.path(), name)), Store::default());
+    shell(&old.root, "seq 70000 >large");
+    fs::write(old.private.join(crate::checkout::LIST), shell(&old.root, "seq 100000 120000")).unwrap();
+    let whole = store.save(&old, true);
+    for turn in 1..LINKS_MAX + 12 {
+        shell(&old.root, &format!("sed -i '{turn}0s/$/ changed/' large; rm -f turn-*; touch turn-{turn}"));
+        let bytes = store.save(&old, turn % 7 != 0);
+        assert!(bytes < whole / 10 && store.listed.len() <= LINKS_MAX, "{bytes} bytes in turn {turn}");
+        store.restore(&new, None).await.unwrap();
+        assert_eq!(shell(&new.root, "cksum *"), shell(&old.root, "cksum *"), "turn {turn}");
+    }
+}
+
+#[tokio::test]
+async fn a_chain_takes_a_new_base_and_drops_deleted_content() {
+    let parent = tempfile::tempdir().unwrap();
+    let ([old, new], mut store) = (["old", "new"].map(|name| folder(parent.path(), name)), Store::default());
+    for script in ["touch first", "head -c 9M /dev/urandom >large; sleep 0.1", "mv first second"] {
+        shell(&old.root, script);
+        store.save(&old, true);
+    }
+    store.restore(&new, None).await.unwrap();
+    assert_eq!(shell(&new.root, DESCRIBE), shell(&old.root, DESCRIBE));
+    for script in ["rm large", "touch third"] {
+        shell(&old.root, script);
+        store.save(&old, true);
+    }
+    assert!(store.listed.iter().map(|file| file.bytes).sum::<u64>() < 20_000);
+}
+
+/// Clones `parent/host` into `root`, and returns the names of its files and its commit. Each `level` gives another pack.
+fn check_out(parent: &Path, root: &Path, level: u8) -> (Vec<u8>, String) {
+    let host = parent.join("host").display().to_string();
+    shell(
+        root,
+        &format!("git clone -q --template= file://{host} .; git -c pack.compression={level} repack -qadFn"),
+    );
+    (shell(root, "git ls-files -z").into_bytes(), shell(root, "git rev-parse HEAD"))
+}
+
+fn repeated(parent: &Path) -> Repeated {
+    let folder = tempfile::tempdir_in(parent).unwrap();
+    let (names, head) = check_out(parent, folder.path(), 0);
+    Repeated { folder, names, head }
+}
+
+async fn checked_out(parent: &Path, order: Value) -> StoredFolder {
+    let files =
+        "mkdir a b; echo 1 >a/x; echo 2 >b/x; echo 3 >top; ln -s a link; head -c 200K /dev/urandom >large";
+    shell(parent, &format!("git init -q host; cd host; {files}; git add .; {GIT} commit -qm first"));
+    let old = folder(parent, "old");
+    let (names, head) = check_out(parent, &old.root, 9);
+    Origin::new(order, head).stamp(&old.root, &old.private, &names).await.unwrap();
+    old
+}
+
+#[tokio::test]
+async fn the_commit_supplies_only_untouched_files_also_after_a_move() {
+    for (script, depth, has_pack) in [
+        ("cp -p top time; echo 4 >top; touch -r time top; chmod +x a/x; rm link", 1, false),
+        ("mv a c; mv b a; ln -s .. b; rm top; mkdir top", 1, false),
+        ("echo 2 >top; git commit -qam second; echo 5 >a/x; git add a; touch .git/objects/pack/*", 1, false),
+        ("rm -rf .git", 1, false),
+        ("echo 4 >top; git commit -qam second; git gc -q", 1, true),
+        ("git multi-pack-index write", 1, true),
+        ("true", 0, true),
+    ] {
+        let parent = tempfile::tempdir().unwrap();
+        let (mut last, mut store) =
+            (checked_out(parent.path(), json!({"depth": depth})).await, Store::default());
+        store.save(&last, true);
+        shell(&last.root, &format!("{}; touch built", script.replace("git ", &format!("{GIT} "))));
+        let describe =
+            format!("{DESCRIBE}; test ! -e .git || git fsck --no-dangling; test ! large -nt built");
+        let expected = shell(&last.root, &describe);
+        for name in ["second", "third"] {
+            store.save(&last, true);
+            let bytes: u64 = store.listed.iter().map(|file| file.bytes).sum();
+            assert_eq!(bytes > 200 << 10, has_pack, "{script}: {bytes} bytes");
+            last = folder(parent.path(), name);
+            store.restore(&last, Some(repeated(parent.path()))).await.unwrap();
+            assert_eq!(shell(&last.root, &describe), expected, "{script}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_folder_is_not_rebuilt_on_another_commit_or_by_an_older_worker() {
+    let (parent, mut store) = (tempfile::tempdir().unwrap(), Store::default());
+    store.save(&checked_out(parent.path(), json!({})).await, true);
+    shell(parent.path(), &format!("cd host; echo 4 >top; {GIT} commit -qam second"));
+    let new = folder(parent.path(), "new");
+    let error = store.restore(&new, Some(repeated(parent.path()))).await.unwrap_err();
+    assert!(error.to_string().contains("checkout differs"), "{error}");
+
+    store.files[0].rewind().unwrap();
+    let error = archive::unpack(&new, &store.files[0], None, || Ok(())).unwrap_err();
+    assert!(error.to_string().contains("upgrade the worker"), "{error}");
 }

@@ -30,6 +30,7 @@ pub(crate) struct Listing {
 pub(crate) struct Listed {
     pub(crate) kind: EntryType,
     pub(crate) bytes: u64,
+    pub(crate) inode: u64,
     /// The time of the last change to content or attributes. A program cannot set it.
     pub(crate) changed_at: SystemTime,
     /// If two listings have the same stamp for a path, the entry has not changed in between.
@@ -111,6 +112,12 @@ impl Listed {
         let (changed_at, mut hasher) = (SystemTime::UNIX_EPOCH + since_epoch, DefaultHasher::new());
         let uncertain = (changed_at + CLOCK_TICK_MAX > now).then_some(now);
         (stat.st_ino, stat.st_mode, stat.st_size, changed_at, uncertain).hash(&mut hasher);
-        Self { kind: found.kind, bytes: found.bytes(), changed_at, stamp: hasher.finish() }
+        Self {
+            kind: found.kind,
+            bytes: found.bytes(),
+            inode: stat.st_ino,
+            changed_at,
+            stamp: hasher.finish(),
+        }
     }
 }

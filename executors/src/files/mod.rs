@@ -27,7 +27,7 @@ pub(crate) use listing::{Listed, Listing};
 pub(crate) use pack::Selection;
 pub(crate) use patterns::Patterns;
 pub(crate) use sources::Sources;
-pub(crate) use transfer::{Content, Packing, Source, hash, measure, receive, until_dropped};
+pub(crate) use transfer::{Content, Packing, Source, file_pieces, hash, measure, receive, until_dropped};
 pub use transfer::{UnpackError, unpack_artifact};
 pub(crate) use unpack::{Restoring, Unpacked, unpack_without};
 

@@ -236,6 +236,27 @@ impl Packing {
     }
 }
 
+/// Reads a file for one try of an upload.
+pub(crate) fn file_pieces<P: From<Vec<u8>> + 'static>(
+    path: &Path,
+    is_compressed: bool,
+) -> BoxStream<'static, io::Result<P>> {
+    let ((sender, mut pieces), file) =
+        (mpsc::channel::<io::Result<Vec<u8>>>(QUEUED_PIECES_MAX), File::open(path));
+    spawn_blocking(move || {
+        let output = in_pieces(|piece| {
+            sender.blocking_send(Ok(piece.to_vec())).map_err(|_| io::ErrorKind::BrokenPipe.into())
+        });
+        let copy = |output: &mut dyn Write| {
+            io::copy(&mut BufReader::with_capacity(PIECE_BYTES, file?), output).map(drop)
+        };
+        if let Err(error) = encode(copy, output, is_compressed) {
+            sender.blocking_send(Err(error)).ok();
+        }
+    });
+    futures::stream::poll_fn(move |context| pieces.poll_recv(context).map_ok(P::from)).boxed()
+}
+
 /// Compresses on one thread while `pack` reads files on another.
 fn encode(
     pack: impl FnOnce(&mut dyn Write) -> io::Result<()> + Send,
