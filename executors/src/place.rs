@@ -243,7 +243,7 @@ impl Place<'_> {
     }
 }
 
-fn search_path(program: &Program) -> Option<OsString> {
+pub(crate) fn search_path(program: &Program) -> Option<OsString> {
     let own = program.env.iter().rfind(|(name, _)| name == "PATH").map(|(_, path)| path.clone());
     own.or_else(|| std::env::var_os("PATH"))
 }

@@ -10,7 +10,7 @@ use tokio::process::Command;
 const WRITERS_MAX: usize = 8;
 
 pub(crate) fn command(folder: &Path, arguments: &[&str]) -> Command {
-    let mut command = Command::new("git");
+    let mut command = crate::process::command_in(std::env::var_os("PATH"), "git");
     command.env_clear().envs(std::env::var_os("PATH").map(|path| ("PATH", path)));
     command.env("GIT_CONFIG_NOSYSTEM", "1").args(["-c", "core.fsync=none", "-C"]).arg(folder).args(arguments);
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);

@@ -6,6 +6,7 @@ mod access;
 mod folder;
 mod init;
 mod lines;
+mod lookup;
 mod named_pipes;
 mod order;
 mod readable;
@@ -36,6 +37,7 @@ pub use init::supervise_if_first_process;
 pub(crate) use lines::OutputLog;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) use lines::dialogue_lines;
+pub(crate) use lookup::command_in;
 pub(crate) use named_pipes::NamedPipes;
 use order::Turn;
 use streams::Exit;
@@ -243,7 +245,9 @@ pub(crate) async fn supervise<D: Future<Output = Result<(), TaskError>>>(
 
 fn spawn(program: &mut Program, ctx: &TaskCtx, marker: &str) -> Result<Child, TaskError> {
     let (name, arguments) = program.argv.split_first().expect("the callers give at least a program's name");
-    let mut command = Command::new(name);
+    // Another program may be a script without `#!`, which `posix_spawn` refuses.
+    let mut command =
+        if name == "sh" { command_in(crate::place::search_path(program), "sh") } else { Command::new(name) };
     command.args(arguments).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     command.process_group(0).kill_on_drop(true);
     if let Some(dir) = &program.dir {

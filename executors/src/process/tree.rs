@@ -5,7 +5,8 @@
 //! fork. A process that escapes all three checks can be found only with elevated privileges.
 
 use std::collections::HashSet;
-use std::fs;
+use std::fs::{self, File};
+use std::io::Read;
 use std::time::Duration;
 
 use rustix::process::{Pid, Signal, getpgid, kill_process, kill_process_group};
@@ -24,6 +25,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 pub(super) struct Tree {
     group: Pid,
     marker: Vec<u8>,
+    /// An older process cannot have inherited the marker.
+    started_at: u64,
     empty: bool,
     is_sandbox: bool,
 }
@@ -32,7 +35,14 @@ impl Tree {
     pub(super) fn new(child: &Child, marker: &str, is_sandbox: bool) -> Self {
         let id = child.id().and_then(|id| Pid::from_raw(i32::try_from(id).ok()?));
         let group = id.expect("a child that was not awaited has an id, which is also the id of its group");
-        Self { group, marker: format!("{MARKER}={marker}").into_bytes(), empty: false, is_sandbox }
+        let started_at = Process::read(group).map_or(0, |process| process.started_at);
+        Self {
+            group,
+            marker: format!("{MARKER}={marker}").into_bytes(),
+            started_at,
+            empty: false,
+            is_sandbox,
+        }
     }
 
     /// Sends SIGTERM to each process once. Many tools skip their cleanup after a second signal.
@@ -96,9 +106,11 @@ impl Tree {
 
     fn members(&self) -> HashSet<Pid> {
         let processes = Process::all();
+        let is_marked =
+            |process: &Process| process.started_at >= self.started_at && process.has_marker(&self.marker);
         let mut members: HashSet<Pid> = processes
             .iter()
-            .filter(|process| process.group == Some(self.group) || process.has_marker(&self.marker))
+            .filter(|process| process.group == Some(self.group) || is_marked(process))
             .map(|process| process.pid)
             .collect();
         loop {
@@ -131,19 +143,25 @@ struct Process {
     pid: Pid,
     parent: Option<Pid>,
     group: Option<Pid>,
+    /// In clock ticks since the machine started.
+    started_at: u64,
 }
 
 impl Process {
     fn all() -> Vec<Self> {
         let entries = fs::read_dir("/proc").into_iter().flatten();
-        entries.filter_map(|entry| Self::read(entry.ok()?.file_name().to_str()?)).collect()
+        entries
+            .filter_map(|entry| Self::read(Pid::from_raw(entry.ok()?.file_name().to_str()?.parse().ok()?)?))
+            .collect()
     }
 
     /// Parses `/proc/<pid>/stat`: `pid (name) state parent group ...`, where the name may contain any
     /// character.
-    fn read(pid: &str) -> Option<Self> {
-        let pid = Pid::from_raw(pid.parse().ok()?)?;
-        let stat = fs::read(format!("/proc/{}/stat", pid.as_raw_nonzero())).ok()?;
+    fn read(pid: Pid) -> Option<Self> {
+        // One read returns all needed fields. `fs::read` takes seven calls for a file without a size.
+        let mut stat = [0; 1024];
+        let length = File::open(format!("/proc/{}/stat", pid.as_raw_nonzero())).ok()?.read(&mut stat).ok()?;
+        let stat = &stat[..length];
         let name_end = stat.iter().rposition(|&byte| byte == b')')?;
         let stat = String::from_utf8_lossy(&stat[name_end + 1..]);
         let mut fields = stat.split_ascii_whitespace();
@@ -151,7 +169,9 @@ impl Process {
             return None;
         }
         let mut next_pid = || Pid::from_raw(fields.next()?.parse().ok()?);
-        Some(Self { pid, parent: next_pid(), group: next_pid() })
+        let (parent, group) = (next_pid(), next_pid());
+        // The group is field 5, and the start is field 22.
+        Some(Self { pid, parent, group, started_at: fields.nth(16)?.parse().ok()? })
     }
 
     fn has_marker(&self, marker: &[u8]) -> bool {
