@@ -82,7 +82,8 @@ impl Mirrors {
         sha: &str,
         path: &str,
     ) -> Result<Vec<String>, HostError> {
-        let listed = read(&self.with_commit(remote, sha).await?, &["ls-tree", "-z", sha, "--", path]).await?;
+        let commit = format!("{sha}^{{commit}}");
+        let listed = self.read_commit(remote, sha, &["ls-tree", "-z", &commit, "--", path]).await?;
         let entries = records(&listed, 0).filter_map(|entry| entry.split_once('\t'));
         Ok(entries.filter(|(about, _)| about.contains(" blob ")).map(|(_, path)| path.to_owned()).collect())
     }
@@ -93,12 +94,32 @@ impl Mirrors {
         sha: &str,
         path: &str,
     ) -> Result<Option<Vec<u8>>, HostError> {
+        let name = format!("{}:{path}", checked(sha)?);
+        let content = || async {
+            let child = spawn(git().env("GIT_DIR", self.path(remote)).args(["cat-file", "blob", &name]))?;
+            output(child, FILE_BYTES_MAX, times().answer).await
+        };
+        if let Ok(content) = content().await {
+            return Ok(Some(content));
+        }
         if self.files(remote, sha, path).await?.is_empty() {
             return Ok(None);
         }
-        let mut command = git();
-        command.env("GIT_DIR", self.path(remote)).args(["cat-file", "blob", &format!("{sha}:{path}")]);
-        output(spawn(&mut command)?, FILE_BYTES_MAX, times().answer).await.map(Some)
+        content().await.map(Some)
+    }
+
+    /// Runs a command that fails without the commit. The copy usually has it, so a check would only cost a process.
+    async fn read_commit(
+        &self,
+        remote: &Remote,
+        sha: &str,
+        arguments: &[&str],
+    ) -> Result<Vec<u8>, HostError> {
+        checked(sha)?;
+        if let Ok(printed) = read(&self.path(remote), arguments).await {
+            return Ok(printed);
+        }
+        read(&self.with_commit(remote, sha).await?, arguments).await
     }
 
     pub(super) async fn changed_paths(
