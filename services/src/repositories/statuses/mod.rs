@@ -13,12 +13,12 @@ use std::{collections::HashMap, pin::pin, sync::Arc, time::Duration};
 
 use futures::{
     StreamExt,
-    future::{BoxFuture, join4},
+    future::{BoxFuture, join, join4},
     stream,
 };
 use orc_actors::while_leader;
 use orc_api::RunReport;
-use orc_domain::{CommitStatus, Mark, Run, State, StatusRun, Text};
+use orc_domain::{CommitStatus, Event, Mark, Run, State, StatusRun, Text};
 use orc_internal::{
     commit_status::{InRepository, Queue, Shown},
     git_host::{HostError, SentStatus, StatusPlace},
@@ -35,6 +35,9 @@ pub use comments::COMMENTS_KEY;
 use send::Unsent;
 
 const SCAN_PAUSE: Duration = Duration::from_millis(200);
+/// The end of a run cuts the pause down to this multiple of the time that the last scan took.
+const SCAN_PAUSE_FACTOR: u32 = 20;
+const SCAN_PAUSE_MIN: Duration = Duration::from_millis(10);
 /// Open statuses are read this often, also if nothing points to a change.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(10);
 /// For how long a host may still execute a request whose answer was lost.
@@ -86,6 +89,12 @@ struct Tracked {
     path: Option<String>,
 }
 
+#[derive(Default)]
+struct LastScan {
+    seq: u64,
+    took: Duration,
+}
+
 impl Reporter {
     pub async fn run(self) {
         let leadership = self.service.cluster.replica().leadership();
@@ -99,7 +108,7 @@ impl Reporter {
     async fn lead(&self) {
         let (mut tracked, mut queue, mut sending) = (HashMap::new(), Queue::default(), JoinSet::new());
         let (mut failing, first_seq) = (HashMap::new(), self.service.cluster.last_seq());
-        let mut scans = pin!(stream::unfold(0, |seq| self.scan(seq)));
+        let mut scans = pin!(stream::unfold(LastScan::default(), |last| self.scan(last)));
         loop {
             // The queue gives each repository one turn at a time, so a slow host delays no other.
             while let Some(key) = queue.pop() {
@@ -139,16 +148,38 @@ impl Reporter {
         }
     }
 
-    /// Waits for an event after `seq`. Returns the open statuses unless the read fails, and the `seq` of the next scan.
-    async fn scan(&self, seq: u64) -> Option<(Option<Vec<(Key, Open)>>, u64)> {
+    /// Waits for an event after the last scan. Returns the open statuses unless the read fails.
+    async fn scan(&self, last: LastScan) -> Option<(Option<Vec<(Key, Open)>>, LastScan)> {
         let cluster = &self.service.cluster;
-        sleep(SCAN_PAUSE).await;
-        timeout(REFRESH_INTERVAL, cluster.await_event_after(seq)).await.ok();
-        let seq = cluster.last_seq();
-        if cluster.access().repositories.is_empty() {
-            return Some((Some(Vec::new()), seq));
+        let shortest = sleep((last.took * SCAN_PAUSE_FACTOR).max(SCAN_PAUSE_MIN));
+        timeout(SCAN_PAUSE, join(shortest, self.await_end_of_run())).await.ok();
+        timeout(REFRESH_INTERVAL, cluster.await_event_after(last.seq)).await.ok();
+        let (seq, began) = (cluster.last_seq(), Instant::now());
+        let open = self.read_open().await;
+        Some((open, LastScan { seq, took: began.elapsed() }))
+    }
+
+    /// Never returns in a cluster without repositories, or after a gap in the events.
+    async fn await_end_of_run(&self) {
+        let cluster = &self.service.cluster;
+        if !cluster.access().repositories.is_empty() {
+            let mut events = cluster.events();
+            while let Ok(batch) = events.recv().await {
+                if batch.iter().any(|recorded| matches!(recorded.event, Event::RunEnded { parent: None, .. }))
+                {
+                    return;
+                }
+            }
         }
-        let Ok(mut open) = cluster.inspect(State::open_statuses).await else { return Some((None, seq)) };
+        std::future::pending().await
+    }
+
+    async fn read_open(&self) -> Option<Vec<(Key, Open)>> {
+        let cluster = &self.service.cluster;
+        if cluster.access().repositories.is_empty() {
+            return Some(Vec::new());
+        }
+        let mut open = cluster.inspect(State::open_statuses).await.ok()?;
         open.sort_by_key(|(_, status)| status.seq);
         let stage = |run: &StatusRun| cluster.run(&run.run).map(|live| live.shown_status());
         let open = open.into_iter().map(|(row, status)| {
@@ -157,7 +188,7 @@ impl Reporter {
                 Open { stages: status.runs.iter().map(stage).collect(), status },
             )
         });
-        Some((Some(open.collect()), seq))
+        Some(open.collect())
     }
 
     /// Lists a repository among the node's integrations while its statuses cannot be sent.
