@@ -61,6 +61,9 @@ pub struct Artifact {
     /// The SHA-256 hash of that stream.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stored_sha256: Option<String>,
+    /// Whether the content was deleted because of its age.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub expired: bool,
 }
 
 impl Artifact {
@@ -81,6 +84,7 @@ impl Artifact {
             inline: false,
             stored_bytes: None,
             stored_sha256: None,
+            expired: false,
         }
     }
 
@@ -102,6 +106,9 @@ pub struct ArtifactCounts {
     pub degraded: u64,
     /// The artifacts that have no copy left. Lost caches do not count, because steps fill them again.
     pub lost: u64,
+    /// The nodes whose copies take at least 80 % of `artifacts.bytes-per-node`.
+    #[serde(default, rename = "nearlyFull", skip_serializing_if = "Vec::is_empty")]
+    pub nearly_full: Vec<u64>,
 }
 
 /// The query of an upload.

@@ -53,16 +53,17 @@ pub enum CacheCommand {
     },
 }
 
-const ARTIFACT_COLUMNS: [Column<Artifact>; 6] = [
+const ARTIFACT_COLUMNS: [Column<Artifact>; 7] = [
     column("ARTIFACT", |file, _| label(file)),
     column("SIZE", |file, _| HumanBytes(file.bytes).to_string()),
     column("STORED", |file, out| values::time(Some(file.created_at), out)),
     column("COPIES", |file, _| copies(file)),
     wide("ID", |file, _| file.id.clone()),
     wide("SHA-256", |file, _| file.sha256.clone()),
+    wide("COMPRESSED", |file, _| compressed_size(file)),
 ];
 
-const CACHE_COLUMNS: [Column<Artifact>; 7] = [
+const CACHE_COLUMNS: [Column<Artifact>; 8] = [
     column("WORKFLOW", |file, _| file.workflow.clone()),
     column("KEY", |file, _| cache_key(file).to_owned()),
     column("SIZE", |file, _| HumanBytes(file.bytes).to_string()),
@@ -70,6 +71,7 @@ const CACHE_COLUMNS: [Column<Artifact>; 7] = [
     column("SCOPE", |file, _| cache_scope(file)),
     wide("COPIES", |file, _| copies(file)),
     wide("ID", |file, _| file.id.clone()),
+    wide("COMPRESSED", |file, _| compressed_size(file)),
 ];
 
 pub(crate) async fn run(args: ArtifactsArgs, client: &Client, out: &Out) -> Result<(), Failure> {
@@ -170,7 +172,14 @@ fn subfolder(file: &Artifact) -> String {
     label(file).trim_start_matches('.').replace('/', "_")
 }
 
+fn compressed_size(file: &Artifact) -> String {
+    file.stored_bytes.map(|bytes| HumanBytes(bytes).to_string()).unwrap_or_default()
+}
+
 fn copies(file: &Artifact) -> String {
+    if file.expired {
+        return "expired".to_owned();
+    }
     match file.nodes.as_deref() {
         None => "object store".to_owned(),
         Some([]) => "lost".to_owned(),

@@ -48,11 +48,12 @@ pub use crate::model::access::{
 pub use crate::model::approval::{ApprovalBinding, ShownDecision};
 pub use crate::model::artifact::{
     Artifact, ArtifactCommand, ArtifactContent, ArtifactDeletion, ArtifactEvent, ArtifactHold, ArtifactId,
-    ArtifactKind, ArtifactLimits, ArtifactPlace, ArtifactRejection, ArtifactUpload,
+    ArtifactKind, ArtifactLimits, ArtifactPlace, ArtifactRejection, ArtifactUpload, CacheUse,
 };
 pub use crate::model::audit::{
     AccessEvent, AccessFact, AuditSeries, Author, Note, Refusals, RefusedCalls, Subject,
 };
+pub use crate::model::blob::{BlobOwner, Compressed, FinishCompressed, FrameStart, ZstdStream};
 pub use crate::model::budget::{
     Account, Balance, BudgetCommand, BudgetEvent, BudgetScope, BudgetTerms, CarriedBalance, Cost, Guess,
     Meter, MicroUsd,

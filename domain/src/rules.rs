@@ -59,6 +59,8 @@ pub enum RuleChange {
     BlockedRunsLeaveQueues,
     /// A run with the event `manual` sets no status. "Skipped" is stored until the host has it.
     StatusesStandForPushes,
+    /// New files are compressed, and equal ones are stored once. Caches are evicted by last use, and for other files.
+    FilesAreCompressed,
     /// Each ref has a row of its own.
     HeadsHaveRows,
     /// Task logs are compressed, on the nodes and in their bundles.
@@ -103,6 +105,7 @@ impl RuleChange {
             | RuleChange::DeletedRefsCancelRuns
             | RuleChange::BlockedRunsLeaveQueues
             | RuleChange::StatusesStandForPushes
+            | RuleChange::FilesAreCompressed
             | RuleChange::HeadsHaveRows
             | RuleChange::LogsAreCompressed
             | RuleChange::RepositoriesHaveShares

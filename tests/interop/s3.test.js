@@ -74,7 +74,7 @@ describe("an object store", { concurrency: true }, () => {
   });
 
   test("that takes only small objects is unhealthy until it takes the artifact", async (t) => {
-    const { store, cluster, ended } = await startBuild(t, { bytesMax: 1_000 });
+    const { store, cluster, ended } = await startBuild(t, { bytesMax: 20 });
     const error = async () => (await cluster.call("GET", "/status")).integrations[0].error;
     await eventually("the failure is shown", async () => /EntityTooLarge/.test(await error()));
     store.bytesMax = Infinity;

@@ -270,6 +270,11 @@ fn artifacts(facts: &Facts, problems: &mut Problems) -> String {
         let message = counted(counts.degraded, "file lacks a copy", "files lack a copy");
         problems.warn(message, facts.with_page(fix, "artifact-store"));
     }
+    for node in &counts.nearly_full {
+        let fix = "raise the limit, set artifacts.age, or delete runs: a full node evicts caches, then refuses files";
+        let message = format!("node-{node} has used at least 80 % of artifacts.bytes-per-node");
+        problems.warn(message, facts.with_page(fix, "artifact-store"));
+    }
     "no artifact lacks a copy".to_owned()
 }
 

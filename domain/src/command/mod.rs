@@ -558,6 +558,12 @@ impl Command {
             }
             Command::Artifact(ArtifactCommand::Checkpoint(_)) => unaudited().since(Rules::V5, "a checkpoint"),
             Command::Artifact(ArtifactCommand::MarkFound(_)) => unaudited().since(Rules::V5, "a found file"),
+            Command::Artifact(
+                ArtifactCommand::FinishCompressed(_)
+                | ArtifactCommand::UseCache(_)
+                | ArtifactCommand::MakeRoom { .. }
+                | ArtifactCommand::Expire { .. },
+            ) => unaudited().since(Rules::V6, "the compressed store"),
             Command::Artifact(_) => unaudited().since(Rules::V3, "an artifact or cache"),
             Command::FailTaskWithOutput { .. } => unaudited().since(Rules::V1, "the output of a failure"),
             Command::CompleteTaskWithVars { .. } => unaudited().since(Rules::V3, "a variable"),

@@ -108,5 +108,8 @@ fn row(state: &State, id: ArtifactId, bundle: LogBundle) -> Artifact {
         scope: Default::default(),
         logs: Some(Box::new(bundle)),
         checkpoint: None,
+        compressed: None,
+        used: None,
+        is_expired: false,
     }
 }

@@ -40,6 +40,8 @@ pub(super) fn changed(state: &mut State, event: &ArtifactEvent) {
                 }
             });
         }
+        ArtifactEvent::Used { id, used } => change(state, id, |cache| cache.used = Some(*used)),
+        ArtifactEvent::Expired(ids) => ids.iter().for_each(|id| change(state, id, expire)),
         ArtifactEvent::Deleted { ids, .. } => ids.iter().for_each(|id| remove(state, id)),
         ArtifactEvent::Rewrapped { id, key } => {
             super::checkpoint::change(state, *id, |checkpoint| checkpoint.key = (**key).clone());
@@ -48,6 +50,21 @@ pub(super) fn changed(state: &mut State, event: &ArtifactEvent) {
             changed.deleted.iter().for_each(|id| remove(state, id));
             changed.put.iter().for_each(|file| put(state, file));
         }
+    }
+}
+
+/// Changes fields that the indexes depend on.
+fn change(state: &mut State, id: &ArtifactId, edit: impl FnOnce(&mut Artifact)) {
+    if let Some(mut file) = state.artifacts.get(id).cloned() {
+        edit(&mut file);
+        put(state, &file);
+    }
+}
+
+fn expire(file: &mut Artifact) {
+    (file.is_expired, file.compressed) = (true, None);
+    if let Some(content) = &mut file.content {
+        content.place = ArtifactPlace::Nodes(Vec::new());
     }
 }
 
@@ -67,7 +84,7 @@ pub(super) fn run_created(state: &mut State, create: &CreateRun) {
 /// Releases the artifacts of a deleted run. The leader then collects them in batches.
 pub(super) fn release(state: &mut State, run: &RunId) {
     if let Some(hold) = state.artifact_holds.get(run) {
-        state.indexes.artifacts.remove_hold(hold);
+        state.indexes.artifacts.remove_hold(*run, hold);
         state.artifact_holds.remove(run);
     }
 }
@@ -100,6 +117,6 @@ fn hold(state: &mut State, file: &Artifact) {
 
 fn put_hold(state: &mut State, run: RunId, hold: ArtifactHold) {
     release(state, &run);
-    state.indexes.artifacts.add_hold(&hold);
+    state.indexes.artifacts.add_hold(run, &hold);
     state.artifact_holds.insert(run, hold);
 }

@@ -6,6 +6,7 @@ use core::{fmt, str::FromStr};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use crate::model::blob::{Compressed, FinishCompressed};
 use crate::model::checkpoint::{Checkpoint, CheckpointCommand, CheckpointOwner, CheckpointSlot};
 use crate::model::ids::{BadId, NodeId, RunId, TaskId, Text, Timestamp, Token};
 use crate::model::log_bundle::{LogBundle, LogCommand, LogsChanged};
@@ -54,6 +55,11 @@ pub struct Artifact {
     pub scope: CacheScope,
     pub logs: Option<Box<LogBundle>>,
     pub checkpoint: Option<Box<Checkpoint>>,
+    pub compressed: Option<Box<Compressed>>,
+    /// The last recorded hit of a cache.
+    pub used: Option<CacheUse>,
+    /// An expired artifact has no blob. Its row stays, so that a retry of the run repeats the step.
+    pub is_expired: bool,
 }
 
 layout! {
@@ -62,6 +68,9 @@ layout! {
     4 since V5: scope;
     5 since V5: logs;
     6 since V5: checkpoint;
+    7 since V6: compressed;
+    8 since V6: used;
+    9 since V6: is_expired;
 }
 
 impl Artifact {
@@ -69,7 +78,7 @@ impl Artifact {
     pub const COUNT_MAX: usize = 200_000;
     /// The maximum number of artifacts of one top-level run.
     pub const PER_RUN_MAX: usize = 20_000;
-    /// Beyond this number of caches, the oldest cache is evicted.
+    /// Beyond this number of caches, the least recently used one is evicted.
     pub const CACHES_MAX: usize = 5_000;
 
     pub fn id(&self) -> ArtifactId {
@@ -102,6 +111,19 @@ impl Artifact {
         self.content.as_ref().map_or(0, |content| content.bytes)
     }
 
+    /// The name of the copies or the object that hold the content.
+    pub fn blob(&self) -> ArtifactId {
+        self.compressed.as_ref().map_or(self.id(), |compressed| compressed.blob)
+    }
+
+    pub fn blob_bytes(&self) -> u64 {
+        self.compressed.as_ref().map_or(self.bytes(), |compressed| compressed.stream.bytes)
+    }
+
+    pub(crate) fn last_use(&self) -> CacheUse {
+        self.used.unwrap_or(CacheUse { seq: self.seq, at: self.at })
+    }
+
     /// The nodes that have a copy. Returns `None` during the upload, and for a file in an object store.
     pub fn nodes(&self) -> Option<&[NodeId]> {
         match &self.content.as_ref()?.place {
@@ -117,6 +139,13 @@ impl Artifact {
             ArtifactPlace::Bucket { is_missing, .. } => *is_missing,
         })
     }
+}
+
+/// The event that stored a cache or recorded a hit.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CacheUse {
+    pub seq: u64,
+    pub at: Timestamp,
 }
 
 /// Identifies a file and the attempt that uploads it.
@@ -136,7 +165,7 @@ pub struct ArtifactUpload {
 pub enum ArtifactKind {
     /// The file is kept as long as a run holds it.
     Artifact,
-    /// The file is kept until newer caches need its space.
+    /// The file is kept until other files need its space.
     Cache,
     /// The file is a [`LogBundle`], and is kept until it expires.
     Logs,
@@ -180,6 +209,13 @@ pub struct ArtifactLimits {
     pub caches: u64,
 }
 
+impl ArtifactLimits {
+    /// The limits for the plain content of a compressed file. The limit of all caches applies to its blob instead.
+    pub fn before_compression(self) -> Self {
+        ArtifactLimits { caches: u64::MAX, ..self }
+    }
+}
+
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ArtifactCommand {
     Begin(Box<ArtifactUpload>),
@@ -191,7 +227,7 @@ pub enum ArtifactCommand {
     },
     /// Ends a failed upload. It has no effect on a finished upload.
     Abort(ArtifactId),
-    /// Changes the list of nodes that have a copy.
+    /// Changes the list of nodes that have a copy of a blob.
     Move {
         id: ArtifactId,
         add: Option<NodeId>,
@@ -200,12 +236,27 @@ pub enum ArtifactCommand {
     /// Deletes those of the files that are no longer wanted.
     Collect(Vec<ArtifactId>),
     DeleteCache(ArtifactId),
-    /// Records that the object store does not have the file.
+    /// Records that the object store does not have the blob.
     MarkMissing(ArtifactId),
     Logs(Box<LogCommand>),
     Checkpoint(Box<CheckpointCommand>),
     /// Records that a download has found a missing object after all.
     MarkFound(ArtifactId),
+    FinishCompressed(Box<FinishCompressed>),
+    /// Records a hit of a cache.
+    UseCache(ArtifactId),
+    /// Evicts caches for a copy of `blob`, until the evictable blobs on `node` have at most `bytes_left` bytes.
+    /// Both holders of a cache may ask at once, so the command states a target and not an amount.
+    MakeRoom {
+        blob: ArtifactId,
+        node: NodeId,
+        bytes_left: u64,
+    },
+    /// Releases the blobs of those artifacts that were stored `before` and that no live run holds.
+    Expire {
+        ids: Vec<ArtifactId>,
+        before: Timestamp,
+    },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -217,6 +268,8 @@ pub enum ArtifactEvent {
     Logs(Box<LogsChanged>),
     Rewrapped { id: ArtifactId, key: Box<crate::Sealed> },
     Found(ArtifactId),
+    Used { id: ArtifactId, used: CacheUse },
+    Expired(Vec<ArtifactId>),
 }
 
 impl ArtifactEvent {
@@ -227,6 +280,8 @@ impl ArtifactEvent {
             | ArtifactEvent::Deleted { .. }
             | ArtifactEvent::Rewrapped { .. }
             | ArtifactEvent::Found(_)
+            | ArtifactEvent::Used { .. }
+            | ArtifactEvent::Expired(_)
             | ArtifactEvent::Logs(_) => None,
         }
     }
@@ -235,13 +290,14 @@ impl ArtifactEvent {
     pub(crate) fn bytes(&self) -> usize {
         match self {
             ArtifactEvent::Begun(file) | ArtifactEvent::Stored(file) => {
-                size_of::<Artifact>() + file.upload.name.len() + file.upload.step.len()
+                let frames = file.compressed.as_ref().map_or(0, |blob| size_of_val(&*blob.stream.frames));
+                size_of::<Artifact>() + frames + file.upload.name.len() + file.upload.step.len()
             }
             ArtifactEvent::Moved { nodes, .. } => size_of_val(&**nodes),
-            ArtifactEvent::Deleted { ids, .. } => size_of_val(&**ids),
+            ArtifactEvent::Deleted { ids, .. } | ArtifactEvent::Expired(ids) => size_of_val(&**ids),
             ArtifactEvent::Logs(changed) => changed.bytes(),
             ArtifactEvent::Rewrapped { key, .. } => key.bytes.len(),
-            ArtifactEvent::Found(_) => 0,
+            ArtifactEvent::Found(_) | ArtifactEvent::Used { .. } => 0,
         }
     }
 }

@@ -29,6 +29,12 @@ pub struct CacheScope {
     pub repo_id: Option<u64>,
 }
 
+impl CacheScope {
+    pub(crate) fn is_shared(&self) -> bool {
+        !self.is_file && self.name.is_none()
+    }
+}
+
 crate::stored::layout! {
     CacheScope;
     fixed: is_file [name];

@@ -4,6 +4,7 @@ pub mod access;
 pub mod approval;
 pub mod artifact;
 pub mod audit;
+pub mod blob;
 pub mod budget;
 pub mod cache;
 pub mod check;

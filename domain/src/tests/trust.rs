@@ -24,7 +24,7 @@ fn labels(pairs: &[(&str, &str)]) -> Labels {
     pairs.iter().map(|&(name, value)| (name.into(), value.into())).collect()
 }
 
-fn connected(grants: Grants) -> Cluster {
+pub(super) fn connected(grants: Grants) -> Cluster {
     let mut cluster = Cluster::new();
     cluster.ok(put(grants, Expect::Absent));
     add_worker(&mut cluster, ANN, &[(FORKS_LABEL, "true")]);
@@ -40,7 +40,7 @@ fn add_worker(cluster: &mut Cluster, name: &str, own: &[(&str, &str)]) {
     cluster.ok(Command::ConnectComponent { component, session, node: NodeId(1), held: vec![] });
 }
 
-fn script() -> StepDef {
+pub(super) fn script() -> StepDef {
     StepDef { labels: labels(&[("orc.container", "true")]), ..step("work", &[], does("run")) }
 }
 
@@ -65,7 +65,7 @@ fn commit(cluster: &Cluster, id: u128, trust: Trust, work: StepDef) -> CreateRun
     }
 }
 
-fn start(cluster: &mut Cluster, id: u128, trust: Trust, work: StepDef) {
+pub(super) fn start(cluster: &mut Cluster, id: u128, trust: Trust, work: StepDef) {
     cluster.ok(Command::CreateRun(commit(cluster, id, trust, work).into()));
 }
 

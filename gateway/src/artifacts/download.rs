@@ -3,7 +3,7 @@
 use std::{io, ops::Range, sync::Arc};
 
 use futures::{StreamExt, stream};
-use orc_api::codes;
+use orc_api::{DownloadQuery, codes};
 use orc_domain::Artifact;
 use orc_services::artifacts::view;
 use warp::{
@@ -32,22 +32,29 @@ pub async fn get(gateway: Arc<Gateway>, call: Call) -> Answered {
 pub async fn content(gateway: Arc<Gateway>, call: Call) -> Answered {
     gateway.actors()?;
     let file = find(&gateway, &call).await?;
-    let (id, bytes) = (file.id(), file.bytes());
+    let (id, shown, encoding) =
+        (file.id(), view::artifact(&file), call.added_query::<DownloadQuery>()?.encoding);
+    let (bytes, hash, extension) = match (encoding, shown.stored_sha256) {
+        (Some(_), Some(hash)) => (file.blob_bytes(), hash, "tar.zst"),
+        (Some(_), None) => return Err(Refusal::not_found(format!("{id} has no compressed content"))),
+        (None, _) => (shown.bytes, shown.sha256, "tar"),
+    };
     let asked = call.text_header(header::RANGE.as_str())?.and_then(|text| parse_range(text, bytes));
     if asked.as_ref().is_some_and(Range::is_empty) {
         let refusal = Refusal::bad_request(format!("the range is outside of the file's {bytes} bytes"));
         return Err(refusal.status(416).header(header::CONTENT_RANGE, &format!("bytes */{bytes}")));
     }
     let range = asked.clone().unwrap_or(0..bytes);
-    let mut pieces = parking_lot::Mutex::new(gateway.artifacts.download(&file, range.clone()).await?);
+    let mut pieces =
+        parking_lot::Mutex::new(gateway.artifacts.download(&file, range.clone(), encoding).await?);
     let body =
         stream::poll_fn(move |context| pieces.get_mut().poll_next_unpin(context).map_err(io::Error::other));
     let reply = Reply::ready(warp::reply::stream(body).into_response())
         .header(header::CONTENT_TYPE, "application/octet-stream")
-        .header(header::CONTENT_DISPOSITION, &format!("attachment; filename=\"{id}.tar\""))
+        .header(header::CONTENT_DISPOSITION, &format!("attachment; filename=\"{id}.{extension}\""))
         .header(header::CONTENT_LENGTH, &(range.end - range.start).to_string())
         .header(header::ACCEPT_RANGES, "bytes")
-        .header(header::ETAG, &format!("\"{}\"", view::artifact(&file).sha256));
+        .header(header::ETAG, &format!("\"{hash}\""));
     Ok(match asked {
         Some(Range { start, end }) => reply
             .status(StatusCode::PARTIAL_CONTENT)

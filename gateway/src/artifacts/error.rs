@@ -23,7 +23,7 @@ impl From<ArtifactError> for Refusal {
             ArtifactError::Unwritable { is_full: true, .. } => {
                 Refusal::new(codes::INSUFFICIENT_STORAGE, detail)
                     .elsewhere()
-                    .hint("delete runs or caches, make room on the disks, or raise artifacts.bytes-per-node")
+                    .hint("delete runs, set artifacts.age, free the disks, or raise artifacts.bytes-per-node")
             }
             ArtifactError::Unwritable { .. } => unavailable(detail)
                 .hint("a cluster of several nodes needs two of them for a file: see `orc cluster status`"),
@@ -35,6 +35,9 @@ impl From<ArtifactError> for Refusal {
             ArtifactError::NoBucket(_) => unavailable(detail).hint("give all nodes the same artifacts.store"),
             ArtifactError::SlowContent => Refusal::bad_request(detail).status(408).elsewhere(),
             ArtifactError::BrokenContent(_) => Refusal::bad_request(detail),
+            ArtifactError::Encoding(_) => {
+                Refusal::new(codes::VALIDATION_FAILED, detail).hint("use `zstd -3`")
+            }
             ArtifactError::WrongHash { .. } => {
                 Refusal::new(codes::VALIDATION_FAILED, detail).hint("send the file again")
             }

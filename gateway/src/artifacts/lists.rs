@@ -65,6 +65,9 @@ pub async fn find_cache(gateway: Arc<Gateway>, call: Call) -> Answered {
         state.find_cache(task, &key, &prefixes).filter(|_| !would_misplace_cache(state, task)).cloned()
     };
     let found = gateway.cluster.inspect(find).await?;
+    if let Some(cache) = &found {
+        gateway.artifacts.record_hit(cache.id()).await;
+    }
     Ok(Reply::json(&found.as_ref().map(view::artifact)))
 }
 

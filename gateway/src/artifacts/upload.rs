@@ -68,21 +68,26 @@ async fn store(
         let detail = format!("a name or key must have 1 to {NAME_MAX} bytes and no control characters");
         return Err(Refusal::bad_request(detail));
     }
-    if query.encoding.is_some() {
-        return Err(Refusal::bad_request("this file cannot be sent compressed").hint("omit `encoding`"));
-    }
-    query.bytes = header_number(&call.headers).map(|length| length as u64).or(query.bytes);
+    let length = header_number(&call.headers).filter(|_| query.encoding.is_none());
+    query.bytes = length.map(|length| length as u64).or(query.bytes);
     gateway.cluster.read_barrier().await?;
     gateway.confirm(&call.caller)?;
     if gateway.cluster.rules() < Rules::V3 {
         return Err(ArtifactRejection::OldRules.into());
     }
     gateway.check_attempt(&call.caller, task, Some(Token(query.token)))?;
-    if kind == ArtifactKind::Artifact && orc_internal::transcript::attempt_of(&query.name).is_some() {
+    let is_transcript =
+        kind == ArtifactKind::Artifact && orc_internal::transcript::attempt_of(&query.name).is_some();
+    let is_change = kind == ArtifactKind::Artifact && query.name == orc_api::Change::ARTIFACT;
+    // The search for secrets needs plain content. Older releases refuse `encoding` with the same code.
+    if query.encoding.is_some() && (is_transcript || is_change || !gateway.artifacts.compresses()) {
+        return Err(Refusal::bad_request("this file cannot be sent compressed").hint("omit `encoding`"));
+    }
+    if is_transcript {
         super::secrets::redact_transcript(gateway, task, &query.name, body).await?;
         query.bytes = None;
     }
-    if kind == ArtifactKind::Artifact && query.name == orc_api::Change::ARTIFACT {
+    if is_change {
         super::secrets::check_change(gateway, task, body).await?;
     }
     if kind == ArtifactKind::Checkpoint {

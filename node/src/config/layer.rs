@@ -12,7 +12,7 @@ use orc_workflow::definition::suggest::did_you_mean;
 
 /// Names of the server settings, as in the configuration file. Command-line flags have the same names with
 /// `--` in front.
-pub(super) const KEYS: [&str; 75] = [
+pub(super) const KEYS: [&str; 76] = [
     "node-id",
     "data-dir",
     "listen",
@@ -77,6 +77,7 @@ pub(super) const KEYS: [&str; 75] = [
     "artifacts.bytes-per-run",
     "artifacts.bytes-per-node",
     "artifacts.cache-bytes",
+    "artifacts.age",
     "artifacts.repair-after",
     "artifacts.verify-interval",
     "artifacts",

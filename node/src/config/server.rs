@@ -446,6 +446,7 @@ impl Reader<'_> {
                 caches: self.size("artifacts.cache-bytes", default.limits.caches, "0", most),
             },
             node_bytes: self.size("artifacts.bytes-per-node", default.node_bytes, "0", most),
+            age_max: Some(self.duration("artifacts.age", Duration::ZERO)).filter(|age| !age.is_zero()),
             repair_after: self.duration_from(
                 "artifacts.repair-after",
                 Duration::from_secs(1),

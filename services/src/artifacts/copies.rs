@@ -1,6 +1,9 @@
 //! Writes a file to the disks of several nodes, and reads it from whichever copy works.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::{
+    cmp::Reverse,
+    sync::atomic::{AtomicUsize, Ordering},
+};
 
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, future::join_all, stream::BoxStream};
@@ -8,9 +11,9 @@ use orc_domain::{Artifact, ArtifactId, NodeId};
 
 use super::{
     ArtifactError, ArtifactStore,
-    disk::block_length,
-    error::{unreadable, unwritable},
-    peer::{Operation, ask},
+    disk::{BLOCK, block_length},
+    error::{CopyError, unreadable, unwritable},
+    peer::{Operation, ask, capacity},
 };
 
 /// The number of copies of a file, if the cluster has that many nodes.
@@ -35,6 +38,14 @@ pub(super) fn removed_holders(store: &ArtifactStore, file: &Artifact) -> Vec<Nod
     listed.filter(|node| !store.cluster.replica().is_member(*node)).collect()
 }
 
+/// The bytes that a new copy needs.
+#[derive(Clone, Copy)]
+pub(super) enum Space {
+    Reserved(u64),
+    /// The length before compression. It only guides the choice of nodes.
+    Estimated(u64),
+}
+
 /// The partial copies of a file.
 pub(super) struct Writer<'a> {
     store: &'a ArtifactStore,
@@ -43,22 +54,33 @@ pub(super) struct Writer<'a> {
 }
 
 impl<'a> Writer<'a> {
-    /// Starts copies on the first candidates that have room.
+    /// Starts copies on the first candidates that have room, or else on those that can free the most.
     pub(super) async fn create(
         store: &'a ArtifactStore,
         id: ArtifactId,
         candidates: &[NodeId],
-        announced: u64,
+        space: Space,
     ) -> Result<Writer<'a>, ArtifactError> {
-        let (mut writer, mut errors) = (Writer { store, id, nodes: Vec::new() }, Vec::new());
-        for &node in candidates {
-            match ask(store, node, id, Operation::Create { announced }, Bytes::new()).await {
-                Ok(_) => writer.nodes.push(node),
-                Err(error) => errors.push((node, error)),
+        let (mut writer, count) = (Writer { store, id, nodes: Vec::new() }, COPIES.min(candidates.len()));
+        let create = match space {
+            Space::Reserved(announced) => Operation::Create { announced },
+            Space::Estimated(bytes) => Operation::CreateIfFree { bytes: bytes.max(BLOCK as u64) },
+        };
+        let mut errors = writer.add(candidates, count, create).await;
+        if writer.nodes.len() < count && matches!(space, Space::Estimated(_)) {
+            let mut full = Vec::new();
+            for (node, error) in std::mem::take(&mut errors) {
+                match error.is_full() {
+                    true => full.push((Reverse(capacity(store, node, id).await), node)),
+                    false => errors.push((node, error)),
+                }
             }
-            if writer.nodes.len() == COPIES.min(candidates.len()) {
-                return Ok(writer);
-            }
+            full.sort_unstable();
+            let full: Vec<NodeId> = full.into_iter().map(|(_, node)| node).collect();
+            errors.extend(writer.add(&full, count, Operation::Create { announced: 1 }).await);
+        }
+        if count > 0 && writer.nodes.len() == count {
+            return Ok(writer);
         }
         // A learner that is down must not stop a cluster with one voter. The upkeep adds the second copy.
         if !writer.nodes.is_empty() && writer.nodes == store.cluster.replica().voters() {
@@ -66,6 +88,26 @@ impl<'a> Writer<'a> {
         }
         writer.discard().await;
         Err(unwritable(&errors))
+    }
+
+    /// Asks the candidates in turn until there are `count` copies, and returns the refusals.
+    async fn add(
+        &mut self,
+        candidates: &[NodeId],
+        count: usize,
+        create: Operation,
+    ) -> Vec<(NodeId, CopyError)> {
+        let mut errors = Vec::new();
+        for &node in candidates {
+            match ask(self.store, node, self.id, create, Bytes::new()).await {
+                Ok(_) => self.nodes.push(node),
+                Err(error) => errors.push((node, error)),
+            }
+            if self.nodes.len() == count {
+                break;
+            }
+        }
+        errors
     }
 
     pub(super) async fn write(&self, blocks: Blocks<'_>) -> Result<(), ArtifactError> {
@@ -104,6 +146,7 @@ impl<'a> Writer<'a> {
 /// Reads the blocks of a finished file.
 pub(super) struct Reader {
     id: ArtifactId,
+    blob: ArtifactId,
     bytes: u64,
     nodes: Vec<NodeId>,
     /// The position of the node that last delivered a block after another node had failed.
@@ -115,8 +158,14 @@ impl Reader {
         let (me, members) = (store.cluster.node(), store.cluster.members());
         let listed = file.nodes().unwrap_or_default().iter().copied();
         let others = listed.filter(|node| *node != me && members.contains(node));
-        let nodes = store.disk.has(file.id()).then_some(me).into_iter().chain(others).collect();
-        Reader { id: file.id(), bytes: file.bytes(), nodes, preferred: AtomicUsize::new(0) }
+        let nodes = store.disk.has(file.blob()).then_some(me).into_iter().chain(others).collect();
+        Reader {
+            id: file.id(),
+            blob: file.blob(),
+            bytes: file.blob_bytes(),
+            nodes,
+            preferred: AtomicUsize::new(0),
+        }
     }
 
     pub(super) async fn block(&self, store: &ArtifactStore, index: u64) -> Result<Bytes, ArtifactError> {
@@ -125,7 +174,7 @@ impl Reader {
         for turn in 0..self.nodes.len() {
             let position = (first + turn) % self.nodes.len();
             let node = self.nodes[position];
-            match ask(store, node, self.id, Operation::Read { index, length }, Bytes::new()).await {
+            match ask(store, node, self.blob, Operation::Read { index, length }, Bytes::new()).await {
                 Ok(block) => {
                     if turn > 0 {
                         self.preferred.store(position, Ordering::Relaxed);

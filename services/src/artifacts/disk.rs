@@ -26,7 +26,7 @@ pub(super) const CHECKSUM: usize = 4;
 const STRIDE: u64 = (BLOCK + CHECKSUM) as u64;
 /// A file is synced after this many blocks. One large sync at the end would delay the syncs of Raft's log.
 const SYNC_EVERY: u64 = 32;
-/// A partial file is removed if it receives no block for this long.
+/// The partial file of a repair or of logs is removed if it receives no block for this long.
 const ABANDONED_AFTER: Duration = Duration::from_secs(180);
 
 /// Appends the checksum to the content of a block. The checksum also covers the block's position.
@@ -126,10 +126,7 @@ impl Disk {
 
     /// Starts a copy, and reserves space for its announced length.
     pub(super) fn create(&self, id: ArtifactId, announced: u64) -> Result<(), CopyError> {
-        if !self.folder.exists() {
-            fs::create_dir_all(&self.folder)?;
-            File::open(self.folder.parent().unwrap_or(&self.folder))?.sync_all()?;
-        }
+        self.create_folder()?;
         self.check_free_space(announced)?;
         let file = Arc::new(File::create(self.part_path(id))?);
         let mut files = self.files.lock();
@@ -143,24 +140,32 @@ impl Disk {
         Ok(())
     }
 
-    /// Writes a block. Blocks may arrive in any order, but each only once.
+    /// Writes a block. Blocks may arrive in any order, but each only once, unless it was refused for lack of space.
     pub(super) fn write(&self, id: ArtifactId, index: u64, block: &[u8]) -> Result<(), CopyError> {
         verify(index, block)?;
         let length = (block.len() - CHECKSUM) as u64;
         self.check_free_space(length)?;
         let file = {
             let mut files = self.files.lock();
+            let used = files.used();
             let part = files.parts.get_mut(&id).ok_or(CopyError::Missing)?;
-            (part.written, part.touched) = (part.written + length, Instant::now());
-            let (file, is_reserved) = (part.file.clone(), part.written <= part.announced);
-            if !is_reserved && files.used() > self.bytes_max {
+            let unreserved = (part.written + length).saturating_sub(part.announced.max(part.written));
+            if unreserved > 0 && used + unreserved > self.bytes_max {
                 return Err(CopyError::OverLimit(self.bytes_max));
             }
-            file
+            (part.written, part.touched) = (part.written + length, Instant::now());
+            part.file.clone()
         };
-        file.write_all_at(block, index.saturating_mul(STRIDE))?;
+        file.write_all_at(block, index.saturating_mul(STRIDE)).inspect_err(|_| {
+            self.files
+                .lock()
+                .parts
+                .entry(id)
+                .and_modify(|part| part.written = part.written.saturating_sub(length));
+        })?;
         if index % SYNC_EVERY == SYNC_EVERY - 1 {
-            file.sync_data()?;
+            // A failed sync may have lost earlier blocks, so repeating this block must not help.
+            file.sync_data().map_err(|error| CopyError::Failed(error.to_string()))?;
         }
         Ok(())
     }
@@ -252,7 +257,7 @@ impl Disk {
         self.files.lock().whole.range((from, Bound::Unbounded)).map(|(id, _)| *id).take(count).collect()
     }
 
-    /// Lists the partial copies, and says for each whether its writer has abandoned it.
+    /// Lists the partial copies, and says for each whether its writer has been silent for long.
     pub(super) fn parts(&self) -> Vec<(ArtifactId, bool)> {
         self.files
             .lock()
@@ -262,10 +267,28 @@ impl Disk {
             .collect()
     }
 
-    /// Measures anew, because an upload can fill the reserve between two measurements of the disk guard.
+    /// The bytes that further copies may take. It is negative if the node is beyond a limit.
+    pub(super) fn room(&self) -> Result<i64, CopyError> {
+        self.create_folder()?;
+        Ok(self.free_space()?.min(difference(self.bytes_max, self.used())))
+    }
+
+    fn create_folder(&self) -> io::Result<()> {
+        if !self.folder.exists() {
+            fs::create_dir_all(&self.folder)?;
+            File::open(self.folder.parent().unwrap_or(&self.folder))?.sync_all()?;
+        }
+        Ok(())
+    }
+
     fn check_free_space(&self, bytes: u64) -> Result<(), CopyError> {
+        if self.free_space()? < bytes.cast_signed() { Err(CopyError::DiskLow) } else { Ok(()) }
+    }
+
+    /// Measures anew, because an upload can fill the reserve between two measurements of the disk guard.
+    fn free_space(&self) -> Result<i64, CopyError> {
         let (now, low) = (DiskSpace::measure(&self.folder, Default::default())?, self.room.borrow().low);
-        if now.is_known() && now.free < low.saturating_add(bytes) { Err(CopyError::DiskLow) } else { Ok(()) }
+        Ok(if now.is_known() { difference(now.free, low) } else { i64::MAX })
     }
 
     fn path(&self, id: ArtifactId) -> PathBuf {
@@ -279,6 +302,11 @@ impl Disk {
     fn part_path(&self, id: ArtifactId) -> PathBuf {
         self.folder.join(format!("{id}.part"))
     }
+}
+
+fn difference(left: u64, right: u64) -> i64 {
+    let [left, right] = [left, right].map(|bytes| i64::try_from(bytes).unwrap_or(i64::MAX));
+    left - right
 }
 
 fn unlink(path: PathBuf) -> Result<(), CopyError> {

@@ -35,6 +35,8 @@ pub enum ArtifactError {
     SlowContent,
     #[error("the body broke off: {0}")]
     BrokenContent(io::Error),
+    #[error("the zstd stream cannot be used: {0}")]
+    Encoding(io::Error),
     #[error("the body has the SHA-256 hash {found}, not {expected}")]
     WrongHash { found: String, expected: String },
     #[error("{0} was removed while it received the file")]
@@ -95,14 +97,17 @@ impl From<io::Error> for CopyError {
 }
 
 impl CopyError {
+    pub(super) fn is_full(&self) -> bool {
+        matches!(self, CopyError::OverLimit(_) | CopyError::DiskLow)
+    }
+
     pub(super) fn is_loss(&self) -> bool {
         matches!(self, CopyError::Missing | CopyError::Damaged)
     }
 }
 
 pub(super) fn unwritable(errors: &[(NodeId, CopyError)]) -> ArtifactError {
-    let is_full =
-        errors.iter().all(|(_, error)| matches!(error, CopyError::OverLimit(_) | CopyError::DiskLow));
+    let is_full = errors.iter().all(|(_, error)| error.is_full());
     ArtifactError::Unwritable { reasons: reasons(errors), is_full }
 }
 

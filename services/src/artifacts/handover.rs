@@ -47,7 +47,7 @@ struct Handover {
     staying: Mutex<Vec<NodeId>>,
     /// Failed files are tried again only after a request has seen the end of their pass.
     is_reported: AtomicBool,
-    /// For each file, the node that has verified its copy, or the reason why no node has.
+    /// For each blob, the node that has verified its copy, or the reason why no node has.
     outcomes: Mutex<BTreeMap<ArtifactId, Result<NodeId, String>>>,
 }
 
@@ -139,6 +139,8 @@ impl Handover {
             }
             *staying = others;
             files.retain(|file| self.is_pending(store, file));
+            files.sort_by_key(|file| file.blob());
+            files.dedup_by_key(|file| file.blob());
             self.files_left.store(files.len(), Ordering::Relaxed);
             tokio::spawn(self.clone().run(store.clone(), leaving, files));
         }
@@ -146,7 +148,7 @@ impl Handover {
     }
 
     async fn run(self: Arc<Self>, store: Arc<ArtifactStore>, leaving: NodeId, files: Vec<Arc<Artifact>>) {
-        let ids = files.iter().map(|file| file.id()).collect();
+        let ids = files.iter().map(|file| file.blob()).collect();
         tokio::select! {
             () = self.move_files(&store, leaving, ids) => { self.is_running.send_replace(false); }
             () = store.draining() => {}
@@ -172,7 +174,7 @@ impl Handover {
     }
 
     fn is_pending(&self, store: &ArtifactStore, file: &Artifact) -> bool {
-        match self.outcomes.lock().get(&file.id()) {
+        match self.outcomes.lock().get(&file.blob()) {
             Some(Ok(node)) => !holders(store, file).contains(node),
             Some(Err(_)) => false,
             None => true,
@@ -182,7 +184,7 @@ impl Handover {
     /// Says why the removal would lose a file. A file that was uploaded during the handover has no outcome,
     /// and relies on its second copy.
     fn obstacle(&self, store: &ArtifactStore, leaving: NodeId, file: &Artifact) -> Option<String> {
-        match self.outcomes.lock().get(&file.id()) {
+        match self.outcomes.lock().get(&file.blob()) {
             Some(Err(reason)) => Some(reason.clone()),
             Some(Ok(_)) | None => {
                 (holders(store, file) == [leaving]).then(|| "no other member has a copy".to_owned())
@@ -217,7 +219,7 @@ struct Mover<'a> {
 impl Mover<'_> {
     /// Makes a staying node fetch or verify a copy, and returns that node.
     async fn secure(&self, id: ArtifactId) -> Result<NodeId, String> {
-        let Ok(Some(file)) = self.store.cluster.artifact(id).await else {
+        let Ok(Some(file)) = self.store.cluster.file_of_blob(id).await else {
             return Err("this node cannot look it up".to_owned());
         };
         let stays = |node: &NodeId| self.up.contains(node);

@@ -1,14 +1,17 @@
 //! The store for artifacts and caches. The replicated state lists the files. Their bytes are on the disks of
-//! two nodes, or in an object store. See decision 029.
+//! two nodes, or in an object store. See decisions 029 and 108.
 
 mod bucket;
 mod census;
 pub mod checkpoints;
+mod codec;
 mod copies;
 mod disk;
 mod download;
 mod error;
+mod eviction;
 pub mod handover;
+mod incoming;
 mod keys;
 mod peer;
 mod upkeep;
@@ -18,7 +21,9 @@ pub mod view;
 
 use std::{io, path::Path, sync::Arc, time::Duration};
 
-use orc_domain::{Artifact, ArtifactCommand, ArtifactId, ArtifactLimits, Command, State, Unavailable};
+use orc_domain::{
+    Artifact, ArtifactCommand, ArtifactId, ArtifactLimits, Command, RuleChange, State, Unavailable,
+};
 use orc_raft::error::ReadError;
 use tokio::{
     sync::{Mutex, OwnedSemaphorePermit, Semaphore, watch},
@@ -26,14 +31,14 @@ use tokio::{
 };
 
 use self::{bucket::Bucket, disk::Disk, handover::Handovers};
-pub use self::{bucket::BucketAddress, error::ArtifactError, upkeep::run, upload::Content};
+pub use self::{bucket::BucketAddress, error::ArtifactError, incoming::Content, upkeep::run};
 use crate::{Proposer, health::DiskSpace, metrics::Metrics, replica::Cluster};
 
-/// The maximum number of concurrent uploads and downloads at one node. Each buffers about 2 MiB.
+/// The maximum number of concurrent uploads and downloads at one node. Each takes up to 7 MiB, half of it for zstd.
 const TRANSFERS_MAX: usize = 64;
 /// How long a transfer waits for its turn before the node refuses it.
 const TURN_TIMEOUT: Duration = Duration::from_secs(5);
-/// The maximum number of threads for disk access. Raft depends on the same thread pool.
+/// The maximum number of threads for disk access and zstd. Raft depends on the same thread pool.
 const DISK_THREADS_MAX: usize = 8;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -43,6 +48,8 @@ pub struct ArtifactSettings {
     pub limits: ArtifactLimits,
     /// The maximum total size of the copies on this node.
     pub node_bytes: u64,
+    /// If set, the artifacts of ended runs expire at this age.
+    pub age_max: Option<Duration>,
     /// The copies on a node are replaced after the node has been silent for this long.
     pub repair_after: Duration,
     /// The pause between two background checks of all copies on this node.
@@ -56,6 +63,7 @@ impl Default for ArtifactSettings {
             bucket: None,
             limits,
             node_bytes: 100 << 30,
+            age_max: None,
             repair_after: Duration::from_secs(120),
             verify_interval: Duration::from_secs(24 * 3_600),
         }
@@ -75,6 +83,8 @@ pub struct ArtifactStore {
     disk_threads: Arc<Semaphore>,
     /// Held while this node gains or drops its copy of a finished file.
     repairing: Mutex<()>,
+    /// Held while this node evicts caches.
+    evicting: Mutex<()>,
     handovers: Handovers,
 }
 
@@ -97,6 +107,7 @@ impl ArtifactStore {
             transfers: Arc::new(Semaphore::new(TRANSFERS_MAX)),
             disk_threads: Arc::new(Semaphore::new(DISK_THREADS_MAX)),
             repairing: Mutex::new(()),
+            evicting: Mutex::new(()),
             handovers: Handovers::default(),
         }))
     }
@@ -114,6 +125,11 @@ impl ArtifactStore {
     /// The total size of the copies on this node, including the space reserved for uploads.
     pub fn disk_bytes(&self) -> u64 {
         self.disk.used()
+    }
+
+    /// Whether the rules have compressed blobs, and the commands for eviction and expiry.
+    pub fn compresses(&self) -> bool {
+        self.cluster.rules().has(RuleChange::FilesAreCompressed)
     }
 
     /// Waits until a transfer may start. A transfer with large buffers counts as `weight` transfers.
@@ -142,6 +158,17 @@ impl Cluster {
     pub async fn artifact(&self, id: ArtifactId) -> Result<Option<Arc<Artifact>>, ReadError> {
         let find = move |state: &State| {
             state.artifacts.share(&id).filter(|file| file.content.is_some() && state.wants_artifact(file))
+        };
+        self.inspect(find).await
+    }
+
+    /// Looks up any finished file that keeps a blob in use.
+    async fn file_of_blob(&self, blob: ArtifactId) -> Result<Option<Arc<Artifact>>, ReadError> {
+        let find = move |state: &State| {
+            let file = state
+                .files_of_blob(blob)
+                .find(|file| file.content.is_some() && state.wants_artifact(file))?;
+            state.artifacts.share(&file.id())
         };
         self.inspect(find).await
     }

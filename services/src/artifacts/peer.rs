@@ -4,17 +4,19 @@
 use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use orc_domain::{ArtifactId, NodeId};
+use orc_domain::{ArtifactId, NodeId, Unavailable};
 use orc_raft::transport::message::Bulk;
 use serde::{Deserialize, Serialize};
 use tokio::{runtime::Handle, task::JoinSet};
 
-use super::{ArtifactStore, disk::Disk, error::CopyError, upkeep, verify::verify};
+use super::{ArtifactStore, disk::Disk, error::CopyError, eviction, upkeep, verify::verify};
 
 /// The time limits only catch a stuck disk. The connection detects a dead node within seconds.
 const TIMEOUT: Duration = Duration::from_secs(30);
 const REPAIR_TIMEOUT: Duration = Duration::from_secs(3_600);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
+/// How often one operation evicts caches. Other uploads may take the freed space first.
+const EVICTIONS_MAX: usize = 16;
 
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(super) enum Operation {
@@ -34,6 +36,12 @@ pub(super) enum Operation {
     },
     /// Succeeds if the node has a copy without known damage.
     Check,
+    /// Starts a copy if `bytes` are free without an eviction, but reserves nothing.
+    CreateIfFree {
+        bytes: u64,
+    },
+    /// Returns the bytes that a copy could take after all permitted evictions.
+    Capacity,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -76,7 +84,7 @@ pub(super) fn listen(store: &Arc<ArtifactStore>) {
     }));
 }
 
-/// Executes an operation on a node. Only `Write` takes a block, and only `Read` returns one.
+/// Executes an operation on a node. Only `Write` takes a block. `id` names a blob.
 pub(super) async fn ask(
     store: &ArtifactStore,
     node: NodeId,
@@ -88,6 +96,10 @@ pub(super) async fn ask(
         return execute(store, id, operation, block).await;
     }
     send(store, node, Bulk { head: json(&Request::Disk(id, operation)), data: block }, TIMEOUT).await
+}
+
+pub(super) async fn capacity(store: &ArtifactStore, node: NodeId, id: ArtifactId) -> Option<i64> {
+    serde_json::from_slice(&ask(store, node, id, Operation::Capacity, Bytes::new()).await.ok()?).ok()
 }
 
 /// Makes a node fetch a copy, and waits until the copy is recorded.
@@ -105,8 +117,11 @@ pub(super) async fn repair(
     send(store, node, request, REPAIR_TIMEOUT).await.map(drop)
 }
 
-/// Whether another node has an intact copy.
+/// Whether a node has an intact copy.
 pub(super) async fn confirms_copy(store: &ArtifactStore, node: NodeId, id: ArtifactId) -> bool {
+    if node == store.cluster.node() {
+        return verify(store, id, None).await.is_ok();
+    }
     let request = Bulk { head: json(&Request::Verify(id)), data: Bytes::new() };
     match send(store, node, request, REPAIR_TIMEOUT).await {
         Err(CopyError::Unreachable) if is_older_release(store, node).await => {
@@ -144,8 +159,35 @@ async fn execute(
     operation: Operation,
     block: Bytes,
 ) -> Result<Bytes, CopyError> {
+    let needed = match operation {
+        Operation::Create { announced } => announced,
+        Operation::Write { .. } => block.len() as u64,
+        _ => return execute_once(store, id, operation, block).await,
+    };
+    for _ in 0..EVICTIONS_MAX {
+        let result = execute_once(store, id, operation, block.clone()).await;
+        if !result.as_ref().is_err_and(CopyError::is_full) || !eviction::make_room(store, id, needed).await {
+            return result;
+        }
+    }
+    execute_once(store, id, operation, block).await
+}
+
+async fn execute_once(
+    store: &ArtifactStore,
+    id: ArtifactId,
+    operation: Operation,
+    block: Bytes,
+) -> Result<Bytes, CopyError> {
+    let evictable =
+        if matches!(operation, Operation::Capacity) { eviction::evictable_bytes(store, id).await } else { 0 };
     on_disk(store, move |disk| {
         match operation {
+            Operation::Capacity => return Ok(json(&disk.room()?.saturating_add_unsigned(evictable))),
+            Operation::CreateIfFree { bytes } if disk.room()? < bytes.cast_signed() => {
+                return Err(CopyError::DiskLow);
+            }
+            Operation::CreateIfFree { .. } => disk.create(id, 0)?,
             Operation::Read { index, length } => return disk.read(id, index, length),
             Operation::Create { announced } => disk.create(id, announced)?,
             Operation::Write { index } => disk.write(id, index, &block)?,
@@ -156,6 +198,14 @@ async fn execute(
         Ok(Bytes::new())
     })
     .await
+}
+
+/// Compresses or hashes on a disk thread, which leaves the calling thread free for consensus.
+pub(super) async fn compute<T: Send + 'static>(
+    store: &ArtifactStore,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, Unavailable> {
+    on_disk(store, move |_| Ok(work())).await.map_err(|_| Unavailable::ShuttingDown)
 }
 
 /// Runs blocking work on one of a few threads.

@@ -1,10 +1,10 @@
 //! Makes the stored files agree with the replicated state: deletes unwanted rows and files, and replaces
 //! missing copies. Each job examines one page per round, and starts over after the last page.
 
-use std::{ops::Bound, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, ops::Bound, sync::Arc, time::Duration};
 
 use futures::{StreamExt, TryStreamExt, stream};
-use orc_domain::{Artifact, ArtifactCommand, ArtifactId, NodeId, State};
+use orc_domain::{Artifact, ArtifactCommand, ArtifactId, NodeId, State, Timestamp};
 use sha2::{Digest, Sha256};
 use tokio::time::{Instant, sleep};
 use tracing::{debug, info, warn};
@@ -12,7 +12,7 @@ use tracing::{debug, info, warn};
 use super::{
     ArtifactError, ArtifactStore,
     census::count_forever,
-    copies::{COPIES, Reader, WINDOW, Writer, candidates, removed_holders},
+    copies::{COPIES, Reader, Space, WINDOW, Writer, candidates, removed_holders},
     disk::{self, BLOCK},
     error::lost,
     peer,
@@ -61,7 +61,9 @@ impl Cursor {
     ) -> Result<Vec<Arc<Artifact>>, ArtifactError> {
         let rows = self.rows(store).await?.into_iter();
         Ok(rows
-            .filter_map(|(file, is_wanted)| (is_wanted && file.content.is_some()).then_some(file))
+            .filter_map(|(file, is_wanted)| {
+                (is_wanted && file.content.is_some() && !file.is_expired).then_some(file)
+            })
             .collect())
     }
 
@@ -110,13 +112,38 @@ async fn clean_forever(store: &ArtifactStore) {
 async fn collect(store: &ArtifactStore, cursor: &mut Cursor) -> Result<(), ArtifactError> {
     let rows = cursor.rows(store).await?;
     let ids: Vec<ArtifactId> = rows.iter().filter(|(_, wanted)| !wanted).map(|(file, _)| file.id()).collect();
-    if ids.is_empty() { Ok(()) } else { store.propose(ArtifactCommand::Collect(ids)).await }
+    if !ids.is_empty() {
+        store.propose(ArtifactCommand::Collect(ids)).await?;
+    }
+    let Some(age) = store.settings.age_max.filter(|_| store.compresses()) else { return Ok(()) };
+    let before = Timestamp(store.cluster.now().0.saturating_sub(age.as_millis() as u64));
+    let select = move |state: &State| {
+        let expired = rows.iter().filter(|(file, wanted)| *wanted && state.artifact_expires(file, before));
+        Vec::from_iter(expired.map(|(file, _)| file.id()))
+    };
+    let ids = store.cluster.inspect(select).await?;
+    if ids.is_empty() { Ok(()) } else { store.propose(ArtifactCommand::Expire { ids, before }).await }
+}
+
+pub(super) async fn clean_whole_disk(store: &ArtifactStore) -> Result<(), ArtifactError> {
+    let mut cursor = Cursor::default();
+    loop {
+        clean_disk(store, &mut cursor).await?;
+        if cursor.is_at_start() {
+            return Ok(());
+        }
+    }
 }
 
 async fn clean_disk(store: &ArtifactStore, cursor: &mut Cursor) -> Result<(), ArtifactError> {
     let mut ids = store.disk.copies(cursor.start(), PAGE);
     cursor.advance(&ids);
-    for (id, is_abandoned) in store.disk.parts() {
+    for (id, is_idle) in store.disk.parts() {
+        // An upload that compresses well writes few blocks. Its row ends with its attempt.
+        let is_upload = move |state: &State| {
+            state.artifacts.get(&id).is_some_and(|file| file.content.is_none() && file.logs.is_none())
+        };
+        let is_abandoned = is_idle && !store.cluster.inspect(is_upload).await?;
         if !is_abandoned || peer::on_disk(store, move |disk| disk.discard(id)).await.is_err() {
             ids.push(id);
         }
@@ -154,7 +181,7 @@ async fn check_bucket_forever(store: &ArtifactStore) {
     bucket.check_forever(store.cluster.replica().cluster(), store.cluster.node(), health).await;
 }
 
-/// Selects the existing files that have no row. A row is committed before its file is created. After a read
+/// Selects the existing blobs that have no row. A row is committed before its blob is created. After a read
 /// barrier, a missing row therefore means that the row was deleted, and not that this node is lagging.
 async fn garbage(store: &ArtifactStore, ids: Vec<ArtifactId>) -> Result<Vec<ArtifactId>, ArtifactError> {
     let suspects = without_row(store, ids).await?;
@@ -168,7 +195,8 @@ async fn without_row(store: &ArtifactStore, ids: Vec<ArtifactId>) -> Result<Vec<
     if ids.is_empty() {
         return Ok(ids);
     }
-    let select = move |state: &State| ids.into_iter().filter(|id| !state.artifacts.contains(id)).collect();
+    let select =
+        move |state: &State| ids.into_iter().filter(|id| state.files_of_blob(*id).next().is_none()).collect();
     Ok(store.cluster.inspect(select).await?)
 }
 
@@ -184,9 +212,11 @@ async fn repair_forever(store: &ArtifactStore) {
         sleep(INTERVAL).await;
         let rows = postpone(cursor.rows(store).await);
         let mut reachable = reachable_nodes(store);
+        let mut blobs = BTreeSet::new();
         for (file, is_wanted) in rows {
-            let Some(nodes) = file.nodes().filter(|_| is_wanted) else { continue };
-            let Some(checked) = check_own_copy(store, file.id(), nodes).await else {
+            let is_due = is_wanted && !file.is_expired && blobs.insert(file.blob());
+            let Some(nodes) = file.nodes().filter(|_| is_due) else { continue };
+            let Some(checked) = check_own_copy(store, file.blob(), nodes).await else {
                 let present = nodes.iter().filter(|node| reachable.contains(node)).count();
                 if present < COPIES.min(reachable.len()) && store.cluster.leadership().is_leader {
                     add_copy(store, &file, nodes, &reachable).await;
@@ -227,7 +257,7 @@ async fn check_own_copy(
 async fn drop_or_adopt(store: &ArtifactStore, id: ArtifactId) -> Result<(), ArtifactError> {
     let repairing = store.repairing.lock().await;
     store.cluster.read_barrier().await?;
-    let Some(file) = store.cluster.artifact(id).await? else { return Ok(()) };
+    let Some(file) = store.cluster.file_of_blob(id).await? else { return Ok(()) };
     let Some(nodes) = file.nodes().filter(|nodes| !nodes.contains(&store.cluster.node())) else {
         return Ok(());
     };
@@ -247,7 +277,7 @@ async fn drop_or_adopt(store: &ArtifactStore, id: ArtifactId) -> Result<(), Arti
 
 /// On the leader, asks one more node to fetch the file.
 async fn add_copy(store: &ArtifactStore, file: &Artifact, nodes: &[NodeId], reachable: &[NodeId]) {
-    let id = file.id();
+    let id = file.blob();
     let absent: Vec<NodeId> = nodes.iter().copied().filter(|node| !reachable.contains(node)).collect();
     if absent.len() == nodes.len() {
         // A silent member may return with its copy, but a removed member cannot.
@@ -268,7 +298,7 @@ async fn add_copy(store: &ArtifactStore, file: &Artifact, nodes: &[NodeId], reac
 async fn unlist_removed(store: &ArtifactStore, file: &Artifact) {
     let remove = removed_holders(store, file);
     if !remove.is_empty() {
-        postpone(store.propose(ArtifactCommand::Move { id: file.id(), add: None, remove }).await);
+        postpone(store.propose(ArtifactCommand::Move { id: file.blob(), add: None, remove }).await);
     }
 }
 
@@ -280,7 +310,7 @@ pub(super) async fn fetch(
 ) -> Result<(), ArtifactError> {
     let _repairing = store.repairing.lock().await;
     store.cluster.read_barrier().await?;
-    let Some(file) = store.cluster.artifact(id).await? else { return Ok(()) };
+    let Some(file) = store.cluster.file_of_blob(id).await? else { return Ok(()) };
     if verify(store, id, None).await.is_err() {
         restore(store, &file).await?;
     }
@@ -289,7 +319,7 @@ pub(super) async fn fetch(
 
 /// Replaces this node's missing or damaged copy.
 async fn restore(store: &ArtifactStore, file: &Artifact) -> Result<(), ArtifactError> {
-    let (id, me) = (file.id(), store.cluster.node());
+    let (id, me) = (file.blob(), store.cluster.node());
     if let Err(error) = copy(store, file).await {
         let is_lost = error.is_loss();
         if is_lost {
@@ -305,15 +335,15 @@ async fn restore(store: &ArtifactStore, file: &Artifact) -> Result<(), ArtifactE
         }
         return Err(error);
     }
-    info!(%id, bytes = file.bytes(), "a copy of an artifact was restored");
+    info!(%id, bytes = file.blob_bytes(), "a copy of an artifact was restored");
     store.metrics.artifacts.repairs.inc();
     Ok(())
 }
 
 async fn copy(store: &ArtifactStore, file: &Artifact) -> Result<(), ArtifactError> {
-    let (id, bytes) = (file.id(), file.bytes());
+    let (id, bytes) = (file.blob(), file.blob_bytes());
     let (reader, mut hash) = (Reader::new(store, file), Sha256::new());
-    let writer = Writer::create(store, id, &[store.cluster.node()], bytes).await?;
+    let writer = Writer::create(store, id, &[store.cluster.node()], Space::Reserved(bytes)).await?;
     let blocks = stream::iter(0..bytes.div_ceil(BLOCK as u64))
         .map(|index| reader.block(store, index))
         .buffered(WINDOW)

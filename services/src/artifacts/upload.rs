@@ -1,35 +1,40 @@
 //! Receives an artifact or a cache. The node records the upload, streams the body to its copies, and records
 //! the hash once the copies are durable.
 
-use std::{io, time::Duration};
+use std::time::Duration;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use futures::{StreamExt, stream};
 use orc_api::UploadQuery;
 use orc_domain::{
     Artifact, ArtifactCommand, ArtifactContent, ArtifactId, ArtifactKind, ArtifactPlace, ArtifactRejection,
-    ArtifactUpload, CheckpointCommand, TaskId, Token, Unavailable,
+    ArtifactUpload, BlobOwner, CheckpointCommand, Compressed, FinishCompressed, TaskId, Token, ZstdStream,
 };
-use sha2::{Digest, Sha256};
 use tokio::time::{Instant, sleep, timeout};
 use uuid::Uuid;
 
 use super::{
     ArtifactError, ArtifactStore,
     bucket::UPLOAD_WEIGHT,
-    copies::{Blocks, COPIES, Writer, candidates, removed_holders},
-    disk::{BLOCK, CHECKSUM, seal},
+    codec::Transcoder,
+    copies::{COPIES, Space, Writer, candidates, removed_holders},
+    incoming::{self, Content, Incoming},
+    verify::is_intact_everywhere,
     view,
 };
 use crate::secrets::{Cipher, FileKey};
 
-/// The time limit for receiving one block.
-const BLOCK_TIMEOUT: Duration = Duration::from_secs(60);
+/// If the check of an equal blob takes longer, the upload keeps its own blob. A client waits 45 s for the answer.
+const VERIFY_WITHIN: Duration = Duration::from_secs(15);
 /// How long a complete upload waits for a leader, so that an election does not waste the transfer.
 const FINISH_WITHIN: Duration = Duration::from_secs(15);
 
-/// The bytes of a file as they arrive. The stream must be fused.
-pub type Content = stream::BoxStream<'static, io::Result<Bytes>>;
+/// An upload whose blob is durable.
+struct Received {
+    file: Artifact,
+    content: ArtifactContent,
+    stream: Option<ZstdStream>,
+}
 
 impl ArtifactStore {
     /// Stores a file of a running attempt. `confirm` is awaited after the transfer, and can still abort it.
@@ -48,9 +53,10 @@ impl ArtifactStore {
         self.propose(begin(self, ArtifactUpload { id, kind, name, task, token, step }, query, key.as_ref()))
             .await?;
         let storing = async {
-            let (file, content) = transfer(self, id, query, body, key).await?;
+            let received = transfer(self, id, query, body, key).await?;
+            let command = finish_command(self, &received).await?;
             confirm.await?;
-            Ok(finish(self, file, content).await?)
+            Ok(finish(self, received, command).await?)
         };
         let stored: Result<Artifact, E> = storing.await;
         if stored.is_err() {
@@ -66,12 +72,10 @@ impl ArtifactStore {
         id: ArtifactId,
         rest: Bytes,
     ) -> Result<ArtifactContent, ArtifactError> {
-        let (room, mut body) = (rest.len() as u64, stream::empty().boxed());
-        let too_large = ArtifactRejection::FileTooLarge(room);
-        let mut incoming =
-            Incoming { body: &mut body, rest, hash: Sha256::new(), bytes: 0, room, too_large, key: None };
-        let place = write(self, id, room, &mut incoming).await?;
-        Ok(ArtifactContent { sha256: incoming.hash.finalize().into(), bytes: room, place })
+        let (bytes, mut body) = (rest.len() as u64, stream::iter([Ok(rest)]).fuse().boxed());
+        let mut incoming = Incoming::new(&mut body, None);
+        let place = write(self, id, Space::Reserved(bytes), &mut incoming).await?;
+        Ok(ArtifactContent { sha256: incoming.transcoder.finish().0, bytes, place })
     }
 }
 
@@ -94,31 +98,36 @@ async fn transfer(
     query: &UploadQuery,
     body: &mut Content,
     key: Option<FileKey>,
-) -> Result<(Artifact, ArtifactContent), ArtifactError> {
-    let limits = store.settings.limits;
+) -> Result<Received, ArtifactError> {
+    let (limits, compresses) = (store.settings.limits, store.compresses());
+    let plain_limits = if compresses { limits.before_compression() } else { limits };
     let begun = store.cluster.inspect(move |state| {
-        state.artifacts.get(&id).map(|file| (state.artifact_room(file, limits), file.clone()))
+        state.artifacts.get(&id).map(|file| (state.artifact_room(file, plain_limits), file.clone()))
     });
-    let ((room, too_large), file) = begun.await?.ok_or(ArtifactRejection::Superseded(id))?;
-    let announced = query.bytes.unwrap_or(0);
-    if announced > room {
-        return Err(too_large.into());
+    let (room, file) = begun.await?.ok_or(ArtifactRejection::Superseded(id))?;
+    let (announced, mut incoming) = (query.bytes.unwrap_or(0), Incoming::new(body, key));
+    incoming.plain_limit = Some(room);
+    incoming.blob_limit =
+        file.is_cache().then_some((limits.caches, ArtifactRejection::CacheTooLarge(limits.caches)));
+    incoming::check(&incoming.plain_limit, announced)?;
+    if compresses {
+        incoming.transcoder = Transcoder::compressed(query.encoding).map_err(ArtifactError::Encoding)?;
     }
-    let mut incoming =
-        Incoming { body, rest: Bytes::new(), hash: Sha256::new(), bytes: 0, room, too_large, key };
-    let place = write(store, id, announced, &mut incoming).await?;
-    let sha256: [u8; 32] = incoming.hash.finalize().into();
+    let space = if compresses { Space::Estimated(announced) } else { Space::Reserved(announced) };
+    let place = write(store, id, space, &mut incoming).await?;
+    let bytes = incoming.transcoder.plain_bytes();
+    let (sha256, stream) = incoming.transcoder.finish();
     let found = hex::encode(sha256);
     if let Some(expected) = query.sha256.clone().filter(|text| !text.eq_ignore_ascii_case(&found)) {
         return Err(ArtifactError::WrongHash { found, expected });
     }
-    Ok((file, ArtifactContent { sha256, bytes: incoming.bytes, place }))
+    Ok(Received { file, content: ArtifactContent { sha256, bytes, place }, stream })
 }
 
 async fn write(
     store: &ArtifactStore,
     id: ArtifactId,
-    announced: u64,
+    space: Space,
     incoming: &mut Incoming<'_>,
 ) -> Result<ArtifactPlace, ArtifactError> {
     if let Some(bucket) = &store.bucket {
@@ -128,9 +137,9 @@ async fn write(
     }
     let mut nodes = candidates(store, id);
     nodes.sort_by_key(|node| *node != store.cluster.node());
-    let writer = Writer::create(store, id, &nodes, announced).await?;
+    let writer = Writer::create(store, id, &nodes, space).await?;
     let written = writer.write(incoming.blocks(store)).await;
-    writer.end(written.map(|()| incoming.bytes)).await?;
+    writer.end(written.map(|()| incoming.blob_bytes)).await?;
     // A removal moves only finished files, and the removed node accepts blocks until it stops.
     if let Some(node) = writer.nodes.iter().find(|node| !store.cluster.replica().is_member(**node)) {
         return Err(ArtifactError::HolderRemoved(*node));
@@ -138,13 +147,37 @@ async fn write(
     Ok(ArtifactPlace::Nodes(writer.nodes))
 }
 
+/// Looks for an equal blob only now, after the whole content has arrived, so a hash alone gives no access.
+async fn finish_command(
+    store: &ArtifactStore,
+    received: &Received,
+) -> Result<ArtifactCommand, ArtifactError> {
+    let (id, content, limits) = (received.file.id(), received.content.clone(), store.settings.limits);
+    let Some(stream) = received.stream.clone() else {
+        return Ok(ArtifactCommand::Finish { id, content: Box::new(content), limits });
+    };
+    let (file, wanted, place) = (received.file.clone(), stream.clone(), content.place.clone());
+    let search = store
+        .cluster
+        .inspect(move |state| (state.file_equal_to(&file, &wanted, &place).cloned(), state.meta.seq));
+    let (equal, searched_seq) = search.await?;
+    let mut command = FinishCompressed { id, content, stream, limits, verified: None, searched_seq };
+    if let Some(equal) = equal
+        && timeout(VERIFY_WITHIN, is_intact_everywhere(store, &equal)).await == Ok(true)
+    {
+        command.verified = Some(equal.blob());
+    }
+    Ok(ArtifactCommand::FinishCompressed(Box::new(command)))
+}
+
 async fn finish(
     store: &ArtifactStore,
-    file: Artifact,
-    content: ArtifactContent,
+    received: Received,
+    command: ArtifactCommand,
 ) -> Result<Artifact, ArtifactError> {
-    let (deadline, limits) = (Instant::now() + FINISH_WITHIN, store.settings.limits);
-    let command = ArtifactCommand::Finish { id: file.id(), content: Box::new(content.clone()), limits };
+    let (Received { file, content, stream }, deadline) = (received, Instant::now() + FINISH_WITHIN);
+    let compressed =
+        stream.map(|stream| Box::new(Compressed { blob: file.id(), stream, owner: BlobOwner::default() }));
     let mut result = store.propose(command.clone()).await;
     while result.as_ref().is_err_and(ArtifactError::is_transient) && Instant::now() < deadline {
         sleep(Duration::from_millis(200)).await;
@@ -155,7 +188,7 @@ async fn finish(
     let stored = store.cluster.inspect(move |state| {
         let stored =
             state.artifact_named_like(&file).filter(|stored| stored.upload.token == file.upload.token);
-        stored.cloned().unwrap_or(Artifact { content: Some(content), ..file })
+        stored.cloned().unwrap_or(Artifact { content: Some(content), compressed, ..file })
     });
     check_copies(store, stored.await?)
 }
@@ -171,55 +204,5 @@ fn check_copies(store: &ArtifactStore, file: Artifact) -> Result<Artifact, Artif
         }
         _ if file.is_lost() => Err(ArtifactError::UploadLost(file.id())),
         _ => Ok(file),
-    }
-}
-
-/// Cuts a body into blocks, and measures and hashes it.
-struct Incoming<'a> {
-    body: &'a mut Content,
-    /// Received bytes that belong to the next block.
-    rest: Bytes,
-    hash: Sha256,
-    bytes: u64,
-    room: u64,
-    too_large: ArtifactRejection,
-    key: Option<FileKey>,
-}
-
-impl Incoming<'_> {
-    fn blocks<'b>(&'b mut self, store: &'b ArtifactStore) -> Blocks<'b> {
-        let blocks = stream::try_unfold(self, move |incoming| async move {
-            let block = tokio::select! {
-                biased;
-                () = store.draining() => return Err(ArtifactError::from(Unavailable::ShuttingDown)),
-                block = timeout(BLOCK_TIMEOUT, incoming.block()) => block,
-            };
-            Ok(block.map_err(|_| ArtifactError::SlowContent)??.map(|block| (block, incoming)))
-        });
-        blocks.boxed()
-    }
-
-    async fn block(&mut self) -> Result<Option<Bytes>, ArtifactError> {
-        let mut block = BytesMut::with_capacity(BLOCK + CHECKSUM);
-        while block.len() < BLOCK {
-            if self.rest.is_empty() {
-                let Some(piece) = self.body.next().await else { break };
-                self.rest = piece.map_err(ArtifactError::BrokenContent)?;
-            }
-            block.extend_from_slice(&self.rest.split_to(self.rest.len().min(BLOCK - block.len())));
-        }
-        let index = self.bytes / BLOCK as u64;
-        self.bytes += block.len() as u64;
-        if self.bytes > self.room {
-            return Err(self.too_large.clone().into());
-        }
-        self.hash.update(&block);
-        if let Some(key) = self.key.as_ref().filter(|_| !block.is_empty()) {
-            let encrypted = key.apply(index * BLOCK as u64, &block);
-            block.copy_from_slice(&encrypted);
-        }
-        // Hashing must not keep Raft's tasks from this thread.
-        tokio::task::yield_now().await;
-        Ok((!block.is_empty()).then(|| seal(index, block)))
     }
 }

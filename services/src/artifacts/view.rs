@@ -16,6 +16,10 @@ pub fn artifact(file: &Artifact) -> orc_api::Artifact {
     view.run_id = file.run.to_string();
     view.step = file.upload.step.to_string();
     view.nodes = if file.is_lost() { Some(Vec::new()) } else { file.nodes().map(numbers) };
+    let stream = file.compressed.as_ref().map(|compressed| &compressed.stream);
+    (view.stored_bytes, view.stored_sha256) =
+        stream.map(|stream| (stream.bytes, hex::encode(stream.sha256))).unzip();
+    view.expired = file.is_expired;
     view
 }
 
@@ -56,6 +60,8 @@ pub fn kind(event: &ArtifactEvent) -> &'static str {
         ArtifactEvent::Logs(_) => "artifact.logs",
         ArtifactEvent::Rewrapped { .. } => "artifact.rewrapped",
         ArtifactEvent::Found(_) => "artifact.found",
+        ArtifactEvent::Used { .. } => "artifact.used",
+        ArtifactEvent::Expired(_) => "artifact.expired",
     }
 }
 
@@ -74,6 +80,7 @@ pub fn describe(event: &ArtifactEvent) -> (String, Data) {
                 .text("runId", file.run)
                 .text("step", &file.upload.step)
                 .maybe("bytes", file.content.as_ref().map(|content| content.bytes))
+                .maybe("storedBytes", file.compressed.as_ref().map(|compressed| compressed.stream.bytes))
                 .maybe("sha256", public.map(|content| hex::encode(content.sha256)))
                 .maybe("nodes", file.nodes().map(numbers));
             (file.id().to_string(), data)
@@ -81,12 +88,16 @@ pub fn describe(event: &ArtifactEvent) -> (String, Data) {
         ArtifactEvent::Moved { id, nodes } => {
             (id.to_string(), data.text("artifactId", id).with("nodes", numbers(nodes)))
         }
-        ArtifactEvent::Rewrapped { id, .. } | ArtifactEvent::Found(id) => {
+        ArtifactEvent::Rewrapped { id, .. } | ArtifactEvent::Found(id) | ArtifactEvent::Used { id, .. } => {
             (id.to_string(), data.text("artifactId", id))
         }
         ArtifactEvent::Logs(changed) => {
             let ids = changed.put.iter().map(Artifact::id).chain(changed.deleted.iter().copied());
             let ids: Vec<String> = ids.map(|id| id.to_string()).collect();
+            (ids.first().cloned().unwrap_or_default(), data.with("artifactIds", ids))
+        }
+        ArtifactEvent::Expired(ids) => {
+            let ids: Vec<String> = ids.iter().map(ToString::to_string).collect();
             (ids.first().cloned().unwrap_or_default(), data.with("artifactIds", ids))
         }
         ArtifactEvent::Deleted { ids, cause } => {

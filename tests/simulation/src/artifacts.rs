@@ -1,4 +1,5 @@
 //! Uploads artifacts, and checks that a finished artifact stays readable until its run is deleted.
+//! Many artifacts share their blob with each other, and with caches that are replaced and evicted meanwhile.
 
 use std::{
     cell::{Cell, RefCell},
@@ -48,9 +49,16 @@ pub async fn upload(harness: &Harness, order: &Value, token: Option<&str>, rng: 
     if order["token"].as_u64()?.is_multiple_of(4) {
         extend_chain(harness, order, token, rng).await;
     }
-    let path = format!("/tasks/{}/artifacts?name=file&token={}", order["taskId"].as_str()?, order["token"]);
-    // A few files have more than one block.
-    let content = json!(path.repeat(if order["token"].as_u64()?.is_multiple_of(16) { 4000 } else { 10 }));
+    let (task, fence) = (order["taskId"].as_str()?, order["token"].as_u64()?);
+    let content = content(if rng.bool() { fence } else { fence % 3 + 1 });
+    if fence % 2 == 1 {
+        let key = rng.u8(..4).to_string();
+        let path = format!("/tasks/{task}/caches/find");
+        harness.ask(ApiRequest::new(Method::POST, &path).token(token).json(json!({"key": key})), rng).await;
+        let path = format!("/tasks/{task}/caches?name={key}&token={fence}");
+        harness.ask(ApiRequest::new(Method::POST, &path).token(token).json(content.clone()), rng).await;
+    }
+    let path = format!("/tasks/{task}/artifacts?name=file&token={fence}");
     let request = ApiRequest::new(Method::POST, &path).token(token).json(content.clone());
     let file = harness.ask(request, rng).await.filter(|reply| reply.status.is_success())?.body;
     harness.artifacts.contents.borrow_mut().insert(file["id"].as_str()?.to_owned(), content);
@@ -80,6 +88,12 @@ async fn extend_chain(harness: &Harness, order: &Value, token: Option<&str>, rng
         expected = stored.map(|reply| [hashes, vec![reply.body["sha256"].clone()]].concat());
     }
     Some(())
+}
+
+/// A few files have more than one block, even after compression.
+fn content(seed: u64) -> Value {
+    let (mut rng, length) = (Rng::with_seed(seed), if seed.is_multiple_of(16) { 400_000 } else { 700 });
+    json!(String::from_iter((0..length).map(|_| rng.alphanumeric())))
 }
 
 /// Reads random artifacts during the faults.

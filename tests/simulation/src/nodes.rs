@@ -144,7 +144,7 @@ fn config(
 ) -> Result<ServerConfig> {
     let disk = power::disk(&host(node))?;
     let beginning = if joins.is_empty() { ("bootstrap", json!(true)) } else { ("join", json!(joins)) };
-    let settings: [(&str, Value); 18] = [
+    let settings: [(&str, Value); _] = [
         ("node-id", json!(node)),
         ("data-dir", json!(disk)),
         ("listen", json!("0.0.0.0:7420")),
@@ -161,6 +161,7 @@ fn config(
         ("cluster.tasks.cancelGrace", json!("300ms")),
         ("rules", json!(rules.number())),
         ("log.format", json!("text")),
+        ("artifacts.cache-bytes", json!("2KiB")),
         ("events.count", json!(1_000_000)),
         // Ignore the free space of the machine that runs the simulation.
         ("disk.low-percent", json!(0)),

@@ -15,7 +15,7 @@ pub fn artifacts() -> Area {
             post(TASK_ARTIFACTS, "uploadArtifact", "Upload an artifact"),
             "token=$FENCING_TOKEN&name=dist",
         )
-        .about("The body is an uncompressed tar archive. The limit of request bodies does not apply."),
+        .about("The body is a tar archive. The limit of request bodies does not apply."),
         post(TASK_CHECKOUT, "readRepository", "Read the repository of a task")
             .about("The node asks the repository's host with its own token.")
             .example_ids(&["$CHECKOUT_TASK"])
@@ -35,6 +35,7 @@ pub fn artifacts() -> Area {
             .ok::<Page<Artifact>>("One page of artifacts, oldest first."),
         get(ARTIFACT, "getArtifact", "Describe a file").reads().ok::<Artifact>("The artifact or cache."),
         get(ARTIFACT_CONTENT, "downloadArtifact", "Download a file")
+            .query::<DownloadQuery>()
             .reads()
             .takes(Shared::Range)
             .option("--output download.tar")

@@ -1,10 +1,11 @@
-//! Indexes of artifacts and caches: by run, by name, by key and by age, with their total sizes.
+//! Indexes of artifacts and caches: by run, by name, by key, by blob, by content and by age, with their total sizes.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 
 use crate::{
     model::{
         artifact::{Artifact, ArtifactHold, ArtifactId, ArtifactKind},
+        blob::BlobOwner,
         cache::CacheScope,
         checkpoint::{CheckpointOwner, CheckpointSlot},
         ids::{RunId, TaskId, Text},
@@ -21,9 +22,17 @@ pub(crate) struct Artifacts {
     /// The caches by owner and key.
     pub(crate) by_key: BTreeMap<((Text, CacheScope), Text), ArtifactId>,
     pub(crate) caches: Files,
+    pub(crate) caches_by_use: BTreeSet<(u64, ArtifactId)>,
+    /// For each blob, the number of caches that use it.
+    pub(crate) cache_blobs: BTreeMap<ArtifactId, usize>,
+    pub(crate) cache_blob_bytes: u64,
+    /// Pairs of a blob and a file that uses it.
+    pub(crate) by_blob: BTreeSet<(ArtifactId, ArtifactId)>,
+    /// The files whose blob can be shared, by the blob's hash and owner, and then by age.
+    pub(crate) by_content: BTreeMap<([u8; 32], BlobOwner, u64), ArtifactId>,
     pub(crate) logs: BTreeSet<ArtifactId>,
-    /// For each top-level run, the number of runs that hold its artifacts.
-    pub(crate) holders: BTreeMap<RunId, u32>,
+    /// For each top-level run, the runs that hold its artifacts.
+    pub(crate) holders: BTreeMap<RunId, BTreeSet<RunId>>,
     pub(crate) artifact_bytes: u64,
     /// The checkpoints that have an owner.
     pub(crate) checkpoints: BTreeMap<(CheckpointOwner, CheckpointSlot), ArtifactId>,
@@ -56,6 +65,12 @@ fn remove_from_run(by_run: &mut BTreeMap<RunId, Files>, file: &Artifact) {
     }
 }
 
+/// Each checkpoint is encrypted with its own key, so it shares no blob.
+fn content_key(file: &Artifact) -> Option<([u8; 32], BlobOwner, u64)> {
+    let compressed = file.compressed.as_ref().filter(|_| file.checkpoint.is_none())?;
+    Some((compressed.stream.sha256, compressed.owner.clone(), file.seq))
+}
+
 impl Artifacts {
     /// The limits of a run apply separately to its artifacts and to its checkpoints.
     pub(crate) fn counted_with(&self, file: &Artifact) -> Option<&Files> {
@@ -65,10 +80,15 @@ impl Artifacts {
 
     pub(crate) fn add_all(&mut self, state: &State) {
         state.artifacts.iter().for_each(|(_, file)| self.add(file));
-        state.artifact_holds.iter().for_each(|(_, hold)| self.add_hold(hold));
+        state.artifact_holds.iter().for_each(|(holder, hold)| self.add_hold(*holder, hold));
     }
 
     pub(crate) fn add(&mut self, file: &Artifact) {
+        if file.is_expired {
+            return self.by_run.entry(file.run).or_default().add(file);
+        }
+        self.by_blob.insert((file.blob(), file.id()));
+        self.by_content.extend(content_key(file).map(|key| (key, file.id())));
         let (task, name) = (file.upload.task, file.upload.name.clone());
         if file.logs.is_some() {
             self.logs.insert(file.id());
@@ -76,7 +96,7 @@ impl Artifacts {
             self.uploads.insert((task, file.upload.kind, name), file.id());
         } else if file.is_cache() {
             self.by_key.insert((file.owner(), name), file.id());
-            self.caches.add(file);
+            self.add_cache(file);
         } else if let Some(slot) = file.checkpoint_slot() {
             self.checkpoints.insert(slot, file.id());
             self.checkpoints_by_run.entry(file.run).or_default().add(file);
@@ -88,6 +108,13 @@ impl Artifacts {
     }
 
     pub(crate) fn remove(&mut self, file: &Artifact) {
+        if file.is_expired {
+            return remove_from_run(&mut self.by_run, file);
+        }
+        self.by_blob.remove(&(file.blob(), file.id()));
+        if let Some(key) = content_key(file) {
+            self.by_content.remove(&key);
+        }
         let (task, name) = (file.upload.task, file.upload.name.clone());
         if file.logs.is_some() {
             self.logs.remove(&file.id());
@@ -95,7 +122,7 @@ impl Artifacts {
             self.uploads.remove(&(task, file.upload.kind, name));
         } else if file.is_cache() {
             self.by_key.remove(&(file.owner(), name));
-            self.caches.remove(file);
+            self.remove_cache(file);
         } else if let Some(slot) = file.checkpoint_slot() {
             self.checkpoints.remove(&slot);
             remove_from_run(&mut self.checkpoints_by_run, file);
@@ -106,15 +133,38 @@ impl Artifacts {
         }
     }
 
-    pub(crate) fn add_hold(&mut self, hold: &ArtifactHold) {
-        hold.0.iter().for_each(|run| *self.holders.entry(*run).or_default() += 1);
+    fn add_cache(&mut self, file: &Artifact) {
+        self.caches.add(file);
+        self.caches_by_use.insert((file.last_use().seq, file.id()));
+        let count = self.cache_blobs.entry(file.blob()).or_default();
+        *count += 1;
+        if *count == 1 {
+            self.cache_blob_bytes += file.blob_bytes();
+        }
     }
 
-    pub(crate) fn remove_hold(&mut self, hold: &ArtifactHold) {
+    fn remove_cache(&mut self, file: &Artifact) {
+        self.caches.remove(file);
+        self.caches_by_use.remove(&(file.last_use().seq, file.id()));
+        let count = self.cache_blobs.get_mut(&file.blob()).expect("a stored cache is indexed");
+        *count -= 1;
+        if *count == 0 {
+            self.cache_blobs.remove(&file.blob());
+            self.cache_blob_bytes -= file.blob_bytes();
+        }
+    }
+
+    pub(crate) fn add_hold(&mut self, holder: RunId, hold: &ArtifactHold) {
         for run in &hold.0 {
-            let count = self.holders.get_mut(run).expect("a hold is indexed");
-            *count -= 1;
-            if *count == 0 {
+            self.holders.entry(*run).or_default().insert(holder);
+        }
+    }
+
+    pub(crate) fn remove_hold(&mut self, holder: RunId, hold: &ArtifactHold) {
+        for run in &hold.0 {
+            let holders = self.holders.get_mut(run).expect("a hold is indexed");
+            holders.remove(&holder);
+            if holders.is_empty() {
                 self.holders.remove(run);
             }
         }

@@ -106,6 +106,12 @@ fn rules_min(command: &Command) -> Rules {
         Command::Artifact(ArtifactCommand::Checkpoint(command)) if command.begins_link() => Rules::V6,
         Command::Artifact(ArtifactCommand::Logs(_) | ArtifactCommand::Checkpoint(_)) => Rules::V5,
         Command::Artifact(ArtifactCommand::MarkFound(_)) => Rules::V5,
+        Command::Artifact(
+            ArtifactCommand::FinishCompressed(_)
+            | ArtifactCommand::UseCache(_)
+            | ArtifactCommand::MakeRoom { .. }
+            | ArtifactCommand::Expire { .. },
+        ) => Rules::V6,
         Command::Access(_) | Command::Repository(_) if command.describe().feature.rules_min == Rules::V6 => {
             Rules::V6
         }

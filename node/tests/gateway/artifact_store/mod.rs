@@ -1,5 +1,6 @@
 //! The store for artifacts and caches on real nodes: copies, repair, limits, cleanup, S3 and the commands.
 
+mod blobs;
 mod logs;
 mod removal;
 
@@ -226,7 +227,9 @@ async fn damaged_copies_are_repaired_without_a_download() {
     let fixture = Fixture::new(2, &["--set=artifacts.verify-interval=1s"]).await;
     let mut files = Vec::new();
     for number in 0..4 {
-        files.push(fixture.put(&format!("file-{number}"), &vec![number; 300_000].into()).await);
+        files.push(
+            fixture.put(&format!("file-{number}"), &random(300_004).slice(number..300_000 + number)).await,
+        );
     }
     let copy = |place: usize| fixture.copy(1, &files[place]);
     let read = || [0, 1, 2, 3].map(|place| fs::read(copy(place)).unwrap_or_default());
@@ -309,8 +312,9 @@ async fn check_downloads(fixture: &Fixture, content: &Bytes) -> Artifact {
 async fn a_restored_cluster_adopts_copied_files() {
     let (mut fixture, content) = (Fixture::new(1, &[]).await, random(600_000));
     let mut file = check_downloads(&fixture, &content).await;
+    let equal = fixture.put("equal", &content).await;
     fixture.orc(&["cluster", "backup", "backup"]).await;
-    fixture.put("after-the-backup", &content).await;
+    fixture.put("after-the-backup", &random(10)).await;
     fixture.orc(&["cluster", "restore", "backup", "--data-dir", "7", "--node-id", "7"]).await;
     fixture.nodes.clear();
     let folder = fixture.folder.path();
@@ -320,6 +324,7 @@ async fn a_restored_cluster_adopts_copied_files() {
     fixture.until_on(&file, &[7]).await;
     fixture.until_files(7, 2).await;
     assert!(fixture.get(&file).await.unwrap() == content);
+    assert!(fixture.get(&equal).await.unwrap() == content);
     file.sha256 = "0".repeat(64);
     assert_eq!(fixture.get(&file).await.unwrap_err().code(), "ARTIFACT_LOST");
 }
@@ -360,8 +365,8 @@ async fn commands_download_artifacts_and_delete_caches() {
     }
     assert!(fixture.orc(&["runs", "artifacts", run, "dist", "--tar"]).await.contains("the program"));
 
-    for key in ["deps/1", "deps/3", "deps/2 & more"] {
-        fixture.send(&fixture.upload(Upload::cache, key), &random(1_000)).await.unwrap();
+    for (key, length) in [("deps/1", 998), ("deps/3", 999), ("deps/2 & more", 1_000)] {
+        fixture.send(&fixture.upload(Upload::cache, key), &random(length)).await.unwrap();
     }
     let nearest = store.find_cache(fixture.task_id(), "deps/1", &["deps/".to_owned()]).await.unwrap();
     assert_eq!(nearest.unwrap().name, "deps/2 & more");
@@ -428,6 +433,9 @@ async fn an_object_store_keeps_the_files_instead_of_the_disks() {
     assert_eq!((&file.nodes, fixture.files(1)), (&None, vec![]));
     let listing = async |query: &str| Answer::of(s3.get(&format!("/files?{query}")).await).await.text;
     assert!(listing("list-type=2").await.contains(&file.id));
+    let equal = fixture.put("equal", &random(9_000_000)).await;
+    until(|| async { (!listing("list-type=2").await.contains(&equal.id)).then_some(()) }).await;
+    assert!(fixture.get(&equal).await.unwrap() == random(9_000_000));
 
     let refused = fixture.send(&fixture.upload(Upload::artifact, "large"), &random(10 << 20)).await;
     assert_eq!(refused.unwrap_err().code(), "PAYLOAD_TOO_LARGE");
@@ -470,7 +478,10 @@ async fn a_missing_object_is_marked_as_lost_and_a_slow_one_arrives() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let endpoint = format!("--set=artifacts.endpoint=http://{}", listener.local_addr().unwrap());
     std::thread::spawn(move || unreliable_store(&listener));
-    let fixture = Fixture::new(1, &["--set=artifacts.store=s3://files", &endpoint, "AWS_TIMEOUT=2s"]).await;
+    // The imitated store returns uncompressed content.
+    let fixture =
+        Fixture::new(1, &["--set=artifacts.store=s3://files", &endpoint, "AWS_TIMEOUT=2s", "--set=rules=5"])
+            .await;
     let content = Bytes::from("x".repeat(30));
     let file = fixture.put("dist", &content).await;
     assert_eq!(fixture.range(&file, "bytes=0-").await.0, 503, "a missing bucket is no loss");

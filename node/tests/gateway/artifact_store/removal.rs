@@ -61,16 +61,16 @@ async fn replacing_all_nodes_without_a_pause_keeps_200_artifacts() {
 
 #[tokio::test]
 async fn shrinking_to_one_node_keeps_all_artifacts_although_its_copies_are_damaged() {
-    let (mut fixture, content) = (Fixture::new(3, &[]).await, random(1_000));
+    let mut fixture = Fixture::new(3, &[]).await;
     let mut files = Vec::new();
     for number in 0..12 {
-        files.push(fixture.put(&format!("file-{number}"), &content).await);
+        files.push(fixture.put(&format!("file-{number}"), &random(1_000 + number)).await);
     }
     fixture.remove_oldest(1, &[]).await;
     files.iter().for_each(|file| damage(&fixture.copy(3, file), 10));
     fixture.remove_oldest(2, &[]).await;
     for file in &files {
-        assert!(fixture.get(file).await.unwrap() == content);
+        assert!(fixture.get(file).await.unwrap() == random(file.bytes as usize));
     }
     assert!(fixture.refusal_to_remove("node-3").await.contains("last voter"));
 }

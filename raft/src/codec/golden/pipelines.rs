@@ -123,5 +123,8 @@ fn artifact() -> Artifact {
         scope: Default::default(),
         logs: None,
         checkpoint: None,
+        compressed: None,
+        used: None,
+        is_expired: false,
     }
 }
