@@ -22,6 +22,9 @@ const TOKEN_SECRET: &str = "u4Nz8Qh1Ek6Sv3ByM9jC2gF7tD5aP0iU";
 const CREDENTIAL_FILES: [&str; 3] = ["local.key", "local.tmp", "contexts.toml"];
 /// Only this much of each file is searched. Longer files are large artifacts and tables.
 const FILE_BYTES_MAX: u64 = 64 << 20;
+const ZSTD_MAGIC: [u8; 4] = [0x28, 0xb5, 0x2f, 0xfd];
+/// In the store for artifacts, a checksum of 4 bytes follows each block of this size.
+const BLOCK_BYTES: usize = 256 << 10;
 
 /// A well-formed token that no cluster has issued.
 pub fn token() -> String {
@@ -57,7 +60,21 @@ pub fn in_stream(place: &str, stream: impl Read) -> Vec<String> {
     let mut bytes = Vec::new();
     // Some tests damage files on purpose. The readable part is still searched.
     stream.take(FILE_BYTES_MAX).read_to_end(&mut bytes).ok();
-    in_bytes(place, &bytes)
+    if place.contains("/artifacts/art_") {
+        let blocks = bytes.chunks(BLOCK_BYTES + 4).map(|block| &block[..block.len().min(BLOCK_BYTES)]);
+        bytes = Vec::from_iter(blocks).concat();
+    }
+    [in_bytes(place, &bytes), in_bytes(place, &decompressed(&bytes))].concat()
+}
+
+/// The content of all zstd frames. Compression hides the marks in artifacts and task logs.
+fn decompressed(bytes: &[u8]) -> Vec<u8> {
+    let mut content = Vec::new();
+    for start in memchr::memmem::find_iter(bytes, &ZSTD_MAGIC) {
+        let frame = zstd::Decoder::with_buffer(&bytes[start..]).expect("a decoder").single_frame();
+        frame.take(FILE_BYTES_MAX - content.len() as u64).read_to_end(&mut content).ok();
+    }
+    content
 }
 
 /// Describes the first occurrence of each mark, and the first credential with a valid checksum.

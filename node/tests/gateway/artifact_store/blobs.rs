@@ -5,12 +5,12 @@ use std::fs;
 use bytes::Bytes;
 use futures::{StreamExt, future::join_all, stream};
 use orc_client::{
-    Upload,
+    Client, Upload,
     wire::{Artifact, Change},
 };
 
-use super::{Fixture, damage, random};
-use crate::{driver::ended, node::until};
+use super::{Fixture, damage, node, random};
+use crate::{driver::ended, leaks, node::until};
 
 /// The header of a zstd frame with a window of 128 KiB, and a block of that many zeros.
 const FRAME_HEADER: &[u8] = &[0x28, 0xb5, 0x2f, 0xfd, 0, 0x38];
@@ -70,13 +70,18 @@ async fn compressed_files_keep_their_plain_bytes_and_ranges() {
 
 #[tokio::test]
 async fn old_rules_and_the_search_for_secrets_get_plain_content() {
-    let fixture = Fixture::new(1, &["--set=rules=5"]).await;
+    let mut fixture = Fixture::new(1, &["--set=rules=5"]).await;
     let (old, was_compressed) = fixture.offer_zeros("old").await;
     assert_eq!((old.stored_bytes, was_compressed), (None, false));
+    fixture.nodes.clear();
+    fixture.nodes.push(node(fixture.folder.path(), 1, &[]).await);
+    fixture.client = Client::builder().nodes([&fixture.nodes[0].address]).build().unwrap();
     fixture.orc(&["cluster", "upgrade", "--yes"]).await;
+    assert!(fixture.get(&old).await.unwrap() == vec![0; 128 << 10]);
+
+    let fixture = Fixture::new(1, &[]).await;
     assert_eq!(fixture.offer_zeros("new").await.0.stored_bytes, Some(13));
     assert!(!fixture.offer_zeros(Change::ARTIFACT).await.1);
-    assert!(fixture.get(&old).await.is_ok());
 }
 
 #[tokio::test]
@@ -107,6 +112,16 @@ async fn equal_files_share_copies_that_outlive_the_first_file_and_a_node() {
     fixture.delete_run().await;
     fixture.until_files(1, 0).await;
     fixture.until_files(2, 0).await;
+}
+
+#[tokio::test]
+async fn the_search_for_leaks_reads_compressed_copies() {
+    let fixture = Fixture::new(1, &[]).await;
+    let text = String::from_iter(random(450_000).iter().map(|byte| char::from(b'0' + byte % 75)));
+    let copy = fixture.copy(1, &fixture.put("dist", &(text + leaks::SECRET).into()).await);
+    assert!(leaks::in_bytes("the copy", &fs::read(&copy).unwrap()).is_empty());
+    assert!(!leaks::in_path(&copy).is_empty());
+    fs::remove_file(copy).unwrap();
 }
 
 #[tokio::test]
