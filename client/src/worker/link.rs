@@ -19,6 +19,8 @@ use crate::wire::session::{ByeReason, NodeMessage, Welcome, frame_lines};
 use crate::wire::setup::WithSetup;
 
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a node may take to read the log lines that precede a close.
+const BACKLOG_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long to wait for the node's `welcome` message. The node sends it after the new session has been
 /// committed to the Raft log.
 const WELCOME_TIMEOUT: Duration = Duration::from_secs(5);
@@ -133,6 +135,16 @@ impl Incoming {
             }
         }
         Err(LinkError::Silent)
+    }
+
+    /// Waits until the node has read up to the worker's close, or is silent. A new session would end this one
+    /// with its log lines unread.
+    pub(super) async fn await_close(&mut self) {
+        let closed = async {
+            while let Ok(Some(_)) = timeout(CLOSE_TIMEOUT.saturating_sub(self.silence()), self.read()).await {
+            }
+        };
+        timeout(BACKLOG_TIMEOUT, closed).await.ok();
     }
 
     /// Reads the messages of the next frame. The list is empty for a frame without messages, such as a pong.

@@ -13,7 +13,7 @@ use super::durable::Durable;
 use super::follow::Follow;
 use super::handler::{TaskCtx, TaskError};
 use super::held::HeldAttempts;
-use super::link::{Link, LinkError, Outgoing};
+use super::link::{Incoming, Link, LinkError, Outgoing};
 use super::logs::Logs;
 use super::outage::Outage;
 use super::time::ClusterTime;
@@ -275,7 +275,7 @@ impl Runtime {
                 }
                 _ = silence_check.tick(), if follows_leader => self.check_silence(incoming.silence(), &outgoing),
                 target = self.follow.target() => if let Some(position) = target {
-                    self.leave(&outgoing).await;
+                    self.leave(&mut incoming, &outgoing).await;
                     return SessionEnd::Moved(position);
                 },
                 Some(attempt) = self.heartbeats.1.recv() => self.send_heartbeats(attempt),
@@ -353,14 +353,25 @@ impl Runtime {
     }
 
     /// Writes the waiting log lines, which no later session repeats, and closes the connection.
-    async fn leave(&mut self, outgoing: &Outgoing) {
+    async fn leave(&mut self, incoming: &mut Incoming, outgoing: &Outgoing) {
         tracing::info!("the worker moves to the leader");
         self.outbox.extend(self.logs.take());
         let written = async {
             while !self.outbox.is_empty() && outgoing.write(&mut self.outbox).await.is_some() {}
             outgoing.close().await;
         };
-        if timeout(LEAVE_TIMEOUT, written).await.is_ok() {
+        let deadline = Instant::now() + LEAVE_TIMEOUT;
+        let is_written = {
+            let (mut written, mut closed) = (std::pin::pin!(written), std::pin::pin!(incoming.await_close()));
+            tokio::select! {
+                () = &mut written => {
+                    closed.await;
+                    true
+                }
+                () = &mut closed => timeout(deadline.saturating_duration_since(Instant::now()), written).await.is_ok(),
+            }
+        };
+        if is_written {
             self.logs.written();
         }
     }

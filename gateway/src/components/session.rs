@@ -113,6 +113,7 @@ async fn serve(
     let results = Results::new(gateway.clone(), caller.clone(), id, answers.clone());
     let reports = report_leadership(&gateway, answers.clone());
     let logs = LogIntake::new(link.component().clone(), gateway.secrets.clone(), gateway.logs.clone());
+    let log_progress = logs.progress.clone();
     let mut reader = Reader { link, results, answers, logs };
     let read = async {
         for message in first {
@@ -127,7 +128,7 @@ async fn serve(
     };
     tokio::select! {
         broken = read => if broken.is_err() { writer.bye(ByeReason::Protocol).await },
-        () = writer.run(&gateway, session, answered) => {}
+        () = writer.run(&gateway, session, answered, &log_progress) => {}
         () = reports, if following.follows_leader => {}
         () = gateway.access_ended(&caller) => writer.bye(UNAUTHORIZED.into()).await,
     }
@@ -342,16 +343,23 @@ impl Writer {
         gateway: &Gateway,
         mut session: SessionHandle,
         mut answers: mpsc::Receiver<NodeMessage>,
+        log_progress: &tokio::sync::Notify,
     ) {
         let mut busy = false;
         loop {
             let first = tokio::select! {
-                order = session.next() => match order {
-                    Some(order) => to_message(gateway, order).await,
-                    None => return,
-                },
-                Some(answer) = answers.recv() => Some(answer.into()),
-            };
+                            order = session.next() => match order {
+                                Some(order) => to_message(gateway, order).await,
+                                None => return,
+                            },
+                            Some(answer) = answers.recv() => Some(answer.into()),
+                            () = log_progress.notified() => {
+                                let ping = self.sink.send(Message::Ping(Default::default()));
+            // A component that has left may still have lines in the socket.
+            timeout(WRITE_TIMEOUT, ping).await.ok();
+                                continue;
+                            }
+                        };
             if busy {
                 // Applying one log entry often produces many messages for this component. Yield so that they
                 // can be queued in time to share this frame.

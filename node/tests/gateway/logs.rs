@@ -1,13 +1,14 @@
 //! Tests of task logs. Lines are sent over a session or HTTP, are read as pages or streams, and survive a
 //! restart.
 
-use futures::StreamExt;
+use futures::{SinkExt, StreamExt};
 use orc_client::{
     Client, TaskCtx, TaskError, Worker,
     wire::{LogEntry, LogPage, LogStream, LogsQuery},
 };
 use serde_json::{Value, json};
 use tokio::{sync::oneshot, task::JoinHandle};
+use tokio_tungstenite::{client_async, tungstenite::Message};
 
 use crate::node::{Answer, NodeClient, WAIT_TIMEOUT, server, shared, start, until};
 
@@ -249,4 +250,22 @@ async fn logs_outlive_a_kill_of_the_node() {
     let page = until(|| async { Some(api.read(&path).await).filter(|answer| answer.status == 200) }).await;
     assert_eq!(texts(&page.json()), ["kept"]);
     assert_eq!(page.json()["items"][0]["taskId"], json!(id));
+}
+
+#[tokio::test]
+async fn a_node_that_reads_a_flood_of_lines_does_not_seem_dead() {
+    let node = shared().await;
+    let address = node.base.trim_start_matches("http://");
+    let stream = tokio::net::TcpStream::connect(address).await.expect("a connection");
+    let url = format!("ws://{address}/api/v1/components/log-flood/connect");
+    let (mut sink, frames) = client_async(url, stream).await.expect("an upgrade").0.split();
+    sink.send(Message::text(r#"{"type":"hello","capabilities":["log-flood"]}"#)).await.expect("sent");
+    let lines = vec![json!({ "stream": "stdout", "at": 1, "text": "x".repeat(1_000) }); 64];
+    let log = json!({ "type": "log", "taskId": "unknown", "token": 1, "lines": lines }).to_string();
+    let flood = async { while sink.send(Message::text(log.clone())).await.is_ok() {} };
+    let ping = frames.any(|frame| std::future::ready(frame.is_ok_and(|frame| frame.is_ping())));
+    tokio::select! {
+        () = flood => panic!("the session has ended"),
+        has_ping = tokio::time::timeout(WAIT_TIMEOUT, ping) => assert_eq!(has_ping, Ok(true)),
+    }
 }

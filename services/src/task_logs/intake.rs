@@ -13,6 +13,7 @@ use orc_api::{
     session::{Log, Logged},
 };
 use orc_domain::{ComponentId, Job, Role, RuleChange, Run, RunId, StepIx, TaskId, Token};
+use tokio::{sync::Notify, time::Instant};
 
 use super::{Batch, Owner, Record, TaskLogs, limits::LogKind};
 use crate::{replica::Cluster, secrets::SecretStore};
@@ -21,6 +22,11 @@ use crate::{replica::Cluster, secrets::SecretStore};
 const ATTEMPTS_MAX: usize = 1_024;
 /// How long a session waits for space in the write queue.
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(1);
+/// At least this much time and this size of lines lie between two signs of life.
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(250);
+const PROGRESS_BYTES: usize = 128 * 1024;
+/// What the protocol adds to the text of a line.
+const LINE_BYTES: usize = 64;
 
 /// Receives the log lines of one session.
 pub struct LogIntake {
@@ -28,6 +34,11 @@ pub struct LogIntake {
     secrets: Arc<SecretStore>,
     logs: Arc<TaskLogs>,
     known: BTreeMap<TaskId, LoggingAttempt>,
+    /// Asks the session for a sign of life. During a flood, the worker's pings wait behind megabytes of lines,
+    /// and the worker would drop those with a connection that seems dead.
+    pub progress: Arc<Notify>,
+    unreported_bytes: usize,
+    reported_at: Instant,
 }
 
 /// An attempt that has already sent log lines through this session.
@@ -50,13 +61,22 @@ struct Place {
 impl LogIntake {
     pub fn new(component: ComponentId, secrets: Arc<SecretStore>, logs: Arc<TaskLogs>) -> LogIntake {
         logs.sessions.fetch_add(1, Ordering::Relaxed);
-        LogIntake { component, secrets, logs, known: BTreeMap::new() }
+        LogIntake {
+            component,
+            secrets,
+            logs,
+            known: BTreeMap::new(),
+            progress: Arc::default(),
+            unreported_bytes: 0,
+            reported_at: Instant::now(),
+        }
     }
 
     /// Stores log lines. An attempt may keep logging when it is no longer current, for example while the
     /// worker is stopping the program. `attempt_of` returns the number of a running attempt that the sender
     /// may log for. Lines of other components' attempts are dropped.
     pub async fn take(&mut self, log: Log, attempt_of: impl FnOnce(TaskId, Token) -> Option<u32>) {
+        self.report_progress(&log).await;
         let Ok(task) = log.task_id.parse::<TaskId>() else { return };
         let (cluster, token, count) = (&self.logs.cluster, log.token, log.lines.len() as u64);
         if self.known.get(&task).is_none_or(|known| known.token != token) {
@@ -80,6 +100,16 @@ impl LogIntake {
             self.logs.local.index.lock().count_unwritten(known.place.owner, count);
         }
         self.logs.announce().await;
+    }
+
+    async fn report_progress(&mut self, log: &Log) {
+        self.unreported_bytes += log.lines.iter().map(|line| line.text.len() + LINE_BYTES).sum::<usize>();
+        if self.unreported_bytes >= PROGRESS_BYTES && self.reported_at.elapsed() >= PROGRESS_INTERVAL {
+            (self.unreported_bytes, self.reported_at) = (0, Instant::now());
+            self.progress.notify_one();
+            // The session's writer shares this task.
+            tokio::task::yield_now().await;
+        }
     }
 
     /// The number of an attempt that ran on this component.
