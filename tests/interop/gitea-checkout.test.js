@@ -28,6 +28,7 @@ async function run(workflow, files = {}, status = "completed") {
   return report;
 }
 
+const reverse = (text) => [...text].reverse().join("");
 const printed = (report) => report.steps.map((step) => step.output.stdout.trim());
 
 test("a private commit is checked out once at depth 1, and scripts find no credential", async () => {
@@ -35,12 +36,12 @@ test("a private commit is checked out once at depth 1, and scripts find no crede
     { run: "git log --format=%H; git branch --show-current; echo changed >README.md" },
     { run: "cat README.md" },
     { run: "cat README.md", workspace: false },
-    // The encoding keeps a leaked token from being redacted.
-    { run: "(env; cat .git/config) | base64; ! GIT_TERMINAL_PROMPT=0 git ls-remote >/dev/null 2>&1" },
+    // The reversal keeps a leaked token from being redacted.
+    { run: "(env; cat .git/config) | rev; ! GIT_TERMINAL_PROMPT=0 git ls-remote >/dev/null 2>&1" },
   ];
-  const [head, kept, own, encoded] = printed(await run({ steps }));
+  const [head, kept, own, reversed] = printed(await run({ steps }));
   assert.deepEqual([head, kept, own], [`${shop.head}\nmain`, "changed", "shop"]);
-  const found = atob(encoded);
+  const found = reverse(reversed);
   assert.ok(found.includes(`url = ${shop.url}.git`), found);
   assert.ok(!found.includes(shop.owner.token) && !/authorization|orct_/i.test(found), found);
 });
@@ -121,7 +122,7 @@ test("a grant opens private submodules to the repository's runs, but not to fork
   const grant = (pattern) => cluster.orc(["repo", "set", store.name, `--grant-submodules=${pattern}`]);
   const steps = [
     { run: "git status --short; cat outer/README.md outer/inner/README.md" },
-    { run: "(env; find .git -name config -exec cat {} +) | base64" },
+    { run: "(env; find .git -name config -exec cat {} +) | rev" },
   ];
   const file = (fields) => ({ ".orc/ci.yaml": JSON.stringify({ name: "CI", checkout: { submodules: true }, steps, ...fields }) });
   const endOf = async (sha) => cluster.ended((await runOf(cluster, store, sha)).id);
@@ -132,9 +133,9 @@ test("a grant opens private submodules to the repository's runs, but not to fork
   assert.deepEqual((await cluster.call("GET", pathOf(store))).grants.submodules, ["dev/lib-*"]);
   const report = await endOf(await store.push(file()));
   assert.equal(report.status, "completed", JSON.stringify(report));
-  const [files, encoded] = printed(report);
+  const [files, reversed] = printed(report);
   assert.equal(files, "lib-outerlib-inner");
-  assert.ok(!atob(encoded).includes(store.owner.token) && !/authorization/i.test(atob(encoded)));
+  assert.ok(!reverse(reversed).includes(store.owner.token) && !/authorization/i.test(reverse(reversed)));
 
   // The test takes the place of a worker for forks, and asks the node for the submodule all the same.
   const labels = { "orc.setup": "1", "orc.container": "true", "orc.script": "2", "orc.checkout": "1", "orc.forks": "true", pool: "own" };
