@@ -10,7 +10,9 @@ use std::{
 
 fn main() -> Result<(), Box<dyn Error>> {
     embed("dist", "files.rs", |_| true)?;
-    embed("../docs", "manual.rs", |file| file.extension().is_some_and(|end| end == "md" || end == "png"))
+    embed("../docs", "manual.rs", |file| {
+        file.extension().is_some_and(|end| end == "md" || end == "png" || end == "txt")
+    })
 }
 
 fn embed(root: &str, table: &str, is_wanted: fn(&Path) -> bool) -> Result<(), Box<dyn Error>> {

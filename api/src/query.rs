@@ -135,6 +135,20 @@ impl AddedQuery for RunCauseQuery {
     const NAMES: &[&str] = &["startedBy", "origin", "repo", "branch", "trigger"];
 }
 
+/// The query of `GET /docs/`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[non_exhaustive]
+pub struct ManualQuery {
+    /// Searches for sections with all of these words. Only the first 8 words and 200 bytes count.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub q: Option<String>,
+}
+
+impl AddedQuery for ManualQuery {
+    const NAMES: &[&str] = &["q"];
+}
+
 /// The query parameters of the calls that repeat an ended run: retry, rerun and play.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]

@@ -185,3 +185,17 @@ async fn the_manual_is_served_with_its_folders_and_pictures() {
     assert!(picture.starts_with(b"\x89PNG"));
     Answer::of(node.get("/docs/absent").await).await.problem(404, "NOT_FOUND");
 }
+
+#[tokio::test]
+async fn the_manual_is_searched_and_redirects_moved_pages() {
+    let node = shared().await;
+    let found = get(&node, "/docs/?q=stale_attempt+409&other=1", &[]).await;
+    assert!(found.text.contains("/docs/reference/errors#stale-attempt"), "{}", found.text);
+    assert!(found.header("content-security-policy").starts_with("default-src 'none'"));
+    assert_eq!(get(&node, "/docs/?q=+", &[]).await.text, get(&node, "/docs/", &[]).await.text);
+    for path in ["/docs/internals/rules-and-tests", "/docs/internals/rules-and-tests.md"] {
+        let moved = get(&node, path, &[]).await;
+        assert_eq!(moved.status, 302);
+        assert!(moved.header("location").starts_with("/docs/internals/testing#"));
+    }
+}

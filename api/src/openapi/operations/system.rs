@@ -31,8 +31,12 @@ pub fn system() -> Area {
         get(CALLS, "openCallChannel", "Open a call channel")
             .websocket("The connection is now a [call channel](/docs/reference/http-api#call-channels)."),
         get(OPENAPI, "getOpenApi", "Get the OpenAPI document").ok::<Object>("This API in OpenAPI 3.1."),
-        get(DOCS, "getManual", "Get the manual").text("text/html", "The table of contents."),
-        get(DOCS_PAGE, "getManualPage", "Get a page of the manual").text("text/html", "The page."),
+        get(DOCS, "getManual", "Get the manual")
+            .query::<ManualQuery>()
+            .text("text/html", "The table of contents, or the results of the search."),
+        get(DOCS_PAGE, "getManualPage", "Get a page of the manual")
+            .text("text/html", "The page.")
+            .empty(302, "The page has moved."),
         get(DOCS_PROBLEM, "explainProblem", "Look up an error code")
             .about("The `type` of each error is such a path.")
             .option("--include")
