@@ -104,10 +104,9 @@ impl Place<'_> {
             Box::pin(container::run(job, program, ctx, folder, dialogue)).await
         } else if setup.sandbox.is_some() {
             Box::pin(self.run_in_sandbox(program, exit.as_ref(), links, dialogue)).await
+        } else if let Some(same_path) = dir.same_path() {
+            Box::pin(same_path.run(program, ctx, folder, dialogue)).await
         } else {
-            if let Some(same_path) = dir.same_path() {
-                same_path.wrap(&mut program);
-            }
             Box::pin(process::run_in_dialogue(program, ctx, folder, dialogue)).await
         };
         if let Some(exit) = exit {

@@ -177,7 +177,7 @@ impl Workdir {
     pub async fn with_same_path(self) -> std::io::Result<Self> {
         let paths = self.workspaces.as_ref().map(Workspaces::paths);
         let paths = paths.ok_or_else(|| std::io::Error::other("the worker has no folder for workspaces"))?;
-        // Tools such as Gradle find their daemon through the home, and a daemon sees the files of its own job.
+        // Many tools find their daemon through the home, and a daemon sees the files of its own job.
         Ok(Self { launcher: Some(Arc::new(Launcher::probe(&paths).await?)), has_job_homes: true, ..self })
     }
 

@@ -1,12 +1,15 @@
-# Mounts a folder in a new namespace, and becomes the program. Arguments: UNSHARE MOUNT FROM TO DIR PROGRAM [ARGUMENT...]
-# UNSHARE and MOUNT are the numbers of these system calls.
-my ($unshare, $mount, $from, $to, $dir, @program) = @ARGV;
+# Mounts a folder in a new namespace, and becomes the program. Arguments: UNSHARE MOUNT REPORT FROM TO DIR PROGRAM [ARGUMENT...]
+# UNSHARE and MOUNT are the numbers of these system calls. The file REPORT gets the reason of a failure.
+my ($unshare, $mount, $report, $from, $to, $dir, @program) = @ARGV;
 my ($CLONE_NEWNS, $CLONE_NEWUSER, $MS_BIND, $MS_REC, $MS_SLAVE) = (0x20000, 0x10000000, 0x1000, 0x4000, 0x80000);
 my ($user, $group, $root) = ($>, $) + 0, '/');
+my $exit_code = 125;
 
 sub fail {
-    print STDERR "$_[0]: $!\n";
-    exit 127;
+    my $reason = "$_[0]: $!";
+    print STDERR "$reason\n";
+    if (open my $file, '>', $report) { syswrite $file, $reason }
+    exit $exit_code;
 }
 
 # A user namespace disables sudo, so it is the second choice.
@@ -20,6 +23,7 @@ if (syscall($unshare, $CLONE_NEWNS) != 0) {
 }
 syscall($mount, 0, $root, 0, $MS_REC | $MS_SLAVE, 0) == 0 or fail 'the mounts cannot be made private';
 syscall($mount, $from, $to, 0, $MS_REC | $MS_BIND, 0) == 0 or fail "$from cannot be mounted";
+$exit_code = 127;
 chdir $dir or fail "$dir cannot be entered";
 delete $ENV{PERL_BADLANG};
 exec { $program[0] } @program or fail "$program[0] could not be started";

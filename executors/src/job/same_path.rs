@@ -8,11 +8,18 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::{fs, io};
 
+use orc_client::{TaskCtx, TaskError};
+use tokio::process::ChildStdin;
+
 use crate::Workspace;
-use crate::process::Program;
+use crate::faults::of_machine;
+use crate::process::{self, Finished, Folder, Program, Stopped};
+use crate::services::Port;
 
 /// The folders of a job that its programs use.
-const FOLDERS: [&str; 3] = ["work", "home", "tools"];
+const FOLDERS: [&str; 4] = ["work", "home", "tools", "run"];
+/// The launcher's exit code if it cannot make the namespace.
+const NO_NAMESPACE: i32 = 125;
 /// Keeps perl from warning about a step's `LANG`.
 const QUIET: (&str, &str) = ("PERL_BADLANG", "0");
 
@@ -34,8 +41,8 @@ impl Launcher {
         let options = ["-t", "-X", "-e", include_str!("same_path.pl"), unshare, mount];
         fs::create_dir_all(paths)?;
         let mut trial = tokio::process::Command::new(&perl);
-        trial.args(options).args([paths; 3]).arg(&perl).arg("-e1").env_clear().stdin(Stdio::null());
-        let output = trial.kill_on_drop(true).output().await?;
+        trial.args(options).arg("/dev/null").args([paths; 3]).arg(&perl).arg("-e1");
+        let output = trial.env_clear().stdin(Stdio::null()).kill_on_drop(true).output().await?;
         if !output.status.success() {
             return Err(io::Error::other(String::from_utf8_lossy(&output.stderr).trim().to_owned()));
         }
@@ -66,8 +73,30 @@ pub(crate) struct SamePath {
 }
 
 impl SamePath {
-    /// Expects the worker's paths in the program's folder and variables.
-    pub(crate) fn wrap(&self, program: &mut Program) {
+    /// Like [`process::run_in_dialogue`]. Expects the worker's paths in the program's folder and variables.
+    pub(crate) async fn run<D: Future<Output = Result<(), TaskError>>>(
+        &self,
+        mut program: Program,
+        ctx: &TaskCtx,
+        folder: &Folder,
+        dialogue: impl FnOnce(ChildStdin) -> D,
+    ) -> Result<Finished, Stopped> {
+        let unfit = |reason: &str| of_machine(ctx, TaskError::new("SPAWN_FAILED", reason));
+        // At a fixed port, sccache would reach the server of another job.
+        let port = Port::any().ok_or_else(|| unfit("the worker has no free port"))?;
+        program.env.push(("SCCACHE_SERVER_PORT".into(), port.number.to_string().into()));
+        let report = folder.path().join(crate::random_name());
+        self.wrap(&mut program, &report);
+        let finished = Box::pin(process::run_in_dialogue(program, ctx, folder, dialogue)).await?;
+        match fs::read_to_string(report) {
+            Ok(reason) if finished.exit_code() == NO_NAMESPACE => Err(unfit(&reason).into()),
+            // The output hides the secrets that a path may contain.
+            Ok(_) => Err(TaskError::permanent("SPAWN_FAILED", finished.quote(2048).trim()).into()),
+            Err(_) => Ok(finished),
+        }
+    }
+
+    fn wrap(&self, program: &mut Program, report: &Path) {
         let dir = self.seen(program.dir.as_deref().unwrap_or(Path::new(".")));
         for (_, value) in &mut program.env {
             if let Some(text) = value.to_str() {
@@ -75,8 +104,14 @@ impl SamePath {
             }
         }
         program.env.push((QUIET.0.into(), QUIET.1.into()));
-        let places: [OsString; 3] = [self.real.clone().into(), self.seen.clone().into(), dir.into()];
+        let places: [OsString; 4] =
+            [report.into(), self.real.clone().into(), self.seen.clone().into(), dir.into()];
         program.argv.splice(..0, self.launcher.0.iter().cloned().chain(places));
+    }
+
+    /// The job's numbered folder.
+    pub(super) fn folder(&self) -> &Path {
+        Path::new(&self.real)
     }
 
     pub(crate) fn seen(&self, path: &Path) -> PathBuf {

@@ -316,14 +316,19 @@ async fn shards_store_one_cache_with_its_hard_links_also_without_copies() {
     );
 }
 
-#[tokio::test]
-async fn eight_parallel_runs_at_the_same_path_hit_one_cache_and_test_their_own_files() {
+async fn with_same_path(arguments: &[&str]) -> Option<Fixture> {
     let probe = tokio::process::Command::new("unshare").args(["-rm", "perl", "-e1"]).output().await;
     if !crate::needs::met(probe.is_ok_and(|output| output.status.success()), "perl and user namespaces") {
-        return;
+        return None;
     }
     let mut fixture = Fixture::new().await;
-    fixture.worker("scripts", &["--allow=run", "--slots=8", "--same-path"]).await;
+    fixture.worker("scripts", &[&["--allow=run", "--slots=8", "--same-path"][..], arguments].concat()).await;
+    Some(fixture)
+}
+
+#[tokio::test]
+async fn eight_parallel_runs_at_the_same_path_hit_one_cache_and_test_their_own_files() {
+    let Some(fixture) = with_same_path(&[]).await else { return };
     fixture.client.put("/cluster/config", r#"{"maxConcurrentWorkflows":8}"#).await.ok(200);
     let (node, gate) = (&fixture.client, PollingWorker::new(&fixture.client, "gate", &["gate"]).await);
     let project = |value: u32| {
@@ -344,6 +349,46 @@ async fn eight_parallel_runs_at_the_same_path_hit_one_cache_and_test_their_own_f
     }
     for (value, id, _) in branches {
         let view = ended(node, &id).await;
-        assert_eq!((is_hit(&view, 1), stdout(&view, 4)), (true, &*format!("home id work {value}")));
+        assert_eq!((is_hit(&view, 1), stdout(&view, 4)), (true, &*format!("home id run work {value}")));
+    }
+}
+
+fn job_with_cache(step: &Value) -> Value {
+    let mut job =
+        workflow(json!([{"run": "echo $PWD > path", "cache": {"key": "k", "paths": "path"}}, step]));
+    job["workspace"] = true.into();
+    job
+}
+
+#[tokio::test]
+async fn jobs_at_the_same_path_share_no_address_of_a_daemon() {
+    let Some(fixture) = with_same_path(&[]).await else { return };
+    let (node, shared) = (&fixture.client, fixture.path("work"));
+    // `mkdir` fails if the other job has taken the address.
+    let script = r#"mkdir ~/a $TMPDIR/b $XDG_RUNTIME_DIR/c $SCCACHE_SERVER_UDS $SHARED/$SCCACHE_SERVER_PORT
+        test "$JAVA_TOOL_OPTIONS" = "-Xss1m -Duser.home=\"$HOME\" -Djava.io.tmpdir=\"$TMPDIR\""
+        test $GRADLE_USER_HOME = .gradle
+        until test $(ls $SHARED | wc -l) = 2; do sleep 0.05; done"#;
+    let env = json!({"SHARED": shared, "HOME": shared, "TMPDIR": shared, "XDG_RUNTIME_DIR": shared,
+        "SCCACHE_SERVER_UDS": shared, "SCCACHE_SERVER_PORT": "4226", "GRADLE_USER_HOME": ".gradle",
+        "JAVA_TOOL_OPTIONS": "-Xss1m"});
+    let job = job_with_cache(&json!({"run": script, "env": env, "timeout": "30s"}));
+    let (view, _) = tokio::join!(run(node, &job, "completed"), run(node, &job, "completed"));
+    assert_eq!(logs(node, &view).await.matches("was moved into this job's folders").count(), 4);
+}
+
+#[tokio::test]
+async fn a_handler_sees_the_same_path_and_a_missing_program_is_no_exit_code() {
+    let handlers =
+        ["--exec", "check=test $(cat $ORC_WORKSPACE/path) = $ORC_WORKSPACE -a ~/.. -ef $ORC_WORKSPACE/.."];
+    let Some(fixture) = with_same_path(&handlers).await else { return };
+    run(&fixture.client, &job_with_cache(&json!({"action": "check", "workspace": "default"})), "completed")
+        .await;
+    for (step, code) in [
+        (json!({"run": "true", "env": {"PATH": "/nonexistent"}}), "SPAWN_FAILED"),
+        (json!({"run": "exit 125"}), "EXIT_125"),
+    ] {
+        let view = run(&fixture.client, &job_with_cache(&step), "failed").await;
+        assert_eq!(view["steps"][1]["error"]["code"], code, "{view}");
     }
 }
