@@ -306,7 +306,7 @@ impl Prepared<'_> {
         let upload = |_: bool| Upload::artifact(self.ctx.task_id(), self.ctx.token(), name);
         let selection = self.open("", false).and_then(|folder| Selection::new(folder, &artifact.paths));
         let selection = selection.map(|selection| selection.following_links(self.seen_at(&self.dir.path)));
-        let stored = self.upload(&format!("artifact {name}"), upload, selection).await;
+        let stored = self.upload(&format!("artifact {name}"), false, upload, selection).await;
         let stored = stored.map_err(during(format!("cannot store the artifact {name}")))?;
         if stored.is_none() {
             let reason = no_match(&self.dir.path, &artifact.paths);

@@ -93,9 +93,9 @@ impl Store {
     pub(super) async fn keep(&self, pack: &Path, contents: Contents) {
         let Some(held) = self.hold(self.own_kind()).await else { return };
         let files = PACK_FILES.map(|extension| File::open(pack.with_extension(extension)));
-        let bytes_max = self.bytes_max();
+        let (bytes_max, room) = (self.bytes_max(), self.copies.as_ref().map_or(0, Copies::room));
         let work = move || {
-            if let Err(error) = add(&held, files, &contents, bytes_max) {
+            if let Err(error) = add(&held, files, &contents, bytes_max.min(room)) {
                 tracing::warn!(%error, "the pack of a checkout cannot be kept");
             }
             prune(&held, bytes_max);
@@ -177,7 +177,7 @@ fn add(held: &HeldCopy, files: [io::Result<File>; 2], contents: &Contents, bytes
         for (name, file) in PACK_FILES.into_iter().zip(files) {
             let mut file = file?;
             if file.metadata()?.len() > bytes_max {
-                return Err(io::Error::other("it exceeds half of `--copies-mib`"));
+                return Err(io::Error::other("it exceeds half of `--copies-mib`, or the disk is too full"));
             }
             io::copy(&mut file, &mut File::create(folder.join(name))?)?;
         }

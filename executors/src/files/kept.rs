@@ -3,7 +3,6 @@
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Seek, Write};
-use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
@@ -14,7 +13,7 @@ use tempfile::NamedTempFile;
 use tokio::io::{AsyncWriteExt, BufWriter};
 
 use super::{PIECE_BYTES, UnpackError, until_dropped};
-use crate::workspaces::copies::{Copies, HeldCopy};
+use crate::workspaces::copies::{ARTIFACT, Copies, HeldCopy};
 
 const CONTENT: &str = "content";
 /// Another worker may freeze during its download, so the wait for it ends after this time and that of a slow transfer.
@@ -23,7 +22,7 @@ const SLOW_BYTES_PER_SECOND: u64 = 2 << 20;
 
 /// How a verified copy was obtained.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) enum Origin {
+pub(crate) enum Obtained {
     Kept,
     Downloaded,
     /// Downloaded in place of a damaged copy.
@@ -35,22 +34,34 @@ pub(crate) enum Origin {
 pub(crate) async fn open_copy(
     copies: &Copies,
     file: &Artifact,
+    is_cache: bool,
     download: ArtifactDownload,
     progress: &AtomicU64,
-) -> Result<Option<(File, Origin)>, orc_client::Error> {
+) -> Result<Option<(File, Obtained)>, orc_client::Error> {
     let Some((hash, bytes)) = stored_as(file) else { return Ok(None) };
     let wait = WAIT_MIN + Duration::from_secs(bytes / SLOW_BYTES_PER_SECOND);
-    let Ok(Ok(held)) = tokio::time::timeout(wait, copies.hold(hash)).await else { return Ok(None) };
-    let origin = match verify(held.path().to_owned(), hash.to_owned(), bytes).await {
-        Ok(content) => return Ok(Some((content, Origin::Kept))),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Origin::Downloaded,
-        Err(_) => Origin::Repaired,
+    let name = name_of(hash, is_cache);
+    let hold = || tokio::time::timeout(wait, copies.hold(&name));
+    let Ok(Ok(mut held)) = hold().await else { return Ok(None) };
+    if let Ok(content) = open_content(&held) {
+        // Parallel steps hash at the same time. Only a repair needs the lock.
+        drop(held);
+        if let Ok(content) = verify(Ok(content), hash.to_owned(), bytes).await {
+            return Ok(Some((content, Obtained::Kept)));
+        }
+        let Ok(Ok(again)) = hold().await else { return Ok(None) };
+        held = again;
+    }
+    let obtained = match verify(open_content(&held), hash.to_owned(), bytes).await {
+        Ok(content) => return Ok(Some((content, Obtained::Kept))),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Obtained::Downloaded,
+        Err(_) => Obtained::Repaired,
     };
     if held.clear().is_err() || bytes > copies.room() {
         return Ok(None);
     }
     match fill(&held, download, progress).await {
-        Ok(content) => Ok(Some((content, origin))),
+        Ok(content) => Ok(Some((content, obtained))),
         Err(UnpackError::Download(error)) => Err(error),
         Err(UnpackError::Files(error)) => {
             tracing::warn!(folder = %held.path().display(), %error, "a copy cannot be written");
@@ -66,9 +77,17 @@ fn stored_as(file: &Artifact) -> Option<(&str, u64)> {
     (hash.len() == 64 && hash.bytes().all(|digit| digit.is_ascii_hexdigit())).then_some((hash, bytes))
 }
 
-async fn verify(folder: PathBuf, expected: String, bytes: u64) -> io::Result<File> {
+fn name_of(hash: &str, is_cache: bool) -> String {
+    format!("{}{hash}", if is_cache { "cache-" } else { ARTIFACT })
+}
+
+fn open_content(held: &HeldCopy) -> io::Result<File> {
+    super::open_file(&File::open(held.path())?, CONTENT.as_ref())
+}
+
+async fn verify(file: io::Result<File>, expected: String, bytes: u64) -> io::Result<File> {
+    let mut file = file?;
     until_dropped(move |is_cancelled| {
-        let mut file = super::open_file(&File::open(folder)?, CONTENT.as_ref())?;
         let has_length = file.metadata()?.len() == bytes;
         let (mut input, mut hash) = (BufReader::with_capacity(PIECE_BYTES, &file), Sha256::new());
         while has_length && !is_cancelled() && !input.fill_buf()?.is_empty() {
@@ -121,9 +140,9 @@ impl Draft {
     }
 
     /// Does nothing if the node has stored the upload in another encoding.
-    pub(super) fn keep_as(self, stored: &Artifact) {
+    pub(super) fn keep_as(self, stored: &Artifact, is_cache: bool) {
         if let Some((hash, _)) = stored_as(stored).filter(|(_, bytes)| *bytes == self.bytes)
-            && let Ok(Some(held)) = self.copies.try_hold(hash)
+            && let Ok(Some(held)) = self.copies.try_hold(&name_of(hash, is_cache))
         {
             self.file.persist(held.path().join(CONTENT)).ok();
         }

@@ -22,14 +22,14 @@ use std::path::{Component, Path, PathBuf};
 use rustix::fs::{Mode, OFlags, mkdirat, openat};
 use rustix::io::Errno;
 
-pub(crate) use kept::{Origin, open_copy};
+pub(crate) use kept::{Obtained, open_copy};
 pub(crate) use listing::{Listed, Listing};
 pub(crate) use pack::Selection;
 pub(crate) use patterns::Patterns;
 pub(crate) use sources::Sources;
 pub(crate) use transfer::{Content, Packing, Source, file_pieces, hash, measure, receive, until_dropped};
 pub use transfer::{UnpackError, unpack_artifact};
-pub(crate) use unpack::{Restoring, Unpacked, unpack_without};
+pub(crate) use unpack::{LinkToSource, Restoring, Unpacked, unpack_without};
 
 /// The maximum number of files, folders and links in one archive.
 const ENTRIES_MAX: u64 = 10_000_000;

@@ -80,7 +80,7 @@ pub(super) struct Found<'a> {
 /// The first path of each file that has several. Beside the inode, the key has the time of the last change,
 /// because a new file may get the inode of a removed one.
 #[derive(Default)]
-struct FirstPaths(HashMap<[i128; 4], PathBuf>);
+struct FirstPaths(HashMap<[i128; 5], PathBuf>);
 
 impl FirstPaths {
     fn before(&mut self, found: &Found<'_>) -> Option<PathBuf> {
@@ -88,8 +88,13 @@ impl FirstPaths {
         if !found.kind.is_file() || stat.st_nlink < 2 {
             return None;
         }
-        let key: [i128; 4] =
-            [stat.st_dev.into(), stat.st_ino.into(), stat.st_mtime.into(), stat.st_mtime_nsec.into()];
+        let key: [i128; 5] = [
+            stat.st_dev.into(),
+            stat.st_ino.into(),
+            stat.st_size.into(),
+            stat.st_ctime.into(),
+            stat.st_ctime_nsec.into(),
+        ];
         let first = self.0.get(&key).cloned();
         if first.is_none() && self.0.len() < NAMES_IN_MEMORY_MAX {
             self.0.insert(key, found.path.to_owned());

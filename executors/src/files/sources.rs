@@ -6,6 +6,8 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use super::Patterns;
+
 #[derive(Clone, Default)]
 pub(crate) struct Sources {
     /// The paths from the root of the checkout.
@@ -23,6 +25,11 @@ impl Sources {
 
     pub(crate) fn seen_from(&self, base: &Path) -> Self {
         Self { files: self.files.clone(), base: base.to_owned() }
+    }
+
+    pub(crate) fn may_match(&self, patterns: &Patterns) -> bool {
+        let mut prefixes = patterns.included.iter().map(|pattern| self.base.join(&pattern.prefix));
+        prefixes.any(|prefix| self.files.iter().any(|file| file.starts_with(&prefix)))
     }
 
     pub(super) fn contains(&self, path: &Path) -> bool {

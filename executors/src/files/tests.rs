@@ -275,3 +275,22 @@ fn entries_are_packed_in_the_order_of_their_names() {
         b"abcdef"
     );
 }
+
+#[test]
+fn a_hard_link_to_a_newly_committed_file_is_noticed_before_unpacking() {
+    let (source, paths, mut archive) =
+        (tree("mkdir gen; touch gen/a; ln gen/a gen/b"), ["gen".to_owned()], Vec::new());
+    let selection = Selection::new(File::open(&source).unwrap(), &paths).unwrap();
+    selection.keeping_hard_links(true).pack(&mut archive, &|| false).unwrap();
+    for (committed, is_checked, is_outdated) in
+        [("gen/a", true, true), ("gen/b", true, false), ("a", false, false)]
+    {
+        let kept = Sources::new(committed.as_bytes());
+        assert_eq!(kept.may_match(&Patterns::new(&paths).unwrap()), is_checked);
+        let checked = unpack::check_conflicts(&archive[..], u64::MAX, &File::open(&source).unwrap(), &kept);
+        assert_eq!(
+            checked.err().map(|error| error.downcast::<LinkToSource>().unwrap()).is_some(),
+            is_outdated
+        );
+    }
+}

@@ -229,9 +229,9 @@ impl Packing {
         futures::stream::poll_fn(move |context| pieces.poll_recv(context).map_ok(P::from)).boxed()
     }
 
-    pub(crate) fn keep_as(self, stored: &Artifact) {
+    pub(crate) fn keep_as(self, stored: &Artifact, is_cache: bool) {
         if let Some(draft) = self.draft.and_then(|mut draft| draft.try_recv().ok()?) {
-            draft.keep_as(stored);
+            draft.keep_as(stored, is_cache);
         }
     }
 }

@@ -47,6 +47,11 @@ pub(crate) struct Restoring {
     pub(crate) is_absent: bool,
 }
 
+/// Through such a link, a build would change the checkout.
+#[derive(Debug, thiserror::Error)]
+#[error("it has a hard link to {}, which belongs to the checkout", .0.display())]
+pub(crate) struct LinkToSource(PathBuf);
+
 /// `bytes_max` is the stated length of the archive. Only a cache may have hard links.
 pub(super) fn unpack(
     input: impl Read,
@@ -78,7 +83,11 @@ fn write_entries(
     let entries = for_each_entry(input, bytes_max, |path, entry| match cache {
         _ if is_skipped(path) => io::copy(entry, &mut io::sink()).map(drop),
         Some(cache) if entry.header().entry_type().is_hard_link() => {
-            cursor.hard_link(&first_path(entry, &cache.kept)?, path)
+            let first = first_path(entry)?;
+            if cache.kept.contains(&first) {
+                return Err(io::Error::other(LinkToSource(first)));
+            }
+            cursor.hard_link(&first, path)
         }
         _ => cursor.write(path, entry),
     })?;
@@ -86,7 +95,8 @@ fn write_entries(
     Ok(Unpacked { entries, replaced: cursor.replaced })
 }
 
-/// Fails if a path is a folder in the archive but not in the target, or the reverse. Writes nothing.
+/// Fails if a path is a folder in the archive but not in the target, or the reverse, or with a
+/// [`LinkToSource`]. Writes nothing.
 pub(super) fn check_conflicts(
     input: impl Read,
     bytes_max: u64,
@@ -95,9 +105,10 @@ pub(super) fn check_conflicts(
 ) -> io::Result<()> {
     // Neighbouring entries share their folders, so these two answers save most system calls.
     let (mut last_folder, mut last_missing) = (PathBuf::new(), PathBuf::new());
+    let mut linked_source = None;
     for_each_entry(input, bytes_max, |path, entry| {
-        if entry.header().entry_type().is_hard_link() && !kept.contains(path) {
-            first_path(entry, kept)?;
+        if linked_source.is_none() && entry.header().entry_type().is_hard_link() && !kept.contains(path) {
+            linked_source = Some(first_path(entry)?).filter(|first| kept.contains(first));
         }
         let (names, mut prefix) = (names(path)?, PathBuf::new());
         for (depth, name) in (1..).zip(&names) {
@@ -121,20 +132,13 @@ pub(super) fn check_conflicts(
             }
         }
         io::copy(entry, &mut io::sink()).map(drop)
-    })
-    .map(drop)
+    })?;
+    linked_source.map_or(Ok(()), |source| Err(io::Error::other(LinkToSource(source))))
 }
 
-/// The path of the file that a hard link names. Through a link to a source, a build would change the checkout.
-fn first_path(link: &Entry<'_, impl Read>, kept: &Sources) -> io::Result<PathBuf> {
-    let first = PathBuf::from_iter(names(&link.link_name()?.unwrap_or_default())?);
-    if kept.contains(&first) {
-        return Err(invalid(format!(
-            "it is a hard link to {}, which belongs to the checkout",
-            first.display()
-        )));
-    }
-    Ok(first)
+/// The path of the file that a hard link names.
+fn first_path(link: &Entry<'_, impl Read>) -> io::Result<PathBuf> {
+    Ok(PathBuf::from_iter(names(&link.link_name()?.unwrap_or_default())?))
 }
 
 fn folder_in_the_way() -> io::Error {
@@ -256,7 +260,9 @@ impl Cursor {
         if inode(parent, name).is_ok_and(|present| inode(&folder, first) == Ok(present)) {
             return Ok(());
         }
+        // The two names may be on different mounts, or on a file system without hard links.
         link(parent, name, |name| Ok(linkat(&folder, first, parent, name, AtFlags::empty())?))
+            .or_else(|_| copy_file(open_file(&folder, first)?, parent, name))
     }
 
     /// Moves to a folder, and creates it if necessary.
@@ -335,6 +341,16 @@ fn write_file(
         Ok(())
     })?;
     Ok(present)
+}
+
+fn copy_file(source: File, parent: &File, name: &OsStr) -> io::Result<()> {
+    let (found, flags) =
+        (source.metadata()?, OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::CLOEXEC);
+    replace(parent, name, |temporary| {
+        let mut file = File::from(openat(parent, temporary, flags, Mode::RUSR | Mode::WUSR)?);
+        io::copy(&mut source.take(found.len()), &mut file)?;
+        Attributes { mode: found.mode(), modified: found.modified()? }.apply(&file)
+    })
 }
 
 fn write_content(entry: &mut Entry<'_, impl Read>, file: &File) -> io::Result<()> {

@@ -22,6 +22,8 @@ use crate::workdir::AttemptDir;
 
 /// Follows the key if the step failed. Such files may be incomplete, so they must never be an exact match.
 const FAILED: &str = " (failed)";
+/// Marks a cache that no longer fits the checkout. Nothing was unpacked, so the step saves a new one.
+pub(super) const OUTDATED: &str = "outdated";
 /// How far the clock of a worker may be behind that of the cluster.
 const CLOCK_LAG_MAX: Duration = Duration::from_secs(300);
 
@@ -175,8 +177,10 @@ impl Prepared<'_> {
     }
 
     pub(super) fn restoring(&self, part: &CachePart, target: &File) -> Restoring {
-        let is_absent = Patterns::new(&part.patterns).is_ok_and(|patterns| patterns.are_absent_in(target));
-        Restoring { before: self.time_before_sources(), kept: self.sources_in(part.base), is_absent }
+        let kept = self.sources_in(part.base);
+        let is_absent = Patterns::new(&part.patterns)
+            .is_ok_and(|patterns| patterns.are_absent_in(target) && !kept.may_match(&patterns));
+        Restoring { before: self.time_before_sources(), kept, is_absent }
     }
 
     /// A time before the run wrote any file. If a cached build were newer than the run's sources, `make` would
@@ -257,8 +261,14 @@ impl Prepared<'_> {
             return Err(TaskError::permanent(FILES_FAILED, "its key is empty"));
         }
         let key = format!("{}{}", part.key, if has_failed { FAILED } else { "" });
-        // Shards that end together take turns, so only the first one packs. A fork delays no trusted run.
-        let turn = PathBuf::from(format!("cache {} {}", self.setup.confined, part.stored_name(&key, false)));
+        // Shards that end together take turns, so only the first one packs. Other runs may not share the cache.
+        // Each item has its own run id, but all have the time of the top-level request.
+        let requested_at = self.ctx.setup().and_then(|setup| setup.requested_at).map_or(0, |at| at.0);
+        let turn = PathBuf::from(format!(
+            "cache {requested_at} {} {}",
+            self.setup.confined,
+            part.stored_name(&key, false)
+        ));
         let _turn = self.unless_cancelled(super::turn_to_unpack(&turn)).await?;
         if !part.must_replace && self.unless_cancelled(self.find(part, &[])).await??.is_some() {
             self.log(format!("Another step has stored the cache {}", part.key));
@@ -270,7 +280,7 @@ impl Prepared<'_> {
         let (name, selection) = (format!("cache {key}"), self.select(part.base, &part.patterns));
         let selection =
             selection.map(|selection| selection.without(self.sources_in(part.base)).keeping_hard_links(true));
-        let stored = self.unless_cancelled(self.upload(&name, upload, selection)).await??;
+        let stored = self.unless_cancelled(self.upload(&name, true, upload, selection)).await??;
         let empty = || {
             let why = super::no_match(&self.folder_of(part.base), &part.patterns);
             let advice = "a cache is saved after its own step, so put it on the step that writes these files";

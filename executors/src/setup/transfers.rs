@@ -13,7 +13,7 @@ use tokio::time::timeout;
 use super::cache::{CachePart, Home};
 use super::cache_paths::Base;
 use super::{Prepared, files_failed, stopped, transfer_failed, turn_to_unpack};
-use crate::files::{self, Content, Origin, Packing, Selection, Source, UnpackError, Unpacked};
+use crate::files::{self, Content, Obtained, Packing, Selection, Source, UnpackError, Unpacked};
 
 /// The time between two log lines about a long transfer.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
@@ -46,10 +46,11 @@ impl Prepared<'_> {
             Destination::Files(_) => self.unless_cancelled(self.describe(file)).await?,
             Destination::Cache(_, found) => Some(found.clone()),
         };
+        let is_cache = matches!(destination, Destination::Cache(..));
         let work = Box::pin(async {
-            let (content, origin) =
-                self.unless_cancelled(self.content(file, described.as_ref(), &progress)).await??;
-            if origin == Origin::Repaired {
+            let (content, obtained) =
+                self.unless_cancelled(self.content(file, described.as_ref(), is_cache, &progress)).await??;
+            if obtained == Obtained::Repaired {
                 self.log(format!("Warning: this worker's copy of {name} was damaged, and has been replaced"));
             }
             let _turn = self.unless_cancelled(turn_to_unpack(shared)).await?;
@@ -62,16 +63,19 @@ impl Prepared<'_> {
                 }
             };
             match files::receive(content, target, cache, &progress, self.ctx.cancelled()).await {
-                Ok(unpacked) => Ok((unpacked, origin)),
+                Ok(unpacked) => Ok((unpacked, obtained)),
                 Err(_) if self.ctx.is_cancelled() => Err(stopped()),
                 Err(UnpackError::Download(error)) => Err(transfer_failed(error)),
-                Err(UnpackError::Files(error)) => Err(files_failed(error)),
+                Err(UnpackError::Files(error)) => Err(match error.downcast::<files::LinkToSource>() {
+                    Ok(link) => TaskError::permanent(super::cache::OUTDATED, link.to_string()),
+                    Err(error) => files_failed(error),
+                }),
             }
         });
         let total = described.as_ref().and_then(|file| file.stored_bytes).unwrap_or(file.bytes);
-        let (unpacked, origin) =
+        let (unpacked, obtained) =
             self.with_progress(&format!("Downloading {name}"), total, &progress, work).await?;
-        let note = if origin == Origin::Kept { ", from this worker's copy" } else { "" };
+        let note = if obtained == Obtained::Kept { ", from this worker's copy" } else { "" };
         self.log(format!("Downloaded {name}: {}{note}", summary(unpacked.entries, began)));
         Ok(unpacked)
     }
@@ -88,28 +92,30 @@ impl Prepared<'_> {
         &self,
         file: &ArtifactRef,
         described: Option<&Artifact>,
+        is_cache: bool,
         progress: &AtomicU64,
-    ) -> Result<(Content, Origin), TaskError> {
+    ) -> Result<(Content, Obtained), TaskError> {
         let store = self.client()?.artifacts();
         let compressed = || store.download_compressed(described?);
         let download = || compressed().unwrap_or_else(|| store.download(file));
         let copy = match self.dir.copies.as_ref().zip(described) {
-            Some((copies, file)) => {
-                files::open_copy(copies, file, download(), progress).await.map_err(transfer_failed)?
-            }
+            Some((copies, file)) => files::open_copy(copies, file, is_cache, download(), progress)
+                .await
+                .map_err(transfer_failed)?,
             None => None,
         };
-        let (source, origin) = match copy {
-            Some((copy, origin)) => (Source::Verified(copy), origin),
-            None => (Source::Download(Box::new(download())), Origin::Downloaded),
+        let (source, obtained) = match copy {
+            Some((copy, obtained)) => (Source::Verified(copy), obtained),
+            None => (Source::Download(Box::new(download())), Obtained::Downloaded),
         };
-        Ok((Content { source, is_compressed: compressed().is_some(), bytes_max: file.bytes }, origin))
+        Ok((Content { source, is_compressed: compressed().is_some(), bytes_max: file.bytes }, obtained))
     }
 
     /// Returns `None` if no file matches the paths. The argument of `upload` says whether the archive has hard links.
     pub(super) async fn upload(
         &self,
         name: &str,
+        is_cache: bool,
         upload: impl FnOnce(bool) -> Upload,
         selection: io::Result<Selection>,
     ) -> Result<Option<ArtifactRef>, TaskError> {
@@ -130,7 +136,7 @@ impl Prepared<'_> {
         let work = Box::pin(store.upload_compressed(&upload, |is_compressed| packing.start(is_compressed)));
         let stored = self.with_progress(&format!("Uploading {name}"), survey.bytes, &progress, work).await;
         let stored = stored.map_err(transfer_failed)?;
-        packing.keep_as(&stored);
+        packing.keep_as(&stored, is_cache);
         self.log(format!("Uploaded {name}: {}", summary(survey.entries, began)));
         Ok(Some(stored.reference()))
     }

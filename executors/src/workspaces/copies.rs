@@ -19,6 +19,11 @@ const COPIES_MAX: usize = 2_000;
 const LOCK_POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// Begins the name of a copy that is being removed.
 const EVICTED: &str = "evicted-";
+/// Begins the name of an artifact's copy. Usually, only its own run reads an artifact.
+pub(crate) const ARTIFACT: &str = "artifact-";
+/// Each use needs a node's answer, so these times bound how long a copy outlives its original.
+const ARTIFACT_UNUSED_MAX: Duration = Duration::from_hours(1);
+const UNUSED_MAX: Duration = Duration::from_hours(72);
 
 #[derive(Clone, Debug)]
 pub(crate) struct Copies(Arc<Shared>);
@@ -28,6 +33,7 @@ struct Shared {
     folder: PathBuf,
     bytes_max: AtomicU64,
     may_exceed_limit: AtomicBool,
+    is_disk_tight: AtomicBool,
 }
 
 /// The exclusive right to change a copy. The copy is not evicted while this value exists.
@@ -46,6 +52,7 @@ impl Copies {
             folder: base.join("copies"),
             bytes_max: AtomicU64::new(DEFAULT_BYTES_MAX.min(disk_bytes / 10)),
             may_exceed_limit: AtomicBool::new(false),
+            is_disk_tight: AtomicBool::new(false),
         }))
     }
 
@@ -55,8 +62,15 @@ impl Copies {
 
     /// The size of the largest new copy. It leaves most of the free space to the steps.
     pub(crate) fn room(&self) -> u64 {
+        if self.0.is_disk_tight.load(Ordering::Relaxed) {
+            return 0;
+        }
         let disk = rustix::fs::statvfs(&self.0.folder).ok().filter(|disk| disk.f_blocks > 0);
         self.bytes_max().min(disk.map_or(u64::MAX, |disk| disk.f_bavail.saturating_mul(disk.f_frsize) / 8))
+    }
+
+    pub(super) fn set_disk_tight(&self, is_tight: bool) {
+        self.0.is_disk_tight.store(is_tight, Ordering::Relaxed);
     }
 
     pub(crate) fn set_limit(&self, bytes: u64) {
@@ -89,14 +103,16 @@ impl Copies {
         self.0.may_exceed_limit.load(Ordering::Relaxed)
     }
 
-    /// Removes the copies that were used longest ago, while they exceed a limit or the disk `needs_room`.
+    /// Removes expired copies, and those used longest ago while the copies exceed a limit or the disk `needs_room`.
     pub(super) fn evict(&self, needs_room: &dyn Fn() -> bool) {
         self.0.may_exceed_limit.store(false, Ordering::Relaxed);
         let describe = |name: String| {
             let path = self.0.folder.join(&name);
             let (used_at, bytes) = (path.metadata().ok()?.modified().ok()?, usage::bytes_in(&path));
+            let unused_max = if name.starts_with(ARTIFACT) { ARTIFACT_UNUSED_MAX } else { UNUSED_MAX };
+            let is_recent = used_at.elapsed().unwrap_or_default() < unused_max;
             // A copy beyond the limit must not push out all others.
-            let is_useful = !name.starts_with(EVICTED) && bytes <= self.bytes_max();
+            let is_useful = is_recent && !name.starts_with(EVICTED) && bytes <= self.bytes_max();
             Some((is_useful, used_at, bytes, path))
         };
         let mut copies = Vec::from_iter(folder_names(&self.0.folder).filter_map(describe));
@@ -168,6 +184,22 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
+
+    #[tokio::test]
+    async fn unused_copies_expire_below_the_size_limit() {
+        let base = tempfile::tempdir().unwrap();
+        let copies = Copies::in_base(base.path());
+        for (name, hours, stays) in
+            [("artifact-a", 0, true), ("artifact-b", 2, false), ("git-a", 71, true), ("git-b", 73, false)]
+        {
+            fs::write(copies.hold(name).await.unwrap().path().join("f"), "").unwrap();
+            let (path, used_at) =
+                (copies.0.folder.join(name), SystemTime::now() - Duration::from_hours(hours));
+            File::open(&path).unwrap().set_modified(used_at).unwrap();
+            copies.evict(&|| false);
+            assert_eq!(path.exists(), stays, "{name}");
+        }
+    }
 
     #[tokio::test]
     async fn copies_are_evicted_by_last_use_unless_they_are_held() {

@@ -1,6 +1,7 @@
 //! Watches the free space of a worker, and removes copies and the workspaces of ended runs when it is low.
 
 use std::collections::BTreeSet;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
@@ -23,6 +24,7 @@ const FULL_INODES: u64 = 16;
 const RESERVE_INODES: u64 = 1_000;
 const MEASURE_INTERVAL: Duration = Duration::from_millis(100);
 const EVICTION_INTERVAL: Duration = Duration::from_secs(1);
+const EXPIRY_INTERVAL: Duration = Duration::from_secs(300);
 /// After a fault, a worker takes no task for this long, so that another worker gets the next attempt.
 const REST: Duration = Duration::from_secs(5);
 /// If the removal of ended workspaces has not restored the reserve within this time, forks must give up their files.
@@ -145,6 +147,15 @@ impl Space {
         self.lowest().0 <= Level::Tight || self.seen().full_at.is_some_and(|at| at.elapsed() < REST)
     }
 
+    /// Removing copies frees nothing in a temporary folder on another file system.
+    fn root_needs_room(&self) -> bool {
+        let ([root, temporary], reserve_bytes) = (&self.folders, self.seen().reserve_bytes);
+        let device = |folder: &Path| folder.metadata().ok().map(|found| found.dev());
+        let is_short_elsewhere =
+            || device(root) != device(temporary) && level_of(temporary, None) <= Level::Tight;
+        level_of(root, reserve_bytes) <= Level::Tight || (self.needs_room() && !is_short_elsewhere())
+    }
+
     /// Jobs also keep files in the temporary folder.
     fn lowest(&self) -> (Level, &Path) {
         let ([root, temporary], reserve_bytes) = (&self.folders, self.seen().reserve_bytes);
@@ -181,10 +192,15 @@ pub(super) async fn watch(claim: Weak<Claim>, client: Client) {
         }
     };
     let evicting = async {
+        // The worker sets the limit of the copies after this task has begun.
+        let mut due_at = Instant::now() + EXPIRY_INTERVAL;
         while let Some(claim) = claim.upgrade() {
-            if claim.copies.may_exceed_limit() || claim.space.needs_room() {
+            let is_tight = claim.space.root_needs_room();
+            claim.copies.set_disk_tight(is_tight);
+            if is_tight || claim.copies.may_exceed_limit() || due_at <= Instant::now() {
+                due_at = Instant::now() + EXPIRY_INTERVAL;
                 let claim = claim.clone();
-                spawn_blocking(move || claim.copies.evict(&|| claim.space.needs_room())).await.ok();
+                spawn_blocking(move || claim.copies.evict(&|| claim.space.root_needs_room())).await.ok();
             }
             evict(claim, &client).await;
             sleep(EVICTION_INTERVAL).await;
