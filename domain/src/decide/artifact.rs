@@ -83,7 +83,7 @@ pub(super) fn begin(state: &State, upload: &ArtifactUpload, checkpoint: Option<B
     if state.artifacts.contains(&upload.id) {
         return Ok(Vec::new());
     }
-    if state.artifacts.len() >= Artifact::COUNT_MAX {
+    if state.artifacts.len() - state.indexes.artifacts.later_link_count >= Artifact::COUNT_MAX {
         return Err(ArtifactRejection::TooMany.into());
     }
     let top = state.enclosing_workflow_runs(run).last().ok_or(Rejection::RunNotLive { run })?;
@@ -174,7 +174,11 @@ fn check_attempt(state: &State, upload: &ArtifactUpload) -> Result<(), Rejection
 }
 
 fn check_count(state: &State, file: &Artifact) -> Result<(), ArtifactRejection> {
-    let count = state.indexes.artifacts.counted_with(file).map_or(0, |files| files.by_age.len());
+    let count = state
+        .indexes
+        .artifacts
+        .counted_with(file)
+        .map_or(0, |files| files.by_age.len() - files.later_link_count);
     let is_added = file.is_of_run() && state.artifact_named_like(file).is_none();
     if is_added && count >= Artifact::PER_RUN_MAX { Err(ArtifactRejection::TooManyInRun) } else { Ok(()) }
 }

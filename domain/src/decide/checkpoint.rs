@@ -5,7 +5,7 @@ use alloc::{boxed::Box, vec::Vec};
 use crate::{
     Artifact, ArtifactContent, ArtifactDeletion, ArtifactEvent, ArtifactRejection, Rejection, State,
     decide::artifact,
-    model::checkpoint::{Checkpoint, CheckpointCommand, CheckpointPart, CheckpointSubject},
+    model::checkpoint::{Checkpoint, CheckpointCommand, CheckpointPart, CheckpointSubject, LATER_LINKS_MAX},
 };
 
 pub(super) fn decide(state: &State, command: &CheckpointCommand) -> Result<Vec<ArtifactEvent>, Rejection> {
@@ -21,9 +21,16 @@ pub(super) fn decide(state: &State, command: &CheckpointCommand) -> Result<Vec<A
                 CheckpointPart::Link(link) => link.read_seq.min(state.meta.seq),
                 _ => state.meta.seq,
             };
+            if part.is_later_link() && state.indexes.artifacts.later_link_count >= LATER_LINKS_MAX {
+                return Err(ArtifactRejection::LinkRefused.into());
+            }
+            let keeps_chain = *part == CheckpointPart::Unsaved
+                && state.job_of(task).is_some_and(crate::JobRecord::records_steps)
+                && state.workspace_of(task).is_some_and(|workspace| state.can_move(workspace))
+                && !state.chain(&owner, CheckpointSubject::Folder).is_empty();
             let checkpoint = Checkpoint {
                 owner: Some(owner),
-                part: *part,
+                part: if keeps_chain { CheckpointPart::Behind } else { *part },
                 key: key.clone(),
                 begun_seq: seq + 1,
                 open_step: Some(state.path_of_task(task)?.into()),
@@ -61,10 +68,16 @@ pub(super) fn replace(
             kept.len() == usize::from(link.position)
                 && kept.iter().all(|(file, known)| known.part.is_link() && file.seq < new.begun_seq)
         }
+        CheckpointPart::Behind => true,
         _ => kept.iter().all(|(_, known)| !known.part.is_link()),
     };
     if is_overtaken || !fits {
-        return Err(ArtifactRejection::Superseded(file.id()));
+        // A client repeats a superseded upload unchanged, which cannot help a link.
+        return Err(if new.part.is_link() {
+            ArtifactRejection::LinkRefused
+        } else {
+            ArtifactRejection::Superseded(file.id())
+        });
     }
     // The event names the file in the upload's own slot first.
     let (own, others): (Vec<_>, Vec<_>) =

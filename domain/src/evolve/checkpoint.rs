@@ -8,9 +8,17 @@ use crate::{
     model::checkpoint::{
         Checkpoint, CheckpointOwner, CheckpointPart, CheckpointSlot, CheckpointSubject, WorkspaceCheckpoint,
     },
+    model::job::JOB_LABEL,
 };
 
 pub(super) fn stored(state: &mut State, file: &Artifact, part: CheckpointPart) {
+    if part == CheckpointPart::Behind {
+        return;
+    }
+    let is_free = |task: &crate::Task| task.is_agent() && task.workspace().is_none();
+    if part.is_link() && state.tasks.get(&file.upload.task).is_some_and(is_free) {
+        demand_chains(state, file.upload.task);
+    }
     let Some(CheckpointOwner::Workspace(name)) = file.checkpoint_owner() else { return };
     let task = state.tasks.get(&file.upload.task);
     let Some(workspace) = task.and_then(|task| state.workspace_of(task)) else { return };
@@ -28,6 +36,21 @@ pub(super) fn stored(state: &mut State, file: &Artifact, part: CheckpointPart) {
     }
     state.change_workspace(&key, |workspace| workspace.checkpoint = Some(checkpoint));
     super::job::checkpoint_stored(state, &key);
+}
+
+/// Keeps an agent that continues a chain away from the workers that cannot read it.
+pub(super) fn step_started(state: &mut State, id: TaskId) {
+    let Some(task) = state.tasks.get(&id).filter(|task| task.is_agent()) else { return };
+    let Some(run) = id.step().and_then(|(run, _)| state.runs.get(&run)) else { return };
+    let files = of_run(state, state.top_level(run).id);
+    if files.iter().filter_map(|file| state.artifacts.get(file)).any(|file| state.continues_chain(task, file))
+    {
+        demand_chains(state, id);
+    }
+}
+
+fn demand_chains(state: &mut State, id: TaskId) {
+    state.change_task(&id, |task| _ = task.labels.insert(JOB_LABEL.0.into(), JOB_LABEL.1.into()));
 }
 
 /// Runs while the task is still assigned.

@@ -56,6 +56,7 @@ pub(super) fn after(state: &mut State, event: &Event) {
             let id = TaskId::Step(*run, *step);
             super::trust::confine(state, &id);
             name_workflow(state, id);
+            super::checkpoint::step_started(state, id);
             if state.tasks.get(&id).is_some_and(|task| task.placement.is_some()) {
                 workspace::step_started(state, *run, *step);
                 super::reservation::leave_barred_worker(state, &id);

@@ -336,4 +336,6 @@ pub enum ArtifactRejection {
     CachesProtected,
     #[error("the step {0} has not ended and uses the same session")]
     SessionInUse(Text),
+    #[error("the checkpoint's chain has changed, or the cluster has too many links")]
+    LinkRefused,
 }

@@ -9,6 +9,9 @@ use crate::{ArtifactId, ArtifactUpload, RunId, Sealed, TaskId, Text, Token};
 /// The label of a worker that can rebuild a workspace from its checkpoint.
 pub(crate) const CHECKPOINT_LABEL: (&str, &str) = ("orc.checkpoint", "1");
 
+/// With this many links after the first ones in the cluster, each checkpoint begins a new chain.
+pub(crate) const LATER_LINKS_MAX: usize = 100_000;
+
 /// The facts that an [`Artifact`](crate::Artifact) has if it is a part of a checkpoint.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Checkpoint {
@@ -47,6 +50,8 @@ pub enum CheckpointPart {
     Unsaved,
     /// Requires [`Rules::V6`](crate::Rules::V6).
     Link(CheckpointLink),
+    /// Like `Unsaved`, but the job's chain stays, because it has the work of the completed agents.
+    Behind,
 }
 
 /// One file of a chain. It may refer to the content of all earlier links, and replaces all later ones.
@@ -82,11 +87,17 @@ impl CheckpointPart {
             Self::Base => CheckpointSlot(CheckpointSubject::Folder, 0),
             Self::Changes | Self::Final | Self::Unsaved => CheckpointSlot(CheckpointSubject::Folder, 1),
             Self::Link(link) => CheckpointSlot(link.subject, link.position),
+            Self::Behind => CheckpointSlot(CheckpointSubject::Folder, u8::MAX),
         }
     }
 
     pub(crate) fn is_link(self) -> bool {
         matches!(self, Self::Link(_))
+    }
+
+    /// Such links have their own limit, so that a chain counts as one file.
+    pub(crate) fn is_later_link(self) -> bool {
+        matches!(self, Self::Link(CheckpointLink { position: 1.., .. }))
     }
 
     pub(crate) fn is_final(self) -> bool {

@@ -60,6 +60,7 @@ impl State {
         } else {
             let used = self.indexes.artifacts.counted_with(file).map_or(0, |files| files.bytes);
             let others = used.saturating_sub(self.artifact_named_like(file).map_or(0, Artifact::bytes));
+            let others = others.saturating_sub(self.bytes_of_links_after(file));
             (limits.run.saturating_sub(others), ArtifactRejection::RunTooLarge(limits.run))
         };
         if shared.0 < limits.file {

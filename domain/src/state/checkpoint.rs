@@ -59,13 +59,36 @@ impl State {
         })
     }
 
-    fn chain(&self, owner: &CheckpointOwner, subject: CheckpointSubject) -> Vec<&Artifact> {
+    pub(crate) fn chain(&self, owner: &CheckpointOwner, subject: CheckpointSubject) -> Vec<&Artifact> {
         let files = self.checkpoint_files(owner, subject).into_iter();
         files.map_while(|(file, own)| (own.part.is_link() && !file.is_lost()).then_some(file)).collect()
     }
 
-    /// Only workers that know jobs can read a chain. A job demands such a worker, but a conversation does not.
+    /// The size of the links of the same run that an upload replaces, apart from the one in its own slot.
+    pub(crate) fn bytes_of_links_after(&self, file: &Artifact) -> u64 {
+        let Some((owner, slot)) = file.checkpoint_slot() else { return 0 };
+        let files = self.checkpoint_files(&owner, slot.0).into_iter();
+        let later = files
+            .filter(|(other, own)| own.part.is_link() && own.part.slot() > slot && other.run == file.run);
+        later.map(|(other, _)| other.bytes()).sum()
+    }
+
+    /// Whether a new task may continue from the chain that begins with `file`.
+    pub(crate) fn continues_chain(&self, task: &Task, file: &Artifact) -> bool {
+        let first = file.checkpoint.as_ref().filter(|own| own.part.is_link() && !own.part.is_later_link());
+        first.and_then(|own| own.owner.as_ref()).is_some_and(|owner| {
+            let session = matches!(owner, CheckpointOwner::Session(..)).then_some(&*file.upload.name);
+            self.conversation_owner(task, session).is_ok_and(|own| own == *owner)
+        })
+    }
+
+    /// Only workers that know jobs can read a chain. A job demands such a worker anyway. Any other task would lose
+    /// the older workers for its next attempt.
     fn allows_chains(&self, task: &Task) -> bool {
+        if let Some(workspace) = self.workspace_of(task) {
+            return workspace.job.is_some();
+        }
+        let own = task.assignment.as_ref().and_then(|running| self.components.get(&running.component));
         let is_older = |worker: &Component| {
             worker.session.is_some()
                 && worker.labels.contains_key(CHECKPOINT_LABEL.0)
@@ -73,13 +96,19 @@ impl State {
                 && worker.capabilities.iter().any(|action| &**action == "agent")
         };
         self.rules() >= Rules::V6
-            && self.workspace_of(task).is_none_or(|workspace| workspace.job.is_some())
+            && own.is_some_and(|worker| !task.is_agent() || worker.labels.contains_key(JOB_LABEL.0))
             && !self.components.iter().any(|(_, worker)| is_older(worker))
     }
 
     /// Whether a checkpoint has the work of all steps that completed in the workspace.
     pub fn can_move(&self, workspace: &Workspace) -> bool {
         self.workspace_files(workspace).is_some()
+    }
+
+    /// Whether the folder has work that its worker could not pack.
+    pub(crate) fn is_checkpoint_behind(&self, workspace: &Workspace) -> bool {
+        let slot = (workspace.checkpoint_owner(), CheckpointPart::Behind.slot());
+        self.indexes.artifacts.checkpoints.contains_key(&slot)
     }
 
     /// Whether a running task may read a part of a checkpoint. With `worker`, it must run on a component
@@ -178,7 +207,8 @@ impl State {
 
     /// Returns the first file, and the last one if there are several.
     fn folder_files(&self, owner: &CheckpointOwner) -> Option<(&Artifact, Option<&Artifact>)> {
-        let files = self.checkpoint_files(owner, CheckpointSubject::Folder);
+        let mut files = self.checkpoint_files(owner, CheckpointSubject::Folder);
+        files.retain(|(_, own)| own.part != CheckpointPart::Behind);
         let ((base, first), later) = files.split_first()?;
         let is_usable = first.part.slot().1 == 0
             && files.iter().all(|(file, own)| !file.is_lost() && own.part != CheckpointPart::Unsaved);

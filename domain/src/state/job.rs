@@ -48,7 +48,8 @@ impl State {
             let Some(job) = &row.job else { return false };
             job.reserved_on.is_some()
                 || self.tasks_in(&row.key).any(|task| !task.held && !task.is_parked())
-                || (worker.labels.contains_key(EXIT_LABEL) && !self.can_rebuild(row))
+                || (worker.labels.contains_key(EXIT_LABEL)
+                    && (!self.can_rebuild(row) || self.is_checkpoint_behind(row)))
         })
     }
 

@@ -26,7 +26,10 @@ fn key(name: &str) -> Sealed {
 }
 
 fn begin(cluster: &mut Cluster, task: TaskId, part: CheckpointPart, session: Option<&str>) -> ArtifactId {
-    let (id, name) = (ArtifactId(Uuid::from_u128(cluster.rev.into())), alloc::format!("{part:?}").into());
+    let (id, name) = (
+        ArtifactId(Uuid::from_u128(cluster.rev.into())),
+        session.map_or_else(|| alloc::format!("{part:?}").into(), Text::from),
+    );
     let (kind, token) = (ArtifactKind::Checkpoint, cluster.token(task));
     let upload = ArtifactUpload { id, kind, name, task, token, step: "s".into() };
     let command =
@@ -191,7 +194,101 @@ fn chains_are_offered_only_if_every_worker_can_continue_them() {
     let mut cluster = started_job(Rules::LATEST);
     assert_eq!([&cluster, &started_job(Rules::V5), &started()].map(is_offered), [true, false, false]);
     join_offering(&mut cluster, BOB, 1, &[("orc.checkpoint", "1")], "agent");
+    assert!(is_offered(&cluster), "an older worker never gets the job");
+    let mut cluster = started_agent();
+    assert!(is_offered(&cluster));
+    join_offering(&mut cluster, BOB, 1, &[("orc.checkpoint", "1")], "agent");
     assert!(!is_offered(&cluster));
+}
+
+/// Ann executes the first of two agents without a workspace.
+fn started_agent() -> Cluster {
+    let mut cluster = Cluster::new();
+    join_offering(&mut cluster, ANN, 1, &[("orc.job", "1")], "agent");
+    cluster.start_run(1, vec![step("one", &[], does("agent")), step("two", &[0], does("agent"))]);
+    cluster.evaluated(1, 0, Evaluation::Proceed { config: None });
+    cluster
+}
+
+fn put_chain(cluster: &mut Cluster, subject: CheckpointSubject, session: Option<&str>) {
+    for position in 0..3 {
+        let part = link(cluster, subject, position, position == 2);
+        put(cluster, step_task(1, 0), part, session);
+    }
+}
+
+#[test]
+fn an_older_worker_that_joins_later_gets_no_chain() {
+    for (case, session, next, worker) in [
+        ("lost", None, step_task(1, 0), BOB),
+        ("retried", None, step_task(2, 0), BOB),
+        ("completed", Some("dev"), step_task(1, 1), BOB),
+        ("completed", None, step_task(1, 1), "old"),
+        ("whole", Some("dev"), step_task(1, 1), "old"),
+    ] {
+        let (mut cluster, first) = (started_agent(), step_task(1, 0));
+        put_chain(&mut cluster, CheckpointSubject::Conversation, session);
+        if case == "whole" {
+            put(&mut cluster, first, Conversation, session);
+        }
+        if case == "retried" {
+            cluster.fail(first, "BROKEN");
+            let earlier = Some(Earlier { run: run_id(1), how: Repeat::Retry });
+            let create = CreateRun::new(run_id(2), cluster.run(1).definition);
+            cluster.ok(Command::CreateRun(CreateRun { earlier, starts_over: Some(false), ..create }.into()));
+            cluster.evaluated(2, 0, Evaluation::Proceed { config: None });
+        } else if case != "lost" {
+            cluster.complete(first, "null");
+            cluster.evaluated(1, 1, Evaluation::Proceed { config: None });
+        }
+        leave(&mut cluster, ANN);
+        join_offering(&mut cluster, "old", 1, &[("orc.checkpoint", "1")], "agent");
+        join_offering(&mut cluster, BOB, 1, &[("orc.job", "1")], "agent");
+        let running = cluster.state.tasks.get(&next).unwrap().assignment.as_ref().unwrap();
+        assert_eq!(running.component.as_str(), worker, "{case} {session:?}");
+    }
+}
+
+#[test]
+fn a_new_chain_has_the_room_of_the_old_one_and_counts_as_one_file() {
+    let mut cluster = started_agent();
+    put_chain(&mut cluster, CheckpointSubject::Folder, None);
+    for (position, room) in [(0, 3), (2, 1), (3, 0)] {
+        let part = link(&cluster, CheckpointSubject::Folder, position, false);
+        let id = begin(&mut cluster, step_task(1, 0), part, None);
+        let (file, index) = (cluster.state.artifacts.get(&id).unwrap(), &cluster.state.indexes.artifacts);
+        assert_eq!(cluster.state.artifact_room(file, ArtifactLimits { file: 9, run: 3, caches: 0 }).0, room);
+        assert_eq!([index.later_link_count, index.counted_with(file).unwrap().later_link_count], [2, 2]);
+    }
+}
+
+#[test]
+fn a_folder_that_has_grown_too_large_keeps_the_chain_of_its_job() {
+    let (mut cluster, next) = (Cluster::new(), step_task(1, 1));
+    let labels = [("orc.disk", ANN), ("orc.job", "1"), ("orc.checkout", "1")];
+    join_offering(&mut cluster, ANN, 1, &labels, "agent");
+    let agents = [("one", &[][..]), ("two", &[0]), ("three", &[1])].map(|(id, needs)| {
+        let mut agent = StepDef { id: id.into(), kind: does("agent"), ..shared(needs) };
+        agent.labels.insert("orc.checkout".into(), "1".into());
+        agent
+    });
+    cluster.start_run(1, agents.into());
+    cluster.evaluated(1, 0, Evaluation::Proceed { config: None });
+    put_chain(&mut cluster, CheckpointSubject::Folder, None);
+    cluster.complete(step_task(1, 0), "null");
+    cluster.evaluated(1, 1, Evaluation::Proceed { config: None });
+    let status = |cluster: &Cluster| {
+        let row = &cluster.state.workspaces_of(run_id(1))[0].0;
+        (cluster.state.can_rebuild(row), cluster.state.is_checkpoint_behind(row), wanted(cluster).len())
+    };
+    put(&mut cluster, next, Unsaved, None);
+    assert_eq!(status(&cluster), (true, true, 4));
+    let part = link(&cluster, CheckpointSubject::Folder, 3, false);
+    put(&mut cluster, next, part, None);
+    assert_eq!(status(&cluster), (true, false, 4));
+    put(&mut cluster, next, Unsaved, None);
+    cluster.complete(next, "null");
+    assert!(!status(&cluster).0, "the chain lacks a completed agent");
 }
 
 #[test]

@@ -73,6 +73,7 @@ impl From<ArtifactRejection> for Refusal {
                 return unavailable(rejection.to_string()).hint("upload it again");
             }
             ArtifactRejection::OldRules => (codes::INVALID_TRANSITION, "run `orc cluster upgrade`"),
+            ArtifactRejection::LinkRefused => (codes::VALIDATION_FAILED, "find it, and begin a new chain"),
             ArtifactRejection::NoStep => (codes::VALIDATION_FAILED, "make the task a step of a workflow"),
             ArtifactRejection::CacheUnknown(_) => (codes::NOT_FOUND, "`orc cache list` shows the caches"),
             ArtifactRejection::FileTooLarge(_) => (large, "store less, or raise artifacts.bytes-per-file"),

@@ -37,24 +37,32 @@ pub(crate) struct Artifacts {
     /// The checkpoints that have an owner.
     pub(crate) checkpoints: BTreeMap<(CheckpointOwner, CheckpointSlot), ArtifactId>,
     checkpoints_by_run: BTreeMap<RunId, Files>,
+    pub(crate) later_link_count: usize,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Files {
     pub(crate) by_age: BTreeSet<(u64, ArtifactId)>,
     pub(crate) bytes: u64,
+    pub(crate) later_link_count: usize,
 }
 
 impl Files {
     fn add(&mut self, file: &Artifact) {
         self.by_age.insert((file.seq, file.id()));
         self.bytes += file.bytes();
+        self.later_link_count += later_links(file);
     }
 
     fn remove(&mut self, file: &Artifact) {
         self.by_age.remove(&(file.seq, file.id()));
         self.bytes -= file.bytes();
+        self.later_link_count -= later_links(file);
     }
+}
+
+fn later_links(file: &Artifact) -> usize {
+    file.checkpoint.as_ref().is_some_and(|own| own.part.is_later_link()).into()
 }
 
 fn remove_from_run(by_run: &mut BTreeMap<RunId, Files>, file: &Artifact) {
@@ -99,6 +107,7 @@ impl Artifacts {
             self.add_cache(file);
         } else if let Some(slot) = file.checkpoint_slot() {
             self.checkpoints.insert(slot, file.id());
+            self.later_link_count += later_links(file);
             self.checkpoints_by_run.entry(file.run).or_default().add(file);
         } else if file.checkpoint.is_none() {
             self.by_name.insert((task, name), file.id());
@@ -125,6 +134,7 @@ impl Artifacts {
             self.remove_cache(file);
         } else if let Some(slot) = file.checkpoint_slot() {
             self.checkpoints.remove(&slot);
+            self.later_link_count -= later_links(file);
             remove_from_run(&mut self.checkpoints_by_run, file);
         } else if file.checkpoint.is_none() {
             self.by_name.remove(&(task, name));
