@@ -233,6 +233,39 @@ describe("a job", { concurrency: 3 }, () => {
     assert.ok(sizes.length > 22 && bytes < 800_000, `${sizes}`);
   });
 
+  test("keeps the work of its first agent if the second one finds too large a folder", async (t) => {
+    const team = await startTeam(t, { "cluster.components.disconnectGrace": "300ms" });
+    await team.orc("repo", "set", "app", "--grant-actions=run,agent");
+    const flags = ["--agent=editor=echo $WORKER | tee -a work $OUTSIDE/edited", "--checkpoint-mib=1"];
+    const worker = team.worker("one", { flags });
+    const agent = (id, check) => ({ id, sandbox: false, agent: { provider: "editor", prompt: "Edit", check } });
+    const runId = await team.push([
+      agent("first"),
+      { id: "build", run: `${BUILD.run}; truncate -s 3M build/out` },
+      agent("second", { run: GATE }),
+      { id: "test", run: "test -s build/out; cp work $OUTSIDE" },
+    ]);
+    await team.awaitLines("waiting", 1);
+    await worker.kill();
+    team.openGate();
+    team.worker("two", { flags });
+
+    await team.assertEnds(runId, "completed");
+    assert.deepEqual([team.lines("edited"), team.lines("work")], [["one", "one", "two"], ["one", "two"]]);
+    assert.match(await team.orc("runs", "logs", runId), /new conversation: the files of the last one/);
+  });
+
+  test("begins a new chain of checkpoints when the old one fills the run's limit", async (t) => {
+    const team = await startTeam(t, { "artifacts.bytes-per-run": "1MiB" });
+    await team.orc("repo", "set", "app", "--grant-actions=run,agent");
+    team.worker("one", { flags: ["--agent=editor=head -c 600K /dev/urandom >work; echo done | tee -a turns"] });
+    const agent = { provider: "editor", prompt: "Edit", check: { run: "test $(wc -l <turns) = 3", max: 3 } };
+    const runId = await team.push([{ id: "edit", sandbox: false, agent }]);
+
+    await team.assertEnds(runId, "completed");
+    assert.doesNotMatch(await team.orc("runs", "logs", runId), /Warning/);
+  });
+
   test("keeps the checkpoint of its agent while the host lacks the commit", async (t) => {
     const team = await startTeam(t);
     await team.orc("repo", "set", "app", "--grant-actions=run,agent");

@@ -3,10 +3,11 @@
 
 use std::ffi::OsString;
 use std::fs::{self, File};
-use std::io::{self, BufReader, BufWriter, Read, Write};
+use std::io::{self, BufReader, BufWriter, Read, Seek, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::SystemTime;
 
 use orc_client::wire::{Checkpoint, LogStream, codes};
 use orc_client::{TaskCtx, TaskError};
@@ -91,6 +92,8 @@ struct Head {
     stall_count: u32,
     /// The identity of the folder, which its restored copies share.
     folder: String,
+    /// Set if the folder could not be stored. Only the copy with this [`StoredFolder::identified_at`] has the work.
+    unsaved_copy: Option<SystemTime>,
     root: String,
     acp_session: Option<String>,
     notes: Value,
@@ -136,6 +139,8 @@ struct Progress {
     has_turned: bool,
     saved_at: Option<Instant>,
     is_folder_unsaved: bool,
+    /// The conversation, if it is stored as a chain.
+    chained: Option<NamedTempFile>,
 }
 
 impl Progress {
@@ -217,7 +222,8 @@ impl Checkpoints {
         let is_unfinished = found.interrupted && earlier.prompt_hash == head.prompt_hash;
         let restores =
             is_unfinished && self.temporary.is_some() && self.folder.is_some() && found.base.is_some();
-        let has_folder = restores || earlier.folder == head.folder;
+        let has_work = earlier.unsaved_copy.is_none() || earlier.unsaved_copy == self.copy()?;
+        let has_folder = restores || (earlier.folder == head.folder && has_work);
         let obstacles = [
             (earlier.provider != head.provider, "the last one was with another provider"),
             (is_unfinished && !has_folder, "the files of the last one are not available"),
@@ -254,7 +260,7 @@ impl Checkpoints {
     pub(super) async fn begin(&mut self, attempt: &Folder, memory: Memory<'_>) -> Result<(), TaskError> {
         let (ctx, data) = (self.ctx.clone(), self.earlier_data.take());
         if let Some((folder, found)) = self.folder.as_ref().zip(self.earlier_folder.as_ref()) {
-            unless_cancelled(&ctx, folder.restore(&ctx, found, ())).await?.map_err(afresh_if_lost)?;
+            unless_cancelled(&ctx, folder.restore(&ctx, found, None, ())).await?.map_err(afresh_if_lost)?;
         }
         let seeks_lost = self.name.is_none() && matches!(memory, Memory::Claude { lost: 1.., .. });
         *lock(&self.kept) = match memory {
@@ -376,6 +382,7 @@ impl Checkpoints {
 
     /// Removes the conversation from the worker, unless the next attempt needs it there.
     pub(super) async fn end(self) {
+        self.store_whole_session().await;
         if self.name.is_some() || !self.ctx.is_lost() {
             let removed = self.with_kept(|kept, _| {
                 if let Kept::Claude(sessions) = kept {
@@ -387,6 +394,22 @@ impl Checkpoints {
         }
     }
 
+    /// Replaces the chain of a session with one file, because its next step may need a worker of 0.2.0.
+    async fn store_whole_session(&self) {
+        let file = lock(&self.progress).chained.take().filter(|_| !self.ctx.is_cancelled());
+        let Some((name, file)) = self.name.as_deref().zip(file) else { return };
+        if is_session_name(name) {
+            // After a failure, the chain stays.
+            unless_cancelled(&self.ctx, Box::pin(checkpoint::upload(&self.ctx, name, file.path())))
+                .await
+                .ok();
+        }
+    }
+
+    fn copy(&self) -> Result<Option<SystemTime>, TaskError> {
+        self.folder.as_ref().map(StoredFolder::identified_at).transpose().map_err(files_failed)
+    }
+
     async fn store(&self, name: &str, notes: Value) -> Result<(), TaskError> {
         let (progress, private) = (self.progress.clone(), self.private.clone());
         let (bytes_max, is_of_operator) = (self.settings.bytes_max, self.folder.is_none());
@@ -396,15 +419,27 @@ impl Checkpoints {
             let starts = starts.and_then(|starts| String::from_utf8(starts).ok());
             let has_outage = matches!(kept, Kept::Claude(sessions) if sessions.has_outage);
             let head = Head { notes, starts, ..lock(&progress).stored_head(has_outage) };
-            let mut file = NamedTempFile::new_in(private)?;
-            write_section(&mut file, &serde_json::to_vec(&head)?)?;
-            kept.write(file.as_file_mut(), bytes_max, is_cancelled).map(|()| file)
+            let mut data = tempfile::tempfile_in(private)?;
+            kept.write(&mut data, bytes_max, is_cancelled).map(|()| (head, data))
         });
-        let file = packed.await?;
+        let (mut head, mut data) = packed.await?;
         self.save_folder().await?;
+        if lock(&self.progress).is_folder_unsaved {
+            head.unsaved_copy = self.copy()?;
+        }
+        let mut file = NamedTempFile::new_in(&self.private).map_err(files_failed)?;
+        let joined = until_dropped(move |_| {
+            write_section(&mut file, &serde_json::to_vec(&head)?)?;
+            data.rewind()?;
+            io::copy(&mut data, file.as_file_mut()).map(|_| file)
+        });
+        let file = joined.await.map_err(files_failed)?;
+        lock(&self.progress).chained = None;
         let links =
             self.links.as_ref().expect("a step with checkpoints has this folder").path().join("links");
-        Box::pin(checkpoint::upload_conversation(&self.ctx, name, file.path(), &links)).await
+        let is_link = Box::pin(checkpoint::upload_conversation(&self.ctx, name, file.path(), &links)).await?;
+        lock(&self.progress).chained = is_link.then_some(file);
+        Ok(())
     }
 
     async fn save_folder(&self) -> Result<(), TaskError> {

@@ -29,6 +29,22 @@ pub(super) async fn check_out(fetch: Fetch<'_>, target: &str) -> io::Result<()> 
     git::write_files(fetch.folder, "HEAD").await
 }
 
+/// Packs the objects that the checked-out merge has added.
+pub(super) async fn pack(folder: &Path, head: &str, target: &str) -> io::Result<Vec<u8>> {
+    let command = git::command(folder, &["pack-objects", "--quiet", "--revs", "--thin", "--stdout"]);
+    git::feed(command, format!("HEAD\n^{head}\n^{target}\n").as_bytes()).await
+}
+
+/// Checks out the merge `id` from its [`pack`].
+pub(super) async fn repeat(fetch: Fetch<'_>, target: &str, id: &str, pack: &[u8]) -> io::Result<()> {
+    if !super::protocol::is_id(id.as_bytes()) {
+        return Err(io::ErrorKind::InvalidInput.into());
+    }
+    fetch_to_merge_base(fetch, target).await?;
+    git::feed(git::command(fetch.folder, &["unpack-objects", "-q"]), pack).await?;
+    git::write_files(fetch.folder, id).await
+}
+
 /// Leaves the head unmerged, with the history that `git diff TARGET...HEAD` needs.
 pub(super) async fn check_out_head(fetch: Fetch<'_>, target: &str) -> io::Result<()> {
     fetch_to_merge_base(fetch, target).await?;

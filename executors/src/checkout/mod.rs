@@ -50,6 +50,9 @@ pub(crate) struct Checkout {
     /// Whether checkpoints may build on the checkout. That costs a listing of its files.
     #[serde(skip)]
     pub(crate) is_stamped: bool,
+    /// The id and the pack of the merge that an earlier checkout has made.
+    #[serde(skip)]
+    pub(crate) merged: Option<(String, Vec<u8>)>,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -106,7 +109,7 @@ impl Checkout {
             let merge = git::run(&draft, &["rev-parse", "HEAD"]).await?;
             crate::change::record_merge(private, String::from_utf8_lossy(&merge).trim())?;
         }
-        let origin = if self.is_stamped { Origin::of(ctx, &draft).await } else { None };
+        let origin = if self.is_stamped { Box::pin(self.origin(ctx, &draft)).await } else { None };
         move_entries(&draft, root)?;
         if let Some(origin) = origin {
             // Without stamps, a checkpoint stores the commit's files too.
@@ -117,10 +120,18 @@ impl Checkout {
         fs::remove_dir(draft).map(|()| list)
     }
 
+    async fn origin(&self, ctx: &TaskCtx, draft: &Path) -> Option<Origin> {
+        let pack = match self.target() {
+            Some(target) => Some(merge::pack(draft, &self.commit.as_ref()?.sha, target).await.ok()?),
+            None => None,
+        };
+        Origin::of(ctx, draft, pack).await
+    }
+
     /// Repeats a checkout that a checkpoint describes, without submodules. Another worker wrote that description,
-    /// so it reaches only the task's repository, and none of this worker's clones and copies.
+    /// so it reaches only the task's repository, and none of this worker's clones.
     pub(crate) async fn repeat(self, ctx: &TaskCtx, folder: &Path) -> io::Result<Vec<u8>> {
-        Self { submodules: false, clone: None, copies: None, ..self }.build(ctx, folder, true).await
+        Self { submodules: false, clone: None, ..self }.build(ctx, folder, true).await
     }
 
     /// The run's commit, unless the checkout merges it with a target.
@@ -162,7 +173,10 @@ impl Checkout {
         match &commit.target {
             Some(target) if self.merge => {
                 ctx.log_to(&LogStream::System, format!("Merging with {target:.12} of the target branch"));
-                Box::pin(merge::check_out(fetch, target)).await?;
+                match &self.merged {
+                    Some((id, pack)) => Box::pin(merge::repeat(fetch, target, id, pack)).await?,
+                    None => Box::pin(merge::check_out(fetch, target)).await?,
+                }
             }
             Some(target) => Box::pin(merge::check_out_head(fetch, target)).await?,
             None => fetch.run().await?,

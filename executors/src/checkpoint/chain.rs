@@ -1,11 +1,12 @@
 //! Extends and folds a chain of links. The worker keeps a note for each link that it has stored, and builds only on
 //! links that the cluster lists too. A link whose answer was lost has no note, so the next link replaces it.
 
-use std::fs::{self, File};
-use std::io;
+use std::fs;
+use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
 use orc_client::wire::ArtifactRef;
+use sha2::{Digest, Sha256};
 
 use super::archive::{read_number, read_section, write_section, write_whole};
 use super::delta::{Encoded, Encoder};
@@ -13,6 +14,7 @@ use super::delta::{Encoded, Encoder};
 pub(super) const LINKS_MAX: usize = 32;
 /// A chain begins anew once it exceeds twice the size of its content by this much.
 const WASTE_BYTES_MAX: u64 = 8 << 20;
+const CHECKSUM_BYTES: usize = 32;
 
 /// The links that stay before the next one.
 pub(super) struct Chain {
@@ -29,11 +31,12 @@ pub(super) struct Link {
     pub(super) base_list: Option<Vec<u8>>,
 }
 
+/// The file has a checksum, `content_bytes`, the link's index, and the list of a base.
 struct Note {
+    path: PathBuf,
     file_bytes: u64,
     content_bytes: u64,
-    index: Vec<u8>,
-    base_list: Option<Vec<u8>>,
+    is_base: bool,
 }
 
 impl Chain {
@@ -54,16 +57,16 @@ impl Chain {
     }
 
     /// The position and the list of the latest base.
-    pub(super) fn base(&self) -> Option<(usize, &[u8])> {
-        self.links
-            .iter()
-            .enumerate()
-            .rev()
-            .find_map(|(position, link)| Some((position, link.base_list.as_deref()?)))
+    pub(super) fn base(&self) -> io::Result<Option<(usize, Vec<u8>)>> {
+        let Some(position) = self.links.iter().rposition(|link| link.is_base) else { return Ok(None) };
+        let mut sections = self.links[position].sections()?;
+        read_section(&mut sections)?;
+        Ok(Some((position, read_section(&mut sections)?)))
     }
 
     pub(super) fn encoder(&self) -> io::Result<Encoder> {
-        Encoder::new(&self.notes, self.links.iter().map(|link| link.index.as_slice()))
+        let index_at = |position: u8| read_section(&mut self.links[usize::from(position)].sections()?);
+        Encoder::new(&self.notes, self.next_position(), index_at)
     }
 
     /// Notes that the cluster has stored the next link as `id`.
@@ -72,15 +75,24 @@ impl Chain {
         for section in std::iter::once(&link.encoded.index).chain(&link.base_list) {
             write_section(&mut note, section)?;
         }
-        write_whole(&self.notes.join(id), &note)
+        write_whole(&self.notes.join(id), &[&Sha256::digest(&note)[..], note.as_slice()].concat())
     }
 }
 
 impl Note {
     fn read(notes: &Path, file: &ArtifactRef) -> io::Result<Self> {
-        let note = &mut File::open(notes.join(&file.id))?;
-        let (content_bytes, index) = (read_number(note)?, read_section(note)?);
-        Ok(Self { file_bytes: file.bytes, content_bytes, index, base_list: read_section(note).ok() })
+        let path = notes.join(&file.id);
+        let content = fs::read(&path)?;
+        let parts =
+            content.split_at_checked(CHECKSUM_BYTES).filter(|(sum, rest)| Sha256::digest(rest)[..] == **sum);
+        let (_, mut rest) = parts.ok_or(io::ErrorKind::InvalidData)?;
+        let (content_bytes, index_bytes) = (read_number(&mut rest)?, read_number(&mut rest)?);
+        Ok(Self { path, file_bytes: file.bytes, content_bytes, is_base: rest.len() as u64 > index_bytes })
+    }
+
+    fn sections(&self) -> io::Result<fs::File> {
+        let mut file = fs::File::open(&self.path)?;
+        file.read_exact(&mut [0; CHECKSUM_BYTES + size_of::<u64>()]).map(|()| file)
     }
 }
 

@@ -25,6 +25,7 @@ use super::archive::{
 use crate::checkout::Checkout;
 use crate::checkout::git::{self, entries};
 use crate::files::{Listed, Listing, invalid, open_below, until_dropped};
+use crate::workspaces::copies::Copies;
 
 /// The private file with the [`Origin`] of a folder, and with the stamp and the path of each of its files.
 pub(super) const STAMPS: &str = "checkpoint-commit";
@@ -37,6 +38,8 @@ pub(crate) struct Origin {
     /// The field `checkout` of the setup.
     order: Value,
     head: String,
+    /// A pack with the new objects of `head`, if that is a merge. Another version of git may merge differently.
+    merge: Option<Vec<u8>>,
     /// The hash of the names and sizes of the commit's files.
     digest: String,
     /// Restored files get this time, so that build tools see them as older than all later work.
@@ -58,13 +61,13 @@ pub(super) struct Repeated {
 
 impl Origin {
     /// Describes the task's checkout in `draft`. Returns `None` for a clone, which other workers cannot reach.
-    pub(crate) async fn of(ctx: &TaskCtx, draft: &Path) -> Option<Self> {
+    pub(crate) async fn of(ctx: &TaskCtx, draft: &Path, merge: Option<Vec<u8>>) -> Option<Self> {
         let order = ctx.setup()?.step.get("checkout").filter(|order| order["commit"].is_object())?;
-        Some(Self::new(order.clone(), head(draft).await.ok()?))
+        Some(Self { merge, ..Self::new(order.clone(), head(draft).await.ok()?) })
     }
 
     pub(super) fn new(order: Value, head: String) -> Self {
-        Self { order, head, digest: String::new(), time: SystemTime::UNIX_EPOCH }
+        Self { order, head, merge: None, digest: String::new(), time: SystemTime::UNIX_EPOCH }
     }
 
     /// Stamps a checkout that no step has seen yet. `names` lists the commit's files.
@@ -80,16 +83,26 @@ impl Origin {
     }
 
     /// Checks the commit out again. The checkpoint stays if that fails, so a retry can succeed.
-    pub(super) async fn repeat(&self, ctx: &TaskCtx, private: &Path) -> Result<Repeated, TaskError> {
+    pub(super) async fn repeat(
+        &self,
+        ctx: &TaskCtx,
+        private: &Path,
+        copies: Option<Copies>,
+    ) -> Result<Repeated, TaskError> {
+        // Another worker wrote the order, so it must not choose among this worker's copies.
+        let own = ctx.setup().and_then(|setup| setup.step.get("checkout"));
+        let copies = copies.filter(|_| own.is_some_and(|own| own["commit"] == self.order["commit"]));
         let repeated = async {
-            let (folder, checkout) = (tempfile::tempdir_in(private)?, Checkout::deserialize(&self.order)?);
+            let (folder, mut checkout) =
+                (tempfile::tempdir_in(private)?, Checkout::deserialize(&self.order)?);
+            checkout.copies = copies;
+            checkout.merged = self.merge.clone().map(|pack| (self.head.clone(), pack));
             let names = Box::pin(checkout.repeat(ctx, folder.path())).await?;
             io::Result::Ok(Repeated { head: head(folder.path()).await?, folder, names })
         };
         repeated.await.map_err(|error| {
             let mut error = crate::faults::of_checkout(&error);
-            error.message += ". The job's checkpoint builds on it: if a forced push has removed it, push it to any \
-                              branch and retry the run";
+            error.message += ". The job's checkpoint builds on it, and stays for `orc runs retry`";
             error
         })
     }

@@ -23,6 +23,8 @@ const CHUNK_BYTES_MAX: usize = 32 << 10;
 /// A chunk ends where the rolling hash is below this value, which takes 1 KiB on average.
 const BOUNDARY: u64 = u64::MAX >> 10;
 const HASH_BYTES: usize = 16;
+/// The encoder knows this many chunks of the latest links, and as many of its own. Each covers about 450 MB.
+const KNOWN_MAX: usize = 220_000;
 const BUFFER_BYTES: usize = 256 << 10;
 
 /// A random number for each byte, from SplitMix64.
@@ -58,23 +60,29 @@ pub(super) struct Encoder {
 
 pub(super) struct Encoded {
     pub(super) file: NamedTempFile,
-    /// The hash and the length of each chunk in the file.
+    /// The hash and the length of the first chunks in the file.
     pub(super) index: Vec<u8>,
     pub(super) stream_bytes: u64,
 }
 
 impl Encoder {
-    /// Begins the link that follows the links with these indexes, as a file in `folder`.
-    pub(super) fn new<'a>(folder: &Path, indexes: impl Iterator<Item = &'a [u8]>) -> io::Result<Self> {
-        let (mut known, mut position) = (HashMap::new(), 0);
-        for mut index in indexes {
-            let mut offset = FIRST_OFFSET;
-            while let Some((hash, [high, low, rest @ ..])) = index.split_first_chunk::<HASH_BYTES>() {
-                known.insert(*hash, (position, offset));
+    /// Begins the link at `position` as a file in `folder`. `index_at` reads the index of an earlier link.
+    pub(super) fn new(
+        folder: &Path,
+        position: u8,
+        index_at: impl Fn(u8) -> io::Result<Vec<u8>>,
+    ) -> io::Result<Self> {
+        let mut known = HashMap::new();
+        for earlier in (0..position).rev() {
+            let index = index_at(earlier)?;
+            let (mut index, mut offset) = (index.as_slice(), FIRST_OFFSET);
+            while known.len() < KNOWN_MAX
+                && let Some((hash, [high, low, rest @ ..])) = index.split_first_chunk::<HASH_BYTES>()
+            {
+                known.insert(*hash, (earlier, offset));
                 offset += u64::from(u16::from_be_bytes([*high, *low]));
                 index = rest;
             }
-            position += 1;
         }
         let mut output = BufWriter::with_capacity(BUFFER_BYTES, NamedTempFile::new_in(folder)?);
         write_section(&mut output, FORMAT)?;
@@ -97,10 +105,13 @@ impl Encoder {
         let (mut hash, bytes) = ([0; HASH_BYTES], self.chunk.len() as u64);
         hash.copy_from_slice(&Sha256::digest(&self.chunk)[..HASH_BYTES]);
         let end = (self.position, self.offset);
-        let (position, offset) = *self.known.entry(hash).or_insert(end);
+        let (position, offset) = self.known.get(&hash).copied().unwrap_or(end);
         if (position, offset) == end {
             self.output.write_all(&self.chunk)?;
-            self.index.extend(hash.into_iter().chain((bytes as u16).to_be_bytes()));
+            if self.index.len() < KNOWN_MAX * (HASH_BYTES + size_of::<u16>()) {
+                self.known.insert(hash, end);
+                self.index.extend(hash.into_iter().chain((bytes as u16).to_be_bytes()));
+            }
             self.offset += bytes;
         }
         match self.spans.last_mut() {

@@ -8,7 +8,7 @@ use std::io::{self, BufReader, Seek};
 use std::path::Path;
 use std::sync::Arc;
 
-use orc_client::wire::ArtifactRef;
+use orc_client::wire::{ArtifactRef, Checkpoint};
 use orc_client::{TaskCtx, TaskError, Upload};
 use serde::{Deserialize, Serialize};
 
@@ -27,39 +27,40 @@ struct Preface {
     origin: Option<Origin>,
 }
 
-/// The chain that the cluster has, and the name for its next link.
-pub(super) struct NextLink<'a> {
-    pub(super) name: &'a str,
-    pub(super) notes: &'a Path,
-    pub(super) stored: Vec<ArtifactRef>,
-    pub(super) chain_seq: u64,
-}
-
 /// About the length of the headers and the padding of one entry in a tar archive.
 const ENTRY_BYTES: u64 = 2048;
+const DOWNLOADS_MAX: usize = 4;
 
-impl NextLink<'_> {
-    pub(super) async fn store(
-        self,
-        ctx: &TaskCtx,
-        pack: impl Fn(&Chain, &dyn Fn() -> bool) -> io::Result<Link> + Send + 'static,
-    ) -> Result<(), TaskError> {
-        let (notes, stored) = (self.notes.to_owned(), self.stored);
+/// Stores the next link of the chain that `select` picks. Returns false if the cluster offers no chains.
+pub(super) async fn store(
+    ctx: &TaskCtx,
+    name: &str,
+    notes: &Path,
+    select: fn(Checkpoint) -> Vec<ArtifactRef>,
+    pack: impl Fn(&Chain, &dyn Fn() -> bool) -> io::Result<Link> + Clone + Send + 'static,
+) -> Result<bool, TaskError> {
+    let (session, mut is_first_try) = ((!name.starts_with('/')).then_some(name), true);
+    loop {
+        let found = find(ctx, session).await?;
+        let Some(chain_seq) = found.chain_seq else { return Ok(false) };
+        let (folder, stored, pack) = (notes.to_owned(), select(found), pack.clone());
         let packed = read_steadily(move |is_cancelled| {
-            let chain = Chain::open(&notes, &stored)?;
+            let chain = Chain::open(&folder, &stored)?;
             Ok((pack(&chain, is_cancelled)?, chain))
         });
         let (link, chain) = packed.await?;
-        let upload = Upload::checkpoint(ctx.task_id(), ctx.token(), self.name);
-        let sent =
-            send(ctx, upload.in_chain(self.chain_seq, chain.next_position()), link.encoded.file.path()).await;
-        if sent.as_ref().is_err_and(|error| !error.retryable) {
-            // A new chain has no waste, and may fit the limit that this one exceeds.
-            remove(self.notes).ok();
+        let upload =
+            Upload::checkpoint(ctx.task_id(), ctx.token(), name).in_chain(chain_seq, chain.next_position());
+        match send(ctx, upload, link.encoded.file.path()).await {
+            // A new chain builds on no link that may have changed, and has no waste that counts toward a limit.
+            Err(error) if !error.retryable && is_first_try => remove(notes).map_err(files_failed)?,
+            sent => {
+                // Without its note, the next link replaces this one.
+                chain.append(&sent?, &link).ok();
+                return Ok(true);
+            }
         }
-        // Without its note, the next link replaces this one.
-        chain.append(&sent?, &link).ok();
-        Ok(())
+        is_first_try = false;
     }
 }
 
@@ -71,11 +72,11 @@ pub(super) fn pack_folder(
     let mut listing = archive::list(folder, is_cancelled)?;
     let omitted = Omitted::take(&folder.private, &mut listing);
     let (origin, outdated) = omitted.map(|omitted| (omitted.origin, omitted.outdated)).unzip();
-    let (base, base_list) = chain.base().unzip();
+    let (base, base_list) = chain.base()?.unzip();
     let packed_bytes =
         |listing: &Listing| listing.bytes().saturating_add(listing.entries.len() as u64 * ENTRY_BYTES);
     let folder_bytes = packed_bytes(&listing);
-    let selected = Selected::new(folder, listing, base_list, true)?;
+    let selected = Selected::new(folder, listing, base_list.as_deref(), true)?;
     let unchanged_bytes = folder_bytes - packed_bytes(&selected.listing);
     let preface = Preface { base: base.filter(|_| selected.base_list.is_none()), origin };
     let mut output = chain.encoder()?;
@@ -134,23 +135,30 @@ impl LinkedFolder {
     }
 }
 
-/// `notes` is a folder that lasts as long as the attempt.
+/// `notes` is a folder that lasts as long as the attempt. Returns whether the upload was a link.
 pub(crate) async fn upload_conversation(
     ctx: &TaskCtx,
     name: &str,
     file: &Path,
     notes: &Path,
-) -> Result<(), TaskError> {
-    let found = find(ctx, Some(name).filter(|name| !name.starts_with('/'))).await?;
-    let Some(chain_seq) = found.chain_seq else { return upload(ctx, name, file).await };
-    let (next, file) =
-        (NextLink { name, notes, stored: found.conversation_chain, chain_seq }, file.to_owned());
-    let stored = next.store(ctx, move |chain, _| {
-        let mut output = chain.encoder()?;
-        io::copy(&mut File::open(&file)?, &mut output)?;
-        output.finish().map(|encoded| Link { content_bytes: encoded.stream_bytes, encoded, base_list: None })
-    });
-    stored.await
+) -> Result<bool, TaskError> {
+    let path = file.to_owned();
+    let stored = store(
+        ctx,
+        name,
+        notes,
+        |found| found.conversation_chain,
+        move |chain, _| {
+            let mut output = chain.encoder()?;
+            io::copy(&mut File::open(&path)?, &mut output)?;
+            output.finish().map(|encoded| Link {
+                content_bytes: encoded.stream_bytes,
+                encoded,
+                base_list: None,
+            })
+        },
+    );
+    if stored.await? { Ok(true) } else { upload(ctx, name, file).await.map(|()| false) }
 }
 
 /// Returns the content of `last`, which may be the end of a `chain`, as a file on the disk of `folder`.
@@ -178,8 +186,9 @@ pub(super) async fn download_all(
     folder: &Path,
 ) -> Result<Arc<[File]>, TaskError> {
     let mut links = Vec::new();
-    for link in chain {
-        links.push(download(ctx, link, folder).await?);
+    for batch in chain.chunks(DOWNLOADS_MAX) {
+        let downloads: Vec<_> = batch.iter().map(|link| download(ctx, link, folder)).collect();
+        links.extend(futures::future::try_join_all(downloads).await?);
     }
     Ok(links.into())
 }

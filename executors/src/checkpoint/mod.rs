@@ -10,7 +10,7 @@ mod links;
 pub(crate) mod tests;
 
 use std::fs::File;
-use std::io::{self, BufReader, Seek};
+use std::io::{self, BufReader, Read, Seek};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime};
 
@@ -23,11 +23,12 @@ use tempfile::NamedTempFile;
 use self::archive::{BASE_LIST, Packed, remove};
 pub(crate) use self::archive::{check_size, read_optional, read_section, write_section, write_whole};
 pub(crate) use self::commit::Origin;
-use self::links::{LinkedFolder, NextLink};
+use self::links::LinkedFolder;
 pub(crate) use self::links::{download_conversation, upload_conversation};
-use crate::files::{file_pieces, until_dropped};
+use crate::files::{decompressed, file_pieces, until_dropped};
 use crate::setup::{files_failed, transfer_failed, turn_to_unpack};
 use crate::store_outage::{Work, in_spare_time, out_of_time, time_for_uploads, wait_out};
+use crate::workspaces::copies::Copies;
 use crate::{Workspace, Workspaces};
 
 /// The private file with a random name for the folder and its copies. Only a folder with checkpoints has it.
@@ -75,7 +76,12 @@ impl StoredFolder {
         std::fs::read_to_string(path)
     }
 
-    /// Stores the folder. If it cannot be packed, the result is a warning, and the cluster drops the older state.
+    /// When the folder got its identity. Each restored copy has another time.
+    pub(crate) fn identified_at(&self) -> io::Result<SystemTime> {
+        std::fs::metadata(self.private.join(IDENTITY))?.modified()
+    }
+
+    /// Stores the folder. If it cannot be packed, the result is a warning, and only a job keeps its older state.
     /// `is_final` says that the attempt will write no more.
     pub(crate) async fn save(&self, ctx: &TaskCtx, is_final: bool) -> Result<Option<String>, TaskError> {
         let _turn = turn_to_unpack(&self.private).await;
@@ -93,14 +99,20 @@ impl StoredFolder {
 
     async fn upload_state(&self, ctx: &TaskCtx, is_final: bool) -> Result<(), TaskError> {
         self.check_tools(ctx).await?;
-        let (found, name) = (find(ctx, None).await?, if is_final { "/final" } else { "/changes" });
-        if let Some(chain_seq) = found.chain_seq {
-            remove(&self.private.join(BASE_LIST)).map_err(files_failed)?;
-            let (notes, folder) = (self.private.join(NOTES), self.clone());
-            let next = NextLink { name, notes: &notes, stored: found.folder_chain, chain_seq };
-            return next
-                .store(ctx, move |chain, is_cancelled| links::pack_folder(&folder, chain, is_cancelled))
-                .await;
+        let name = if is_final { "/final" } else { "/changes" };
+        let (notes, folder) = (self.private.join(NOTES), self.clone());
+        let linked = links::store(
+            ctx,
+            name,
+            &notes,
+            |found| found.folder_chain,
+            move |chain, is_cancelled| {
+                remove(&folder.private.join(BASE_LIST))?;
+                links::pack_folder(&folder, chain, is_cancelled)
+            },
+        );
+        if linked.await? {
+            return Ok(());
         }
         let mut packed = self.pack(true).await?;
         if let Some(list) = packed.base_list.take() {
@@ -123,7 +135,7 @@ impl StoredFolder {
         let checked = until_dropped(move |is_cancelled| {
             // A job repeats the scripts before its first checkpoint, which has made the identity.
             let since = match is_repeated {
-                true => std::fs::metadata(folder.private.join(IDENTITY))?.modified()?,
+                true => folder.identified_at()?,
                 false => SystemTime::UNIX_EPOCH,
             };
             crate::toolchains::check_unchanged(&folder, since, is_cancelled)
@@ -141,6 +153,7 @@ impl StoredFolder {
         &self,
         ctx: &TaskCtx,
         found: &Checkpoint,
+        copies: Option<Copies>,
         held: impl Send + 'static,
     ) -> Result<(), TaskError> {
         let missing = || TaskError::permanent(codes::ARTIFACT_LOST, "the folder has no current checkpoint");
@@ -161,7 +174,7 @@ impl StoredFolder {
             let links = links::download_all(ctx, &found.folder_chain, &self.private).await?;
             let linked = until_dropped(move |_| LinkedFolder::open(&links)).await.map_err(files_failed)?;
             let checkout = match &linked.omitted {
-                Some(omitted) => Some(omitted.origin.repeat(ctx, &self.private).boxed().await?),
+                Some(omitted) => Some(omitted.origin.repeat(ctx, &self.private, copies).boxed().await?),
                 None => None,
             };
             linked.unpack(self, checkout, held).await.map_err(files_failed)?;
@@ -208,7 +221,8 @@ pub(crate) async fn enter(
     if workspace.private.join(IDENTITY).try_exists().map_err(files_failed)? {
         return Ok(workspace);
     }
-    match StoredFolder::of(&workspace).restore(ctx, &find(ctx, None).await?, turn).await {
+    match StoredFolder::of(&workspace).restore(ctx, &find(ctx, None).await?, workspaces.copies(), turn).await
+    {
         Err(error) if error.code == codes::ARTIFACT_LOST => {
             let message =
                 format!("the workspace is not on this worker, and cannot be restored: {}", error.message);
@@ -247,7 +261,7 @@ pub(crate) async fn find(ctx: &TaskCtx, session: Option<&str>) -> Result<Checkpo
     Box::pin(store(ctx)?.find_checkpoint(ctx.task_id(), ctx.token(), session)).await.map_err(transfer_failed)
 }
 
-async fn upload(ctx: &TaskCtx, name: &str, file: &Path) -> Result<(), TaskError> {
+pub(crate) async fn upload(ctx: &TaskCtx, name: &str, file: &Path) -> Result<(), TaskError> {
     send(ctx, Upload::checkpoint(ctx.task_id(), ctx.token(), name), file).await.map(drop)
 }
 
@@ -265,11 +279,23 @@ async fn download(ctx: &TaskCtx, file: &ArtifactRef, folder: &Path) -> Result<Fi
 
 async fn download_once(ctx: &TaskCtx, file: &ArtifactRef, folder: &Path) -> Result<File, TaskError> {
     let mut spooled = tokio::fs::File::from_std(tempfile::tempfile_in(folder).map_err(files_failed)?);
-    let mut download = store(ctx)?.download(file);
+    let store = store(ctx)?;
+    let described = Box::pin(store.get(&file.id)).await.ok();
+    let compressed = described.and_then(|described| store.download_compressed(&described));
+    let (is_compressed, bytes) = (compressed.is_some(), file.bytes);
+    let mut download = compressed.unwrap_or_else(|| store.download(file));
     Box::pin(download.write_to(&mut spooled)).await.map_err(transfer_failed)?;
     let mut spooled = spooled.into_std().await;
     spooled.rewind().map_err(files_failed)?;
-    Ok(spooled)
+    if !is_compressed {
+        return Ok(spooled);
+    }
+    let mut plain = tempfile::tempfile_in(folder).map_err(files_failed)?;
+    let decoded = until_dropped(move |_| {
+        io::copy(&mut decompressed(spooled)?.take(bytes), &mut plain)?;
+        plain.rewind().map(|()| plain)
+    });
+    decoded.await.map_err(files_failed)
 }
 
 pub(crate) fn store(ctx: &TaskCtx) -> Result<Artifacts, TaskError> {

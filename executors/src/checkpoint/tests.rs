@@ -116,6 +116,19 @@ async fn a_chain_takes_a_new_base_and_drops_deleted_content() {
     assert!(store.listed.iter().map(|file| file.bytes).sum::<u64>() < 20_000);
 }
 
+#[tokio::test]
+async fn a_damaged_note_does_not_damage_the_next_link() {
+    let parent = tempfile::tempdir().unwrap();
+    let ([old, new], mut store) = (["old", "new"].map(|name| folder(parent.path(), name)), Store::default());
+    shell(&old.root, "seq 70000 >large");
+    store.save(&old, true);
+    shell(&old.private.join(NOTES), "dd if=/dev/zero of=$(ls) bs=512 seek=1 count=1 conv=notrunc");
+    shell(&old.root, "echo more >>large");
+    store.save(&old, true);
+    store.restore(&new, None).await.unwrap();
+    assert_eq!(shell(&new.root, DESCRIBE), shell(&old.root, DESCRIBE));
+}
+
 /// Clones `parent/host` into `root`, and returns the names of its files and its commit. Each `level` gives another pack.
 fn check_out(parent: &Path, root: &Path, level: u8) -> (Vec<u8>, String) {
     let host = parent.join("host").display().to_string();

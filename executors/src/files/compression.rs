@@ -25,7 +25,7 @@ pub(super) fn compress(pieces: impl IntoIterator<Item = Vec<u8>>, output: impl W
     encoder.finish()?.flush()
 }
 
-pub(super) fn decompressed<R: Read>(input: R) -> io::Result<impl Read> {
+pub(crate) fn decompressed<R: Read>(input: R) -> io::Result<impl Read> {
     let mut decoder = Decoder::new(input)?;
     decoder.window_log_max(Upload::WINDOW_LOG_MAX)?;
     Ok(decoder)

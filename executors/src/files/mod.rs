@@ -22,6 +22,7 @@ use std::path::{Component, Path, PathBuf};
 use rustix::fs::{Mode, OFlags, mkdirat, openat};
 use rustix::io::Errno;
 
+pub(crate) use compression::decompressed;
 pub(crate) use kept::{Obtained, open_copy};
 pub(crate) use listing::{Listed, Listing};
 pub(crate) use pack::Selection;
