@@ -18,7 +18,7 @@ use crate::{Workdir, Workspaces};
 
 /// The step's own work has not begun, or its job can start again without a loss.
 const WORKER_UNFIT: &str = "WORKER_UNFIT";
-const DISK_FULL: &str = "DISK_FULL";
+pub(crate) const DISK_FULL: &str = "DISK_FULL";
 const VERSION_CHARS_MAX: usize = 32;
 /// What git and the worker report if the machine is out of processes or memory.
 const NO_RESOURCES: [&str; 2] = ["resource temporarily unavailable", "cannot allocate memory"];
@@ -98,9 +98,12 @@ impl TaskHandler for Guarded {
             if let Some(notice) = ctx.setup().and_then(|setup| setup.workspace.as_ref()?.notice.as_ref()) {
                 ctx.log_to(&LogStream::System, notice.clone());
             }
+            if let Some(order) = ctx.setup().and_then(|setup| setup.workspace.as_ref()) {
+                space.update_cause(&order.id, order.repeatable);
+            }
             let result = match space.measure() {
                 Level::Full => Err(TaskError::new(WORKER_UNFIT, "the worker's disk is full")),
-                level if ctx.action() == "run" => {
+                level if matches!(ctx.action(), "run" | "agent") => {
                     let guard = ReserveGuard { ctx: &ctx, workspaces: &workspaces, began, level, room };
                     let Some(result) = guard.watch(inner.run(ctx.clone(), payload)).await else {
                         return Err(logged(&ctx, disk_full(space, DISK_FULL, "this job took its reserve")));

@@ -1,21 +1,30 @@
-//! Stops a script whose files keep the worker's disk below its reserve, because the worker then takes no other job.
+//! Stops a script or agent whose files keep the disk below its reserve, because the worker then takes no other job.
 
 use std::path::{Path, PathBuf};
-use std::sync::OnceLock;
+use std::pin::pin;
+use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
-use orc_client::TaskCtx;
+use orc_client::{TaskCtx, TaskError};
+use tokio::sync::Notify;
 use tokio::task::spawn_blocking;
 
 use crate::Workspaces;
-use crate::faults::{is_of_fork, repeatable_job};
+use crate::faults::{DISK_FULL, is_of_fork, repeatable_job};
 use crate::workdir::AttemptDir;
 use crate::workspaces::space::Level;
 use crate::workspaces::usage::Room;
 
 tokio::task_local! {
-    /// The folders that are removed with the current attempt.
-    static FOLDERS: OnceLock<Vec<PathBuf>>;
+    static WATCHED: Arc<Watched>;
+}
+
+/// The state that an attempt shares with its guard.
+#[derive(Default)]
+struct Watched {
+    /// The folders that are removed with the attempt.
+    folders: OnceLock<Vec<PathBuf>>,
+    stop: Notify,
 }
 
 /// An attempt, and the state of the disk at its start.
@@ -28,22 +37,25 @@ pub(crate) struct ReserveGuard<'a> {
 }
 
 impl ReserveGuard<'_> {
-    /// Returns `None` if the script was stopped.
-    pub(crate) async fn watch<T>(&self, script: impl Future<Output = T>) -> Option<T> {
+    /// Returns `None` if a script was stopped. An agent ends through [`unless_stopped`].
+    pub(crate) async fn watch<T>(&self, work: impl Future<Output = T>) -> Option<T> {
         let watched = async {
+            let mut work = pin!(work);
             tokio::select! {
                 biased;
-                result = script => Some(result),
-                () = self.await_excess() => None,
+                result = &mut work => return Some(result),
+                () = self.await_excess() => {}
             }
+            WATCHED.with(|shared| shared.stop.notify_one());
+            if self.ctx.action() == "agent" { Some(work.await) } else { None }
         };
-        let result = FOLDERS.scope(OnceLock::new(), watched).await;
+        let result = WATCHED.scope(Arc::default(), watched).await;
         // The files stay while the job waits, or executes its next step.
         if let Some(id) = self.workspace().filter(|_| self.is_of_branch() && self.level > Level::Low)
             && self.workspaces.space().measure() <= Level::Low
             && self.workspaces.has_filled(id, self.room).await
         {
-            self.workspaces.space().add_cause(id);
+            self.workspaces.space().add_cause(id, repeatable_job(self.ctx).is_some());
         }
         result
     }
@@ -62,8 +74,8 @@ impl ReserveGuard<'_> {
         if is_of_fork(self.ctx) {
             return self.workspace().is_none() || self.has_filled().await;
         }
-        let is_late = self.is_of_branch() && space.is_branch_grace_over();
-        if is_late && self.workspace().is_some_and(|id| space.is_cause(id)) {
+        let is_late = self.is_of_branch() && space.is_branch_grace_over(repeatable_job(self.ctx).is_some());
+        if is_late && self.workspace().is_some_and(|id| space.must_yield(id)) {
             return true;
         }
         let may_stop = match repeatable_job(self.ctx) {
@@ -81,7 +93,8 @@ impl ReserveGuard<'_> {
         {
             return true;
         }
-        let (folders, room) = (FOLDERS.with(|folders| folders.get().cloned().unwrap_or_default()), self.room);
+        let (folders, room) =
+            (WATCHED.with(|shared| shared.folders.get().cloned().unwrap_or_default()), self.room);
         spawn_blocking(move || room.is_taken_by(folders)).await.unwrap_or(false)
     }
 
@@ -98,5 +111,17 @@ impl ReserveGuard<'_> {
 pub(crate) fn add_folders(own: &Path, dir: &AttemptDir) {
     let work = (dir.is_temporary && !dir.root.starts_with(own)).then(|| dir.root.clone());
     let all = work.into_iter().chain([own.to_owned()]).collect();
-    FOLDERS.try_with(|folders| folders.set(all)).ok();
+    WATCHED.try_with(|shared| shared.folders.set(all)).ok();
+}
+
+/// Lets the guard end only an agent's work, so that the attempt still stores its cost and its transcript.
+pub(crate) async fn unless_stopped(
+    work: impl Future<Output = Result<(), TaskError>>,
+) -> Result<(), TaskError> {
+    let shared = WATCHED.try_with(Arc::clone).unwrap_or_default();
+    tokio::select! {
+        biased;
+        () = shared.stop.notified() => Err(TaskError::new(DISK_FULL, "this job took the reserve of the disk")),
+        ended = work => ended,
+    }
 }

@@ -136,7 +136,7 @@ impl Workspaces {
         usage::Room::measure(&self.0.root.path)
     }
 
-    /// Whether the files of a workspace take a large part of `room`.
+    /// Whether the new files of a workspace take a large part of `room`.
     pub(crate) async fn has_filled(&self, id: &str, room: usage::Room) -> bool {
         let (root, id) = (self.0.root.path.clone(), id.to_owned());
         let measure = move || {

@@ -162,13 +162,17 @@ for (const [cause, start] of Object.entries({
   "a fork": () => propose([{ steps: [FILL_AND_SLEEP] }]),
   "a default branch": () => push(shop, [FILL_AND_SLEEP]),
   "a branch that then waits": () => push(shop, [FILL_AND_GO_ON, { delay: "1h" }, SLEEP], "waits"),
+  "the agent of a branch": async () => {
+    await orc("repo", "set", shop.name, "--grant-actions=agent");
+    await push(shop, [{ sandbox: false, agent: { provider: "sh", prompt: FILL_AND_SLEEP.run } }], "agent");
+  },
   "a branch without a workspace": () => push(shop, [{ ...FILL_AND_SLEEP, workspace: false, effects: true }], "bare"),
 })) {
   scenario(`a job is green although ${cause} fills the disk`, AS_ROOT, async (t) => {
     const TMPDIR = temporaryFolder();
     execFileSync("mount", ["-t", "tmpfs", "-o", "size=24m", "tmpfs", TMPDIR]);
     t.after(() => execFileSync("umount", ["--lazy", TMPDIR]));
-    const flags = ["--allow-forks", "--slots=2", `--workspaces=${TMPDIR}/disk`];
+    const flags = ["--allow-forks", "--agent=sh=sh", "--slots=2", `--workspaces=${TMPDIR}/disk`];
     await hire(t, "ci", flags, (args, env) => cluster.start(t, args, { ...env, TMPDIR }));
     await start();
     await eventually("the disk is full", () => statfsSync(TMPDIR).bavail < 64, undefined, 10);

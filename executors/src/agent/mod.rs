@@ -186,6 +186,7 @@ async fn run_program(
     let work = folder.path().join("work");
     std::fs::create_dir(&work).map_err(no_folder)?;
     let dir = Box::pin(workdir.enter(ctx, request.workdir.clone(), &work)).await?;
+    crate::reserve::add_folders(folder.path(), &dir);
     let path_front = apply_exports(ctx, &dir, &setup, &mut request)?;
     let _tools = Box::pin(crate::toolchains::install(ctx, workdir, &mut setup, &dir)).await?;
     crate::toolchains::add_variables(&setup.toolchains, &mut request.env);
@@ -280,7 +281,7 @@ async fn work_masked(
     // This also reads the masks of the workspace, before the transcript gets the prompt.
     Masks::of(attempt.ctx, attempt.place.dir).check(None)?;
     outcome.answer = Answer::default().hiding(redaction);
-    let mut ended = Box::pin(attempt.work(schema, outcome)).await;
+    let mut ended = crate::reserve::unless_stopped(Box::pin(attempt.work(schema, outcome))).await;
     if let Some(error) = ended.as_mut().err().filter(|error| error.code != masks::REFUSED) {
         error.message = redaction.without_masks(std::mem::take(&mut error.message));
     }

@@ -1,6 +1,6 @@
 //! Watches the free space of a worker, and removes copies and the workspaces of ended runs when it is low.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
@@ -29,7 +29,7 @@ const EXPIRY_INTERVAL: Duration = Duration::from_secs(300);
 const REST: Duration = Duration::from_secs(5);
 /// If the removal of ended workspaces has not restored the reserve within this time, forks must give up their files.
 const SHORTAGE_GRACE: Duration = Duration::from_secs(3);
-/// A branch may use the reserve for this long to finish its job, unless the disk gets full.
+/// A branch's repeatable job may use the reserve for this long, unless the disk gets full.
 const BRANCH_GRACE: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -57,8 +57,10 @@ struct Seen {
     full_at: Option<Instant>,
     low_at: Option<Instant>,
     low_since: Option<Instant>,
-    /// The workspaces of the branches that have caused the present shortage.
-    causes: BTreeSet<String>,
+    /// Whether a measurement has found the disk full during the present shortage.
+    was_full: bool,
+    /// The workspaces of the branches that have caused that shortage, and whether their jobs can start again.
+    causes: BTreeMap<String, bool>,
     rest: Option<(Instant, &'static str)>,
 }
 
@@ -83,7 +85,8 @@ impl Space {
         seen.full_at = (level == Level::Full).then_some(now).or(seen.full_at);
         seen.low_at = (level <= Level::Low).then_some(now).or(seen.low_at);
         seen.low_since = seen.low_since.or(Some(now)).filter(|_| level <= Level::Low);
-        seen.causes.retain(|_| level <= Level::Low);
+        seen.was_full = level == Level::Full || (seen.was_full && level == Level::Low);
+        seen.causes.retain(|_, _| level <= Level::Low);
         seen.rest.take_if(|(until, _)| *until <= now);
         let low = (level <= Level::Low)
             .then(|| format!("too little space is free in {:.150}", folder.to_string_lossy()));
@@ -116,19 +119,27 @@ impl Space {
         self.seen().low_since.is_some_and(|since| since.elapsed() >= SHORTAGE_GRACE)
     }
 
-    /// Whether the branches that have caused a shortage must give up their files.
-    pub(crate) fn is_branch_grace_over(&self) -> bool {
+    /// Whether a branch that has caused a shortage must give up its files. Only a full disk justifies a loss.
+    pub(crate) fn is_branch_grace_over(&self, is_repeatable: bool) -> bool {
         let seen = self.seen();
-        let grace = if seen.full_at >= seen.low_since { SHORTAGE_GRACE } else { BRANCH_GRACE };
-        seen.low_since.is_some_and(|since| since.elapsed() >= grace)
+        let grace = if seen.was_full { SHORTAGE_GRACE } else { BRANCH_GRACE };
+        (is_repeatable || seen.was_full) && seen.low_since.is_some_and(|since| since.elapsed() >= grace)
     }
 
-    pub(crate) fn add_cause(&self, workspace: &str) {
-        self.seen().causes.insert(workspace.to_owned());
+    pub(crate) fn add_cause(&self, workspace: &str, is_repeatable: bool) {
+        self.seen().causes.insert(workspace.to_owned(), is_repeatable);
     }
 
-    pub(crate) fn is_cause(&self, workspace: &str) -> bool {
-        self.seen().causes.contains(workspace)
+    /// A later step of the job may write files that no worker can make again.
+    pub(crate) fn update_cause(&self, workspace: &str, is_repeatable: bool) {
+        if let Some(cause) = self.seen().causes.get_mut(workspace) {
+            *cause = is_repeatable;
+        }
+    }
+
+    pub(crate) fn must_yield(&self, workspace: &str) -> bool {
+        let cause = self.seen().causes.get(workspace).copied();
+        cause.is_some_and(|is_repeatable| self.is_branch_grace_over(is_repeatable))
     }
 
     pub(crate) fn rest(&self, why: &'static str) {
@@ -222,7 +233,7 @@ async fn evict(claim: Arc<Claim>, client: &Client) {
         for workspace in known.items.iter().filter(|workspace| folders.contains(&workspace.id)) {
             let folder = root.path.join(&workspace.id);
             let (is_fork, expiry) = (folder.join(FORK_FILE).exists(), workspace.expires_at.map(|at| at.0));
-            let is_cause = claim.space.is_cause(&workspace.id) && claim.space.is_branch_grace_over();
+            let is_cause = claim.space.must_yield(&workspace.id);
             if expiry.is_some() || is_cause || (is_fork && claim.space.stays_low()) {
                 ended.push((expiry.is_none(), !is_fork, expiry, folder));
             }
@@ -239,4 +250,27 @@ async fn evict(claim: Arc<Claim>, client: &Client) {
         }
     };
     spawn_blocking(remove).await.ok();
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn work_that_cannot_start_again_yields_only_to_a_full_disk() {
+        let space = Space::new(&std::env::temp_dir());
+        space.set_reserve(u64::MAX);
+        space.add_cause("job", true);
+        assert!(!space.must_yield("job"));
+        space.seen().low_since = Instant::now().checked_sub(BRANCH_GRACE);
+        assert!(space.must_yield("job"));
+
+        space.update_cause("job", false);
+        space.update_cause("other", true);
+        // The guard has stopped another script.
+        space.note_full();
+        assert!(!space.must_yield("job"));
+        space.seen().was_full = true;
+        assert!(space.must_yield("job") && !space.must_yield("other"));
+    }
 }

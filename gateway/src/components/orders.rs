@@ -76,7 +76,7 @@ impl Gateway {
             (order.payload, setup.step) = split;
             setup.requested_at = setup.step.get("cache").and_then(|_| self.requested_at(id));
         }
-        if let Some((_, run, _)) = place.as_ref().filter(|_| order.action == "run") {
+        if let Some((_, run, _)) = place.as_ref().filter(|_| matches!(&*order.action, "run" | "agent")) {
             orc_services::repositories::limit_disk(&self.cluster, run, &mut setup);
         }
         if let Some(git) = place.as_ref().and_then(|(_, run, _)| run.origin.repository_file()) {
