@@ -286,7 +286,8 @@ impl Redactor {
         for block in wrapped::blocks(text) {
             let secrets = self.plain.find(&block.bytes, Cuts::default(), &wanted);
             // Binary data has a shorter value by chance.
-            let secrets = secrets.into_iter().filter(|one| one.place.len() >= PIECE_BYTES);
+            let is_text = str::from_utf8(&block.bytes).is_ok();
+            let secrets = secrets.into_iter().filter(|one| is_text || one.place.len() >= PIECE_BYTES);
             for Found { place, secret } in secrets.chain(tokens_in_bytes(&block.bytes, false)) {
                 found.extend(block.places(place).map(|place| Found { place, secret }));
             }

@@ -117,6 +117,21 @@ fn a_secret_is_hidden_in_wrapped_base64_of_a_longer_text() {
 }
 
 #[test]
+fn a_short_secret_across_a_break_of_base64_is_hidden() {
+    for length in SECRET_BYTES_MIN..=14 {
+        let secret = random_text(length);
+        let finder = finder(&[&secret]);
+        for before in 1..length {
+            let text = STANDARD_NO_PAD.encode(format!("{}{secret}", ":".repeat(57 - before)));
+            let (first, second) = text.split_at(76);
+            let shown = |line: &str, bytes: usize| finder.redact(line).map_or(bytes, |_| 0);
+            assert!(shown(first, before) + shown(second, length - before) < 4, "{before} of {length}");
+            assert!(finder.redact_json(&format!(r#""{first}\n{second}""#)).is_some(), "{before} of {length}");
+        }
+    }
+}
+
+#[test]
 fn an_unknown_identity_token_is_hidden_in_wrapped_base64() {
     let signature = random_text(SIGNATURE_BYTES);
     let token = format!("{}{}.e30.{signature}", IDENTITY_TOKEN_STARTS[0], "MDAw".repeat(20));

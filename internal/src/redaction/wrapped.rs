@@ -9,6 +9,8 @@ use super::{HIDDEN, patterns::PIECE_BYTES};
 
 /// Programs wrap at 60, 64 or 76 columns by default.
 const COLUMNS: RangeInclusive<usize> = 40..=128;
+/// A piece beside a break needs less evidence than one at a cut, because the log also has the rest of its value.
+const EDGE_BYTES: usize = 4;
 
 /// Consecutive lines of base64.
 #[derive(Default)]
@@ -67,13 +69,13 @@ impl Line {
     pub(super) fn at_end_of(text: &str) -> Option<Line> {
         let text = text.trim_end().trim_end_matches('=').as_bytes();
         let word = text.rsplit(|byte| !is_letter(*byte)).next()?;
-        if !(PIECE_BYTES * 4 / 3..=*COLUMNS.end()).contains(&word.len()) {
+        if !((EDGE_BYTES * 4).div_ceil(3)..=*COLUMNS.end()).contains(&word.len()) {
             return None;
         }
         // A break can split a character.
         let decoded =
             String::from_utf8_lossy(&decode(word)).trim_matches(char::REPLACEMENT_CHARACTER).to_owned();
-        let is_text = decoded.len() >= PIECE_BYTES && !decoded.contains(char::REPLACEMENT_CHARACTER);
+        let is_text = decoded.len() >= EDGE_BYTES && !decoded.contains(char::REPLACEMENT_CHARACTER);
         is_text.then(|| Line { place: text.len() - word.len()..text.len(), decoded, is_full: is_full(word) })
     }
 
@@ -81,10 +83,12 @@ impl Line {
     pub(super) fn has_piece_of(&self, value: &str) -> bool {
         let (own, whole) = (self.decoded.as_bytes(), value.as_bytes());
         let overlaps = |length: usize| {
-            whole.ends_with(&own[..length]) || (self.is_full && own.ends_with(&whole[..length]))
+            let is_long = length >= EDGE_BYTES;
+            let is_rest_shown = whole.len() - length < EDGE_BYTES;
+            (is_long && whole.ends_with(&own[..length]))
+                || (self.is_full && (is_long || is_rest_shown) && own.ends_with(&whole[..length]))
         };
-        (PIECE_BYTES..whole.len().min(own.len() + 1)).any(overlaps)
-            || (self.is_full && value.contains(&self.decoded))
+        (1..whole.len().min(own.len() + 1)).any(overlaps) || (self.is_full && value.contains(&self.decoded))
     }
 }
 
