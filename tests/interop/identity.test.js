@@ -235,3 +235,21 @@ test("signing keys outlast the cluster key, but not a restore", async (t) => {
   await cluster.call("PUT", "/access", { mode: "observe" });
   assert.match(await deploy(), /need access control/);
 });
+
+test("lines after the end of a run lose their base64 only if its file asks for a token", async (t) => {
+  const [cluster, repository] = [await startCluster(t, { access: true }), new Repository("shop")];
+  const late = { run: `trap 'sleep 0.3; echo late ${btoa("OrdinaryText")}' TERM; echo ready; sleep 60 & wait` };
+  const file = (...steps) => JSON.stringify({ name: "CI", triggers: { push: { branches: ["other"] } }, checkout: false, steps });
+  repository.commit({ ".orc/plain.yaml": file(late), ".orc/token.yaml": file(late, { environment: "live", run: "true", ...READS_TOKEN }) });
+  await orc(cluster, "repo", "add", repository.folder, "--name=shop", "--poll=1d");
+  await orc(cluster, "repo", "env", "set", "shop", "live", `--audience=${AUDIENCE}`);
+  await orc(cluster, "identity", "enable", `--issuer=${ISSUER}`);
+  cluster.start(t, ["worker", "--allow=run"]);
+  for (const [name, expected] of Object.entries({ plain: btoa("OrdinaryText"), token: "***" })) {
+    const [id] = (await cluster.orc(["repo", "run", "shop", `--file=.orc/${name}.yaml`])).output.match(/run_[\w-]+/);
+    const logged = (pattern) => eventually(`the log has ${pattern}`, async () => JSON.stringify(await cluster.call("GET", `/runs/${id}/logs`)).match(pattern));
+    await logged(/"ready"/);
+    await cluster.call("POST", `/runs/${id}/terminate`, {});
+    assert.equal((await logged(/"late (.*?)"/))[1], expected);
+  }
+});

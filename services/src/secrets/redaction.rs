@@ -34,6 +34,8 @@ pub struct Redaction<'g> {
     scope: OnceCell<Option<Scope>>,
     /// Finds the masked values of the task's run, if it has any.
     masks: OnceCell<Option<Redactor>>,
+    /// Applies if the run has ended. See [`SecretStore::may_have_identity`].
+    pub(crate) may_have_identity: bool,
     /// The lines for the attempt's log that name the values that were changed.
     pub notices: Vec<String>,
 }
@@ -55,7 +57,36 @@ impl SecretStore {
     pub fn redaction(&self, task: Option<TaskId>) -> Redaction<'_> {
         let known = self.current();
         let (scope, masks) = (OnceCell::new(), OnceCell::new());
-        Redaction { cluster: &self.cluster, known, task, scope, masks, notices: Vec::new() }
+        Redaction {
+            cluster: &self.cluster,
+            known,
+            task,
+            scope,
+            masks,
+            may_have_identity: true,
+            notices: Vec::new(),
+        }
+    }
+
+    /// Whether an identity token can have reached the task, even if its run has ended. In doubt, it can.
+    pub(crate) async fn may_have_identity(&self, task: TaskId) -> bool {
+        let is_enabled = self.cluster.access().sealed_settings.contains_key(identity::SETTING);
+        let mut next = task.step().filter(|_| is_enabled).map(|(run, _)| run);
+        while let Some(id) = next {
+            let Ok(Some(run)) = self.cluster.find_run(id).await else { break };
+            if run.origin.git.as_ref().is_none_or(|git| git.is_fork()) {
+                return false;
+            }
+            next = run.parent.as_ref().map(|parent| parent.run);
+            if next.is_none()
+                && let Ok(Some(definition)) = self.cluster.find_definition(run.definition).await
+            {
+                return definition.all_steps().any(|step| {
+                    matches!(&step.kind, StepKind::Task { config, .. } if config.as_str().contains(ID_TOKEN_SECRET))
+                });
+            }
+        }
+        true
     }
 }
 
@@ -87,7 +118,7 @@ impl Redaction<'_> {
             return text;
         }
         without_token_lines(&text)
-            .filter(|_| self.scope().is_none_or(|scope| scope.has_identity))
+            .filter(|_| self.scope().map_or(self.may_have_identity, |scope| scope.has_identity))
             .unwrap_or(text)
     }
 

@@ -56,6 +56,7 @@ struct Place {
     /// The step to record with each line.
     step: Option<StepIx>,
     is_fork: bool,
+    may_have_identity: bool,
 }
 
 impl LogIntake {
@@ -91,7 +92,8 @@ impl LogIntake {
                 self.known.retain(|task, _| cluster.task(task).is_some());
             }
             let runs = enclosing_runs(cluster, task).await;
-            let place = place_of(task, |run| runs.get(run).cloned());
+            let mut place = place_of(task, |run| runs.get(run).cloned());
+            place.may_have_identity = self.secrets.may_have_identity(task).await;
             self.known.insert(task, LoggingAttempt { token, attempt, place });
         }
         let Some(known) = self.known.get(&task).filter(|_| count > 0) else { return };
@@ -168,7 +170,7 @@ impl Batch {
     }
 
     fn at(
-        Place { owner, step, is_fork }: Place,
+        Place { owner, step, is_fork, may_have_identity }: Place,
         cluster: &Cluster,
         secrets: &SecretStore,
         task: TaskId,
@@ -177,7 +179,8 @@ impl Batch {
     ) -> Batch {
         let now = cluster.now().0;
         let child = (owner != Owner::from(task)).then_some(task);
-        let redaction = secrets.redaction(Some(task));
+        let mut redaction = secrets.redaction(Some(task));
+        redaction.may_have_identity = may_have_identity;
         let record = |line: Logged| {
             let Logged { stream, at, text } = line;
             let mut text = redaction.text(text);
@@ -207,7 +210,7 @@ impl Batch {
 
 fn place_of(task: TaskId, find: impl Fn(&RunId) -> Option<Arc<Run>>) -> Place {
     let Some((mut run, step)) = task.step() else {
-        return Place { owner: Owner::from(task), step: None, is_fork: false };
+        return Place { owner: Owner::from(task), step: None, is_fork: false, may_have_identity: false };
     };
     let mut place = Some(step);
     while let Some(row) = find(&run).filter(|row| row.block > 0)
@@ -217,7 +220,7 @@ fn place_of(task: TaskId, find: impl Fn(&RunId) -> Option<Arc<Run>>) -> Place {
         place = step_of(parent.role);
     }
     let is_fork = find(&run).is_some_and(|row| row.origin.git.as_ref().is_some_and(|git| git.is_fork()));
-    Place { owner: Owner::Run(run), step: place, is_fork }
+    Place { owner: Owner::Run(run), step: place, is_fork, may_have_identity: true }
 }
 
 /// The parent's step under which the lines of a child run are recorded.
