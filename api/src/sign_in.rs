@@ -177,7 +177,7 @@ pub struct AddGrant {
     /// Gives the roles only within the repositories that match these patterns.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub repos: Vec<String>,
-    /// The provider's id of the user's account. Without it, a new name goes to the first account with the login.
+    /// The provider's id of the user's account. It is required for a user who has not signed in yet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub account: Option<String>,
 }

@@ -181,7 +181,7 @@ class Resources:
     def _provider(self) -> Variables:
         self._http.delete("/access/sign-in")
         self.call("PUT", "/access/sign-in", {"url": self.provider_url, "clientId": "orc", "clientSecret": "a secret"})
-        self.call("POST", "/access/grants/user:ann", {"roles": ["viewer"]})
+        self.call("POST", "/access/grants/user:ann", {"roles": ["viewer"], "account": "1"})
         return {"PROVIDER_URL": self.provider_url, "PERSON": "user:ann"}
 
     def _begun_sign_in(self) -> Variables:

@@ -184,6 +184,7 @@ describe("sign-in", () => {
     await setProvider(cluster, target, client.oidc);
     fails(await person.attempt(as("writer")), REFUSED, /no grant/);
     assert.match(await orc("access grant group:web --role viewer", { succeeds: false }), /any user can create one/);
+    assert.match(await orc("access grant user:writer --role admin", { succeeds: false }), /add `--account ID`/);
     const { id } = await gitea.call("GET", "/users/writer");
     await orc(`access grant user:writer --role viewer --repos web/* --account ${id}`);
     assert.deepEqual((await person.signIn(as("writer"))).repoPermissions, { "web/*": ["read"] });
@@ -265,7 +266,7 @@ test("the provider, the users and the grants outlast a new cluster key and a res
   const [cluster, provider] = await Promise.all([startCluster(t, { access: true }), startOpenId(t)]);
   const [[node], backup, key] = [cluster.nodes, join(cluster.folder, "backup"), join(cluster.folder, "key.pem")];
   await setProvider(cluster, provider.url);
-  await local(cluster, "access grant user:ann --role viewer");
+  await local(cluster, "access grant user:ann --role viewer --account a-1");
   provider.person = ANN;
   await new Browser(cluster).signIn();
   await local(cluster, "cluster key rotate --yes");

@@ -238,7 +238,7 @@ def store_teams() -> None:
         url = f"http://127.0.0.1:{provider.server_port}"
         call("PUT", "/access/sign-in", {"url": url, "kind": "oidc", "clientId": "orc", "clientSecret": "for this test"})
         provider.shutdown()
-    cluster.orc("access", "grant", "user:ann", "--role=viewer", "--repos=shop")
+    cluster.orc("access", "grant", "user:ann", "--account=1", "--role=viewer", "--repos=shop")
 
 
 class Provider(BaseHTTPRequestHandler):

@@ -27,7 +27,7 @@ pub enum GrantCommand {
         /// Gives the roles only within these repositories, such as web/*
         #[arg(long, value_name = "PATTERN", value_delimiter = ',')]
         repos: Vec<String>,
-        /// Binds the user to this id at the provider, which a refused sign-in shows
+        /// The id at the provider, which a refused sign-in shows. Required for a new user
         #[arg(long, value_name = "ID")]
         account: Option<String>,
     },

@@ -24,7 +24,13 @@ impl SignIns {
         let roles: Option<Vec<_>> =
             request.roles.iter().map(|role| AccessRole::named(role.as_str())).collect();
         let patterns = request.repos.into_iter().map(Text::from).collect();
-        let (account, roles) = (request.account.map(Text::from), roles.unwrap_or_default());
+        // The command names the account in any case, because the name may be released in the meantime.
+        let account = request.account.or(self.grantee(name.clone()).await?.account);
+        if account.is_none() && name.starts_with(Grantee::USER) {
+            let reason = "a grant cannot name a new user by their login alone, which another account can take: add `--account ID`, which their refused sign-in shows";
+            return Err(Rejection::Invalid(reason.into()).into());
+        }
+        let (account, roles) = (account.map(Text::from), roles.unwrap_or_default());
         let new = NewGrant { provider: key_of(&provider), name, account, roles, patterns };
         Ok(SignInCommand::Grant(Box::new(new)).into())
     }
