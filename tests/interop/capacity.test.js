@@ -204,6 +204,28 @@ scenario("ten files of a fork leave a run slot to a repository whose worker is i
   assert.match(await orc("repo", "get", shop.name), /active runs +0 of 10; forks 5 of 5 \(full\)/);
 });
 
+scenario("the reason for a wait names no run or task of another repository", {}, async (t) => {
+  await hire(t, "ci", ["--slots=2"]);
+  const config = await cluster.call("GET", "/cluster/config");
+  const restore = () => cluster.call("PUT", "/cluster/config", { maxConcurrentTasks: config.maxConcurrentTasks, maxConcurrentWorkflows: config.maxConcurrentWorkflows });
+  t.after(restore);
+  const { token } = await cluster.call("POST", "/access/tokens", { name: "reader", roles: ["viewer"], repos: [pay.name] });
+  const holder = await push(shop, [{ run: "echo began; sleep 300" }]);
+  await shows("logs", holder, /began/);
+  const foreign = new RegExp(holder.slice("run_".length));
+  for (const limit of ["maxConcurrentTasks", "maxConcurrentWorkflows"]) {
+    await cluster.call("PUT", "/cluster/config", { [limit]: 1 });
+    const id = await push(pay, [{ id: "test", run: `echo ${limit}` }]);
+    await shows("explain", id, foreign);
+    for (const path of ["", "/explain", "/steps", "/steps/test", "/wait?timeout=1"]) {
+      const text = JSON.stringify((await cluster.request("GET", `/runs/${id}${path}`, undefined, { authorization: `Bearer ${token}` })).body);
+      assert.ok(text.includes(limit) && !foreign.test(text), `${path}: ${text}`);
+    }
+    await restore();
+    await assertGreen(id);
+  }
+});
+
 scenario("a job gets the next slot before the 40 urgent items of a fork", {}, async (t) => {
   await hire(t, "ci", ["--allow-forks", "--slots=1"]);
   const steps = [{ ...SLEEP, foreach: each(40), timeout: "365d" }];

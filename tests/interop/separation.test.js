@@ -140,12 +140,15 @@ describe("the separation of repositories", () => {
   test("a public repository shows its runs and logs, and nothing of the workflows that they call", async () => {
     const { run, green, red, calledApproval } = fixture;
     assert.match((await cluster.orc(["repo", "set", "pay/api", "--public"])).output, /public runs +on/);
+    const family = [run, green, red];
+    for (const id of family) family.push(...JSON.parse((await call(undefined, "listChildRuns", id)).text).items.map((child) => child.id));
+    assert.match(JSON.parse((await call(undefined, "getRun", red)).text).steps[0].error.message, /own failure/);
     for (const token of [fixture.stranger, undefined]) {
       await assertChangesNothing(() => assertShutOut(token, "public"));
       for (const id of RULES.public) {
         assert.match((await call(token, id)).text, MARKER, id);
         assert.equal((await call(token, id, calledApproval.runId)).status, token ? 403 : 401, id);
-        for (const caller of [run, green, red]) {
+        for (const caller of family) {
           assert.doesNotMatch((await call(token, id, caller)).text, /inn3r|failedTestCount|"gate@/, id);
         }
       }

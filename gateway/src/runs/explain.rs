@@ -38,11 +38,8 @@ pub async fn run(gateway: Arc<Gateway>, call: Call) -> Answered {
     let id = call.run_id()?;
     gateway.await_consistency(&call).await?;
     let run = gateway.run(id).await?;
-    let (mut report, definition) =
-        (gateway.report(&run).await?, gateway.cluster.find_definition(run.definition).await?);
-    if let Some(rights) = gateway.repository_filter(&call.caller) {
-        rights.hide_called_workflows(&run, &mut report).await?;
-    }
+    let (report, definition) =
+        (gateway.show_run(&call, &run).await?, gateway.cluster.find_definition(run.definition).await?);
     let steps = definition.as_deref().map_or(&[][..], |definition| definition.block(run.block));
     let mut explanation = explain::run(&report, steps);
     for step in report.steps().filter(|step| step.items.is_some()) {
@@ -50,11 +47,12 @@ pub async fn run(gateway: Arc<Gateway>, call: Call) -> Answered {
         if let Some(part) = explanation.because.iter_mut().find(|part| part.id == step.id)
             && let Ok((run, _, step_index)) = gateway.find_step(run.clone(), &step.id).await
         {
-            let items = gateway.items_of(&run, step_index, 0, ITEMS_MAX, &ITEMS.map(str::to_owned)).await?;
+            let items =
+                gateway.items_of(&call, &run, step_index, 0, ITEMS_MAX, &ITEMS.map(str::to_owned)).await?;
             for item in &items {
                 let live = item.run_id.as_ref().and_then(|id| gateway.cluster.run(&id.parse().ok()?));
                 let waiting = match live {
-                    Some(child) => gateway.show_run(&child).await?.waiting_for,
+                    Some(child) => gateway.show_run(&call, &child).await?.run.waiting_for,
                     None => None,
                 };
                 let item = explain::item(&step.id, item, waiting);

@@ -68,7 +68,7 @@ pub async fn graph(gateway: Arc<Gateway>, call: Call) -> Answered {
         let needed = step.needs.iter().map(|need| steps[usize::from(*need)].id.to_string());
         edges.extend(needed.map(|from| GraphEdge { from, to: step.id.to_string() }));
     }
-    let nodes = gateway.show_run(&run).await?.steps.into_iter().map(|step| GraphNode {
+    let nodes = gateway.show_run(&call, &run).await?.run.steps.into_iter().map(|step| GraphNode {
         id: step.id,
         name: step.name,
         kind: step.kind,

@@ -33,7 +33,6 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::{
     Gateway,
-    access::Need,
     http::{
         access::unexpected,
         call::Call,
@@ -57,12 +56,9 @@ pub async fn get(gateway: Arc<Gateway>, call: Call) -> Answered {
     let id = call.run_id()?;
     gateway.await_consistency(&call).await?;
     let run = gateway.run(id).await?;
-    let mut report = gateway.report(&run).await?;
+    let mut report = gateway.show_run(&call, &run).await?;
     report.warnings = gateway.cluster.run_warnings(&run).await?;
     report.warnings.extend(orc_services::budgets::cost_warning(&gateway.cluster, id));
-    if let Some(rights) = gateway.repository_filter(&call.caller) {
-        rights.hide_called_workflows(&run, &mut report).await?;
-    }
     Ok(Reply::json(&report))
 }
 
@@ -71,7 +67,7 @@ pub async fn steps(gateway: Arc<Gateway>, call: Call) -> Answered {
     let id = call.run_id()?;
     gateway.await_consistency(&call).await?;
     let run = gateway.run(id).await?;
-    let items = gateway.show_run(&run).await?.steps;
+    let items = gateway.show_run(&call, &run).await?.run.steps;
     Ok(Reply::json(&Page { items, next_cursor: None, total: None, total_is_exact: None }))
 }
 
@@ -111,14 +107,15 @@ pub async fn list(gateway: Arc<Gateway>, call: Call) -> Answered {
     parameters.check::<Run>()?;
     let mut search = parameters.runs(now)?;
     gateway.await_consistency(&call).await?;
-    if let Some(rights) = gateway.repository_filter(&call.caller) {
-        search.labels.extend(rights.run_labels());
-        search = narrowed(search, move |run| rights.allows_run(run, Need::Read));
-    } else if call.caller.is_limited() && gateway.enforces() {
+    let rights = gateway.repository_filter(&call.caller);
+    if rights.is_none() && call.caller.is_limited() && gateway.enforces() {
         // The filter `workflow` also selects runs of files that have the name of a stored workflow.
         search = narrowed(search, |run| run.origin.workflow.is_some());
     }
-    let (found, total) = gateway.cluster.list_runs(search).await?;
+    let (found, total) = match rights {
+        Some(rights) => (rights.list_runs(search).await?, None),
+        None => gateway.cluster.list_runs(search).await?,
+    };
     let (context, mut idle) = (gateway.wait_context().await?, BTreeSet::new());
     for run in &found.rows {
         if gateway.task_without_worker(run, &context).await?.is_some() {
@@ -258,7 +255,7 @@ impl Gateway {
             if timeout_at(deadline, waits).await != Ok(true) {
                 // The run may have ended without this node knowing yet, so catch up before the final read.
                 self.await_consistency(call).await?;
-                return self.report(&*self.run(id).await?).await;
+                return self.show_run(call, &*self.run(id).await?).await;
             }
         }
     }

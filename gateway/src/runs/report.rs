@@ -4,12 +4,12 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use futures::{FutureExt, future::BoxFuture};
 use orc_actors::plan::{files, manual, reuse::last_round};
-use orc_api::{FailedStep, PipelineView, RunReport, RunView, to_usd};
+use orc_api::{FailedStep, PipelineView, RunReport, to_usd};
 use orc_domain::{Definition, Highlights, Run, RunId, RunStatus, Step, StepIx};
 
 use crate::{
     Gateway,
-    http::problem::Refusal,
+    http::{call::Call, problem::Refusal},
     render::runs::{pipeline_view, view::RunDetails, waiting_view::WaitContext},
 };
 
@@ -30,12 +30,16 @@ struct Reading {
 }
 
 impl Gateway {
-    /// Builds the API view of a run, including its steps and the reason why it is waiting.
-    pub async fn show_run(&self, run: &Run) -> Result<RunView, Refusal> {
-        Ok(self.report(run).await?.run)
+    /// Builds the API view of a run, without the parts that the caller may not read.
+    pub async fn show_run(&self, call: &Call, run: &Run) -> Result<RunReport, Refusal> {
+        let mut report = self.report(run).await?;
+        if let Some(rights) = self.repository_filter(&call.caller) {
+            rights.filter_report(run, &mut report).await?;
+        }
+        Ok(report)
     }
 
-    /// Like [`Gateway::show_run`], but adds the details of the run's pipeline.
+    /// The whole view of a run, including its steps, its pipeline and the reason why it is waiting.
     pub async fn report(&self, run: &Run) -> Result<RunReport, Refusal> {
         let definition = self.cluster.find_definition(run.definition).await?;
         let mut reading = Reading {

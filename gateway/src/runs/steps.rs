@@ -24,7 +24,7 @@ pub async fn get(gateway: Arc<Gateway>, call: Call) -> Answered {
     if wanted.contains('.') {
         (run, ..) = gateway.find_step(run, &wanted).await?;
     }
-    let steps = gateway.show_run(&run).await?.steps;
+    let steps = gateway.show_run(&call, &run).await?.run.steps;
     let found = (0..).zip(steps).find(|(_, step)| wanted.rsplit('.').next() == Some(&step.id));
     let (place, step) = found.ok_or_else(|| no_step(&run, &wanted))?;
     Ok(Reply::json(&StepReport::new(step, gateway.step_task(run, place).await?)))
@@ -43,7 +43,7 @@ pub async fn items(gateway: Arc<Gateway>, call: Call) -> Answered {
         let refusal = Refusal::not_found(format!("step `{wanted}` has no items: it is not a `foreach`"));
         return Err(refusal.hint(format!("GET /api/v1/runs/{id}/steps/{wanted}")));
     }
-    let found = gateway.items_of(&run, step_index, from, limit + 1, &statuses).await?;
+    let found = gateway.items_of(&call, &run, step_index, from, limit + 1, &statuses).await?;
     let size =
         |item: &ItemView| item.value.get().len() + item.output.as_ref().map_or(0, |raw| raw.get().len());
     let count = found.len();
@@ -63,6 +63,7 @@ impl Gateway {
     /// items.
     pub async fn items_of(
         &self,
+        call: &Call,
         run: &Run,
         step_index: StepIx,
         from: u32,
@@ -86,6 +87,9 @@ impl Gateway {
         }
         found.truncate(count);
         self.cluster.masks_of(run).await?.hide_in_items(&mut found);
+        if let Some(rights) = self.repository_filter(&call.caller) {
+            rights.filter_items(run, &mut found).await?;
+        }
         Ok(found)
     }
 

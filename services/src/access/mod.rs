@@ -7,6 +7,7 @@ pub mod redeem;
 mod refused;
 mod repositories;
 mod roles;
+mod run_filter;
 mod token_use;
 
 use std::{path::PathBuf, sync::Arc};

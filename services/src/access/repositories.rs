@@ -3,11 +3,12 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use orc_api::{RunReport, routes::Need};
-use orc_domain::{
-    AccessRows, AccessToken, Artifact, ArtifactId, Facet, Repository, Run, RunId, State, StepKind, Text,
+use orc_api::routes::Need;
+use orc_domain::{AccessRows, AccessToken, Artifact, ArtifactId, Facet, Repository, Run, RunId, State, Text};
+use orc_raft::{
+    error::ReadError,
+    store::{Found, Group, Place, Query},
 };
-use orc_raft::{error::ReadError, store::Group};
 
 use super::covers;
 use crate::replica::Cluster;
@@ -18,7 +19,7 @@ const INDEXED_MAX: usize = 50;
 /// The rights of one caller at one moment. A clone is cheap.
 #[derive(Clone)]
 pub struct RepositoryRights {
-    cluster: Cluster,
+    pub(super) cluster: Cluster,
     rows: Arc<AccessRows>,
     token: Option<Arc<AccessToken>>,
 }
@@ -78,34 +79,35 @@ impl RepositoryRights {
         caches.retain(|cache| cache.scope.repo_id.is_some_and(|id| ids.contains(&id)));
     }
 
+    /// Lists the caller's runs. A search can pause at any run, but a cursor must name one of the caller's.
+    pub async fn list_runs(&self, mut query: Query<RunId, Run>) -> Result<Found<RunId, Run>, ReadError> {
+        if self.allowed(Need::Read).next().is_none() {
+            return Ok(Found { rows: Vec::new(), next: None });
+        }
+        let (rights, filter) = (self.clone(), query.filter.clone());
+        query.filter = Arc::new(move |run: &Run| rights.allows_run(run, Need::Read) && filter(run));
+        query.is_plain = false;
+        query.labels.extend(self.run_labels());
+        loop {
+            let (mut found, _) = self.cluster.list_runs(query.clone()).await?;
+            let Some(next) = found.next.clone() else { return Ok(found) };
+            if self.reads_run(next.key).await? {
+                return Ok(found);
+            }
+            if let Some(last) = found.rows.last() {
+                let ended_at = last.ended_at.filter(|_| query.order.is_by_end()).unwrap_or(next.ended_at);
+                found.next = Some(Place { ended_at, key: last.id });
+                return Ok(found);
+            }
+            query.after = Some(next);
+        }
+    }
+
     /// Labels that shorten a search for the caller's runs. They prove nothing, because any run can have them.
-    pub fn run_labels(&self) -> Option<Vec<Group>> {
+    fn run_labels(&self) -> Option<Vec<Group>> {
         let label = |row: &Repository| Group::of(&Facet::Label("repo".into(), row.name.clone()));
         let labels: Vec<Group> = self.allowed(Need::Read).take(INDEXED_MAX + 1).map(label).collect();
         (1..=INDEXED_MAX).contains(&labels.len()).then_some(labels)
-    }
-
-    /// For a reader of a public run, removes the fields that may describe the steps of a called workflow.
-    pub async fn hide_called_workflows(&self, run: &Run, report: &mut RunReport) -> Result<(), ReadError> {
-        let definition = self.cluster.find_definition(run.definition).await?;
-        let may_call = definition.is_none_or(|definition| {
-            definition.all_steps().any(|step| matches!(step.kind, StepKind::Workflow { .. }))
-        });
-        if !may_call || self.reads_run(run.id).await? {
-            return Ok(());
-        }
-        (report.failed_test_count, report.missing_worker) = (None, None);
-        report.retried_steps.clear();
-        if let Some(pipeline) = &mut report.pipeline {
-            pipeline.workspaces.clear();
-        }
-        if let Some(step) = report.failed_step.take()
-            && let Ok(id) = step.run_id.parse()
-            && self.cluster.find_run(id).await?.is_some_and(|owner| self.is_public(&owner))
-        {
-            report.failed_step = Some(step);
-        }
-        Ok(())
     }
 
     fn allowed(&self, need: Need) -> impl Iterator<Item = &Repository> {

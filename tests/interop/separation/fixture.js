@@ -15,8 +15,7 @@ export const ROLES = ["developer", "approver", "operator"];
 /** A stream is read until it has been silent for this long. */
 const SILENCE_MS = 500;
 
-/** The name of a failed test becomes part of the calling step's error, so only its message is marked. */
-const JUNIT = `echo '<testsuite><testcase name="sum"><failure message="inn3r"/></testcase></testsuite>' >j.xml`;
+const JUNIT = `echo '<testsuite><testcase name="inn3r"><failure message="inn3r"/></testcase></testsuite>' >j.xml`;
 const STORED = {
   gate: [
     { id: "inn3r", run: "echo inn3r | tee out", cache: { key: "inn3r", paths: ["out"] } },
@@ -33,7 +32,12 @@ const PAY_FILES = {
     { parallel: [{ id: "ask", approval: { prompt: "mark3r?" } }, { id: "call", workflow: "gate" }] },
   ],
   green: [{ id: "call", workflow: "green" }],
-  red: [{ id: "call", workflow: "red" }],
+  red: [
+    { id: "own", run: "echo own failure >&2; exit 1", retry: { limit: 1 }, continueOnError: true },
+    { id: "first", workflow: "green" },
+    { id: "each", matrix: { word: ["a"] }, workflow: "red", continueOnError: true },
+    { id: "block", steps: [{ id: "call", workflow: "red" }], finally: [{ delay: "1ms" }] },
+  ],
 };
 
 export async function startFixture(t) {
@@ -41,7 +45,7 @@ export async function startFixture(t) {
   cluster.start(t, ["worker", "--allow=run", "--slots=4", `--workspaces=${temporaryFolder()}`]);
   const items = async (path) => (await cluster.call("GET", path)).items;
   for (const [id, steps] of Object.entries(STORED)) {
-    await cluster.call("POST", "/workflows", { id, name: id, steps, outputs: { done: "yes" } });
+    await cluster.call("POST", "/workflows", { id, name: id, steps, outputs: { done: "${{ 'inn3r' }}" } });
   }
   await connect(cluster, "pay/api", "mark3r", PAY_FILES);
   await connect(cluster, "web/shop", "shop", { ci: [{ id: "pause", delay: "1ms" }] });

@@ -311,6 +311,7 @@ fn remedy(waiting: &WaitingFor, action: &str) -> String {
         "message" => "it goes on with the component's reply".to_owned(),
         "children" if on.is_empty() => "it goes on when its items have ended".to_owned(),
         "children" => format!("it goes on when {on} has ended"),
+        "concurrency" if on.is_empty() => "it starts when a run of its group ends".to_owned(),
         "concurrency" => format!("it starts when one of {} ends", waiting.on.join(", ")),
         "handlers" => format!("it ends after {on}"),
         "history" => "it starts when the host answers: `orc status` shows a failing repository".to_owned(),
