@@ -1,6 +1,6 @@
 //! Uploads an artifact or cache, starts over at another node after a failure, and compares the hashes.
 
-use std::{io, path::Path, pin::pin, sync::Arc};
+use std::{io, path::Path, pin::pin, sync::Arc, time::Duration};
 
 use bytes::{Bytes, BytesMut};
 use futures::{Stream, StreamExt, TryStreamExt, stream};
@@ -16,6 +16,8 @@ use crate::Error;
 use crate::wire::{self, Artifact, FileEncoding, Problem, UploadQuery, codes, paths};
 
 const PIECE: usize = 512 << 10;
+/// The speed at which a busy node decompresses and hashes content.
+const UNPACKED_BYTES_PER_SECOND: u64 = 32 << 20;
 
 /// Says which attempt stores a file, and under which name.
 #[derive(Clone, Debug)]
@@ -160,7 +162,10 @@ async fn send(
         let response = failover.send(request).await?;
         response.bytes().await.map_err(|error| failover.broken(error.into()))
     });
-    let deadline = || sent.lock().last_piece + SILENCE_MAX;
+    // The buffers of a connection can hold gigabytes of content in compressed form.
+    let to_unpack = upload.query.encoding.and(upload.query.bytes).unwrap_or(0);
+    let silence_max = SILENCE_MAX + Duration::from_secs(to_unpack / UNPACKED_BYTES_PER_SECOND);
+    let deadline = || sent.lock().last_piece + silence_max;
     let answer = loop {
         match timeout_at(deadline(), &mut exchange).await {
             Ok(answer) => break answer?,

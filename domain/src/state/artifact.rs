@@ -143,10 +143,10 @@ impl State {
         file.run != top && !self.artifact_holds.get(&top).is_some_and(|hold| hold.0.contains(&file.run))
     }
 
-    /// The number and the total size of the artifacts, followed by those of the caches.
+    /// The number and the total size of the artifacts, followed by those of the caches as their limit counts them.
     pub fn artifact_totals(&self) -> [(usize, u64); 2] {
         let index = &self.indexes.artifacts;
-        [(index.by_name.len(), index.artifact_bytes), (index.by_key.len(), index.caches.bytes)]
+        [(index.by_name.len(), index.artifact_bytes), (index.by_key.len(), index.cache_blob_bytes)]
     }
 
     /// The workflow and the scope whose caches a task writes.

@@ -49,11 +49,12 @@ impl State {
 
     /// A step fails without its artifacts, so they displace any cache unless they come from foreign code.
     fn may_evict_protected(&self, file: &Artifact) -> bool {
-        if let Some(compressed) = &file.compressed {
-            return compressed.owner.scope.is_shared();
-        }
         if file.is_cache() {
             return file.scope.is_shared();
+        }
+        // No run can cause a repair, and logs have their own limit.
+        if file.content.is_some() || file.upload.kind == ArtifactKind::Logs {
+            return true;
         }
         let (Some((run, _)), Some(top)) = (file.upload.task.step(), self.runs.get(&file.run)) else {
             return false;

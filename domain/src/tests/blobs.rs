@@ -100,6 +100,7 @@ fn a_used_cache_outlasts_newer_ones_and_a_shared_blob_counts_once() {
     assert!(!cluster.state.should_record_hit(file(&cluster, 1)));
     put(&mut cluster, MAIN, 5, FileCache, 33);
     assert_eq!(caches(&cluster), [1, 3, 4, 5]);
+    assert_eq!(cluster.state.artifact_totals()[1], (4, 30 + 32 + 33));
     put(&mut cluster, MAIN, 6, FileCache, 34);
     assert_eq!(caches(&cluster), [1, 5, 6]);
 }
@@ -127,6 +128,16 @@ fn a_full_node_evicts_no_protected_cache_for_a_fork() {
         }));
         assert_eq!(caches(&cluster), expected, "{run} {kind:?}");
     }
+}
+
+#[test]
+fn the_repair_of_an_artifact_evicts_protected_caches_but_that_of_a_cache_evicts_none() {
+    let mut cluster = running();
+    put(&mut cluster, MAIN, 1, FileCache, 10);
+    put(&mut cluster, BRANCH, 2, Output, 11);
+    cluster.complete(step_task(BRANCH, 0), "1");
+    assert_eq!(cluster.state.evictable_blobs(id(2), NodeId(1)), [(id(1), 10)]);
+    assert!(cluster.state.evictable_blobs(id(1), NodeId(1)).is_empty());
 }
 
 #[test]

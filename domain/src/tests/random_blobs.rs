@@ -98,7 +98,7 @@ impl History {
             let is_kept = state.artifacts.get(&old.id()).is_some_and(|now| !now.is_expired);
             let is_replaced = (old.run, &old.upload.name) == (file.run, &file.upload.name) && choice < 6;
             let is_needed = match old.is_cache() {
-                true => owner == FORK && self.uploads[&old.id()].1 == MAIN,
+                true => owner == FORK && file.content.is_none() && self.uploads[&old.id()].1 == MAIN,
                 false => state.runs.contains(&old.run) && !is_replaced,
             };
             assert!(is_kept || !is_needed, "{old:?} was dropped for {file:?}");

@@ -65,6 +65,10 @@ impl Transcoder {
         Ok(Transcoder { mode, ..Transcoder::default() })
     }
 
+    pub(super) fn has_compressed_input(&self) -> bool {
+        matches!(self.mode, Mode::Inspect(_))
+    }
+
     pub(super) fn needs_input(&self) -> bool {
         !matches!(&self.mode, Mode::Inspect(decoder) if !decoder.needs_input())
     }

@@ -2,7 +2,10 @@
 
 use std::{
     cmp::Reverse,
-    sync::atomic::{AtomicUsize, Ordering},
+    sync::{
+        Arc,
+        atomic::{AtomicU64, AtomicUsize, Ordering},
+    },
 };
 
 use bytes::Bytes;
@@ -51,6 +54,8 @@ pub(super) struct Writer<'a> {
     store: &'a ArtifactStore,
     id: ArtifactId,
     pub(super) nodes: Vec<NodeId>,
+    /// An estimate that the source of the blocks keeps up to date.
+    pub(super) bytes_to_come: Arc<AtomicU64>,
 }
 
 impl<'a> Writer<'a> {
@@ -61,7 +66,8 @@ impl<'a> Writer<'a> {
         candidates: &[NodeId],
         space: Space,
     ) -> Result<Writer<'a>, ArtifactError> {
-        let (mut writer, count) = (Writer { store, id, nodes: Vec::new() }, COPIES.min(candidates.len()));
+        let mut writer = Writer { store, id, nodes: Vec::new(), bytes_to_come: Arc::default() };
+        let count = COPIES.min(candidates.len());
         let create = match space {
             Space::Reserved(announced) => Operation::Create { announced },
             Space::Estimated(bytes) => Operation::CreateIfFree { bytes: bytes.max(BLOCK as u64) },
@@ -114,7 +120,10 @@ impl<'a> Writer<'a> {
         let numbered =
             blocks.enumerate().map(|(index, block)| block.map(|block| (index as u64, block))).boxed();
         numbered
-            .try_for_each_concurrent(WINDOW, |(index, block)| self.on_all(Operation::Write { index }, block))
+            .try_for_each_concurrent(WINDOW, |(index, block)| {
+                let bytes_to_come = self.bytes_to_come.load(Ordering::Relaxed);
+                self.on_all(Operation::Write { index, bytes_to_come }, block)
+            })
             .await
     }
 

@@ -78,6 +78,8 @@ struct Files {
 struct Part {
     file: Arc<File>,
     announced: u64,
+    /// The expected length. It sends further uploads to other nodes, but never stops a block.
+    estimated: u64,
     written: u64,
     touched: Instant,
 }
@@ -136,7 +138,22 @@ impl Disk {
             self.discard(id)?;
             return Err(CopyError::OverLimit(self.bytes_max));
         }
-        files.parts.insert(id, Part { file, announced, written: 0, touched: Instant::now() });
+        files.parts.insert(id, Part { file, announced, estimated: 0, written: 0, touched: Instant::now() });
+        Ok(())
+    }
+
+    /// Starts a copy if its estimated length fits beside those of the other partial copies.
+    pub(super) fn create_if_free(&self, id: ArtifactId, estimated: u64) -> Result<(), CopyError> {
+        let room = u64::try_from(self.room()?).unwrap_or(0);
+        self.create(id, 0)?;
+        let mut files = self.files.lock();
+        let to_come = files.parts.values().map(|part| part.estimated.saturating_sub(part.written));
+        if to_come.fold(estimated, u64::saturating_add) > room {
+            drop(files);
+            self.discard(id)?;
+            return Err(CopyError::DiskLow);
+        }
+        files.parts.entry(id).and_modify(|part| part.estimated = estimated);
         Ok(())
     }
 
@@ -319,6 +336,19 @@ fn unlink(path: PathBuf) -> Result<(), CopyError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn parallel_uploads_do_not_count_on_the_same_free_space() {
+        let folder = tempfile::tempdir().unwrap();
+        let disk = Disk::open(folder.path().to_owned(), 10, watch::channel(DiskSpace::default()).1).unwrap();
+        let [one, two] = [1, 2].map(|number| ArtifactId(uuid::Uuid::from_u128(number)));
+        disk.create_if_free(one, 7).unwrap();
+        disk.write(one, 0, &seal(0, "four".into())).unwrap();
+        assert_eq!(disk.create_if_free(two, 4), Err(CopyError::DiskLow));
+        assert_eq!((disk.room(), disk.parts().len()), (Ok(6), 1));
+        disk.commit(one, 4).unwrap();
+        disk.create_if_free(two, 6).unwrap();
+    }
 
     #[test]
     fn a_restart_keeps_complete_copies_and_the_disk_guard_refuses_new_ones() {

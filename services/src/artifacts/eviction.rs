@@ -5,7 +5,12 @@ use std::time::Duration;
 use orc_domain::{ArtifactCommand, ArtifactId, State};
 use tokio::time::timeout;
 
-use super::{ArtifactError, ArtifactStore, disk::Disk, peer::on_disk, upkeep::clean_whole_disk};
+use super::{
+    ArtifactError, ArtifactStore,
+    disk::Disk,
+    peer::on_disk,
+    upkeep::{clean_whole_disk, remove_garbage},
+};
 
 /// How long a hit waits for its log entry.
 const RECORD_WITHIN: Duration = Duration::from_secs(1);
@@ -23,37 +28,55 @@ impl ArtifactStore {
     }
 }
 
-/// Frees `needed` bytes for a copy of `blob`. Returns whether another attempt to write may succeed.
-pub(super) async fn make_room(store: &ArtifactStore, blob: ArtifactId, needed: u64) -> bool {
-    if !store.compresses() || needed > store.settings.node_bytes {
+/// The bytes that a copy needs now, has written, and will probably need later.
+#[derive(Clone, Copy)]
+pub(super) struct Need {
+    pub(super) now: u64,
+    pub(super) written: u64,
+    pub(super) to_come: u64,
+}
+
+impl Need {
+    /// The first blocks say little about the compression of the rest, so a ninth of the caches is risked.
+    fn clearly_exceeds(self, evictable: u64) -> bool {
+        self.written >= evictable / 8 && self.to_come / 4 * 3 > evictable
+    }
+}
+
+/// Frees space for a copy of `blob`. Returns whether another attempt to write may succeed.
+pub(super) async fn make_room(store: &ArtifactStore, blob: ArtifactId, need: Need) -> bool {
+    if !store.compresses() || need.now > store.settings.node_bytes {
         return false;
     }
     let _evicting = store.evicting.lock().await;
-    let evicted = evict(store, blob, needed).await;
+    let evicted = evict(store, blob, need).await;
     evicted.inspect_err(|error| tracing::warn!(%blob, %error, "caches cannot be evicted")).unwrap_or(false)
 }
 
-async fn evict(store: &ArtifactStore, blob: ArtifactId, needed: u64) -> Result<bool, ArtifactError> {
-    if shortage(store, needed).await == 0 {
+async fn evict(store: &ArtifactStore, blob: ArtifactId, need: Need) -> Result<bool, ArtifactError> {
+    if shortage(store, need.now).await == 0 {
         return Ok(true);
     }
     // An eviction for another node may have released copies here. Counting before the cleanup misses none of them.
     store.cluster.read_barrier().await?;
-    let evictable = evictable_bytes(store, blob).await;
-    // A repair is repeated often, and can wait for the regular cleanup.
-    if evictable == 0 && store.cluster.file_of_blob(blob).await?.is_some() {
+    let (blobs, evictable) = evictable(store, blob).await;
+    // Repairs and logs are tried again often, and can wait for the regular cleanup.
+    let can_wait = move |state: &State| {
+        state.files_of_blob(blob).any(|file| file.content.is_some() || file.logs.is_some())
+    };
+    if evictable == 0 && store.cluster.inspect(can_wait).await? {
         return Ok(false);
     }
     clean_whole_disk(store).await?;
-    let short = shortage(store, needed).await;
-    if short == 0 || short > evictable {
+    let short = shortage(store, need.now).await;
+    if short == 0 || short > evictable || need.clearly_exceeds(evictable) {
         return Ok(short == 0);
     }
     let spare = (store.disk.used() / 100).min(SPARE_BYTES_MAX);
     let (node, bytes_left) = (store.cluster.node(), evictable.saturating_sub(short + spare));
     tracing::info!(%blob, bytes = short, "evicting caches, because this node has no room for a file");
     store.propose(ArtifactCommand::MakeRoom { blob, node, bytes_left }).await?;
-    clean_whole_disk(store).await?;
+    remove_garbage(store, blobs).await?;
     Ok(true)
 }
 
@@ -63,9 +86,13 @@ async fn shortage(store: &ArtifactStore, needed: u64) -> u64 {
         .map_or(u64::MAX, |room| needed.saturating_add_signed(room.saturating_neg()))
 }
 
-pub(super) async fn evictable_bytes(store: &ArtifactStore, blob: ArtifactId) -> u64 {
+/// The blobs that this node may drop for a copy of `blob`, and their total size.
+pub(super) async fn evictable(store: &ArtifactStore, blob: ArtifactId) -> (Vec<ArtifactId>, u64) {
     let node = store.cluster.node();
-    let sum =
-        move |state: &State| state.evictable_blobs(blob, node).iter().map(|(_, bytes)| bytes).sum::<u64>();
-    store.cluster.inspect(sum).await.unwrap_or(0)
+    let blobs = store
+        .cluster
+        .inspect(move |state: &State| state.evictable_blobs(blob, node))
+        .await
+        .unwrap_or_default();
+    (blobs.iter().map(|(id, _)| *id).collect(), blobs.iter().map(|(_, bytes)| bytes).sum())
 }

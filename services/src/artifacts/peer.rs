@@ -9,7 +9,14 @@ use orc_raft::transport::message::Bulk;
 use serde::{Deserialize, Serialize};
 use tokio::{runtime::Handle, task::JoinSet};
 
-use super::{ArtifactStore, disk::Disk, error::CopyError, eviction, upkeep, verify::verify};
+use super::{
+    ArtifactStore,
+    disk::{BLOCK, Disk},
+    error::CopyError,
+    eviction::{self, Need},
+    upkeep,
+    verify::verify,
+};
 
 /// The time limits only catch a stuck disk. The connection detects a dead node within seconds.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -25,6 +32,9 @@ pub(super) enum Operation {
     },
     Write {
         index: u64,
+        /// An estimate for the later blocks. Older releases neither send nor read it.
+        #[serde(default)]
+        bytes_to_come: u64,
     },
     Commit {
         bytes: u64,
@@ -159,14 +169,18 @@ async fn execute(
     operation: Operation,
     block: Bytes,
 ) -> Result<Bytes, CopyError> {
-    let needed = match operation {
-        Operation::Create { announced } => announced,
-        Operation::Write { .. } => block.len() as u64,
+    let need = match operation {
+        Operation::Create { announced } => Need { now: announced, written: 0, to_come: 0 },
+        Operation::Write { index, bytes_to_come } => Need {
+            now: block.len() as u64,
+            written: index.saturating_mul(BLOCK as u64),
+            to_come: bytes_to_come,
+        },
         _ => return execute_once(store, id, operation, block).await,
     };
     for _ in 0..EVICTIONS_MAX {
         let result = execute_once(store, id, operation, block.clone()).await;
-        if !result.as_ref().is_err_and(CopyError::is_full) || !eviction::make_room(store, id, needed).await {
+        if !result.as_ref().is_err_and(CopyError::is_full) || !eviction::make_room(store, id, need).await {
             return result;
         }
     }
@@ -180,17 +194,14 @@ async fn execute_once(
     block: Bytes,
 ) -> Result<Bytes, CopyError> {
     let evictable =
-        if matches!(operation, Operation::Capacity) { eviction::evictable_bytes(store, id).await } else { 0 };
+        if matches!(operation, Operation::Capacity) { eviction::evictable(store, id).await.1 } else { 0 };
     on_disk(store, move |disk| {
         match operation {
             Operation::Capacity => return Ok(json(&disk.room()?.saturating_add_unsigned(evictable))),
-            Operation::CreateIfFree { bytes } if disk.room()? < bytes.cast_signed() => {
-                return Err(CopyError::DiskLow);
-            }
-            Operation::CreateIfFree { .. } => disk.create(id, 0)?,
+            Operation::CreateIfFree { bytes } => disk.create_if_free(id, bytes)?,
             Operation::Read { index, length } => return disk.read(id, index, length),
             Operation::Create { announced } => disk.create(id, announced)?,
-            Operation::Write { index } => disk.write(id, index, &block)?,
+            Operation::Write { index, .. } => disk.write(id, index, &block)?,
             Operation::Commit { bytes } => disk.commit(id, bytes)?,
             Operation::Discard => disk.discard(id)?,
             Operation::Check => disk.is_intact(id).then_some(()).ok_or(CopyError::Missing)?,

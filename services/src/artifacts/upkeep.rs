@@ -148,6 +148,10 @@ async fn clean_disk(store: &ArtifactStore, cursor: &mut Cursor) -> Result<(), Ar
             ids.push(id);
         }
     }
+    remove_garbage(store, ids).await
+}
+
+pub(super) async fn remove_garbage(store: &ArtifactStore, ids: Vec<ArtifactId>) -> Result<(), ArtifactError> {
     for id in garbage(store, ids).await? {
         remove_copy(store, id).await;
     }

@@ -1,7 +1,7 @@
 //! Receives an artifact or a cache. The node records the upload, streams the body to its copies, and records
 //! the hash once the copies are durable.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use futures::{StreamExt, stream};
@@ -106,6 +106,7 @@ async fn transfer(
     });
     let (room, file) = begun.await?.ok_or(ArtifactRejection::Superseded(id))?;
     let (announced, mut incoming) = (query.bytes.unwrap_or(0), Incoming::new(body, key));
+    incoming.announced = announced;
     incoming.plain_limit = Some(room);
     incoming.blob_limit =
         file.is_cache().then_some((limits.caches, ArtifactRejection::CacheTooLarge(limits.caches)));
@@ -137,7 +138,8 @@ async fn write(
     }
     let mut nodes = candidates(store, id);
     nodes.sort_by_key(|node| *node != store.cluster.node());
-    let writer = Writer::create(store, id, &nodes, space).await?;
+    let mut writer = Writer::create(store, id, &nodes, space).await?;
+    writer.bytes_to_come = Arc::clone(&incoming.bytes_to_come);
     let written = writer.write(incoming.blocks(store)).await;
     writer.end(written.map(|()| incoming.blob_bytes)).await?;
     // A removal moves only finished files, and the removed node accepts blocks until it stops.

@@ -154,6 +154,19 @@ async fn full_nodes_evict_unused_caches_before_they_refuse_an_artifact() {
 }
 
 #[tokio::test]
+async fn an_upload_that_cannot_fit_leaves_most_caches() {
+    let fixture = Fixture::new(1, &["--set=artifacts.bytes-per-node=4MiB"]).await;
+    for length in 1_000_000..1_000_004 {
+        fixture.cache(&length.to_string(), &random(length)).await;
+    }
+    let upload = fixture.upload(Upload::artifact, "image").at_least(16_000_000);
+    let refused = fixture.send(&upload, &random(16_000_000)).await;
+    assert_eq!(refused.unwrap_err().code(), "INSUFFICIENT_STORAGE");
+    assert!(fixture.cache_keys().await.len() >= 2);
+    fixture.send(&upload, &random(100_000).repeat(160).into()).await.unwrap();
+}
+
+#[tokio::test]
 async fn an_expired_artifact_frees_its_space_and_is_not_reported_as_lost() {
     let fixture = Fixture::new(1, &["--set=artifacts.age=1s"]).await;
     let (file, api) = (fixture.put("dist", &random(10)).await, fixture.api());

@@ -381,7 +381,9 @@ async fn commands_download_artifacts_and_delete_caches() {
     for part in ["artifact.uploading", "artifact.stored", "artifact.deleted", "evicted", "requested"] {
         assert!(events.contains(part), "{part} is not in {events}");
     }
-    assert!(fixture.client.metrics().await.unwrap().contains("orc_artifact_bytes{kind=\"cache\"} 1000"));
+    let stored = store.caches(None).await.unwrap()[0].stored_bytes.unwrap();
+    let line = format!("orc_artifact_bytes{{kind=\"cache\"}} {stored}");
+    assert!(fixture.client.metrics().await.unwrap().contains(&line));
 }
 
 /// Starts SeaweedFS on loopback with the bucket `files`.
