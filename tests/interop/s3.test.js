@@ -22,7 +22,8 @@ async function startWithStore(t, { env, ...faults }) {
 /** Starts a run that passes an artifact from one step to the next. */
 async function startBuild(t, { timeout = "5m", ...options } = {}) {
   const { store, cluster } = await startWithStore(t, options);
-  cluster.start(t, ["worker", "--allow=run"]);
+  // With its own copy, the worker would not read from the store.
+  cluster.start(t, ["worker", "--allow=run", "--copies-mib=0"]);
   const count = join(cluster.folder, "count");
   const steps = [
     { id: "build", run: `echo ran >> ${count}; echo hi > app`, artifacts: { dist: "app" }, timeout },
