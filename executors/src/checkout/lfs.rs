@@ -1,24 +1,32 @@
 //! Replaces the pointers of Git LFS with their files. The worker needs no `git-lfs` for this.
 
-use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 use std::sync::atomic::Ordering;
+use std::time::SystemTime;
 
 use orc_api::{LfsObject, ReadRepository};
 use sha2::{Digest, Sha256};
 
-use super::store::{self, Store};
+use super::store::Store;
 use super::{git, source::Source};
 use crate::files::about;
-use crate::workspaces::copies::HeldCopy;
 
 const POINTER_BYTES_MAX: u64 = 1024;
 const DOWNLOADS_MAX: usize = 4;
 const LIST_FILES: [&str; 3] = ["ls-files", "-z", ":(attr:filter=lfs)"];
+
+/// The worker's copies of a repository's LFS files.
+#[derive(Clone, Copy)]
+struct Kept<'a> {
+    store: &'a Store,
+    folder: &'a Path,
+    /// Whether the disk has room for all files of the checkout that the folder lacks.
+    has_room: bool,
+}
 
 pub(super) async fn fetch(source: Source<'_>, store: &Store, folder: &Path) -> io::Result<()> {
     let listed = git::run(folder, &LIST_FILES).await?;
@@ -29,15 +37,18 @@ pub(super) async fn fetch(source: Source<'_>, store: &Store, folder: &Path) -> i
         let limit = ReadRepository::BYTES_MAX >> 30;
         return Err(io::Error::other(format!("the LFS files exceed {limit} GiB: fetch some in a script")));
     }
-    let held = store.hold_lfs(bytes).await;
-    if let Some(held) = &held {
-        remove_others(held, &objects);
-    }
-    let kept = held.as_ref().map(HeldCopy::path);
+    let copies = store.lfs_folder(bytes).await;
+    let kept = copies.as_deref().map(|folder| {
+        let missing = objects.iter().filter(|object| !folder.join(&object.oid).exists());
+        Kept { store, folder, has_room: missing.map(|object| object.size).sum::<u64>() <= store.room() }
+    });
     for names in names.chunks(DOWNLOADS_MAX) {
         let downloads: Vec<_> = names.iter().map(|name| replace(source, kept, folder, name)).collect();
         let sizes = futures::future::try_join_all(downloads).await?;
         store.fetched_bytes.fetch_add(sizes.iter().sum(), Ordering::Relaxed);
+    }
+    if kept.is_some() {
+        store.prune_lfs().await;
     }
     // Without the filter of `git-lfs`, `git status` would list these files as changed.
     let mark = git::command(folder, &["update-index", "--assume-unchanged", "-z", "--stdin"]);
@@ -49,31 +60,30 @@ pub(super) async fn has_pointers(folder: &Path) -> bool {
     git::entries(&listed).any(|name| pointer(&folder.join(OsStr::from_bytes(name))).is_some())
 }
 
-/// The worker keeps the files of the repository's latest checkout.
-fn remove_others(held: &HeldCopy, objects: &[LfsObject]) {
-    let used = BTreeSet::from_iter(objects.iter().map(|object| held.path().join(&object.oid)));
-    for path in store::entries(held).iter().filter(|path| !used.contains(*path)) {
-        fs::remove_file(path).ok();
-    }
-}
-
 /// Returns the number of downloaded bytes.
-async fn replace(source: Source<'_>, kept: Option<&Path>, folder: &Path, name: &Path) -> io::Result<u64> {
+async fn replace(source: Source<'_>, kept: Option<Kept<'_>>, folder: &Path, name: &Path) -> io::Result<u64> {
     let path = folder.join(name);
     let Some(object) = pointer(&path) else { return Ok(0) };
-    let kept = kept.map(|kept| kept.join(&object.oid));
-    if let Some(kept) = &kept
-        && copy(kept, &path).await.is_ok()
+    let stored = kept.map(|kept| kept.folder.join(&object.oid));
+    let writable = kept.filter(|kept| kept.has_room).zip(stored.as_deref());
+    let _turn = match writable {
+        Some((kept, stored)) => kept.store.turn(&object.oid).await.filter(|_| !stored.exists()),
+        None => None,
+    };
+    if let Some(stored) = &stored
+        && copy(stored, &path).await.is_ok()
         && verify(&path, &object).await.is_ok()
     {
+        File::open(stored).and_then(|file| file.set_modified(SystemTime::now())).ok();
         return Ok(0);
     }
     source.lfs(&object, File::create(&path)?).await.map_err(about(name))?;
     verify(&path, &object).await.map_err(about(name))?;
-    if let Some(kept) = &kept
-        && copy(&path, kept).await.is_err()
-    {
-        fs::remove_file(kept).ok();
+    if let Some((kept, stored)) = writable.filter(|(kept, _)| object.size <= kept.store.room()) {
+        fs::create_dir(kept.folder).ok();
+        if copy(&path, stored).await.is_err() {
+            fs::remove_file(stored).ok();
+        }
     }
     Ok(object.size)
 }

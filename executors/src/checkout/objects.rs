@@ -4,10 +4,12 @@ use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{self, BufReader, ErrorKind};
 use std::path::PathBuf;
+use std::time::Instant;
 
 use tokio::process::Command;
 
 use super::protocol::{self, BoundaryChange, WHOLE_HISTORY};
+use super::source::OUTAGE_MAX;
 use super::store::{Contents, PACK_FILES, StoredPack};
 use super::{fetch::Fetch, git};
 use crate::files::remove_tree;
@@ -25,7 +27,7 @@ impl Fetch<'_> {
         let depth = if self.depth == 0 { WHOLE_HISTORY } else { self.depth.min(WHOLE_HISTORY) };
         let wanted = Contents { tips, depth, boundary: BTreeSet::new() };
         let (store, borrowed) = (&self.commit.store, self.folder.join(BORROWED));
-        let turn = store.turn(&wanted).await;
+        let turn = store.turn(&wanted.name()).await;
         let bases = store.lend(&borrowed.join("pack"), |packs| select(packs, &wanted)).await;
         let _turn = turn.filter(|_| !bases.iter().any(|base| base.contents.answers(&wanted)));
         let fetched = self.fetch_pack(&wanted, &bases).await;
@@ -43,8 +45,14 @@ impl Fetch<'_> {
     ) -> io::Result<(PathBuf, BTreeSet<String>)> {
         let mut failure = None;
         if !bases.is_empty() {
-            let answer = self.ask("fetch", &self.arguments(wanted, bases)).await?;
-            match self.complete(answer, wanted, bases).await {
+            let began = Instant::now();
+            let completed = match self.ask("fetch", &self.arguments(wanted, bases)).await {
+                Ok(answer) => self.complete(answer, wanted, bases).await,
+                // A second request would wait for the same outage again.
+                Err(error) if began.elapsed() > OUTAGE_MAX => return Err(error),
+                Err(refusal) => Err(refusal),
+            };
+            match completed {
                 Ok(fetched) => return Ok(fetched),
                 Err(error) => failure = Some(error),
             }

@@ -6,10 +6,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::SystemTime;
 
+use futures::FutureExt;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use tokio::sync::OwnedMutexGuard;
@@ -59,7 +61,7 @@ impl Contents {
         self.tips == wanted.tips && self.depth == wanted.depth
     }
 
-    fn name(&self) -> String {
+    pub(super) fn name(&self) -> String {
         format!("{}-{:x}", self.depth, Sha256::digest(self.tips.concat()))
     }
 }
@@ -69,11 +71,17 @@ impl Store {
         Self { repository: format!("{}\0{url}", self.repository), ..self.clone() }
     }
 
-    /// Equal checkouts wait for the first one. The limit keeps their waits for a host from adding up.
-    pub(super) async fn turn(&self, wanted: &Contents) -> Option<OwnedMutexGuard<()>> {
+    /// Equal downloads wait for the first one. Only that one gets a turn, so the others run in parallel even if
+    /// it has kept nothing.
+    pub(super) async fn turn(&self, download: &str) -> Option<OwnedMutexGuard<()>> {
         self.copies.as_ref()?;
-        let name = Path::new(&self.name(self.own_kind())).join(wanted.name());
-        timeout(OUTAGE_MAX, crate::setup::turn_to_unpack(&name)).await.ok()
+        let name = Path::new(&self.name(self.own_kind())).join(download);
+        let mut waiting = pin!(tokio::task::coop::unconstrained(crate::setup::turn_to_unpack(&name)));
+        let turn = waiting.as_mut().now_or_never();
+        if turn.is_none() {
+            drop(timeout(OUTAGE_MAX, waiting).await);
+        }
+        turn
     }
 
     /// Links the stored packs into `folder`, where they outlast an eviction. `select` chooses among them.
@@ -93,7 +101,7 @@ impl Store {
     pub(super) async fn keep(&self, pack: &Path, contents: Contents) {
         let Some(held) = self.hold(self.own_kind()).await else { return };
         let files = PACK_FILES.map(|extension| File::open(pack.with_extension(extension)));
-        let (bytes_max, room) = (self.bytes_max(), self.copies.as_ref().map_or(0, Copies::room));
+        let (bytes_max, room) = (self.bytes_max(), self.room());
         let work = move || {
             if let Err(error) = add(&held, files, &contents, bytes_max.min(room)) {
                 tracing::warn!(%error, "the pack of a checkout cannot be kept");
@@ -112,11 +120,32 @@ impl Store {
     }
 
     /// The folder for LFS files of this total size. A fork gets none, because its pointers can name any file.
-    pub(super) async fn hold_lfs(&self, bytes: u64) -> Option<HeldCopy> {
+    /// The folder needs no lock, because readers verify each file. It can be evicted at any time.
+    pub(super) async fn lfs_folder(&self, bytes: u64) -> Option<PathBuf> {
         if self.is_of_fork || !(1..=self.bytes_max()).contains(&bytes) {
             return None;
         }
-        self.hold("lfs").await
+        Some(self.hold("lfs").await?.path().to_owned())
+    }
+
+    /// Removes the LFS files beyond the limit that were used longest ago.
+    pub(super) async fn prune_lfs(&self) {
+        let Some(held) = self.hold("lfs").await else { return };
+        let describe = |path: PathBuf| {
+            let file = path.metadata().ok()?;
+            Some((Reverse(file.modified().ok()?), file.len(), path))
+        };
+        let mut total = 0;
+        for (_, bytes, path) in BTreeSet::from_iter(entries(&held).into_iter().filter_map(describe)) {
+            total += bytes;
+            if total > self.bytes_max() {
+                fs::remove_file(path).ok();
+            }
+        }
+    }
+
+    pub(super) fn room(&self) -> u64 {
+        self.copies.as_ref().map_or(0, Copies::room)
     }
 
     async fn hold(&self, kind: &str) -> Option<HeldCopy> {
@@ -165,7 +194,7 @@ fn list(held: &HeldCopy) -> Vec<StoredPack> {
     packs
 }
 
-pub(super) fn entries(held: &HeldCopy) -> Vec<PathBuf> {
+fn entries(held: &HeldCopy) -> Vec<PathBuf> {
     fs::read_dir(held.path()).into_iter().flatten().flatten().map(|entry| entry.path()).collect()
 }
 

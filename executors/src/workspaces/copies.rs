@@ -69,7 +69,7 @@ impl Copies {
         self.bytes_max().min(disk.map_or(u64::MAX, |disk| disk.f_bavail.saturating_mul(disk.f_frsize) / 8))
     }
 
-    pub(super) fn set_disk_tight(&self, is_tight: bool) {
+    pub(crate) fn set_disk_tight(&self, is_tight: bool) {
         self.0.is_disk_tight.store(is_tight, Ordering::Relaxed);
     }
 

@@ -14,6 +14,14 @@ impl Scene {
         scene
     }
 
+    fn commit_large_file(&self, lines: u32) {
+        self.sh(&format!("seq {lines} >big"));
+        self.sh(r"cd clone; id=$(sha256sum <../big | cut -c-64); echo 'big filter=lfs' >.gitattributes
+            printf 'version https://git-lfs.github.com/spec/v1\noid sha256:%s\nsize %s\n' $id $(wc -c <../big) >big
+            chmod +x big; git add .; git commit -m big
+            store=.git/lfs/objects/$(echo $id | cut -c1-2)/$(echo $id | cut -c3-4); mkdir -p $store; cp ../big $store/$id");
+    }
+
     fn store(&self) -> Store {
         let repository = self.0.path().display().to_string();
         Store { copies: Some(Copies::in_base(self.0.path())), repository, ..Store::default() }
@@ -148,13 +156,10 @@ async fn stored_packs_are_limited_in_number_and_bytes() {
 #[tokio::test]
 async fn large_files_are_kept_for_trusted_runs_and_verified() {
     let scene = Scene::new("");
-    scene.sh(r"cd clone; seq 9000 >../big; id=$(sha256sum <../big | cut -c-64); echo 'big filter=lfs' >.gitattributes
-        printf 'version https://git-lfs.github.com/spec/v1\noid sha256:%s\nsize %s\n' $id $(wc -c <../big) >big
-        chmod +x big; git add .; git commit -m big
-        store=.git/lfs/objects/$(echo $id | cut -c1-2)/$(echo $id | cut -c3-4); mkdir -p $store; cp ../big $store/$id");
+    scene.commit_large_file(9000);
     for (change, is_of_fork, expected) in [
         ("", false, true),
-        ("echo step >work/big; cd copies/lfs-*; touch unused", false, false),
+        ("echo step >work/big", false, false),
         ("echo damage | tee copies/lfs-*/*", false, true),
         ("", true, true),
     ] {
@@ -162,4 +167,59 @@ async fn large_files_are_kept_for_trusted_runs_and_verified() {
         assert_eq!(scene.downloads_head(Store { is_of_fork, ..scene.store() }).await, expected, "{change}");
         assert_eq!(scene.sh("cmp big work/big; test -x work/big; ls copies/lfs-* | wc -l"), "1");
     }
+}
+
+#[tokio::test]
+async fn large_files_of_other_commits_stay_while_there_is_room() {
+    let scene = Scene::new("");
+    (9000..9003).for_each(|lines| scene.commit_large_file(lines));
+    for (row, (revision, is_tight, expected)) in [
+        ("HEAD", true, true),
+        ("HEAD", false, true),
+        ("HEAD~", false, true),
+        ("HEAD", true, false),
+        ("HEAD~2", false, true),
+        ("HEAD", false, false),
+        ("HEAD~", false, true),
+    ]
+    .into_iter()
+    .enumerate()
+    {
+        let store = scene.store();
+        let copies = store.copies.as_ref().unwrap();
+        // Half of this limit holds two of the files.
+        copies.set_limit(200_000);
+        copies.set_disk_tight(is_tight);
+        assert_eq!(scene.downloads(store, revision, 1, "work").await.unwrap(), expected, "row {row}");
+    }
+}
+
+#[tokio::test]
+async fn checkouts_at_once_download_a_large_file_once() {
+    let scene = Scene::new("");
+    scene.commit_large_file(9000);
+    let jobs = ["a", "b", "c"].into_iter().map(|name| scene.downloads(scene.store(), "HEAD", 1, name));
+    let downloads = futures::future::try_join_all(jobs).await.unwrap();
+    assert_eq!(downloads.into_iter().filter(|is_whole| *is_whole).count(), 1);
+}
+
+#[tokio::test]
+async fn a_download_that_has_waited_delays_no_other() {
+    let scene = Scene::new("");
+    let store = scene.store();
+    let first = store.turn("a").await.unwrap();
+    assert!(store.turn("b").await.is_some());
+    let (second, ()) = futures::future::join(store.turn("a"), async { drop(first) }).await;
+    assert!(second.is_none());
+}
+
+#[tokio::test]
+async fn a_refused_request_for_the_difference_is_followed_by_a_whole_fetch() {
+    let scene = Scene::with_noise("");
+    scene.downloads_head(scene.store()).await;
+    // The host refuses a `shallow` line that names a file.
+    scene.sh(r#"id=$(git -C clone rev-parse HEAD:file)
+        sed -i 's/"boundary":\["[0-9a-f]*/"boundary":["'$id/ copies/git-*/*/contents"#);
+    assert!(scene.downloads_head(scene.store()).await);
+    assert!(!scene.downloads_head(scene.store()).await);
 }
