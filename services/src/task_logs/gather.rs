@@ -11,6 +11,7 @@ use std::{
 use futures::future::join_all;
 use orc_domain::NodeId;
 use orc_raft::error::ReadError;
+use tokio::time::sleep;
 
 use crate::{
     peers::PeerRequest,
@@ -23,8 +24,8 @@ use crate::{
 
 /// How long a node may take to respond, on top of the requested wait for new lines.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
-/// The time for a request that counts lines, and therefore reads the whole log.
-const COUNT_TIMEOUT: Duration = Duration::from_secs(20);
+/// The time for a request that counts or filters lines, and may therefore read the whole log.
+const SCAN_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A cursor over several logs. For each node and log, it holds the byte offset at which reading continues.
 /// Logs that are not in the map start at 0.
@@ -81,9 +82,33 @@ pub async fn ask(logs: Arc<TaskLogs>, node: NodeId, request: Request) -> Answere
     if node == logs.cluster.node() {
         return (node, Some(logs.read(node, &request).await));
     }
-    let timeout = request.wait + if request.wanted.count { COUNT_TIMEOUT } else { RESPONSE_TIMEOUT };
-    let answer = logs.cluster.ask(node, &PeerRequest::ReadLogs(request), timeout).await;
-    (node, answer.ok().and_then(|bytes| serde_json::from_slice(&bytes).ok()))
+    let (wait, is_count, is_search) = (request.wait, request.wanted.count, request.wanted.skips_lines());
+    let timeout = wait + if is_count || is_search { SCAN_TIMEOUT } else { RESPONSE_TIMEOUT };
+    let read = async { logs.cluster.ask(node, &PeerRequest::ReadLogs(request), timeout).await.ok() };
+    let is_alive = async {
+        is_count
+            || !is_search
+            || logs.cluster.ask(node, &PeerRequest::LogUptime, RESPONSE_TIMEOUT / 2).await.is_ok()
+    };
+    let answer = Box::pin(unless_silent(read, is_alive, wait)).await;
+    (node, answer.and_then(|bytes| serde_json::from_slice(&bytes).ok()))
+}
+
+/// Waits beyond `RESPONSE_TIMEOUT` only for a node that is alive.
+async fn unless_silent<T>(
+    read: impl Future<Output = Option<T>>,
+    is_alive: impl Future<Output = bool>,
+    wait: Duration,
+) -> Option<T> {
+    let probe = async {
+        sleep(wait + RESPONSE_TIMEOUT / 2).await;
+        futures::future::join(is_alive, sleep(RESPONSE_TIMEOUT / 2)).await.0
+    };
+    tokio::select! {
+        biased;
+        answer = read => answer,
+        false = probe => None,
+    }
 }
 
 #[derive(Debug, Default)]
@@ -252,6 +277,19 @@ mod tests {
         let wanted = LineFilter { limit: 9, tail: true, before: true, ..LineFilter::default() };
         let gathered = merge_nodes(vec![answer(1, &[1], false)], &wanted, &mut LogCursor::default());
         assert_eq!((gathered.lines.len(), gathered.missing), (0, [NodeId(1)].into()));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_long_search_is_awaited_only_from_a_node_that_is_alive() {
+        for (millis, is_alive, expected) in [(9_000, true, true), (2_100, false, false), (1_900, false, true)]
+        {
+            let read = async {
+                sleep(Duration::from_millis(millis)).await;
+                Some(())
+            };
+            let found = unless_silent(read, std::future::ready(is_alive), Duration::ZERO).await;
+            assert_eq!(found.is_some(), expected, "{millis} ms");
+        }
     }
 
     #[test]

@@ -12,7 +12,10 @@ use std::{
 
 use uuid::Uuid;
 
-use crate::task_logs::{Owner, limits::RATIO_MAX};
+use crate::task_logs::{
+    Owner,
+    limits::{PLAIN_OWNER_BYTES, RATIO_MAX},
+};
 
 /// The ending of a file that is not yet part of its log.
 pub(super) const PARTIAL: &str = ".partial";
@@ -282,13 +285,13 @@ impl Index {
     }
 
     /// Removes the logs whose last write is older than `before`. If the remaining logs exceed `bytes_max`,
-    /// the least recently written logs are also removed, until 10 % of the limit is free.
+    /// large logs and then the least recently written ones make room, until 10 % of the limit is free.
     pub(super) fn take_old(&mut self, before: u64, bytes_max: u64) -> Vec<(Owner, LogFile)> {
         let mut by_age: Vec<(u64, Owner)> =
             self.logs.iter().map(|(owner, log)| (log.written_at, *owner)).collect();
         by_age.sort_unstable();
         let room = if self.bytes > bytes_max { bytes_max / 10 * 9 } else { bytes_max };
-        let mut taken = Vec::new();
+        let mut taken = self.take_large(&by_age, room);
         for (written_at, owner) in by_age {
             if written_at >= before && self.bytes <= room {
                 break;
@@ -299,6 +302,32 @@ impl Index {
             let files = self.logs.remove(&owner).map(|log| log.files).unwrap_or_default();
             self.bytes -= files.iter().map(LogFile::cost).sum::<u64>();
             taken.extend(files.into_iter().map(|file| (owner, file)));
+        }
+        taken
+    }
+
+    /// Keeps a few noisy runs from displacing all other logs. While large logs have more than half of the room,
+    /// they lose their first files, as far as those were copied to the artifact store.
+    fn take_large(&mut self, by_age: &[(u64, Owner)], room: u64) -> Vec<(Owner, LogFile)> {
+        let cost = |files: &[LogFile]| files.iter().map(LogFile::cost).sum::<u64>();
+        let is_large =
+            |log: &Log| cost(&log.files) > PLAIN_OWNER_BYTES && log.files.iter().any(LogFile::is_block);
+        let mut large_bytes: u64 =
+            self.logs.values().filter(|log| is_large(log)).map(|log| cost(&log.files)).sum();
+        let mut taken = Vec::new();
+        for &(_, owner) in by_age {
+            if self.bytes <= room || large_bytes <= room / 2 {
+                break;
+            }
+            let Some(log) = self.logs.get_mut(&owner).filter(|log| is_large(log)) else { continue };
+            let stored = log.files.iter().take_while(|file| file.stored >= file.end()).count();
+            // The last file says where the log continues.
+            let count = stored.min(log.files.len() - 1);
+            for file in log.files.drain(..count) {
+                self.bytes -= file.cost();
+                large_bytes -= file.cost();
+                taken.push((owner, file));
+            }
         }
         taken
     }
@@ -363,6 +392,23 @@ mod tests {
             (index.bytes(), index.end(owner(4)), index.end(owner(5))),
             (6 * DISK_BLOCK_BYTES, 0, 4000)
         );
+    }
+
+    #[test]
+    fn noisy_runs_do_not_displace_an_older_small_log() {
+        let mut index = Index::default();
+        index.put(owner(0), file(0, 4000), 0);
+        for (number, stored_mib) in [(1_u32, 5), (2, 40), (3, 40)] {
+            for mib in 0..40 {
+                let block = LogFile { text_bytes: Some(1 << 20), ..file(mib << 20, 1 << 20) };
+                let stored = if mib < stored_mib { block.end() } else { block.start };
+                index.put(owner(number.into()), LogFile { stored, ..block }, number.into());
+            }
+        }
+        assert_eq!(index.take_old(0, 121 << 20), []);
+        assert_eq!(index.take_old(0, 100 << 20).len(), 44);
+        assert_eq!([0, 1, 2, 3].map(|number| index.files(owner(number)).len()), [1, 35, 1, 40]);
+        assert_eq!((index.bytes(), index.deleted_unstored), ((76 << 20) + DISK_BLOCK_BYTES, None));
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-const PLAIN_OWNER_BYTES: u64 = 10 << 20;
+pub(super) const PLAIN_OWNER_BYTES: u64 = 10 << 20;
 const OWNER_BYTES: u64 = 128 << 20;
 const STEP_BYTES: u64 = 64 << 20;
 /// A reader unpacks a whole block, so a block has about the lines of one page.

@@ -53,6 +53,10 @@ pub struct LineFilter {
 }
 
 impl LineFilter {
+    pub(super) fn skips_lines(&self) -> bool {
+        self.child.is_some() || self.steps.is_some() || self.text.is_some() || !self.excluded.is_empty()
+    }
+
     fn accepts(&self, record: &Record, is_gap: bool) -> bool {
         let has_text = || is_gap || self.text.as_ref().is_none_or(|text| record.text.contains(&**text));
         match record.task.and_then(TaskId::step) {
