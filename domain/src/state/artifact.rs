@@ -1,6 +1,6 @@
 //! Queries about artifacts and caches.
 
-use alloc::{string::ToString, sync::Arc, vec::Vec};
+use alloc::{collections::BTreeMap, string::ToString, sync::Arc, vec::Vec};
 
 use crate::{
     model::{
@@ -17,6 +17,8 @@ use crate::{
 
 /// A piece of a log counts as at least this size, which limits the memory that the rows take.
 const LOG_PIECE_BYTES_MIN: u64 = 4096;
+/// A log above this size is among the first to make room.
+const LARGE_LOG_BYTES: u64 = 10 << 20;
 
 impl State {
     /// Whether a file must be kept. Once this is false for a file, it stays false.
@@ -87,12 +89,14 @@ impl State {
         let mut bundles: Vec<_> =
             self.log_bundles().filter(|(file, _)| file.id() != LogBundle::EXPIRED).collect();
         bundles.sort_by_key(|(_, bundle)| bundle.until);
+        let large =
+            if self.rules() >= Rules::V6 { take_large_logs(&mut bundles, expiry) } else { Vec::new() };
         let mut bytes = 0;
         let expired = bundles.into_iter().rev().filter(|(file, bundle)| {
-            bytes += file.bytes().max(bundle.pieces.len() as u64 * LOG_PIECE_BYTES_MIN);
+            bytes += counted_bytes(file, bundle);
             bundle.until < expiry.before || (bytes > expiry.bytes_max && file.content.is_some())
         });
-        expired.map(|(file, bundle)| (bundle.until, file.id())).collect()
+        expired.chain(large).map(|(file, bundle)| (bundle.until, file.id())).collect()
     }
 
     /// All caches, oldest first.
@@ -187,4 +191,42 @@ impl State {
         core::iter::successors(self.runs.get(&run), |run| self.runs.get(&run.parent.as_ref()?.run))
             .filter(|run| run.block == 0 || run.parent.is_none())
     }
+}
+
+/// Keeps a few noisy runs from displacing all other logs. While the bundles that have only large logs take more
+/// than half of a full store, the oldest of them are taken out.
+fn take_large_logs<'a>(
+    bundles: &mut Vec<(&'a Artifact, &'a LogBundle)>,
+    expiry: LogExpiry,
+) -> Vec<(&'a Artifact, &'a LogBundle)> {
+    let recent = || bundles.iter().filter(|(_, bundle)| bundle.until >= expiry.before);
+    let total: u64 = recent().map(|(file, bundle)| counted_bytes(file, bundle)).sum();
+    if total <= expiry.bytes_max {
+        return Vec::new();
+    }
+    let mut sizes = BTreeMap::<_, u64>::new();
+    for piece in recent().flat_map(|(_, bundle)| &bundle.pieces) {
+        let size = sizes.entry(piece.owner).or_default();
+        *size = size.saturating_add(piece.bytes);
+    }
+    let is_large = |bundle: &LogBundle| {
+        bundle.until >= expiry.before
+            && !bundle.pieces.is_empty()
+            && bundle.pieces.iter().all(|piece| sizes[&piece.owner] > LARGE_LOG_BYTES)
+    };
+    let large = recent().filter(|(_, bundle)| is_large(bundle));
+    let large_bytes: u64 = large.map(|(file, bundle)| counted_bytes(file, bundle)).sum();
+    let mut excess = (total - expiry.bytes_max).min(large_bytes.saturating_sub(expiry.bytes_max / 2));
+    let taken = bundles.extract_if(.., |(file, bundle)| {
+        let is_taken = excess > 0 && is_large(bundle);
+        if is_taken {
+            excess = excess.saturating_sub(counted_bytes(file, bundle));
+        }
+        is_taken
+    });
+    taken.collect()
+}
+
+fn counted_bytes(file: &Artifact, bundle: &LogBundle) -> u64 {
+    file.bytes().max(bundle.pieces.len() as u64 * LOG_PIECE_BYTES_MIN)
 }

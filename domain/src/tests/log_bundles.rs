@@ -17,18 +17,22 @@ fn open(number: u128, disk: u32, since: u64) -> Command {
 
 /// Stores pieces that are given by owner, start and end. The next bundle has the next number.
 fn store(number: u128, pieces: &[(u128, u64, u64)], merged: &[u128]) -> Command {
+    store_sized(number, pieces, merged, 1)
+}
+
+fn store_sized(number: u128, pieces: &[(u128, u64, u64)], merged: &[u128], bytes: u64) -> Command {
     let piece = |&(owner, start, end): &(u128, u64, u64)| LogPiece {
         owner: Uuid::from_u128(owner),
         start,
         end,
         position: 0,
-        bytes: 1,
+        bytes,
     };
     command(LogCommand::Store(StoreLogs {
         id: id(number),
         content: ArtifactContent {
             sha256: [0; 32],
-            bytes: 10_000,
+            bytes: bytes.max(10_000),
             place: ArtifactPlace::Nodes(vec![NodeId(1)]),
         },
         pieces: pieces.iter().map(piece).collect(),
@@ -87,5 +91,20 @@ fn expired_bundles_leave_the_time_of_their_last_line() {
         cluster.ok(command(LogCommand::Expire(LogExpiry { before, bytes_max, unstored_until: None })));
         let left = rows(&mut cluster, |bundle| bundle.until);
         assert_eq!((left[0], &left[1..]), ((0, all[gone - 1].1), &all[gone..]));
+    }
+}
+
+#[test]
+fn large_logs_expire_first_while_they_take_half_of_the_store() {
+    let mut cluster = Cluster::new();
+    cluster.ok(open(1, 7, 0));
+    for (number, mib) in [(1, 9), (2, 9), (3, 40), (4, 11)] {
+        cluster.pass(Duration::from_secs(1));
+        cluster.ok(store_sized(number, &[(number, 0, 9)], &[], mib << 20));
+    }
+    for (mib, gone) in [(69, vec![]), (60, vec![id(3)]), (24, vec![id(1), id(3)])] {
+        let expiry = LogExpiry { before: Timestamp(0), bytes_max: mib << 20, unstored_until: None };
+        let expired = cluster.state.expired_log_bundles(expiry);
+        assert_eq!(Vec::from_iter(expired.into_iter().map(|(_, id)| id)), gone, "{mib} MiB");
     }
 }
