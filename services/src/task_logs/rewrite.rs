@@ -76,6 +76,13 @@ impl Rewrite {
         options.open(path)?.write_all(&bytes)
     }
 
+    pub(super) fn sync(&mut self) -> io::Result<()> {
+        self.close()?;
+        self.written
+            .iter()
+            .try_for_each(|file| fs::File::open(partial_path(&self.folder, self.owner, file))?.sync_data())
+    }
+
     pub(super) fn commit(&mut self, index: &Mutex<Index>) -> io::Result<()> {
         self.close()?;
         let mut paths = BTreeSet::new();

@@ -44,6 +44,8 @@ const THINNING_START_BYTES: u64 = 1 << 20;
 /// A new file starts at the time in milliseconds, shifted by this many bits. A node that has lost or deleted a
 /// file therefore never uses its offsets again.
 const OFFSET_BITS: u32 = 20;
+/// Lines of this age have reached the disk, so the block that replaces them must survive a power loss too.
+const WRITEBACK_MS: u64 = 30_000;
 
 pub(super) enum WriteCommand {
     /// Write these lines. The second field is their size in bytes, as charged to the queue.
@@ -248,6 +250,9 @@ impl LogWriter {
         let mut rewrite = Rewrite::new(&self.folder, owner, quota);
         rewrite.add(&file, file.start, file.end(), &fs::read(file.path(&self.folder, owner))?)?;
         rewrite.replaced.push(file);
+        if now_ms().saturating_sub(file.start >> OFFSET_BITS) > WRITEBACK_MS {
+            rewrite.sync()?;
+        }
         rewrite.commit(&self.index)
     }
 
