@@ -7,8 +7,6 @@ use std::process::Stdio;
 
 use tokio::process::Command;
 
-const WRITERS_MAX: usize = 8;
-
 pub(crate) fn command(folder: &Path, arguments: &[&str]) -> Command {
     let mut command = crate::process::command_in(std::env::var_os("PATH"), "git");
     command.env_clear().envs(std::env::var_os("PATH").map(|path| ("PATH", path)));
@@ -21,11 +19,9 @@ pub(crate) async fn run(folder: &Path, arguments: &[&str]) -> io::Result<Vec<u8>
     output(command(folder, arguments)).await
 }
 
-/// Moves `HEAD` to a commit, and writes its files. Git uses several processes only for 100 files or more.
+/// Moves `HEAD` to a commit, and writes its files. With `checkout.workers`, a busy worker would be slower.
 pub(super) async fn write_files(folder: &Path, commit: &str) -> io::Result<()> {
-    let writers = std::thread::available_parallelism().map_or(1, |cores| cores.get().min(WRITERS_MAX));
-    let setting = format!("checkout.workers={writers}");
-    run(folder, &["-c", &setting, "reset", "--quiet", "--hard", commit, "--"]).await.map(drop)
+    run(folder, &["reset", "--quiet", "--hard", commit, "--"]).await.map(drop)
 }
 
 pub(crate) async fn feed(mut command: Command, bytes: &[u8]) -> io::Result<Vec<u8>> {
