@@ -212,7 +212,6 @@ NOT_RUN = {
     "docs/integrations/rabbitmq.md": BROKER,
     "docs/integrations/redis.md": BROKER,
     "docs/internals/architecture.md": [NotRun(r"\s*HTTP ─", "is a diagram", None)],
-    "docs/internals/checker.md": [NotRun("cargo run", "builds the checker and needs a recording of `make chaos`")],
     "docs/internals/testing.md": [
         NotRun("cargo (test|quick-)|make (sim|chaos)|target/release/chaos", "builds or runs another test suite"),
     ],

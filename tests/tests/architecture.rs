@@ -132,7 +132,7 @@ const UNSUPERVISED_TASKS: [(&str, &[&str]); 18] = [
 ];
 
 /// The document that maps each supported part of the JavaScript API to its test.
-const JAVASCRIPT_API: &str = "docs/internals/javascript-api.md";
+const JAVASCRIPT_API: &str = "tests/tests/nodes/javascript_api/README.md";
 
 const LINES_MAX: usize = 800;
 const HEADER_LINES_MAX: usize = 8;
@@ -305,7 +305,8 @@ fn no_file_names_a_folder_of_one_machine() {
 fn every_test_that_the_docs_name_exists() {
     let sources: Vec<File> = rust_files();
     let exists = |name: &str| sources.iter().any(|file| file.text.contains(&format!("fn {name}(")));
-    let docs = text_files().into_iter().filter(|file| file.path.starts_with("docs/internals/"));
+    let names_tests = |file: &File| file.path.starts_with("docs/internals/") || file.path == JAVASCRIPT_API;
+    let docs = text_files().into_iter().filter(names_tests);
     let mut named = 0;
     let missing = over(docs, |file| {
         let names = rules::test_names(&file.text);
