@@ -122,6 +122,7 @@ NOT_RUN = {
         NotRun("name: Resolve", "is run by tests/interop", check_workflow),
         NotRun("make demo", "builds the program"),
         NotRun("make test", "runs this test"),
+        NotRun(r"\s*Git hosts,", "is a diagram", None),
         NotRun("orc init|orc run .orc", "needs a project and its packages"),
         NotRun("node src/|npm test", "is run by `make test-js`", None),
         NotRun("Every step succeeded", "is the output of `make demo`", check_demo_summary),
