@@ -199,6 +199,18 @@ def test_a_node_that_answers_no_ping_is_left(cluster, monkeypatch):
     assert cluster.accept().hello["type"] == "hello"
 
 
+def test_a_node_with_a_backlog_is_kept_while_it_sends_pings(cluster, monkeypatch):
+    monkeypatch.setattr(link, "PONG_TIMEOUT_MIN", 0.5)
+    session = cluster.start()
+    monkeypatch.setattr(session.socket.protocol, "recv_frame", lambda _: None)
+    session.welcome(interval=30)
+    for _ in range(50):
+        session.socket.ping()
+        time.sleep(0.02)
+    assert session.socket.protocol.close_code is None
+    assert cluster.accept().hello["type"] == "hello"
+
+
 def test_dropped_log_lines_are_reported(cluster):
     @task("flood")
     async def flood(_, ctx):

@@ -9,11 +9,13 @@ import logging
 import time
 from collections import deque
 from collections.abc import Iterator
-from typing import Any
+from typing import Any, cast
 from urllib.parse import urlencode
 
 from websockets.asyncio.client import ClientConnection, connect
 from websockets.exceptions import ConnectionClosed, InvalidStatus, WebSocketException
+from websockets.frames import Frame, Opcode
+from websockets.protocol import Event
 
 from .. import __version__
 from .._core.nodes import Node, Nodes, logger, path
@@ -39,7 +41,7 @@ class Link:
     """An open socket. A broken connection is an `OrcError` that is retryable."""
 
     def __init__(self, socket: ClientConnection) -> None:
-        self._socket = socket
+        self._socket = cast("_Socket", socket)
         self._received: deque[dict[str, Any]] = deque()
         self._writers: list[asyncio.Task[None]] = []
         self._outbox: Outbox | None = None
@@ -67,6 +69,7 @@ class Link:
                     open_timeout=OPEN_TIMEOUT,
                     ping_interval=None,
                     max_size=FRAME_BYTES_MAX,
+                    create_connection=_Socket,
                 )
             )
         except InvalidStatus as refusal:
@@ -82,8 +85,8 @@ class Link:
 
     @property
     def silence(self) -> float:
-        """The seconds since the last message or pong."""
-        return time.monotonic() - self._heard_at
+        """The seconds since the last message, ping or pong."""
+        return time.monotonic() - max(self._heard_at, self._socket.pinged_at)
 
     def ping(self) -> None:
         """Asks for a pong, which ends the `silence`."""
@@ -111,12 +114,15 @@ class Link:
 
     @contextlib.contextmanager
     def time_limit(self, seconds: float) -> Iterator[None]:
-        """Breaks the connection if the block takes longer. `asyncio.wait_for` can swallow a cancellation."""
+        """Breaks the connection if the block takes longer. A ping from the node restarts the time."""
+        # `asyncio.wait_for` can swallow a cancellation.
         loop, step = asyncio.get_running_loop(), seconds / TIME_LIMIT_STEPS
         timer: asyncio.TimerHandle
 
         def count_down(steps_left: int) -> None:
             nonlocal timer
+            if time.monotonic() - self._socket.pinged_at < 2 * step:
+                steps_left = TIME_LIMIT_STEPS - 1
             if steps_left:
                 timer = loop.call_later(step, count_down, steps_left - 1)
             else:
@@ -184,6 +190,17 @@ class Link:
                 await (await self._socket.ping())
                 self._ping_wanted.clear()
                 self._heard_at = time.monotonic()
+
+
+class _Socket(ClientConnection):
+    """Notes the pings that a node sends while the worker's own pings wait behind log lines."""
+
+    pinged_at = float("-inf")
+
+    def process_event(self, event: Event) -> None:
+        if isinstance(event, Frame) and event.opcode is Opcode.PING:
+            self.pinged_at = time.monotonic()
+        super().process_event(event)
 
 
 class _DirectConnect(connect):
