@@ -16,8 +16,8 @@ use orc_api::{
     setup::{WithSetup, WithVars},
 };
 use orc_domain::{
-    AccessRejection, BadId, Command, ComponentId, HeldAttempt, RegisterComponent, Rejection, SessionId,
-    Token, Unavailable,
+    AccessRejection, BadId, Command, ComponentId, HeldAttempt, RegisterComponent, Rejection, SessionEnd,
+    SessionId, Token, Unavailable,
 };
 use orc_workflow::surrogates;
 use tokio::{sync::mpsc, time::timeout};
@@ -88,8 +88,8 @@ async fn serve(
     let mut frames = frames.peekable();
     let mut writer = Writer { sink };
     let first = match timeout(HELLO_TIMEOUT, next_text(&mut frames)).await {
-        Ok(Some(text)) => text,
-        Ok(None) => return,
+        Ok(Ok(text)) => text,
+        Ok(Err(_)) => return,
         Err(_) => return writer.bye(ByeReason::Protocol).await,
     };
     let mut first = messages(&first);
@@ -119,10 +119,17 @@ async fn serve(
         for message in first {
             reader.take(message).await?;
         }
-        while let Some(text) = next_text(&mut frames).await {
+        let end = loop {
+            let text = match next_text(&mut frames).await {
+                Ok(text) => text,
+                Err(end) => break end,
+            };
             for message in messages(&text) {
                 reader.take(message).await?;
             }
+        };
+        if end == SessionEnd::Closed {
+            gateway.logs.record_close(reader.link.id());
         }
         Ok::<(), Broken>(())
     };
@@ -140,15 +147,16 @@ struct Broken;
 
 async fn next_text(
     frames: &mut (impl StreamExt<Item = Result<Message, websocket::Error>> + Unpin),
-) -> Option<String> {
+) -> Result<String, SessionEnd> {
     loop {
-        let message = frames.next().await?.ok()?;
+        let Some(Ok(message)) = frames.next().await else { return Err(SessionEnd::Lost) };
         if message.is_close() {
-            return None;
+            return Err(SessionEnd::Closed);
         }
         // The socket answers pings itself. The protocol has no binary frames, so they are ignored.
         if message.is_text() {
-            return Some(surrogates::replace_lone(message.to_text().ok()?).into_owned());
+            let text = message.to_text().map_err(|_| SessionEnd::Lost)?;
+            return Ok(surrogates::replace_lone(text).into_owned());
         }
     }
 }
@@ -348,18 +356,18 @@ impl Writer {
         let mut busy = false;
         loop {
             let first = tokio::select! {
-                            order = session.next() => match order {
-                                Some(order) => to_message(gateway, order).await,
-                                None => return,
-                            },
-                            Some(answer) = answers.recv() => Some(answer.into()),
-                            () = log_progress.notified() => {
-                                let ping = self.sink.send(Message::Ping(Default::default()));
-            // A component that has left may still have lines in the socket.
-            timeout(WRITE_TIMEOUT, ping).await.ok();
-                                continue;
-                            }
-                        };
+                order = session.next() => match order {
+                    Some(order) => to_message(gateway, order).await,
+                    None => return,
+                },
+                Some(answer) = answers.recv() => Some(answer.into()),
+                () = log_progress.notified() => {
+                    let ping = self.sink.send(Message::Ping(Default::default()));
+                    // A component that has left may still have lines in the socket.
+                    timeout(WRITE_TIMEOUT, ping).await.ok();
+                    continue;
+                }
+            };
             if busy {
                 // Applying one log entry often produces many messages for this component. Yield so that they
                 // can be queued in time to share this frame.
@@ -478,6 +486,6 @@ mod tests {
         );
         let mut eager = incoming(vec![Message::text("more")]);
         assert_eq!(unless_disconnected(&mut eager, tokio::task::yield_now()).await, Some(()));
-        assert_eq!(next_text(&mut eager).await.as_deref(), Some("more"), "the message can still be read");
+        assert_eq!(next_text(&mut eager).await.as_deref(), Ok("more"), "the message can still be read");
     }
 }

@@ -269,3 +269,37 @@ async fn a_node_that_reads_a_flood_of_lines_does_not_seem_dead() {
         has_ping = tokio::time::timeout(WAIT_TIMEOUT, ping) => assert_eq!(has_ping, Ok(true)),
     }
 }
+
+#[tokio::test]
+async fn a_broken_connection_leaves_a_notice_and_a_closed_one_does_not() {
+    let node = shared().await;
+    let address = node.base.trim_start_matches("http://");
+    let url = format!("ws://{address}/api/v1/components/log-break/connect");
+    let run = start_run(&node, json!([{"id": "a", "action": "log-break"}])).await;
+    let mut held: Vec<Value> = Vec::new();
+    for (awaited, closes) in [("task", true), ("welcome", false), ("welcome", true)] {
+        let stream = tokio::net::TcpStream::connect(address).await.expect("a connection");
+        let mut socket = client_async(url.as_str(), stream).await.expect("an upgrade").0;
+        let hello = json!({ "type": "hello", "capabilities": ["log-break"], "slots": 1, "held": held });
+        socket.send(Message::text(hello.to_string())).await.expect("sent");
+        let exchange = async {
+            while let Some(Ok(frame)) = socket.next().await {
+                let lines = frame.to_text().expect("text").lines();
+                let mut messages = lines.filter_map(|line| serde_json::from_str::<Value>(line).ok());
+                let Some(message) = messages.find(|message| message["type"] == awaited) else { continue };
+                if held.is_empty() {
+                    held.push(json!({ "taskId": message["taskId"], "token": message["token"] }));
+                }
+                if !closes {
+                    break;
+                }
+                socket.send(Message::Close(None)).await.expect("sent");
+            }
+        };
+        tokio::time::timeout(WAIT_TIMEOUT, exchange).await.expect("the session ends");
+    }
+    let path = format!("/runs/{run}/logs");
+    let page =
+        until(|| async { Some(node.read(&path).await.ok(200)).filter(|page| !texts(page).is_empty()) }).await;
+    assert_eq!(texts(&page), ["lines may be lost here: the worker lost its connection to node-1"]);
+}

@@ -42,6 +42,8 @@ pub enum PeerRequest {
     StoreLogs,
     /// Asks for how long the node has been receiving log lines without a restart.
     LogUptime,
+    /// Asks whether the node has read this session up to the component's close.
+    HasReadSession(orc_domain::SessionId),
 }
 
 pub struct Responder {
@@ -84,6 +86,7 @@ impl Responder {
             Ok(PeerRequest::ReadLogs(request)) => to_vec(&logs.read(cluster.node(), &request).await),
             Ok(PeerRequest::StoreLogs) => to_vec(&logs.hand_over().await),
             Ok(PeerRequest::LogUptime) => to_vec(&logs.started.elapsed()),
+            Ok(PeerRequest::HasReadSession(session)) => to_vec(&logs.has_read(session)),
             // The coordinators have their own requests, and answer any other with `NotUnderstood`.
             Err(_) => return self.coordinator.handle_ask(request).await,
         };

@@ -1,17 +1,30 @@
-//! Reports the lines that a worker may have sent to a node that was dead or cut off. Such a node cannot report
-//! the loss itself.
+//! Reports the lines that may have been on their way when a connection broke. No later session repeats them.
 
 use std::{sync::Arc, time::Duration};
 
 use orc_api::{LogStream, session::Logged};
-use orc_domain::{ComponentId, HeldAttempt, NodeId, Rules, Session};
+use orc_domain::{ComponentId, HeldAttempt, NodeId, Rules, Session, SessionId};
 
 use super::{Batch, TaskLogs, service::ASK_TIMEOUT};
 use crate::{peers::PeerRequest, secrets::SecretStore};
 
+/// A forgotten session only causes a needless notice.
+const CLOSED_MAX: usize = 16_384;
+
 impl TaskLogs {
+    /// Records that all lines of a session have arrived.
+    pub fn record_close(&self, session: SessionId) {
+        let mut closed = self.closed.lock();
+        closed.truncate(CLOSED_MAX - 1);
+        closed.push_front(session);
+    }
+
+    pub(crate) fn has_read(&self, session: SessionId) -> bool {
+        self.closed.lock().contains(&session)
+    }
+
     /// Adds a notice to the log of each attempt that a component has kept, unless the node of its `previous`
-    /// session still runs and answers.
+    /// session confirms that it has read all lines.
     pub fn check_reconnect(
         self: &Arc<Self>,
         secrets: &SecretStore,
@@ -33,8 +46,9 @@ impl TaskLogs {
             return;
         }
         let (logs, age) = (self.clone(), Duration::from_millis(now.saturating_sub(previous.connected_at.0)));
+        let session = previous.id;
         tokio::spawn(async move {
-            if logs.uptime_of(node).await.is_some_and(|uptime| uptime >= age) {
+            if logs.is_read_by(node, session, age).await == Some(true) {
                 return;
             }
             for batch in notices {
@@ -46,10 +60,16 @@ impl TaskLogs {
         });
     }
 
-    async fn uptime_of(&self, node: NodeId) -> Option<Duration> {
+    async fn is_read_by(&self, node: NodeId, session: SessionId, age: Duration) -> Option<bool> {
         if node == self.cluster.node() {
-            return Some(self.started.elapsed());
+            return Some(self.has_read(session));
         }
-        serde_json::from_slice(&self.cluster.ask(node, &PeerRequest::LogUptime, ASK_TIMEOUT).await.ok()?).ok()
+        let answer = self.cluster.ask(node, &PeerRequest::HasReadSession(session), ASK_TIMEOUT).await.ok()?;
+        if let Ok(has_read) = serde_json::from_slice::<bool>(&answer) {
+            return Some(has_read);
+        }
+        // An older node can only confirm that it has not restarted.
+        let uptime = self.cluster.ask(node, &PeerRequest::LogUptime, ASK_TIMEOUT).await.ok()?;
+        Some(serde_json::from_slice::<Duration>(&uptime).ok()? >= age)
     }
 }

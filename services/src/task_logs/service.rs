@@ -1,11 +1,12 @@
 //! The handle that joins this node's log files with the bundles in the artifact store.
 
 use std::{
+    collections::VecDeque,
     sync::{Arc, atomic::AtomicUsize},
     time::Duration,
 };
 
-use orc_domain::{LogBundle, NodeId, Rules};
+use orc_domain::{LogBundle, NodeId, Rules, SessionId};
 use parking_lot::Mutex;
 use tokio::{
     sync::{Notify, watch},
@@ -36,6 +37,8 @@ pub struct TaskLogs {
     pub(super) hurry: Notify,
     /// The number of open sessions.
     pub(super) sessions: AtomicUsize,
+    /// The latest sessions that were read up to their close.
+    pub(super) closed: Mutex<VecDeque<SessionId>>,
     pub(crate) started: Instant,
     leaving_since: Mutex<Option<Instant>>,
 }
@@ -50,6 +53,7 @@ impl TaskLogs {
             settled: watch::Sender::new(Instant::now()),
             hurry: Notify::new(),
             sessions: AtomicUsize::new(0),
+            closed: Mutex::default(),
             started: Instant::now(),
             leaving_since: Mutex::new(None),
         })
