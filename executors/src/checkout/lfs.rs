@@ -9,11 +9,10 @@ use std::sync::atomic::Ordering;
 use std::time::SystemTime;
 
 use orc_api::{LfsObject, ReadRepository};
-use sha2::{Digest, Sha256};
 
 use super::store::Store;
 use super::{git, source::Source};
-use crate::files::about;
+use crate::files::{about, sha256, until_dropped};
 
 const POINTER_BYTES_MAX: u64 = 1024;
 const DOWNLOADS_MAX: usize = 4;
@@ -95,16 +94,11 @@ async fn copy(from: &Path, to: &Path) -> io::Result<u64> {
 }
 
 async fn verify(path: &Path, object: &LfsObject) -> io::Result<()> {
-    let (path, oid) = (path.to_owned(), object.oid.clone());
-    let verify = move || {
-        let mut hash = Sha256::new();
-        io::copy(&mut File::open(path)?, &mut hash)?;
-        match format!("{:x}", hash.finalize()) == oid {
-            true => Ok(()),
-            false => Err(io::Error::other("the content does not match its LFS pointer: push the file again")),
-        }
-    };
-    tokio::task::spawn_blocking(verify).await?
+    let file = File::open(path)?;
+    match until_dropped(move |is_cancelled| sha256(&file, is_cancelled)).await? == object.oid {
+        true => Ok(()),
+        false => Err(io::Error::other("the content does not match its LFS pointer: push the file again")),
+    }
 }
 
 fn pointer(path: &Path) -> Option<LfsObject> {

@@ -88,18 +88,25 @@ fn open_content(held: &HeldCopy) -> io::Result<File> {
 async fn verify(file: io::Result<File>, expected: String, bytes: u64) -> io::Result<File> {
     let mut file = file?;
     until_dropped(move |is_cancelled| {
-        let has_length = file.metadata()?.len() == bytes;
-        let (mut input, mut hash) = (BufReader::with_capacity(PIECE_BYTES, &file), Sha256::new());
-        while has_length && !is_cancelled() && !input.fill_buf()?.is_empty() {
-            hash.update(input.buffer());
-            input.consume(input.buffer().len());
-        }
-        if !has_length || format!("{:x}", hash.finalize()) != expected {
+        if file.metadata()?.len() != bytes || sha256(&file, is_cancelled)? != expected {
             return Err(io::ErrorKind::InvalidData.into());
         }
         file.rewind().map(|()| file)
     })
     .await
+}
+
+/// Hashes the rest of a file, and returns hexadecimal digits.
+pub(crate) fn sha256(file: &File, is_cancelled: &dyn Fn() -> bool) -> io::Result<String> {
+    let (mut input, mut hash) = (BufReader::with_capacity(PIECE_BYTES, file), Sha256::new());
+    while !input.fill_buf()?.is_empty() {
+        if is_cancelled() {
+            return Err(io::ErrorKind::BrokenPipe.into());
+        }
+        hash.update(input.buffer());
+        input.consume(input.buffer().len());
+    }
+    Ok(format!("{:x}", hash.finalize()))
 }
 
 async fn fill(

@@ -23,7 +23,7 @@ use rustix::fs::{Mode, OFlags, mkdirat, openat};
 use rustix::io::Errno;
 
 pub(crate) use compression::decompressed;
-pub(crate) use kept::{Obtained, open_copy};
+pub(crate) use kept::{Obtained, open_copy, sha256};
 pub(crate) use listing::{Listed, Listing};
 pub(crate) use pack::Selection;
 pub(crate) use patterns::Patterns;

@@ -196,17 +196,16 @@ impl Packing {
         &mut self,
         is_compressed: bool,
     ) -> BoxStream<'static, io::Result<P>> {
-        let (sender, mut pieces) = mpsc::channel::<io::Result<Vec<u8>>>(QUEUED_PIECES_MAX);
         let (selection, copies, progress) =
             (self.selection.clone(), self.copies.clone(), self.progress.clone());
         let (finished, draft) = oneshot::channel();
         self.draft = Some(draft);
         progress.store(0, Ordering::Relaxed);
-        spawn_blocking(move || {
+        pieces_from(move |sender| {
             let mut draft = copies.and_then(Draft::new);
             let output = in_pieces(|piece| {
                 draft = draft.take().and_then(|draft| draft.with(piece));
-                sender.blocking_send(Ok(piece.to_vec())).map_err(|_| io::ErrorKind::BrokenPipe.into())
+                send_piece(sender, piece)
             });
             let pack = |output: &mut dyn Write| {
                 let counted = in_pieces(|piece| {
@@ -219,14 +218,10 @@ impl Packing {
                 });
                 selection.pack(counted, &|| sender.is_closed())
             };
-            let packed = encode(pack, output, is_compressed);
-            // Sending fails only if the upload has already ended.
-            match packed {
-                Ok(()) => finished.send(draft).ok(),
-                Err(error) => sender.blocking_send(Err(error)).ok(),
-            };
-        });
-        futures::stream::poll_fn(move |context| pieces.poll_recv(context).map_ok(P::from)).boxed()
+            encode(pack, output, is_compressed)?;
+            finished.send(draft).ok();
+            Ok(())
+        })
     }
 
     pub(crate) fn keep_as(self, stored: &Artifact, is_cache: bool) {
@@ -241,20 +236,33 @@ pub(crate) fn file_pieces<P: From<Vec<u8>> + 'static>(
     path: &Path,
     is_compressed: bool,
 ) -> BoxStream<'static, io::Result<P>> {
-    let ((sender, mut pieces), file) =
-        (mpsc::channel::<io::Result<Vec<u8>>>(QUEUED_PIECES_MAX), File::open(path));
-    spawn_blocking(move || {
-        let output = in_pieces(|piece| {
-            sender.blocking_send(Ok(piece.to_vec())).map_err(|_| io::ErrorKind::BrokenPipe.into())
-        });
+    let file = File::open(path);
+    pieces_from(move |sender| {
         let copy = |output: &mut dyn Write| {
             io::copy(&mut BufReader::with_capacity(PIECE_BYTES, file?), output).map(drop)
         };
-        if let Err(error) = encode(copy, output, is_compressed) {
+        encode(copy, in_pieces(|piece| send_piece(sender, piece)), is_compressed)
+    })
+}
+
+type PieceSender = mpsc::Sender<io::Result<Vec<u8>>>;
+
+/// Runs `produce` on another thread. Its error ends the stream.
+fn pieces_from<P: From<Vec<u8>> + 'static>(
+    produce: impl FnOnce(&PieceSender) -> io::Result<()> + Send + 'static,
+) -> BoxStream<'static, io::Result<P>> {
+    let (sender, mut pieces) = mpsc::channel::<io::Result<Vec<u8>>>(QUEUED_PIECES_MAX);
+    spawn_blocking(move || {
+        if let Err(error) = produce(&sender) {
+            // Sending fails only if the upload has already ended.
             sender.blocking_send(Err(error)).ok();
         }
     });
     futures::stream::poll_fn(move |context| pieces.poll_recv(context).map_ok(P::from)).boxed()
+}
+
+fn send_piece(sender: &PieceSender, piece: &[u8]) -> io::Result<()> {
+    sender.blocking_send(Ok(piece.to_vec())).map_err(|_| io::ErrorKind::BrokenPipe.into())
 }
 
 /// Compresses on one thread while `pack` reads files on another.
