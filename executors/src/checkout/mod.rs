@@ -14,6 +14,7 @@ mod store;
 mod submodules;
 #[cfg(test)]
 mod tests;
+mod verified;
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;

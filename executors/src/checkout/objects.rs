@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{self, BufReader, ErrorKind};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use tokio::process::Command;
@@ -11,7 +11,7 @@ use tokio::process::Command;
 use super::protocol::{self, BoundaryChange, WHOLE_HISTORY};
 use super::source::OUTAGE_MAX;
 use super::store::{Contents, PACK_FILES, StoredPack};
-use super::{fetch::Fetch, git};
+use super::{fetch::Fetch, git, verified};
 use crate::files::remove_tree;
 
 /// A folder of objects with links to stored packs. It exists only during a fetch.
@@ -95,6 +95,7 @@ impl Fetch<'_> {
         wanted: &Contents,
         bases: &[StoredPack],
     ) -> io::Result<(PathBuf, BTreeSet<String>)> {
+        verified::check(self.folder, &Path::new(BORROWED).join("pack")).await?;
         let (_, change) =
             index(answer, self.git_on_borrowed(&["index-pack", "--stdin", "--fix-thin"])).await?;
         let (tips, claimed) = (wanted.tips.join("\n") + "\n", &boundary_of(bases) - &change.removed);

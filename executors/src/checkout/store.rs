@@ -100,10 +100,10 @@ impl Store {
     /// Copies a job's pack before any step can change it. A failure only costs a later download.
     pub(super) async fn keep(&self, pack: &Path, contents: Contents) {
         let Some(held) = self.hold(self.own_kind()).await else { return };
-        let files = PACK_FILES.map(|extension| File::open(pack.with_extension(extension)));
+        let pack = pack.to_owned();
         let (bytes_max, room) = (self.bytes_max(), self.room());
         let work = move || {
-            if let Err(error) = add(&held, files, &contents, bytes_max.min(room)) {
+            if let Err(error) = add(&held, &pack, &contents, bytes_max.min(room)) {
                 tracing::warn!(%error, "the pack of a checkout cannot be kept");
             }
             prune(&held, bytes_max);
@@ -198,18 +198,19 @@ fn entries(held: &HeldCopy) -> Vec<PathBuf> {
     fs::read_dir(held.path()).into_iter().flatten().flatten().map(|entry| entry.path()).collect()
 }
 
-fn add(held: &HeldCopy, files: [io::Result<File>; 2], contents: &Contents, bytes_max: u64) -> io::Result<()> {
+fn add(held: &HeldCopy, pack: &Path, contents: &Contents, bytes_max: u64) -> io::Result<()> {
     let folder = held.path().join(contents.name());
     if StoredPack::read(folder.clone()).is_none_or(|stored| stored.contents.boundary != contents.boundary) {
         remove_tree(&folder)?;
         fs::create_dir(&folder)?;
-        for (name, file) in PACK_FILES.into_iter().zip(files) {
-            let mut file = file?;
+        for name in PACK_FILES {
+            let mut file = File::open(pack.with_extension(name))?;
             if file.metadata()?.len() > bytes_max {
                 return Err(io::Error::other("it exceeds half of `--copies-mib`, or the disk is too full"));
             }
             io::copy(&mut file, &mut File::create(folder.join(name))?)?;
         }
+        super::verified::trust(pack)?;
         fs::write(folder.join(CONTENTS), serde_json::to_vec(contents)?)?;
     }
     File::open(folder)?.set_modified(SystemTime::now())

@@ -223,3 +223,21 @@ async fn a_refused_request_for_the_difference_is_followed_by_a_whole_fetch() {
     assert!(scene.downloads_head(scene.store()).await);
     assert!(!scene.downloads_head(scene.store()).await);
 }
+
+#[tokio::test]
+async fn an_unknown_pack_is_used_only_if_its_objects_match_their_ids() {
+    // Git packs a loose object without hashing it, so all checksums of the new pack are right.
+    const FORGE: &str = "loose() { sed 's|..|.git/objects/&/|'; }
+        cp -f $(echo forged | git hash-object -w --stdin | loose) $(git rev-parse HEAD:file | loose)";
+    let scene = Scene::with_noise("");
+    scene.downloads_head(scene.store()).await;
+    for (change, expected) in [("", false), (FORGE, true)] {
+        scene.sh(&format!(
+            "rm -rf other; cp -r clone other; cd other; {change}
+            echo HEAD | git pack-objects -q --revs new
+            for kind in pack idx; do cp new-*.$kind ../copies/git-*/*/$kind; done"
+        ));
+        assert_eq!(scene.downloads_head(scene.store()).await, expected);
+        scene.sh("cmp clone/file work/file");
+    }
+}
