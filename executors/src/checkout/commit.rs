@@ -92,7 +92,7 @@ async fn merge_in(source: Source<'_>, folder: &Path, order: &CommitOrder) -> io:
     }
 }
 
-async fn resolve(folder: &Path, revision: &str) -> io::Result<String> {
+pub(crate) async fn resolve(folder: &Path, revision: &str) -> io::Result<String> {
     Ok(id(&git::run(folder, &["rev-parse", revision]).await?))
 }
 

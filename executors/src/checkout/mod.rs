@@ -107,8 +107,7 @@ impl Checkout {
         fs::create_dir(&draft)?;
         let list = self.build(ctx, &draft, is_isolated).await?;
         if self.target().is_some() {
-            let merge = git::run(&draft, &["rev-parse", "HEAD"]).await?;
-            crate::change::record_merge(private, String::from_utf8_lossy(&merge).trim())?;
+            crate::change::record_merge(private, &commit::resolve(&draft, "HEAD").await?)?;
         }
         let origin = if self.is_stamped { Box::pin(self.origin(ctx, &draft)).await } else { None };
         move_entries(&draft, root)?;

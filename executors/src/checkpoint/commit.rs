@@ -23,7 +23,7 @@ use super::archive::{
     STAMP_DIGITS, open_root, read_optional, read_section, record, write_section, write_whole,
 };
 use crate::checkout::Checkout;
-use crate::checkout::git::{self, entries};
+use crate::checkout::{commit::resolve, git::entries};
 use crate::files::{Listed, Listing, invalid, open_below, until_dropped};
 use crate::workspaces::copies::Copies;
 
@@ -63,7 +63,7 @@ impl Origin {
     /// Describes the task's checkout in `draft`. Returns `None` for a clone, which other workers cannot reach.
     pub(crate) async fn of(ctx: &TaskCtx, draft: &Path, merge: Option<Vec<u8>>) -> Option<Self> {
         let order = ctx.setup()?.step.get("checkout").filter(|order| order["commit"].is_object())?;
-        Some(Self { merge, ..Self::new(order.clone(), head(draft).await.ok()?) })
+        Some(Self { merge, ..Self::new(order.clone(), resolve(draft, "HEAD").await.ok()?) })
     }
 
     pub(super) fn new(order: Value, head: String) -> Self {
@@ -98,7 +98,7 @@ impl Origin {
             checkout.copies = copies;
             checkout.merged = self.merge.clone().map(|pack| (self.head.clone(), pack));
             let names = Box::pin(checkout.repeat(ctx, folder.path())).await?;
-            io::Result::Ok(Repeated { head: head(folder.path()).await?, folder, names })
+            io::Result::Ok(Repeated { head: resolve(folder.path(), "HEAD").await?, folder, names })
         };
         repeated.await.map_err(|error| {
             let mut error = crate::faults::of_checkout(&error);
@@ -208,10 +208,6 @@ impl Omitted {
         }
         until_dropped(move |_| self.origin.write_stamps(&path, &files, now, &self.outdated)).await
     }
-}
-
-pub(super) async fn head(draft: &Path) -> io::Result<String> {
-    Ok(String::from_utf8_lossy(&git::run(draft, &["rev-parse", "HEAD"]).await?).trim().to_owned())
 }
 
 /// The name of a pack is the hash of its content. Git touches a pack instead of writing one of its objects again.
