@@ -1,5 +1,5 @@
 //! Uses real nodes to verify that `orc` covers the JavaScript orchestrator API. The page
-//! `docs/internals/javascript-api.md` lists the test for each part of the API. The tests of a topic share a
+//! `README.md` in this folder lists the test for each part of the API. The tests of a topic share a
 //! three-node cluster, because starting a cluster takes longer than most tests. A test that changes settings
 //! restores them afterwards.
 
