@@ -159,6 +159,7 @@ NOT_RUN = {
         NotRun("name: Deploy", "needs a cloud", check_workflow),
     ],
     "docs/guides/messages.md": [RUST],
+    "docs/guides/older-ways.md": [NotRun("orc bridge", "needs GitHub; tests/interop runs it against a double")],
     "docs/guides/repositories.md": [
         NotRun("orc .*acme/shop", "needs a host; tests/interop runs such commands against Gitea"),
         NotRun("name: Test and", "needs a Python project and images from a registry", check_workflow),
@@ -196,12 +197,6 @@ NOT_RUN = {
         NotRun("claude mcp", "needs Claude Code"),
         NotRun("{", "needs a host; tests/interop starts the server in the same way", check_mcp_settings),
     ],
-    "docs/integrations/gitea.md": [NotRun("orc bridge", "needs Gitea; tests/interop runs it against one")],
-    "docs/integrations/github.md": [
-        NotRun("orc bridge", "needs GitHub; tests/interop runs it against a double"),
-        NotRun("orc run nightly", "needs a bridge to have an effect"),
-    ],
-    "docs/integrations/gitlab.md": [NotRun("orc bridge", "needs GitLab; tests/interop runs it against a double")],
     "docs/integrations/linear.md": [
         NotRun("orc bridge", "needs a key for Linear"),
         NotRun("name: ", "is run by tests/interop against a double of Linear", check_workflow),

@@ -251,10 +251,8 @@ def workflows(session: Session) -> None:
     session.start_dev()
 
 
-@page("docs/integrations/gitea.md")
-@page("docs/integrations/github.md")
-@page("docs/integrations/gitlab.md")
-def git_host(session: Session) -> None:
+@page("docs/guides/older-ways.md")
+def older_ways(session: Session) -> None:
     session.start_dev()
 
 
