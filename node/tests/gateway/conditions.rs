@@ -121,12 +121,12 @@ async fn a_failure_skips_dependent_steps_unless_their_if_allows_it() {
     let definition = workflow(
         "broken",
         json!([
-            {"id": "first", "action": "break-it"},
+            {"id": "own", "if": "false", "delay": "1ms"},
+            {"id": "after_own", "needs": ["own"], "delay": "1ms"},
+            {"id": "first", "needs": ["after_own"], "action": "break-it"},
             {"id": "next", "needs": ["first"], "delay": "1ms"},
             {"id": "rescue", "needs": ["first"], "if": "failure()", "delay": "1ms"},
-            {"id": "always", "needs": ["next"], "if": "always()", "delay": "1ms"},
-            {"id": "own", "if": "false", "delay": "1ms"},
-            {"id": "after_own", "needs": ["own"], "delay": "1ms"}]),
+            {"id": "always", "needs": ["next"], "if": "always()", "delay": "1ms"}]),
     );
     let run = start_run(&node, &definition).await;
     worker.fail().await;
