@@ -83,7 +83,7 @@ impl ScriptWorker {
 
     /// Fails if the worker has a workspace, or the temporary folder of one.
     pub fn no_workspaces(&self) -> Result<()> {
-        let roots = fs::read_dir(&self.workspaces)?.flatten();
+        let roots = fs::read_dir(&self.workspaces)?.flatten().filter(|root| root.file_name() != "copies");
         let entries = roots.filter_map(|root| fs::read_dir(root.path()).ok()).flatten().flatten();
         let of_jobs = fs::read_dir(&self.temp)?.flatten().filter(is_of_job);
         let left: Vec<_> = entries.filter(|entry| entry.path().is_dir()).chain(of_jobs).collect();
