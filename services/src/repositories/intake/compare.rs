@@ -11,7 +11,10 @@ use orc_domain::{
 };
 use orc_internal::git_host::HostError;
 
-use super::{refs::just_delivered, turn::Turn};
+use super::{
+    refs::{LAG_MAX, just_delivered},
+    turn::Turn,
+};
 use crate::repositories::{RepositoryError, deliveries::generated, reference};
 
 const HEADS_PER_COMMAND: usize = 1_000;
@@ -64,7 +67,7 @@ impl Turn<'_> {
             let prefixes: &[&str] =
                 if listing.has_tags { &["refs/"] } else { &[reference::BRANCHES, reference::PULL_REQUESTS] };
             let heads = prefixes.iter().flat_map(|prefix| state.heads_of(&repo, prefix)).collect();
-            (differences(&intake, &heads, &listing), just_delivered(state, &repo, now))
+            (differences(&intake, &heads, &listing), just_delivered(state, &repo, now, LAG_MAX))
         };
         let (mut found, may_lag) = self.service.cluster.inspect(read).await?;
         let lacks_id = self.repository.settings.id_on_host.is_none()

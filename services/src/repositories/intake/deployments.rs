@@ -8,7 +8,7 @@ use orc_internal::git_host::HostError;
 
 use super::{
     compare::delivery_of,
-    refs::just_delivered,
+    refs::{LAG_MAX, just_delivered},
     turn::{Progress, Turn},
 };
 use crate::repositories::RepositoryError;
@@ -119,8 +119,11 @@ impl Turn<'_> {
 
     async fn may_lag(&self, reference: &Text) -> Result<bool, RepositoryError> {
         let (repo, now) = (self.repository.name.clone(), self.service.cluster.now());
-        let recent =
-            self.service.cluster.inspect(move |state: &State| just_delivered(state, &repo, now)).await?;
+        let recent = self
+            .service
+            .cluster
+            .inspect(move |state: &State| just_delivered(state, &repo, now, LAG_MAX))
+            .await?;
         Ok(recent.contains(reference) || self.is_pending(reference))
     }
 

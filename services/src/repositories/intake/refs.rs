@@ -3,7 +3,8 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use orc_domain::{
-    DeliveryResult, DeliverySource, DeliveryVia, Head, HostKind, RepositorySettings, State, Text, Timestamp,
+    DeliveryResult, DeliverySource, DeliveryVia, Head, HostKind, PendingDelivery, RepositorySettings, State,
+    Text, Timestamp,
 };
 use orc_internal::git_host::Heads;
 use orc_raft::error::ReadError;
@@ -13,6 +14,8 @@ use crate::repositories::{RepositoryError, reference};
 
 /// For how long a host's answers may be behind its deliveries.
 pub(super) const LAG_MAX: Duration = Duration::from_secs(30);
+/// For how long a delivery waits for such a host. Quick pushes to a pull request wait too, so it is shorter.
+const USUAL_LAG_MAX: Duration = Duration::from_secs(5);
 const REFS_PER_REQUEST: usize = 100;
 
 impl Turn<'_> {
@@ -20,6 +23,23 @@ impl Turn<'_> {
     pub(super) async fn head(&self, reference: &str) -> Result<Option<Head>, ReadError> {
         let (repo, reference) = (self.repository.name.clone(), reference.to_owned());
         self.service.cluster.inspect(move |state: &State| state.head(&repo, &reference).cloned()).await
+    }
+
+    /// Whether a hook has just set another commit. The host might then confirm a late delivery of the commit before.
+    pub(super) async fn is_unsettled(
+        &self,
+        pending: &PendingDelivery,
+        head: Option<&Text>,
+    ) -> Result<bool, ReadError> {
+        let delivery = &pending.delivery;
+        let replaces = head.zip(delivery.sha.as_ref()).is_some_and(|(head, sha)| head != sha);
+        if !replaces || delivery.via != DeliveryVia::Hook || !pending.started.is_empty() {
+            return Ok(false);
+        }
+        let (repo, now) = (self.repository.name.clone(), self.service.cluster.now());
+        let name = delivery.reference.clone().unwrap_or_default();
+        let is_recent = move |state: &State| just_delivered(state, &repo, now, USUAL_LAG_MAX).contains(&name);
+        self.service.cluster.inspect(is_recent).await
     }
 
     /// The commit that a ref has on the host. The request also covers other pending deliveries.
@@ -63,12 +83,12 @@ impl Turn<'_> {
 }
 
 /// The refs whose head a hook has just set or removed. The host may still list their earlier commits.
-pub(super) fn just_delivered(state: &State, repo: &Text, now: Timestamp) -> BTreeSet<Text> {
+pub(super) fn just_delivered(state: &State, repo: &Text, now: Timestamp, within: Duration) -> BTreeSet<Text> {
     let deliveries = state.deliveries_of(&DeliverySource::Repository(repo.clone()));
     let recent = deliveries.filter(|delivery| {
         delivery.via == DeliveryVia::Hook
             && delivery.result != DeliveryResult::Pending
-            && now.since(delivery.received_at) < LAG_MAX
+            && now.since(delivery.received_at) < within
     });
     recent
         .filter_map(|delivery| {

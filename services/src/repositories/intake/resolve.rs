@@ -89,6 +89,9 @@ impl Turn<'_> {
         let handled = head.map(|head| head.sha);
         let continues =
             before.is_some() && before == handled.as_ref() && !self.may_be_old(pending, before).await?;
+        if !continues && self.is_unsettled(pending, handled.as_ref()).await? {
+            return Ok(Resolved::Waits);
+        }
         if !continues
             && pending.started.is_empty()
             && self.current_sha(reference).await?.as_ref() != Some(&sha)
@@ -146,6 +149,11 @@ impl Turn<'_> {
         number: u64,
         head: Option<Head>,
     ) -> Result<Resolved, RepositoryError> {
+        if matches!(pending.change, RefChange::Proposed { .. })
+            && self.is_unsettled(pending, head.as_ref().map(|head| &head.sha)).await?
+        {
+            return Ok(Resolved::Waits);
+        }
         let Some(PullRequest { sha, branch, base, is_fork, .. }) =
             self.hosts.pull_request(&self.remote, number).await?
         else {

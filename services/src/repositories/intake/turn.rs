@@ -42,7 +42,7 @@ pub(super) struct Turn<'a> {
 
 pub(super) enum Progress {
     Done,
-    /// A scheduled run waits for the end of the one before it, or a deployment for a host that lags.
+    /// A scheduled run waits for the end of the one before it, or a delivery or deployment for a host that lags.
     Waits,
 }
 
