@@ -1,5 +1,7 @@
 # Mounts a folder in a new namespace, and becomes the program. Arguments: UNSHARE MOUNT REPORT FROM TO DIR PROGRAM [ARGUMENT...]
 # UNSHARE and MOUNT are the numbers of these system calls. The file REPORT gets the reason of a failure.
+use strict;
+
 my ($unshare, $mount, $report, $from, $to, $dir, @program) = @ARGV;
 my ($CLONE_NEWNS, $CLONE_NEWUSER, $MS_BIND, $MS_REC, $MS_SLAVE) = (0x20000, 0x10000000, 0x1000, 0x4000, 0x80000);
 my ($user, $group, $root) = ($>, $) + 0, '/');
