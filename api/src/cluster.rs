@@ -238,7 +238,7 @@ pub struct SnapshotMade {
 }
 
 /// The answer to `GET /status`. It has the same shape as the result of `getStatus()` in the JavaScript
-/// orchestrator API (see `docs/internals/javascript-api.md`).
+/// orchestrator API (see `tests/tests/nodes/javascript_api/README.md`).
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
