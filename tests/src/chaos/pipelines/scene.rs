@@ -51,6 +51,8 @@ impl Scene {
         {
             let mut worker = ScriptWorker::new(cluster.folder(), name, &proxy.urls)?;
             worker.command.args(["--allow", "run", "--slots", slots, "--label", &format!("pool={pool}")]);
+            // The faults interrupt downloads, which a copy on the worker would replace.
+            worker.command.arg("--copies-mib=0");
             worker.command.env("PATH", format!("{}:{}", tools.display(), std::env::var("PATH")?));
             if image.is_some() {
                 worker.command.args(["--allow", "container", "--container-engine", &test_engine()]);
