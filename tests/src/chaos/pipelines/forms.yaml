@@ -22,19 +22,19 @@ name: artifacts
 x-before: pack-up pack-down
 x-after: got-up got-down
 steps:
-  - { id: up, run: yes up | head -c 2M >file; work pack-up, artifacts: { file: file } }
-  - { id: down, run: yes down | head -c 2M >file; work pack-down, artifacts: { file: file } }
-  - { needs: [up], files: [up.file], run: yes up | head -c 2M | cmp - file; work got-up }
-  - { needs: [down], files: [down.file], run: yes down | head -c 2M | cmp - file; work got-down }
+  - { id: up, run: yes | openssl enc -chacha20 -nosalt -pbkdf2 -k up | LC_ALL=C sed '0~16s/^/up\nup\nup\n/' | head -c 2M >file; work pack-up, artifacts: { file: file } }
+  - { id: down, run: yes | openssl enc -chacha20 -nosalt -pbkdf2 -k down | LC_ALL=C sed '0~16s/^/down\ndown\ndown\n/' | head -c 2M >file; work pack-down, artifacts: { file: file } }
+  - { needs: [up], files: [up.file], run: yes | openssl enc -chacha20 -nosalt -pbkdf2 -k up | LC_ALL=C sed '0~16s/^/up\nup\nup\n/' | head -c 2M | cmp - file; work got-up }
+  - { needs: [down], files: [down.file], run: yes | openssl enc -chacha20 -nosalt -pbkdf2 -k down | LC_ALL=C sed '0~16s/^/down\ndown\ndown\n/' | head -c 2M | cmp - file; work got-down }
 ---
 name: cache
 x-before: fill-up fill-down
 x-after: hit-up hit-down
 steps:
-  - { id: up, cache: &up { key: up, paths: [cached], relocatable: true }, run: yes up | head -c 2M >cached; work fill-up }
-  - { id: down, cache: &down { key: down, paths: [cached], relocatable: true }, run: yes down | head -c 2M >cached; work fill-down }
-  - { needs: [up], cache: *up, run: yes up | head -c 2M | cmp - cached; work hit-up }
-  - { needs: [down], cache: *down, run: yes down | head -c 2M | cmp - cached; work hit-down }
+  - { id: up, cache: &up { key: up, paths: [cached], relocatable: true }, run: yes | openssl enc -chacha20 -nosalt -pbkdf2 -k up | LC_ALL=C sed '0~16s/^/up\nup\nup\n/' | head -c 2M >cached; work fill-up }
+  - { id: down, cache: &down { key: down, paths: [cached], relocatable: true }, run: yes | openssl enc -chacha20 -nosalt -pbkdf2 -k down | LC_ALL=C sed '0~16s/^/down\ndown\ndown\n/' | head -c 2M >cached; work fill-down }
+  - { needs: [up], cache: *up, run: yes | openssl enc -chacha20 -nosalt -pbkdf2 -k up | LC_ALL=C sed '0~16s/^/up\nup\nup\n/' | head -c 2M | cmp - cached; work hit-up }
+  - { needs: [down], cache: *down, run: yes | openssl enc -chacha20 -nosalt -pbkdf2 -k down | LC_ALL=C sed '0~16s/^/down\ndown\ndown\n/' | head -c 2M | cmp - cached; work hit-down }
 ---
 name: templates
 x-before: prepare
