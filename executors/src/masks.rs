@@ -52,10 +52,6 @@ pub(crate) enum NotMasked {
          bytes: hide fewer values"
     )]
     Full,
-    #[error(
-        "an agent must print {COMMAND} to standard output, because the two streams of this container have no fixed order"
-    )]
-    Unordered,
     #[error("later steps cannot hide a value of {COMMAND}, because the workspace cannot keep it: {0}")]
     Unsaved(std::io::Error),
 }
@@ -116,30 +112,16 @@ impl Masks {
         exports::add_masks(file, &added).map_err(NotMasked::Unsaved)
     }
 
-    /// Stores all known values for later steps.
-    pub(crate) fn store_all(&self) {
-        let values = self.values().clone();
-        if let Some(Err(error)) = self.file.as_ref().map(|file| exports::add_masks(file, &values)) {
-            self.refuse(&NotMasked::Unsaved(error));
-        }
-    }
-
-    /// Hides the masks in the complete lines of a program's output, but stores none. Returns whether one was new.
-    pub(crate) fn hide_in_lines(&self, bytes: &[u8], value_of: fn(&str) -> Option<&str>) -> bool {
+    /// Hides the masks in the complete lines of a program's output, but stores none.
+    pub(crate) fn hide_in_lines(&self, bytes: &[u8], value_of: fn(&str) -> Option<&str>) {
         let text = String::from_utf8_lossy(bytes);
         if !text.contains(COMMAND) {
-            return false;
+            return;
         }
         let complete = text.split_inclusive(['\n', '\r']).filter(|line| line.ends_with(['\n', '\r']));
-        let mut has_new = false;
-        for value in complete.filter_map(value_of) {
-            let is_known = self.values().iter().any(|known| known == value);
-            match self.hide(value) {
-                Ok(forms) => has_new |= !is_known && !forms.is_empty(),
-                Err(why) => self.refuse(&why),
-            }
+        for why in complete.filter_map(value_of).filter_map(|value| self.hide(value).err()) {
+            self.refuse(&why);
         }
-        has_new
     }
 
     /// Like [`Masks::add`], but stores nothing. Returns the forms of the value.

@@ -70,10 +70,9 @@ impl<'a> Attempt<'a> {
         format!("{}_{part}", self.folder.name())
     }
 
-    /// Returns the `Id` and the `Config` of an image. The image is pulled if the engine lacks it.
+    /// Returns the `Config` of an image. The image is pulled if the engine lacks it.
     pub(super) async fn image(&self, image: &str, always_pulls: bool) -> Result<Value, TaskError> {
-        let format = r#"--format={"Id": {{json .ID}}, "Config": {{json .Config}} }"#;
-        let inspect = ["image", "inspect", format, "--", image];
+        let inspect = ["image", "inspect", "--format={{json .Config}}", "--", image];
         if !always_pulls && let Ok(found) = self.inspect(&inspect).await {
             return Ok(found);
         }
@@ -150,21 +149,31 @@ impl<'a> Attempt<'a> {
 
     /// Writes files to a container's `/etc`. Most scripts work without them, so a failure is only a warning.
     pub(super) async fn write_etc(&self, container: &str, files: &[(&str, String)]) {
+        if let Err(error) = self.write_files(&format!("{container}:/etc"), files, 0o644).await {
+            self.ctx.log(format!("Warning: /etc was not prepared for the script's user: {}", error.message));
+        }
+    }
+
+    /// `target` has the form `CONTAINER:FOLDER`.
+    pub(super) async fn write_files(
+        &self,
+        target: &str,
+        files: &[(&str, impl AsRef<[u8]>)],
+        mode: u32,
+    ) -> Result<(), TaskError> {
         let mut archive = tar::Builder::new(Vec::new());
-        for (name, text) in files {
+        for (name, content) in files {
             let mut header = tar::Header::new_gnu();
-            header.set_mode(0o644);
-            header.set_size(text.len() as u64);
-            archive.append_data(&mut header, name, text.as_bytes()).expect("the names are plain");
+            header.set_mode(mode);
+            header.set_size(content.as_ref().len() as u64);
+            archive.append_data(&mut header, name, content.as_ref()).expect("the names are plain");
         }
         let archive = archive.into_inner().expect("writing to memory succeeds");
-        let reason =
-            match self.call_within(&["cp", "-", &format!("{container}:/etc")], &archive, CALL_WITHIN).await {
-                Ok(copied) if copied.exit_code() == 0 => return,
-                Ok(copied) => copied.quote(QUOTE_BYTES),
-                Err(error) => error.message,
-            };
-        self.ctx.log(format!("Warning: /etc was not prepared for the script's user: {}", reason.trim()));
+        let copied = self.call_within(&["cp", "-", target], &archive, CALL_WITHIN).await?;
+        if copied.exit_code() != 0 {
+            return Err(self.failed("copy a file into the container", &copied.quote(QUOTE_BYTES)));
+        }
+        Ok(())
     }
 
     /// The `State` object of a container.
@@ -200,7 +209,7 @@ impl<'a> Attempt<'a> {
         self.call_within(arguments, input.as_bytes(), CALL_WITHIN).await
     }
 
-    pub(super) async fn call_within(
+    async fn call_within(
         &self,
         arguments: &[&str],
         input: &[u8],

@@ -7,7 +7,6 @@ mod cleanup;
 mod engine;
 mod modes;
 mod options;
-mod pipes;
 mod script;
 mod services;
 mod shared;
@@ -20,7 +19,6 @@ use orc_client::wire::codes;
 use orc_client::wire::container::{Container, Service};
 use orc_client::{TaskCtx, TaskError};
 use tokio::process::ChildStdin;
-use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 
 use attempt::Attempt;
@@ -118,7 +116,7 @@ async fn execute<D: Future<Output = Result<(), TaskError>>>(
         let created = script::create(attempt, job, &program).await?;
         services::wait_until_ready(attempt, job.services).await.map(|()| created)
     };
-    let (name, pipes) = tokio::select! {
+    let name = tokio::select! {
         created = prepare => created,
         () = ctx.cancelled() => Err(TaskError::cancelled("the step was stopped while its containers started")),
         () = sleep(program.timeout.unwrap_or_default()), if program.timeout.is_some() => {
@@ -134,42 +132,16 @@ async fn execute<D: Future<Output = Result<(), TaskError>>>(
         dir: None,
         scrubbed: false,
         merges_streams: false,
-        relays_streams: !program.merges_streams && pipes.is_none(),
-        pipes,
+        relays_streams: !program.merges_streams,
         env: Vec::new(),
         timeout: program.timeout.map(|timeout| timeout.saturating_sub(begun.elapsed())),
         ..program
     };
-    let finished = Box::pin(supervise(attempt, job, &name, client, dialogue)).await?;
+    // Newer Docker clients detach on SIGTERM, which would leave the script no time to end.
+    let stop = Box::pin(script::stop(attempt, &name));
+    let finished = Box::pin(process::supervise(client, ctx, attempt.folder, stop, dialogue)).await?;
     match script::failure(attempt, &name, job.container, &finished).await {
         Some(error) => Err(Stopped { error, partial: Some(finished) }),
         None => Ok(finished),
-    }
-}
-
-/// Runs the engine's client, and stops the container in its place.
-async fn supervise<D: Future<Output = Result<(), TaskError>>>(
-    attempt: &Attempt<'_>,
-    job: &Job<'_>,
-    name: &str,
-    client: Program,
-    dialogue: impl FnOnce(ChildStdin) -> D,
-) -> Result<Finished, Stopped> {
-    let stopping = Notify::new();
-    // Newer Docker clients detach on SIGTERM, which would leave the script no time to end.
-    let stop = async {
-        stopping.notify_one();
-        script::stop(attempt, name, !job.engine.is_podman).await
-    };
-    // A container that outlives its killed client would keep the pipes open.
-    let kill = async {
-        stopping.notified().await;
-        sleep(attempt.ctx.grace()).await;
-        script::signal(attempt, name, "KILL").await;
-        std::future::pending().await
-    };
-    tokio::select! {
-        ended = process::supervise(client, attempt.ctx, attempt.folder, Box::pin(stop), dialogue) => ended,
-        never = kill => never,
     }
 }

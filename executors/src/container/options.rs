@@ -72,7 +72,7 @@ fn is_word(text: &str, signs: &str) -> bool {
         && text.chars().all(|char| char.is_ascii_alphanumeric() || signs.contains(char))
 }
 
-pub(super) fn is_variable(name: &str, signs: &str) -> bool {
+fn is_variable(name: &str, signs: &str) -> bool {
     name.starts_with(|first: char| first.is_ascii_alphabetic() || first == '_')
         && name.chars().all(|char| char.is_ascii_alphanumeric() || signs.contains(char))
 }

@@ -12,20 +12,22 @@ use super::options::{limits, mount};
 use super::user::{lend, register};
 use super::{Enclosure, HOME, Job, OUT_OF_MEMORY};
 use crate::job::{ConfinedFolders, mount_point};
-use crate::process::{self, Finished, NamedPipes, Program};
+use crate::process::{self, Finished, Program};
 use crate::sandbox;
 
 /// The path is the same in every run, because build tools store absolute paths in their caches.
 pub(super) const WORKSPACE: &str = "/workspace";
 /// The exit code of a process that SIGKILL has ended.
 const KILLED: i32 = 137;
+/// The name and the content of `init.c` in the container's root folder.
+const INIT: (&str, &[u8]) = (".orc-init", include_bytes!(concat!(env!("OUT_DIR"), "/init")));
 
-/// Creates the script's container without starting it. Returns its name, and the pipes of its streams.
+/// Creates the script's container without starting it. Returns its name.
 pub(super) async fn create(
     attempt: &mut Attempt<'_>,
     job: &Job<'_>,
     program: &Program,
-) -> Result<(String, Option<NamedPipes>), TaskError> {
+) -> Result<String, TaskError> {
     let Container { image, memory, cpus, user, pull, gpus, .. } = job.container;
     let inspected = attempt.image(image, *pull).await?;
     let folder = attempt.folder.path();
@@ -37,8 +39,7 @@ pub(super) async fn create(
     options.push(format!("--workdir={}", workdir(job.root, program.dir.as_deref())?.display()));
     // The worker logs the output. A copy in the engine's log would keep secrets unmasked.
     options.extend(["--log-driver=none".to_owned(), "--no-healthcheck".to_owned()]);
-    // The init process forwards signals and reaps orphans. Podman's is an optional package.
-    options.extend((!job.engine.is_podman).then(|| "--init".to_owned()));
+    options.push("--init=false".to_owned());
     let (mut env, mut init) = (variables(attempt, job.root, program), Vec::new());
     if let Some(sandbox) = &job.sandbox {
         init = enclose(sandbox, &mut options, &mut env);
@@ -47,7 +48,7 @@ pub(super) async fn create(
     } else if job.has_own_network() {
         options.push(format!("--network={}", attempt.name("network")));
     }
-    let mut of_image = inspected["Config"]["Env"].as_array().into_iter().flatten();
+    let mut of_image = inspected["Env"].as_array().into_iter().flatten();
     let path = of_image.find_map(|variable| variable.as_str()?.strip_prefix("PATH="));
     if job.shared.is_some() {
         env.entry("HOME".to_owned()).or_insert_with(|| HOME.to_owned());
@@ -67,18 +68,14 @@ pub(super) async fn create(
         // The image has no home folder for the worker's user.
         env.entry("HOME".to_owned()).or_insert_with(|| HOME.to_owned());
     }
-    let (name, argv) = (attempt.name("script"), init.iter().chain(&program.argv).map(text).collect());
-    let mut container = NewContainer { name: &name, image, options, env, argv };
-    let pipes = if program.merges_streams {
-        // The engine reads two pipes, so the streams must be merged inside the container.
-        container.argv.splice(..0, ["/bin/sh", "-c", "exec \"$@\" 2>&1", "sh"].map(str::to_owned));
-        None
-    } else {
-        Box::pin(super::pipes::connect(attempt, &mut container, &inspected)).await?
-    };
-    attempt.create(container).await?;
+    let first = [format!("/{}", INIT.0), if program.merges_streams { "merged" } else { "framed" }.to_owned()];
+    let argv = first.into_iter().chain(init.iter().chain(&program.argv).map(text)).collect();
+    let name = attempt.name("script");
+    attempt.create(NewContainer { name: &name, image, options, env, argv }).await?;
+    // A mount would inherit `noexec` from the worker's temporary folder.
+    attempt.write_files(&format!("{name}:/"), &[INIT], 0o555).await?;
     register(attempt, job, &name, &user).await;
-    Ok((name, pipes))
+    Ok(name)
 }
 
 /// The step's own image gives the files back, so it must not get the parent of a mount's source.
@@ -136,22 +133,20 @@ fn variables(attempt: &Attempt<'_>, root: &Path, program: &Program) -> BTreeMap<
         .collect()
 }
 
-/// Sends SIGTERM to each process of the container, and waits for them. Returns whether a signal was sent.
-pub(super) async fn stop(attempt: &Attempt<'_>, name: &str, has_init: bool) -> bool {
-    // The init process exits with the script's shell, and the kernel then kills the shell's commands.
-    if has_init && !signal(attempt, name, "STOP").await {
+/// Sends SIGTERM to each process of the container. Returns whether the container was running.
+pub(super) async fn stop(attempt: &Attempt<'_>, name: &str) -> bool {
+    // The init process would otherwise exit with the script's shell, and the kernel would kill the shell's commands.
+    if !signal(attempt, name, "HUP").await {
         return false;
     }
-    let first = if has_init { "init" } else { "script" };
-    let exec =
-        ["exec", "--user=0", "--workdir=/", name, "/bin/sh", "-c", include_str!("stop.sh"), "sh", first];
-    let stopped = attempt.call_within(&exec, b"", attempt.ctx.grace()).await;
-    // In an image without a shell, only the script's own process can be reached.
-    let is_sent = stopped.is_ok_and(|call| call.exit_code() == 0) || signal(attempt, name, "TERM").await;
-    if has_init {
-        signal(attempt, name, "CONT").await;
+    // Only in the container's own process namespace is the parent invisible. Elsewhere, -1 would reach other programs.
+    let kill = r#"[ "$PPID" = 0 ] && kill -s TERM -- -1"#;
+    let exec = ["exec", "--user=0", "--workdir=/", name, "/bin/sh", "-c", kill];
+    // The init process needs no shell, but cannot reach the processes of another user, such as those of `sudo`.
+    if !attempt.call(&exec, "").await.is_ok_and(|call| call.exit_code() == 0) {
+        signal(attempt, name, "TERM").await;
     }
-    is_sent
+    true
 }
 
 /// Sends a signal to the first process of a container. Returns whether that succeeded.

@@ -37,7 +37,7 @@ pub(super) async fn start(
                 invalid("the `needs` of the services have a cycle or an unknown name".to_owned())
             })?;
         started.push(name);
-        let config = attempt.image(&service.image, service.pull).await?["Config"].take();
+        let config = attempt.image(&service.image, service.pull).await?;
         for need in &service.needs {
             wait_for(attempt, need, &services[need]).await?;
         }

@@ -7,7 +7,6 @@ mod folder;
 mod init;
 mod lines;
 mod lookup;
-mod named_pipes;
 mod order;
 mod readable;
 mod relayed;
@@ -38,7 +37,6 @@ pub(crate) use lines::OutputLog;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) use lines::dialogue_lines;
 pub(crate) use lookup::command_in;
-pub(crate) use named_pipes::NamedPipes;
 use order::Turn;
 use streams::Exit;
 use tail::{Reader, Tail};
@@ -77,10 +75,8 @@ pub(crate) struct Program {
     pub(crate) output_log: OutputLog,
     /// Whether standard error goes into the pipe of standard output.
     pub(crate) merges_streams: bool,
-    /// Whether the program copies the two streams of another one, and may change their order.
+    /// Whether the program prints the two streams of a container in frames.
     pub(crate) relays_streams: bool,
-    /// The pipes for the two streams, if other processes must be able to open them.
-    pub(crate) pipes: Option<NamedPipes>,
     /// Whether a stop begins with SIGINT, unless the attempt is lost. SIGTERM follows within half of the grace.
     pub(crate) is_interrupted_first: bool,
     /// Whether the program is bubblewrap. Variables and signals are then meant for the program inside.
@@ -167,7 +163,7 @@ pub(crate) async fn run_in_dialogue<D: Future<Output = Result<(), TaskError>>>(
 
 /// Like [`run_in_dialogue`], but `stop` asks the program to end. SIGTERM is sent only if `stop` returns false.
 pub(crate) async fn supervise<D: Future<Output = Result<(), TaskError>>>(
-    mut program: Program,
+    program: Program,
     ctx: &TaskCtx,
     folder: &Folder,
     stop: impl Future<Output = bool>,
@@ -176,7 +172,7 @@ pub(crate) async fn supervise<D: Future<Output = Result<(), TaskError>>>(
     let marker = format!("{}.{}.{}", ctx.task_id(), ctx.token(), folder.name());
     let mut watchdog = folder.watchdog.lock().await;
     watchdog.watch(&marker, None).await;
-    let mut child = spawn(&mut program, ctx, &marker)?;
+    let mut child = spawn(&program, ctx, &marker)?;
     let mut tree = Tree::new(&child, &marker, program.is_sandbox);
     watchdog.watch(&marker, child.id()).await;
     let (stdout, stderr) = streams::read(&mut child, &program, ctx);
@@ -243,7 +239,7 @@ pub(crate) async fn supervise<D: Future<Output = Result<(), TaskError>>>(
     }
 }
 
-fn spawn(program: &mut Program, ctx: &TaskCtx, marker: &str) -> Result<Child, TaskError> {
+fn spawn(program: &Program, ctx: &TaskCtx, marker: &str) -> Result<Child, TaskError> {
     let (name, arguments) = program.argv.split_first().expect("the callers give at least a program's name");
     // Another program may be a script without `#!`, which `posix_spawn` refuses.
     let mut command =
@@ -267,11 +263,7 @@ fn spawn(program: &mut Program, ctx: &TaskCtx, marker: &str) -> Result<Child, Ta
         sandbox::pass_variables(&mut command);
     }
     command.env(tree::MARKER, marker);
-    let child = match program.pipes.take() {
-        Some(pipes) => pipes.spawn(command),
-        None if program.merges_streams => streams::spawn_merged(command),
-        None => command.spawn(),
-    };
+    let child = if program.merges_streams { streams::spawn_merged(command) } else { command.spawn() };
     child.map_err(|error| crate::faults::of_spawn(ctx, &error, why_not_started(program, &error)))
 }
 

@@ -12,16 +12,13 @@ use tokio::process::{Child, ChildStderr, ChildStdout, Command};
 
 use super::lines::Lines;
 use super::order::Turn;
-use super::relayed::relay;
+use super::relayed::separate;
 use super::tail::{Reader, Tail};
 use super::{Finished, OutputLog, Program, TAIL_BYTES};
 use crate::credentials;
 use crate::redaction::Redaction;
 
 pub(super) type Stream = Box<dyn AsyncRead + Send + Unpin>;
-
-const HELD: &str = "The log appears when the script ends, because the two streams of this container have no fixed \
-                    order. For a live log, use an image with /bin/sh and `mergeStreams: true`";
 
 /// How the program of a stream has ended.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -52,13 +49,9 @@ impl Exit {
 /// Starts a program with one pipe for both streams. The child's `stderr` is a pipe that has already ended.
 pub(super) fn spawn_merged(mut command: Command) -> io::Result<Child> {
     let ((reader, writer), (ended, _)) = (io::pipe()?, io::pipe()?);
-    let child = command.stdout(writer.try_clone()?).stderr(writer).spawn()?;
-    with_readers(child, reader.into(), ended.into())
-}
-
-pub(super) fn with_readers(mut child: Child, stdout: OwnedFd, stderr: OwnedFd) -> io::Result<Child> {
-    child.stdout = Some(ChildStdout::from_std(stdout.into())?);
-    child.stderr = Some(ChildStderr::from_std(stderr.into())?);
+    let mut child = command.stdout(writer.try_clone()?).stderr(writer).spawn()?;
+    child.stdout = Some(ChildStdout::from_std(OwnedFd::from(reader).into())?);
+    child.stderr = Some(ChildStderr::from_std(OwnedFd::from(ended).into())?);
     Ok(child)
 }
 
@@ -81,15 +74,8 @@ pub(super) fn read(child: &mut Child, program: &Program, ctx: &TaskCtx) -> (Read
         [Turn::alone(), Turn::alone()]
     };
     let streams: [Stream; 2] = [Box::new(stdout), Box::new(stderr)];
-    let [stdout, stderr] = match masks.filter(|_| program.relays_streams) {
-        Some(masks) => {
-            if !is_protocol {
-                ctx.log_to(&LogStream::System, HELD);
-            }
-            relay(streams, masks, is_protocol)
-        }
-        None => streams,
-    };
+    let [stdout, stderr] =
+        if program.relays_streams { separate(streams, masks.cloned(), is_protocol) } else { streams };
     let stdout = Reader::start(
         stdout,
         Tail::new(program.output_bytes, of_stdout.clone()),

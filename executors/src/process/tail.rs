@@ -21,8 +21,8 @@ use crate::redaction::{Redaction, in_outputs};
 /// Limits how much output is still read after the program has exited. The reader task alternates between
 /// reading a chunk and logging it. This number of switches is enough to empty the pipe.
 const SWITCHES_MAX: u32 = 256;
-/// A relayed stream begins only when the other one has ended.
-const RELAY_GRACE: Duration = Duration::from_secs(30);
+/// A relayed stream pauses while the other one waits for the log.
+const RELAY_GRACE: Duration = Duration::from_mins(10);
 
 /// The last bytes of a stream.
 #[derive(Clone, Debug, Default)]

@@ -83,7 +83,7 @@ sub forward {
 sub has_process_outside {
     my @groups = @_;
     opendir my $processes, '/proc' or return 0;
-    for my $pid (grep { $_ > 1 } readdir $processes) {
+    for my $pid (grep { $_ > 1 && $_ != $$ } readdir $processes) {
         open my $file, '<', "/proc/$pid/stat" or next;
         my ($state, $group) = <$file> =~ /.*\) (\S) \d+ (\d+)/;
         close $file;
@@ -116,6 +116,7 @@ my $ended;
 $ended = wait until $ended == $program || $ended < 0;
 my $status = $? & 127 ? 128 + ($? & 127) : $? >> 8;
 # The kernel kills all processes when the first one exits, but after SIGTERM they have the step's grace.
-pause() while $is_stopping && $$ == 1 && has_process_outside(@forwarders);
+# In a container, the first one is the parent, but the others still need the forwarders.
+pause() while $is_stopping && ($folder ? $$ : getppid) == 1 && has_process_outside(@forwarders);
 kill '-KILL', @forwarders;
 exit $status;

@@ -408,7 +408,7 @@ async fn a_service_starts_after_those_that_it_needs() -> Result<()> {
 #[tokio::test]
 async fn a_slow_engine_lets_no_value_overtake_its_mask() -> Result<()> {
     let Some(test) = Fixture::start().await? else { return Ok(()) };
-    test.before_calls(r#"[ "$1" != start ] || { ENGINE "$@" | { read -r line; sleep 1; [ -z "$line" ] || echo "$line"; cat; }; exit; }"#)?;
+    test.before_calls(r#"[ "$1" != start ] || { ENGINE "$@" | { sleep 2; cat; }; exit; }"#)?;
     let run =
         test.run(json!([{ "run": "echo ::add-mask::t0ken; echo got t0ken >/dev/stderr; echo end" }])).await?;
     assert_eq!(
@@ -419,18 +419,27 @@ async fn a_slow_engine_lets_no_value_overtake_its_mask() -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_container_that_cannot_use_a_shell_keeps_its_output_and_variables() -> Result<()> {
+async fn a_container_that_cannot_use_a_shell_has_a_live_log_and_keeps_its_variables() -> Result<()> {
     let Some(test) = Fixture::start().await? else { return Ok(()) };
-    let script = r#"print "::add-mask::t0ken\nt0ken $ENV{'a.b'}""#;
-    let run = test.run(json!([{ "shell": "perl", "env": { "a.b": "kept" }, "run": script }])).await?;
-    assert_eq!(run["outputs"]["stdout"], "*** kept", "{run}");
     test.before_calls(
         r#"[ "$1" != create ] || { shift; set -- create --volume=/dev/null:/bin/dash "$@"; }"#,
     )?;
-    let script = r#"$| = 1; print STDERR "got t0ken\n"; sleep 1; print "::add" . "-mask::t0ken\nt0ken""#;
-    let run = test.run(json!([{ "shell": "perl", "run": script }])).await?;
-    assert_eq!(run["outputs"]["stdout"], "***", "{run}");
-    test.logs(run["id"].as_str().context("an id")?, "got ***").await
+    let script = r#"$| = 1; fork and sleep 600; $SIG{TERM} = sub { sleep 1; print "freed\n"; exit };
+        for (1..100) { print "::add-mask::a$_-t0ken\n"; warn "a$_-t0ken\n::add-mask::b$_-t0ken\n"; print "b$_-t0ken\n" }
+        open LOG, ">/proc/1/fd/1"; print LOG "a1-t0ken $ENV{'a.b'}\n"; close LOG; sleep 600"#;
+    for merges in [false, true] {
+        let mut step =
+            json!({ "shell": "perl", "env": { "a.b": "kept" }, "run": script, "cancelGrace": "1m" });
+        step["mergeStreams"] = merges.into();
+        let run = test.submit(json!([step])).await?;
+        test.logs(&run, "*** kept").await?;
+        test.post(&format!("runs/{run}/cancel"), json!({})).await?;
+        test.logs(&run, "freed").await?;
+        let logs = test.get(&format!("runs/{run}/logs")).await?.to_string();
+        ensure!(!logs.contains("t0ken"), "{logs}");
+        test.nothing_remains(&run).await?;
+    }
+    Ok(())
 }
 
 #[tokio::test]
