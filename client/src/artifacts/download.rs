@@ -2,11 +2,11 @@
 
 use bytes::Bytes;
 use reqwest::{Response, StatusCode, header::RANGE};
-use sha2::{Digest, Sha256};
 use tokio::io::{AsyncWrite, AsyncWriteExt};
 use tokio::time::timeout;
 
 use super::failover::{Failover, SILENCE_MAX};
+use super::hash::Sha256;
 use crate::wire::{self, ArtifactRef, DownloadQuery, FileEncoding, Problem, codes, paths};
 use crate::{Client, Error, TransportError};
 
@@ -51,7 +51,7 @@ impl ArtifactDownload {
                 Err(error) => self.failover.retry(error).await?,
             }
         }
-        let hash = format!("{:x}", self.hash.clone().finalize());
+        let hash = self.hash.digits();
         if self.received != self.file.bytes || !hash.eq_ignore_ascii_case(&self.file.sha256) {
             return Err(self.mismatch(&format!("its SHA-256 hash is {hash}, not {}", self.file.sha256)));
         }

@@ -3,6 +3,7 @@
 mod checkout;
 mod download;
 mod failover;
+mod hash;
 mod upload;
 
 use reqwest::Method;

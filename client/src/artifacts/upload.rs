@@ -6,12 +6,12 @@ use bytes::{Bytes, BytesMut};
 use futures::{Stream, StreamExt, TryStreamExt, stream};
 use parking_lot::Mutex;
 use reqwest::{Body, header::CONTENT_TYPE};
-use sha2::{Digest, Sha256};
 use tokio::time::{Instant, timeout_at};
 use tokio::{fs::File, io::AsyncReadExt};
 
 use super::Artifacts;
 use super::failover::{Failover, SILENCE_MAX};
+use super::hash::Sha256;
 use crate::Error;
 use crate::wire::{self, Artifact, FileEncoding, Problem, UploadQuery, codes, paths};
 
@@ -178,7 +178,7 @@ async fn send(
     let is_transcript = wire::transcript::attempt_of(&upload.query.name).is_some();
     let received =
         if upload.query.encoding.is_some() { file.stored_sha256.as_ref() } else { Some(&file.sha256) };
-    if !is_transcript && received != Some(&format!("{:x}", sent.lock().hash.clone().finalize())) {
+    if !is_transcript && received != Some(&sent.lock().hash.digits()) {
         let detail = format!("the content was damaged on its way to {}", failover.node());
         return Err(Error::Problem(Box::new(Problem::new(codes::STORE_UNAVAILABLE, detail))));
     }

@@ -6,9 +6,9 @@ use std::io::{self, BufRead, BufReader, Seek, Write};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use aws_lc_rs::digest::{Context, SHA256};
 use orc_client::ArtifactDownload;
 use orc_client::wire::Artifact;
-use sha2::{Digest, Sha256};
 use tempfile::NamedTempFile;
 use tokio::io::{AsyncWriteExt, BufWriter};
 
@@ -98,7 +98,7 @@ async fn verify(file: io::Result<File>, expected: String, bytes: u64) -> io::Res
 
 /// Hashes the rest of a file, and returns hexadecimal digits.
 pub(crate) fn sha256(file: &File, is_cancelled: &dyn Fn() -> bool) -> io::Result<String> {
-    let (mut input, mut hash) = (BufReader::with_capacity(PIECE_BYTES, file), Sha256::new());
+    let (mut input, mut hash) = (BufReader::with_capacity(PIECE_BYTES, file), Context::new(&SHA256));
     while !input.fill_buf()?.is_empty() {
         if is_cancelled() {
             return Err(io::ErrorKind::BrokenPipe.into());
@@ -106,7 +106,7 @@ pub(crate) fn sha256(file: &File, is_cancelled: &dyn Fn() -> bool) -> io::Result
         hash.update(input.buffer());
         input.consume(input.buffer().len());
     }
-    Ok(format!("{:x}", hash.finalize()))
+    Ok(hash.finish().as_ref().iter().map(|byte| format!("{byte:02x}")).collect())
 }
 
 async fn fill(
