@@ -7,6 +7,7 @@ mod links;
 mod listing;
 mod pack;
 mod patterns;
+mod read_ahead;
 mod sources;
 #[cfg(test)]
 mod tests;
@@ -38,6 +39,7 @@ const ENTRIES_MAX: u64 = 10_000_000;
 pub(crate) const DEPTH_MAX: usize = 128;
 /// The size of the pieces in which content is copied.
 const PIECE_BYTES: usize = 256 * 1024;
+const QUEUED_PIECES_MAX: usize = 4;
 
 /// The first of the paths that a warning is about, and their number.
 #[derive(Debug, Default)]

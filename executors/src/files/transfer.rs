@@ -16,15 +16,14 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::spawn_blocking;
 
 use super::{
-    PIECE_BYTES, Selection, about,
+    PIECE_BYTES, QUEUED_PIECES_MAX, Selection, about,
     compression::{compress, decompressed},
     kept::Draft,
     pack::Survey,
+    read_ahead::read_ahead,
     unpack::{Restoring, Unpacked, check_conflicts, unpack},
 };
 use crate::workspaces::copies::Copies;
-
-const QUEUED_PIECES_MAX: usize = 4;
 
 /// The reason why an artifact could not be unpacked.
 #[derive(Debug, thiserror::Error)]
@@ -87,6 +86,12 @@ pub(crate) async fn receive(
         if let Some(cache) = cache.as_ref().filter(|cache| !cache.is_absent) {
             check_conflicts(plain(&mut input, is_compressed)?, bytes_max, &target, &cache.kept)?;
             input.spooled.as_mut().map_or(Ok(()), Seek::rewind)?;
+        }
+        // A thread that waits for a download would delay the report of an invalid archive.
+        if is_compressed && input.spooled.is_some() {
+            return read_ahead(decompressed(&mut input)?, |archive| {
+                unpack(archive, bytes_max, target, cache)
+            });
         }
         let unpacked = unpack(plain(&mut input, is_compressed)?, bytes_max, target, cache)?;
         // The hash is known only after the last byte, which may follow the archive's end marker.

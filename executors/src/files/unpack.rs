@@ -10,11 +10,13 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::{FileExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime};
 
 use rustix::fs::{
     AtFlags, CWD, FileType, Mode, OFlags, linkat, openat, readlinkat, renameat, statat, symlinkat, unlinkat,
 };
+use rustix::io::Errno;
 use tar::{Archive, Entry, EntryType};
 
 use super::{
@@ -26,7 +28,7 @@ use super::{
 const HEADER_BYTES_MAX: u64 = 1024 * 1024;
 /// A piece of a file that equals this one becomes a hole.
 static ZEROS: [u8; 64 * 1024] = [0; 64 * 1024];
-/// A file without a name gets its name through `/proc`.
+/// A file without a name may need `/proc` to get one.
 static HAS_PROC: LazyLock<bool> = LazyLock::new(|| Path::new("/proc/self/fd").exists());
 
 /// The result of unpacking an archive.
@@ -319,10 +321,7 @@ fn write_file(
     // A file without a name disappears if the process is killed. Some file systems lack this feature.
     if *HAS_PROC && let Ok(file) = openat(parent, ".", flags | OFlags::TMPFILE, mode).map(File::from) {
         fill(&file)?;
-        let source = format!("/proc/self/fd/{}", file.as_raw_fd());
-        let create = |name: &OsStr| {
-            linkat(CWD, &source, parent, name, AtFlags::SYMLINK_FOLLOW).map_err(io::Error::from)
-        };
+        let create = |name: &OsStr| give_name(&file, parent, name);
         match create(name) {
             Err(error) if error.kind() == ErrorKind::AlreadyExists => {}
             created => return created.map(|()| None),
@@ -341,6 +340,19 @@ fn write_file(
         Ok(())
     })?;
     Ok(present)
+}
+
+/// A link from the open file saves a lookup in `/proc`. Before Linux 6.10, only root may create one.
+fn give_name(file: &File, parent: &File, name: &OsStr) -> io::Result<()> {
+    static NEEDS_PROC: AtomicBool = AtomicBool::new(false);
+    if !NEEDS_PROC.load(Ordering::Relaxed)
+        && let linked @ (Ok(()) | Err(Errno::EXIST)) = linkat(file, "", parent, name, AtFlags::EMPTY_PATH)
+    {
+        return Ok(linked?);
+    }
+    linkat(CWD, format!("/proc/self/fd/{}", file.as_raw_fd()), parent, name, AtFlags::SYMLINK_FOLLOW)?;
+    NEEDS_PROC.store(true, Ordering::Relaxed);
+    Ok(())
 }
 
 fn copy_file(source: File, parent: &File, name: &OsStr) -> io::Result<()> {
