@@ -9,7 +9,7 @@ mod transfers;
 
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::{self, ErrorKind};
+use std::io::{self, ErrorKind, Read};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 
@@ -213,8 +213,14 @@ impl Prepared<'_> {
         let private = self.dir.workspace.as_ref().map(|workspace| workspace.private.as_path());
         let is_isolated = self.setup.confined || self.setup.must_be_isolated;
         let work = Box::pin(checkout.ensure(self.ctx, &self.dir.root, private, is_isolated));
-        let list = self.unless_cancelled(work).await?.map_err(|error| crate::faults::of_checkout(&error))?;
-        Ok(if self.setup.cache.is_empty() { Sources::default() } else { Sources::new(&list) })
+        let mut list =
+            self.unless_cancelled(work).await?.map_err(|error| crate::faults::of_checkout(&error))?;
+        if self.setup.cache.is_empty() {
+            return Ok(Sources::default());
+        }
+        let mut names = Vec::new();
+        list.read_to_end(&mut names).map_err(files_failed)?;
+        Ok(Sources::new(&names))
     }
 
     async fn fetch_all_files(&self) -> Result<(), TaskError> {

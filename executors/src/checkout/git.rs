@@ -29,7 +29,7 @@ pub(crate) async fn feed(mut command: Command, bytes: &[u8]) -> io::Result<Vec<u
     output(command).await
 }
 
-pub(super) fn input(bytes: &[u8]) -> io::Result<File> {
+pub(crate) fn input(bytes: &[u8]) -> io::Result<File> {
     let mut file = tempfile::tempfile()?;
     file.write_all(bytes)?;
     file.rewind().map(|()| file)

@@ -16,10 +16,11 @@ mod submodules;
 mod tests;
 mod verified;
 
+use std::fs::{self, File};
+use std::io::{self, Seek};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
 use std::time::Instant;
-use std::{fs, io};
 
 use orc_client::TaskCtx;
 use orc_client::wire::LogStream;
@@ -48,7 +49,7 @@ pub(crate) struct Checkout {
     clone: Option<LocalClone>,
     #[serde(skip)]
     pub(crate) copies: Option<Copies>,
-    /// Whether checkpoints may build on the checkout. That costs a listing of its files.
+    /// Whether checkpoints may build on the checkout. That costs a `stat` of each file.
     #[serde(skip)]
     pub(crate) is_stamped: bool,
     /// The id and the pack of the merge that an earlier checkout has made.
@@ -87,25 +88,25 @@ struct LocalClone {
 }
 
 impl Checkout {
-    /// Fills `root`, and returns the names of the commit's files, each followed by a zero byte. `private` is
-    /// the private folder of the workspace. An isolated step may use nothing on the worker's machine.
+    /// Fills `root`, and returns a file with the names of the commit's files, each followed by a zero byte.
+    /// `private` is the private folder of the workspace. An isolated step may use nothing on the worker's machine.
     pub(crate) async fn ensure(
         &self,
         ctx: &TaskCtx,
         root: &Path,
         private: Option<&Path>,
         is_isolated: bool,
-    ) -> io::Result<Vec<u8>> {
+    ) -> io::Result<File> {
         let Some(private) = private else { return self.build(ctx, root, is_isolated).await };
         let _turn = crate::setup::turn_to_unpack(private).await;
-        match tokio::fs::read(private.join(LIST)).await {
+        match File::open(private.join(LIST)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             list => return list,
         }
         // Git never runs in the workspace, where a container could have left a configuration with commands.
         let draft = private.join(format!("{LIST}-{}", crate::random_name()));
         fs::create_dir(&draft)?;
-        let list = self.build(ctx, &draft, is_isolated).await?;
+        let mut list = self.build(ctx, &draft, is_isolated).await?;
         if self.target().is_some() {
             crate::change::record_merge(private, &commit::resolve(&draft, "HEAD").await?)?;
         }
@@ -115,9 +116,11 @@ impl Checkout {
             // Without stamps, a checkpoint stores the commit's files too.
             origin.stamp(root, private, &list).await.ok();
         }
-        fs::write(draft.join(LIST), &list)?;
+        list.rewind()?;
+        io::copy(&mut list, &mut File::create(draft.join(LIST))?)?;
         fs::rename(draft.join(LIST), private.join(LIST))?;
-        fs::remove_dir(draft).map(|()| list)
+        fs::remove_dir(draft)?;
+        list.rewind().map(|()| list)
     }
 
     async fn origin(&self, ctx: &TaskCtx, draft: &Path) -> Option<Origin> {
@@ -130,7 +133,7 @@ impl Checkout {
 
     /// Repeats a checkout that a checkpoint describes, without submodules. Another worker wrote that description,
     /// so it reaches only the task's repository, and none of this worker's clones.
-    pub(crate) async fn repeat(self, ctx: &TaskCtx, folder: &Path) -> io::Result<Vec<u8>> {
+    pub(crate) async fn repeat(self, ctx: &TaskCtx, folder: &Path) -> io::Result<File> {
         Self { submodules: false, clone: None, ..self }.build(ctx, folder, true).await
     }
 
@@ -143,7 +146,7 @@ impl Checkout {
         self.commit.as_ref()?.target.as_ref().filter(|_| self.merge)
     }
 
-    async fn build(&self, ctx: &TaskCtx, folder: &Path, is_isolated: bool) -> io::Result<Vec<u8>> {
+    async fn build(&self, ctx: &TaskCtx, folder: &Path, is_isolated: bool) -> io::Result<File> {
         let (began, depth) = (Instant::now(), self.depth.unwrap_or(1));
         let is_of_fork = crate::faults::is_of_fork(ctx);
         let (source, commit) = match (&self.commit, &self.clone) {
@@ -197,12 +200,15 @@ impl Checkout {
                 }
             }
         }
-        let list = git::run(folder, &["ls-files", "-z", "--recurse-submodules"]).await?;
+        let mut list = tempfile::tempfile_in(folder)?;
+        let mut command = git::command(folder, &["ls-files", "-z", "--recurse-submodules"]);
+        command.stdout(list.try_clone()?);
+        git::output(command).await?;
         let bytes = commit.store.fetched_bytes.load(Ordering::Relaxed);
         ctx.log_to(&LogStream::System, format!("Fetched {bytes} bytes"));
         let seconds = began.elapsed().as_secs_f64();
         ctx.log_to(&LogStream::System, format!("Checked out {:.12} in {seconds:.2} s", commit.sha));
-        Ok(list)
+        list.rewind().map(|()| list)
     }
 }
 

@@ -3,32 +3,33 @@
 //! These are the commit's regular files and git's packs. The rest of `.git` is small, and is stored like other files.
 //! So are submodules, because another worker may lack the credentials for them.
 
-use std::collections::{BTreeSet, HashSet};
+use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::fs::File;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
-use std::io;
+use std::io::{self, BufRead, BufReader, BufWriter, ErrorKind, Seek, Write};
 use std::os::unix::ffi::OsStrExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use orc_client::{TaskCtx, TaskError};
+use rustix::fs::{AtFlags, CWD, renameat, statat};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use sha2::{Digest, Sha256};
-use tempfile::TempDir;
+use tempfile::{NamedTempFile, TempDir};
 
 use super::StoredFolder;
-use super::archive::{
-    STAMP_DIGITS, open_root, read_optional, read_section, record, write_section, write_whole,
-};
+use super::archive::{STAMP_DIGITS, open_root, read_section, record, write_section};
 use crate::checkout::Checkout;
 use crate::checkout::{commit::resolve, git::entries};
 use crate::files::{Listed, Listing, invalid, open_below, until_dropped};
 use crate::workspaces::copies::Copies;
 
-/// The private file with the [`Origin`] of a folder, and with the stamp and the path of each of its files.
+/// The private file with the [`Origin`] of a folder and the time of its stamps, followed by their records.
 pub(super) const STAMPS: &str = "checkpoint-commit";
+/// Ends that file, which a crash may have cut short.
+const END: &[u8] = b"\0end";
 const PACKS: &str = ".git/objects/pack";
 const CLOCK_WAIT_MILLISECONDS_MAX: usize = 20;
 
@@ -55,8 +56,16 @@ pub(super) struct Omitted {
 /// A checkout in a private folder.
 pub(super) struct Repeated {
     pub(super) folder: TempDir,
-    pub(super) names: Vec<u8>,
+    pub(super) names: File,
     pub(super) head: String,
+}
+
+/// The state of a checkout's files.
+pub(super) struct Stamps {
+    /// The stamp and the path of each file, and a zero byte. On disk, they cost no memory in a large repository.
+    records: File,
+    digest: String,
+    last_change: SystemTime,
 }
 
 impl Origin {
@@ -71,15 +80,15 @@ impl Origin {
     }
 
     /// Stamps a checkout that no step has seen yet. `names` lists the commit's files.
-    pub(crate) async fn stamp(mut self, root: &Path, private: &Path, names: &[u8]) -> io::Result<()> {
-        let (root, names) = (File::open(root)?, names.to_vec());
+    pub(crate) async fn stamp(mut self, root: &Path, private: &Path, names: &File) -> io::Result<()> {
+        let (root, names, scratch) = (File::open(root)?, names.try_clone()?, private.to_owned());
         let listed = until_dropped(move |is_cancelled| {
-            let files = self.files_in(root, &names, is_cancelled)?;
-            (self.digest, self.time) = (digest(&files), last_change(&files));
-            Ok((self, files))
+            let stamps = self.stamps_of(&root, &names, &scratch, is_cancelled)?;
+            (self.digest, self.time) = (stamps.digest.clone(), stamps.last_change);
+            Ok((self, stamps))
         });
-        let (origin, files) = listed.await?;
-        Omitted { origin, outdated: Vec::new() }.stamp(private, files).await
+        let (origin, stamps) = listed.await?;
+        Omitted { origin, outdated: Vec::new() }.stamp(private, stamps).await
     }
 
     /// Checks the commit out again. The checkpoint stays if that fails, so a retry can succeed.
@@ -107,47 +116,80 @@ impl Origin {
         })
     }
 
-    /// Lists the files of a fresh checkout that any later checkout has too.
-    fn files_in(&self, root: File, names: &[u8], is_cancelled: &dyn Fn() -> bool) -> io::Result<Listing> {
-        // Branches and tags can move, and take their objects with them.
-        let has_fixed_objects = self.order["depth"] != 0 && self.order["commit"]["tag"].is_null();
-        let mut listing = Listing::of(root, &["*"], is_cancelled)?;
-        let names: HashSet<&[u8]> = entries(names).collect();
-        let inner =
-            listing.entries.keys().filter(|path| path.ends_with(".git") && path.as_os_str() != ".git");
-        let submodules = Vec::from_iter(inner.filter_map(|path| Some(path.parent()?.to_owned())));
-        listing.entries.retain(|path, entry| {
-            let is_own = names.contains(path.as_os_str().as_bytes())
-                && !submodules.iter().any(|folder| path.starts_with(folder));
-            entry.kind.is_file() && (is_own || (has_fixed_objects && is_pack(path)))
-        });
-        Ok(listing)
+    fn stamps_of(
+        &self,
+        root: &File,
+        names: &File,
+        scratch: &Path,
+        is_cancelled: &dyn Fn() -> bool,
+    ) -> io::Result<Stamps> {
+        let mut records = BufWriter::new(tempfile::tempfile_in(scratch)?);
+        let (mut hash, mut last_change) = (Sha256::new(), SystemTime::UNIX_EPOCH);
+        self.for_each_file(root, names, |path, entry| {
+            if is_cancelled() {
+                return Err(ErrorKind::BrokenPipe.into());
+            }
+            if !is_pack(path) {
+                hash.update(record(entry.bytes, path));
+            }
+            last_change = last_change.max(entry.changed_at);
+            write_record(&mut records, stamp(path, entry), path)
+        })?;
+        let mut records = records.into_inner()?;
+        records.rewind()?;
+        Ok(Stamps { records, digest: format!("{:x}", hash.finalize()), last_change })
     }
 
-    /// A file that has changed in the tick `now` could change again unnoticed, so it counts as outdated.
-    fn write_stamps(&self, path: &Path, files: &Listing, now: SystemTime, outdated: &[u8]) -> io::Result<()> {
-        let present = files.entries.iter().map(|(path, entry)| {
-            record(if entry.changed_at < now || is_pack(path) { stamp(path, entry) } else { 0 }, path)
-        });
-        let records = Vec::from_iter(present.chain(entries(outdated).map(|path| record(0, as_path(path)))));
-        let mut content = Vec::new();
-        write_section(&mut content, &serde_json::to_vec(self)?)?;
-        write_section(&mut content, &records.join(&0_u8))?;
-        write_whole(path, &content)
+    /// Visits the files of a fresh checkout that any later checkout has too.
+    fn for_each_file(
+        &self,
+        root: &File,
+        mut names: &File,
+        mut visit: impl FnMut(&Path, &Listed) -> io::Result<()>,
+    ) -> io::Result<()> {
+        let (mut folder, mut opened) = (PathBuf::new(), Some(root.try_clone()?));
+        names.rewind()?;
+        for path in BufReader::new(names).split(0) {
+            let path = path?;
+            let path = as_path(&path);
+            let (parent, name) = path.parent().zip(path.file_name()).ok_or(ErrorKind::InvalidInput)?;
+            if parent != folder.as_path() {
+                (folder, opened) = (parent.to_owned(), open_own_folder(root, parent)?);
+            }
+            if let Some(opened) = &opened
+                && let Some(entry) = Listed::of_file(opened, name)?
+            {
+                visit(path, &entry)?;
+            }
+        }
+        // Branches and tags can move, and take their objects with them.
+        if self.order["depth"] == 0 || !self.order["commit"]["tag"].is_null() {
+            return Ok(());
+        }
+        let packs = Listing::of(root.try_clone()?, &[PACKS], &|| false)?.entries;
+        packs
+            .iter()
+            .filter(|(_, entry)| entry.kind.is_file())
+            .try_for_each(|(path, entry)| visit(path, entry))
     }
 }
 
 impl Omitted {
     /// Removes the untouched files of the checkout from `listing`. Without readable stamps, it removes none.
     pub(super) fn take(private: &Path, listing: &mut Listing) -> Option<Self> {
-        let content = read_optional(&private.join(STAMPS)).ok()??;
-        let rest = &mut content.as_slice();
-        let origin = serde_json::from_slice(&read_section(rest).ok()?).ok()?;
-        let records = read_section(rest).ok()?;
+        let content = std::fs::read(private.join(STAMPS)).ok()?;
+        let mut records = content.strip_suffix(END)?;
+        let (origin, stamped_at): (Origin, SystemTime) =
+            serde_json::from_slice(&read_section(&mut records).ok()?).ok()?;
         let (mut untouched, mut outdated) = (Vec::new(), Vec::new());
-        for known in entries(&records) {
+        for known in entries(records) {
             let path = as_path(known.get(STAMP_DIGITS..)?);
-            let is_same = |entry: &Listed| entry.kind.is_file() && record(stamp(path, entry), path) == known;
+            // A file that has changed in the tick of the stamps could have changed again unnoticed.
+            let is_same = |entry: &Listed| {
+                entry.kind.is_file()
+                    && (entry.changed_at < stamped_at || is_pack(path))
+                    && record(stamp(path, entry), path) == known
+            };
             if listing.entries.get(path).is_some_and(is_same) {
                 untouched.push(path)
             } else {
@@ -170,62 +212,72 @@ impl Omitted {
         Some(Self { origin, outdated })
     }
 
-    /// Moves the omitted files into the empty `folder`. Returns their listing there.
-    pub(super) fn put_back(&self, checkout: &Repeated, folder: &StoredFolder) -> io::Result<Listing> {
-        let files = self.origin.files_in(File::open(&checkout.folder)?, &checkout.names, &|| false)?;
-        if checkout.head != self.origin.head || digest(&files) != self.origin.digest {
+    /// Moves the omitted files into the empty `folder`. Returns their stamps there.
+    pub(super) fn put_back(&self, checkout: &Repeated, folder: &StoredFolder) -> io::Result<Stamps> {
+        let stamps_of =
+            |root: &File| self.origin.stamps_of(root, &checkout.names, &folder.private, &|| false);
+        let repeated = File::open(&checkout.folder)?;
+        if checkout.head != self.origin.head || stamps_of(&repeated)?.digest != self.origin.digest {
             return Err(invalid(
                 "this worker's checkout differs from the checkpoint's: give all workers the same version of git",
             ));
         }
         let outdated: BTreeSet<&Path> = entries(&self.outdated).map(as_path).collect();
         let (has_own_packs, root) = (outdated.iter().any(|path| is_pack(path)), open_root(folder)?);
-        for path in files.entries.keys() {
-            if outdated.contains(path.as_path()) || (has_own_packs && is_pack(path)) {
-                continue;
+        self.origin.for_each_file(&repeated, &checkout.names, |path, _| {
+            if outdated.contains(path) || (has_own_packs && is_pack(path)) {
+                return Ok(());
             }
-            let (parent, name) = path.parent().zip(path.file_name()).ok_or(io::ErrorKind::InvalidInput)?;
+            let (parent, name) = path.parent().zip(path.file_name()).ok_or(ErrorKind::InvalidInput)?;
             let source = checkout.folder.path().join(path);
             File::open(&source)?.set_modified(self.origin.time)?;
-            rustix::fs::renameat(
-                rustix::fs::CWD,
-                &source,
-                open_below(root.try_clone()?, parent, true)?,
-                name,
-            )?;
-        }
-        self.origin.files_in(root, &checkout.names, &|| false)
+            Ok(renameat(CWD, &source, open_below(root.try_clone()?, parent, true)?, name)?)
+        })?;
+        stamps_of(&root)
     }
 
-    /// Lets the later checkpoints of a folder omit its `files`.
-    pub(super) async fn stamp(self, private: &Path, files: Listing) -> io::Result<()> {
-        let (mut now, last, path) = (clock_of(private)?, last_change(&files), private.join(STAMPS));
+    /// Lets the later checkpoints of a folder omit the files that have `stamps`.
+    pub(super) async fn stamp(self, private: &Path, mut stamps: Stamps) -> io::Result<()> {
+        let (mut now, path) = (clock_of(private)?, private.join(STAMPS));
         for _ in 0..CLOCK_WAIT_MILLISECONDS_MAX {
-            if now <= last {
+            if now <= stamps.last_change {
                 tokio::time::sleep(Duration::from_millis(1)).await;
                 now = clock_of(private)?;
             }
         }
-        until_dropped(move |_| self.origin.write_stamps(&path, &files, now, &self.outdated)).await
+        let mut output = BufWriter::new(NamedTempFile::new_in(private)?);
+        let written = until_dropped(move |_| {
+            write_section(&mut output, &serde_json::to_vec(&(&self.origin, now))?)?;
+            io::copy(&mut stamps.records, &mut output)?;
+            entries(&self.outdated).try_for_each(|path| write_record(&mut output, 0, as_path(path)))?;
+            output.write_all(END)?;
+            output.into_inner()?.persist(path)?;
+            Ok(())
+        });
+        written.await
     }
+}
+
+/// Returns `None` if there is no such folder, or if it belongs to a submodule.
+fn open_own_folder(root: &File, path: &Path) -> io::Result<Option<File>> {
+    let is_submodule = |folder: &Path| {
+        folder.file_name().is_some() && statat(root, folder.join(".git"), AtFlags::SYMLINK_NOFOLLOW).is_ok()
+    };
+    match open_below(root.try_clone()?, path, false) {
+        Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::InvalidInput) => Ok(None),
+        opened => Ok((!path.ancestors().any(is_submodule)).then_some(opened?)),
+    }
+}
+
+fn write_record(output: &mut impl Write, stamp: u64, path: &Path) -> io::Result<()> {
+    output.write_all(&record(stamp, path))?;
+    output.write_all(&[0])
 }
 
 /// The name of a pack is the hash of its content. Git touches a pack instead of writing one of its objects again.
 fn stamp(path: &Path, entry: &Listed) -> u64 {
     let identity = (!is_pack(path)).then_some((entry.inode, entry.changed_at));
     BuildHasherDefault::<DefaultHasher>::default().hash_one((entry.bytes, identity))
-}
-
-fn digest(files: &Listing) -> String {
-    let mut hash = Sha256::new();
-    for (path, entry) in files.entries.iter().filter(|(path, _)| !is_pack(path)) {
-        hash.update(record(entry.bytes, path));
-    }
-    format!("{:x}", hash.finalize())
-}
-
-fn last_change(files: &Listing) -> SystemTime {
-    files.entries.values().map(|entry| entry.changed_at).max().unwrap_or(SystemTime::UNIX_EPOCH)
 }
 
 /// The time that the file system gives to a change now.

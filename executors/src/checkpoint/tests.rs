@@ -130,13 +130,14 @@ async fn a_damaged_note_does_not_damage_the_next_link() {
 }
 
 /// Clones `parent/host` into `root`, and returns the names of its files and its commit. Each `level` gives another pack.
-fn check_out(parent: &Path, root: &Path, level: u8) -> (Vec<u8>, String) {
+fn check_out(parent: &Path, root: &Path, level: u8) -> (File, String) {
     let host = parent.join("host").display().to_string();
     shell(
         root,
         &format!("git clone -q --template= file://{host} .; git -c pack.compression={level} repack -qadFn"),
     );
-    (shell(root, "git ls-files -z").into_bytes(), shell(root, "git rev-parse HEAD"))
+    let names = crate::checkout::git::input(shell(root, "git ls-files -z").as_bytes()).unwrap();
+    (names, shell(root, "git rev-parse HEAD"))
 }
 
 fn repeated(parent: &Path) -> Repeated {

@@ -1,17 +1,17 @@
 //! Lists all entries of a folder, so that a later list shows what changed.
 
 use std::collections::BTreeMap;
-use std::ffi::CString;
+use std::ffi::{CString, OsStr};
 use std::fs::File;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use rustix::fs::{Mode, fchmod, fstat, readlinkat, symlinkat};
+use rustix::fs::{Mode, Stat, fchmod, fstat, readlinkat, symlinkat};
 use tar::{Builder, EntryType};
 
-use super::pack::{Found, append};
+use super::pack::{append, inspect};
 use super::{Selection, about, invalid, open_below, open_file, open_inside};
 
 /// A listing is kept in memory.
@@ -46,7 +46,7 @@ impl Listing {
             if entries.len() == LISTED_MAX {
                 return Err(invalid(format!("the folder has more than {LISTED_MAX} entries")));
             }
-            entries.insert(found.path.to_owned(), Listed::of(found, now));
+            entries.insert(found.path.to_owned(), Listed::of(found.kind, &found.stat, now));
             Ok(())
         })?;
         Ok(Self { root, selection, entries })
@@ -105,16 +105,21 @@ impl Listing {
 }
 
 impl Listed {
-    fn of(found: &Found<'_>, now: SystemTime) -> Self {
-        let stat = &found.stat;
+    /// Returns `None` unless `parent` has a regular file of this name.
+    pub(crate) fn of_file(parent: &File, name: &OsStr) -> io::Result<Option<Self>> {
+        let file = inspect(parent, name)?.filter(|(kind, _)| kind.is_file());
+        Ok(file.map(|(kind, stat)| Self::of(kind, &stat, SystemTime::now())))
+    }
+
+    fn of(kind: EntryType, stat: &Stat, now: SystemTime) -> Self {
         let since_epoch =
             Duration::new(stat.st_ctime.unsigned_abs(), stat.st_ctime_nsec.try_into().unwrap_or(0));
         let (changed_at, mut hasher) = (SystemTime::UNIX_EPOCH + since_epoch, DefaultHasher::new());
         let uncertain = (changed_at + CLOCK_TICK_MAX > now).then_some(now);
         (stat.st_ino, stat.st_mode, stat.st_size, changed_at, uncertain).hash(&mut hasher);
         Self {
-            kind: found.kind,
-            bytes: found.bytes(),
+            kind,
+            bytes: if kind.is_file() { stat.st_size.unsigned_abs() } else { 0 },
             inode: stat.st_ino,
             changed_at,
             stamp: hasher.finish(),

@@ -343,7 +343,7 @@ fn sorted(mut list: Dir) -> impl Iterator<Item = Result<DirEntry, Errno>> {
 }
 
 /// Returns `None` for sockets, pipes and devices, and for a file that has just been removed.
-fn inspect(parent: &File, name: &OsStr) -> io::Result<Option<(EntryType, Stat)>> {
+pub(super) fn inspect(parent: &File, name: &OsStr) -> io::Result<Option<(EntryType, Stat)>> {
     let stat = match statat(parent, name, AtFlags::SYMLINK_NOFOLLOW) {
         Err(Errno::NOENT) => return Ok(None),
         stat => stat?,

@@ -34,7 +34,9 @@ impl Scene {
         let [clone, work, private] = ["clone", "work", "private"].map(|name| self.0.path().join(name));
         options["clone"] =
             json!({ "path": clone, "sha": self.sh(&format!("git -C clone rev-parse {revision}")) });
-        Checkout::deserialize(options).unwrap().ensure(&context().0, &work, Some(&private), is_isolated).await
+        let checkout = Checkout::deserialize(options).unwrap();
+        let list = checkout.ensure(&context().0, &work, Some(&private), is_isolated).await?;
+        io::read_to_string(list).map(String::into_bytes)
     }
 
     /// Checks out the merge of the branch `topic` with `main`.
