@@ -11,6 +11,7 @@ mod read_ahead;
 mod sources;
 #[cfg(test)]
 mod tests;
+mod times;
 mod transfer;
 mod unpack;
 
@@ -29,6 +30,7 @@ pub(crate) use listing::{Listed, Listing};
 pub(crate) use pack::Selection;
 pub(crate) use patterns::Patterns;
 pub(crate) use sources::Sources;
+pub(crate) use times::FileTimes;
 pub(crate) use transfer::{Content, Packing, Source, file_pieces, hash, measure, receive, until_dropped};
 pub use transfer::{UnpackError, unpack_artifact};
 pub(crate) use unpack::{LinkToSource, Restoring, Unpacked, unpack_without};

@@ -14,7 +14,9 @@ use tar::{Builder, EntryType, Header};
 
 use super::{
     PIECE_BYTES, PathSample, Sources, about, check_limits, invalid, links, open_below, open_file,
-    open_folder, patterns::Patterns,
+    open_folder,
+    patterns::Patterns,
+    times::{FileTimes, move_time},
 };
 
 /// The number of names of one folder that are sorted together, and of files whose further hard links are recognized.
@@ -28,6 +30,7 @@ pub(crate) struct Selection {
     seen_at: Option<PathBuf>,
     excluded: Sources,
     keeps_hard_links: bool,
+    times: Option<FileTimes>,
 }
 
 /// The content of a selection.
@@ -119,6 +122,7 @@ impl Selection {
             seen_at: None,
             excluded: Sources::default(),
             keeps_hard_links: false,
+            times: None,
         })
     }
 
@@ -134,6 +138,11 @@ impl Selection {
     /// By default, each hard link becomes a copy, because programs of release 0.2.0 cannot unpack one.
     pub(crate) fn keeping_hard_links(self, keeps_hard_links: bool) -> Self {
         Self { keeps_hard_links, ..self }
+    }
+
+    /// With `times`, packing puts the modification times there instead of into the archive.
+    pub(crate) fn moving_times_to(self, times: Option<FileTimes>) -> Self {
+        Self { times, ..self }
     }
 
     pub(super) fn measure(&self, is_cancelled: &dyn Fn() -> bool) -> io::Result<Survey> {
@@ -248,19 +257,26 @@ impl Selection {
 
     pub(super) fn pack(&self, output: impl Write, is_cancelled: &dyn Fn() -> bool) -> io::Result<()> {
         let (mut archive, mut first_paths) = (Builder::new(output), FirstPaths::default());
-        self.walk(is_cancelled, &mut |found| match if self.keeps_hard_links {
-            first_paths.before(found)
-        } else {
-            None
-        } {
-            Some(first) => {
-                let link = Found { kind: EntryType::Link, ..*found };
-                let header = header_of(&mut archive, &link, first.as_os_str().as_bytes())?;
-                archive.append(&header, io::empty())
+        let mut list = Vec::new();
+        self.walk(is_cancelled, &mut |found| {
+            let mut stat = found.stat;
+            if self.times.is_some() {
+                move_time(&mut stat, &mut list);
             }
-            None => append(&mut archive, found),
+            if self.keeps_hard_links
+                && let Some(first) = first_paths.before(found)
+            {
+                let link = Found { kind: EntryType::Link, stat, ..*found };
+                let header = header_of(&mut archive, &link, first.as_os_str().as_bytes())?;
+                return archive.append(&header, io::empty());
+            }
+            append(&mut archive, &Found { stat, ..*found })
         })?;
-        archive.into_inner()?.flush()
+        archive.into_inner()?.flush()?;
+        if let Some(times) = &self.times {
+            *times.list() = list;
+        }
+        Ok(())
     }
 
     /// Returns the folders that could not be searched.

@@ -20,8 +20,8 @@ use rustix::io::Errno;
 use tar::{Archive, Entry, EntryType};
 
 use super::{
-    PIECE_BYTES, PathSample, Sources, about, check_limits, invalid, names, not_a_folder, open_below,
-    open_file, open_folder,
+    FileTimes, PIECE_BYTES, PathSample, Sources, about, check_limits, invalid, names, not_a_folder,
+    open_below, open_file, open_folder,
 };
 
 /// The maximum size of the headers of one entry. The tar reader keeps them in memory.
@@ -47,6 +47,8 @@ pub(crate) struct Restoring {
     pub(crate) kept: Sources,
     /// Whether the target has none of the cache's paths, so that no search for conflicts is needed.
     pub(crate) is_absent: bool,
+    /// The modification times, unless the archive has them.
+    pub(crate) times: Option<FileTimes>,
 }
 
 /// Through such a link, a build would change the checkout.
@@ -82,16 +84,21 @@ fn write_entries(
 ) -> io::Result<Unpacked> {
     let before = cache.and_then(|cache| cache.before);
     let mut cursor = Cursor { target, before, open: Vec::new(), replaced: PathSample::default() };
-    let entries = for_each_entry(input, bytes_max, |path, entry| match cache {
-        _ if is_skipped(path) => io::copy(entry, &mut io::sink()).map(drop),
-        Some(cache) if entry.header().entry_type().is_hard_link() => {
-            let first = first_path(entry)?;
-            if cache.kept.contains(&first) {
-                return Err(io::Error::other(LinkToSource(first)));
+    let (times, mut index) = (cache.and_then(|cache| cache.times.as_ref()), 0);
+    let entries = for_each_entry(input, bytes_max, |path, entry| {
+        let time = times.map(|times| times.get(index)).transpose()?;
+        index += 1;
+        match cache {
+            _ if is_skipped(path) => io::copy(entry, &mut io::sink()).map(drop),
+            Some(cache) if entry.header().entry_type().is_hard_link() => {
+                let first = first_path(entry)?;
+                if cache.kept.contains(&first) {
+                    return Err(io::Error::other(LinkToSource(first)));
+                }
+                cursor.hard_link(&first, path)
             }
-            cursor.hard_link(&first, path)
+            _ => cursor.write(path, entry, time),
         }
-        _ => cursor.write(path, entry),
     })?;
     cursor.enter(&[])?;
     Ok(Unpacked { entries, replaced: cursor.replaced })
@@ -214,11 +221,16 @@ impl Attributes {
 }
 
 impl Cursor {
-    fn write(&mut self, path: &Path, entry: &mut Entry<'_, impl Read>) -> io::Result<()> {
+    fn write(
+        &mut self,
+        path: &Path,
+        entry: &mut Entry<'_, impl Read>,
+        time: Option<Duration>,
+    ) -> io::Result<()> {
         let names = names(path)?;
         let Some((name, parents)) = names.split_last() else { return Ok(()) };
         let modified = Duration::new(entry.header().mtime()?, nanoseconds(entry).unwrap_or(0));
-        let modified = SystemTime::UNIX_EPOCH.checked_add(modified);
+        let modified = SystemTime::UNIX_EPOCH.checked_add(time.unwrap_or(modified));
         let modified = modified.unwrap_or(SystemTime::UNIX_EPOCH);
         let modified = self.before.map_or(modified, |limit| moved_before(limit, modified));
         let attributes = Attributes { mode: entry.header().mode()?, modified };

@@ -17,12 +17,12 @@ use super::cache_paths::{Base, by_base};
 use super::{
     Destination, FILES_FAILED, Prepared, StepSetup, When, files_failed, leaves, text_list, transfer_failed,
 };
-use crate::files::{self, Patterns, Restoring, Selection, Sources};
+use crate::files::{self, FileTimes, Patterns, Restoring, Selection, Sources};
 use crate::workdir::AttemptDir;
 
 /// Follows the key if the step failed. Such files may be incomplete, so they must never be an exact match.
 const FAILED: &str = " (failed)";
-/// Marks a cache that no longer fits the checkout. Nothing was unpacked, so the step saves a new one.
+/// Marks a cache that is incomplete or no longer fits the checkout. Nothing was unpacked, so the step saves a new one.
 pub(super) const OUTDATED: &str = "outdated";
 /// How far the clock of a worker may be behind that of the cluster.
 const CLOCK_LAG_MAX: Duration = Duration::from_secs(300);
@@ -92,6 +92,8 @@ pub(super) struct CachePart {
     location: Vec<String>,
     /// The items of the matrices around the step, and its tools.
     variant: Vec<Value>,
+    /// Whether file times are stored beside the archive, so that items with equal files share one blob.
+    has_times_apart: bool,
     saves_after_failure: bool,
     /// Whether the download failed, so that a stored cache with this key is no reason to skip the upload.
     must_replace: bool,
@@ -99,14 +101,25 @@ pub(super) struct CachePart {
 
 impl CachePart {
     /// The name of a key in the store. It begins with a hash, so other patterns, locations or items never match.
-    /// Workers of release 0.2.0 cannot unpack hard links, so such archives have names that they never ask for.
-    fn stored_name(&self, key: &str, has_hard_links: bool) -> String {
+    /// Workers of release 0.2.0 cannot unpack an archive with hard links or without times, so such a newer form has a
+    /// name that they never ask for.
+    fn stored_name(&self, key: &str, is_newer_form: bool) -> String {
+        let form = if self.has_times_apart { "times apart" } else { "hard links" };
+        self.name_with(key, is_newer_form.then_some(form))
+    }
+
+    /// The name has the archive's hash, so the times never meet another archive.
+    fn name_of_times(&self, key: &str, archive_sha256: &str) -> String {
+        self.name_with(key, Some(archive_sha256))
+    }
+
+    fn name_with(&self, key: &str, tag: Option<&str>) -> String {
         let mut identity = json!([self.base.prefix(), BTreeSet::from_iter(&self.patterns), self.location]);
         if !self.variant.is_empty() {
             identity = json!([identity, self.variant]);
         }
-        if has_hard_links {
-            identity = json!([identity, "hard links"]);
+        if let Some(tag) = tag {
+            identity = json!([identity, tag]);
         }
         let digits = format!("{:x}", Sha256::digest(identity.to_string()));
         format!("{digits:.8}:{key}")
@@ -141,6 +154,7 @@ impl Prepared<'_> {
                 key: key.clone(),
                 location,
                 variant,
+                has_times_apart: !cache.matrix.is_empty(),
                 saves_after_failure,
                 must_replace: false,
             };
@@ -176,11 +190,11 @@ impl Prepared<'_> {
         Ok(format!("{key}{dash}{digits:.32}"))
     }
 
-    pub(super) fn restoring(&self, part: &CachePart, target: &File) -> Restoring {
+    pub(super) fn restoring(&self, part: &CachePart, target: &File, times: Option<FileTimes>) -> Restoring {
         let kept = self.sources_in(part.base);
         let is_absent = Patterns::new(&part.patterns)
             .is_ok_and(|patterns| patterns.are_absent_in(target) && !kept.may_match(&patterns));
-        Restoring { before: self.time_before_sources(), kept, is_absent }
+        Restoring { before: self.time_before_sources(), kept, is_absent, times }
     }
 
     /// A time before the run wrote any file. If a cached build were newer than the run's sources, `make` would
@@ -216,21 +230,41 @@ impl Prepared<'_> {
             return Ok(None);
         };
         let found_key = stored_key(&found);
-        self.download(&format!("cache {found_key}"), &found.reference(), Destination::Cache(part, &found))
-            .await?;
+        let times = self.unless_cancelled(self.download_times(part, &found)).await??;
+        let destination = Destination::Cache(part, &found, times.as_ref());
+        self.download(&format!("cache {found_key}"), &found.reference(), destination).await?;
         Ok(Some(found_key.to_owned()))
+    }
+
+    /// Returns `None` if the archive has its own times.
+    async fn download_times(
+        &self,
+        part: &CachePart,
+        archive: &Artifact,
+    ) -> Result<Option<FileTimes>, TaskError> {
+        let key = stored_key(archive);
+        if !part.has_times_apart || archive.name != part.stored_name(key, true) {
+            return Ok(None);
+        }
+        let (store, name) = (self.client()?.artifacts(), part.name_of_times(key, &archive.sha256));
+        let found = store.find_cache(self.ctx.task_id(), &name, &[]).await.map_err(transfer_failed)?;
+        let found = found.filter(|file| file.bytes <= FileTimes::BYTES_MAX);
+        let found = found.ok_or_else(|| TaskError::permanent(OUTDATED, "its file times are not stored"))?;
+        let mut list = Vec::<u8>::new();
+        store.download(&found.reference()).write_to(&mut list).await.map_err(transfer_failed)?;
+        Ok(Some(FileTimes::new(list)))
     }
 
     /// Asks for both names of the cache, and chooses between the answers in the node's own order.
     async fn find(&self, part: &CachePart, prefixes: &[String]) -> Result<Option<Artifact>, TaskError> {
         let store = &self.client()?.artifacts();
-        let ask = |has_hard_links: bool| {
-            let name = part.stored_name(&part.key, has_hard_links);
-            let prefixes = Vec::from_iter(prefixes.iter().map(|key| part.stored_name(key, has_hard_links)));
+        let ask = |is_newer_form: bool| {
+            let name = part.stored_name(&part.key, is_newer_form);
+            let prefixes = Vec::from_iter(prefixes.iter().map(|key| part.stored_name(key, is_newer_form)));
             async move { store.find_cache(self.ctx.task_id(), &name, &prefixes).await }
         };
-        let (plain, linked) = tokio::try_join!(ask(false), ask(true)).map_err(transfer_failed)?;
-        Ok(plain.into_iter().chain(linked).min_by_key(|file| {
+        let (plain, newer) = tokio::try_join!(ask(false), ask(true)).map_err(transfer_failed)?;
+        Ok(plain.into_iter().chain(newer).min_by_key(|file| {
             let key = stored_key(file);
             let prefix = (key != part.key)
                 .then(|| prefixes.iter().position(|prefix| key.starts_with(prefix.as_str())));
@@ -275,18 +309,32 @@ impl Prepared<'_> {
             return Ok(());
         }
         let upload = |has_hard_links: bool| {
-            Upload::cache(self.ctx.task_id(), self.ctx.token(), &part.stored_name(&key, has_hard_links))
+            let name = part.stored_name(&key, has_hard_links || part.has_times_apart);
+            Upload::cache(self.ctx.task_id(), self.ctx.token(), &name)
         };
         let (name, selection) = (format!("cache {key}"), self.select(part.base, &part.patterns));
-        let selection =
-            selection.map(|selection| selection.without(self.sources_in(part.base)).keeping_hard_links(true));
+        let times = part.has_times_apart.then(FileTimes::default);
+        let selection = selection.map(|selection| {
+            selection
+                .without(self.sources_in(part.base))
+                .keeping_hard_links(true)
+                .moving_times_to(times.clone())
+        });
         let stored = self.unless_cancelled(self.upload(&name, true, upload, selection)).await??;
         let empty = || {
             let why = super::no_match(&self.folder_of(part.base), &part.patterns);
             let advice = "a cache is saved after its own step, so put it on the step that writes these files";
             TaskError::permanent(FILES_FAILED, format!("{why}: {advice}"))
         };
-        stored.map(drop).ok_or_else(empty)
+        let archive = stored.ok_or_else(empty)?;
+        let Some(times) = times else { return Ok(()) };
+        self.unless_cancelled(self.upload_times(&part.name_of_times(&key, &archive.sha256), &times)).await?
+    }
+
+    async fn upload_times(&self, name: &str, times: &FileTimes) -> Result<(), TaskError> {
+        let upload = Upload::cache(self.ctx.task_id(), self.ctx.token(), name);
+        let open = || futures::stream::iter([Ok(times.list().to_vec().into())]);
+        self.client()?.artifacts().upload(&upload, open).await.map(drop).map_err(transfer_failed)
     }
 
     fn select(&self, base: Base, patterns: &[String]) -> io::Result<Selection> {

@@ -13,7 +13,7 @@ use tokio::time::timeout;
 use super::cache::{CachePart, Home};
 use super::cache_paths::Base;
 use super::{Prepared, files_failed, stopped, transfer_failed, turn_to_unpack};
-use crate::files::{self, Content, Obtained, Packing, Selection, Source, UnpackError, Unpacked};
+use crate::files::{self, Content, FileTimes, Obtained, Packing, Selection, Source, UnpackError, Unpacked};
 
 /// The time between two log lines about a long transfer.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
@@ -26,7 +26,7 @@ pub(super) enum Destination<'a> {
     /// This folder inside the working directory.
     Files(&'a str),
     /// The folder of a cache, with the file that the node has found for it.
-    Cache(&'a CachePart, &'a Artifact),
+    Cache(&'a CachePart, &'a Artifact, Option<&'a FileTimes>),
 }
 
 impl Prepared<'_> {
@@ -38,13 +38,13 @@ impl Prepared<'_> {
         destination: Destination<'_>,
     ) -> Result<Unpacked, TaskError> {
         let shared = match (destination, &self.home) {
-            (Destination::Cache(part, _), Some(Home::Host(home))) if part.base == Base::Home => home,
+            (Destination::Cache(part, ..), Some(Home::Host(home))) if part.base == Base::Home => home,
             _ => &self.dir.root,
         };
         let (began, progress) = (Instant::now(), AtomicU64::new(0));
         let described = match destination {
             Destination::Files(_) => self.unless_cancelled(self.describe(file)).await?,
-            Destination::Cache(_, found) => Some(found.clone()),
+            Destination::Cache(_, found, _) => Some(found.clone()),
         };
         let is_cache = matches!(destination, Destination::Cache(..));
         let work = Box::pin(async {
@@ -56,9 +56,9 @@ impl Prepared<'_> {
             let _turn = self.unless_cancelled(turn_to_unpack(shared)).await?;
             let (target, cache) = match destination {
                 Destination::Files(path) => (self.open(path, true).map_err(files_failed)?, None),
-                Destination::Cache(part, _) => {
+                Destination::Cache(part, _, times) => {
                     let target = self.open_base(part.base, true).map_err(files_failed)?;
-                    let cache = self.restoring(part, &target);
+                    let cache = self.restoring(part, &target, times.cloned());
                     (target, Some(cache))
                 }
             };

@@ -1,5 +1,6 @@
 //! Tests with a real worker that caches save work and change no verdict.
 
+use std::collections::BTreeSet;
 use std::fs;
 
 use bytes::Bytes;
@@ -264,6 +265,35 @@ async fn each_item_of_a_matrix_restores_its_own_cache_in_any_order() {
             });
             let view = run(&fixture.client, &workflow(json!([step])), "completed").await;
             assert_eq!([0, 1].map(|item| &view["steps"][0]["output"][item]["stdout"]), expected);
+        }
+    }
+}
+
+#[tokio::test]
+async fn four_shards_of_a_matrix_store_equal_files_once_and_keep_their_own_times() {
+    let fixture = with_worker().await;
+    let node = &fixture.client;
+    let script =
+        "test -d d || { mkdir d; seq 9999 > d/a; ln d/a d/b; touch -d @2 d/in; touch -d @$N.5 d/out; }
+        seq 9999 | cmp - d/b; echo -n $(stat -c %.1Y d/in d/out)";
+    let definition = workflow(json!([{
+        "matrix": {"shard": [1, 2, 3, 4]},
+        "env": {"N": "${{ matrix.shard }}"},
+        "cache": {"key": "k", "paths": "d", "relocatable": true},
+        "run": script,
+    }]));
+    let store = Client::builder().nodes([&node.base]).build().unwrap().artifacts();
+    for (hits, loses_times) in [(0, false), (4, true), (3, false), (4, false)] {
+        let view = run(node, &definition, "completed").await;
+        let items = [0, 1, 2, 3].map(|item| &view["steps"][0]["output"][item]);
+        assert_eq!(items.map(|item| &item["stdout"]), ["2.0 1.5", "2.0 2.5", "2.0 3.5", "2.0 4.5"]);
+        assert_eq!(items.iter().filter(|item| item["cacheHit"] == true).count(), hits);
+        let (archives, times): (Vec<_>, Vec<_>) =
+            store.caches(None).await.unwrap().into_iter().partition(|file| file.bytes > 100);
+        let streams = BTreeSet::from_iter(archives.iter().map(|file| file.stored_sha256.clone().unwrap()));
+        assert_eq!((streams.len(), times.len()), (1, 4));
+        if loses_times {
+            orc(node, &["cache", "delete", "c", &times[0].id, "--yes"]).await;
         }
     }
 }
