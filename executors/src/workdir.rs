@@ -173,7 +173,7 @@ impl Workdir {
     /// [`Workdir::with_workspaces`] first.
     ///
     /// # Errors
-    /// Returns an error if the worker cannot make mount namespaces.
+    /// Returns an error if the worker cannot make mount namespaces or seccomp filters.
     pub async fn with_same_path(self) -> std::io::Result<Self> {
         let paths = self.workspaces.as_ref().map(Workspaces::paths);
         let paths = paths.ok_or_else(|| std::io::Error::other("the worker has no folder for workspaces"))?;

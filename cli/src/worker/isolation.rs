@@ -47,7 +47,7 @@ impl IsolationArgs {
         }
         workdir.with_same_path().await.map_err(|error| {
             Failure::Usage(format!(
-                "--same-path does not work here: {error}. It needs perl, and root or user namespaces"
+                "--same-path does not work here: {error}. It needs Linux 5.9, perl, and root or user namespaces"
             ))
         })
     }

@@ -1,5 +1,5 @@
-//! Keeps jobs that see the same path away from each other's daemons. A daemon opens that path in the namespace
-//! of the job that started it, so it would build the sources of another run.
+//! Gives the daemons of each job their own addresses. At a shared address, `sockets.pl` would refuse all jobs but
+//! the first.
 
 use std::collections::BTreeMap;
 use std::path::{Component, Path};

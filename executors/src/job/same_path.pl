@@ -1,8 +1,11 @@
-# Mounts a folder in a new namespace, and becomes the program. Arguments: UNSHARE MOUNT REPORT FROM TO DIR PROGRAM [ARGUMENT...]
-# UNSHARE and MOUNT are the numbers of these system calls. The file REPORT gets the reason of a failure.
+# Mounts a folder in a new namespace, and becomes the program. Arguments: CALLS REPORT FROM TO DIR PROGRAM [ARGUMENT...]
+# CALLS lists system calls as NAME=NUMBER. The file REPORT gets the reason of a failure, and REPORT.refused the last
+# address that `sockets.pl` has refused.
 use strict;
 
-my ($unshare, $mount, $report, $from, $to, $dir, @program) = @ARGV;
+my ($calls, $report, $from, $to, $dir, @program) = @ARGV;
+my %calls = split /[ =]/, $calls;
+my ($unshare, $mount) = @calls{qw(unshare mount)};
 my ($CLONE_NEWNS, $CLONE_NEWUSER, $MS_BIND, $MS_REC, $MS_SLAVE) = (0x20000, 0x10000000, 0x1000, 0x4000, 0x80000);
 my ($user, $group, $root) = ($>, $) + 0, '/');
 my $exit_code = 125;
@@ -24,6 +27,7 @@ if (syscall($unshare, $CLONE_NEWNS) != 0) {
     }
 }
 syscall($mount, 0, $root, 0, $MS_REC | $MS_SLAVE, 0) == 0 or fail 'the mounts cannot be made private';
+guard_sockets(\%calls, $from, "$report.refused") or fail 'sockets cannot be guarded';
 syscall($mount, $from, $to, 0, $MS_REC | $MS_BIND, 0) == 0 or fail "$from cannot be mounted";
 $exit_code = 127;
 chdir $dir or fail "$dir cannot be entered";

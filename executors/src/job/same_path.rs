@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::{fs, io};
 
+use orc_client::wire::LogStream;
 use orc_client::{TaskCtx, TaskError};
 use tokio::process::ChildStdin;
 
@@ -22,6 +23,11 @@ const FOLDERS: [&str; 4] = ["work", "home", "tools", "run"];
 const NO_NAMESPACE: i32 = 125;
 /// Keeps perl from warning about a step's `LANG`.
 const QUIET: (&str, &str) = ("PERL_BADLANG", "0");
+const SCRIPT: &str = concat!(include_str!("sockets.pl"), include_str!("same_path.pl"));
+const CALLS_X86_64: &str =
+    "unshare=272 mount=165 seccomp=317 listen=50 connect=42 ppoll=271 process_vm_readv=310";
+const CALLS_GENERIC: &str =
+    "unshare=97 mount=40 seccomp=277 listen=201 connect=203 ppoll=73 process_vm_readv=270";
 
 /// The start of a call that is known to make mount namespaces on this machine.
 #[derive(Clone, Debug)]
@@ -30,15 +36,16 @@ pub(crate) struct Launcher(Vec<OsString>);
 impl Launcher {
     /// `paths` is the parent of the numbered folders.
     pub(crate) async fn probe(paths: &Path) -> io::Result<Self> {
-        let [unshare, mount] = match std::env::consts::ARCH {
-            "x86_64" => ["272", "165"],
-            "aarch64" | "riscv64" => ["97", "40"],
+        let calls = match std::env::consts::ARCH {
+            "x86_64" => format!("arch={} {CALLS_X86_64}", 0xc000_003e_u32),
+            "aarch64" => format!("arch={} {CALLS_GENERIC}", 0xc000_00b7_u32),
+            "riscv64" => format!("arch={} {CALLS_GENERIC}", 0xc000_00f3_u32),
             other => return Err(io::Error::other(format!("{other} processors are not supported"))),
         };
         let perl =
             crate::sandbox::on_path("perl").ok_or_else(|| io::Error::other("perl is not on the PATH"))?;
         // With `-t`, perl ignores a step's `PERL5OPT`. `-X` turns off the warnings that come with it.
-        let options = ["-t", "-X", "-e", include_str!("same_path.pl"), unshare, mount];
+        let options = ["-t", "-X", "-e", SCRIPT, calls.as_str()];
         fs::create_dir_all(paths)?;
         let mut trial = tokio::process::Command::new(&perl);
         trial.args(options).arg("/dev/null").args([paths; 3]).arg(&perl).arg("-e1");
@@ -87,7 +94,18 @@ impl SamePath {
         program.env.push(("SCCACHE_SERVER_PORT".into(), port.number.to_string().into()));
         let report = folder.path().join(crate::random_name());
         self.wrap(&mut program, &report);
-        let finished = Box::pin(process::run_in_dialogue(program, ctx, folder, dialogue)).await?;
+        let ended = Box::pin(process::run_in_dialogue(program, ctx, folder, dialogue)).await;
+        if let Ok(address) = fs::read_to_string(report.with_extension("refused")) {
+            // The name of a socket could contain a masked value.
+            let address = if address.starts_with("port ") { address.as_str() } else { "a Unix socket" };
+            let warning = format!(
+                "Warning: a connection to {address} was refused, because another job listens there. With \
+                 --same-path, its server would use that job's files. Use a free port or a socket in $TMPDIR, \
+                 or start the server in `services`"
+            );
+            ctx.log_to(&LogStream::System, warning);
+        }
+        let finished = ended?;
         match fs::read_to_string(report) {
             Ok(reason) if finished.exit_code() == NO_NAMESPACE => Err(unfit(&reason).into()),
             // The output hides the secrets that a path may contain.

@@ -407,6 +407,56 @@ async fn jobs_at_the_same_path_share_no_address_of_a_daemon() {
     assert_eq!(logs(node, &view).await.matches("was moved into this job's folders").count(), 4);
 }
 
+/// Prints the file `source` through the daemon at each address, and starts the daemons that do not answer.
+const BUILD_TOOL: &str = r#"
+import os, socket, threading, time
+shared = os.environ["SHARED"]
+def serve(server):
+    while True:
+        server.accept()[0].sendall(open(os.environ["ORC_WORKSPACE"] + "/source", "rb").read())
+def build(family, address):
+    client = socket.socket(family)
+    if client.connect_ex(address):
+        server = socket.socket(family)
+        server.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        server.bind(address)
+        server.listen()
+        threading.Thread(target=serve, args=[server], daemon=True).start()
+        client = socket.socket(family)
+        client.connect(address)
+    print(client.recv(9).decode(), end="")
+open("source", "w").write(os.environ["SOURCE"])
+socket.create_connection(("127.0.0.1", int(os.environ["MACHINE"])))
+addresses = {"port": ("127.0.0.2", int(os.environ["MACHINE"])), "abstract": "\0" + shared, "file": shared + "/s"}
+for kind in os.environ["KINDS"].split():
+    build(socket.AF_INET if kind == "port" else socket.AF_UNIX, addresses[kind])
+open(shared + "/ready", "w")
+while os.environ["SOURCE"] == "a" and os.path.exists(shared + "/ready"):
+    time.sleep(0.05)
+"#;
+
+#[tokio::test]
+async fn a_daemon_at_a_fixed_address_never_serves_another_job_at_the_same_path() {
+    let Some(fixture) = with_same_path(&[]).await else { return };
+    let (node, shared, ready) = (&fixture.client, fixture.path("work"), fixture.path("work/ready"));
+    let machine = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let port = machine.local_addr().unwrap().port().to_string();
+    let job = |source: &str, kinds: &str| {
+        let env =
+            json!({"TOOL": BUILD_TOOL, "SHARED": shared, "MACHINE": port, "SOURCE": source, "KINDS": kinds});
+        job_with_cache(&json!({"run": r#"/usr/bin/python3 -c "$TOOL""#, "env": env, "timeout": "2m"}))
+    };
+    let first = start_run(node, &job("a", "port abstract file")).await;
+    until(|| async { ready.exists().then_some(()) }).await;
+    for kind in ["port", "abstract", "file"] {
+        let logs = logs(node, &run(node, &job("b", kind), "failed").await).await;
+        assert!(logs.contains("another job listens there"), "{kind}: {logs}");
+    }
+    fs::remove_file(&ready).unwrap();
+    assert_eq!(stdout(&ended(node, &first).await, 1), "aaa");
+    assert_eq!(stdout(&run(node, &job("b", "port abstract"), "completed").await, 1), "bb");
+}
+
 #[tokio::test]
 async fn a_handler_sees_the_same_path_and_a_missing_program_is_no_exit_code() {
     let handlers =
