@@ -222,10 +222,7 @@ impl Prepared<'_> {
         let failed = part.saves_after_failure.then(|| format!("{key}{FAILED}"));
         let prefixes = Vec::from_iter(failed.iter().chain(restore_keys).cloned());
         let Some(found) = self.unless_cancelled(self.find(part, &prefixes)).await?? else {
-            let note = part
-                .location
-                .first()
-                .map(|folder| format!(" at {folder}. Only a `relocatable` cache is restored at other paths"));
+            let note = part.location.first().map(|folder| format!(" at {folder}{}", self.advice_on_paths()));
             self.log(format!("There is no cache for the key {key}{}", note.unwrap_or_default()));
             return Ok(None);
         };
@@ -234,6 +231,14 @@ impl Prepared<'_> {
         let destination = Destination::Cache(part, &found, times.as_ref());
         self.download(&format!("cache {found_key}"), &found.reference(), destination).await?;
         Ok(Some(found_key.to_owned()))
+    }
+
+    fn advice_on_paths(&self) -> &'static str {
+        if self.setup.is_isolated() || self.dir.same_path().is_some() {
+            return "";
+        }
+        ". Parallel runs have other paths, each with its own cache. To share one, set `relocatable: true` if the \
+         files work at any path, or use a workspace on a worker with --same-path"
     }
 
     /// Returns `None` if the archive has its own times.

@@ -57,6 +57,7 @@ async fn a_cached_virtual_environment_tests_the_files_of_its_own_run() {
     for (value, hits) in [(3, false), (4, true)] {
         let parallel = run(node, &python_project(value, &nothing), "failed").await;
         assert_eq!((is_hit(&parallel, 1), stdout(&parallel, 3)), (hits, &*value.to_string()));
+        assert_eq!(logs(node, &parallel).await.contains("a worker with --same-path"), !hits);
     }
     assert_eq!(stdout(&retry(node, &broken).await, 3), "2", "the waiting run has taken over this path");
     gate.finish(&task, json!({})).await;
