@@ -255,6 +255,24 @@ describe("a job", { concurrency: 3 }, () => {
     assert.match(await team.orc("runs", "logs", runId), /new conversation: the files of the last one/);
   });
 
+  test("does not continue without the work of an agent whose folder was too large", async (t) => {
+    const team = await startTeam(t, { "cluster.components.disconnectGrace": "300ms" });
+    await team.orc("repo", "set", "app", "--grant-actions=run,agent");
+    const flags = ["--agent=editor=truncate -s 3M large; echo $WORKER | tee work", "--checkpoint-mib=1"];
+    const worker = team.worker("one", { flags });
+    const agent = { id: "edit", sandbox: false, agent: { provider: "editor", prompt: "Edit" } };
+    const runId = await team.push([agent, { id: "test", run: `${GATE}; cp work $OUTSIDE` }]);
+    await team.awaitLines("waiting", 1);
+    await worker.kill();
+    team.openGate();
+    team.worker("two", { flags });
+
+    assert.match((await team.assertEnds(runId, "failed")).error.message, /is lost.*--checkpoint-mib/);
+    assert.match(await team.orc("runs", "logs", runId), /Warning: the folder cannot move/);
+    await team.assertEnds(await team.retry(runId), "completed");
+    assert.deepEqual(team.lines("work"), ["two"]);
+  });
+
   test("begins a new chain of checkpoints when the old one fills the run's limit", async (t) => {
     const team = await startTeam(t, { "artifacts.bytes-per-run": "1MiB" });
     await team.orc("repo", "set", "app", "--grant-actions=run,agent");
@@ -266,7 +284,7 @@ describe("a job", { concurrency: 3 }, () => {
     assert.doesNotMatch(await team.orc("runs", "logs", runId), /Warning/);
   });
 
-  test("keeps the checkpoint of its agent while the host lacks the commit", async (t) => {
+  test("keeps the checkpoint of its agent while the host and the node lack the commit", async (t) => {
     const team = await startTeam(t);
     await team.orc("repo", "set", "app", "--grant-actions=run,agent");
     const flags = ["--agent=editor=echo done | tee -a work $OUTSIDE/edited"];

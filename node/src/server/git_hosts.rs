@@ -12,7 +12,7 @@ use orc_services::{
 
 use crate::config::ServerConfig;
 
-/// Also starts the job that deletes the copies of removed repositories.
+/// Also starts the jobs that maintain its copies of repositories.
 pub(super) fn open(config: &ServerConfig, cluster: &Cluster, jobs: &Jobs) -> Arc<dyn GitHosts> {
     let (folder, limits) = (config.data_dir.clone(), config.disk);
     let has_room =
@@ -29,6 +29,9 @@ pub(super) fn open(config: &ServerConfig, cluster: &Cluster, jobs: &Jobs) -> Arc
                 return;
             }
         }
+    });
+    jobs.spawn("keptCommits", (hosts.clone(), cluster.clone()), |(hosts, cluster)| {
+        super::kept_commits::run(hosts, cluster)
     });
     hosts
 }

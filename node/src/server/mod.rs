@@ -12,6 +12,8 @@ mod file_limit;
 #[cfg(feature = "integrations")]
 mod git_hosts;
 mod jobs;
+#[cfg(feature = "integrations")]
+mod kept_commits;
 mod keys;
 #[cfg(feature = "integrations")]
 mod notifications;

@@ -21,7 +21,7 @@ use crate::{
 /// The jobs that always run on a node with a key. `taskLogs` is missing, because it panics only on a write.
 const JOBS: &str = "access artifacts backups catchUp certificates compaction diskSpace eventMetrics health \
     http leaderMetrics localKey logBundles membership memory peerListener peerTls raftSnapshots retention \
-    bridges commitStatuses mirrors \
+    bridges commitStatuses mirrors keptCommits \
     notifications repositories secrets snapshotCleanup stateSnapshots triggers verification waits";
 /// On a new node, these jobs finish at once, so they can panic only at their start.
 const FINISHED: [&str; 2] = ["announce", "clockCorrection"];

@@ -1,6 +1,7 @@
 // Starts a real Gitea on the loopback interface. `GITEA` names the program, if it is not in its usual place.
 
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import { chownSync, existsSync, writeFileSync } from "node:fs";
 import { userInfo } from "node:os";
@@ -123,6 +124,13 @@ class Gitea {
       return feed.some(({ content }) => content.includes(repository.head));
     });
     return repository;
+  }
+
+  /** Deletes the objects of a repository that no branch or tag reaches. */
+  prune(name) {
+    const cwd = join(this.#folder, "data/gitea-repositories", `${name}.git`);
+    const options = { cwd, uid: ACCOUNT.uid, gid: ACCOUNT.gid, env: { PATH: "/usr/bin:/bin" } };
+    execFileSync("git", ["-c", "gc.reflogExpire=now", "gc", "--quiet", "--prune=now"], options);
   }
 
   /** Calls a path below `/api/v1`, and returns `status`, `text` and the parsed `body`. */

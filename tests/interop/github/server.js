@@ -31,12 +31,17 @@ export async function serve(t, basePath, handle) {
       (name) => pathname.replace(/-\d+\.git\//, ".git/") === `/${double.repository?.name}.git/git-${name}`,
     );
     const isAdvertisement = incoming.url === `/${double.repository?.name}.git/info/refs?service=git-receive-pack`;
-    if (service || isAdvertisement) {
+    const isGreeting = incoming.url === `/${double.repository?.name}.git/info/refs?service=git-upload-pack`;
+    if (service || isAdvertisement || isGreeting) {
       const { authorization = "", "git-protocol": protocol } = incoming.headers;
       const token = atob(authorization.replace("Basic ", "")).split(":").at(-1);
       if (token !== double.token && !double.state?.tokens.has(token)) {
         double.refusedGitCalls++;
         return outgoing.writeHead(401).end();
+      }
+      if (isGreeting) {
+        outgoing.writeHead(200, { "content-type": "application/x-git-upload-pack-advertisement" });
+        return outgoing.end("000eversion 2\n000cls-refs\n0012fetch=shallow\n0000");
       }
       if (double.isReadOnly && service !== "upload-pack") return outgoing.writeHead(403).end();
       if (isAdvertisement) {

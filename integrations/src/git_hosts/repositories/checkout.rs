@@ -6,7 +6,7 @@ use std::{io, path::Path, process::Stdio, time::Duration};
 use bytes::{Bytes, BytesMut};
 use orc_client::wire::{LfsObject, ReadRepository};
 use orc_internal::git_host::{Answer, HostError, HostKind, Remote, Transfer};
-use orc_internal::json_text;
+use orc_internal::{git_protocol, json_text};
 use reqwest::{Client, RequestBuilder, Response, Url};
 use serde_json::json;
 use tokio::{
@@ -27,7 +27,12 @@ const LFS_JSON: &str = "application/vnd.git-lfs+json";
 
 enum Content {
     Http(Response),
-    Local { reader: Box<dyn AsyncRead + Send + Unpin>, _git: Option<Box<Child>> },
+    /// The start of a transfer that has been inspected, and its rest.
+    Resumed(Option<Bytes>, Box<dyn Transfer>),
+    Local {
+        reader: Box<dyn AsyncRead + Send + Unpin>,
+        _git: Option<Box<Child>>,
+    },
 }
 
 impl Transfer for Content {
@@ -35,6 +40,10 @@ impl Transfer for Content {
         Box::pin(async move {
             match self {
                 Content::Http(response) => response.chunk().await.map_err(outage),
+                Content::Resumed(start, rest) => match start.take() {
+                    None => rest.next_piece().await,
+                    start => Ok(start),
+                },
                 Content::Local { reader, .. } => {
                     let mut piece = BytesMut::with_capacity(PIECE_BYTES);
                     let length = reader.read_buf(&mut piece).await.map_err(unreadable)?;
@@ -43,6 +52,34 @@ impl Transfer for Content {
             }
         })
     }
+}
+
+/// Like [`read`], but the node's copy answers if the host has pruned a kept commit. The host still checks the token.
+pub(super) async fn read_or_recover(
+    hosts: &Hosts,
+    remote: &Remote,
+    sha: &str,
+    request: &ReadRepository,
+) -> Result<Box<dyn Transfer>, HostError> {
+    let mut transfer = read(hosts, remote, sha, request).await?;
+    if remote.kind == HostKind::Git || request.lfs.is_some() || !hosts.mirrors.keeps(remote, sha).await {
+        return Ok(transfer);
+    }
+    let mut start = BytesMut::new();
+    while start.len() < PIECE_BYTES && git_protocol::split_packet(&start).is_none() {
+        let Some(piece) = transfer.next_piece().await? else { break };
+        start.extend_from_slice(&piece);
+    }
+    let reason = git_protocol::split_packet(&start)
+        .and_then(|(packet, _)| git_protocol::refusal(packet))
+        .unwrap_or_default();
+    if let Some((_, pruned)) = reason.split_once("not our ref ")
+        && hosts.mirrors.keeps(remote, pruned).await
+    {
+        let remote = hosts.signed_in(remote).await?;
+        return Ok(Box::new(read_copy(hosts, &remote, sha, &request.upload_pack).await?));
+    }
+    Ok(Box::new(Content::Resumed(Some(start.freeze()), transfer)))
 }
 
 pub(super) async fn read(
@@ -57,16 +94,7 @@ pub(super) async fn read(
             Content::Http(lfs(hosts.http()?, remote, object).await?)
         }
         Some(object) => local_lfs(remote, object).await?,
-        None if remote.kind == HostKind::Git => {
-            let mirror = match further_wants(&request.upload_pack, sha).as_slice() {
-                _ if request.upload_pack.contains("command=ls-refs") => {
-                    hosts.mirrors.with_refs(remote, sha).await?
-                }
-                [] => hosts.mirrors.with_commit(remote, sha).await?,
-                ids => hosts.mirrors.with_objects(remote, sha, ids).await?,
-            };
-            upload_pack(&mirror, &request.upload_pack).await.map_err(unreadable)?
-        }
+        None if remote.kind == HostKind::Git => read_copy(hosts, remote, sha, &request.upload_pack).await?,
         None => {
             let request = git_request(hosts.http()?, remote, "upload-pack")
                 .header("git-protocol", "version=2")
@@ -76,6 +104,15 @@ pub(super) async fn read(
         }
     };
     Ok(Box::new(content))
+}
+
+async fn read_copy(hosts: &Hosts, remote: &Remote, sha: &str, request: &str) -> Result<Content, HostError> {
+    let mirror = match further_wants(request, sha).as_slice() {
+        _ if request.contains("command=ls-refs") => hosts.mirrors.with_refs(remote, sha).await?,
+        [] => hosts.mirrors.with_commit(remote, sha).await?,
+        ids => hosts.mirrors.with_objects(remote, sha, ids).await?,
+    };
+    upload_pack(&mirror, request).await.map_err(unreadable)
 }
 
 /// A worker may want the ids that another node has listed. A search for an ancestor needs no refs. Only that search

@@ -82,7 +82,7 @@ pub struct Hosts {
 }
 
 impl Hosts {
-    /// `folder` gets the copies of the repositories that have no host. They grow only while `has_room` is true.
+    /// `folder` gets the copies of repositories. They grow only while `has_room` is true.
     #[must_use]
     pub fn new(folder: PathBuf, has_room: impl Fn() -> bool + Send + Sync + 'static) -> Hosts {
         Hosts {
@@ -100,6 +100,14 @@ impl Hosts {
     /// Deletes the copies of all repositories but those with these addresses.
     pub async fn keep_mirrors(&self, clone_urls: &[String]) {
         self.mirrors.keep(clone_urls).await;
+    }
+
+    /// Makes exactly these commits of a repository outlast their removal from its host.
+    ///
+    /// # Errors
+    /// Fails if one of them cannot be fetched. The others are still kept.
+    pub async fn keep_commits(&self, remote: &Remote, commits: &BTreeSet<String>) -> Result<(), HostError> {
+        self.mirrors.keep_commits(&*self.signed_in(remote).await?, commits).await
     }
 
     fn http(&self) -> Result<&reqwest::Client, HostError> {
@@ -319,7 +327,7 @@ impl GitHosts for Hosts {
         sha: &'a str,
         request: &'a ReadRepository,
     ) -> Answer<'a, Box<dyn Transfer>> {
-        Box::pin(checkout::read(self, remote, sha, request))
+        Box::pin(checkout::read_or_recover(self, remote, sha, request))
     }
 
     fn issue<'a>(&'a self, remote: &'a Remote, number: u64) -> Answer<'a, Option<Issue>> {

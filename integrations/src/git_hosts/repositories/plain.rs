@@ -1,7 +1,8 @@
-//! Reads a repository without a host, with the program git and a copy on the node's disk.
+//! Reads a repository without a host, with the program git and a copy on the node's disk. Any repository gets such
+//! a copy for the commits that checkpoints build on.
 
 use std::{
-    collections::HashSet,
+    collections::{BTreeSet, HashSet},
     io,
     path::{Path, PathBuf},
     process::Stdio,
@@ -25,6 +26,8 @@ use super::{HasRoom, checked, commit_info, fetch::Fetch, refs::is_branch_or_tag,
 use crate::git_hosts::host::BODY_BYTES_MAX;
 
 const ERROR_LENGTH_MAX: usize = 400;
+/// Each kept commit has a ref with its id in this folder.
+const KEPT: &str = "refs/kept/";
 
 pub(super) struct Mirrors {
     folder: PathBuf,
@@ -208,6 +211,33 @@ impl Mirrors {
         }
     }
 
+    pub(super) async fn keep_commits(
+        &self,
+        remote: &Remote,
+        commits: &BTreeSet<String>,
+    ) -> Result<(), HostError> {
+        let (path, mut result) = (self.path(remote), Ok(()));
+        let listed = read(&path, &["for-each-ref", "--format=%(objectname)", KEPT]).await.unwrap_or_default();
+        let kept =
+            BTreeSet::from_iter(records(&listed, b'\n').filter(|id| !id.is_empty()).map(str::to_owned));
+        for sha in commits.difference(&kept) {
+            let added = match self.with_commit(remote, sha).await {
+                Ok(_) => read(&path, &["update-ref", &format!("{KEPT}{sha}"), sha]).await.map(drop),
+                Err(error) => Err(error),
+            };
+            result = result.and(added);
+        }
+        for sha in kept.difference(commits) {
+            read(&path, &["update-ref", "-d", &format!("{KEPT}{sha}")]).await?;
+        }
+        result
+    }
+
+    pub(super) async fn keeps(&self, remote: &Remote, sha: &str) -> bool {
+        let path = self.path(remote);
+        checked(sha).is_ok() && path.exists() && has_commit(&path, &format!("{KEPT}{sha}")).await
+    }
+
     fn path(&self, remote: &Remote) -> PathBuf {
         self.folder.join(digest(&[&remote.clone_url]))
     }
@@ -369,6 +399,27 @@ pub(super) mod tests {
             mirrors.keep(&kept).await;
             assert_eq!(mirrors.path(&remote).exists(), !kept.is_empty());
         }
+        delete(&folder).await.unwrap();
+    }
+
+    #[tokio::test]
+    async fn a_kept_commit_survives_garbage_collection_until_it_is_released() {
+        let (folder, remote) = repository(HISTORY).await;
+        let mirrors = Mirrors::new(folder.join("mirrors"), std::sync::Arc::new(|| true));
+        let (refs, copy) = (heads(&remote, &["refs/"]).await.unwrap().refs, mirrors.path(&remote));
+        let sha = &refs["refs/heads/main"];
+        for commits in [BTreeSet::from([sha.clone()]), BTreeSet::new()] {
+            mirrors.keep_commits(&remote, &commits).await.unwrap();
+            read(&copy, &["update-ref", "-d", &format!("refs/orc/{sha:.2}")]).await.unwrap();
+            read(&copy, &["gc", "--quiet", "--prune=now"]).await.unwrap();
+            assert_eq!(
+                [mirrors.keeps(&remote, sha).await, has_commit(&copy, sha).await],
+                [!commits.is_empty(); 2]
+            );
+        }
+        let with_unknown = BTreeSet::from([format!("{:040}", 1), sha.clone()]);
+        assert!(mirrors.keep_commits(&remote, &with_unknown).await.is_err());
+        assert!(mirrors.keeps(&remote, sha).await);
         delete(&folder).await.unwrap();
     }
 
