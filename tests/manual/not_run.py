@@ -113,8 +113,8 @@ BROKER = [
     NotRun("orc bridge", "names a broker; tests/interop runs such commands", None),
     NotRun("import ", "is run by tests/interop", None),
 ]
-# The page of the types has no examples.
-API_PAGES = [name for name in page_names() if name.startswith("docs/api/") and name != "docs/api/types.md"]
+WITHOUT_EXAMPLES = {"docs/api/routes.md", "docs/api/types.md"}
+API_PAGES = [name for name in page_names() if name.startswith("docs/api/") and name not in WITHOUT_EXAMPLES]
 
 NOT_RUN = {
     **{name: [API_CALL] for name in API_PAGES},

@@ -6,9 +6,9 @@ use crate::{
     routes::{Endpoint, Scope},
 };
 
-/// The page on access, which ends with the table of routes.
-pub fn access_page() -> String {
-    const HEAD: &str = "| route | need | limited tokens |\n|---|---|---|\n";
+/// The need of each route, and the limited tokens that reach it.
+pub fn route_table() -> String {
+    const HEAD: &str = "| route | need | limited tokens |\n|---|---|---|";
     let row = |endpoint: &Endpoint| {
         let limit = match endpoint.scope {
             _ if !endpoint.needs[0].requires_role() => "yes",
@@ -20,13 +20,11 @@ pub fn access_page() -> String {
             _ => "workflows",
         };
         let (method, path) = (endpoint.method, endpoint.path.trim_start_matches("/api/v1"));
-        (path, format!("| `{method} {path}` | {} | {limit} |\n", need(endpoint)))
+        (path, format!("\n| `{method} {path}` | {} | {limit} |", need(endpoint)))
     };
     let mut rows: Vec<_> = ENDPOINTS.iter().map(row).collect();
     rows.sort();
-    let page = read("access.md");
-    let (prose, _) = page.split_once(HEAD).expect("the page has the table");
-    rows.iter().fold(format!("{prose}{HEAD}"), |page, (_, row)| page + row)
+    rows.iter().fold(HEAD.to_owned(), |table, (_, row)| table + row)
 }
 
 /// What a route requires of its caller, such as `read or work`.

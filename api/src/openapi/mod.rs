@@ -29,7 +29,6 @@ fn the_document_and_its_pages_are_current() {
     let document = document::build();
     let mut files = vec![("api/openapi.json".to_owned(), pretty(&document, "") + "\n")];
     files.extend(pages::all(&document).into_iter().map(|(name, text)| (format!("docs/api/{name}.md"), text)));
-    files.push(("docs/reference/access.md".to_owned(), manual::access_page()));
     for (path, text) in files {
         let file = repository().join(&path);
         let is_current = std::fs::read_to_string(&file).is_ok_and(|stored| stored == text);

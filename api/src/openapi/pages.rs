@@ -1,10 +1,10 @@
-//! Renders the OpenAPI document as pages of the manual: one for each area, and one for the types.
+//! Renders the OpenAPI document as pages of the manual: one for each area, the routes and the types.
 
 use serde_json::Value;
 
 use super::{
     document::{BODY_ERRORS, COMMON_ERRORS},
-    operations,
+    manual, operations,
     schemas::{OPEN_ENUM, PREFIX},
 };
 
@@ -13,7 +13,7 @@ const NOTICE: &str =
 
 /// The name and the Markdown of each page.
 pub fn all(document: &Value) -> Vec<(&'static str, String)> {
-    let mut pages = vec![("types", types(document))];
+    let mut pages = vec![("routes", routes()), ("types", types(document))];
     for area in operations::all() {
         let mut blocks =
             vec![format!("# API: {}", area.title), NOTICE.to_owned(), area.description.to_owned()];
@@ -28,6 +28,14 @@ pub fn all(document: &Value) -> Vec<(&'static str, String)> {
         pages.push((area.name, page(&blocks)));
     }
     pages
+}
+
+fn routes() -> String {
+    let introduction = "Each route has a [need](../reference/access.md#roles). Paths are under `/api/v1`, \
+                        except `/docs/`, `/healthz`, `/metrics` and `/readyz`. `HEAD` has the need of `GET`. \
+                        A route with \"public\" needs no credential for a [public \
+                        run](../guides/teams.md#make-runs-public).";
+    page(&["# API: Routes".to_owned(), NOTICE.to_owned(), introduction.to_owned(), manual::route_table()])
 }
 
 fn call(document: &Value, route: &str, operation: &Value) -> Vec<String> {
