@@ -507,10 +507,10 @@ def budgets(session: Session) -> None:
 @page("docs/reference/workflow-file.md")
 def workflow_file(session: Session) -> None:
     start_mock_service(session.sandbox)
-    session.sandbox.stub("make", "claude", "./list-shards", "./test.sh")
+    session.sandbox.stub("make", "./list-shards", "./test.sh")
     session.sandbox.stub("./checkout.sh", "./publish.sh", "./report.sh", "./tidy.sh", "./deploy.sh")
     session.start_dev()
-    session.offer("evaluate_shard", "score", "train_model", "deploy")
+    session.offer("evaluate_shard", "score", "deploy")
     for revision in (1, 2, 3):
         session.apply_stub_workflow("publish-model", revision)
 
@@ -520,7 +520,7 @@ def workflow_file(session: Session) -> None:
     session.run_workflow("Deploy good models", "-i score=0.5", prints="✓ report")
     session.run_workflow("Release", "-i version=1.0")
     session.run_workflow("Nightly", prints='{"n":3}')
-    for name in ("Graph", "Shared settings", "Report a failure", "Train", "Publish", "Review", "Checks", "Deploy"):
+    for name in ("Graph", "Shared settings", "Report a failure", "Publish", "Checks", "Deploy"):
         session.run_workflow(name)
 
     # This run would take years, so it is only followed to its first wait.

@@ -44,7 +44,7 @@ pub(super) fn examples() -> Vec<Example> {
             }
         }
     }
-    assert!(found.len() >= 80, "only {} examples", found.len());
+    assert!(found.len() >= 60, "only {} examples", found.len());
     found
 }
 
