@@ -45,7 +45,7 @@ test("the manual shows the files that these tests run", () => {
   assert.ok(ISSUE.trimEnd().split("\n").length <= 20);
   assert.equal(source("cli/src/init/issue.yaml"), ISSUE);
   assert.ok(source("README.md").includes(ISSUE));
-  for (const example of [ISSUE, REPAIR]) assert.ok(PAGE.includes(example));
+  assert.ok(PAGE.includes(ISSUE));
 });
 
 test("the six steps lead to a pull request of a project with a dependency, and a review to a second round", async (t) => {

@@ -11,7 +11,9 @@ import { LinearWebhookClient } from "@linear/sdk/webhooks";
 import { eventually, scope, startCluster } from "./cluster.js";
 import { errorAnswer, startBridge, startLinear } from "./linear/api.js";
 
-const GUIDE = readFileSync(new URL("../../docs/integrations/linear.md", import.meta.url), "utf8");
+const GUIDE = ["integrations/linear.md", "guides/older-ways.md"]
+  .map((page) => readFileSync(new URL(`../../docs/${page}`, import.meta.url), "utf8"))
+  .join("");
 const HOOK_SECRET = "lin_wh_test";
 const drop = () => "drop";
 

@@ -1,4 +1,4 @@
-// The workflow of docs/integrations/pull-request.md from end to end: three nodes, git, the real Claude Code CLI,
+// The workflow examples/bridges/preview.yaml from end to end: three nodes, git, the real Claude Code CLI,
 // and the doubles of GitHub and Linear.
 
 import assert from "node:assert/strict";
@@ -13,7 +13,7 @@ import { deliver, pullRequest } from "./github/deliveries.js";
 import { startGitHub } from "./github/double.js";
 import { startBridge, startLinear } from "./linear/api.js";
 
-const GUIDE = readFileSync(new URL("../../docs/integrations/pull-request.md", import.meta.url), "utf8");
+const WORKFLOW = readFileSync(new URL("../../examples/bridges/preview.yaml", import.meta.url), "utf8");
 const SECRET = "a secret of the hook";
 const PUBLIC_URL = "https://orc.example.com";
 
@@ -23,7 +23,7 @@ let cluster, github, linear;
 before(async () => {
   const options = { size: 3, settings: { "public-url": PUBLIC_URL }, env: { ORC_SECRET_GITHUB_HOOK: SECRET } };
   [cluster, github, linear] = await Promise.all([startCluster(file, options), startGitHub(file), startLinear(file)]);
-  writeFileSync(join(cluster.folder, "preview.yaml"), GUIDE.match(/```yaml\n(.*?)```/s)[1]);
+  writeFileSync(join(cluster.folder, "preview.yaml"), WORKFLOW);
   const applied = await cluster.orc(["workflow", "apply", "preview.yaml"]);
   assert.equal(applied.code, 0, applied.output);
 

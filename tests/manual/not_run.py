@@ -127,10 +127,7 @@ NOT_RUN = {
         NotRun("node src/|npm test", "is run by `make test-js`", None),
         NotRun("Every step succeeded", "is the output of `make demo`", check_demo_summary),
     ],
-    "docs/agents/issue-to-merge.md": [
-        NotRun("orc ", "needs a host and an agent; tests/interop runs such commands"),
-        NotRun("name: ", "is run by tests/interop", check_workflow),
-    ],
+    "docs/agents/issue-to-merge.md": [NotRun("name: ", "is run by tests/interop", check_workflow)],
     "docs/start.md": [
         NotRun("make demo", "builds the program"),
         NotRun("orc run .orc", "needs a project and its packages"),
@@ -142,10 +139,7 @@ NOT_RUN = {
     "docs/guides/artifacts.md": [NotRun("name: test", "needs a repository and its crates", check_workflow)],
     "docs/guides/checkout.md": [NotRun("orc .*acme/shop", "needs a host; tests/interop runs it against Gitea")],
     "docs/guides/containers.md": [NotRun("name: Test in", "needs images from a registry", check_workflow)],
-    "docs/guides/jobs.md": [
-        NotRun("Repeating step", "is a log line that tests/interop checks", None),
-        NotRun("name: Release", "needs a project that publishes", check_workflow),
-    ],
+    "docs/guides/jobs.md": [NotRun("name: Release", "needs a project that publishes", check_workflow)],
     "docs/guides/services.md": [NotRun("name: Served", "opens a port of its own; see tests/interop", check_workflow)],
     "docs/guides/tools.md": [NotRun("name: Versions", "downloads toolchains; see tests/interop", check_workflow)],
     "docs/guides/environments.md": [
@@ -159,12 +153,8 @@ NOT_RUN = {
         NotRun("name: Deploy", "needs a cloud", check_workflow),
     ],
     "docs/guides/messages.md": [RUST],
-    "docs/guides/older-ways.md": [NotRun("orc bridge", "needs GitHub; tests/interop runs it against a double")],
-    "docs/guides/repositories.md": [
-        NotRun("orc .*acme/shop", "needs a host; tests/interop runs such commands against Gitea"),
-        NotRun("name: Test and", "needs a Python project and images from a registry", check_workflow),
-    ],
-    "docs/guides/scripts.md": [NotRun('echo "###', "is a line of a script; see node/tests/gateway", None)],
+    "docs/guides/older-ways.md": [NotRun("name: ", "is run by tests/interop", check_workflow)],
+    "docs/guides/repositories.md": [NotRun("name: Test and", "needs a Python project and images", check_workflow)],
     "docs/guides/secrets.md": [
         NotRun("the output ", "is a log line that node/tests/gateway checks", None),
         NotRun("TOKEN=", "is a part of a script; see node/tests/gateway", None),
@@ -182,14 +172,12 @@ NOT_RUN = {
     ],
     "docs/integrations/prometheus.md": [
         NotRun("docker compose", "needs Docker and images from a registry"),
-        NotRun("prometheus |scrape_configs:", "needs Prometheus; tests/interop uses the same jobs", None),
+        NotRun("scrape_configs:", "needs Prometheus; tests/interop uses the same jobs", None),
     ],
     "docs/integrations/opentelemetry.md": [NotRun("docker compose", "needs an image from a registry")],
     "docs/integrations/agentapi.md": [
         NotRun("sudo ip6?tables ", "changes the machine's firewall", None),
         NotRun("agentapi |orc worker", "needs an AgentAPI server; tests/interop uses a double", None),
-        NotRun("orc run", "needs AgentAPI and an agent"),
-        NotRun("name: ", "needs AgentAPI and an agent", check_workflow),
     ],
     "docs/agents/checks-and-questions.md": [NotRun("name: ", "needs an agent and a model", check_workflow)],
     "docs/agents/conversations.md": [NotRun("name: ", "needs an agent and a model", check_workflow)],
@@ -200,10 +188,6 @@ NOT_RUN = {
     "docs/integrations/linear.md": [
         NotRun("orc bridge", "needs a key for Linear"),
         NotRun("name: ", "is run by tests/interop against a double of Linear", check_workflow),
-    ],
-    "docs/integrations/pull-request.md": [
-        NotRun("orc ", "needs the other systems; tests/interop runs it"),
-        NotRun("name: ", "is run by tests/interop", check_workflow),
     ],
     "docs/integrations/rabbitmq.md": BROKER,
     "docs/integrations/redis.md": BROKER,

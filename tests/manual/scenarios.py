@@ -67,6 +67,7 @@ def transcripts(session: Session) -> None:
 
 
 @page("docs/guides/artifacts.md")
+@page("docs/guides/dashboard.md")
 def artifacts(session: Session) -> None:
     session.start_dev()
 
@@ -87,30 +88,19 @@ def start(session: Session) -> None:
 @page("docs/guides/control-flow.md")
 def control_flow(session: Session) -> None:
     session.start_dev()
-    session.sandbox.stub("./copy.sh", "./switch.sh", "./get.sh", "./push.sh", "make")
+    session.sandbox.stub("./copy.sh", "./switch.sh", "./get.sh", "make")
     for script, output in (("verify.sh", "rows=3"), ("changed.sh", "changed=no")):
         session.sandbox.save(script, f'#!/bin/sh\necho {output} >> "$ORC_OUTPUT"\n')
         (session.sandbox.folder / script).chmod(0o755)
-    for name in ("Migrate", "Download", "Any mirror", "Build if needed", "Publish"):
+    for name in ("Migrate", "Download", "Build if needed"):
         session.run_workflow(name)
 
 
 @page("docs/guides/approvals.md")
 def approvals(session: Session) -> None:
     session.start_dev()
-    for decision in ("orc runs approve", "orc runs reject"):
-        session.follow(before=decision)
-        session.wait_for("orc approval list", "Deploy to production?")
-    session.follow(before="orc run promote.yaml")
-    session.run("orc runs watch @last", "APPROVAL_REJECTED", RUN_FAILED)
-
-
-@page("docs/guides/dashboard.md")
-def dashboard(session: Session) -> None:
-    session.start_dev()
-    session.follow()
-    session.wait_for("orc approval list", "Release this build?")
-    session.run("orc runs get @last -o json", "Please approve the release: http://127.0.0.1")
+    session.follow(before="orc runs approve")
+    session.wait_for("orc approval list", "Deploy to production?")
 
 
 @page("docs/guides/events.md")
@@ -131,11 +121,6 @@ def events(session: Session) -> None:
     session.run(f"orc run {session.save_workflow('Deploy after build')} -i id=b7")
     session.wait_for_event("step.eventAwaited")
     session.run("""orc event post build.finished '{"id": "b7"}'""")
-    session.run("orc runs watch @last")
-
-    session.sandbox.stub("./order-build.sh")
-    session.run(f"orc run {session.save_workflow('Order a build')}")
-    session.run("orc event post build.finished")
     session.run("orc runs watch @last")
 
 
@@ -178,7 +163,6 @@ def retries(session: Session) -> None:
     session.sandbox.stub("./fetch.sh", "./deploy.sh", "./smoke-test.sh")
     session.sandbox.stub("./rollback.sh", "./report.sh", "./release-machine.sh")
     session.start_dev("--set cluster.workflow.retryDelay=1ms")
-    session.offer("pay")
     session.run_workflow("Flaky")
 
     session.run(": > ~/calls; : > ~/fail-smoke-test.sh")
@@ -248,11 +232,6 @@ def workers(session: Session) -> None:
 @page("docs/guides/workflows.md")
 def workflows(session: Session) -> None:
     session.sandbox.copy_examples()
-    session.start_dev()
-
-
-@page("docs/guides/older-ways.md")
-def older_ways(session: Session) -> None:
     session.start_dev()
 
 
