@@ -341,9 +341,12 @@ impl Index {
 /// The current time in milliseconds since 1970. Changes to the system clock are ignored while the node is
 /// running, because a clock jump could make all logs expire.
 pub(super) fn now_ms() -> u64 {
-    static BEGAN: LazyLock<(Duration, Instant)> =
-        LazyLock::new(|| (SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default(), Instant::now()));
-    let (wall, begun) = *BEGAN;
+    fn clocks() -> (Duration, Instant) {
+        (SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default(), Instant::now())
+    }
+    static BEGAN: LazyLock<(Duration, Instant)> = LazyLock::new(clocks);
+    // Simulated nodes share one process, but each has its own clocks.
+    let (wall, begun) = if orc_runtime::SIMULATED { clocks() } else { *BEGAN };
     u64::try_from((wall + begun.elapsed()).as_millis()).unwrap_or(u64::MAX)
 }
 

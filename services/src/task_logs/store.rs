@@ -15,7 +15,7 @@ use std::{
     time::Duration,
 };
 
-use orc_runtime::jobs::Jobs;
+use orc_runtime::{SIMULATED, jobs::Jobs};
 use parking_lot::Mutex;
 use tokio::{
     sync::{oneshot, watch},
@@ -177,7 +177,8 @@ fn disk_id(folder: &Path) -> io::Result<u32> {
         let mut file = fs::OpenOptions::new().append(true).create(true).mode(0o600).open(&path)?;
         writeln!(file, "{}", uuid::Uuid::new_v4())?;
     }
-    let boot = fs::read("/proc/sys/kernel/random/boot_id").unwrap_or_default();
+    let boot =
+        if SIMULATED { Vec::new() } else { fs::read("/proc/sys/kernel/random/boot_id").unwrap_or_default() };
     Ok(crc32c::crc32c(&[fs::read(path)?, boot].concat()))
 }
 

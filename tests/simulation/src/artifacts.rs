@@ -42,6 +42,12 @@ impl Artifacts {
             self.finished.borrow_mut().insert(id.to_owned(), run.to_owned());
         }
     }
+
+    /// Notes an acknowledged artifact that no retry replaces.
+    pub fn note_final(&self, id: &str, run: &str, content: Value) {
+        self.contents.borrow_mut().insert(id.to_owned(), content);
+        self.finished.borrow_mut().insert(id.to_owned(), run.to_owned());
+    }
 }
 
 /// Stores the artifact `file` of an assignment, and returns its reference.
@@ -50,7 +56,7 @@ pub async fn upload(harness: &Harness, order: &Value, token: Option<&str>, rng: 
         extend_chain(harness, order, token, rng).await;
     }
     let (task, fence) = (order["taskId"].as_str()?, order["token"].as_u64()?);
-    let content = content(if rng.bool() { fence } else { fence % 3 + 1 });
+    let content = content(harness, if rng.bool() { fence } else { fence % 3 + 1 });
     if fence % 2 == 1 {
         let key = rng.u8(..4).to_string();
         let path = format!("/tasks/{task}/caches/find");
@@ -91,9 +97,14 @@ async fn extend_chain(harness: &Harness, order: &Value, token: Option<&str>, rng
 }
 
 /// A few files have more than one block, even after compression.
-fn content(seed: u64) -> Value {
-    let (mut rng, length) = (Rng::with_seed(seed), if seed.is_multiple_of(16) { 400_000 } else { 700 });
-    json!(String::from_iter((0..length).map(|_| rng.alphanumeric())))
+fn content(harness: &Harness, seed: u64) -> Value {
+    let is_large = seed.is_multiple_of(16) && !harness.limits.has_full_nodes();
+    Value::String(random_text(seed, if is_large { 400_000 } else { 700 }))
+}
+
+pub fn random_text(seed: u64, length: usize) -> String {
+    let mut rng = Rng::with_seed(seed);
+    (0..length).map(|_| rng.alphanumeric()).collect()
 }
 
 /// Reads random artifacts during the faults.

@@ -165,7 +165,7 @@ impl Faults {
                 nodes.iter().for_each(|node| sim.crash(host(*node)));
                 if kind != Kind::Kill {
                     for node in &nodes {
-                        power::cut(&host(*node), self.rng.u64(..))?;
+                        self.cut_power(*node)?;
                         tracing::info!(node, "the power is gone");
                     }
                 }
@@ -306,12 +306,17 @@ impl Faults {
         let busy = self.busy();
         for node in simulation::votes_given().into_iter().filter(|node| !busy.contains(node)) {
             sim.crash(host(node));
-            power::cut(&host(node), self.rng.u64(..))?;
+            self.cut_power(node)?;
             tracing::info!(node, "the power is gone after a vote");
             self.happens(Kind::PowerAtVote);
             sim.bounce(host(node));
         }
         Ok(())
+    }
+
+    fn cut_power(&mut self, node: u64) -> Result<()> {
+        self.harness.limits.logs.note_power_cut(node);
+        Ok(power::cut(&host(node), self.rng.u64(..))?)
     }
 
     /// Adds a node. The simulated operator then removes a different node.

@@ -21,6 +21,7 @@ use orc_check::{
 use crate::{
     artifacts::Artifacts,
     http::{ApiRequest, Http, Reply},
+    limits::Limits,
 };
 
 const TRIES_MAX: u32 = 200;
@@ -108,6 +109,7 @@ pub struct Harness {
     /// Whether the only node must be replaced from its backup before the next step.
     pub is_restore_due: Cell<bool>,
     pub artifacts: Artifacts,
+    pub limits: Limits,
 }
 
 impl Harness {
@@ -138,6 +140,7 @@ impl Harness {
             is_secured: Cell::default(),
             is_restore_due: Cell::default(),
             artifacts: Artifacts::default(),
+            limits: Limits::default(),
         }))
     }
 

@@ -25,7 +25,8 @@ pub struct ApiRequest<'a> {
     pub path: &'a str,
     /// Headers to send in addition to the standard ones.
     pub headers: Vec<(&'static str, String)>,
-    pub body: Option<Value>,
+    body: Bytes,
+    content_type: &'static str,
     token: Option<&'a str>,
     /// The longest wait for the head of the answer.
     timeout: Duration,
@@ -37,7 +38,8 @@ impl<'a> ApiRequest<'a> {
             method,
             path,
             headers: Vec::new(),
-            body: None,
+            body: Bytes::new(),
+            content_type: "application/json",
             token: ADMIN_TOKEN.get().map(String::as_str),
             timeout: REQUEST_TIMEOUT,
         }
@@ -52,8 +54,13 @@ impl<'a> ApiRequest<'a> {
     }
 
     pub fn json(mut self, body: Value) -> Self {
-        self.body = Some(body);
+        self.body = body.to_string().into();
         self
+    }
+
+    pub fn json_lines(self, lines: impl Iterator<Item = Value>) -> Self {
+        let text: String = lines.map(|line| line.to_string() + "\n").collect();
+        ApiRequest { body: text.into(), content_type: orc_api::headers::NDJSON, ..self }
     }
 
     pub fn header(mut self, name: &'static str, value: impl Into<String>) -> Self {
@@ -119,15 +126,14 @@ impl Http {
             .method(request.method)
             .uri(format!("{base}{}", request.path))
             .header("host", node)
-            .header("content-type", "application/json");
+            .header("content-type", request.content_type);
         if let Some(token) = request.token {
             outgoing = outgoing.header("authorization", format!("Bearer {token}"));
         }
         for (name, value) in request.headers {
             outgoing = outgoing.header(name, value);
         }
-        let body = request.body.map_or_else(Bytes::new, |body| body.to_string().into());
-        let outgoing = outgoing.body(Full::new(body)).map_err(|_| Failed::NotSent)?;
+        let outgoing = outgoing.body(Full::new(request.body)).map_err(|_| Failed::NotSent)?;
         let mut connection = match self.open.remove(node).filter(|open| !open.is_closed()) {
             Some(open) => open,
             None => connect(node).await?,

@@ -9,6 +9,7 @@ mod harness;
 mod http;
 mod interrupt;
 mod kinds;
+mod limits;
 mod load;
 mod many;
 mod mutants;

@@ -118,8 +118,7 @@ pub fn add(sim: &mut Sim<'_>, harness: &Rc<Harness>, nodes: &Rc<Nodes>, node: u6
         async move {
             nodes.booted(node);
             let hosts = nodes.hosts.borrow().clone();
-            let config =
-                config(node, &joins, nodes.rules(node), harness.is_secured.get(), hosts.git.is_some())?;
+            let config = config(node, &joins, nodes.rules(node), &harness, hosts.git.is_some())?;
             let ended =
                 server::run_with_hosts(config, Secrets::default(), hosts, std::future::pending()).await;
             // Only a removed node may exit. Its host stays idle until the simulation switches it off.
@@ -139,7 +138,7 @@ fn config(
     node: u64,
     joins: &[String],
     rules: Rules,
-    is_secured: bool,
+    harness: &Harness,
     has_repositories: bool,
 ) -> Result<ServerConfig> {
     let disk = power::disk(&host(node))?;
@@ -170,7 +169,10 @@ fn config(
     ];
     let mut layer = Layer::default();
     settings.into_iter().for_each(|(key, value)| layer.set(key, value, "the simulation"));
-    if is_secured {
+    for (key, bytes) in harness.limits.settings() {
+        layer.set(key, json!(format!("{}KiB", bytes >> 10)), "the simulation");
+    }
+    if harness.is_secured.get() {
         for (key, value) in [("access", "on"), ("tls", "off"), ("cluster-key", KEY_FILE)] {
             layer.set(key, json!(value), "the simulation");
         }

@@ -26,6 +26,7 @@ use crate::{
     Args,
     faults::Faults,
     harness::{Harness, Interrupted},
+    limits::Scenario,
     nodes::{self, Nodes},
     panics, power,
     repositories::{self, Host, landings},
@@ -49,17 +50,33 @@ pub struct Passed {
     faults: u64,
     operations: u64,
     histories: usize,
+    evictions: usize,
+    shortened_logs: usize,
 }
 
 impl fmt::Display for Passed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Passed { seed, trace: (hash, lines), simulated, faults, operations, histories } = self;
+        let Passed {
+            seed,
+            trace: (hash, lines),
+            simulated,
+            faults,
+            operations,
+            histories,
+            evictions,
+            shortened_logs,
+        } = self;
         write!(
             f,
             "seed {seed}: trace {hash:016x} of {lines} lines, {:.1} s simulated, {faults} faults, {operations} operations",
             simulated.as_secs_f64()
         )?;
-        if *histories > 0 { write!(f, ", {histories} histories") } else { Ok(()) }
+        let counts =
+            [(*histories, "histories"), (*evictions, "evicted caches"), (*shortened_logs, "shortened logs")];
+        counts
+            .iter()
+            .filter(|(count, _)| *count > 0)
+            .try_for_each(|(count, what)| write!(f, ", {count} {what}"))
     }
 }
 
@@ -97,7 +114,8 @@ pub fn run(args: &Args, seed: u64) -> Result<Passed> {
         }
     };
     let trace = trace.end()?;
-    let Simulated { faults, lasted: simulated, member, interrupted, steps } = simulated?;
+    let Simulated { faults, lasted: simulated, member, interrupted, steps, evictions, shortened_logs } =
+        simulated?;
     let (operations, histories) = if args.git {
         (steps as u64, if args.land { landings::COUNT } else { repositories::count(args.calm) })
     } else {
@@ -106,7 +124,7 @@ pub fn run(args: &Args, seed: u64) -> Result<Passed> {
     if !args.keep {
         fs::remove_dir_all(&folder)?;
     }
-    Ok(Passed { seed, trace, simulated, faults, operations, histories })
+    Ok(Passed { seed, trace, simulated, faults, operations, histories, evictions, shortened_logs })
 }
 
 /// Checks the recorded files, and returns the number of operations.
@@ -158,6 +176,9 @@ struct Simulated {
     interrupted: Vec<Interrupted>,
     /// The number of steps in all histories of repositories.
     steps: usize,
+    /// The number of caches that full nodes have evicted.
+    evictions: usize,
+    shortened_logs: usize,
 }
 
 fn simulate(folder: &Path, seed: u64, args: &Args) -> Result<Simulated> {
@@ -175,6 +196,8 @@ fn simulate(folder: &Path, seed: u64, args: &Args) -> Result<Simulated> {
     } else {
         harness.has_newest_rules.set(true);
         harness.is_secured.set(rng.bool());
+        let scenario = if seed.is_multiple_of(2) { Scenario::FullNodes } else { Scenario::LongLogs };
+        harness.limits.scenario.set(Some(scenario));
     }
     (1..=count as u64)
         .for_each(|node| nodes::add(&mut sim, &harness, &nodes, node, &[1][..usize::from(node > 1)]));
@@ -215,12 +238,25 @@ fn simulate(folder: &Path, seed: u64, args: &Args) -> Result<Simulated> {
         }
     }
     ensure!(faults.count > 0 || args.git, "no fault was injected");
+    conclude(folder, &harness, &faults, sim.elapsed(), steps)
+}
+
+/// Reports the observed violations, and completes the recorded files.
+fn conclude(
+    folder: &Path,
+    harness: &Harness,
+    faults: &Faults,
+    lasted: Duration,
+    steps: usize,
+) -> Result<Simulated> {
     let violations = harness.violations.take();
     ensure!(violations.is_empty(), "{}", violations.join("\n"));
     serde_json::to_writer(harness.file("guards.json")?, &script::guards(faults.happened.clone()))?;
     serde_json::to_writer(harness.file("plans.json")?, &workflows::plans())?;
     let (member, interrupted) = (harness.members()[0], harness.interrupted.take());
-    Ok(Simulated { faults: faults.count, lasted: sim.elapsed(), member, interrupted, steps })
+    let evictions = harness.limits.check_evictions(folder, member)?;
+    let shortened_logs = harness.limits.logs.shortened_count.get();
+    Ok(Simulated { faults: faults.count, lasted, member, interrupted, steps, evictions, shortened_logs })
 }
 
 /// Also returns the number of nodes.

@@ -26,12 +26,13 @@ use crate::{
     access, artifacts,
     harness::{Harness, Phase},
     http::{ApiRequest, Http},
-    interrupt, load, operator, pipelines,
+    interrupt, limits, load, operator, pipelines,
     session::SessionWorker,
     worker,
 };
 
 const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(30);
+/// Longer than a node takes to store its log lines.
 const BEFORE_FAULTS: Duration = Duration::from_secs(3);
 /// The cluster must accept writes within this time after the faults have ended (P20). The simulated network
 /// does not retransmit, so a connection that lost a packet must first time out.
@@ -47,6 +48,7 @@ pub async fn run(harness: Rc<Harness>, mut rng: Rng) -> Result<()> {
     wait_for_bootstrap(&harness, &mut http).await?;
     let workers = ["w-2", "w-3"]
         .map(|name| SessionWorker::start(&harness, name, worker_token.clone(), None, rng.fork()));
+    limits::begin(&harness, &mut rng).await?;
     pipelines::begin(&harness, &mut http).await?;
     let (mut load, mut starts) = begin_load(&harness, &mut rng);
     load.spawn_local(track_leader(harness.clone()));
@@ -64,6 +66,7 @@ pub async fn run(harness: Rc<Harness>, mut rng: Rng) -> Result<()> {
     over(&mut load).await?;
     visit_all(&harness).await?;
     only_registered_components(&harness).await?;
+    limits::check(&harness, &mut rng).await?;
     for worker in &workers {
         worker.check_idle().await?;
     }
@@ -103,6 +106,9 @@ fn begin_load(harness: &Rc<Harness>, rng: &mut Rng) -> (JoinSet<Result<()>>, Joi
     load.spawn_local(access::revoke_tokens(harness.clone(), rng.fork()));
     for number in 0..3 {
         load.spawn_local(load::watch(harness.clone(), number.to_string(), rng.fork()));
+    }
+    if harness.limits.scenario.get().is_some() {
+        starts.spawn_local(limits::exceed(harness.clone(), rng.fork()));
     }
     (load, starts)
 }

@@ -22,7 +22,7 @@ use tokio_tungstenite::{
     tungstenite::{Message, client::IntoClientRequest},
 };
 
-use crate::{artifacts, harness::Harness};
+use crate::{artifacts, harness::Harness, limits::Work};
 
 const TICK: Duration = Duration::from_millis(50);
 /// The interval of heartbeats, and of repeating a result.
@@ -204,6 +204,14 @@ impl SessionWorker {
     async fn execute(&self, order: &Value, mut rng: Rng) -> Value {
         if let Some(scripts) = &self.scripts {
             return scripts(order.clone(), rng).await;
+        }
+        if let Ok(work) = serde_json::from_value::<Work>(order["payload"]["limits"].clone()) {
+            match work.execute(&self.harness, order, self.access_token.as_deref(), rng).await {
+                Ok(true) => {}
+                Ok(false) => return failure("UPLOAD_FAILED", true),
+                Err(error) => self.harness.violations.borrow_mut().push(format!("{error:#}")),
+            }
+            return json!({"type": "complete", "output": {}});
         }
         let (setup, mut output) = (&order["setup"], order["payload"].clone());
         if let Some(id) = setup["workspace"]["id"].as_str() {
