@@ -53,6 +53,8 @@ struct Log {
     written_at: u64,
     /// The log needs no thinning until it has more counted bytes than this.
     thinning_bytes: u64,
+    /// When this process last began a file of the log.
+    opened_at: Option<u64>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -185,6 +187,7 @@ impl Index {
             files: Vec::new(),
             written_at,
             thinning_bytes: 0,
+            opened_at: None,
         });
         self.unstored.insert(owner);
         log.written_at = log.written_at.max(written_at);
@@ -196,7 +199,10 @@ impl Index {
                 }
                 self.bytes -= std::mem::replace(&mut log.files[place], file).cost();
             }
-            Err(place) => log.files.insert(place, file),
+            Err(place) => {
+                log.opened_at = file.is_open.then_some(written_at).or(log.opened_at);
+                log.files.insert(place, file);
+            }
         }
     }
 
@@ -208,6 +214,10 @@ impl Index {
         let gone = log.files.extract_if(.., |file| has(old, file.start) && !has(new, file.start));
         self.bytes -= gone.map(|file| file.cost()).sum::<u64>();
         new.iter().for_each(|file| self.put(owner, *file, 0));
+    }
+
+    pub(super) fn opened_at(&self, owner: Owner) -> Option<u64> {
+        self.logs.get(&owner)?.opened_at
     }
 
     pub(super) fn thinning_bytes(&self, owner: Owner) -> u64 {

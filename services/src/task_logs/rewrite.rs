@@ -37,6 +37,10 @@ impl Rewrite {
     /// Adds the lines that remain of `source` between two offsets. The new files also span the offsets without
     /// lines, so that they replace the stored copies of those.
     pub(super) fn add(&mut self, source: &LogFile, start: u64, end: u64, text: &[u8]) -> io::Result<()> {
+        // Offsets jump at a restart. After a power loss, only the artifact store has the lines before the jump.
+        if self.written.last().is_some_and(|file| file.end() + 1 < start) {
+            self.close()?;
+        }
         let is_full = (self.text.len() + text.len()) as u64 > self.quota.block_bytes();
         if is_full && !self.text.is_empty() && !text.is_empty() {
             self.write()?;
@@ -52,7 +56,7 @@ impl Rewrite {
         Ok(())
     }
 
-    /// Ends the last file, because the next offsets belong to a file that stays.
+    /// Ends the last file, because the next offsets belong to lines that stay elsewhere.
     pub(super) fn close(&mut self) -> io::Result<()> {
         self.write()?;
         if let Some(file) = self.written.last_mut() {

@@ -535,6 +535,29 @@ async fn a_damaged_block_is_reported_and_does_not_prevent_thinning() {
 }
 
 #[tokio::test]
+async fn thinning_does_not_replace_stored_lines_that_a_power_loss_took_from_the_node() {
+    for kind in [LogKind::Plain, LogKind::Compressed] {
+        let folder = tempfile::tempdir().expect("a folder");
+        fs::create_dir(folder.path().join("logs")).expect("created");
+        // Each file has lost its lines after the first.
+        let line = serde_json::to_string(&record(5, 0, "kept")).expect("JSON") + "\n";
+        for start in ["0", "1000"] {
+            fs::write(folder.path().join(format!("logs/{RUN}.{start}.0.log")), &line).expect("written");
+        }
+        let store = store(&folder, limits(50_000, 1 << 30));
+        let records = (0..3_000).map(|number| record(6, 1, &random_line(number))).collect();
+        store.append(Batch { owner: RUN, records, kind }).expect("the queue has space");
+        assert!(gap(&of_step(&store, 1).await, 3_000, random_line).is_some());
+        assert_eq!(of_step(&store, 0).await, ["kept", "kept"]);
+        let mut packed = Packed::default();
+        packed.add_new_lines(&store).await.expect("readable files");
+        for lost in [0x100, 0x1100] {
+            assert!(!packed.pieces.iter().any(|piece| (piece.start..piece.end).contains(&lost)), "{kind:?}");
+        }
+    }
+}
+
+#[tokio::test]
 async fn a_flood_on_a_hung_disk_leaves_room_for_quiet_steps() {
     let folder = tempfile::tempdir().expect("a folder");
     let store = store(&folder, LogLimits::default());

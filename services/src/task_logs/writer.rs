@@ -41,8 +41,8 @@ const BURST_TIME: Duration = Duration::from_millis(2);
 const THINNING_PACE: u64 = 16;
 /// A thinning begins with this many bytes, which completes it for a small log.
 const THINNING_START_BYTES: u64 = 1 << 20;
-/// A new file starts at the time in milliseconds, shifted by this many bits. A node that has lost or deleted a
-/// file therefore never uses its offsets again.
+/// The first file that a process adds to a log starts at the time in milliseconds, shifted by this many bits. A node
+/// that has lost or deleted a file therefore never uses its offsets again. Later files skip only one offset.
 const OFFSET_BITS: u32 = 20;
 /// Lines of this age have reached the disk, so the block that replaces them must survive a power loss too.
 const WRITEBACK_MS: u64 = 30_000;
@@ -217,7 +217,9 @@ impl LogWriter {
     fn write(&self, owner: Owner, text: &[u8]) -> io::Result<LogFile> {
         let last = self.index.lock().last(owner);
         let mut file = last.filter(|file| file.is_open && self.is_intact(owner, file)).unwrap_or_else(|| {
-            LogFile::open_at(last.map_or(0, |file| file.end() + 1).max(now_ms() << OFFSET_BITS))
+            let next = last.map_or(0, |file| file.end() + 1);
+            let is_first = self.index.lock().opened_at(owner).is_none();
+            LogFile::open_at(if is_first { next.max(now_ms() << OFFSET_BITS) } else { next })
         });
         let path = file.path(&self.folder, owner);
         let open = || OpenOptions::new().append(true).create(true).mode(0o600).open(&path);
@@ -250,7 +252,8 @@ impl LogWriter {
         let mut rewrite = Rewrite::new(&self.folder, owner, quota);
         rewrite.add(&file, file.start, file.end(), &fs::read(file.path(&self.folder, owner))?)?;
         rewrite.replaced.push(file);
-        if now_ms().saturating_sub(file.start >> OFFSET_BITS) > WRITEBACK_MS {
+        let opened_at = self.index.lock().opened_at(owner).unwrap_or(0);
+        if now_ms().saturating_sub(opened_at) > WRITEBACK_MS {
             rewrite.sync()?;
         }
         rewrite.commit(&self.index)
