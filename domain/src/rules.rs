@@ -43,6 +43,8 @@ pub enum RuleChange {
     RefPatternsHaveOneSyntax,
     /// A repository learns its id on the host. Another repository at its address then gets no runs and no secrets.
     RepositoriesHaveIds,
+    /// The summaries of scripts are cut before the outputs of a `foreach` exceed their limit.
+    SummariesOfItemsAreCut,
     /// An unapproved commit of a fork gets one run for its approval. Its files get their own runs afterwards.
     ForksAreReadAfterApproval,
     /// A deployment needs a ref that still has its commit, and only a person moves an environment back.
@@ -97,6 +99,7 @@ impl RuleChange {
             | RuleChange::WorkerFaultsAreNoVerdict
             | RuleChange::RefPatternsHaveOneSyntax
             | RuleChange::RepositoriesHaveIds
+            | RuleChange::SummariesOfItemsAreCut
             | RuleChange::ForksAreReadAfterApproval
             | RuleChange::DeploymentsFollowHistory
             | RuleChange::RestoresHoldDeployments

@@ -453,3 +453,11 @@ test("twenty copies of a machine each take one job of a matrix, and exit", async
   await eventually("all workers exit", () => workers.every(({ child }) => child.exitCode === 0));
   assert.deepEqual(team.lines("built").sort(), workers.map(({ name }) => name).sort());
 });
+
+test("long summaries do not fail a matrix", async (t) => {
+  const team = await startTeam(t);
+  team.worker("one", { slots: 2 });
+  const step = { matrix: { part: [...Array(30).keys()] }, run: "seq 10000 >$ORC_SUMMARY" };
+  const run = await team.assertEnds(await team.push([step]), "completed");
+  assert.equal(run.outputs.filter(({ summary }) => summary.startsWith("1\n2\n")).length, 30);
+});

@@ -12,7 +12,7 @@ use crate::{
         join_items::JoinedItems,
         legacy, run, share,
         step::{self, steps_of, too_large},
-        truncate::{shorten_printed, within},
+        truncate::{shorten_printed, shorten_summaries, within},
     },
     event::Event,
     model::{
@@ -26,7 +26,7 @@ use crate::{
         step::{Decision, StepOutcome, StepStatus},
         workflow::Origin,
     },
-    rules::Rules,
+    rules::{RuleChange, Rules},
     state::State,
 };
 
@@ -220,6 +220,9 @@ fn as_list(state: &State, mut outputs: Vec<Json>) -> Option<Json> {
     if state.rules() >= Rules::V1 {
         let room = OUTPUT_BYTES_MAX.saturating_sub(outputs.len() + 1);
         shorten_printed(&mut outputs.iter_mut().collect::<Vec<_>>(), room);
+        if state.rules().has(RuleChange::SummariesOfItemsAreCut) {
+            shorten_summaries(&mut outputs.iter_mut().collect::<Vec<_>>(), room);
+        }
     }
     let mut list = String::from("[");
     for (index, output) in outputs.iter().enumerate() {
@@ -330,7 +333,12 @@ fn of_item(state: &State, run: &Run, step: StepIx, outcome: StepOutcome) -> Step
         return too_large("items", OUTPUT_BYTES_MAX);
     }
     if progress.bytes + output.as_str().len() as u64 > most {
-        shorten_printed(&mut [&mut output], OUTPUT_BYTES_MAX / (progress.total as usize).max(1));
+        let share = OUTPUT_BYTES_MAX / (progress.total as usize).max(1);
+        shorten_printed(&mut [&mut output], share);
+        let is_near_failure = progress.bytes + output.as_str().len() as u64 > 2 * most;
+        if is_near_failure && state.rules().has(RuleChange::SummariesOfItemsAreCut) {
+            shorten_summaries(&mut [&mut output], share);
+        }
     }
     StepOutcome::Completed(output)
 }

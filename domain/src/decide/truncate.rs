@@ -15,13 +15,28 @@ const OMITTED_OUTPUT: &str = "{\"truncated\":true}";
 
 /// Tries to shorten the `stdout` and `stderr` fields until the outputs total at most `bytes_max` bytes.
 pub fn shorten_printed(outputs: &mut [&mut Json], bytes_max: usize) {
+    shorten(outputs, bytes_max, Fields::Streams);
+}
+
+/// The same for the summaries of scripts, which keep their beginning.
+pub(crate) fn shorten_summaries(outputs: &mut [&mut Json], bytes_max: usize) {
+    shorten(outputs, bytes_max, Fields::Summaries);
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Fields {
+    Streams,
+    Summaries,
+}
+
+fn shorten(outputs: &mut [&mut Json], bytes_max: usize, fields: Fields) {
     let bytes = |outputs: &[&mut Json]| outputs.iter().map(|output| output.as_str().len()).sum::<usize>();
     for tail in TAILS {
         if bytes(outputs) <= bytes_max {
             return;
         }
         for output in outputs.iter_mut().filter(|output| output.as_str().len() > tail) {
-            if let Some(shorter) = PrintedTextShortener::new(output.as_str(), tail).cut() {
+            if let Some(shorter) = PrintedTextShortener::new(output.as_str(), tail).cut(fields) {
                 **output = Json::from(shorter);
             }
         }
@@ -50,15 +65,18 @@ pub(crate) fn within(output: &Json, bytes_max: usize) -> Json {
 }
 
 /// A JSON object or array that encloses the current position.
+#[derive(Default)]
 struct Container {
     is_object: bool,
     /// Whether a string in this container was truncated.
     cut: bool,
     /// Whether the container already has the field `truncated`.
     has_marker: bool,
+    /// Whether the field `exitCode` has been read. In other outputs, `summary` is ordinary data.
+    is_of_script: bool,
 }
 
-/// Copies JSON text while shortening its `stdout` and `stderr` fields.
+/// Copies JSON text while shortening some of its fields.
 struct PrintedTextShortener<'t> {
     text: &'t str,
     /// The offset up to which `text` has been copied.
@@ -75,7 +93,7 @@ impl<'t> PrintedTextShortener<'t> {
     }
 
     /// Returns the truncated JSON, or `None` if there was nothing to truncate.
-    fn cut(mut self) -> Option<String> {
+    fn cut(mut self, fields: Fields) -> Option<String> {
         let bytes = self.text.as_bytes();
         let (mut at, mut key) = (0, None);
         while let Some(byte) = bytes.get(at) {
@@ -84,17 +102,22 @@ impl<'t> PrintedTextShortener<'t> {
                     let end = end_of_string(bytes, at)?;
                     let content = &self.text[at + 1..end];
                     let in_object = self.stack.last().is_some_and(|container| container.is_object);
+                    let is_of_script = self.stack.last().is_some_and(|container| container.is_of_script);
                     match key {
                         None if in_object => key = Some(content),
-                        Some("stdout" | "stderr") if content.len() > self.tail => {
-                            self.drop_beginning(at + 1, end)
+                        Some(_) if content.len() <= self.tail => {}
+                        Some("stdout" | "stderr") if fields == Fields::Streams => {
+                            self.remove(at + 1, self.boundary(at + 1, end, content.len() - self.tail));
+                        }
+                        Some("summary") if fields == Fields::Summaries && is_of_script => {
+                            self.remove(self.boundary(at + 1, end, self.tail), end);
                         }
                         Some(_) | None => {}
                     }
                     at = end;
                 }
                 b'{' | b'[' => {
-                    self.stack.push(Container { is_object: *byte == b'{', cut: false, has_marker: false });
+                    self.stack.push(Container { is_object: *byte == b'{', ..Container::default() });
                     key = None;
                 }
                 b'}' | b']' => {
@@ -106,9 +129,10 @@ impl<'t> PrintedTextShortener<'t> {
                     key = None;
                 }
                 b',' => key = None,
-                b':' if key == Some("truncated") => {
+                b':' => {
                     if let Some(container) = self.stack.last_mut() {
-                        container.has_marker = true;
+                        container.has_marker |= key == Some("truncated");
+                        container.is_of_script |= key == Some("exitCode");
                     }
                 }
                 _ => {}
@@ -124,10 +148,10 @@ impl<'t> PrintedTextShortener<'t> {
         self.copied = upto;
     }
 
-    /// Drops the beginning of a string's content without splitting a character.
-    fn drop_beginning(&mut self, begin: usize, end: usize) {
+    /// The position after at least `earliest` bytes of a string's content that splits no character.
+    fn boundary(&self, begin: usize, end: usize, earliest: usize) -> usize {
         let content = &self.text.as_bytes()[begin..end];
-        let (mut kept, earliest) = (0, content.len() - self.tail);
+        let mut kept = 0;
         while kept < earliest {
             kept += character(&content[kept..]);
         }
@@ -135,8 +159,12 @@ impl<'t> PrintedTextShortener<'t> {
         while !self.text.is_char_boundary(kept) {
             kept += 1;
         }
+        kept
+    }
+
+    fn remove(&mut self, begin: usize, end: usize) {
         self.copy(begin);
-        self.copied = kept;
+        self.copied = end;
         self.changed = true;
         if let Some(container) = self.stack.last_mut() {
             container.cut = true;
@@ -176,7 +204,7 @@ mod tests {
     use alloc::{format, vec};
 
     fn cut(text: &str, tail: usize) -> Option<String> {
-        PrintedTextShortener::new(text, tail).cut()
+        PrintedTextShortener::new(text, tail).cut(Fields::Streams)
     }
 
     #[test]
@@ -198,6 +226,16 @@ mod tests {
         check(r#"{"a\"stdout":"abcdef","b":"\\"}"#, None);
         check(r#"["stdout","abcdef"]"#, None);
         check(r#""abcdef""#, None);
+    }
+
+    #[test]
+    fn only_the_summary_of_a_script_is_cut() {
+        let text = r#"[{"exitCode":0,"summary":"a\nbc"},{"summary":"data"}]"#;
+        assert_eq!(
+            PrintedTextShortener::new(text, 2).cut(Fields::Summaries).as_deref(),
+            Some(r#"[{"exitCode":0,"summary":"a\n","truncated":true},{"summary":"data"}]"#)
+        );
+        assert_eq!(cut(text, 2), None);
     }
 
     #[test]
