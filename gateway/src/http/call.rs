@@ -10,6 +10,7 @@ use std::{
     },
 };
 
+use aws_lc_rs::digest::{Context, SHA256, digest};
 use bytes::Bytes;
 use orc_api::{self, AddedQuery, codes, headers, paths};
 use orc_domain::{
@@ -17,7 +18,6 @@ use orc_domain::{
     WorkflowName,
 };
 use serde::de::DeserializeOwned;
-use sha2::{Digest, Sha256};
 use warp::http::{HeaderMap, Method, header};
 
 use crate::{
@@ -259,17 +259,17 @@ impl Call {
         if text.is_empty() || text.len() > 255 {
             return Err(Refusal::bad_request("an Idempotency-Key has 1 to 255 characters"));
         }
-        let mut request = Sha256::new();
+        let mut request = Context::new(&SHA256);
         for part in [self.method.as_str().as_bytes(), self.path.as_bytes()] {
             request.update(part);
-            request.update([0]);
+            request.update(&[0]);
         }
         request.update(&self.body);
-        let (key, request) = (Sha256::digest(text), request.finalize());
+        let (key, request) = (digest(&SHA256, text.as_bytes()), request.finish());
         let first = |hash: &[u8]| u64::from_be_bytes(std::array::from_fn(|place| hash[place]));
         Ok(Some(Idempotency {
-            key: IdempotencyKey(std::array::from_fn(|place| key[place])),
-            request: first(&request),
+            key: IdempotencyKey(std::array::from_fn(|place| key.as_ref()[place])),
+            request: first(request.as_ref()),
         }))
     }
 }
