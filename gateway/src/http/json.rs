@@ -120,6 +120,11 @@ fn pointer_of(path: &Path) -> String {
 /// Returns the position at which a body exceeds the nesting limit, if any. This needs a separate scan,
 /// because the parser does not check the depth of fields that it keeps as raw JSON.
 fn too_deep(body: &[u8]) -> Option<(usize, usize)> {
+    // Counting needs no branch, and few bodies have that many brackets.
+    let brackets = |chunk: &[u8]| chunk.iter().map(|byte| u8::from(matches!(byte, b'[' | b'{'))).sum::<u8>();
+    if body.chunks(128).map(brackets).map(usize::from).sum::<usize>() <= DEPTH_MAX {
+        return None;
+    }
     let (mut depth, mut in_text, mut escaped) = (0usize, false, false);
     for (place, byte) in body.iter().enumerate() {
         if in_text {

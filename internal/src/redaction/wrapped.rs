@@ -35,8 +35,7 @@ impl Block {
 /// Finds the blocks with at least two lines. Their breaks may be escaped, or replaced with spaces.
 pub(super) fn blocks(text: &str) -> Vec<Block> {
     let (mut blocks, mut open, mut offset) = (Vec::new(), Block::default(), 0);
-    // A full line covers one of these chunks, and most chunks of other text are ruled out after a few bytes.
-    if !text.as_bytes().chunks_exact(COLUMNS.start() / 2).any(|chunk| chunk.iter().copied().all(is_letter)) {
+    if !may_have_full_line(text.as_bytes()) {
         return blocks;
     }
     for word in text.as_bytes().split(|byte| !is_letter(*byte)) {
@@ -55,6 +54,21 @@ pub(super) fn blocks(text: &str) -> Vec<Block> {
     }
     blocks.extend((open.lines.len() > 1).then_some(open));
     blocks
+}
+
+/// A full line covers a few consecutive chunks. Ordinary words cover none, and unwrapped data covers more.
+fn may_have_full_line(text: &[u8]) -> bool {
+    const CHUNK_BYTES: usize = *COLUMNS.start() / 2;
+    let is_line = |count| (1..=COLUMNS.end() / CHUNK_BYTES).contains(&count);
+    let mut count = 0;
+    for chunk in text.as_chunks::<CHUNK_BYTES>().0 {
+        if chunk.iter().copied().all(is_letter) {
+            count += 1;
+        } else if is_line(std::mem::take(&mut count)) {
+            return true;
+        }
+    }
+    is_line(count)
 }
 
 /// One line of a block, for a reader that does not see the others.
