@@ -3,7 +3,7 @@
 //! These are the commit's regular files and git's packs. The rest of `.git` is small, and is stored like other files.
 //! So are submodules, because another worker may lack the credentials for them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashSet};
 use std::ffi::OsStr;
 use std::fs::File;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
@@ -175,41 +175,47 @@ impl Origin {
 }
 
 impl Omitted {
-    /// Removes the untouched files of the checkout from `listing`. Without readable stamps, it removes none.
-    pub(super) fn take(private: &Path, listing: &mut Listing) -> Option<Self> {
-        let content = std::fs::read(private.join(STAMPS)).ok()?;
-        let mut records = content.strip_suffix(END)?;
-        let (origin, stamped_at): (Origin, SystemTime) =
-            serde_json::from_slice(&read_section(&mut records).ok()?).ok()?;
-        let (mut untouched, mut outdated) = (Vec::new(), Vec::new());
-        for known in entries(records) {
-            let path = as_path(known.get(STAMP_DIGITS..)?);
+    /// Lists a folder without the untouched files of its checkout. Without readable stamps, it omits none.
+    pub(super) fn list(
+        folder: &StoredFolder,
+        is_cancelled: &dyn Fn() -> bool,
+    ) -> io::Result<(Listing, Option<Self>)> {
+        let content = std::fs::read(folder.private.join(STAMPS)).unwrap_or_default();
+        let mut records = content.strip_suffix(END).unwrap_or_default();
+        let head = read_section(&mut records).unwrap_or_default();
+        let Ok((origin, stamped_at)) = serde_json::from_slice::<(Origin, SystemTime)>(&head) else {
+            return Ok((super::archive::list(folder, is_cancelled)?, None));
+        };
+        let mut unseen: HashSet<&[u8]> = HashSet::with_capacity(entries(records).count());
+        unseen.extend(entries(records));
+        let mut untouched_packs: Vec<PathBuf> = Vec::new();
+        let mut listing = Listing::filtered(open_root(folder)?, &["*"], is_cancelled, |path, entry| {
             // A file that has changed in the tick of the stamps could have changed again unnoticed.
-            let is_same = |entry: &Listed| {
-                entry.kind.is_file()
-                    && (entry.changed_at < stamped_at || is_pack(path))
-                    && record(stamp(path, entry), path) == known
-            };
-            if listing.entries.get(path).is_some_and(is_same) {
-                untouched.push(path)
-            } else {
-                outdated.push(path)
+            let is_untouched = entry.kind.is_file()
+                && (entry.changed_at < stamped_at || is_pack(path))
+                && unseen.remove(record(stamp(path, entry), path).as_slice());
+            if is_untouched && is_pack(path) {
+                untouched_packs.push(path.to_owned());
             }
-        }
+            !is_untouched || is_pack(path)
+        })?;
+        let outdated = entries(records).filter(|known| unseen.contains(*known));
+        let mut outdated: Vec<&Path> =
+            outdated.filter_map(|known| known.get(STAMP_DIGITS..)).map(as_path).collect();
         // Another checkout has other packs with the same objects. It can replace only all of them, and only if no
         // file names them.
         let is_present = |name: &str| listing.entries.contains_key(&Path::new(PACKS).join(name));
         let needs_packs = outdated.iter().any(|path| is_pack(path))
             || ["multi-pack-index", "multi-pack-index.d"].into_iter().any(is_present);
-        for path in untouched {
-            if needs_packs && is_pack(path) {
+        for path in untouched_packs.iter().map(PathBuf::as_path) {
+            if needs_packs {
                 outdated.push(path);
             } else {
                 listing.entries.remove(path);
             }
         }
         let outdated = Vec::from_iter(outdated.iter().map(|path| path.as_os_str().as_bytes())).join(&0_u8);
-        Some(Self { origin, outdated })
+        Ok((listing, Some(Self { origin, outdated })))
     }
 
     /// Moves the omitted files into the empty `folder`. Returns their stamps there.

@@ -69,8 +69,7 @@ pub(super) fn pack_folder(
     chain: &Chain,
     is_cancelled: &dyn Fn() -> bool,
 ) -> io::Result<Link> {
-    let mut listing = archive::list(folder, is_cancelled)?;
-    let omitted = Omitted::take(&folder.private, &mut listing);
+    let (listing, omitted) = Omitted::list(folder, is_cancelled)?;
     let (origin, outdated) = omitted.map(|omitted| (omitted.origin, omitted.outdated)).unzip();
     let (base, base_list) = chain.base()?.unzip();
     let packed_bytes =

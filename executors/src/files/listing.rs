@@ -39,6 +39,16 @@ pub(crate) struct Listed {
 
 impl Listing {
     pub(crate) fn of(root: File, patterns: &[&str], is_cancelled: &dyn Fn() -> bool) -> io::Result<Self> {
+        Self::filtered(root, patterns, is_cancelled, |_, _| true)
+    }
+
+    /// An entry that is not wanted takes no memory.
+    pub(crate) fn filtered(
+        root: File,
+        patterns: &[&str],
+        is_cancelled: &dyn Fn() -> bool,
+        mut is_wanted: impl FnMut(&Path, &Listed) -> bool,
+    ) -> io::Result<Self> {
         let patterns = Vec::from_iter(patterns.iter().map(|pattern| (*pattern).to_owned()));
         let (selection, mut entries) = (Selection::new(root.try_clone()?, &patterns)?, BTreeMap::new());
         let now = SystemTime::now();
@@ -46,7 +56,10 @@ impl Listing {
             if entries.len() == LISTED_MAX {
                 return Err(invalid(format!("the folder has more than {LISTED_MAX} entries")));
             }
-            entries.insert(found.path.to_owned(), Listed::of(found.kind, &found.stat, now));
+            let entry = Listed::of(found.kind, &found.stat, now);
+            if is_wanted(found.path, &entry) {
+                entries.insert(found.path.to_owned(), entry);
+            }
             Ok(())
         })?;
         Ok(Self { root, selection, entries })
