@@ -12,6 +12,7 @@ use std::fs::File;
 use std::io::{self, ErrorKind, Read};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
+use std::time::SystemTime;
 
 use orc_client::wire::container::{Container, Service};
 use orc_client::wire::{ArtifactRef, LogStream, codes};
@@ -164,6 +165,7 @@ impl StepSetup {
             dir,
             mounted,
             home,
+            began_at: SystemTime::now(),
             cache_hit: true,
             unsaved: Vec::new(),
             sources: Sources::default(),
@@ -181,6 +183,7 @@ pub(crate) struct Prepared<'a> {
     /// The folder of a container. It is opened in advance, because the script could replace it with a link.
     mounted: Option<File>,
     home: Option<Home>,
+    began_at: SystemTime,
     /// Whether each cache was restored with its exact key.
     cache_hit: bool,
     unsaved: Vec<CachePart>,

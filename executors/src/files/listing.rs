@@ -125,9 +125,7 @@ impl Listed {
     }
 
     fn of(kind: EntryType, stat: &Stat, now: SystemTime) -> Self {
-        let since_epoch =
-            Duration::new(stat.st_ctime.unsigned_abs(), stat.st_ctime_nsec.try_into().unwrap_or(0));
-        let (changed_at, mut hasher) = (SystemTime::UNIX_EPOCH + since_epoch, DefaultHasher::new());
+        let (changed_at, mut hasher) = (super::own_work::changed_at(stat), DefaultHasher::new());
         let uncertain = (changed_at + CLOCK_TICK_MAX > now).then_some(now);
         (stat.st_ino, stat.st_mode, stat.st_size, changed_at, uncertain).hash(&mut hasher);
         Self {

@@ -143,9 +143,9 @@ fn a_conflict_with_a_folder_is_permanent_and_can_be_found_before_writing() {
     for (source, target) in [(0, 1), (1, 0)] {
         let (source, target) = (tree(trees[source]), tree(trees[target]));
         let (archive, open) = (pack(&source, "n").unwrap(), |folder| File::open(folder).unwrap());
-        unpack::check_conflicts(&archive[..], u64::MAX, &open(&source), &Sources::default()).unwrap();
-        let early =
-            unpack::check_conflicts(&archive[..], u64::MAX, &open(&target), &Sources::default()).unwrap_err();
+        unpack::check_conflicts(&archive[..], u64::MAX, &open(&source), &Restoring::default()).unwrap();
+        let early = unpack::check_conflicts(&archive[..], u64::MAX, &open(&target), &Restoring::default())
+            .unwrap_err();
         let late = unpack(&archive[..], open(&target), None).unwrap_err();
         assert_eq!((late.kind(), late.to_string()), (ErrorKind::InvalidInput, early.to_string()));
     }
@@ -287,7 +287,8 @@ fn a_hard_link_to_a_newly_committed_file_is_noticed_before_unpacking() {
     {
         let kept = Sources::new(committed.as_bytes());
         assert_eq!(kept.may_match(&Patterns::new(&paths).unwrap()), is_checked);
-        let checked = unpack::check_conflicts(&archive[..], u64::MAX, &File::open(&source).unwrap(), &kept);
+        let cache = Restoring { kept, ..Restoring::default() };
+        let checked = unpack::check_conflicts(&archive[..], u64::MAX, &File::open(&source).unwrap(), &cache);
         assert_eq!(
             checked.err().map(|error| error.downcast::<LinkToSource>().unwrap()).is_some(),
             is_outdated

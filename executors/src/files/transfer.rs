@@ -84,7 +84,7 @@ pub(crate) async fn receive(
             input.spool(&target)?;
         }
         if let Some(cache) = cache.as_ref().filter(|cache| !cache.is_absent) {
-            check_conflicts(plain(&mut input, is_compressed)?, bytes_max, &target, &cache.kept)?;
+            check_conflicts(plain(&mut input, is_compressed)?, bytes_max, &target, cache)?;
             input.spooled.as_mut().map_or(Ok(()), Seek::rewind)?;
         }
         // A thread that waits for a download would delay the report of an invalid archive.

@@ -20,8 +20,8 @@ use rustix::io::Errno;
 use tar::{Archive, Entry, EntryType};
 
 use super::{
-    FileTimes, PIECE_BYTES, PathSample, Sources, about, check_limits, invalid, names, not_a_folder,
-    open_below, open_file, open_folder,
+    ChangedByJob, FileTimes, OwnWork, PIECE_BYTES, PathSample, Sources, about, check_limits, invalid, names,
+    not_a_folder, open_below, open_file, open_folder,
 };
 
 /// The maximum size of the headers of one entry. The tar reader keeps them in memory.
@@ -49,6 +49,8 @@ pub(crate) struct Restoring {
     pub(crate) is_absent: bool,
     /// The modification times, unless the archive has them.
     pub(crate) times: Option<FileTimes>,
+    /// Absent if no earlier step has used the folder.
+    pub(crate) own_work: Option<OwnWork>,
 }
 
 /// Through such a link, a build would change the checkout.
@@ -105,16 +107,16 @@ fn write_entries(
 }
 
 /// Fails if a path is a folder in the archive but not in the target, or the reverse, or with a
-/// [`LinkToSource`]. Writes nothing.
+/// [`LinkToSource`] or a [`ChangedByJob`]. Writes nothing.
 pub(super) fn check_conflicts(
     input: impl Read,
     bytes_max: u64,
     target: &File,
-    kept: &Sources,
+    Restoring { kept, own_work, .. }: &Restoring,
 ) -> io::Result<()> {
     // Neighbouring entries share their folders, so these two answers save most system calls.
     let (mut last_folder, mut last_missing) = (PathBuf::new(), PathBuf::new());
-    let mut linked_source = None;
+    let (mut linked_source, mut changed) = (None, None);
     for_each_entry(input, bytes_max, |path, entry| {
         if linked_source.is_none() && entry.header().entry_type().is_hard_link() && !kept.contains(path) {
             linked_source = Some(first_path(entry)?).filter(|first| kept.contains(first));
@@ -140,8 +142,16 @@ pub(super) fn check_conflicts(
                 (false, false) => {}
             }
         }
+        if let Some(work) = own_work.as_ref().filter(|_| changed.is_none() && !kept.contains(path))
+            && work.is_undone_by(entry, path, target)?
+        {
+            changed = Some(ChangedByJob(path.to_owned()));
+        }
         io::copy(entry, &mut io::sink()).map(drop)
     })?;
+    if let Some(changed) = changed {
+        return Err(io::Error::other(changed));
+    }
     linked_source.map_or(Ok(()), |source| Err(io::Error::other(LinkToSource(source))))
 }
 

@@ -17,13 +17,15 @@ use super::cache_paths::{Base, by_base};
 use super::{
     Destination, FILES_FAILED, Prepared, StepSetup, When, files_failed, leaves, text_list, transfer_failed,
 };
-use crate::files::{self, FileTimes, Patterns, Restoring, Selection, Sources};
+use crate::files::{self, FileTimes, OwnWork, Patterns, Restoring, Selection, Sources};
 use crate::workdir::AttemptDir;
 
 /// Follows the key if the step failed. Such files may be incomplete, so they must never be an exact match.
 const FAILED: &str = " (failed)";
 /// Marks a cache that is incomplete or no longer fits the checkout. Nothing was unpacked, so the step saves a new one.
 pub(super) const OUTDATED: &str = "outdated";
+/// Marks a cache that would undo the work of earlier steps. It counts as a miss.
+pub(super) const SUPERSEDED: &str = "superseded";
 /// How far the clock of a worker may be behind that of the cluster.
 const CLOCK_LAG_MAX: Duration = Duration::from_secs(300);
 
@@ -190,18 +192,50 @@ impl Prepared<'_> {
         Ok(format!("{key}{dash}{digits:.32}"))
     }
 
-    pub(super) fn restoring(&self, part: &CachePart, target: &File, times: Option<FileTimes>) -> Restoring {
+    pub(super) fn restoring(
+        &self,
+        part: &CachePart,
+        found: &Artifact,
+        target: &File,
+        times: Option<FileTimes>,
+    ) -> Restoring {
         let kept = self.sources_in(part.base);
         let is_absent = Patterns::new(&part.patterns)
             .is_ok_and(|patterns| patterns.are_absent_in(target) && !kept.may_match(&patterns));
-        Restoring { before: self.time_before_sources(), kept, is_absent, times }
+        let has_restored = self.marker_of(part, found).is_some_and(|marker| marker.exists());
+        let own_work =
+            self.job_began_at().map(|start| OwnWork { period: start..self.began_at, has_restored });
+        Restoring { before: self.time_before_sources(), kept, is_absent, times, own_work }
+    }
+
+    /// This file exists once the workspace has restored the cache.
+    fn marker_of(&self, part: &CachePart, found: &Artifact) -> Option<PathBuf> {
+        let identity = format!("{} {}", found.sha256, self.folder_of(part.base).display());
+        Some(self.dir.workspace.as_ref()?.private.join(format!("cache-{:x}", Sha256::digest(identity))))
+    }
+
+    /// A retry continues in the workspace of an earlier run, so the age of the folder counts there.
+    fn job_began_at(&self) -> Option<SystemTime> {
+        let Some(workspace) = &self.dir.workspace else {
+            return self.requested_at().filter(|_| !self.dir.is_temporary);
+        };
+        Some(
+            workspace
+                .private
+                .metadata()
+                .and_then(|folder| folder.created())
+                .unwrap_or(SystemTime::UNIX_EPOCH),
+        )
+    }
+
+    fn requested_at(&self) -> Option<SystemTime> {
+        SystemTime::UNIX_EPOCH.checked_add(Duration::from_millis(self.ctx.setup()?.requested_at?.0))
     }
 
     /// A time before the run wrote any file. If a cached build were newer than the run's sources, `make` would
     /// skip them.
     fn time_before_sources(&self) -> Option<SystemTime> {
-        let requested = Duration::from_millis(self.ctx.setup()?.requested_at?.0);
-        SystemTime::UNIX_EPOCH.checked_add(requested.saturating_sub(CLOCK_LAG_MAX))
+        self.requested_at()?.checked_sub(CLOCK_LAG_MAX)
     }
 
     fn location(&self) -> Vec<String> {
@@ -229,7 +263,21 @@ impl Prepared<'_> {
         let found_key = stored_key(&found);
         let times = self.unless_cancelled(self.download_times(part, &found)).await??;
         let destination = Destination::Cache(part, &found, times.as_ref());
-        self.download(&format!("cache {found_key}"), &found.reference(), destination).await?;
+        match self.download(&format!("cache {found_key}"), &found.reference(), destination).await {
+            Ok(_) => {}
+            Err(error) if error.code == SUPERSEDED => {
+                self.log(format!(
+                    "The cache {found_key} is not restored, because {}. A cache belongs on the first step that \
+                     writes its files",
+                    error.message
+                ));
+                return Ok(None);
+            }
+            Err(error) => return Err(error),
+        }
+        if let Some(marker) = self.marker_of(part, &found) {
+            File::create(marker).map_err(files_failed)?;
+        }
         Ok(Some(found_key.to_owned()))
     }
 

@@ -56,9 +56,9 @@ impl Prepared<'_> {
             let _turn = self.unless_cancelled(turn_to_unpack(shared)).await?;
             let (target, cache) = match destination {
                 Destination::Files(path) => (self.open(path, true).map_err(files_failed)?, None),
-                Destination::Cache(part, _, times) => {
+                Destination::Cache(part, found, times) => {
                     let target = self.open_base(part.base, true).map_err(files_failed)?;
-                    let cache = self.restoring(part, &target, times.cloned());
+                    let cache = self.restoring(part, found, &target, times.cloned());
                     (target, Some(cache))
                 }
             };
@@ -68,7 +68,11 @@ impl Prepared<'_> {
                 Err(UnpackError::Download(error)) => Err(transfer_failed(error)),
                 Err(UnpackError::Files(error)) => Err(match error.downcast::<files::LinkToSource>() {
                     Ok(link) => TaskError::permanent(super::cache::OUTDATED, link.to_string()),
-                    Err(error) => files_failed(error),
+                    Err(error) => {
+                        error.downcast::<files::ChangedByJob>().map_or_else(files_failed, |changed| {
+                            TaskError::permanent(super::cache::SUPERSEDED, changed.to_string())
+                        })
+                    }
                 }),
             }
         });
