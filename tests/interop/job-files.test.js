@@ -29,3 +29,18 @@ test("a cache does not set back the files of earlier steps", async (t) => {
     assert.equal(run.outputs.cacheHit, isHit, change);
   }
 });
+
+test("a job that starts again gets the folders and commits that a step with effects has left", async (t) => {
+  const team = await startTeam(t);
+  const [first, git] = [team.worker("first"), "git -c user.name=CI -c user.email=ci@example.test"];
+  const run = await team.push([
+    { run: `mkdir folder temp; touch file folder/$WORKER temp/$WORKER; ${git} commit --allow-empty -m $WORKER` },
+    { run: `rm -r file folder temp; mkdir file; ln -s file folder; ${git} tag -am Release v1`, effects: true },
+    { run: `${GATE}; test -d file -a -L folder -a ! -e temp; git fsck; git describe --exact-match` },
+  ]);
+  await team.awaitLines("waiting", 1);
+  await first.kill();
+  team.openGate();
+  team.worker("second");
+  await team.assertEnds(run, "completed");
+});

@@ -19,14 +19,14 @@ use std::time::SystemTime;
 
 use orc_client::wire::{LogStream, codes};
 use orc_client::{TaskCtx, TaskError};
-use rustix::fs::{AtFlags, unlinkat};
+use rustix::fs::{AtFlags, CWD, renameat, unlinkat};
 use tempfile::NamedTempFile;
 
 use super::archive::{list, open_root};
 use super::{StoredFolder, check_size, read_section, write_section};
 use crate::Workspace;
 use crate::exports::{FILE, FILES, add_masks, masks};
-use crate::files::{Listed, Listing, invalid, open_inside, unpack_without, until_dropped};
+use crate::files::{Listed, Listing, invalid, open_inside, remove_tree, unpack_without, until_dropped};
 use crate::output::read_plain;
 use crate::setup::files_failed;
 use crate::store_outage::{out_of_time, time_for_uploads};
@@ -149,12 +149,12 @@ fn pack(
     exports: &[String],
     is_cancelled: &dyn Fn() -> bool,
 ) -> io::Result<Option<NamedTempFile>> {
-    let (mut changed, mut gone) = (list(folder, is_cancelled)?, before.map(|listing| listing.entries));
-    let state = |entry: &Listed| (entry.changed_at, entry.bytes);
-    changed.entries.retain(|path, entry| {
-        gone.as_mut().is_some_and(|gone| gone.remove(path).is_none_or(|old| state(&old) != state(entry)))
-    });
-    let gone = gone.unwrap_or_default();
+    let mut changed = list(folder, is_cancelled)?;
+    if before.is_none() {
+        changed.entries.clear();
+    }
+    let mut gone = before.map(|listing| listing.entries).unwrap_or_default();
+    keep_differences(&mut gone, &mut changed.entries);
     if changed.entries.is_empty() && gone.is_empty() && exports.iter().all(String::is_empty) {
         return Ok(None);
     }
@@ -174,6 +174,31 @@ fn pack(
     output.flush().map(|()| Some(file))
 }
 
+/// Leaves the entries to remove in `before`, and those to write in `after`.
+fn keep_differences(before: &mut BTreeMap<PathBuf, Listed>, after: &mut BTreeMap<PathBuf, Listed>) {
+    let state = |entry: &Listed| (entry.inode, entry.changed_at, entry.bytes);
+    // A repeated `git commit` gives another id, but the step has tagged, pushed or extended the first one.
+    let has_moved_refs = after
+        .iter()
+        .any(|(path, entry)| is_local_history(path) && before.get(path).map(state) != Some(state(entry)));
+    after.retain(|path, entry| {
+        let Some(old) = before.get(path).filter(|old| old.kind == entry.kind).map(state) else { return true };
+        before.remove(path);
+        old != state(entry) || (has_moved_refs && is_local_history(path) && !is_fetched_ref(path))
+    });
+}
+
+/// A checkout's own objects are all in packs.
+fn is_local_history(path: &Path) -> bool {
+    [".git/HEAD", ".git/refs", ".git/objects"].iter().any(|part| path.starts_with(part))
+        && !path.starts_with(".git/objects/pack")
+}
+
+/// A later checkout may lack the objects of such a ref.
+fn is_fetched_ref(path: &Path) -> bool {
+    path.starts_with(".git/refs/remotes") || path.starts_with(".git/refs/tags")
+}
+
 fn unpack(folder: &StoredFolder, attempt: &Path, file: File) -> io::Result<()> {
     let mut input = BufReader::new(file);
     let first = String::from_utf8_lossy(&read_section(&mut input)?).into_owned();
@@ -187,10 +212,14 @@ fn unpack(folder: &StoredFolder, attempt: &Path, file: File) -> io::Result<()> {
         // The repeated steps may have made other files.
         if let Some((parent, name)) = path.parent().zip(path.file_name())
             && let Ok(parent) = open_inside(&folder.root, parent, false)
+            && unlinkat(&parent, name, AtFlags::empty()).is_err()
+            && unlinkat(&parent, name, AtFlags::REMOVEDIR).is_err()
         {
-            unlinkat(&parent, name, AtFlags::empty())
-                .or_else(|_| unlinkat(&parent, name, AtFlags::REMOVEDIR))
-                .ok();
+            // In the private folder, no script can redirect the removal with a link.
+            let aside = folder.private.join(crate::random_name());
+            if renameat(&parent, name, CWD, &aside).is_ok() {
+                remove_tree(&aside).ok();
+            }
         }
     }
     for name in FILES {
