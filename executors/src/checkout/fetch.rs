@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
-use std::io::{self, BufReader, ErrorKind};
+use std::io::{self, BufReader, ErrorKind, Write};
 use std::path::Path;
 use std::sync::atomic::Ordering;
 
@@ -38,7 +38,14 @@ impl Fetch<'_> {
         init.extend((sha.len() == 64).then_some("--object-format=sha256"));
         git::run(folder, &init).await?;
         fs::create_dir_all(folder.join(".git/hooks"))?;
+        fs::create_dir_all(folder.join(".git/info"))?;
+        fs::write(folder.join(".git/info/exclude"), "")?;
         git::run(folder, &["remote", "add", "--", "origin", url]).await?;
+        // `git config` would cost two more processes. These characters would end the quoted name.
+        if let Some(name) = branch.as_ref().filter(|name| !name.contains(['"', '\\', '\n'])) {
+            let mut config = File::options().append(true).open(folder.join(".git/config"))?;
+            writeln!(config, "[branch \"{name}\"]\n\tremote = origin\n\tmerge = \"refs/heads/{name}\"")?;
+        }
         self.download().await?;
         let head = branch.as_ref().map_or_else(|| sha.clone(), |branch| format!("ref: refs/heads/{branch}"));
         fs::write(folder.join(".git/HEAD"), head + "\n")

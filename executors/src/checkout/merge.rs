@@ -16,7 +16,6 @@ const NAMED_FILES_MAX: usize = 20;
 pub(super) async fn check_out(fetch: Fetch<'_>, target: &str) -> io::Result<()> {
     fetch_to_merge_base(fetch, target).await?;
     let attributes = fetch.folder.join(".git/info/attributes");
-    fs::create_dir_all(fetch.folder.join(".git/info"))?;
     fs::write(&attributes, NO_ATTRIBUTES)?;
     git::write_files(fetch.folder, &fetch.commit.sha).await?;
     merge(fetch.folder, &fetch.commit.sha, target).await?;
