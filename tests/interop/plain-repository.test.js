@@ -1,4 +1,4 @@
-// The node's copy of a plain repository, on a small disk.
+// The node's copy of a plain repository.
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
@@ -39,4 +39,12 @@ test("a push that does not fit on the node's disk fails only its own delivery", 
 
   team.git("checkout", "-B", "large", "main");
   await team.assertEnds(await team.push(steps), "completed");
+});
+
+test("tags of files and trees do not stop the runs of a repository", async (t) => {
+  const team = await startTeam(t);
+  const sha = team.commit([{ id: "pause", delay: "1ms" }]);
+  const tags = { a: "HEAD~", b: "HEAD:.orc/ci.yaml", c: "HEAD~", d: "HEAD:.orc" };
+  for (const [name, object] of Object.entries(tags)) team.git("tag", name, object);
+  await team.assertEnds(await team.runOf(sha), "completed");
 });

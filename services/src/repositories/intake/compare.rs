@@ -111,7 +111,7 @@ impl Turn<'_> {
                 let (earlier, later) = (&tags[place - 1].1, &tags[place].1);
                 let is_reversed = earlier != later
                     && questions.next().is_some()
-                    && self.contains(earlier.as_ref(), later.as_deref().unwrap_or_default()).await?;
+                    && self.belongs_after(earlier.as_ref(), later.as_deref().unwrap_or_default()).await?;
                 if !is_reversed {
                     break;
                 }
@@ -119,6 +119,21 @@ impl Turn<'_> {
             }
         }
         Ok(())
+    }
+
+    /// A tag can name a file or a tree. Git breaks off a comparison with one, which looks like an outage. Such a tag
+    /// goes first, where it separates no others.
+    async fn belongs_after(&self, sha: Option<&Text>, other: &str) -> Result<bool, HostError> {
+        let answer = self.contains(sha, other).await;
+        if matches!(answer, Err(HostError::Unavailable { retry_after: None, .. })) {
+            for (id, is_after) in [(other, true), (sha.map_or(other, |sha| &**sha), false)] {
+                let commit = self.hosts.commit(&self.remote, id).await;
+                if matches!(commit, Err(HostError::NotFound(_) | HostError::Invalid(_))) {
+                    return Ok(is_after);
+                }
+            }
+        }
+        answer
     }
 
     /// The default branch has no run if `orc repo add` was interrupted.
