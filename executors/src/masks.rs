@@ -5,7 +5,7 @@
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
-use orc_client::wire::codes;
+use orc_client::wire::{LOG_LINE_BYTES_MAX, codes};
 use orc_client::{TaskCtx, TaskError};
 use orc_internal::redaction::{MaskFinder, SECRET_BYTES_MIN, Words};
 use serde_json::{Map, Value, json};
@@ -245,8 +245,15 @@ pub(crate) fn value_in(line: &str) -> Option<&str> {
 /// command.
 pub(crate) fn value_at_end(line: &str) -> Option<&str> {
     value_in(line).or_else(|| {
-        let value = line.split_once(COMMAND)?.1.trim();
-        (!value.contains([' ', '"', '\'', '`', '$', '\\'])).then_some(value)
+        let (before, after) = line.split_once(COMMAND)?;
+        let is_plain = !after.trim().contains([' ', '"', '\'', '`', '$', '\\']);
+        let is_quoted =
+            ['"', '\'', '`'].into_iter().any(|quote| before.ends_with(quote) && after.contains(quote));
+        let is_source = is_quoted
+            || before.ends_with("echo ")
+            || after.starts_with(' ')
+            || line.len() > LOG_LINE_BYTES_MAX;
+        (is_plain || !is_source).then_some(after.trim())
     })
 }
 

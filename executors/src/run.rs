@@ -144,7 +144,7 @@ impl Files {
             ["input", "output", "vars", "summary", "work"].map(|name| folder.join(name));
         let files = Self { script: folder.join(shell.file_name()), input, output, vars, summary, work };
         let given = serde_json::to_vec(&run.input).expect("JSON values serialize");
-        fs::write(&files.script, &run.script)
+        fs::write(&files.script, shell.source(&run.script).as_bytes())
             .and_then(|()| fs::write(&files.input, given))
             .and_then(|()| fs::write(&files.output, ""))
             .and_then(|()| fs::write(&files.vars, ""))
@@ -525,6 +525,23 @@ mod tests {
         let script = "echo ::add-mask::t0ken >&2; echo t0ken >$ORC_OUTPUT";
         let failure = outcome_of(of_new_run().0, json!({ "run": script })).await.unwrap_err();
         assert_eq!(failure.message, "$ORC_OUTPUT has a line without `=`: ***");
+    }
+
+    #[tokio::test]
+    async fn a_masked_value_may_have_any_characters_and_follow_an_unfinished_line() {
+        let script = r#"printf %s "$BEFORE"; echo "::add-mask::$V"; printf 'got %s\n' "$V"; echo "$V""#;
+        for shell in ["sh -u", "bash", "bash -O xpg_echo"] {
+            for value in ["t0ken-a\nt0ken-b", r"t0ken-first\nt0ken-second", "t0ken a", "$t0ken'"] {
+                for before in ["", "Login..."] {
+                    let (ctx, _stop) = of_new_run();
+                    let task =
+                        json!({ "run": script, "shell": shell, "env": { "V": value, "BEFORE": before } });
+                    outcome_of(ctx.clone(), task).await.unwrap();
+                    let log = String::from_iter(ctx.logged().iter().map(|line| line.text.as_str()));
+                    assert!(log.contains("got ***") && !log.contains("t0ken"), "{shell}: {log}");
+                }
+            }
+        }
     }
 
     #[tokio::test]

@@ -1,5 +1,6 @@
 //! Parses the `shell` of a step into the command that executes the script.
 
+use std::borrow::Cow;
 use std::ffi::OsString;
 use std::path::Path;
 
@@ -7,6 +8,17 @@ use orc_client::TaskError;
 
 /// The placeholder for the script's path in the shell's arguments.
 const FILE: &str = "{0}";
+/// A plain `echo` or `printf` would log a masked value from its second line on, and `echo` may turn the `\n` of a JSON
+/// key into such a line. This text has no line break, so that the script keeps its line numbers.
+const MASKING_BUILTINS: &str = concat!(
+    r#"echo() { case "$*" in ::add-mask::* | -[neE]" "::add-mask::* | -[ne][ne]" "::add-mask::*) ;; "#,
+    r#"*) command echo "$@"; return ;; esac; case "$*" in *[[:cntrl:]]* | *\\*) "#,
+    r#"(set +x; { command printf '%s\n' "$*"; command echo "$@"; } | "#,
+    r#"while IFS= read -r line; do command printf '::add-mask::%s\n' "${line#*::add-mask::}"; done) ;; "#,
+    r#"*) command echo "$@" ;; esac; }; "#,
+    r#"printf() { case "$# $*" in [12]" "::add-mask::*[[:cntrl:]]* | '2 %s\n '::add-mask::*[[:cntrl:]]*) "#,
+    r#"echo "$(command printf "$@")" ;; *) command printf "$@" ;; esac; }; "#
+);
 
 /// A program and its arguments.
 pub(crate) struct Shell(Vec<String>);
@@ -32,6 +44,18 @@ impl Shell {
             "pwsh" | "powershell" => "script.ps1",
             _ => "script",
         }
+    }
+
+    /// The content of the script's file.
+    pub(crate) fn source<'a>(&self, script: &'a str) -> Cow<'a, str> {
+        let (program, arguments) = parts(&self.0);
+        // A command after `-c` may start any interpreter, unless it is the compiler's search for a shell.
+        let reads_script = matches!(program, "sh" | "bash" | "dash" | "ash")
+            && arguments.iter().all(|word| !word.contains(' ') || word.starts_with("for ORC_SH in "));
+        if reads_script && script.contains(crate::masks::COMMAND) {
+            return format!("{MASKING_BUILTINS}{script}").into();
+        }
+        script.into()
     }
 
     /// Returns the command line that runs `script` with `arguments` in this shell.
@@ -96,6 +120,22 @@ mod tests {
         check("/opt/dash", "/opt/dash -e /f/script arg");
         let as_before = Shell::new("bash", false).expect("a shell");
         assert_eq!(as_before.0, ["bash"]);
+    }
+
+    #[test]
+    fn echo_and_printf_mask_each_line() {
+        for (shell, command) in [
+            ("sh", "echo -n ::add-mask::"),
+            ("bash", "echo -e ::add-mask::"),
+            ("bash", "echo -ne ::add-mask::"),
+            ("sh", r"printf '::add-mask::%s\n' "),
+            ("bash", r"printf '%s\n' ::add-mask::"),
+            ("bash", "printf ::add-mask::"),
+        ] {
+            let script = format!("{MASKING_BUILTINS}{command}'first\nsecond'");
+            let output = std::process::Command::new(shell).arg("-c").arg(script).output().unwrap();
+            assert!(output.stdout.starts_with(b"::add-mask::first\n::add-mask::second\n"), "{output:?}");
+        }
     }
 
     #[test]

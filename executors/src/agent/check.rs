@@ -114,7 +114,7 @@ impl Check {
 
     async fn execute(&self, attempt: &Attempt<'_>) -> Result<Finished, Stopped> {
         let shell = Shell::new(self.shell.as_deref().unwrap_or("sh"), true)?;
-        let script = attempt.write_file(shell.file_name(), &self.run)?;
+        let script = attempt.write_file(shell.file_name(), &shell.source(&self.run))?;
         let mut program = Program {
             argv: shell.argv(script.path(), std::iter::empty()),
             output_bytes: TAIL_BYTES,

@@ -221,9 +221,9 @@ impl Surroundings {
     ) -> Result<Finished, Stopped> {
         let (folder, links) = (&Folder::new()?, Links { own_port, ..self.links.clone() });
         let file = folder.path().join("script");
-        std::fs::write(&file, script).map_err(no_folder)?;
-        program.argv =
-            Shell::new(service.shell.as_deref().unwrap_or("sh"), true)?.argv(&file, std::iter::empty());
+        let shell = Shell::new(service.shell.as_deref().unwrap_or("sh"), true)?;
+        std::fs::write(&file, shell.source(script).as_bytes()).map_err(no_folder)?;
+        program.argv = shell.argv(&file, std::iter::empty());
         let Self { workdir, setup, dir, path_front, .. } = self;
         let place = Place { ctx, workdir, setup, dir, folder, path_front };
         Box::pin(place.execute(program, None, &links, |_closed| std::future::ready(Ok(())), &|_| ())).await
