@@ -117,7 +117,7 @@ impl Lines {
     fn may_be_replaced(&mut self) -> bool {
         !self.is_parsed()
             && !self.line.is_empty()
-            && masks::value_in(&String::from_utf8_lossy(&self.line)).is_none()
+            && masks::value_at_end(&String::from_utf8_lossy(&self.line)).is_none()
             && self.held_since.get_or_insert_with(Instant::now).elapsed() < PROGRESS_INTERVAL
     }
 
@@ -126,7 +126,7 @@ impl Lines {
     }
 
     fn append(&mut self, piece: &[u8]) {
-        if !piece.is_empty() && std::mem::take(&mut self.is_held) {
+        if super::readable::replaces_line(piece) && std::mem::take(&mut self.is_held) {
             self.clear();
         }
         let max = if self.is_parsed() { FORMATTER_INPUT_BYTES_MAX } else { LOG_LINE_BYTES_MAX };
@@ -284,6 +284,14 @@ mod tests {
         }
         lines.push(b"\n").await;
         assert_eq!(texts(&ctx), ["3", "5"]);
+    }
+
+    #[tokio::test]
+    async fn a_colour_after_a_carriage_return_does_not_erase_its_line() {
+        let (ctx, _stop) = context();
+        let mut lines = Lines::new(ctx.clone(), LogStream::Stdout, Redaction::default());
+        lines.push(b"+added\r\x1b[m\n1\r\x1b[0;1m2\n").await;
+        assert_eq!(texts(&ctx), ["+added\x1b[m", "\x1b[0;1m2"]);
     }
 
     #[tokio::test]

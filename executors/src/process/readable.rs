@@ -11,9 +11,19 @@ pub(super) fn readable(quote: &str) -> String {
     format!("{start}{}{end}", lines.join("\n"))
 }
 
+/// Whether the text after a carriage return is more than colours. Git puts those inside the CRLF of a diff.
+pub(super) fn replaces_line(mut text: &[u8]) -> bool {
+    while let Some(rest) = text.strip_prefix(b"\x1b[") {
+        let length = rest.iter().take_while(|byte| matches!(**byte, b'0'..=b';')).count();
+        let Some(rest) = rest[length..].strip_prefix(b"m") else { return true };
+        text = rest;
+    }
+    !text.is_empty()
+}
+
 /// Returns `None` for the marker of a fold.
 fn shown_line(line: &str) -> Option<String> {
-    let line = line.rsplit('\r').find(|state| !state.is_empty()).unwrap_or_default();
+    let line = line.rsplit('\r').find(|state| replaces_line(state.as_bytes())).unwrap_or_default();
     match command(line) {
         Some(("group" | "endgroup", ..)) => None,
         Some(("error", properties, message)) => Some(annotation("Error", properties, message)),
