@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
-use orc_domain::{ArtifactCommand, ArtifactId, State};
+use orc_domain::{ArtifactCommand, ArtifactId, ArtifactRejection, State};
 use tokio::time::timeout;
 
 use super::{
     ArtifactError, ArtifactStore,
     disk::Disk,
+    error::CopyError,
     peer::on_disk,
     upkeep::{clean_whole_disk, remove_garbage},
 };
@@ -44,13 +45,19 @@ impl Need {
 }
 
 /// Frees space for a copy of `blob`. Returns whether another attempt to write may succeed.
-pub(super) async fn make_room(store: &ArtifactStore, blob: ArtifactId, need: Need) -> bool {
-    if !store.compresses() || need.now > store.settings.node_bytes {
-        return false;
+pub(super) async fn make_room(
+    store: &ArtifactStore,
+    blob: ArtifactId,
+    need: Need,
+) -> Result<bool, CopyError> {
+    if need.now > store.settings.node_bytes {
+        return Ok(false);
     }
     let _evicting = store.evicting.lock().await;
-    let evicted = evict(store, blob, need).await;
-    evicted.inspect_err(|error| tracing::warn!(%blob, %error, "caches cannot be evicted")).unwrap_or(false)
+    // A worker gives up on a full store, but waits for one that has no leader.
+    evict(store, blob, need)
+        .await
+        .map_err(|error| CopyError::Failed(format!("caches cannot be evicted: {error}")))
 }
 
 async fn evict(store: &ArtifactStore, blob: ArtifactId, need: Need) -> Result<bool, ArtifactError> {
@@ -59,12 +66,15 @@ async fn evict(store: &ArtifactStore, blob: ArtifactId, need: Need) -> Result<bo
     }
     // An eviction for another node may have released copies here. Counting before the cleanup misses none of them.
     store.cluster.read_barrier().await?;
+    if !store.compresses() {
+        return Ok(false);
+    }
     let (blobs, evictable) = evictable(store, blob).await;
     // Repairs and logs are tried again often, and can wait for the regular cleanup.
     let can_wait = move |state: &State| {
-        state.files_of_blob(blob).any(|file| file.content.is_some() || file.logs.is_some())
+        state.files_of_blob(blob).next().map(|file| file.content.is_some() || file.logs.is_some())
     };
-    if evictable == 0 && store.cluster.inspect(can_wait).await? {
+    if evictable == 0 && store.cluster.inspect(can_wait).await?.ok_or(ArtifactRejection::Superseded(blob))? {
         return Ok(false);
     }
     clean_whole_disk(store).await?;

@@ -180,7 +180,7 @@ async fn execute(
     };
     for _ in 0..EVICTIONS_MAX {
         let result = execute_once(store, id, operation, block.clone()).await;
-        if !result.as_ref().is_err_and(CopyError::is_full) || !eviction::make_room(store, id, need).await {
+        if !result.as_ref().is_err_and(CopyError::is_full) || !eviction::make_room(store, id, need).await? {
             return result;
         }
     }
