@@ -100,6 +100,31 @@ test("a member of a team that may write code needs no approval, and a member of 
   }
 });
 
+test("a team counts without a token of the organization's owner, and the check names each hidden team", async () => {
+  const steps = [{ id: "pause", delay: "1ms" }];
+  const repo = await gitea.repository("crews", file({ triggers: { comment: { command: "/go" } }, steps }));
+  await repo.push({ note: "" }, { branch: "topic" });
+  await gitea.call("POST", "/orgs", { username: "yard" });
+  await repo.transfer("yard");
+  const bot = await gitea.user("bot", ["write:repository", "write:issue", "read:user", "read:organization"]);
+  const member = await gitea.user("member");
+  await repo.allow(bot, "admin");
+  const units_map = { "repo.code": "write", "repo.pulls": "write", "repo.issues": "read" };
+  const team = (name) => gitea.call("POST", "/orgs/yard/teams", { name, units_map, includes_all_repositories: true });
+  const join = ({ id }, { name }) => gitea.call("PUT", `/teams/${id}/members/${name}`);
+  const [apps, web] = [await team("apps"), await team("web")];
+  await connect(cluster, { url: repo.url, owner: bot });
+  const check = async () => (await cluster.orc(["repo", "check", repo.name])).output;
+  assert.match(await check(), /cannot see the members of `apps`, `web`, so/);
+
+  for (const user of [bot, member]) await join(web, user);
+  assert.match(await check(), /cannot see the members of `apps`, so/);
+  await repo.call("POST", `/issues/${await repo.pullRequest("topic")}/comments`, { body: "/go" }, member);
+  await runOf(cluster, repo, undefined, { event: "comment" });
+  await join(apps, bot);
+  assert.match(await check(), /orc acts as bot/);
+});
+
 test("a renamed repository keeps its secrets, also for a run that has started before", async () => {
   const repo = await connected("old", file({ steps: [{ id: "go", wait: { signal: "go" } }, USE_KEY] }));
   const [known, { id }] = [{ name: repo.name }, await runOf(cluster, repo, repo.head)];

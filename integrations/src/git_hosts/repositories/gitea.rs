@@ -18,7 +18,7 @@ use super::{
     pages::LIST_MAX,
     rest::{Need, Repository},
 };
-use crate::git_hosts::host::{Failure, items, optional};
+use crate::git_hosts::host::{Failure, items};
 
 pub(super) const TOKEN_ADVICE: &str =
     "create a token with the scope `write:repository` under Settings > Applications";
@@ -52,33 +52,54 @@ pub(super) fn has_no_requests(about: &Value) -> Result<bool, Malformed> {
 #[derive(Deserialize)]
 struct Team {
     id: u64,
+    name: String,
+    permission: String,
     units_map: Option<BTreeMap<String, String>>,
 }
 
-/// The answer about a collaborator leaves out the teams that have a permission for each unit.
 pub(super) async fn may_write(repository: &Repository<'_>, login: &str) -> Result<bool, Failure> {
     if github_like::may_write(repository, login).await? {
         return Ok(true);
     }
-    let teams = match repository.get(&["teams"], &[]).await {
-        // The repository belongs to no organization.
-        Err(Failure::Denied { status: StatusCode::METHOD_NOT_ALLOWED, .. }) => return Ok(false),
-        teams => teams?,
-    };
-    for team in items(&teams) {
-        let Ok(Team { id, units_map: Some(units) }) = read::<Team>(team) else { continue };
-        if !allows_writing(units.get("repo.code").map_or("", String::as_str)) {
-            continue;
-        }
-        let url = repository.account.api.url_of(["teams", &id.to_string(), "members", login]);
-        let member = optional(repository.account.get(url).await).inspect_err(|failure| {
-            tracing::warn!(repo = repository.remote.path, %failure, "cannot read a team: the token needs `read:organization`");
-        });
-        if member?.is_some() {
+    for team in writing_teams(repository).await? {
+        if is_visible(repository, &["teams", &team.id.to_string(), "members", login]).await? {
             return Ok(true);
         }
     }
     Ok(false)
+}
+
+/// The teams whose writers the token cannot see. Gitea shows a team only to its members and the organization's owners.
+pub(super) async fn hidden_teams(repository: &Repository<'_>) -> Result<Vec<String>, Failure> {
+    let mut names = Vec::new();
+    for team in writing_teams(repository).await? {
+        if !is_visible(repository, &["teams", &team.id.to_string()]).await? {
+            names.push(team.name);
+        }
+    }
+    Ok(names)
+}
+
+/// The teams that may write code through a permission for that unit. The answer about a collaborator leaves them out.
+async fn writing_teams(repository: &Repository<'_>) -> Result<Vec<Team>, Failure> {
+    let teams = match repository.get(&["teams"], &[]).await {
+        // The repository belongs to no organization.
+        Err(Failure::Denied { status: StatusCode::METHOD_NOT_ALLOWED, .. }) => return Ok(Vec::new()),
+        teams => teams?,
+    };
+    let writes_by_unit = |team: &Team| {
+        let code = team.units_map.as_ref().and_then(|units| units.get("repo.code"));
+        !allows_writing(&team.permission) && code.is_some_and(|access| allows_writing(access))
+    };
+    Ok(items(&teams).iter().filter_map(|team| read::<Team>(team).ok()).filter(writes_by_unit).collect())
+}
+
+async fn is_visible(repository: &Repository<'_>, path: &[&str]) -> Result<bool, Failure> {
+    let url = repository.account.api.url_of(path.iter().copied());
+    match repository.account.get(url).await {
+        Err(Failure::Denied { status: StatusCode::FORBIDDEN | StatusCode::NOT_FOUND, .. }) => Ok(false),
+        answer => answer.map(|_| true),
+    }
 }
 
 pub(super) fn hook(url: &str, secret: &str) -> Value {

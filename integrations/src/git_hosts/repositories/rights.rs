@@ -4,7 +4,10 @@ use orc_internal::git_host::{HostError, Right};
 use reqwest::StatusCode;
 use serde_json::json;
 
-use super::rest::{Need, Repository};
+use super::{
+    gitea,
+    rest::{Need, Repository},
+};
 use crate::git_hosts::{commit::Service, host::Failure};
 
 impl Repository<'_> {
@@ -29,13 +32,24 @@ impl Repository<'_> {
 
     /// The other hosts show the permissions of accounts to every writer.
     async fn check_lookups(&self) -> Result<(), HostError> {
-        if self.service == Service::Gitea && self.describe().await?["permissions"]["admin"] == false {
+        if self.service != Service::Gitea {
+            return Ok(());
+        }
+        if self.describe().await?["permissions"]["admin"] == false {
             return Err(HostError::Permission(format!(
                 "the token cannot see who may write to {}, so labels and reviews would not count: its account \
                  must be an administrator of the repository",
                 self.remote.path
             )));
         }
-        Ok(())
+        let hidden = gitea::hidden_teams(self).await.map_err(|failure| self.explain(Need::Code, failure))?;
+        if hidden.is_empty() {
+            return Ok(());
+        }
+        Err(HostError::Permission(format!(
+            "the token cannot see the members of `{}`, so their labels and commands would not count: it needs \
+             the scope `read:organization`, and its account must be in each team that may write",
+            hidden.join("`, `")
+        )))
     }
 }
