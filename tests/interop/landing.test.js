@@ -151,7 +151,7 @@ function group(kind, title, ...parts) {
 
 describe("landings", { concurrency: true }, () => {
   const others = Promise.all([
-    group("gitea", "conflicts", testConflicts),
+    group("gitea", "conflicts", testConflicts, testRename),
     group("gitea", "rounds", testRounds),
     group("gitea", "commands", testCommands),
     group("github", "the flow", testDouble, testHostQueue, testForks, testGitHub, testLateVetoes, testLatePushes, testDescription),
@@ -182,6 +182,16 @@ function testConflicts(host) {
     for (const pull of [text, meaning]) await landed(pull);
     assert.equal(await host.git("show", "main:text"), "both");
     assert.equal(await host.git("ls-tree", "--name-only", "main", "adapted", "caller", "library"), "adapted");
+  });
+}
+
+/** Leaves the repository without `main`, so it comes last in its group. */
+function testRename(host) {
+  test("a landing follows a rename of the default branch", async () => {
+    const pull = await propose(host, "echo new > renamed");
+    await waits(pull, UNREVIEWED);
+    await host.repository.call("PATCH", "/branches/main", { name: "trunk" });
+    assert.equal(await land(pull), await host.git("rev-parse", "trunk"));
   });
 }
 

@@ -219,7 +219,7 @@ fn choose_method(
             format!("#{number} is at {head:.12}, but {commit:.12} was approved: review and merge it by hand"),
         )
     } else if request.base != target {
-        ("BASE_MOVED", format!("#{number} no longer targets {target}: change it back, and retry the run"))
+        ("BASE_MOVED", format!("#{number} does not target {target}: set that target, and retry the run"))
     } else if tip == base {
         return Ok(method);
     } else if arguments.allow_moved_base {

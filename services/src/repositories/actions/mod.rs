@@ -48,6 +48,7 @@ struct Action<'a> {
     remote: Remote,
     task: &'a Task,
     git: &'a GitOrigin,
+    default_branch: &'a str,
     /// The run of the task, and then the runs around it.
     runs: &'a [Arc<Run>],
     /// The top-level run, or the first run that it retries.
@@ -117,6 +118,7 @@ impl Repositories {
                         remote,
                         task,
                         git,
+                        default_branch: &repository.settings.default_branch,
                         runs: &runs,
                         original,
                         roles,
@@ -205,10 +207,10 @@ impl Action<'_> {
         if let GitEvent::Issue(number) = self.git.event { Some(number) } else { None }
     }
 
-    /// The branch of a trusted run is the default branch.
+    /// The branch of a trusted run was the default branch, which may have another name by now.
     fn target(&self) -> Result<&str, Failed> {
         let message = "the run of a tag has no branch to change: use a run of the default branch";
-        self.git.branch.as_deref().ok_or_else(|| Failed::new(NOT_GRANTED, message))
+        self.git.branch.as_ref().map(|_| self.default_branch).ok_or_else(|| Failed::new(NOT_GRANTED, message))
     }
 
     /// Twelve digits that only this run and its retries compute for `subject`.

@@ -69,7 +69,7 @@ impl Action<'_> {
     /// A base outside the target branch could bring along commits that the diff does not show.
     async fn check_change_base(&self, base: &str, target: &str) -> Result<(), Failed> {
         let own: &str = &self.git.sha;
-        if base == own {
+        if base == own && self.git.branch.as_deref() == Some(target) {
             return Ok(());
         }
         let name = reference::of_branch(target);

@@ -58,13 +58,7 @@ pub(in crate::repositories) async fn is_left_to_agent(
 }
 
 impl Action<'_> {
-    /// `target` is the default branch.
-    pub(super) async fn obey(
-        &self,
-        target: &str,
-        arguments: Arguments,
-        report: WorkerReport,
-    ) -> Result<Value, Failed> {
+    pub(super) async fn obey(&self, arguments: Arguments, report: WorkerReport) -> Result<Value, Failed> {
         let (number, command) = self.command()?;
         let own = self.runs.last().map(|top| top.id);
         let is_earlier =
@@ -76,7 +70,7 @@ impl Action<'_> {
         if is_left_to_agent(self.cluster, self.git.repo_id, &proposal).await.map_err(unreadable)? {
             return Ok(ended(Some(number), None));
         }
-        let branch = proposal.request.branch.clone();
+        let (branch, target) = (proposal.request.branch.clone(), self.default_branch);
         let (head, tip) = self.head_and_tip(&branch, target).await?;
         let head =
             if proposal.request.is_fork { proposal.request.sha.clone() } else { head.unwrap_or_default() };
@@ -140,9 +134,11 @@ impl Landing<'_> {
         command: &Command,
     ) -> Result<Value, Failed> {
         let (action, mut pull) = (self.action, self.with_ledger(proposal, head).await?);
-        let targets = [Some(pull.proposal.request.base.as_str()), action.git.base.as_deref()];
-        if targets != [Some(self.target); 2] {
+        if pull.proposal.request.base != self.target {
             return self.stop(pull, &format!("the queue takes only pull requests for {}", self.target)).await;
+        }
+        if action.git.base.as_deref() != Some(self.target) {
+            return self.stop(pull, "its target has changed since the command").await;
         }
         if let Some(commit) = self.merged_as(&pull).await? {
             return self.merged(pull, commit).await;

@@ -104,9 +104,9 @@ impl Action<'_> {
         if self.task.withdrawn_count > 0 && !self.hosts.may_poll(&self.remote).await? {
             return Err(self.paused("the rest of the token's quota is kept for deliveries and statuses"));
         }
-        match (arguments.change.take(), self.git.event == GitEvent::Comment, repository) {
-            (Some(change), false, _) => self.land_change(&change, arguments, report).await,
-            (None, true, Some(row)) => self.obey(&row.settings.default_branch, arguments, report).await,
+        match (arguments.change.take(), self.git.event == GitEvent::Comment) {
+            (Some(change), false) => self.land_change(&change, arguments, report).await,
+            (None, true) => self.obey(arguments, report).await,
             _ => Err(Failed::invalid(
                 "`repo.land` needs either an agent's `change`, or the trigger `comment` and no `change`",
             )),
@@ -156,9 +156,14 @@ impl Action<'_> {
         }
     }
 
-    async fn head_and_tip(&self, branch: &str, target: &str) -> Result<(Option<String>, String), HostError> {
+    async fn head_and_tip(&self, branch: &str, target: &str) -> Result<(Option<String>, String), Failed> {
         let names = [reference::of_branch(branch), reference::of_branch(target)];
-        let mut refs = self.hosts.heads(&self.remote, &[&*names[0], &*names[1]]).await?.refs;
+        let heads = self.hosts.heads(&self.remote, &[&*names[0], &*names[1]]).await?;
+        // The leader stores the new name with its next delivery or comparison.
+        if let Some(name) = heads.default_branch.filter(|name| name != target) {
+            return Err(self.paused(&format!("the default branch has changed from {target} to {name}")));
+        }
+        let mut refs = heads.refs;
         let (head, tip) = (refs.get(&*names[0]).cloned(), refs.remove(&*names[1]));
         Ok((
             head,

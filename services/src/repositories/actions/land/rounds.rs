@@ -25,7 +25,7 @@ impl Landing<'_> {
         let action = self.action;
         if let Some(other) = self.open.iter().find(|request| request.branch == self.branch) {
             let message = format!(
-                "#{} no longer targets {}: change it back, and retry the run",
+                "#{} does not target {}: set that target, and retry the run",
                 other.number, self.target
             );
             return Err(Failed::new("BASE_MOVED", message));
