@@ -301,7 +301,7 @@ impl From<Rejection> for Refusal {
                 )
             }
             Rejection::NotAnApprover { .. } => Refusal::new(codes::FORBIDDEN, detail)
-                .hint("one of the `approvers` of the step or its environment has to decide"),
+                .hint("one of the `approvers` has to decide. They name a signed-in person as `user:LOGIN`"),
             Rejection::Outdated { .. } => Refusal::new(codes::CONCURRENCY_CONFLICT, detail)
                 .hint("to go back to the older run on purpose, add `?force=true`"),
             Rejection::GroupBusy { run, .. } => Refusal::new(codes::CONCURRENCY_CONFLICT, detail).hint(
