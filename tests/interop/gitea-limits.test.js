@@ -138,6 +138,14 @@ test("a renamed repository keeps its secrets, also for a run that has started be
   await orc("repo", "repair", known.name);
 });
 
+test("a renamed repository is connected a second time only with a name", async () => {
+  const repo = await connected("once");
+  await repo.rename("twice");
+  await assert.rejects(connect(cluster, repo), /dev\/twice is connected already as dev\/once/);
+  assert.equal((await repo.call("GET", "/hooks")).length, 1);
+  await connect(cluster, repo, ["--name=second"]);
+});
+
 for (const fate of ["renamed", "deleted"]) {
   test(`the next owner of a ${fate} repository's name gets no run`, async () => {
     const repo = await connected(fate, undefined, ["--poll=1s"]);

@@ -78,7 +78,7 @@ impl From<RepositoryRejection> for Refusal {
             RepositoryRejection::ScheduleUnknown(_) => {
                 (codes::NOT_FOUND, "`orc schedule list` shows the names")
             }
-            RepositoryRejection::Exists(_) => (codes::INVALID_TRANSITION, "`orc repo set` changes it"),
+            RepositoryRejection::Exists(_) => (codes::INVALID_TRANSITION, "use `orc repo set` or `--name`"),
             RepositoryRejection::AtLimit(_) => (codes::LIMIT_EXCEEDED, "wait for its runs, or cancel some"),
             RepositoryRejection::Changed(_) => (codes::INVALID_TRANSITION, "try again"),
             RepositoryRejection::Untrusted(_) => (codes::FORBIDDEN, "`orc repo run` starts a new run"),

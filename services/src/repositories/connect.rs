@@ -112,7 +112,24 @@ impl Repositories {
             app_id: request.app_id,
             ..Default::default()
         };
+        let settings = self.identified(&settings, &credentials).await?;
+        if request.name.is_none() {
+            self.check_unconnected(&settings)?;
+        }
         self.set_up(Connection { name, settings, credentials }, &request.hook_base).await
+    }
+
+    /// A renamed repository keeps its old name here, so it looks unconnected.
+    fn check_unconnected(&self, new: &RepositorySettings) -> Result<(), Rejection> {
+        let rows = self.cluster.access();
+        let mut on_host = rows.repositories.values().filter(|row| row.settings.api_url == new.api_url);
+        let found = on_host.find(|row| new.id_on_host.is_some() && row.settings.id_on_host == new.id_on_host);
+        let Some(row) = found else { return Ok(()) };
+        Err(Rejection::Invalid(format!(
+            "{} is connected already as {}: use that name. A second connection runs each commit twice, and \
+             needs `--name`",
+            new.path, row.name
+        )))
     }
 
     /// Checks the stored or a new token, and creates the hook again with the same secret.
@@ -131,6 +148,7 @@ impl Repositories {
         };
         let settings =
             RepositorySettings { notifies: credentials.notify_url.is_some(), ..repository.settings.clone() };
+        let settings = self.identified(&settings, &credentials).await?;
         let connection = Connection { name: repository.name.clone(), settings, credentials };
         let repaired = self.set_up(connection, hook_base).await?;
         if let Some(old) =
@@ -142,19 +160,26 @@ impl Repositories {
         Ok(repaired)
     }
 
-    async fn set_up(
+    async fn identified(
         &self,
-        mut connection: Connection,
-        hook_base: &str,
-    ) -> Result<Connection, RepositoryError> {
-        let (hosts, Connection { name, settings, credentials }) = (self.hosts()?, &mut connection);
+        settings: &RepositorySettings,
+        credentials: &RepositoryCredentials,
+    ) -> Result<RepositorySettings, RepositoryError> {
         if credentials.app_id.is_some() && settings.host != HostKind::GitHub {
             return Err(Rejection::Invalid(
                 "only GitHub has apps: connect with a token, or add `--host github`".to_owned(),
             )
             .into());
         }
-        *settings = self.located(settings, credentials).await?;
+        self.located(settings, credentials).await
+    }
+
+    async fn set_up(
+        &self,
+        mut connection: Connection,
+        hook_base: &str,
+    ) -> Result<Connection, RepositoryError> {
+        let (hosts, Connection { name, settings, credentials }) = (self.hosts()?, &mut connection);
         let remote = &remote_with(settings, credentials);
         hosts.check(remote).await?;
         if let Some(branch) = hosts.heads(remote, &[]).await?.default_branch {
