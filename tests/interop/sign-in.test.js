@@ -74,6 +74,7 @@ describe("sign-in", () => {
       const secret = await person.request("PUT", "/secrets/web%2Fshop:KEY", { value: "a long value" });
       assert.equal(secret.status, name === "dev" ? 201 : 403);
       fails(await person.request("GET", "/cluster"), "FORBIDDEN");
+      assert.match((await person.request("GET", "/repos/other")).body.hint, /sign in again/);
     }
     const { id } = await eventually("the run asks", async () => (await people.reader.call("GET", "/approvals")).items[0]);
     for (const name of ["reader", "dev"]) fails(await people[name].request("POST", `/approvals/${id}/approve`, {}), "FORBIDDEN");

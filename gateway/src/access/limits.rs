@@ -362,17 +362,15 @@ pub fn beyond(caller: &Caller, action: &str) -> Refusal {
         return Refusal::new(codes::FORBIDDEN, format!("this task may not {action}"))
             .hint("a task reads and signals its own run; `permissions` in the workflow allows more");
     };
-    let repositories = token.repository_patterns();
-    let limits = [
-        ("workflows", &token.limits.workflows),
-        ("keys", &token.limits.keys),
-        ("repositories", &repositories),
-    ];
+    let refusal = Refusal::new(codes::FORBIDDEN, format!("the token of {} may not {action}", token.name));
+    if token.sign_in.is_some() {
+        return refusal.hint("`orc whoami` shows your rights; after they have changed, sign in again");
+    }
+    let (own, repositories) = (&token.limits, token.repository_patterns());
+    let limits = [("workflows", &own.workflows), ("keys", &own.keys), ("repositories", &repositories)];
     let limits = limits.iter().filter(|(_, patterns)| !patterns.is_empty());
     let limits: Vec<String> =
         limits.map(|(kind, patterns)| format!("the {kind} `{}`", patterns.join("`, `"))).collect();
-    Refusal::new(codes::FORBIDDEN, format!("the token of {} may not {action}", token.name)).hint(format!(
-        "it is limited to {}; an admin can create a token with other limits",
-        limits.join(" and ")
-    ))
+    let limits = limits.join(" and ");
+    refusal.hint(format!("it is limited to {limits}; an admin can create a token with other limits"))
 }
