@@ -122,7 +122,11 @@ pub(crate) fn adopt(
     Ok(Adopted {
         needs_key,
         key_ids: secrets.chain(credentials).chain(settings).map(|sealed| sealed.key_id.to_string()).collect(),
-        artifact_count: state.artifact_totals().iter().map(|(count, _)| *count as u64).sum(),
+        artifact_count: state
+            .artifacts
+            .iter()
+            .filter(|(_, file)| file.content.is_some() && !file.is_expired)
+            .count() as u64,
     })
 }
 

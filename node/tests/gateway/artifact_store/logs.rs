@@ -60,6 +60,17 @@ async fn logs_outlive_a_dead_node_and_its_removal() {
 }
 
 #[tokio::test]
+async fn a_restore_asks_for_the_files_of_logs() {
+    let fixture = Fixture::new(1, &[]).await;
+    fixture.log("the-line").await;
+    fixture.until_stored().await;
+    fixture.orc(&["cluster", "backup", "file"]).await;
+    let restored = fixture.try_orc(&["cluster", "restore", "file", "--data-dir=new/1"]).await;
+    let hints = String::from_utf8(restored.stderr).unwrap();
+    assert!(hints.contains("first copy the old nodes' files"), "{hints}");
+}
+
+#[tokio::test]
 async fn a_removed_node_hands_over_its_newest_lines() {
     let mut fixture = Fixture::new(3, &[]).await;
     fixture.log("the-line").await;
