@@ -178,15 +178,18 @@ test("an agent's change begins at the merge with the target, and its run may not
   }
 });
 
-test("an agent's folder moves with its merge, large files and submodules, to a worker that cannot merge", async (t) => {
-  const [app, part] = await Promise.all(["moving", "part"].map((name) => gitea.repository(name)));
-  await app.git("submodule", "add", "../part.git");
+test("an agent's folder moves with its merge and submodules, to a worker that cannot merge", (t) => moveFolder(t, { lfs: false }));
+test("a checkpoint stores LFS files, because the nodes keep none", (t) => moveFolder(t, { lfs: true }));
+
+async function moveFolder(t, { lfs }) {
+  const [app, part] = await Promise.all(["moving", "part"].map((name) => gitea.repository(`${name}-${lfs}`)));
+  await app.git("submodule", "add", `../part-${lfs}.git`, "part");
   const large = randomBytes(300_000);
   const oid = createHash("sha256").update(large).digest("hex");
   const upload = { method: "PUT", headers: { authorization: gitea.authorization(app.owner) }, body: large };
   assert.ok((await fetch(`${app.url}.git/info/lfs/objects/${oid}/${large.length}`, upload)).ok);
   const pointer = `version https://git-lfs.github.com/spec/v1\noid sha256:${oid}\nsize ${large.length}\n`;
-  const labels = { pool: "moving" };
+  const labels = { pool: `moving-${lfs}` };
   const state = "for f in . part; do git -C $f fsck; git -C $f status -s; git -C $f log --oneline; done; cksum *.* part/*";
   const prompt = `echo new | tee b.bin >>part/README.md; (${state}) >.git/state; echo Done`;
   const steps = [
@@ -194,13 +197,13 @@ test("an agent's folder moves with its merge, large files and submodules, to a w
     { approval: { prompt: "Move?" } },
     { id: "check", labels, run: `(${state}) | diff - .git/state; wc -c <a.bin; cat b.bin both.txt` },
   ];
-  const workflow = { name: "CI", triggers: { pullRequest: {} }, checkout: { merge: true, lfs: true, submodules: true }, steps };
+  const workflow = { name: "CI", triggers: { pullRequest: {} }, checkout: { merge: true, lfs, submodules: true }, steps };
   const files = { ".gitattributes": "*.bin filter=lfs\n*.txt eol=crlf\n", "a.bin": pointer, "b.bin": pointer, "both.txt": "1\n2\n3\n" };
   await app.push({ ...files, ".orc/ci.yaml": JSON.stringify(workflow) });
   await connect(cluster, app, ["--grant-actions=agent", `--grant-submodules=${part.name}`]);
   const head = await app.push({ "both.txt": "head\n2\n3\n" }, { branch: "topic" });
   await app.push({ "both.txt": "1\n2\ntarget\n", "target.hex": large.toString("hex") });
-  const flags = ["worker", "--allow=run", "--agent=sh=sh", "--label=pool=moving", "--one-job"];
+  const flags = ["worker", "--allow=run", "--agent=sh=sh", `--label=pool=${labels.pool}`, "--one-job"];
   const start = (env) => cluster.start(t, [...flags, `--workspaces=${temporaryFolder()}`], env);
   const first = start();
   await app.pullRequest("topic");
@@ -213,11 +216,12 @@ test("an agent's folder moves with its merge, large files and submodules, to a w
   await cluster.orc(["approval", "approve", approval.id]);
 
   const report = await cluster.ended(id);
-  assert.equal(report.steps[2].output?.stdout.trim(), "300000\nnew\nhead\r\n2\r\ntarget", JSON.stringify(report));
+  const { length } = lfs ? large : pointer;
+  assert.equal(report.steps[2].output?.stdout.trim(), `${length}\nnew\nhead\r\n2\r\ntarget`, JSON.stringify(report));
   const { items } = await cluster.call("GET", `/events?run=${id}&since=0&types=artifact.stored`);
   const sizes = items.filter(({ data }) => data.checkpoint).map(({ data }) => data.bytes);
-  assert.ok(sizes.reduce((sum, size) => sum + size) < large.length, `${sizes}`);
-});
+  assert.equal(sizes.reduce((sum, size) => sum + size) >= large.length, lfs, `${sizes}`);
+}
 
 test("a worker of the release gets no task that needs a checkout or confinement", async () => {
   // The last three labels can be set by hand. The libraries send no label that their program does not set.

@@ -124,6 +124,10 @@ impl Checkout {
     }
 
     async fn origin(&self, ctx: &TaskCtx, draft: &Path) -> Option<Origin> {
+        // The host may prune LFS files and the commits of forks, and the nodes keep neither.
+        if self.lfs || crate::faults::is_of_fork(ctx) {
+            return None;
+        }
         let pack = match self.target() {
             Some(target) => Some(merge::pack(draft, &self.commit.as_ref()?.sha, target).await.ok()?),
             None => None,
