@@ -92,7 +92,7 @@ pub(super) struct CachePart {
     key: String,
     /// The absolute paths that the files may contain. Empty for a relocatable cache.
     location: Vec<String>,
-    /// The items of the matrices around the step, and its tools.
+    /// The items of the matrices around the step, its tools, and the kind of processor.
     variant: Vec<Value>,
     /// Whether file times are stored beside the archive, so that items with equal files share one blob.
     has_times_apart: bool,
@@ -149,7 +149,9 @@ impl Prepared<'_> {
             let location = if cache.relocatable { Vec::new() } else { self.location() };
             let saves_after_failure = cache.when == When::Always;
             let tools = self.setup.toolchains.iter().map(|toolchain| Value::from(toolchain.identity()));
-            let variant = cache.matrix.iter().cloned().chain(tools).collect();
+            // The usual processor is left out, so that the stored names stay the same.
+            let processor = Some(std::env::consts::ARCH).filter(|name| *name != "x86_64").map(Value::from);
+            let variant = cache.matrix.iter().cloned().chain(tools).chain(processor).collect();
             let mut part = CachePart {
                 base,
                 patterns,
