@@ -34,10 +34,11 @@ async function start(t, files = FILES) {
 test("idle repositories use none of the quota, and polls leave its last tenth to statuses", async (t) => {
   const { cluster, host, repository, isGreen, lists, afterPolls, url } = await start(t);
   repository.addPull("main", "");
-  // Each repository has its own path, with the same content.
+  // Each repository has its own path and id, with the same content.
   host.intercept = (request, handle) => {
     const answer = handle({ ...request, path: request.path.replace(/shop-\d+/, "shop") });
-    if (answer.body?.full_name) answer.body.full_name = request.path.replace("/repos/", "");
+    const [, name, index] = request.path.match(/^\/repos\/(acme\/shop-(\d+))$/) ?? [];
+    if (answer.body?.full_name && name) Object.assign(answer.body, { full_name: name, id: Number(index) + 1 });
     return answer;
   };
   for (let index = 0; index < REPOSITORIES; index++) {
