@@ -34,15 +34,15 @@ class Trial:
         self._worker_peaks: list[float] = []
         self._start_worker()
 
-    def replace_worker(self, *flags: str) -> None:
+    def replace_worker(self) -> None:
         """The new worker has an empty disk."""
         self._worker_peaks.append(peak_mib(self._worker_pid))
         self.processes.stop([self._worker])
-        self._start_worker(*flags)
+        self._start_worker()
 
-    def _start_worker(self, *more: str) -> None:
+    def _start_worker(self) -> None:
         self._worker = f"worker-{len(self._worker_peaks) + 1}"
-        flags = ["--allow=run,agent", f"--agent=script=sh {quote(str(self.agent))}", f"--slots={SLOTS}", *more]
+        flags = ["--allow=run,agent", f"--agent=script=sh {quote(str(self.agent))}", f"--slots={SLOTS}"]
         self._worker_pid = self.cluster.start_worker(self._worker, *flags, "--workspaces", self.folder / self._worker)
         self.run([{"id": "ready", "run": "true"}])
 

@@ -86,35 +86,31 @@ def cache(trial: Trial, inputs: Inputs) -> Iterator[Figure]:
 
 
 def branches(trial: Trial, inputs: Inputs) -> Iterator[Figure]:
-    """The cache is not `relocatable`. Each branch waits for the others, so that all eight jobs overlap."""
+    """Each branch waits for the others, so that all eight jobs overlap."""
     source, arrived = inputs.dependencies(BRANCH_FILES), quote(str(trial.processes.data("arrived")))
     script = f"""
-        mkdir -p deps && cd deps
-        test -e files || cp -a {quote(str(source))}/files .
-        {CHECKSUM}
+        cp -a {quote(str(source))}/files registry
         touch {arrived}/"$ORC_GIT_BRANCH"
         until test "$ORC_GIT_BRANCH" = main || test "$(ls {arrived} | wc -l)" -gt {SLOTS}; do sleep 0.2; done
     """
-    step = {"id": "install", "run": script, "timeout": "3m", "cache": {"key": "deps", "paths": ["deps"]}}
-    repository = Repository(trial.folder, inputs.repository(BRANCH_FILES), [step])
-
-    def count_hits(prefix: str) -> int:
-        runs = []
-        for branch in (f"{prefix}-{number}" for number in range(SLOTS)):
-            repository.add_line(branch)
-            repository.push(branch)
-            runs.append(trial.notify(branch))
-        steps = [trial.completed(run_id)["install"] for run_id in runs]
-        expect("the files of the branches", set(map(printed, steps)), {shell(source, CHECKSUM)})
-        return sum(step["output"]["cacheHit"] for step in steps)
-
+    steps: list[object] = [{"id": "meet", "run": script, "timeout": "3m"}]
+    kinds = ("sandbox", "relocatable", "neither")
+    for kind in kinds:
+        install = f"mkdir -p {kind} && cd {kind}; test -e files || cp -a ../registry files; {CHECKSUM}"
+        cache = {"key": kind, "paths": [kind], "relocatable": kind == "relocatable"}
+        steps.append({"id": kind, "run": install, "cache": cache, "sandbox": kind == "sandbox"})
+    repository = Repository(trial.folder, inputs.repository(BRANCH_FILES), steps)
     trial.completed(trial.connect(repository))
-    yield Figure("eight branches, default worker", "hits", count_hits("default"), value_min=SLOTS)
-    if "--same-path" in trial.cluster.orc("worker", "--help"):
-        trial.replace_worker("--same-path")
-        trial.processes.data("arrived")
-        trial.completed(trial.notify())
-        yield Figure("eight branches, --same-path", "hits", count_hits("same"), value_min=SLOTS)
+    runs = []
+    for branch in (f"branch-{number}" for number in range(SLOTS)):
+        repository.add_line(branch)
+        repository.push(branch)
+        runs.append(trial.notify(branch))
+    jobs = [trial.completed(run_id) for run_id in runs]
+    for kind in kinds:
+        expect("the files of the branches", {printed(job[kind]) for job in jobs}, {shell(source, CHECKSUM)})
+        hits = sum(job[kind]["output"]["cacheHit"] for job in jobs)
+        yield Figure(f"eight branches, {kind}", "hits", hits, value_min=SLOTS)
 
 
 def checkpoints(trial: Trial, inputs: Inputs) -> Iterator[Figure]:

@@ -134,7 +134,7 @@ pub(super) async fn run(global: &Global, args: WorkerArgs) -> Result<(), Failure
     }
     let isolation = args.isolation.probe(&actions, &workdir).await?;
     workdir = workdir.with_env(env).with_isolation(Isolation { network, ..isolation });
-    workdir = args.isolation.separate_jobs(workdir).await?;
+    workdir = workdir.with_job_homes(args.isolation.job_homes);
     worker = offer(worker, &actions, &workdir)?;
     for (action, command) in &args.exec {
         worker = worker.handler(action, orc_executors::exec_handler_in(shell(command), workdir.clone()));

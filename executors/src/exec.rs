@@ -14,9 +14,7 @@ use orc_internal::redaction::Redactor;
 
 use crate::process::{self, Folder, OutputLog, Program};
 use crate::redaction::in_outputs;
-use crate::setup::StepSetup;
-use crate::workdir::AttemptDir;
-use crate::{RESULT_BYTES_MAX, Workdir, credentials, job, output, too_large};
+use crate::{RESULT_BYTES_MAX, Workdir, credentials, output, too_large};
 
 /// The output limit is slightly higher than the result limit, to allow for surrounding white space.
 const OUTPUT_BYTES_MAX: usize = RESULT_BYTES_MAX + 1024;
@@ -84,17 +82,8 @@ async fn exec(argv: Vec<OsString>, workdir: Workdir, ctx: TaskCtx, payload: Raw)
         ..Program::default()
     };
     program.add_access(&ctx, &folder)?;
-    let mut dir = AttemptDir::inside(".".into(), None);
-    dir.workspace = workspace;
-    let finished = if let Some(same_path) = dir.same_path() {
-        let mut env = job::inherited_places();
-        let _temp = job::add_variables(&ctx, &workdir, &StepSetup::default(), &dir, &mut env)?;
-        program.env.extend(env.into_iter().map(|(name, value)| (name.into(), value.into())));
-        Box::pin(same_path.run(program, &ctx, &folder, |_closed| std::future::ready(Ok(())))).await?
-    } else {
-        process::run(program, &ctx, &folder).await?
-    };
-    crate::checkpoint::after_step(&ctx, dir.workspace.as_ref()).await;
+    let finished = process::run(program, &ctx, &folder).await?;
+    crate::checkpoint::after_step(&ctx, workspace.as_ref()).await;
     if let Some(failure) = finished.failure() {
         return Err(failure);
     }

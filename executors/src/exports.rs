@@ -10,7 +10,6 @@ use orc_client::wire::LogStream;
 use orc_client::{TaskCtx, TaskError};
 use serde::{Deserialize, Serialize};
 
-use crate::job::SamePath;
 use crate::output::{for_each_pair, invalid, read_plain};
 use crate::run::MOUNT;
 use crate::setup::StepSetup;
@@ -34,7 +33,6 @@ pub(crate) struct Exports {
     file: PathBuf,
     root: PathBuf,
     workdir: PathBuf,
-    same_path: Option<SamePath>,
     /// A sandbox counts as a container too.
     is_in_container: bool,
     is_in_sandbox: bool,
@@ -84,7 +82,6 @@ impl Exports {
             file: dir.workspace.as_ref()?.private.join(FILE),
             root: dir.root.clone(),
             workdir: dir.path.strip_prefix(&dir.root).unwrap_or(&dir.path).to_owned(),
-            same_path: dir.same_path().cloned(),
             is_in_container: setup.is_isolated(),
             is_in_sandbox: setup.sandbox.is_some(),
             trusts_containers: ctx.setup().is_some_and(|setup| setup.step.contains_key("checkout")),
@@ -141,8 +138,8 @@ impl Exports {
         }
         let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
         let mut stored = self.load().map_err(unusable)?;
-        let export = |value: String| Export {
-            value: self.same_path.as_ref().map(|same_path| same_path.real(&value)).unwrap_or(value),
+        let export = |value| Export {
+            value,
             is_from_container: self.is_in_container,
             is_from_sandbox: self.is_in_sandbox,
         };
@@ -246,7 +243,6 @@ mod tests {
             file: folder.join("file"),
             root: "/w".into(),
             workdir: "app".into(),
-            same_path: None,
             is_in_container,
             is_in_sandbox: false,
             trusts_containers,

@@ -104,8 +104,6 @@ impl Place<'_> {
             Box::pin(container::run(job, program, ctx, folder, dialogue)).await
         } else if setup.sandbox.is_some() {
             Box::pin(self.run_in_sandbox(program, exit.as_ref(), links, dialogue)).await
-        } else if let Some(same_path) = dir.same_path() {
-            Box::pin(same_path.run(program, ctx, folder, dialogue)).await
         } else {
             Box::pin(process::run_in_dialogue(program, ctx, folder, dialogue)).await
         };
@@ -145,9 +143,7 @@ impl Place<'_> {
     /// Whether the program is known to be no script. The files of an isolated program are unknown.
     pub(crate) fn is_binary(self, program: &Program) -> bool {
         let Some(name) = program.argv.first().filter(|_| !self.setup.is_isolated()) else { return false };
-        let front = self.front_with_tools();
-        let mut path =
-            OsString::from(self.dir.same_path().map(|same_path| same_path.real(&front)).unwrap_or(front));
+        let mut path = OsString::from(self.front_with_tools());
         path.push(search_path(program).unwrap_or_default());
         let mut files = std::env::split_paths(&path).map(|folder| self.dir.path.join(folder).join(name));
         let Some(file) = files.find(|file| file.is_file()) else { return false };
@@ -162,7 +158,7 @@ impl Place<'_> {
         let inside = mounts.iter().find_map(|(source, target)| {
             Some(Path::new(target).join(path.strip_prefix(source).ok()?).components().collect::<PathBuf>())
         });
-        inside.filter(|_| self.setup.is_isolated()).unwrap_or_else(|| self.dir.seen_on_machine(path))
+        inside.filter(|_| self.setup.is_isolated()).unwrap_or_else(|| path.to_owned())
     }
 
     /// The folder that isolated programs see as their home.

@@ -356,7 +356,6 @@ impl Prepared<'_> {
         let inside = folder.strip_prefix(&self.dir.root).unwrap_or(folder);
         let root = match self.setup.is_isolated() {
             true => crate::run::MOUNT.into(),
-            false if self.dir.same_path().is_some() => self.dir.seen_on_machine(&self.dir.root),
             false => self.dir.root.canonicalize().unwrap_or_else(|_| self.dir.root.clone()),
         };
         root.join(inside).components().collect()

@@ -10,7 +10,6 @@ use std::time::{Duration, Instant, SystemTime};
 
 use orc_client::{TaskCtx, TaskError};
 
-use crate::job::{Launcher, SamePath};
 use crate::setup::StepSetup;
 use crate::stable_folder::StableFolder;
 use crate::workspaces::copies::Copies;
@@ -41,7 +40,6 @@ pub struct Workdir {
     env: Vec<(String, String)>,
     pub(crate) isolation: Arc<Isolation>,
     pub(crate) has_job_homes: bool,
-    launcher: Option<Arc<Launcher>>,
     pub(crate) services: Arc<crate::services::Registry>,
 }
 
@@ -70,15 +68,6 @@ impl AttemptDir {
     pub(crate) fn inside(root: PathBuf, step_dir: Option<PathBuf>) -> Self {
         let path = step_dir.map_or_else(|| root.clone(), |step_dir| root.join(step_dir));
         Self { path, root, workspace: None, is_temporary: false, copies: None, _run: None, _stable: None }
-    }
-
-    pub(crate) fn same_path(&self) -> Option<&SamePath> {
-        self.workspace.as_ref()?.same_path.as_ref()
-    }
-
-    /// The path at which a program without a container or a sandbox sees a file.
-    pub(crate) fn seen_on_machine(&self, path: &Path) -> PathBuf {
-        self.same_path().map_or_else(|| path.to_owned(), |same_path| same_path.seen(path))
     }
 
     /// The worker's own folder around the working directory, if there is one. Its path repeats for caches.
@@ -169,18 +158,6 @@ impl Workdir {
         Self { has_job_homes, ..self }
     }
 
-    /// Shows each workspace with caches at the same path, and gives each job its own home. Call
-    /// [`Workdir::with_workspaces`] first.
-    ///
-    /// # Errors
-    /// Returns an error if the worker cannot make mount namespaces or seccomp filters.
-    pub async fn with_same_path(self) -> std::io::Result<Self> {
-        let paths = self.workspaces.as_ref().map(Workspaces::paths);
-        let paths = paths.ok_or_else(|| std::io::Error::other("the worker has no folder for workspaces"))?;
-        // Many tools find their daemon through the home, and a daemon sees the files of its own job.
-        Ok(Self { launcher: Some(Arc::new(Launcher::probe(&paths).await?)), has_job_homes: true, ..self })
-    }
-
     /// Lets steps run in containers or sandboxes.
     #[must_use]
     pub fn with_isolation(self, isolation: Isolation) -> Self {
@@ -238,16 +215,7 @@ impl Workdir {
     pub fn workspace(&self, ctx: &TaskCtx) -> Result<Option<Workspace>, TaskError> {
         let Some(order) = ctx.setup().and_then(|setup| setup.workspace.as_ref()) else { return Ok(None) };
         let missing = || TaskError::permanent("NO_FOLDER", "this worker has no folder for workspaces");
-        self.workspaces
-            .as_ref()
-            .ok_or_else(missing)?
-            .enter(order)
-            .map(|workspace| Some(self.shown(workspace)))
-    }
-
-    fn shown(&self, mut workspace: Workspace) -> Workspace {
-        workspace.same_path = self.launcher.as_ref().and_then(|launcher| launcher.for_job(&workspace));
-        workspace
+        self.workspaces.as_ref().ok_or_else(missing)?.enter(order).map(Some)
     }
 
     /// Like [`Workdir::workspace`], but uses a path that repeats if the workspace has caches, and rebuilds
@@ -270,7 +238,7 @@ impl Workdir {
         }
         drop(crate::setup::unless_cancelled(ctx, crate::change::Aside::turn(&workspace.private)).await?);
         workspace.checkpoint_bytes_max = self.checkpoints.bytes_max;
-        Ok(Some(self.shown(workspace)))
+        Ok(Some(workspace))
     }
 
     /// Returns the working directory of an attempt. `temp_dir` is the attempt's temporary folder. `step_dir`
@@ -292,8 +260,6 @@ impl Workdir {
         temp_dir: &Path,
     ) -> Result<AttemptDir, TaskError> {
         if let Some(workspace) = self.await_workspace(ctx).await? {
-            let seen = workspace.same_path.as_ref().zip(step_dir.as_deref().and_then(Path::to_str));
-            let step_dir = seen.map(|(same_path, seen)| PathBuf::from(same_path.real(seen))).or(step_dir);
             let dir = AttemptDir::inside(workspace.path().to_owned(), step_dir);
             return Ok(AttemptDir { workspace: Some(workspace), ..dir });
         }

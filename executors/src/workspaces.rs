@@ -80,7 +80,6 @@ pub struct Workspace {
     pub(crate) private: PathBuf,
     pub(crate) checkpoint_bytes_max: u64,
     pub(crate) overlap: Overlap,
-    pub(crate) same_path: Option<crate::job::SamePath>,
     _lock: Lock,
 }
 
@@ -112,11 +111,6 @@ impl Workspaces {
 
     pub(crate) fn base(&self) -> &Path {
         &self.0.base
-    }
-
-    /// The parent of the numbered paths.
-    pub(crate) fn paths(&self) -> PathBuf {
-        self.0.base.join(stable_paths::PATHS)
     }
 
     pub(crate) fn space(&self) -> &space::Space {
@@ -344,7 +338,6 @@ impl Root {
                 path,
                 overlap: Overlap::enter(&folder),
                 private: folder,
-                same_path: None,
                 checkpoint_bytes_max,
                 _lock: lock,
             })

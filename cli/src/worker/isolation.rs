@@ -25,10 +25,7 @@ pub(super) struct IsolationArgs {
     require_sandbox: bool,
     /// Gives each workspace an empty home folder, also for steps without a `sandbox` or an `image`
     #[arg(long, env = "ORC_WORKER_JOB_HOMES", value_parser = clap::builder::FalseyValueParser::new())]
-    job_homes: bool,
-    /// Shows each workspace with caches at the same path, so that parallel runs share them; implies --job-homes
-    #[arg(long, env = "ORC_WORKER_SAME_PATH", value_parser = clap::builder::FalseyValueParser::new())]
-    same_path: bool,
+    pub(super) job_homes: bool,
     /// Folder that steps in a sandbox may read, such as a tool chain
     #[arg(long, env = "ORC_WORKER_SANDBOX_READ", value_delimiter = ',', value_name = "DIR")]
     sandbox_read: Vec<PathBuf>,
@@ -41,17 +38,6 @@ pub(super) struct IsolationArgs {
 }
 
 impl IsolationArgs {
-    pub(super) async fn separate_jobs(&self, workdir: Workdir) -> Result<Workdir, Failure> {
-        if !self.same_path {
-            return Ok(workdir.with_job_homes(self.job_homes));
-        }
-        workdir.with_same_path().await.map_err(|error| {
-            Failure::Usage(format!(
-                "--same-path does not work here: {error}. It needs Linux 5.9, perl, and root or user namespaces"
-            ))
-        })
-    }
-
     /// Tries the container engine and the sandbox. Fails if a flag needs one that does not work.
     pub(super) async fn probe(&self, actions: &[&str], workdir: &Workdir) -> Result<Isolation, Failure> {
         let mut isolation = Isolation { is_required_of_all: self.require_sandbox, ..Isolation::default() };

@@ -191,7 +191,7 @@ async fn run_program(
     let _tools = Box::pin(crate::toolchains::install(ctx, workdir, &mut setup, &dir)).await?;
     crate::toolchains::add_variables(&setup.toolchains, &mut request.env);
     let credentials = request.apply_worker(workdir, setup.confined);
-    let _temp = crate::job::add_variables(ctx, workdir, &setup, &dir, &mut request.env)?;
+    let _temp = crate::job::add_variables(workdir, &setup, &dir, &mut request.env)?;
     setup.has_own_home = provider.protocol == Protocol::Acp;
     request.is_sandboxed = setup.sandbox.is_some();
 

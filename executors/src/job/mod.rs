@@ -1,21 +1,15 @@
 //! The folders that the steps of one workspace share besides the workspace itself. See decision 091.
 
 mod confined;
-mod daemons;
-mod same_path;
 mod temp;
 
 use std::collections::BTreeMap;
-use std::fs::{self, DirBuilder};
-use std::os::unix::fs::DirBuilderExt;
+use std::fs;
 use std::path::PathBuf;
 
-use orc_client::wire::LogStream;
-use orc_client::{TaskCtx, TaskError};
+use orc_client::TaskError;
 
 pub(crate) use confined::{ConfinedFolders, is_mount_link, mount_point};
-pub(crate) use daemons::{inherited_places, keep_daemons_apart};
-pub(crate) use same_path::{Launcher, SamePath};
 pub(crate) use temp::{TempFolder, remove_temp_folder, temp_folder_of};
 
 use crate::Workdir;
@@ -25,7 +19,6 @@ use crate::workdir::AttemptDir;
 
 /// Gives an unconfined step the folders of its job, unless `env` names others. Keep the result while the step runs.
 pub(crate) fn add_variables(
-    ctx: &TaskCtx,
     workdir: &Workdir,
     setup: &StepSetup,
     dir: &AttemptDir,
@@ -38,20 +31,6 @@ pub(crate) fn add_variables(
     }
     let temp = TempFolder::open(&workspace.private).map_err(no_folder)?;
     env.entry("TMPDIR".to_owned()).or_insert_with(|| temp.path().display().to_string());
-    if let Some(same_path) = dir.same_path() {
-        DirBuilder::new()
-            .recursive(true)
-            .mode(0o700)
-            .create(same_path.folder().join("run"))
-            .map_err(no_folder)?;
-        for name in keep_daemons_apart(same_path, &temp, env) {
-            let why = "with --same-path, a daemon in a shared folder would build the files of another run";
-            ctx.log_to(
-                &LogStream::System,
-                format!("Warning: {name} was moved into this job's folders: {why}"),
-            );
-        }
-    }
     Ok(Some(temp))
 }
 

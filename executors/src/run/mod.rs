@@ -190,8 +190,8 @@ async fn run(ctx: TaskCtx, mut run: Run, scripts: Scripts) -> Result<Value, Task
     let masks = Masks::of(&ctx, &dir);
     let redaction = Redaction::with_credentials(&ctx, &credentials).with_masks(Some(masks.clone()));
     show_script(&ctx, &run, &redaction);
-    let _temp = crate::job::add_variables(&ctx, &scripts.workdir, &setup, &dir, &mut run.env)
-        .map_err(before_start)?;
+    let _temp =
+        crate::job::add_variables(&scripts.workdir, &setup, &dir, &mut run.env).map_err(before_start)?;
     let home = setup.home(&dir, folder.path(), &mut run.env);
     let prepared = setup.prepare(&ctx, &dir, home).await.map_err(before_start)?;
     let baseline =

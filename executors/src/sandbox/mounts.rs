@@ -74,7 +74,7 @@ impl Mounts {
         }
         self.add("--bind", &place.dir.root, Path::new(MOUNT));
         // A step without a sandbox may have written this path into files, as a virtual environment does.
-        let root = &place.dir.seen_on_machine(&place.dir.root);
+        let root = &place.dir.root;
         if self.shared.is_some() && !is_covered(root) && !self.shows(root) {
             self.add("--symlink", Path::new(MOUNT), root);
         }

@@ -15,7 +15,6 @@ use orc_client::TaskError;
 
 use group::Group;
 pub(crate) use group::GroupSetup;
-pub(crate) use ports::Port;
 pub(crate) use registry::Registry;
 
 use crate::place::Place;

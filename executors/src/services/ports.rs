@@ -21,8 +21,8 @@ use crate::process::Folder;
 const CHOSEN: std::ops::RangeInclusive<u16> = 29_000..=31_999;
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-pub(crate) struct Port {
-    pub(crate) number: u16,
+pub(super) struct Port {
+    pub(super) number: u16,
     claim: Claim,
 }
 
@@ -71,12 +71,6 @@ impl Port {
             sleep(POLL_INTERVAL).await;
         }
         Err(busy())
-    }
-
-    /// Reserves any free port of the machine.
-    pub(crate) fn any() -> Option<Self> {
-        let first = usize::try_from(RandomState::new().hash_one(()) >> 32).ok()? % CHOSEN.len();
-        CHOSEN.skip(first).chain(CHOSEN.take(first)).find_map(Self::on_machine)
     }
 
     fn on_machine(number: u16) -> Option<Self> {

@@ -164,7 +164,7 @@ pub(super) struct Surroundings {
     env: BTreeMap<String, String>,
     hidden: Vec<(String, String)>,
     masks: Masks,
-    temp: Option<TempFolder>,
+    _temp: Option<TempFolder>,
 }
 
 impl Surroundings {
@@ -182,22 +182,19 @@ impl Surroundings {
         let mut hidden = if setup.confined { Vec::new() } else { workdir.pass_env(&mut env) };
         let secrets = ctx.secrets().into_iter().flat_map(|secrets| secrets.iter());
         hidden.extend(secrets.map(|(name, value)| (name.to_owned(), value.to_owned())));
-        let temp = job::add_variables(ctx, &workdir, &setup, &dir, &mut env)?;
+        let temp = job::add_variables(&workdir, &setup, &dir, &mut env)?;
         // `orc login` may have saved a token in the worker's home.
         env.entry("ORC_CONTEXT".to_owned()).or_insert_with(|| "none".to_owned());
         let order = json!({ "taskId": ctx.task_id(), "runId": ctx.run_id(), "token": 0, "action": "run" });
         let order = serde_json::from_str(&order.to_string()).expect("the other fields have defaults");
         let masks = Masks::of(ctx, &dir);
-        Ok(Self { order, workdir, setup, dir, path_front, links, env, hidden, masks, temp })
+        Ok(Self { order, workdir, setup, dir, path_front, links, env, hidden, masks, _temp: temp })
     }
 
     fn program(&self, service: &ProcessSetup, port: &Port) -> Program {
         let mut env = self.env.clone();
         env.insert("PORT".to_owned(), port.number.to_string());
         env.extend(service.env.clone());
-        if let Some((same_path, temp)) = self.dir.same_path().zip(self.temp.as_ref()) {
-            job::keep_daemons_apart(same_path, temp, &mut env);
-        }
         Program {
             dir: Some(self.dir.path.clone()),
             scrubbed: true,

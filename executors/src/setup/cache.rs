@@ -77,9 +77,7 @@ impl StepSetup {
             env.entry("HOME".to_owned()).or_insert_with(|| crate::container::HOME.to_owned());
             return Some(Home::Container(self.home_parent(dir, attempt)));
         }
-        let real =
-            |home: &String| dir.same_path().map_or_else(|| home.clone(), |same_path| same_path.real(home));
-        let home = env.get("HOME").map(real).map(PathBuf::from).or_else(std::env::home_dir)?;
+        let home = env.get("HOME").map(PathBuf::from).or_else(std::env::home_dir)?;
         env.insert("HOME".to_owned(), home.display().to_string());
         home.is_absolute().then_some(Home::Host(home))
     }
@@ -243,7 +241,7 @@ impl Prepared<'_> {
     fn location(&self) -> Vec<String> {
         let mut folders = vec![self.seen_at(&self.dir.path), self.seen_at(&self.dir.root)];
         if let Some(Home::Host(home)) = &self.home {
-            folders.push(self.dir.seen_on_machine(home));
+            folders.push(home.clone());
         }
         folders.iter().map(|folder| folder.display().to_string()).collect()
     }
@@ -284,11 +282,11 @@ impl Prepared<'_> {
     }
 
     fn advice_on_paths(&self) -> &'static str {
-        if self.setup.is_isolated() || self.dir.same_path().is_some() {
+        if self.setup.is_isolated() {
             return "";
         }
         ". Parallel runs have other paths, each with its own cache. To share one, set `relocatable: true` if the \
-         files work at any path, or use a workspace on a worker with --same-path"
+         files work at any path, or run the step with `sandbox` or `image`"
     }
 
     /// Returns `None` if the archive has its own times.

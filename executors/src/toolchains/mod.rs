@@ -71,8 +71,7 @@ pub(crate) async fn install(
     let cache = PackageCache::in_base(workspaces.base());
     let installer = Installer { ctx, program, cache, credentials: mirrors::credentials() };
     for (tool, version) in wanted {
-        let mut toolchain = Toolchain::new(tool, version, &parent.join(COPIES), is_confined);
-        toolchain.seen = dir.seen_on_machine(&toolchain.seen);
+        let toolchain = Toolchain::new(tool, version, &parent.join(COPIES), is_confined);
         let exact = installer.ensure(&toolchain).await?;
         setup.toolchains.push(Toolchain { exact, ..toolchain });
     }

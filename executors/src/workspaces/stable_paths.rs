@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use super::Lock;
 use crate::stable_folder::PARALLEL_MAX;
 
-pub(super) const PATHS: &str = "paths";
+const PATHS: &str = "paths";
 const LINK: &str = "path";
 const ASIDE: &str = "aside";
 const ID_FILE: &str = "id";

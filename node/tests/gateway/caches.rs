@@ -57,7 +57,7 @@ async fn a_cached_virtual_environment_tests_the_files_of_its_own_run() {
     for (value, hits) in [(3, false), (4, true)] {
         let parallel = run(node, &python_project(value, &nothing), "failed").await;
         assert_eq!((is_hit(&parallel, 1), stdout(&parallel, 3)), (hits, &*value.to_string()));
-        assert_eq!(logs(node, &parallel).await.contains("a worker with --same-path"), !hits);
+        assert_eq!(logs(node, &parallel).await.contains("run the step with `sandbox`"), !hits);
     }
     assert_eq!(stdout(&retry(node, &broken).await, 3), "2", "the waiting run has taken over this path");
     gate.finish(&task, json!({})).await;
@@ -347,32 +347,25 @@ async fn shards_store_one_cache_with_its_hard_links_also_without_copies() {
     );
 }
 
-async fn with_same_path(arguments: &[&str]) -> Option<Fixture> {
-    let probe = tokio::process::Command::new("unshare").args(["-rm", "perl", "-e1"]).output().await;
-    if !crate::needs::met(probe.is_ok_and(|output| output.status.success()), "perl and user namespaces") {
-        return None;
-    }
-    let mut fixture = Fixture::new().await;
-    fixture.worker("scripts", &[&["--allow=run", "--slots=8", "--same-path"][..], arguments].concat()).await;
-    Some(fixture)
-}
-
 #[tokio::test]
-async fn eight_parallel_runs_at_the_same_path_hit_one_cache_and_test_their_own_files() {
-    let Some(fixture) = with_same_path(&[]).await else { return };
+async fn eight_parallel_runs_in_sandboxes_hit_one_cache_and_test_their_own_files() {
+    let trial = ["--unshare-all", "--ro-bind", "/", "/", "--proc", "/proc", "--dev", "/dev", "perl", "-e1"];
+    let probe = tokio::process::Command::new("bwrap").args(trial).output().await;
+    if !crate::needs::met(probe.is_ok_and(|output| output.status.success()), "bubblewrap and perl") {
+        return;
+    }
+    let fixture = with_worker().await;
     fixture.client.put("/cluster/config", r#"{"maxConcurrentWorkflows":8}"#).await.ok(200);
     let (node, gate) = (&fixture.client, PollingWorker::new(&fixture.client, "gate", &["gate"]).await);
     let project = |value: u32| {
         let mut project = python_project(value, &json!({"action": "gate"}));
-        project["steps"][3]["run"] = "echo .venv/bin >> $ORC_PATH; echo SEEN=$PWD >> $ORC_ENV".into();
-        let test = "test $SEEN:$ORC_WORKSPACE = $PWD:$PWD; touch ~/f; echo $(ls ..) $(python -c 'import app; print(app.value)')";
-        project["steps"].as_array_mut().unwrap().push(json!({"run": test}));
+        project["sandbox"] = true.into();
         project
     };
-    let main = project(0);
+    let main = project(1);
     tokio::join!(run(node, &main, "completed"), gate.complete(json!({})));
     let mut branches = Vec::new();
-    for value in 1..=8 {
+    for value in 2..=9 {
         branches.push((value, start_run(node, &project(value)).await, gate.take().await));
     }
     for (.., task) in &branches {
@@ -380,96 +373,6 @@ async fn eight_parallel_runs_at_the_same_path_hit_one_cache_and_test_their_own_f
     }
     for (value, id, _) in branches {
         let view = ended(node, &id).await;
-        assert_eq!((is_hit(&view, 1), stdout(&view, 4)), (true, &*format!("home id run work {value}")));
-    }
-}
-
-fn job_with_cache(step: &Value) -> Value {
-    let mut job =
-        workflow(json!([{"run": "echo $PWD > path", "cache": {"key": "k", "paths": "path"}}, step]));
-    job["workspace"] = true.into();
-    job
-}
-
-#[tokio::test]
-async fn jobs_at_the_same_path_share_no_address_of_a_daemon() {
-    let Some(fixture) = with_same_path(&[]).await else { return };
-    let (node, shared) = (&fixture.client, fixture.path("work"));
-    // `mkdir` fails if the other job has taken the address.
-    let script = r#"mkdir ~/a $TMPDIR/b $XDG_RUNTIME_DIR/c $SCCACHE_SERVER_UDS $SHARED/$SCCACHE_SERVER_PORT
-        test "$JAVA_TOOL_OPTIONS" = "-Xss1m -Duser.home=\"$HOME\" -Djava.io.tmpdir=\"$TMPDIR\""
-        test $GRADLE_USER_HOME = .gradle
-        until test $(ls $SHARED | wc -l) = 2; do sleep 0.05; done"#;
-    let env = json!({"SHARED": shared, "HOME": shared, "TMPDIR": shared, "XDG_RUNTIME_DIR": shared,
-        "SCCACHE_SERVER_UDS": shared, "SCCACHE_SERVER_PORT": "4226", "GRADLE_USER_HOME": ".gradle",
-        "JAVA_TOOL_OPTIONS": "-Xss1m"});
-    let job = job_with_cache(&json!({"run": script, "env": env, "timeout": "30s"}));
-    let (view, _) = tokio::join!(run(node, &job, "completed"), run(node, &job, "completed"));
-    assert_eq!(logs(node, &view).await.matches("was moved into this job's folders").count(), 4);
-}
-
-/// Prints the file `source` through the daemon at each address, and starts the daemons that do not answer.
-const BUILD_TOOL: &str = r#"
-import os, socket, threading, time
-shared = os.environ["SHARED"]
-def serve(server):
-    while True:
-        server.accept()[0].sendall(open(os.environ["ORC_WORKSPACE"] + "/source", "rb").read())
-def build(family, address):
-    client = socket.socket(family)
-    if client.connect_ex(address):
-        server = socket.socket(family)
-        server.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        server.bind(address)
-        server.listen()
-        threading.Thread(target=serve, args=[server], daemon=True).start()
-        client = socket.socket(family)
-        client.connect(address)
-    print(client.recv(9).decode(), end="")
-open("source", "w").write(os.environ["SOURCE"])
-socket.create_connection(("127.0.0.1", int(os.environ["MACHINE"])))
-addresses = {"port": ("127.0.0.2", int(os.environ["MACHINE"])), "abstract": "\0" + shared, "file": shared + "/s"}
-for kind in os.environ["KINDS"].split():
-    build(socket.AF_INET if kind == "port" else socket.AF_UNIX, addresses[kind])
-open(shared + "/ready", "w")
-while os.environ["SOURCE"] == "a" and os.path.exists(shared + "/ready"):
-    time.sleep(0.05)
-"#;
-
-#[tokio::test]
-async fn a_daemon_at_a_fixed_address_never_serves_another_job_at_the_same_path() {
-    let Some(fixture) = with_same_path(&[]).await else { return };
-    let (node, shared, ready) = (&fixture.client, fixture.path("work"), fixture.path("work/ready"));
-    let machine = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    let port = machine.local_addr().unwrap().port().to_string();
-    let job = |source: &str, kinds: &str| {
-        let env =
-            json!({"TOOL": BUILD_TOOL, "SHARED": shared, "MACHINE": port, "SOURCE": source, "KINDS": kinds});
-        job_with_cache(&json!({"run": r#"/usr/bin/python3 -c "$TOOL""#, "env": env, "timeout": "2m"}))
-    };
-    let first = start_run(node, &job("a", "port abstract file")).await;
-    until(|| async { ready.exists().then_some(()) }).await;
-    for kind in ["port", "abstract", "file"] {
-        let logs = logs(node, &run(node, &job("b", kind), "failed").await).await;
-        assert!(logs.contains("another job listens there"), "{kind}: {logs}");
-    }
-    fs::remove_file(&ready).unwrap();
-    assert_eq!(stdout(&ended(node, &first).await, 1), "aaa");
-    assert_eq!(stdout(&run(node, &job("b", "port abstract"), "completed").await, 1), "bb");
-}
-
-#[tokio::test]
-async fn a_handler_sees_the_same_path_and_a_missing_program_is_no_exit_code() {
-    let handlers =
-        ["--exec", "check=test $(cat $ORC_WORKSPACE/path) = $ORC_WORKSPACE -a ~/.. -ef $ORC_WORKSPACE/.."];
-    let Some(fixture) = with_same_path(&handlers).await else { return };
-    run(&fixture.client, &job_with_cache(&json!({"action": "check", "workspace": "default"})), "completed")
-        .await;
-    for (step, code) in [
-        (json!({"run": "true", "env": {"PATH": "/nonexistent"}}), "SPAWN_FAILED"),
-        (json!({"run": "exit 125"}), "EXIT_125"),
-    ] {
-        let view = run(&fixture.client, &job_with_cache(&step), "failed").await;
-        assert_eq!(view["steps"][1]["error"]["code"], code, "{view}");
+        assert_eq!((is_hit(&view, 1), stdout(&view, 3)), (true, &*value.to_string()));
     }
 }
