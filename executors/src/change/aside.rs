@@ -11,7 +11,7 @@ use tokio::sync::OwnedMutexGuard;
 
 use super::repository::path_of;
 use crate::checkout::git;
-use crate::files::{DEPTH_MAX, about, invalid, open_below, open_file, until_dropped};
+use crate::files::{DEPTH_MAX, about, folder_and_name, invalid, open_below, open_file, until_dropped};
 use crate::setup::turn_to_unpack;
 
 /// Holds each moved path under its index in [`LIST`]. It shares the disk and the checkpoints of the repository. A step
@@ -104,7 +104,7 @@ impl Aside {
     }
 
     fn open_parent<'p>(&self, path: &'p Path) -> io::Result<(File, &'p OsStr)> {
-        let (parent, name) = path.parent().zip(path.file_name()).ok_or(io::ErrorKind::InvalidInput)?;
+        let (parent, name) = folder_and_name(path)?;
         Ok((open_below(self.root.try_clone()?, parent, true)?, name))
     }
 }

@@ -14,7 +14,7 @@ use super::aside::clear;
 use super::repository::path_of;
 use crate::checkout::git;
 use crate::checkpoint::{read_section, write_section};
-use crate::files::{Listing, about, open_below, open_file, unpack_without, until_dropped};
+use crate::files::{Listing, about, folder_and_name, open_below, open_file, unpack_without, until_dropped};
 
 /// A file in `.git`, where it shares the checkpoints of the repository. It has a section with the paths to remove, and
 /// then a tar archive. A step can write there, so all access goes through open folders.
@@ -63,7 +63,7 @@ pub(super) fn discard(repository: File) -> io::Result<()> {
 
 /// Removes a file or a link. A folder must be empty, unless `with_content` is set.
 fn remove(repository: &File, path: &Path, with_content: bool) -> io::Result<()> {
-    let (parent, name) = path.parent().zip(path.file_name()).ok_or(io::ErrorKind::InvalidInput)?;
+    let (parent, name) = folder_and_name(path)?;
     let parent = open_below(repository.try_clone()?, parent, false)?;
     if unlinkat(&parent, name, AtFlags::empty()).is_ok() {
         return Ok(());

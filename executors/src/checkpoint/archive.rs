@@ -12,7 +12,7 @@ use tempfile::NamedTempFile;
 
 use super::{IDENTITY, NOTES, StoredFolder, commit::STAMPS};
 use crate::checkout::git::entries;
-use crate::files::{Listing, invalid, remove_tree, unpack_without};
+use crate::files::{Listing, folder_and_name, invalid, remove_tree, unpack_without};
 
 const FORMAT: &[u8] = b"orc folder 1";
 /// The private file with the stamp and the path of each entry of the stored base.
@@ -160,7 +160,7 @@ pub(super) fn unknown_format() -> io::Error {
 
 /// A step may have replaced its temporary folder with a link.
 pub(super) fn open_root(folder: &StoredFolder) -> io::Result<File> {
-    let (parent, name) = folder.root.parent().zip(folder.root.file_name()).ok_or(ErrorKind::InvalidInput)?;
+    let (parent, name) = folder_and_name(&folder.root)?;
     crate::files::open_inside(parent, Path::new(name), false)
 }
 

@@ -23,7 +23,7 @@ use super::StoredFolder;
 use super::archive::{STAMP_DIGITS, open_root, read_section, record, write_section};
 use crate::checkout::Checkout;
 use crate::checkout::{commit::resolve, git::entries};
-use crate::files::{Listed, Listing, invalid, open_below, until_dropped};
+use crate::files::{Listed, Listing, folder_and_name, invalid, open_below, until_dropped};
 use crate::workspaces::copies::Copies;
 
 /// The private file with the [`Origin`] of a folder and the time of its stamps, followed by their records.
@@ -152,7 +152,7 @@ impl Origin {
         for path in BufReader::new(names).split(0) {
             let path = path?;
             let path = as_path(&path);
-            let (parent, name) = path.parent().zip(path.file_name()).ok_or(ErrorKind::InvalidInput)?;
+            let (parent, name) = folder_and_name(path)?;
             if parent != folder.as_path() {
                 (folder, opened) = (parent.to_owned(), open_own_folder(root, parent)?);
             }
@@ -234,7 +234,7 @@ impl Omitted {
             if outdated.contains(path) || (has_own_packs && is_pack(path)) {
                 return Ok(());
             }
-            let (parent, name) = path.parent().zip(path.file_name()).ok_or(ErrorKind::InvalidInput)?;
+            let (parent, name) = folder_and_name(path)?;
             let source = checkout.folder.path().join(path);
             File::open(&source)?.set_modified(self.origin.time)?;
             Ok(renameat(CWD, &source, open_below(root.try_clone()?, parent, true)?, name)?)

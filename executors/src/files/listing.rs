@@ -12,7 +12,7 @@ use rustix::fs::{Mode, Stat, fchmod, fstat, readlinkat, symlinkat};
 use tar::{Builder, EntryType};
 
 use super::pack::{append, inspect};
-use super::{Selection, about, invalid, open_below, open_file, open_inside};
+use super::{Selection, about, folder_and_name, invalid, open_below, open_file, open_inside};
 
 /// A listing is kept in memory.
 const LISTED_MAX: usize = 1_000_000;
@@ -91,7 +91,7 @@ impl Listing {
     /// Copies a listed file or link to the same path in `into`, a folder that only the worker writes.
     pub(crate) fn copy(&self, path: &Path, into: &Path) -> io::Result<()> {
         let copy = || -> io::Result<()> {
-            let (folder, name) = path.parent().zip(path.file_name()).ok_or(io::ErrorKind::InvalidInput)?;
+            let (folder, name) = folder_and_name(path)?;
             let listed = self.entries.get(path).ok_or(io::ErrorKind::NotFound)?;
             let target = open_inside(into, folder, true)?;
             if listed.kind.is_symlink() {
@@ -105,13 +105,13 @@ impl Listing {
     }
 
     pub(crate) fn read_link(&self, path: &Path) -> io::Result<CString> {
-        let (folder, name) = path.parent().zip(path.file_name()).ok_or(io::ErrorKind::InvalidInput)?;
+        let (folder, name) = folder_and_name(path)?;
         Ok(readlinkat(open_below(self.root.try_clone()?, folder, false)?, name, Vec::new())?)
     }
 
     /// Opens a regular file without following a link.
     pub(crate) fn open(&self, path: &Path) -> io::Result<File> {
-        let (folder, name) = path.parent().zip(path.file_name()).ok_or(io::ErrorKind::InvalidInput)?;
+        let (folder, name) = folder_and_name(path)?;
         let file = open_file(&open_below(self.root.try_clone()?, folder, false)?, name)?;
         if file.metadata()?.is_file() { Ok(file) } else { Err(invalid("it is not a regular file")) }
     }

@@ -75,6 +75,10 @@ pub(crate) fn open_below(root: File, path: &Path, create: bool) -> io::Result<Fi
     names(path).and_then(|names| names.into_iter().try_fold(root, open)).map_err(about(path))
 }
 
+pub(crate) fn folder_and_name(path: &Path) -> io::Result<(&Path, &OsStr)> {
+    Ok(path.parent().zip(path.file_name()).ok_or(ErrorKind::InvalidInput)?)
+}
+
 /// Splits a path that must stay inside its folder.
 fn names(path: &Path) -> io::Result<Vec<&OsStr>> {
     let parts = path.components().filter(|part| *part != Component::CurDir);

@@ -9,7 +9,7 @@ use std::time::{Duration, SystemTime};
 use rustix::fs::{AtFlags, FileType, Stat, statat};
 use tar::{Entry, EntryType};
 
-use super::{PIECE_BYTES, links, open_below, open_file};
+use super::{PIECE_BYTES, folder_and_name, links, open_below, open_file};
 
 pub(crate) struct OwnWork {
     /// From the start of the job to the start of the attempt. A worker's home also has older files.
@@ -58,7 +58,7 @@ pub(super) fn changed_at(stat: &Stat) -> SystemTime {
 }
 
 fn has_content(target: &File, path: &Path, entry: &mut Entry<'_, impl Read>) -> io::Result<bool> {
-    let (folder, name) = path.parent().zip(path.file_name()).ok_or(io::ErrorKind::InvalidInput)?;
+    let (folder, name) = folder_and_name(path)?;
     let mut file = open_file(&open_below(target.try_clone()?, folder, false)?, name)?;
     let bytes = entry.size();
     for offset in (0..bytes).step_by(PIECE_BYTES) {
