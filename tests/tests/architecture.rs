@@ -110,7 +110,7 @@ const RESERVED_PACKAGES: [(&str, &[&str]); 15] = [
 
 /// Every place where the gateway, a service or the server starts a task or thread that is not a job, with the work whose
 /// end also ends that task. A loop that lasts as long as the node must be a job instead.
-const UNSUPERVISED_TASKS: [(&str, &[&str]); 18] = [
+const UNSUPERVISED_TASKS: [(&str, &[&str]); 19] = [
     ("gateway/src/artifacts/upload.rs", &["an upload", "the rest of a refused body"]),
     ("gateway/src/cluster/backup.rs", &["a download"]),
     ("gateway/src/components/orders.rs", &["a proposal"]),
@@ -124,6 +124,7 @@ const UNSUPERVISED_TASKS: [(&str, &[&str]); 18] = [
     ("gateway/src/runs/batch_work.rs", &["a batch"]),
     ("gateway/src/state/history.rs", &["an export"]),
     ("node/src/server/mod.rs", &["the job `http` and its connections"]),
+    ("node/src/server/repository_copies.rs", &["a piece of a bundle", "a fetch"]),
     ("services/src/artifacts/handover.rs", &["the removal of a node"]),
     ("services/src/artifacts/peer.rs", &["a repair", "an access to the disk"]),
     ("services/src/repositories/intake/mod.rs", &["the turn of a repository"]),

@@ -32,7 +32,7 @@ pub async fn read(gateway: Arc<Gateway>, call: Call) -> Answered {
                 .hint("connect it, and start a new run")
         })?;
     let transfer =
-        gateway.repositories.read(&repository, git, &request).await.map_err(|error| match error {
+        gateway.repositories.read(id, &repository, git, &request).await.map_err(|error| match error {
             // A rejected token may be in the middle of a rotation.
             RepositoryError::Host(HostError::Unavailable { message, .. } | HostError::Token(message)) => {
                 Refusal::new(codes::NOT_READY, message)

@@ -25,8 +25,8 @@ use account::Account;
 use commit::Service;
 use github::Checks;
 use host::Api;
-pub use repositories::Hosts;
 pub(crate) use repositories::locate::{api_url, locate};
+pub use repositories::{Hosts, RepositoryCopy};
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) use repositories::{fuzz_ancestry, fuzz_refs};
 use selection::Selection;

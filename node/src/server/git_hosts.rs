@@ -3,17 +3,18 @@
 use std::sync::Arc;
 
 use orc_integrations::git_hosts::Hosts;
-use orc_internal::git_host::GitHosts;
 use orc_runtime::jobs::Jobs;
 use orc_services::{
     health::{DiskSpace, Stage},
     replica::Cluster,
+    repositories::Repositories,
 };
 
+use super::repository_copies::NodeCopies;
 use crate::config::ServerConfig;
 
 /// Also starts the jobs that maintain its copies of repositories.
-pub(super) fn open(config: &ServerConfig, cluster: &Cluster, jobs: &Jobs) -> Arc<dyn GitHosts> {
+pub(super) fn open(config: &ServerConfig, cluster: &Cluster, jobs: &Jobs) -> Arc<Repositories> {
     let (folder, limits) = (config.data_dir.clone(), config.disk);
     let has_room =
         move || !DiskSpace::measure(&folder, limits).is_ok_and(|room| room.stage() > Stage::Plenty);
@@ -22,16 +23,17 @@ pub(super) fn open(config: &ServerConfig, cluster: &Cluster, jobs: &Jobs) -> Arc
         let mut access = cluster.watch_access();
         loop {
             let rows = cluster.access();
-            let urls: Vec<_> =
-                rows.repositories.values().map(|row| row.settings.clone_url.to_string()).collect();
-            hosts.keep_mirrors(&urls).await;
+            let connected: Vec<_> =
+                rows.repositories.values().map(|row| (row.id, row.settings.clone_url.to_string())).collect();
+            hosts.keep_mirrors(&connected).await;
             if access.changed().await.is_err() {
                 return;
             }
         }
     });
-    jobs.spawn("keptCommits", (hosts.clone(), cluster.clone()), |(hosts, cluster)| {
-        super::kept_commits::run(hosts, cluster)
-    });
-    hosts
+    let copies = NodeCopies::new(hosts.clone(), cluster.clone());
+    jobs.spawn("keptCommits", copies.clone(), super::kept_commits::run);
+    let repositories = Repositories::new(cluster.clone(), Some(hosts));
+    repositories.use_copies(copies);
+    repositories
 }

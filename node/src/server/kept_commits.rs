@@ -6,47 +6,46 @@ use std::{
     time::Duration,
 };
 
-use orc_domain::{GitOrigin, Repository, RunId, State, Text};
-use orc_integrations::git_hosts::Hosts;
+use orc_domain::{GitOrigin, Repository, RunId, State, WorkspaceKey};
+use orc_integrations::git_hosts::RepositoryCopy;
 use orc_raft::error::ReadError;
-use orc_services::{
-    replica::Cluster,
-    repositories::{Repositories, RepositoryError},
-};
-use tokio::time::{Instant, sleep, timeout};
+use orc_services::repositories::RepositoryError;
+use tokio::time::{Instant, sleep};
+
+use super::repository_copies::{Commits, Keeping, NodeCopies, commits_of, has_agent};
 
 const INTERVAL: Duration = Duration::from_secs(5);
-/// A longer fetch continues in the background, so that other repositories get their turn.
-const TURN_MAX: Duration = Duration::from_secs(20);
+/// A copy that a killed git has left locked is deleted, and then needs its commits again.
+const RECHECK_INTERVAL: Duration = Duration::from_secs(60);
 const PAUSE_MAX: Duration = Duration::from_hours(1);
 
-type Commits = BTreeSet<String>;
-
 struct Keeper {
-    hosts: Arc<Hosts>,
-    cluster: Cluster,
-    repositories: Arc<Repositories>,
-    /// The runs with checkpoints. Those that have ended would otherwise be read from the disk in each round.
+    copies: Arc<NodeCopies>,
+    /// The runs with agents or checkpoints. Those that have ended would otherwise be read from the disk in each round.
     origins: BTreeMap<RunId, Option<GitOrigin>>,
-    /// By the address of the repository.
-    updates: BTreeMap<Text, Update>,
+    /// By the id of the repository.
+    updates: BTreeMap<u64, Update>,
 }
 
 /// The last update of a copy.
 #[derive(Default)]
 struct Update {
     commits: Commits,
-    retry_at: Option<Instant>,
+    due_at: Option<Instant>,
     pause: Duration,
 }
 
-pub(super) async fn run(hosts: Arc<Hosts>, cluster: Cluster) {
-    let repositories = Repositories::new(cluster.clone(), None);
-    let mut keeper =
-        Keeper { hosts, cluster, repositories, origins: BTreeMap::new(), updates: BTreeMap::new() };
+pub(super) async fn run(copies: Arc<NodeCopies>) {
+    let mut keeper = Keeper { copies: copies.clone(), origins: BTreeMap::new(), updates: BTreeMap::new() };
     loop {
         sleep(INTERVAL).await;
-        if keeper.cluster.access().repositories.is_empty() {
+        copies.close_idle_bundles().await;
+        // A job may keep its commit and end between two rounds.
+        let grown = std::mem::take(&mut *copies.grown.lock().await);
+        for id in grown {
+            keeper.updates.entry(id).or_default().due_at = Some(Instant::now());
+        }
+        if copies.cluster.access().repositories.is_empty() {
             keeper.updates.clear();
         } else if keeper.read_origins().await.is_ok() {
             keeper.update_all().await;
@@ -56,65 +55,77 @@ pub(super) async fn run(hosts: Arc<Hosts>, cluster: Cluster) {
 
 impl Keeper {
     async fn read_origins(&mut self) -> Result<(), ReadError> {
-        let with_checkpoints = |state: &State| {
-            let rows =
-                state.workspaces.iter().filter(|(_, row)| row.checkpoint.is_some() && row.job.is_some());
-            BTreeSet::from_iter(rows.map(|(key, _)| key.run))
+        let of_jobs = |state: &State| {
+            let rows = state.workspaces.iter().filter(|(_, row)| row.job.is_some());
+            Vec::from_iter(rows.map(|(key, row)| {
+                let name = row.declared_name.as_ref().unwrap_or(&key.name).clone();
+                (WorkspaceKey { run: key.run, owner: key.owner, name }, row.checkpoint.is_some())
+            }))
         };
-        let runs = self.cluster.inspect(with_checkpoints).await?;
+        let mut jobs = self.copies.cluster.inspect(of_jobs).await?;
+        jobs.retain(|(key, has_checkpoint)| *has_checkpoint || self.expects_checkpoint(key));
+        let runs = BTreeSet::from_iter(jobs.iter().map(|(key, _)| key.run));
         self.origins.retain(|id, _| runs.contains(id));
         for id in runs {
             if !self.origins.contains_key(&id)
-                && let Some(run) = self.cluster.find_run(id).await?
+                && let Some(run) = self.copies.cluster.find_run(id).await?
             {
-                // A stranger must not fill the disks of the nodes.
-                self.origins.insert(id, run.origin.repository_file().filter(|git| !git.is_fork()).cloned());
+                self.origins.insert(id, run.origin.repository_file().cloned());
             }
         }
         Ok(())
     }
 
+    fn expects_checkpoint(&self, key: &WorkspaceKey) -> bool {
+        let cluster = &self.copies.cluster;
+        let run = cluster.run(&key.run).filter(|run| run.ended_at.is_none());
+        run.and_then(|run| cluster.definition(&run.definition))
+            .is_some_and(|definition| has_agent(&definition, key.owner, &key.name))
+    }
+
     async fn update_all(&mut self) {
-        let rows = self.cluster.access();
-        let mut wanted: BTreeMap<Text, (Arc<Repository>, Commits)> = BTreeMap::new();
+        let mut wanted: BTreeMap<u64, Commits> = BTreeMap::new();
         for git in self.origins.values().flatten() {
-            if let Some(row) = rows.repositories.get(&git.repo).filter(|row| git.is_of(row)) {
-                let (_, commits) = wanted
-                    .entry(row.settings.clone_url.clone())
-                    .or_insert_with(|| (row.clone(), Commits::new()));
-                commits.extend(git.target.iter().chain([&git.sha]).map(ToString::to_string));
-            }
+            wanted.entry(git.repo_id).or_default().extend(commits_of(git));
         }
-        for row in rows.repositories.values().filter(|row| self.updates.contains_key(&row.settings.clone_url))
-        {
-            wanted.entry(row.settings.clone_url.clone()).or_insert_with(|| (row.clone(), Commits::new()));
-        }
-        let mut earlier = std::mem::take(&mut self.updates);
-        for (url, (repository, commits)) in wanted {
-            let update = self.update(&repository, commits, earlier.remove(&url).unwrap_or_default()).await;
-            self.updates.insert(url, update);
+        let (rows, mut earlier) = (self.copies.cluster.access(), std::mem::take(&mut self.updates));
+        for row in rows.repositories.values() {
+            let commits = wanted.remove(&row.id).unwrap_or_default();
+            // Jobs may have ended while this node was down.
+            let first = || Update { due_at: Some(Instant::now()), ..Update::default() };
+            let update = self.update(row, commits, earlier.remove(&row.id).unwrap_or_else(first)).await;
+            self.updates.insert(row.id, update);
         }
     }
 
     async fn update(&self, repository: &Repository, commits: Commits, last: Update) -> Update {
-        if commits == last.commits && last.retry_at.is_none_or(|at| at > Instant::now()) {
+        if commits == last.commits && last.due_at.is_none_or(|at| at > Instant::now()) {
             return last;
         }
-        match timeout(TURN_MAX, self.keep(repository, &commits)).await {
-            Ok(Ok(())) => return Update { commits, ..Update::default() },
-            Ok(Err(error)) => {
-                tracing::warn!(repo = %repository.name, %error, "the commit of a checkpoint is not kept")
+        match self.keep_only(repository, &commits).await {
+            Ok(Keeping::Done) => {
+                let due_at = (!commits.is_empty()).then(|| Instant::now() + RECHECK_INTERVAL);
+                return Update { commits, due_at, pause: Duration::ZERO };
             }
-            Err(_) => {
-                tracing::info!(repo = %repository.name, "the commit of a checkpoint is still being fetched")
-            }
+            Ok(Keeping::Arriving | Keeping::Failed) => {}
+            Err(error) => tracing::warn!(repo = %repository.name, %error, "the kept commits are not updated"),
         }
         let pause = (last.pause * 2).clamp(INTERVAL, PAUSE_MAX);
-        Update { commits, retry_at: Some(Instant::now() + pause), pause }
+        Update { commits, due_at: Some(Instant::now() + pause), pause }
     }
 
-    async fn keep(&self, repository: &Repository, commits: &Commits) -> Result<(), RepositoryError> {
-        let remote = self.repositories.remote(repository)?;
-        Ok(self.hosts.keep_commits(&remote, commits).await?)
+    async fn keep_only(
+        &self,
+        repository: &Repository,
+        commits: &Commits,
+    ) -> Result<Keeping, RepositoryError> {
+        let remote = self.copies.repositories.remote(repository)?;
+        let copy = RepositoryCopy::new(&self.copies.hosts, repository.id, &remote);
+        let kept = copy.kept().await;
+        let outcome = self.copies.keep(repository.id, &remote, commits).await;
+        for sha in kept.difference(commits) {
+            copy.release(sha).await?;
+        }
+        Ok(outcome)
     }
 }

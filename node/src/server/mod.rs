@@ -18,6 +18,8 @@ mod keys;
 #[cfg(feature = "integrations")]
 mod notifications;
 mod replica_adapter;
+#[cfg(feature = "integrations")]
+mod repository_copies;
 mod service_manager;
 mod statuses;
 
@@ -236,8 +238,13 @@ async fn open_services(
     let failed = |source| ServerError::Logs { folder: task_logs::folder(&config.data_dir), source };
     #[cfg(feature = "integrations")]
     let hosts = Hosts {
-        git: hosts.git.or_else(|| Some(git_hosts::open(config, &cluster, &jobs))),
+        git: hosts.git,
         sign_in: hosts.sign_in.or_else(|| Some(Arc::new(orc_integrations::sign_in::OAuth::default()))),
+    };
+    let repositories = match hosts.git {
+        #[cfg(feature = "integrations")]
+        None => git_hosts::open(config, &cluster, &jobs),
+        git => Repositories::new(cluster.clone(), git),
     };
     let logs = blocking_io(move || LogStore::open(folder, limits, &jobs)).await.map_err(failed)?;
     let open_artifacts = {
@@ -249,7 +256,6 @@ async fn open_services(
     let logs = TaskLogs::new(logs, cluster.clone(), artifacts.clone());
     let secrets = Arc::new(SecretStore::new(secrets, cluster.clone(), catalog.clone()));
     let (access, waiters) = (Arc::new(AccessMonitor::new(cluster.clone())), Default::default());
-    let repositories = Repositories::new(cluster.clone(), hosts.git);
     let sign_ins = SignIns::new(cluster.clone(), hosts.sign_in);
     Ok(Services {
         cluster,

@@ -44,6 +44,8 @@ pub enum PeerRequest {
     LogUptime,
     /// Asks whether the node has read this session up to the component's close.
     HasReadSession(orc_domain::SessionId),
+    /// Asks for the next piece of a kept commit. The answer is not JSON.
+    ReadBundle(crate::repositories::BundleRequest),
 }
 
 pub struct Responder {
@@ -74,7 +76,7 @@ impl Responder {
     }
 
     async fn answer(&self, request: &[u8]) -> Vec<u8> {
-        let Services { access, cluster, logs, metrics, secrets, .. } = &self.services;
+        let Services { access, cluster, logs, metrics, repositories, secrets, .. } = &self.services;
         let answer = match serde_json::from_slice(request) {
             Ok(PeerRequest::KnownRules {}) => to_vec(&rules::Answer { known_rules: self.rules.number() }),
             Ok(PeerRequest::HasSecrets(wanted)) => to_vec(&secrets.own_among(&wanted)),
@@ -87,6 +89,7 @@ impl Responder {
             Ok(PeerRequest::StoreLogs) => to_vec(&logs.hand_over().await),
             Ok(PeerRequest::LogUptime) => to_vec(&logs.started.elapsed()),
             Ok(PeerRequest::HasReadSession(session)) => to_vec(&logs.has_read(session)),
+            Ok(PeerRequest::ReadBundle(request)) => return repositories.bundle_piece(request).await,
             // The coordinators have their own requests, and answer any other with `NotUnderstood`.
             Err(_) => return self.coordinator.handle_ask(request).await,
         };

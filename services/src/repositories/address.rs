@@ -1,7 +1,7 @@
 //! Finds the address that a repository has now. Its stored address may lead to another repository.
 
 use orc_api::ReadRepository;
-use orc_domain::{GitOrigin, HostKind, Repository, RepositorySettings, RuleChange, Text};
+use orc_domain::{GitOrigin, HostKind, Repository, RepositorySettings, RuleChange, TaskId, Text};
 use orc_internal::git_host::{HostError, Remote, Transfer};
 
 use super::{Repositories, RepositoryError, remote_with};
@@ -51,6 +51,7 @@ impl Repositories {
     /// Answers a request of a worker that checks out the commit of `git`.
     pub async fn read(
         &self,
+        task: TaskId,
         repository: &Repository,
         git: &GitOrigin,
         request: &ReadRepository,
@@ -58,15 +59,29 @@ impl Repositories {
         if let Some(path) = &request.submodule {
             return self.read_submodule(repository, git, path, request).await;
         }
-        let sha = &*git.sha;
         // An id gives the same object in any repository, but the name of a branch does not.
         if !request.upload_pack.contains("command=ls-refs") {
-            match self.hosts()?.read(&self.remote(repository)?, sha, request).await {
+            match self.read_remote(task, &self.remote(repository)?, git, request).await {
                 // Git does not follow a rename.
-                Err(HostError::Permission(_)) if repository.settings.host != HostKind::Git => {}
-                answer => return Ok(answer?),
+                Err(RepositoryError::Host(HostError::Permission(_)))
+                    if repository.settings.host != HostKind::Git => {}
+                answer => return answer,
             }
         }
-        Ok(self.hosts()?.read(&self.confirmed_remote(repository).await?, sha, request).await?)
+        self.read_remote(task, &self.confirmed_remote(repository).await?, git, request).await
+    }
+
+    async fn read_remote(
+        &self,
+        task: TaskId,
+        remote: &Remote,
+        git: &GitOrigin,
+        request: &ReadRepository,
+    ) -> Result<Box<dyn Transfer>, RepositoryError> {
+        let answer = match self.copies.get().cloned() {
+            Some(copies) => copies.read(task, remote, git, request),
+            None => self.hosts()?.read(remote, &git.sha, request),
+        };
+        Ok(answer.await?)
     }
 }

@@ -6,6 +6,7 @@ mod address;
 mod badge;
 mod comment_text;
 mod connect;
+mod copies;
 mod deliveries;
 mod diagnosis;
 mod disk;
@@ -19,7 +20,7 @@ mod verdicts;
 mod views;
 mod writers;
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use orc_actors::plan::PlanError;
 use orc_domain::{
@@ -35,6 +36,7 @@ use orc_raft::error::ReadError;
 use crate::{Proposer, replica::Cluster, secrets::RepositoryCredentials};
 pub use actions::{BuiltCommit, WorkerReport, check_pull_request};
 pub use connect::{ConnectRequest, Connection, name_in_hook, ssh_advice};
+pub use copies::{BundleRequest, Copies, PeerBundle, WantedCommit};
 pub use disk::limit_disk;
 pub use statuses::{COMMENTS_KEY, Render, Reporter};
 pub use submodules::host_address;
@@ -50,6 +52,7 @@ pub struct Repositories {
     cluster: Cluster,
     /// `None` in a build without integrations.
     hosts: Option<Arc<dyn GitHosts>>,
+    copies: OnceLock<Arc<dyn Copies>>,
     status_locks: Locks,
     listed_files: views::ListedFiles,
 }
@@ -85,6 +88,7 @@ impl Repositories {
         Arc::new(Repositories {
             cluster,
             hosts,
+            copies: OnceLock::new(),
             status_locks: Locks::default(),
             listed_files: views::ListedFiles::default(),
         })

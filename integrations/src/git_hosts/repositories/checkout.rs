@@ -15,7 +15,11 @@ use tokio::{
     time::timeout,
 };
 
-use super::{Hosts, first_line, plain, unavailable};
+use super::{
+    Hosts, RepositoryCopy, first_line,
+    plain::{self, Mirrors},
+    unavailable,
+};
 use crate::http;
 
 /// A worker gives up much earlier if no data arrives.
@@ -25,7 +29,7 @@ const PIECE_BYTES: usize = 64 * 1024;
 const REDIRECTS_MAX: usize = 5;
 const LFS_JSON: &str = "application/vnd.git-lfs+json";
 
-enum Content {
+pub(super) enum Content {
     Http(Response),
     /// The start of a transfer that has been inspected, and its rest.
     Resumed(Option<Bytes>, Box<dyn Transfer>),
@@ -56,13 +60,18 @@ impl Transfer for Content {
 
 /// Like [`read`], but the node's copy answers if the host has pruned a kept commit. The host still checks the token.
 pub(super) async fn read_or_recover(
-    hosts: &Hosts,
-    remote: &Remote,
+    copy: &RepositoryCopy<'_>,
     sha: &str,
     request: &ReadRepository,
+    is_arriving: bool,
 ) -> Result<Box<dyn Transfer>, HostError> {
-    let mut transfer = read(hosts, remote, sha, request).await?;
-    if remote.kind == HostKind::Git || request.lfs.is_some() || !hosts.mirrors.keeps(remote, sha).await {
+    let (hosts, remote) = (copy.hosts, copy.remote);
+    let not_yet = || unavailable(format!("the node is still fetching the commit {sha}"));
+    let mut transfer = match read(hosts, remote, sha, request).await {
+        Err(HostError::NotFound(_)) if is_arriving => return Err(not_yet()),
+        answer => answer?,
+    };
+    if remote.kind == HostKind::Git || request.lfs.is_some() || !(is_arriving || copy.keeps(sha).await) {
         return Ok(transfer);
     }
     let mut start = BytesMut::new();
@@ -73,11 +82,14 @@ pub(super) async fn read_or_recover(
     let reason = git_protocol::split_packet(&start)
         .and_then(|(packet, _)| git_protocol::refusal(packet))
         .unwrap_or_default();
-    if let Some((_, pruned)) = reason.split_once("not our ref ")
-        && hosts.mirrors.keeps(remote, pruned).await
-    {
-        let remote = hosts.signed_in(remote).await?;
-        return Ok(Box::new(read_copy(hosts, &remote, sha, &request.upload_pack).await?));
+    if let Some((_, pruned)) = reason.split_once("not our ref ") {
+        if copy.keeps(sha).await && copy.keeps(pruned).await {
+            let remote = hosts.signed_in(remote).await?;
+            return Ok(Box::new(read_copy(&copy.mirrors, &remote, sha, &request.upload_pack).await?));
+        }
+        if is_arriving {
+            return Err(not_yet());
+        }
     }
     Ok(Box::new(Content::Resumed(Some(start.freeze()), transfer)))
 }
@@ -94,7 +106,9 @@ pub(super) async fn read(
             Content::Http(lfs(hosts.http()?, remote, object).await?)
         }
         Some(object) => local_lfs(remote, object).await?,
-        None if remote.kind == HostKind::Git => read_copy(hosts, remote, sha, &request.upload_pack).await?,
+        None if remote.kind == HostKind::Git => {
+            read_copy(&hosts.mirrors, remote, sha, &request.upload_pack).await?
+        }
         None => {
             let request = git_request(hosts.http()?, remote, "upload-pack")
                 .header("git-protocol", "version=2")
@@ -106,11 +120,16 @@ pub(super) async fn read(
     Ok(Box::new(content))
 }
 
-async fn read_copy(hosts: &Hosts, remote: &Remote, sha: &str, request: &str) -> Result<Content, HostError> {
+async fn read_copy(
+    mirrors: &Mirrors,
+    remote: &Remote,
+    sha: &str,
+    request: &str,
+) -> Result<Content, HostError> {
     let mirror = match further_wants(request, sha).as_slice() {
-        _ if request.contains("command=ls-refs") => hosts.mirrors.with_refs(remote, sha).await?,
-        [] => hosts.mirrors.with_commit(remote, sha).await?,
-        ids => hosts.mirrors.with_objects(remote, sha, ids).await?,
+        _ if request.contains("command=ls-refs") => mirrors.with_refs(remote, sha).await?,
+        [] => mirrors.with_commit(remote, sha).await?,
+        ids => mirrors.with_objects(remote, sha, ids).await?,
     };
     upload_pack(&mirror, request).await.map_err(unreadable)
 }
@@ -129,10 +148,15 @@ async fn upload_pack(mirror: &Path, request: &str) -> io::Result<Content> {
     let mut command = plain::git();
     command.env("GIT_PROTOCOL", "version=2").args(["upload-pack", "--stateless-rpc"]).arg(mirror);
     let mut git = command.stdin(Stdio::piped()).stderr(Stdio::null()).spawn()?;
-    let (mut input, output) = git.stdin.take().zip(git.stdout.take()).expect("both streams are piped");
+    let mut input = git.stdin.take().expect("the stream is piped");
     // Git may refuse a request before it has read all of it. Its answer then has the reason.
     timeout(REQUEST_TIMEOUT, input.write_all(request.as_bytes())).await?.ok();
-    Ok(Content::Local { reader: Box::new(output), _git: Some(Box::new(git)) })
+    Ok(output_of(git))
+}
+
+pub(super) fn output_of(mut git: Child) -> Content {
+    let output = git.stdout.take().expect("the stream is piped");
+    Content::Local { reader: Box::new(output), _git: Some(Box::new(git)) }
 }
 
 /// The node downloads the file itself, because Gitea puts the token into the instructions for the download.

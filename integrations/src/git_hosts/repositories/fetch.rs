@@ -76,9 +76,7 @@ impl Fetch<'_> {
     /// Returns false if git was stopped because the disk became low.
     async fn fetch(&self, option: &str, refspecs: Vec<String>) -> Result<bool, HostError> {
         self.remove_unfinished_packs().await;
-        if !self.has_room().await {
-            return Err(unavailable("the node's disk is too low for a fetch: free some space".to_owned()));
-        }
+        check_room(&self.has_room).await?;
         let mut command = git_for(self.remote);
         // A pack appears at once, so a reader never finds a commit without its files.
         command.env("GIT_DIR", self.mirror).args(["-c", "fetch.unpackLimit=1", "-c", "gc.autoDetach=false"]);
@@ -99,14 +97,9 @@ impl Fetch<'_> {
     }
 
     async fn disk_is_low(&self) {
-        while self.has_room().await {
+        while check_room(&self.has_room).await.is_ok() {
             sleep(MEASURE_INTERVAL).await;
         }
-    }
-
-    async fn has_room(&self) -> bool {
-        let has_room = self.has_room.clone();
-        tokio::task::spawn_blocking(move || has_room()).await.unwrap_or(false)
     }
 
     async fn remove_unfinished_packs(&self) {
@@ -121,6 +114,14 @@ impl Fetch<'_> {
     }
 }
 
+pub(super) async fn check_room(has_room: &HasRoom) -> Result<(), HostError> {
+    let has_room = has_room.clone();
+    if tokio::task::spawn_blocking(move || has_room()).await.unwrap_or(false) {
+        return Ok(());
+    }
+    Err(unavailable("the node's disk is too low for a fetch: free some space".to_owned()))
+}
+
 fn forced(name: &str) -> String {
     format!("+{name}:{name}")
 }
@@ -132,6 +133,6 @@ fn too_large(sha: &str) -> HostError {
     ))
 }
 
-fn unwritten(error: io::Error) -> HostError {
+pub(super) fn unwritten(error: io::Error) -> HostError {
     unavailable(format!("the node cannot write its copy of the repository: {error}"))
 }

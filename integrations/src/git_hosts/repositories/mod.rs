@@ -16,6 +16,7 @@ mod gitlab;
 mod hooks;
 mod identity;
 mod issues;
+mod kept;
 mod labels;
 mod line_comments;
 pub(super) mod locate;
@@ -57,6 +58,7 @@ use super::{
 };
 use crate::http;
 use github::apps;
+pub use kept::RepositoryCopy;
 use pages::Polled;
 use plain::Mirrors;
 use rest::Repository;
@@ -97,17 +99,9 @@ impl Hosts {
         }
     }
 
-    /// Deletes the copies of all repositories but those with these addresses.
-    pub async fn keep_mirrors(&self, clone_urls: &[String]) {
-        self.mirrors.keep(clone_urls).await;
-    }
-
-    /// Makes exactly these commits of a repository outlast their removal from its host.
-    ///
-    /// # Errors
-    /// Fails if one of them cannot be fetched. The others are still kept.
-    pub async fn keep_commits(&self, remote: &Remote, commits: &BTreeSet<String>) -> Result<(), HostError> {
-        self.mirrors.keep_commits(&*self.signed_in(remote).await?, commits).await
+    /// Deletes the copies of all repositories but those with these ids and addresses.
+    pub async fn keep_mirrors(&self, repositories: &[(u64, String)]) {
+        self.mirrors.keep(repositories).await;
     }
 
     fn http(&self) -> Result<&reqwest::Client, HostError> {
@@ -327,7 +321,7 @@ impl GitHosts for Hosts {
         sha: &'a str,
         request: &'a ReadRepository,
     ) -> Answer<'a, Box<dyn Transfer>> {
-        Box::pin(checkout::read_or_recover(self, remote, sha, request))
+        Box::pin(checkout::read(self, remote, sha, request))
     }
 
     fn issue<'a>(&'a self, remote: &'a Remote, number: u64) -> Answer<'a, Option<Issue>> {

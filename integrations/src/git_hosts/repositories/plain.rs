@@ -2,17 +2,18 @@
 //! a copy for the commits that checkpoints build on.
 
 use std::{
-    collections::{BTreeSet, HashSet},
+    collections::HashSet,
     io,
     path::{Path, PathBuf},
     process::Stdio,
+    sync::Arc,
     time::Duration,
 };
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use orc_internal::{
     commit_status::{digest, one_line},
-    git_host::{CommitInfo, FILE_BYTES_MAX, Heads, HostError, Remote},
+    git_host::{CommitInfo, FILE_BYTES_MAX, Heads, HostError, HostKind, Remote},
     locks::Locks,
     outside::times,
 };
@@ -26,13 +27,14 @@ use super::{HasRoom, checked, commit_info, fetch::Fetch, refs::is_branch_or_tag,
 use crate::git_hosts::host::BODY_BYTES_MAX;
 
 const ERROR_LENGTH_MAX: usize = 400;
-/// Each kept commit has a ref with its id in this folder.
-const KEPT: &str = "refs/kept/";
 
+#[derive(Clone)]
 pub(super) struct Mirrors {
     folder: PathBuf,
-    locks: Locks,
-    has_room: HasRoom,
+    /// The one copy to use, whichever address a fetch reads.
+    name: Option<String>,
+    pub(super) locks: Arc<Locks>,
+    pub(super) has_room: HasRoom,
 }
 
 enum Missing {
@@ -67,7 +69,18 @@ pub(super) async fn heads(remote: &Remote, prefixes: &[&str]) -> Result<Heads, H
 
 impl Mirrors {
     pub(super) fn new(folder: PathBuf, has_room: HasRoom) -> Mirrors {
-        Mirrors { folder: std::path::absolute(&folder).unwrap_or(folder), locks: Locks::default(), has_room }
+        Mirrors {
+            folder: std::path::absolute(&folder).unwrap_or(folder),
+            name: None,
+            locks: Arc::default(),
+            has_room,
+        }
+    }
+
+    /// The copy of a repository on a host is named by its id, because a rename changes its address.
+    pub(super) fn of_repository(&self, id: u64, remote: &Remote) -> Mirrors {
+        let name = if remote.kind == HostKind::Git { self.name(remote) } else { id.to_string() };
+        Mirrors { name: Some(name), ..self.clone() }
     }
 
     pub(super) async fn commit(&self, remote: &Remote, sha: &str) -> Result<CommitInfo, HostError> {
@@ -177,7 +190,7 @@ impl Mirrors {
     }
 
     async fn fetch(&self, remote: &Remote, sha: &str, missing: Missing) -> Result<(), HostError> {
-        let lock = self.locks.lock(&remote.clone_url).await;
+        let lock = self.locks.lock(&self.name(remote)).await;
         let (source, mirror, wanted) = (remote.clone(), self.path(remote), sha.to_owned());
         let has_room = self.has_room.clone();
         // The fetch outlives a caller that gives up, because a large repository would otherwise never arrive.
@@ -199,9 +212,13 @@ impl Mirrors {
         fetching.await.map_err(|error| unavailable(format!("git did not finish: {error}")))?
     }
 
-    pub(super) async fn keep(&self, clone_urls: &[String]) {
+    pub(super) async fn keep(&self, repositories: &[(u64, String)]) {
         let Ok(mut entries) = tokio::fs::read_dir(&self.folder).await else { return };
-        let kept: HashSet<_> = clone_urls.iter().map(|url| self.folder.join(digest(&[url]))).collect();
+        let kept: HashSet<_> = repositories
+            .iter()
+            .flat_map(|(id, url)| [id.to_string(), digest(&[url])])
+            .map(|name| self.folder.join(name))
+            .collect();
         while let Ok(Some(entry)) = entries.next_entry().await {
             if !kept.contains(&entry.path())
                 && let Err(error) = delete(&entry.path()).await
@@ -211,39 +228,16 @@ impl Mirrors {
         }
     }
 
-    pub(super) async fn keep_commits(
-        &self,
-        remote: &Remote,
-        commits: &BTreeSet<String>,
-    ) -> Result<(), HostError> {
-        let (path, mut result) = (self.path(remote), Ok(()));
-        let listed = read(&path, &["for-each-ref", "--format=%(objectname)", KEPT]).await.unwrap_or_default();
-        let kept =
-            BTreeSet::from_iter(records(&listed, b'\n').filter(|id| !id.is_empty()).map(str::to_owned));
-        for sha in commits.difference(&kept) {
-            let added = match self.with_commit(remote, sha).await {
-                Ok(_) => read(&path, &["update-ref", &format!("{KEPT}{sha}"), sha]).await.map(drop),
-                Err(error) => Err(error),
-            };
-            result = result.and(added);
-        }
-        for sha in kept.difference(commits) {
-            read(&path, &["update-ref", "-d", &format!("{KEPT}{sha}")]).await?;
-        }
-        result
+    pub(super) fn path(&self, remote: &Remote) -> PathBuf {
+        self.folder.join(self.name(remote))
     }
 
-    pub(super) async fn keeps(&self, remote: &Remote, sha: &str) -> bool {
-        let path = self.path(remote);
-        checked(sha).is_ok() && path.exists() && has_commit(&path, &format!("{KEPT}{sha}")).await
-    }
-
-    fn path(&self, remote: &Remote) -> PathBuf {
-        self.folder.join(digest(&[&remote.clone_url]))
+    fn name(&self, remote: &Remote) -> String {
+        self.name.clone().unwrap_or_else(|| digest(&[&remote.clone_url]))
     }
 }
 
-async fn has_commit(mirror: &Path, sha: &str) -> bool {
+pub(super) async fn has_commit(mirror: &Path, sha: &str) -> bool {
     read(mirror, &["cat-file", "-e", &format!("{sha}^{{commit}}")]).await.is_ok()
 }
 
@@ -277,7 +271,7 @@ pub(super) fn git_for(remote: &Remote) -> Command {
     command
 }
 
-async fn read(mirror: &Path, arguments: &[&str]) -> Result<Vec<u8>, HostError> {
+pub(super) async fn read(mirror: &Path, arguments: &[&str]) -> Result<Vec<u8>, HostError> {
     whole_output(git().env("GIT_DIR", mirror).args(arguments)).await
 }
 
@@ -335,11 +329,10 @@ fn records(bytes: &[u8], end: u8) -> impl Iterator<Item = &str> {
 
 #[cfg(test)]
 pub(super) mod tests {
-    use orc_internal::git_host::HostKind;
-
     use super::*;
 
-    const HISTORY: &str = "git init -b main && git config user.name Ann && git config user.email a@example.test
+    pub(in super::super) const HISTORY: &str = "git init -b main
+        git config user.name Ann && git config user.email a@example.test
         mkdir -p .orc/parts && echo a > .orc/ci.yaml && echo b > .orc/parts/b && git add . && git commit -m One
         git tag -a v1 -m v1 && git mv .orc/parts/b ä && git commit -m Two -m Why";
 
@@ -364,7 +357,7 @@ pub(super) mod tests {
     #[tokio::test]
     async fn a_folder_is_read_through_a_copy_that_goes_with_its_repository() {
         let (folder, remote) = repository(HISTORY).await;
-        let mirrors = Mirrors::new(folder.join("mirrors"), std::sync::Arc::new(|| true));
+        let mirrors = Mirrors::new(folder.join("mirrors"), Arc::new(|| true));
 
         let Heads { default_branch, refs } = heads(&remote, &["refs/"]).await.unwrap();
         let (first, last) = (&refs["refs/tags/v1"], &refs["refs/heads/main"]);
@@ -382,7 +375,7 @@ pub(super) mod tests {
             () = begun => {}
             fetched = mirrors.with_commit(&remote, last) => assert!(fetched.is_ok()),
         }
-        drop(mirrors.locks.lock(&remote.clone_url).await);
+        drop(mirrors.locks.lock(&mirrors.name(&remote)).await);
         read(&mirrors.path(&remote), &["cat-file", "-e", last]).await.expect("an abandoned fetch goes on");
         assert_eq!(mirrors.commit(&remote, last).await.unwrap().message, "Two");
         assert_eq!(mirrors.files(&remote, first, ".orc/").await.unwrap(), [".orc/ci.yaml"]);
@@ -395,31 +388,10 @@ pub(super) mod tests {
         assert_eq!(mirrors.changed_paths(&remote, &"1".repeat(40), last).await, Ok(None));
         let copy = mirrors.with_refs(&remote, last).await.unwrap();
         assert!(has_commit(&copy, "v1").await && !copy.join("refs/tags/v1").exists(), "the refs are packed");
-        for kept in [vec![remote.clone_url.clone()], Vec::new()] {
+        for kept in [vec![(1, remote.clone_url.clone())], Vec::new()] {
             mirrors.keep(&kept).await;
             assert_eq!(mirrors.path(&remote).exists(), !kept.is_empty());
         }
-        delete(&folder).await.unwrap();
-    }
-
-    #[tokio::test]
-    async fn a_kept_commit_survives_garbage_collection_until_it_is_released() {
-        let (folder, remote) = repository(HISTORY).await;
-        let mirrors = Mirrors::new(folder.join("mirrors"), std::sync::Arc::new(|| true));
-        let (refs, copy) = (heads(&remote, &["refs/"]).await.unwrap().refs, mirrors.path(&remote));
-        let sha = &refs["refs/heads/main"];
-        for commits in [BTreeSet::from([sha.clone()]), BTreeSet::new()] {
-            mirrors.keep_commits(&remote, &commits).await.unwrap();
-            read(&copy, &["update-ref", "-d", &format!("refs/orc/{sha:.2}")]).await.unwrap();
-            read(&copy, &["gc", "--quiet", "--prune=now"]).await.unwrap();
-            assert_eq!(
-                [mirrors.keeps(&remote, sha).await, has_commit(&copy, sha).await],
-                [!commits.is_empty(); 2]
-            );
-        }
-        let with_unknown = BTreeSet::from([format!("{:040}", 1), sha.clone()]);
-        assert!(mirrors.keep_commits(&remote, &with_unknown).await.is_err());
-        assert!(mirrors.keeps(&remote, sha).await);
         delete(&folder).await.unwrap();
     }
 
@@ -431,7 +403,7 @@ pub(super) mod tests {
                 git init --bare copy && git -C copy config protocol.version {protocol}"
             );
             let (folder, remote) = repository(&script).await;
-            let mirrors = Mirrors::new(folder.clone(), std::sync::Arc::new(|| true));
+            let mirrors = Mirrors::new(folder.clone(), Arc::new(|| true));
             std::fs::rename(folder.join("copy"), mirrors.path(&remote)).unwrap();
             let sha = std::fs::read_to_string(folder.join("wanted")).unwrap();
 
