@@ -1,6 +1,6 @@
 //! Finds the files that match a list of patterns and writes them as a tar stream.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ffi::OsStr;
 use std::fs::File;
 use std::io::{self, BufReader, Read, Write};
@@ -30,6 +30,7 @@ pub(crate) struct Selection {
     seen_at: Option<PathBuf>,
     excluded: Sources,
     keeps_hard_links: bool,
+    enters_matches: bool,
     times: Option<FileTimes>,
 }
 
@@ -122,6 +123,7 @@ impl Selection {
             seen_at: None,
             excluded: Sources::default(),
             keeps_hard_links: false,
+            enters_matches: true,
             times: None,
         })
     }
@@ -194,6 +196,30 @@ impl Selection {
         Ok(hash.finalize().into())
     }
 
+    /// The links that the patterns name or pass, as opposed to those inside a selected folder. Each comes with its
+    /// absolute target for a script that sees the folder at `seen_at`. No link is followed.
+    pub(crate) fn named_links(
+        self,
+        seen_at: &Path,
+        is_cancelled: &dyn Fn() -> bool,
+    ) -> io::Result<Vec<(PathBuf, PathBuf)>> {
+        let named = Self { patterns: self.patterns.without_contents()?, enters_matches: false, ..self };
+        let passed = named.patterns.included.iter().filter_map(|pattern| named.first_link(&pattern.prefix));
+        let mut paths = BTreeSet::from_iter(passed);
+        named.walk(is_cancelled, &mut |found| {
+            paths.extend(found.kind.is_symlink().then(|| found.path.to_owned()));
+            Ok(())
+        })?;
+        let with_target = |link: PathBuf| {
+            let (parent, name) = super::folder_and_name(&link).ok()?;
+            let folder = open_below(named.folder.try_clone().ok()?, parent, false).ok()?;
+            let target = seen_at.join(parent).join(links::target(&folder, Path::new(name))?);
+            let normal = target.strip_prefix("/").ok().and_then(links::normalize);
+            Some((link, normal.map_or(target, |normal| Path::new("/").join(normal))))
+        };
+        Ok(paths.into_iter().filter_map(with_target).collect())
+    }
+
     /// Leaves the selected folders empty.
     pub(crate) fn remove_files(&self, is_cancelled: &dyn Fn() -> bool) -> io::Result<()> {
         let mut remove = |found: &Found<'_>| match found.kind.is_dir() {
@@ -231,8 +257,7 @@ impl Selection {
         let target = links::target(link.parent, Path::new(link.name));
         let target = target.and_then(|target| links::normalize(&link.path.parent()?.join(target)));
         target.is_some_and(|target| {
-            (self.patterns.selects(&target) || self.patterns.names_folder(&target))
-                && statat(link.parent, link.name, AtFlags::empty()).is_ok()
+            self.patterns.reaches(&target) && statat(link.parent, link.name, AtFlags::empty()).is_ok()
         })
     }
 
@@ -324,7 +349,7 @@ impl Walk<'_> {
                 (self.visit)(&found).map_err(about(path))?;
             }
             check_limits(self.entries, path.iter().count())?;
-            if kind.is_dir() {
+            if kind.is_dir() && (!is_selected || self.selection.enters_matches) {
                 let opened = followed.map_or_else(|| open_folder(parent, name, false), Ok);
                 // Opening `.` also needs the permission to enter the folder.
                 match opened.and_then(|folder| Ok((open_folder(&folder, OsStr::new("."), false)?, folder))) {

@@ -39,6 +39,18 @@ impl Patterns {
         Ok(patterns)
     }
 
+    /// Shortens `out/**` and `out/*.o` to `out`. A pattern that names no folder, such as `*.o`, is dropped.
+    pub(super) fn without_contents(self) -> io::Result<Self> {
+        let folders = self.included.iter().filter_map(|pattern| {
+            let mut text = pattern.text.as_str();
+            while let Some((folder, _)) = text.rsplit_once('/').filter(|(_, name)| name.starts_with('*')) {
+                text = folder;
+            }
+            (text.contains('/') || !text.starts_with('*')).then(|| Pattern::new(text))
+        });
+        Ok(Self { included: folders.collect::<io::Result<_>>()?, excluded: self.excluded })
+    }
+
     pub(super) fn includes(&self, path: &Path) -> bool {
         self.included.iter().any(|pattern| pattern.matches(path))
     }
@@ -58,6 +70,11 @@ impl Patterns {
         self.included.iter().any(|Pattern { prefix, enters_prefix, .. }| {
             prefix.starts_with(path) && (*enters_prefix || prefix != path)
         })
+    }
+
+    /// Whether the patterns select this path, or spell it out as a folder.
+    pub(crate) fn reaches(&self, path: &Path) -> bool {
+        self.selects(path) || self.names_folder(path)
     }
 
     /// Whether the folder lacks each path with which a pattern begins.

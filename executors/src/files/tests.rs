@@ -295,3 +295,24 @@ fn a_hard_link_to_a_newly_committed_file_is_noticed_before_unpacking() {
         );
     }
 }
+
+#[test]
+fn links_that_patterns_name_are_told_from_those_inside_a_folder() {
+    let folder =
+        tree("mkdir -p p/a env; ln -s real out; ln -s ../../real p/a/out; ln -s /usr/python env/python");
+    for (patterns, expected) in [
+        ("out", "out /seen/real"),
+        ("out/**/*.o", "out /seen/real"),
+        ("out/debug", "out /seen/real"),
+        ("p/*/out/**", "p/a/out /seen/real"),
+        ("**/out !p", "out /seen/real"),
+        ("env/python", "env/python /usr/python"),
+        (". env env/** p", ""),
+    ] {
+        let patterns: Vec<String> = patterns.split(' ').map(str::to_owned).collect();
+        let selection = Selection::new(File::open(&folder).unwrap(), &patterns).unwrap();
+        let links = selection.named_links(Path::new("/seen"), &|| false).unwrap();
+        let shown = links.iter().map(|(link, target)| format!("{} {}", link.display(), target.display()));
+        assert_eq!(Vec::from_iter(shown).join(", "), expected, "{patterns:?}");
+    }
+}

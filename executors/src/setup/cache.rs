@@ -22,6 +22,8 @@ use crate::workdir::AttemptDir;
 
 /// Follows the key if the step failed. Such files may be incomplete, so they must never be an exact match.
 const FAILED: &str = " (failed)";
+/// Follows the key if a path was left out because it is a link. Such a cache is no exact match either.
+const PARTIAL: &str = " (part)";
 /// Marks a cache that is incomplete or no longer fits the checkout. Nothing was unpacked, so the step saves a new one.
 pub(super) const OUTDATED: &str = "outdated";
 /// Marks a cache that would undo the work of earlier steps. It counts as a miss.
@@ -95,7 +97,7 @@ pub(super) struct CachePart {
     /// Whether file times are stored beside the archive, so that items with equal files share one blob.
     has_times_apart: bool,
     saves_after_failure: bool,
-    /// Whether the download failed, so that a stored cache with this key is no reason to skip the upload.
+    /// Whether the stored cache with this key was unusable, so that it is no reason to skip the upload.
     must_replace: bool,
 }
 
@@ -161,7 +163,10 @@ impl Prepared<'_> {
                 must_replace: false,
             };
             let restored = self.restore_part(&part, &cache.restore_keys).await;
-            let is_hit = matches!(&restored, Ok(Some(found)) if *found == key);
+            let is_exact = matches!(restored, Ok(Some(true)));
+            // Workers of release 0.2.0 store such a link under the exact key.
+            part.must_replace = is_exact && !self.links_to_uncached(&part).await.is_empty();
+            let is_hit = is_exact && !part.must_replace;
             self.cache_hit &= is_hit;
             has_written |= !matches!(restored, Ok(None));
             // After a failure to unpack, the folder may hold less than the stored cache.
@@ -246,15 +251,16 @@ impl Prepared<'_> {
         folders.iter().map(|folder| folder.display().to_string()).collect()
     }
 
-    /// Returns the key of the cache that was restored.
+    /// Returns whether the restored cache is an exact match, or `None` if nothing was restored.
     async fn restore_part(
         &self,
         part: &CachePart,
         restore_keys: &[String],
-    ) -> Result<Option<String>, TaskError> {
+    ) -> Result<Option<bool>, TaskError> {
         let key = &part.key;
         let failed = part.saves_after_failure.then(|| format!("{key}{FAILED}"));
-        let prefixes = Vec::from_iter(failed.iter().chain(restore_keys).cloned());
+        let partial = format!("{key}{PARTIAL}");
+        let prefixes = Vec::from_iter(std::iter::once(&partial).chain(&failed).chain(restore_keys).cloned());
         let Some(found) = self.unless_cancelled(self.find(part, &prefixes)).await?? else {
             let note = part.location.first().map(|folder| format!(" at {folder}{}", self.advice_on_paths()));
             self.log(format!("There is no cache for the key {key}{}", note.unwrap_or_default()));
@@ -278,7 +284,7 @@ impl Prepared<'_> {
         if let Some(marker) = self.marker_of(part, &found) {
             File::create(marker).map_err(files_failed)?;
         }
-        Ok(Some(found_key.to_owned()))
+        Ok(Some(found_key == key.as_str()))
     }
 
     fn advice_on_paths(&self) -> &'static str {
@@ -347,7 +353,19 @@ impl Prepared<'_> {
         if part.key.is_empty() {
             return Err(TaskError::permanent(FILES_FAILED, "its key is empty"));
         }
-        let key = format!("{}{}", part.key, if has_failed { FAILED } else { "" });
+        let (links, mut patterns) = (self.links_to_uncached(part).await, part.patterns.clone());
+        for (link, target) in &links {
+            self.log(format!(
+                "Warning: the cache {} lacks {}{}, which is a link to {}. Add the target to `paths`, or use a folder",
+                part.key,
+                part.base.prefix(),
+                link.display(),
+                target.display()
+            ));
+            patterns.push(format!("!{}", link.display()));
+        }
+        let suffix = if links.is_empty() { "" } else { PARTIAL };
+        let key = format!("{}{}", part.key, if has_failed { FAILED } else { suffix });
         // Shards that end together take turns, so only the first one packs. Other runs may not share the cache.
         // Each item has its own run id, but all have the time of the top-level request.
         let requested_at = self.ctx.setup().and_then(|setup| setup.requested_at).map_or(0, |at| at.0);
@@ -365,7 +383,7 @@ impl Prepared<'_> {
             let name = part.stored_name(&key, has_hard_links || part.has_times_apart);
             Upload::cache(self.ctx.task_id(), self.ctx.token(), &name)
         };
-        let (name, selection) = (format!("cache {key}"), self.select(part.base, &part.patterns));
+        let (name, selection) = (format!("cache {key}"), self.select(part.base, &patterns));
         let times = part.has_times_apart.then(FileTimes::default);
         let selection = selection.map(|selection| {
             selection
@@ -374,6 +392,9 @@ impl Prepared<'_> {
                 .moving_times_to(times.clone())
         });
         let stored = self.unless_cancelled(self.upload(&name, true, upload, selection)).await??;
+        if stored.is_none() && !links.is_empty() {
+            return Ok(());
+        }
         let empty = || {
             let why = super::no_match(&self.folder_of(part.base), &part.patterns);
             let advice = "a cache is saved after its own step, so put it on the step that writes these files";
@@ -388,6 +409,32 @@ impl Prepared<'_> {
         let upload = Upload::cache(self.ctx.task_id(), self.ctx.token(), name);
         let open = || futures::stream::iter([Ok(times.list().to_vec().into())]);
         self.client()?.artifacts().upload(&upload, open).await.map(drop).map_err(transfer_failed)
+    }
+
+    /// The part's paths that are links to files outside the step's caches, with their targets. If the folder is
+    /// unreadable, packing reports it.
+    async fn links_to_uncached(&self, part: &CachePart) -> Vec<(PathBuf, PathBuf)> {
+        let (selection, folder) =
+            (self.select(part.base, &part.patterns), self.absolute_folder_of(part.base));
+        let search = files::until_dropped(move |is_cancelled| selection?.named_links(&folder, is_cancelled));
+        let Ok(Ok(mut links)) = self.unless_cancelled(search).await else { return Vec::new() };
+        links.retain(|(_, target)| !self.is_cached(target));
+        links
+    }
+
+    fn is_cached(&self, path: &Path) -> bool {
+        self.setup.cache.iter().flat_map(|cache| by_base(&cache.paths)).any(|(base, patterns)| {
+            let inside = path.strip_prefix(self.absolute_folder_of(base));
+            inside.is_ok_and(|inside| Patterns::new(&patterns).is_ok_and(|patterns| patterns.reaches(inside)))
+        })
+    }
+
+    fn absolute_folder_of(&self, base: Base) -> PathBuf {
+        match (base, &self.home) {
+            (Base::Home, Some(Home::Host(home))) => home.clone(),
+            (Base::Home, _) => crate::container::HOME.into(),
+            (Base::Up(_), _) => self.folder_of(base),
+        }
     }
 
     fn select(&self, base: Base, patterns: &[String]) -> io::Result<Selection> {

@@ -299,6 +299,23 @@ async fn four_shards_of_a_matrix_store_equal_files_once_and_keep_their_own_times
     }
 }
 
+#[tokio::test]
+async fn a_path_that_is_a_link_gives_a_hit_only_with_its_target() {
+    let fixture = with_worker().await;
+    let build = "mkdir real; touch real/app other; ln -s real out";
+    for (paths, restored, is_complete) in [
+        (json!(["out"]), "*", false),
+        (json!(["out/**", "other"]), "other", false),
+        (json!(["out", "real"]), "out real", true),
+    ] {
+        let cache = json!({"key": "k", "paths": paths, "relocatable": true});
+        let steps = json!([{"run": build, "cache": cache}, {"run": "echo *", "cache": cache}]);
+        let view = run(&fixture.client, &workflow(steps), "completed").await;
+        assert_eq!((stdout(&view, 1), is_hit(&view, 1)), (restored, is_complete));
+        assert_eq!(logs(&fixture.client, &view).await.contains("lacks out, which is a link"), !is_complete);
+    }
+}
+
 fn eight(mut step: Value) -> Value {
     step["foreach"] = json!({"items": Vec::from_iter(1..=8), "maxParallel": 8});
     step
