@@ -43,6 +43,8 @@ pub(super) struct CacheSetup {
     paths: Vec<String>,
     /// The item of each matrix around the step.
     matrix: Vec<Value>,
+    /// The images of the steps that share the cache. The node adds them.
+    images: Vec<Value>,
     relocatable: bool,
     when: When,
 }
@@ -86,6 +88,7 @@ impl StepSetup {
 }
 
 /// The files of a cache that are in one folder. They are stored as one archive.
+#[derive(Clone)]
 pub(super) struct CachePart {
     pub(super) base: Base,
     patterns: Vec<String>,
@@ -94,6 +97,7 @@ pub(super) struct CachePart {
     location: Vec<String>,
     /// The items of the matrices around the step, its tools, and the kind of processor.
     variant: Vec<Value>,
+    images: Vec<Value>,
     /// Whether file times are stored beside the archive, so that items with equal files share one blob.
     has_times_apart: bool,
     saves_after_failure: bool,
@@ -119,6 +123,9 @@ impl CachePart {
         let mut identity = json!([self.base.prefix(), BTreeSet::from_iter(&self.patterns), self.location]);
         if !self.variant.is_empty() {
             identity = json!([identity, self.variant]);
+        }
+        if !self.images.is_empty() {
+            identity = json!([identity, "images", self.images]);
         }
         if let Some(tag) = tag {
             identity = json!([identity, tag]);
@@ -158,6 +165,7 @@ impl Prepared<'_> {
                 key: key.clone(),
                 location,
                 variant,
+                images: cache.images.clone(),
                 has_times_apart: !cache.matrix.is_empty(),
                 saves_after_failure,
                 must_replace: false,
@@ -261,7 +269,12 @@ impl Prepared<'_> {
         let failed = part.saves_after_failure.then(|| format!("{key}{FAILED}"));
         let partial = format!("{key}{PARTIAL}");
         let prefixes = Vec::from_iter(std::iter::once(&partial).chain(&failed).chain(restore_keys).cloned());
-        let Some(found) = self.unless_cancelled(self.find(part, &prefixes)).await?? else {
+        let mut found = self.unless_cancelled(self.find(part, &prefixes)).await??;
+        let is_exact = found.as_ref().is_some_and(|found| stored_key(found) == key.as_str());
+        if found.is_none() && !part.images.is_empty() {
+            found = self.unless_cancelled(self.find_of_unknown_image(part, &prefixes)).await??;
+        }
+        let Some(found) = found else {
             let note = part.location.first().map(|folder| format!(" at {folder}{}", self.advice_on_paths()));
             self.log(format!("There is no cache for the key {key}{}", note.unwrap_or_default()));
             return Ok(None);
@@ -284,7 +297,7 @@ impl Prepared<'_> {
         if let Some(marker) = self.marker_of(part, &found) {
             File::create(marker).map_err(files_failed)?;
         }
-        Ok(Some(found_key == key.as_str()))
+        Ok(Some(is_exact))
     }
 
     fn advice_on_paths(&self) -> &'static str {
@@ -316,19 +329,45 @@ impl Prepared<'_> {
 
     /// Asks for both names of the cache, and chooses between the answers in the node's own order.
     async fn find(&self, part: &CachePart, prefixes: &[String]) -> Result<Option<Artifact>, TaskError> {
-        let store = &self.client()?.artifacts();
-        let ask = |is_newer_form: bool| {
-            let name = part.stored_name(&part.key, is_newer_form);
-            let prefixes = Vec::from_iter(prefixes.iter().map(|key| part.stored_name(key, is_newer_form)));
-            async move { store.find_cache(self.ctx.task_id(), &name, &prefixes).await }
-        };
-        let (plain, newer) = tokio::try_join!(ask(false), ask(true)).map_err(transfer_failed)?;
+        let (plain, newer) =
+            tokio::try_join!(self.find_form(part, prefixes, false), self.find_form(part, prefixes, true))?;
         Ok(plain.into_iter().chain(newer).min_by_key(|file| {
             let key = stored_key(file);
             let prefix = (key != part.key)
                 .then(|| prefixes.iter().position(|prefix| key.starts_with(prefix.as_str())));
             (prefix, file.scope.is_none(), Reverse(file.created_at.0))
         }))
+    }
+
+    /// Release 0.2.0 stored its caches uncompressed, and under names without images.
+    async fn find_of_unknown_image(
+        &self,
+        part: &CachePart,
+        prefixes: &[String],
+    ) -> Result<Option<Artifact>, TaskError> {
+        let older = CachePart { images: Vec::new(), ..part.clone() };
+        let found =
+            self.find_form(&older, prefixes, false).await?.filter(|file| file.stored_sha256.is_none());
+        if let Some(file) = &found {
+            self.log(format!(
+                "Warning: an earlier release stored the cache {}, possibly with another image. To remove it, run \
+                 `orc cache delete` with the id {}",
+                stored_key(file),
+                file.id
+            ));
+        }
+        Ok(found)
+    }
+
+    async fn find_form(
+        &self,
+        part: &CachePart,
+        prefixes: &[String],
+        is_newer_form: bool,
+    ) -> Result<Option<Artifact>, TaskError> {
+        let (store, name) = (self.client()?.artifacts(), part.stored_name(&part.key, is_newer_form));
+        let prefixes = Vec::from_iter(prefixes.iter().map(|key| part.stored_name(key, is_newer_form)));
+        store.find_cache(self.ctx.task_id(), &name, &prefixes).await.map_err(transfer_failed)
     }
 
     pub(super) async fn save_caches(&self, has_failed: bool) {

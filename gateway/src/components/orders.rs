@@ -57,10 +57,10 @@ impl Gateway {
         });
         let name = step.map(|step| step.id.to_string());
         let mut order = crate::render::task::order(task, delivery.token, name)?;
+        let unsent = |failure| self.fail_undeliverable(id, delivery.token, failure);
         let mut secrets = None;
         if let Some((step, (_, run, _))) = step.zip(place.as_ref()) {
-            let filled = self.fill_order(&mut order, task, run, step).await;
-            secrets = filled.map_err(|failure| self.fail_undeliverable(id, delivery.token, failure)).ok()?;
+            secrets = self.fill_order(&mut order, task, run, step).await.map_err(unsent).ok()?;
         }
         let mut setup = match place.as_ref().zip(step) {
             Some(((definition, run, _), step)) => self.folder_setup(&delivery.task, run, definition, step),
@@ -70,13 +70,14 @@ impl Gateway {
             let Some(split) = split_setup(&order.payload) else {
                 let failure =
                     Failure::new(codes::INVALID_PAYLOAD, "the task's payload has lost its `orc.setup` field");
-                self.fail_undeliverable(id, delivery.token, failure);
+                unsent(failure);
                 return None;
             };
             (order.payload, setup.step) = split;
             setup.requested_at = setup.step.get("cache").and_then(|_| self.requested_at(id));
         }
-        if let Some((_, run, _)) = place.as_ref().filter(|_| matches!(&*order.action, "run" | "agent")) {
+        if let (Some((definition, run, _)), Some(step), "run" | "agent") = (&place, step, &*order.action) {
+            orc_workflow::definition::cache_images::add_cache_images(&mut setup.step, definition, step);
             orc_services::repositories::limit_disk(&self.cluster, run, &mut setup);
         }
         if let Some(git) = place.as_ref().and_then(|(_, run, _)| run.origin.repository_file()) {
@@ -85,7 +86,6 @@ impl Gateway {
                 setup.requested_at = self.requested_at(id);
             }
         }
-        let unsent = |failure| self.fail_undeliverable(id, delivery.token, failure);
         self.add_service_owners(&mut setup.step, task)
             .await
             .map_err(|error| unsent(Failure::new(codes::NOT_READY, error.to_string())))

@@ -21,8 +21,8 @@ pub(super) fn of(
         // Parallel steps with different caches must not compete for one path.
         None => bound_paths(step)?,
         Some(own) => {
-            let steps = definition.steps.iter().chain(definition.blocks.iter().flatten());
-            let mut sharing = steps.filter(|step| step.options.workspace.as_ref() == Some(own));
+            let mut sharing =
+                definition.all_steps().filter(|step| step.options.workspace.as_ref() == Some(own));
             json!([&*own.name, sharing.find_map(bound_paths)?])
         }
     };

@@ -316,6 +316,21 @@ async fn a_path_that_is_a_link_gives_a_hit_only_with_its_target() {
     }
 }
 
+#[tokio::test]
+async fn steps_pass_a_cache_until_the_image_of_one_of_them_changes() {
+    let fixture = with_worker().await;
+    let cache = json!({"key": "k", "restoreKeys": "k", "paths": "out", "relocatable": true});
+    for (image, content, hit) in [("a", "x", false), ("a", "xx", true), ("b", "x", false)] {
+        let steps = json!([
+            {"run": "printf x >> out; cat out", "cache": cache},
+            {"run": "cat out", "cache": cache},
+            {"if": "1 == 2", "image": image, "run": "true", "cache": cache},
+        ]);
+        let view = run(&fixture.client, &workflow(steps), "completed").await;
+        assert_eq!((stdout(&view, 0), is_hit(&view, 0), is_hit(&view, 1)), (content, hit, true));
+    }
+}
+
 fn eight(mut step: Value) -> Value {
     step["foreach"] = json!({"items": Vec::from_iter(1..=8), "maxParallel": 8});
     step

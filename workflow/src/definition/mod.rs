@@ -9,6 +9,7 @@ mod block;
 mod budget;
 mod bundle;
 mod cache;
+pub mod cache_images;
 mod cache_scope;
 mod call;
 mod container;
