@@ -45,9 +45,9 @@ test("a job that starts again gets the folders and commits that a step with effe
   await team.assertEnds(run, "completed");
 });
 
-test("a checkout has an upstream branch and a file for exclusions, like a clone", async (t) => {
+test("a checkout has an upstream branch, origin/HEAD and a file for exclusions, like a clone", async (t) => {
   const team = await startTeam(t);
   team.worker("one");
-  const run = "echo out >>.git/info/exclude; git check-ignore out; git rev-parse @{upstream}";
+  const run = "echo out >>.git/info/exclude; git check-ignore out; git rev-parse @{upstream} origin/HEAD";
   await team.assertEnds(await team.push([{ run }]), "completed");
 });

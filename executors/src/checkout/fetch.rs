@@ -11,6 +11,7 @@ use super::{Commit, git, protocol};
 
 /// A host that shuts down may end an answer early without an error.
 const TRIES_MAX: usize = 3;
+pub(super) const ORIGIN_HEAD: &str = "refs/remotes/origin/HEAD";
 
 #[derive(Clone, Copy)]
 pub(super) struct Fetch<'a> {
@@ -76,9 +77,14 @@ impl Fetch<'_> {
         }
         let updates: String =
             references.iter().map(|(name, id)| format!("update {name}\0{id}\0\0")).collect();
-        git::feed(git::command(self.folder, &["update-ref", "-z", "--stdin"]), updates.as_bytes())
-            .await
-            .map(drop)
+        git::feed(git::command(self.folder, &["update-ref", "-z", "--stdin"]), updates.as_bytes()).await?;
+        // As in a clone, `origin/HEAD` exists only beside the default branch. A host may have a branch named `HEAD`.
+        let head = self.commit.default_branch.as_ref().map(|name| format!("refs/remotes/origin/{name}"));
+        let file = self.folder.join(".git").join(ORIGIN_HEAD);
+        match head.filter(|head| references.contains_key(head) && !file.exists()) {
+            Some(head) => fs::write(file, format!("ref: {head}\n")),
+            None => Ok(()),
+        }
     }
 
     pub(super) async fn ask(&self, command: &str, arguments: &[String]) -> io::Result<File> {

@@ -67,6 +67,8 @@ struct Commit {
     target: Option<String>,
     /// The name of that branch, if the run reviews the pull request.
     base: Option<String>,
+    #[serde(rename = "default")]
+    default_branch: Option<String>,
     /// Further commits to fetch.
     #[serde(skip)]
     others: Vec<String>,
@@ -234,7 +236,10 @@ impl LocalClone {
         let origin = git::run(&self.path, &["config", "remote.origin.url"]).await.ok();
         let origin = origin.map(|url| crate::process::without_password(String::from_utf8_lossy(&url).trim()));
         let url = origin.unwrap_or_else(|| self.path.display().to_string());
+        let head = git::run(&self.path, &["symbolic-ref", fetch::ORIGIN_HEAD]).await.unwrap_or_default();
+        let head = String::from_utf8_lossy(&head);
         Ok(Commit {
+            default_branch: head.trim().strip_prefix("refs/remotes/origin/").map(str::to_owned),
             sha: self.sha.clone(),
             branch: self.branch.clone(),
             tag: self.tag.clone(),

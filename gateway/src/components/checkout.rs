@@ -88,6 +88,7 @@ impl Gateway {
             let url = repository.as_ref().map_or("", |repository| &*repository.settings.clone_url);
             let mut commit = json!({"sha": git.sha, "branch": git.branch, "tag": git.tag, "target": git.target, "url": url});
             commit["repository"] = json!(format!("{}/{}", self.cluster.replica().cluster(), git.repo_id));
+            commit["default"] = json!(repository.as_ref().map(|found| &*found.settings.default_branch));
             if git.event.is_review() {
                 commit["base"] = json!(git.base);
             }

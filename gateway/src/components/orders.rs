@@ -132,9 +132,7 @@ impl Gateway {
             return Ok(None);
         }
         let filled = self.secrets.fill(task, holder.as_deref().unwrap_or(run), config, &payload).await?;
-        let Some((filled, used)) = filled else {
-            return Ok(None);
-        };
+        let Some((filled, used)) = filled else { return Ok(None) };
         order.payload = render::raw(&filled);
         Ok(Some(used))
     }

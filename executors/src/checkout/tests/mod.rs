@@ -258,3 +258,17 @@ async fn the_files_of_a_merge_follow_its_attributes() {
     scene.merge("merged").await.unwrap();
     assert_eq!(fs::read(scene.0.path().join("merged/in/text")).unwrap(), b"a\r\n");
 }
+
+#[tokio::test]
+async fn origin_head_exists_if_the_default_branch_was_fetched() {
+    for (depth, expected) in [(0, "refs/remotes/origin/main"), (1, "none")] {
+        let scene = Scene::new("");
+        scene.sh("cd clone; git switch -c topic; git update-ref refs/remotes/origin/main main
+            git symbolic-ref refs/remotes/origin/HEAD refs/remotes/origin/main");
+        scene.check_out("HEAD", json!({ "depth": depth }), false).await.unwrap();
+        assert_eq!(
+            scene.sh("cd work; git fsck; git symbolic-ref refs/remotes/origin/HEAD || echo none"),
+            expected
+        );
+    }
+}
