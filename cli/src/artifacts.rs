@@ -131,7 +131,7 @@ pub(crate) async fn cache(global: &Global, out: &Out, command: CacheCommand) -> 
     let (CacheCommand::List { workflow: Some(workflow) } | CacheCommand::Delete { workflow, .. }) = &command
     else {
         let caches = with_timeout(global, async { Ok(store.caches(None).await?) }).await?;
-        return out.all(caches, &CACHE_COLUMNS, |file| file.id.clone());
+        return out.all(without_times(caches), &CACHE_COLUMNS, |file| file.id.clone());
     };
     let mut caches = with_timeout(global, async { Ok(store.caches(Some(workflow)).await?) }).await?;
     if let CacheCommand::Delete { key, .. } = &command {
@@ -141,14 +141,25 @@ pub(crate) async fn cache(global: &Global, out: &Out, command: CacheCommand) -> 
         if caches.is_empty() {
             return Err(not_found(format!("`{workflow}` has no such cache"), "orc cache list".to_owned()));
         }
-        let counted = values::counted(caches.len(), "cache", "caches");
+        let counted =
+            values::counted(caches.iter().filter(|file| !holds_times(file)).count(), "cache", "caches");
         confirm(global, &format!("Delete {counted} of `{workflow}`?"))?;
         for file in &caches {
             with_timeout(global, async { Ok(store.delete_cache(&file.id).await?) }).await?;
         }
         out.hint(&format!("deleted {counted}"));
     }
-    out.all(caches, &CACHE_COLUMNS, |file| file.id.clone())
+    out.all(without_times(caches), &CACHE_COLUMNS, |file| file.id.clone())
+}
+
+fn without_times(mut caches: Vec<Artifact>) -> Vec<Artifact> {
+    caches.retain(|file| !holds_times(file));
+    caches
+}
+
+/// An item of a matrix stores the times of its files beside its cache, as `HASH@KEY`.
+fn holds_times(file: &Artifact) -> bool {
+    file.name.strip_suffix(cache_key(file)).is_some_and(|hash| hash.ends_with('@'))
 }
 
 fn cache_scope(file: &Artifact) -> String {
@@ -157,7 +168,7 @@ fn cache_scope(file: &Artifact) -> String {
 
 /// The key in the workflow file. Workers put a hash of the cache's paths before it.
 fn cache_key(file: &Artifact) -> &str {
-    match file.name.split_once(':') {
+    match file.name.split_once([':', '@']) {
         Some((hash, key)) if hash.len() == 8 && u32::from_str_radix(hash, 16).is_ok() => key,
         _ => &file.name,
     }

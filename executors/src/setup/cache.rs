@@ -114,9 +114,9 @@ impl CachePart {
         self.name_with(key, is_newer_form.then_some(form))
     }
 
-    /// The name has the archive's hash, so the times never meet another archive.
+    /// The name has the archive's hash, so the times never meet another archive. Lists hide it by its `@`.
     fn name_of_times(&self, key: &str, archive_sha256: &str) -> String {
-        self.name_with(key, Some(archive_sha256))
+        self.name_with(key, Some(archive_sha256)).replacen(':', "@", 1)
     }
 
     fn name_with(&self, key: &str, tag: Option<&str>) -> String {

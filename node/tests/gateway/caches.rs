@@ -297,6 +297,9 @@ async fn four_shards_of_a_matrix_store_equal_files_once_and_keep_their_own_times
             orc(node, &["cache", "delete", "c", &times[0].id, "--yes"]).await;
         }
     }
+    assert_eq!(orc(node, &["cache", "list", "-q"]).await.lines().count(), 4);
+    assert_eq!(orc(node, &["cache", "delete", "c", "k", "--yes", "-q"]).await.lines().count(), 4);
+    assert!(store.caches(None).await.unwrap().is_empty());
 }
 
 #[tokio::test]

@@ -41,6 +41,9 @@ const COLUMNS: Column<Cache>[] = [
   },
 ];
 
+/** An item of a matrix stores the times of its files beside its cache, as `HASH@KEY`. */
+const withoutTimes = (caches: Cache[]) => caches.filter(({ name }) => !/^[0-9a-f]{8}@/.test(name));
+
 export function Caches() {
   useLive({ types: 'artifact.*' });
   const query = useQuery('/caches', { query: { workflow: param('workflow'), cursor: param('cursor') } });
@@ -55,7 +58,14 @@ export function Caches() {
         <TextFilter name="workflow" label="Workflow" />
       </PageHeader>
       <Card flush>
-        <PagedTable label="Caches" query={query} columns={COLUMNS} rowKey={({ id }) => id} empty={empty} />
+        <PagedTable
+          label="Caches"
+          query={query}
+          columns={COLUMNS}
+          rowKey={({ id }) => id}
+          empty={empty}
+          arrange={withoutTimes}
+        />
       </Card>
     </>
   );
