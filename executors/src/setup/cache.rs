@@ -103,6 +103,8 @@ pub(super) struct CachePart {
     saves_after_failure: bool,
     /// Whether the stored cache with this key was unusable, so that it is no reason to skip the upload.
     must_replace: bool,
+    /// Whether the restored cache lacks a path that was a link.
+    was_partial: bool,
 }
 
 impl CachePart {
@@ -169,8 +171,9 @@ impl Prepared<'_> {
                 has_times_apart: !cache.matrix.is_empty(),
                 saves_after_failure,
                 must_replace: false,
+                was_partial: false,
             };
-            let restored = self.restore_part(&part, &cache.restore_keys).await;
+            let restored = self.restore_part(&mut part, &cache.restore_keys).await;
             let is_exact = matches!(restored, Ok(Some(true)));
             // Workers of release 0.2.0 store such a link under the exact key.
             part.must_replace = is_exact && !self.links_to_uncached(&part).await.is_empty();
@@ -262,7 +265,7 @@ impl Prepared<'_> {
     /// Returns whether the restored cache is an exact match, or `None` if nothing was restored.
     async fn restore_part(
         &self,
-        part: &CachePart,
+        part: &mut CachePart,
         restore_keys: &[String],
     ) -> Result<Option<bool>, TaskError> {
         let key = &part.key;
@@ -297,6 +300,7 @@ impl Prepared<'_> {
         if let Some(marker) = self.marker_of(part, &found) {
             File::create(marker).map_err(files_failed)?;
         }
+        part.was_partial = found_key == partial.as_str();
         Ok(Some(is_exact))
     }
 
@@ -403,7 +407,9 @@ impl Prepared<'_> {
             ));
             patterns.push(format!("!{}", link.display()));
         }
-        let suffix = if links.is_empty() { "" } else { PARTIAL };
+        // A step that only reads a partial cache does not complete it.
+        let is_complete = links.is_empty() && (!part.was_partial || self.has_all_paths(part).await?);
+        let suffix = if is_complete { "" } else { PARTIAL };
         let key = format!("{}{}", part.key, if has_failed { FAILED } else { suffix });
         // Shards that end together take turns, so only the first one packs. Other runs may not share the cache.
         // Each item has its own run id, but all have the time of the top-level request.
@@ -459,6 +465,12 @@ impl Prepared<'_> {
         let Ok(Ok(mut links)) = self.unless_cancelled(search).await else { return Vec::new() };
         links.retain(|(_, target)| !self.is_cached(target));
         links
+    }
+
+    async fn has_all_paths(&self, part: &CachePart) -> Result<bool, TaskError> {
+        let selection = self.select(part.base, &part.patterns).map_err(files_failed)?;
+        let (_, survey) = self.unless_cancelled(files::measure(selection)).await?.map_err(files_failed)?;
+        Ok(survey.unmatched.is_empty())
     }
 
     fn is_cached(&self, path: &Path) -> bool {

@@ -312,9 +312,10 @@ async fn a_path_that_is_a_link_gives_a_hit_only_with_its_target() {
         (json!(["out", "real"]), "out real", true),
     ] {
         let cache = json!({"key": "k", "paths": paths, "relocatable": true});
-        let steps = json!([{"run": build, "cache": cache}, {"run": "echo *", "cache": cache}]);
+        let steps =
+            Value::from_iter([build, "true", "echo *"].map(|script| json!({"run": script, "cache": cache})));
         let view = run(&fixture.client, &workflow(steps), "completed").await;
-        assert_eq!((stdout(&view, 1), is_hit(&view, 1)), (restored, is_complete));
+        assert_eq!((stdout(&view, 2), is_hit(&view, 2)), (restored, is_complete));
         assert_eq!(logs(&fixture.client, &view).await.contains("lacks out, which is a link"), !is_complete);
     }
 }
