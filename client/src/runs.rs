@@ -103,6 +103,14 @@ impl Runs {
         self.client.call(Call::get(paths::fill(paths::RUN, id))).await
     }
 
+    /// Reads the workflow that a run executes.
+    ///
+    /// # Errors
+    /// Returns an [`Error`] if the call fails.
+    pub async fn definition(&self, id: &str) -> Result<Raw, Error> {
+        self.client.call(Call::get(paths::fill(paths::RUN_DEFINITION, id))).await
+    }
+
     /// Explains why a run is waiting or how it ended.
     ///
     /// # Errors

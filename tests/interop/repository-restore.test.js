@@ -44,6 +44,8 @@ test("a restored cluster holds its deployments, and finds tags in the order of t
   assert.deepEqual((await runsOf(cluster, repository)).map(({ git }) => git.tag), ["v2", "v2-beta", "v1"]);
   assert.match(await orc("repo", "env", "list", "shop"), /held/);
   for (const { id } of requests) await cluster.call("POST", `/approvals/${id}/reject`, { by: "ann" });
+  const rejected = await cluster.ended((await runsOf(cluster, repository))[0].id);
+  assert.doesNotMatch(await orc("runs", "explain", rejected.id), /reproduce/);
   await orc("repo", "env", "set", "shop", "production", "--release");
   await release("v3");
   assert.equal(readFileSync(log, "utf8"), "v1\nv2-beta\nv2\nv3\n");

@@ -94,9 +94,7 @@ pub(super) async fn explain(out: &Out, client: &Client, id: &str) -> Result<(), 
         lines.extend(failed_tests(&report));
         lines.extend(last_lines(client, &report).await);
         lines.extend(super::folders::of_failed_step(client, &report).await);
-        if report.failed_step.is_some() && report.git.is_some() && report.run.parent.is_none() {
-            lines.push(format!("\nRepeat it in your clone: orc runs reproduce {id}"));
-        }
+        lines.extend(super::reproduce::hint(client, &report).await);
     }
     out.item(&explanation, &explanation.id, || lines.join("\n"))
 }

@@ -5,10 +5,13 @@ use std::{net::SocketAddr, path::Path};
 use clap::Args;
 use orc_client::{
     Client, Workflow,
-    wire::{GitView, Raw, StepStatus},
+    wire::{GitView, Raw, RunReport, StepStatus},
 };
-use orc_domain::{Definition, StepDef, StepKind};
-use orc_workflow::definition::repository::{FOLDER, is_workflow_path};
+use orc_domain::{ClusterConfig, Definition, StepDef, StepKind};
+use orc_workflow::definition::{
+    Compiler,
+    repository::{FOLDER, is_workflow_path},
+};
 use serde_json::{Map, Value};
 
 use super::{clone, start};
@@ -80,6 +83,18 @@ pub(super) async fn run(
     start::show_started(out, &local, &compiled.definition.name, started, true).await?;
     start::watch_run(global, out, &local, handle.id(), true).await?;
     with_timeout(global, require_executed(&local, handle.id(), &step)).await
+}
+
+/// Offers this command, unless it would refuse the run's failed step.
+pub(super) async fn hint(client: &Client, report: &RunReport) -> Option<String> {
+    let (id, step, git) = (&report.run.id, report.failed_step.as_ref()?, report.git.as_ref()?);
+    if report.run.parent.is_some() || !is_workflow_path(&git.file) {
+        return None;
+    }
+    let source = client.runs().definition(id).await.ok()?;
+    let compiled = Compiler::new(&ClusterConfig::default()).stored(source.get()).ok()?;
+    let is_deployment = deployment_around(&compiled.definition, &step.path).is_some();
+    (!is_deployment).then(|| format!("\nRepeat it in your clone: orc runs reproduce {id}"))
 }
 
 /// The ids in a path such as `tests[3.11].pytest`.
@@ -172,9 +187,6 @@ fn is_loopback(address: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
-
-    use orc_domain::ClusterConfig;
-    use orc_workflow::definition::Compiler;
 
     use super::*;
 
