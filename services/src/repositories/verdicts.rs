@@ -1,7 +1,7 @@
 //! The verdict of a branch or pull request: the worst result among the checks of its head.
 
 use orc_api::{FileVerdictView, Page, VerdictView};
-use orc_domain::{Check, Head, Mark, Repository, RuleChange, Rules, RunStatus, State};
+use orc_domain::{Check, GitOrigin, Head, Mark, Repository, RuleChange, Rules, RunStatus, State};
 use orc_raft::error::ReadError;
 
 use super::{Repositories, reference};
@@ -61,9 +61,12 @@ impl Repositories {
     ) -> Result<Page<VerdictView>, ReadError> {
         let repo = repository.name.clone();
         let read = move |state: &State| -> Vec<VerdictView> {
+            // The branch of an agent runs only as a pull request.
+            let of_agents = reference::of_branch(GitOrigin::AGENT_BRANCHES);
             let all = state
                 .heads_of(&repo, reference::PULL_REQUESTS)
-                .chain(state.heads_of(&repo, reference::BRANCHES));
+                .chain(state.heads_of(&repo, reference::BRANCHES))
+                .filter(|(name, _)| !name.starts_with(&*of_agents));
             let rest = all.filter(|(name, _)| cursor.as_deref().is_none_or(|last| place(name) > place(last)));
             rest.take(limit + 1).map(|(name, head)| judge(state, name, head).1).collect()
         };
