@@ -127,7 +127,7 @@ describe("commit statuses", { concurrency: 4 }, () => {
     });
     await shows(sha, /^pending: Waiting for approval at step Sign off$/);
     await cluster.call("POST", `/approvals/${approvalId}/reject`, { by: "ann" });
-    await shows(sha, /^failure: Failed at step Sign off$/);
+    await shows(sha, /^failure: Rejected at step Sign off$/);
   });
 
   test("pull requests and merge groups have a commit, and a deleted branch has none", async (t) => {

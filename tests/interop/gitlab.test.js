@@ -75,7 +75,7 @@ test("a status only moves forward, and a retry starts it again", async () => {
   const { project, name, description, target_url } = await shows(sha, "main failed");
   assert.deepEqual(
     [project, name, description, target_url],
-    ["acme/web/shop", "orc/deploy", "Failed at step Release", (await cluster.ended(runId)).url],
+    ["acme/web/shop", "orc/deploy", "Rejected at step Release", (await cluster.ended(runId)).url],
   );
   assert.deepEqual(
     gitlab.requests.filter(({ status }) => status === 400),

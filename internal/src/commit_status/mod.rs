@@ -107,6 +107,12 @@ fn describe(report: &RunReport) -> (Phase, String) {
         RunStatus::Failed if inner_code.or(own_code) == Some("CHECKOUT_FAILED") => {
             (Phase::Failed, failed("The checkout failed"))
         }
+        RunStatus::Failed if inner_code.or(own_code) == Some("APPROVAL_REJECTED") => {
+            (Phase::Failed, failed("Rejected"))
+        }
+        RunStatus::Failed if inner_code.or(own_code) == Some("APPROVAL_TIMEOUT") => {
+            (Phase::Failed, failed("Not approved in time"))
+        }
         RunStatus::Failed => {
             let tests = report.failed_step.as_ref().and_then(|step| step.tests.as_ref()?.headline());
             (
@@ -238,6 +244,17 @@ mod tests {
             report[field] = value.into();
         }
         describe(&serde_json::from_str(&report.to_string()).unwrap()).1
+    }
+
+    #[test]
+    fn a_status_names_a_missing_approval() {
+        for (code, text) in [("APPROVAL_REJECTED", "Rejected"), ("APPROVAL_TIMEOUT", "Not approved in time")]
+        {
+            let step =
+                serde_json::json!({ "path": "ship[eu]", "runId": "run_2", "stepId": "ship", "code": code });
+            let report = serde_json::json!({ "failedStep": step });
+            assert_eq!(description_of("failed", report), format!("{text} at step ship[eu]"));
+        }
     }
 
     #[test]
