@@ -1,4 +1,4 @@
-// A restored cluster does not know what was deployed after its backup.
+// A restored cluster does not know the work after its backup.
 
 import assert from "node:assert/strict";
 import { readFileSync, rmSync } from "node:fs";
@@ -6,17 +6,32 @@ import { join } from "node:path";
 import { test } from "node:test";
 
 import { eventually, startCluster } from "./cluster.js";
-import { runOf, runsOf } from "./gitea/connect.js";
+import { pathOf, runOf, runsOf } from "./gitea/connect.js";
+import { connectDouble, PUSH } from "./github/connected.js";
 import { Repository } from "./github/repository.js";
 
-test("a restored cluster holds its deployments, and finds tags in the order of their commits", async (t) => {
-  const [cluster, repository] = [await startCluster(t), new Repository("shop")];
-  const [[node], backup, log] = [cluster.nodes, join(cluster.folder, "orc.backup"), join(cluster.folder, "deployed")];
-  const orc = async (...args) => {
+/** `restore` replaces the cluster with the state of the last `backUp`. */
+async function setUp(t) {
+  const cluster = await startCluster(t);
+  const [[node], backup] = [cluster.nodes, join(cluster.folder, "orc.backup")];
+  async function orc(...args) {
     const { code, output } = await cluster.orc(args);
     assert.equal(code, 0, output);
     return output;
-  };
+  }
+  async function restore() {
+    await node.kill("SIGTERM");
+    rmSync(node.dataDir, { recursive: true });
+    await orc("cluster", "restore", backup, `--data-dir=${node.dataDir}`, "--node-id=1");
+    rmSync(join(node.dataDir, "cluster.pem"), { force: true });
+    await node.start();
+  }
+  return { cluster, orc, restore, backUp: () => orc("cluster", "backup", backup) };
+}
+
+test("a restored cluster holds its deployments, and finds tags in the order of their commits", async (t) => {
+  const { cluster, orc, backUp, restore } = await setUp(t);
+  const [repository, log] = [new Repository("shop"), join(cluster.folder, "deployed")];
   const steps = [{ id: "deploy", environment: "production", run: `echo $ORC_GIT_TAG >> ${log}` }];
   repository.commit({ ".orc/ci.yaml": JSON.stringify({ name: "CI", triggers: { push: { tags: ["v*"] } }, steps }) });
   async function release(tag) {
@@ -28,14 +43,10 @@ test("a restored cluster holds its deployments, and finds tags in the order of t
   await orc("repo", "add", repository.folder, "--name=shop", "--poll=1s", "--tags=v*");
   await orc("repo", "env", "set", "shop", "production");
   await release("v1");
-  await orc("cluster", "backup", backup);
+  await backUp();
   for (const tag of ["v2-beta", "v2"]) await release(tag);
 
-  await node.kill("SIGTERM");
-  rmSync(node.dataDir, { recursive: true });
-  await orc("cluster", "restore", backup, `--data-dir=${node.dataDir}`, "--node-id=1");
-  rmSync(join(node.dataDir, "cluster.pem"), { force: true });
-  await node.start();
+  await restore();
   const requests = await eventually("both tags ask", async () => {
     const { items } = await cluster.call("GET", "/approvals");
     return items.length === 2 && items;
@@ -49,4 +60,71 @@ test("a restored cluster holds its deployments, and finds tags in the order of t
   await orc("repo", "env", "set", "shop", "production", "--release");
   await release("v3");
   assert.equal(readFileSync(log, "utf8"), "v1\nv2-beta\nv2\nv3\n");
+});
+
+const REVIEW = { action: "repo.review", with: { summary: "Fine" } };
+const onMain = (name, step) => ({ name, triggers: { push: { branches: ["main"] } }, steps: [step] });
+const FILES = {
+  ".orc/ci.yaml": onMain("CI", { id: "deploy", environment: "production", run: "true" }),
+  ".orc/lint.yaml": onMain("Lint", { run: "false" }),
+  ".orc/repair.yaml": { name: "Repair", triggers: { failure: { file: ".orc/lint.yaml" } }, steps: [{ run: "true" }] },
+  ".orc/review.yaml": { name: "Review", triggers: { review: {}, comment: { command: "/review" } }, steps: [REVIEW] },
+  ".orc/issue.yaml": { name: "Issue", triggers: { issue: { label: "agent" } }, steps: [{ delay: "1h" }, { action: "repo.land", with: { change: "${{ trigger.issue.body }}" } }] },
+};
+
+test("a restored cluster repeats no work of an agent, and keeps a deployed commit green", async (t) => {
+  const { cluster, orc, backUp, restore } = await setUp(t);
+  cluster.start(t, ["worker", "--allow=repo,run", "--allow-forks"]);
+  const { host, repository, push, shows } = await connectDouble(t, cluster, "github", { a: "" }, ["--grant-actions=repo.*,repo.land"]);
+  repository.writers.push("ann");
+  // No issue may have the number of a pull request.
+  repository.issues.length = 10;
+  const reactions = async () => (await runsOf(cluster, repository)).map(({ git }) => git.event).filter((event) => event !== "push");
+  const hasStarted = (...events) => eventually(`${events} have started`, async () => assert.deepEqual((await reactions()).sort(), events) ?? true);
+  const says = ({ comments }, pattern) => eventually(`a comment says ${pattern}`, () => comments.some(({ body }) => pattern.test(body)), 60_000);
+  async function request(branch) {
+    const issue = { number: repository.issues.length + 1, body: "", author: "ann", sender: "ann", at: new Date().toISOString(), comments: [] };
+    repository.issues.push(issue);
+    await push({ branch }, branch);
+    const pull = repository.addPull(branch, "");
+    const command = repository.addPullComment(pull.number, `/review ${pull.sha}`, "ann");
+    const deliver = () => Promise.all([host.deliverIssue(issue), host.deliverPull(pull), host.deliverComment(pull.number, command)]);
+    await deliver();
+    return { issue, pull, deliver };
+  }
+  async function reject() {
+    const { id } = await eventually("a deployment asks", async () => (await cluster.call("GET", "/approvals")).items[0]);
+    await cluster.call("POST", `/approvals/${id}/reject`, { by: "ann" });
+  }
+  await orc("repo", "env", "set", repository.name, "production");
+  await backUp();
+  const texts = Object.entries(FILES).map(([path, file]) => [path, JSON.stringify(file)]);
+  const change = repository.commit(Object.fromEntries(texts));
+  await host.deliverPush(change);
+  await shows(change.after, PUSH, /^success/);
+  await shows(change.after, "orc/lint.yaml (push)", /^failure/);
+  const { issue, pull, deliver } = await request("early");
+  await hasStarted("comment", "failure", "issue", "review");
+  await says(issue, /Running/);
+  await eventually("both reviews are posted", () => pull.reviews.length === 2);
+
+  await restore();
+  await eventually("the cluster answers", () => runsOf(cluster, repository));
+  await host.deliverPush(change);
+  await reject();
+  await deliver();
+  await shows(change.after, PUSH, /^success: Completed before a restore$/);
+  await says(issue, /^@ann Nothing has started.*restored.*label `agent`/);
+  await says(pull, /^@ann Nothing has started.*restored/);
+  await says(issue, /was lost in a restore/);
+  assert.deepEqual(await reactions(), []);
+
+  await push({ a: "new" }, "orc-agent/one");
+  const sha = await push({ a: "newer" });
+  await reject();
+  await shows(sha, PUSH, /^failure: Rejected at step deploy$/);
+  await request("late");
+  await hasStarted("comment", "failure", "issue", "review");
+  assert.doesNotMatch((await cluster.request("GET", `${pathOf(repository)}/verdicts`)).text, /orc-agent/);
+  assert.deepEqual(host.violations, []);
 });

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use orc_api::{AuditQuery, EventPage, codes};
-use orc_domain::{Note, Recorded};
+use orc_domain::Recorded;
 use orc_raft::{error::ReadError, store};
 use orc_services::events::{EventNames, view::envelope};
 use orc_workflow::pattern::Pattern;
@@ -113,11 +113,7 @@ async fn check_position(gateway: &Gateway, query: &AuditQuery, since: Option<u64
     if !query.cluster.as_ref().map_or(is_ahead, |named| *named != own) {
         return Ok(());
     }
-    let filter = Box::new(|record: &Recorded| {
-        record.event.access().is_some_and(|event| event.fact.what() == Note::RESTORE)
-    });
-    let search = store::AuditQuery { seqs: 1..u64::MAX, newest_first: true, limit: 1, filter };
-    let shared = gateway.cluster.audit(search).await?.records.first().map(|restore| restore.seq - 1);
+    let shared = gateway.cluster.last_restore().await?.map(|restore| restore.seq - 1);
     if shared.is_none() && query.cluster.is_none() {
         return Ok(());
     }

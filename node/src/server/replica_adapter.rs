@@ -23,7 +23,7 @@ use orc_services::{
     events::{EventNames, view},
     notifications,
     replica::{Catalog, Cluster},
-    repositories::COMMENTS_KEY,
+    repositories::{COMMENTS_KEY, RESTORE_KEY},
     secrets::SecretStore,
 };
 use orc_workflow::{definition::Definitions, expression::WorkflowCall};
@@ -216,6 +216,7 @@ impl TriggerSource for ReplicaAdapter {
         let is_internal = |key: &str| {
             key == POSITION_KEY
                 || key == COMMENTS_KEY
+                || key == RESTORE_KEY
                 || key.starts_with(KEY_PREFIX)
                 || key.starts_with(notifications::KEY_PREFIX)
         };

@@ -5,13 +5,13 @@ use std::{collections::BTreeMap, ops::Deref, sync::Arc, time::Duration};
 
 use orc_domain::{
     ActionBacklog, ActionName, CHUNK_ITEMS, DeadTask, DeleteEnded, ForEachItems, ForEachItemsKey,
-    Idempotency, NodeId, Outcome, Role, Run, RunId, State, StateKey, StepIx, TaskId, Timestamp, Unavailable,
-    VersionRecord, Work, WorkflowName, WorkflowVersion,
+    Idempotency, NodeId, Note, Outcome, Recorded, Role, Run, RunId, State, StateKey, StepIx, TaskId,
+    Timestamp, Unavailable, VersionRecord, Work, WorkflowName, WorkflowVersion,
 };
 use orc_raft::{
     error::ReadError,
     replica::{Leadership, Replica},
-    store::StateReader,
+    store::{AuditQuery, StateReader},
     types::LogId,
 };
 use tokio::sync::watch;
@@ -89,6 +89,15 @@ impl Cluster {
             return Ok(());
         }
         self.replica.wait_applied(rev, APPLY_TIMEOUT).await
+    }
+
+    /// The audit's record of the last restore from a backup.
+    pub async fn last_restore(&self) -> Result<Option<Arc<Recorded>>, ReadError> {
+        let filter = Box::new(|record: &Recorded| {
+            record.event.access().is_some_and(|event| event.fact.what() == Note::RESTORE)
+        });
+        let search = AuditQuery { seqs: 1..u64::MAX, newest_first: true, limit: 1, filter };
+        Ok(self.audit(search).await?.records.into_iter().next())
     }
 
     /// Waits until this node has an event after `seq`, or stops.

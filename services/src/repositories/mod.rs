@@ -13,6 +13,7 @@ mod disk;
 mod inputs;
 pub mod intake;
 mod reference;
+mod restore;
 mod schedules;
 mod statuses;
 mod submodules;
@@ -38,6 +39,7 @@ pub use actions::{BuiltCommit, WorkerReport, check_pull_request};
 pub use connect::{ConnectRequest, Connection, name_in_hook, ssh_advice};
 pub use copies::{BundleRequest, Copies, PeerBundle, WantedCommit};
 pub use disk::limit_disk;
+pub use restore::RESTORE_KEY;
 pub use statuses::{COMMENTS_KEY, Render, Reporter};
 pub use submodules::host_address;
 

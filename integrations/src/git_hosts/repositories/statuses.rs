@@ -96,7 +96,11 @@ impl Repository<'_> {
         };
         let mut all: Vec<Entry> = Vec::new();
         for sha in merged.as_deref().into_iter().chain([sha]) {
-            let url = by_host!(self.service, statuses_url(self, sha));
+            let mut url = by_host!(self.service, statuses_url(self, sha));
+            if matches!(self.service, Service::GitLab) {
+                // GitLab otherwise omits the statuses that a newer one has replaced.
+                url.query_pairs_mut().append_pair("all", "true");
+            }
             all.extend(self.list(url, &read_entry).await?.into_iter().flatten());
         }
         all.sort_by_key(|entry| std::cmp::Reverse(entry.id));

@@ -32,6 +32,7 @@ use super::{Repositories, RepositoryError};
 use crate::{Proposer, render::masks::RunMasks, replica::Cluster};
 pub(super) use land::{commands::is_left_to_agent, reviewers::is_merge_of_queue};
 pub use pull_request::BuiltCommit;
+pub(super) use review::{has_review, trigger_marker};
 
 const HOST_REFUSED: &str = "HOST_REFUSED";
 const UNTRUSTED: &str =

@@ -2,15 +2,17 @@
 
 use std::collections::BTreeSet;
 
-use orc_domain::NOT_GRANTED;
-use orc_internal::git_host::{HostError, HostKind, NewLineComment, NewReview, Thread};
+use orc_domain::{GitEvent, NOT_GRANTED};
+use orc_internal::git_host::{GitHosts, HostError, HostKind, NewLineComment, NewReview, Remote, Thread};
 use serde::Deserialize;
 use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
 
 use super::{
     Action, Failed, marker,
     texts::{defused, inert},
 };
+use crate::repositories::is_insider;
 
 /// Marks a review that the agent of a landing must answer.
 pub(super) const BLOCKING: &str = "<!-- orc:blocking -->";
@@ -51,12 +53,17 @@ impl Action<'_> {
         let (sha, step) = (&*self.git.sha, self.task.id.step().map(|(_, step)| step));
         let marker = marker(&self.fingerprint(&json!([self.roles, step]).to_string()));
         let identity = format!("{COMMIT_START}{sha} -->\n{marker}");
-        if !self.has_review(number, &identity).await? {
-            let (title, footer) = if blocking {
+        if !has_review(self.hosts, &self.remote, number, &identity).await? {
+            let (title, mut footer) = if blocking {
                 ("Blocking review", format!("{BLOCKING}\n{identity}"))
             } else {
                 ("Review", identity)
             };
+            // The review of an item or a round may not be the run's last one.
+            if self.git.event == GitEvent::Review && self.roles.is_empty() {
+                let base = self.git.base.as_deref().unwrap_or_default();
+                footer = format!("{}\n{footer}", trigger_marker(&self.git.path, base, sha));
+            }
             let summary = format!("**{title} of {sha:.12}**\n\n{}", inert(&summary));
             let comments: Vec<NewLineComment> = comments.iter().filter_map(line_comment).collect();
             let review = NewReview {
@@ -73,30 +80,49 @@ impl Action<'_> {
         Ok(json!({"number": number, "commit": sha}))
     }
 
-    async fn has_review(&self, number: u64, identity: &str) -> Result<bool, HostError> {
-        let authors: BTreeSet<String> = if self.remote.kind == HostKind::GitLab {
-            let notes = self.hosts.comments(&self.remote, Thread::PullRequest(number), identity).await?;
-            notes.into_iter().map(|note| note.author).collect()
-        } else {
-            let reviews = self.hosts.reviews(&self.remote, number).await?;
-            reviews
-                .into_iter()
-                .filter(|review| review.body.contains(identity))
-                .map(|review| review.author)
-                .collect()
-        };
-        self.may_any_be_own(&authors).await
-    }
-
-    /// A stranger can copy any text of `orc`. Examines only the first [`AUTHORS_MAX`] authors.
     pub(super) async fn may_any_be_own(&self, authors: &BTreeSet<String>) -> Result<bool, HostError> {
-        for author in authors.iter().take(AUTHORS_MAX) {
-            if self.may_be_own(author).await? {
-                return Ok(true);
-            }
-        }
-        Ok(false)
+        has_insider(self.hosts, &self.remote, authors).await
     }
+}
+
+/// Marks the review that the trigger `review` of a file has made of a commit and its target branch.
+pub(in crate::repositories) fn trigger_marker(path: &str, base: &str, sha: &str) -> String {
+    format!("<!-- orc:trigger {} -->", hex::encode(&Sha256::digest(format!("{sha} {base} {path}"))[..12]))
+}
+
+/// Whether `orc` has posted a review with this marker.
+pub(in crate::repositories) async fn has_review(
+    hosts: &dyn GitHosts,
+    remote: &Remote,
+    number: u64,
+    marker: &str,
+) -> Result<bool, HostError> {
+    let authors: BTreeSet<String> = if remote.kind == HostKind::GitLab {
+        let notes = hosts.comments(remote, Thread::PullRequest(number), marker).await?;
+        notes.into_iter().map(|note| note.author).collect()
+    } else {
+        let reviews = hosts.reviews(remote, number).await?;
+        reviews
+            .into_iter()
+            .filter(|review| review.body.contains(marker))
+            .map(|review| review.author)
+            .collect()
+    };
+    has_insider(hosts, remote, &authors).await
+}
+
+/// A stranger can copy any text of `orc`. Examines only the first [`AUTHORS_MAX`] authors.
+async fn has_insider(
+    hosts: &dyn GitHosts,
+    remote: &Remote,
+    authors: &BTreeSet<String>,
+) -> Result<bool, HostError> {
+    for author in authors.iter().take(AUTHORS_MAX) {
+        if is_insider(hosts, remote, author).await? {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// `None` without a text.

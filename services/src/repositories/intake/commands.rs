@@ -13,7 +13,7 @@ use super::{
     files::WorkflowFile,
     issues::SAME_REQUEST_FOR,
     reactions::triggers_of,
-    resolve::{CLOSED, Resolved},
+    resolve::{CLOSED, RESTORED, Resolved},
     reviews::Review,
     turn::Turn,
 };
@@ -46,7 +46,7 @@ pub(super) struct Command {
 
 enum Verdict {
     Start(Box<Review>),
-    /// The writer may have meant another commit or text. Has the cause, and the words of the command.
+    /// The writer must confirm the command. Has the cause, and the words of the command.
     Doubt(&'static str, String),
     Ignore(&'static str),
 }
@@ -182,6 +182,9 @@ impl Turn<'_> {
                 return Ok(Verdict::Ignore("the landing of this pull request answers `/orc`"));
             }
         }
+        if self.service.precedes_restore(comment.at) {
+            return Ok(Verdict::Doubt(RESTORED, call.command));
+        }
         let edited = self.hosts.edited_comments(&self.remote, Thread::PullRequest(request.number)).await?;
         if edited.contains(&comment.id) {
             return Ok(Verdict::Doubt(EDITED, call.command));
@@ -217,9 +220,10 @@ impl Turn<'_> {
             }
             Verdict::Doubt(cause, words) => {
                 let text = format!(
-                    "Nothing has started, because {cause}. Read {sha}, and comment `{words} {sha:.12}`."
+                    "@{} Nothing has started, because {cause}. Read {sha}, and comment `{words} {sha:.12}`.",
+                    comment.author
                 );
-                self.reply(number, &comment, &text).await?;
+                self.reply(Thread::PullRequest(number), comment.id, &text).await?;
                 Some(cause.into())
             }
             Verdict::Ignore(reason) => Some(reason.into()),
@@ -230,9 +234,10 @@ impl Turn<'_> {
         Ok((reason, HeadChange::Set { sha, base: Some(format!("{} {}", comment.id, comment.at.0).into()) }))
     }
 
-    async fn reply(&self, number: u64, comment: &Comment, text: &str) -> Result<(), HostError> {
-        let (thread, marker) = (Thread::PullRequest(number), format!("<!-- orc:doubt {} -->", comment.id));
-        let text = format!("@{} {text}\n\n{marker}", comment.author);
+    /// Answers the comment or labeling `id` once.
+    pub(super) async fn reply(&self, thread: Thread, id: u64, text: &str) -> Result<(), HostError> {
+        let marker = format!("<!-- orc:doubt {id} -->");
+        let text = format!("{text}\n\n{marker}");
         if !self.hosts.comments(&self.remote, thread, &marker).await?.is_empty() {
             return Ok(());
         }

@@ -4,8 +4,10 @@
 use std::sync::Arc;
 
 use orc_domain::{
-    DeliveryVia, Facet, GitEvent, IntakeCommand, PendingDelivery, RefChange, Run, RunId, RunStatus, Text,
+    DeliveryVia, Facet, GitEvent, HeadChange, IntakeCommand, PendingDelivery, RefChange, Run, RunId,
+    RunStatus, Text,
 };
+use orc_internal::git_host::SentState;
 use orc_raft::{
     error::ReadError,
     store::{Group, Order, Query},
@@ -14,13 +16,13 @@ use serde_json::{Value, json};
 
 use super::{
     reactions::{Reaction, triggers_of},
-    resolve::Resolved,
+    resolve::{RESTORED, Resolved},
     turn::Turn,
 };
 use crate::{
     notifications::news::NO_VERDICT,
     replica::Cluster,
-    repositories::{RepositoryError, deliveries::generated, reference},
+    repositories::{RepositoryError, deliveries::generated, reference, statuses},
 };
 
 impl Turn<'_> {
@@ -68,6 +70,12 @@ impl Turn<'_> {
         let Some(git) = run.origin.repository_file().filter(|git| newest.as_ref() == Some(&git.sha)) else {
             return Ok(Resolved::Ignored("the default branch has a newer commit"));
         };
+        let place = statuses::place(&git.sha, &git.path, git.branch.as_deref(), None);
+        if self.service.may_repeat_lost_run(run.created_at)
+            && self.service.lost_result(&self.remote, &place, None).await? == Some(SentState::Red)
+        {
+            return Ok(Resolved::Declined(RESTORED, HeadChange::Set { sha: git.sha.clone(), base: None }));
+        }
         let cause = describe(&self.service.cluster, &run, &git.path).await?;
         let files = self.workflow_files(&git.sha).await?;
         let waiting = triggers_of(&files).filter(|(_, of)| of.failed_file.as_deref() == Some(&*git.path));

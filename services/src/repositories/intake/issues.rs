@@ -6,17 +6,19 @@ use std::{
     time::Duration,
 };
 
-use orc_domain::{DeliveryVia, GitEvent, HostKind, IntakeCommand, PendingDelivery, RefChange};
-use orc_internal::git_host::{Issue, Labeling};
+use orc_domain::{
+    DeliveryVia, GitEvent, HeadChange, HostKind, IntakeCommand, PendingDelivery, RefChange, Text,
+};
+use orc_internal::git_host::{Issue, Labeling, Thread};
 use serde_json::json;
 
 use super::{
     issue_text,
     reactions::{Reaction, triggers_of},
-    resolve::Resolved,
+    resolve::{RESTORED, Resolved},
     turn::Turn,
 };
-use crate::repositories::{RepositoryError, deliveries::generated, reference};
+use crate::repositories::{RepositoryError, deliveries::generated, reference, restore::or_empty};
 
 /// An older label starts nothing, so a new trigger does not start a run for each issue of a backlog.
 const LABEL_AGE_MS_MAX: u64 = 48 * 3_600_000;
@@ -46,6 +48,15 @@ impl Turn<'_> {
                 "the issue has no new label of a trigger from a user with write access",
             ));
         };
+        let mark = Some(Text::from(last.id.to_string()));
+        let (doubtful, added): (Vec<&Labeling>, Vec<&Labeling>) =
+            added.iter().partition(|labeling| self.service.precedes_restore(labeling.at));
+        for labeling in doubtful {
+            self.ask_for_label(number, labeling).await?;
+        }
+        if added.is_empty() {
+            return Ok(Resolved::Declined(RESTORED, HeadChange::Set { sha, base: mark }));
+        }
         // The label vouches for the text that its sender saw.
         if !self.hosts.may_write(&self.remote, &issue.author).await?
             && self.hosts.is_edited(&self.remote, &issue, last.at).await?
@@ -70,8 +81,17 @@ impl Turn<'_> {
         for (_, cause) in &mut starts {
             cause["text"] = text.as_str().into();
         }
-        let mark = Some(last.id.to_string().into());
         Ok(Resolved::Reaction(Box::new(Reaction { event: GitEvent::Issue(number), sha, starts, mark })))
+    }
+
+    async fn ask_for_label(&mut self, number: u64, labeling: &Labeling) -> Result<(), RepositoryError> {
+        let Labeling { id, label, sender, .. } = labeling;
+        let text = format!(
+            "@{sender} Nothing has started, because {RESTORED}. Look for an earlier pull request. To start a run, \
+             remove the label `{label}` and add it again."
+        );
+        self.confirm_address().await?;
+        Ok(or_empty(self.reply(Thread::Issue(number), *id, &text).await)?)
     }
 
     pub(super) async fn find_issues(&mut self) -> Result<(), RepositoryError> {

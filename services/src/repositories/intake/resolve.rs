@@ -2,8 +2,8 @@
 //! order. Only a push that continues the last handled commit counts without a question to the host.
 
 use orc_domain::{
-    DeliveryResult, DeliverySource, DeploymentOrder, GitEvent, GitOrigin, Head, PendingDelivery, RefChange,
-    RuleChange, Rules, State, Text,
+    DeliveryResult, DeliverySource, DeploymentOrder, GitEvent, GitOrigin, Head, HeadChange, PendingDelivery,
+    RefChange, RuleChange, Rules, State, Text,
 };
 use orc_internal::git_host::{HostError, PullRequest};
 
@@ -13,6 +13,8 @@ use crate::repositories::{RepositoryError, reference};
 const REPEATED: &str = "this commit was handled before";
 pub(super) const OUTDATED: &str = "this commit is no longer the newest one";
 pub(super) const CLOSED: &str = "the pull request is closed";
+pub(super) const RESTORED: &str =
+    "the cluster was restored from a backup, and may have done this work before";
 const DELETED: &str = "the ref is deleted";
 const AUTHOR_CHARS_MAX: usize = 200;
 
@@ -22,6 +24,8 @@ pub(super) enum Resolved {
     Review(Box<Review>),
     Command(Box<Command>),
     Ignored(&'static str),
+    /// Starts nothing, and keeps the cause from being found again.
+    Declined(&'static str, HeadChange),
     Removed(&'static str),
     Waits,
 }

@@ -3,8 +3,10 @@
 
 use std::sync::Arc;
 
+use orc_api::repo_actions::REVIEW;
 use orc_domain::{
-    Delivery, DeliveryVia, GitEvent, GitOrigin, IntakeCommand, PendingDelivery, RefChange, Text, Trust,
+    Delivery, DeliveryVia, GitEvent, GitOrigin, IntakeCommand, PendingDelivery, RefChange, StepDef, Text,
+    Trust,
 };
 use orc_internal::git_host::{Diff, HostError, PullRequest, Thread};
 use orc_workflow::definition::repository::ChangeTrigger;
@@ -18,7 +20,11 @@ use super::{
     turn::Turn,
 };
 use crate::repositories::{
-    RepositoryError, actions::is_merge_of_queue, deliveries::generated, is_insider, reference,
+    RepositoryError,
+    actions::{has_review, is_merge_of_queue, trigger_marker},
+    deliveries::generated,
+    is_insider, reference,
+    restore::or_empty,
 };
 
 /// The runs that a commit or a command starts on a pull request.
@@ -102,7 +108,20 @@ impl Turn<'_> {
         if waiting.is_empty() {
             return Ok(Resolved::Ignored("no trigger `review` of the default branch matches"));
         }
-        let paths = waiting.into_iter().map(|(path, _)| path).collect();
+        let (mut paths, may_repeat) =
+            (Vec::new(), self.service.may_repeat_lost_run(pending.delivery.received_at));
+        for (path, _) in waiting {
+            let marker = trigger_marker(&path, &request.base, sha);
+            let is_done = may_repeat
+                && files.iter().any(|file| file.path == path && posts_one_review(file))
+                && or_empty(has_review(self.hosts, &self.remote, number, &marker).await)?;
+            if !is_done {
+                paths.push(path);
+            }
+        }
+        if paths.is_empty() {
+            return Ok(Resolved::Ignored("the commit has its reviews already"));
+        }
         Ok(Resolved::Review(Box::new(Review {
             event: GitEvent::Review,
             request,
@@ -142,4 +161,12 @@ impl Turn<'_> {
         }
         Ok(())
     }
+}
+
+/// A lost run of any other file may have posted only some of its reviews.
+fn posts_one_review(file: &WorkflowFile) -> bool {
+    file.compiled.as_ref().is_ok_and(|compiled| {
+        let actions = compiled.definition.all_steps().filter_map(StepDef::action);
+        actions.filter(|action| ***action == *REVIEW).count() == 1
+    })
 }

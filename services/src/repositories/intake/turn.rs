@@ -97,6 +97,9 @@ pub(super) async fn take(
 impl Turn<'_> {
     async fn work(&mut self, compares: bool) -> Result<Progress, RepositoryError> {
         self.refresh().await?;
+        if self.intake.may_have_lost_runs {
+            self.service.note_restore(self.proposer).await?;
+        }
         if !self.intake.has_baseline {
             self.add_baseline().await?;
             return Ok(Progress::Done);
@@ -169,6 +172,7 @@ impl Turn<'_> {
             Resolved::Waits => return Ok(Progress::Waits),
             Resolved::Ignored(reason) => (Some(reason.into()), HeadChange::Keep),
             Resolved::Removed(reason) => (Some(reason.into()), HeadChange::Remove),
+            Resolved::Declined(reason, head) => (Some(reason.into()), head),
             Resolved::Reaction(reaction) => (None, self.react(pending, *reaction).await?),
             Resolved::Review(review) => {
                 self.start_review(pending, *review).await?;

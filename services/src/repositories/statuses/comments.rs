@@ -35,6 +35,8 @@ use crate::{
 };
 
 pub const COMMENTS_KEY: &str = "orc.commented";
+const HEADING_START: &str = "**orc:** the run ";
+pub(super) const MARKER_START: &str = "<!-- orc:run ";
 /// A new leader finds further runs by their events, and their comments by the markers.
 const STORED_MAX: usize = 500;
 /// Further runs get their comment when others have theirs, also if they have ended by then.
@@ -323,7 +325,25 @@ fn state_key() -> StateKey {
 }
 
 fn marker_of(run: RunId) -> String {
-    format!("<!-- orc:run {run} -->")
+    format!("{MARKER_START}{run} -->")
+}
+
+/// The run of a comment that shows no result yet.
+pub(super) fn unfinished_run(body: &str) -> Option<RunId> {
+    let mut lines = body.strip_prefix(HEADING_START)?.trim_end().lines();
+    let state = lines.nth(2)?.trim_start();
+    let id = lines.next_back()?.strip_prefix(MARKER_START)?.strip_suffix(" -->")?;
+    let is_live =
+        ["Queued", "Running", "Paused", "Waiting for "].into_iter().any(|word| state.starts_with(word));
+    id.parse().ok().filter(|_| is_live)
+}
+
+pub(super) fn text_of_lost(run: RunId) -> String {
+    format!(
+        "{HEADING_START}`{run}` was lost in a restore. If it has opened a pull request, merge or close that one \
+         yourself.\n\n{}",
+        marker_of(run)
+    )
 }
 
 fn start_of_question_marker((run, step, number): QuestionId) -> String {
@@ -423,7 +443,7 @@ fn text_of(status: &Status, question: Option<&Asked>) -> String {
             heading = format!("{heading} has cost ${cost:.2}{note}");
         }
     }
-    let text = format!("**orc:** the run {heading}\n\n{}", as_code(&one_line(&state, DESCRIPTION_CHARS_MAX)));
+    let text = format!("{HEADING_START}{heading}\n\n{}", as_code(&one_line(&state, DESCRIPTION_CHARS_MAX)));
     match question.filter(|_| !status.phase.is_final()) {
         Some(asked) if asked.takes_reply => {
             let prompt = cut(&asked.prompt, PROMPT_BYTES_MAX);
@@ -500,6 +520,22 @@ mod tests {
         }
         let next = Backlog::of(backlog.to_stored());
         assert_eq!((next.runs.len(), next.after), (STORED_MAX, STORED_MAX as u64));
+    }
+
+    #[test]
+    fn only_a_comment_without_a_result_is_unfinished() {
+        let run = RunId(uuid::Uuid::from_u128(1));
+        for (state, is_live) in
+            [("queued", true), ("running", true), ("paused", true), ("completed", false), ("failed", false)]
+        {
+            let report = json!({"id": "run_1", "workflow": "ci", "status": state, "createdAt": "2026-01-01T00:00:00.000Z"});
+            let status =
+                Status::new(run.to_string(), Some(serde_json::from_str(&report.to_string()).unwrap()));
+            let body = format!("{}\n\n{}", text_of(&status, None), marker_of(run));
+            assert_eq!(unfinished_run(&body), is_live.then_some(run), "{body}");
+            assert_eq!(unfinished_run(&format!("> {body}")), None);
+        }
+        assert_eq!(unfinished_run(&text_of_lost(run)), None);
     }
 
     #[test]

@@ -1,21 +1,29 @@
-//! Ends the statuses that a restore has left pending. Their runs began after the backup, so only the host knows them.
+//! Ends the statuses and comments that a restore has left pending. Their runs began after the backup, so only the host
+//! knows them.
 
 use std::collections::HashMap;
 
-use orc_domain::{Head, IntakeCommand, Mark, Repository, RunId, State, Text};
+use orc_api::repo_actions::LAND;
+use orc_domain::{Head, IntakeCommand, Mark, Repository, RunId, State, Text, Timestamp};
 use orc_internal::{
     commit_status::{Phase, Status},
-    git_host::{GitHosts, HostError, Remote, SentState, SentStatus, StatusPlace},
+    git_host::{GitHosts, HostError, Remote, SentState, SentStatus, StatusPlace, Thread},
 };
 use tokio::time::sleep;
 
-use super::{LATE_MAX, Reporter, marks, place, send::Unsent};
-use crate::repositories::{intake_command, reference};
+use super::{LATE_MAX, Reporter, comments, marks, place, send::Unsent};
+use crate::{
+    notifications::news::NO_VERDICT,
+    repositories::{RepositoryError, intake_command, is_insider, reference, restore::or_empty},
+};
 
 /// The limit for one repository. A head without a pending status costs one request.
 const HEADS_PER_ROUND: usize = 20;
 /// The limit for all repositories together, since they may share a token. It is a quarter of GitHub's quota.
 const OLD_TAGS_PER_ROUND: usize = 10;
+const ISSUES_PER_ROUND: usize = 10;
+/// Covers the host's clock, and the minute in which GitLab does not date an issue again.
+const SKEW_MS: u64 = 180_000;
 
 /// The place of a head in the order of the check.
 #[derive(Clone, Default)]
@@ -32,6 +40,8 @@ struct Progress {
     old_tag_count: usize,
     /// The repository's path on the host in the last round.
     path: Option<String>,
+    /// The unchecked issues, once they are listed.
+    issues: Option<Vec<u64>>,
 }
 
 impl Reporter {
@@ -81,10 +91,13 @@ impl Reporter {
         let remote = self.service.confirmed_remote(repository).await.map_err(|_| Unsent::Unready)?;
         // After a rename, the last answers may have come from another repository.
         if progress.path.replace(remote.path.clone()).is_some_and(|earlier| earlier != remote.path) {
-            progress.last = Position::default();
+            (progress.last, progress.issues) = (Position::default(), None);
             return Ok(());
         }
-        if heads.is_empty() {
+        let are_issues_checked = !repository.settings.grants.names_action(LAND)
+            || self.check_issues(hosts, &remote, progress).await?;
+        if heads.is_empty() && are_issues_checked {
+            self.service.note_restore(&self.proposer).await.map_err(|_| Unsent::Unready)?;
             let end = intake_command(repository, IntakeCommand::EndStatusCheck);
             self.proposer.propose(end).await.map_err(|_| Unsent::Unready)?;
         }
@@ -104,6 +117,43 @@ impl Reporter {
             progress.last = position;
         }
         Ok(())
+    }
+
+    /// Returns whether all issues that have changed since the backup are checked.
+    async fn check_issues(
+        &self,
+        hosts: &dyn GitHosts,
+        remote: &Remote,
+        progress: &mut Progress,
+    ) -> Result<bool, Unsent> {
+        if !hosts.may_poll(remote).await? {
+            return Ok(false);
+        }
+        if progress.issues.is_none() {
+            let since = orc_api::Timestamp(self.backup_time().await?.0.saturating_sub(SKEW_MS));
+            let changed = or_empty(hosts.changed_issues(remote, since).await)?;
+            progress.issues = Some(changed.iter().map(|issue| issue.number).collect());
+        }
+        let issues = progress.issues.get_or_insert_default();
+        for _ in 0..ISSUES_PER_ROUND {
+            let Some(thread) = issues.last().copied().map(Thread::Issue) else { break };
+            for comment in or_empty(hosts.comments(remote, thread, comments::MARKER_START).await)? {
+                if let Some(run) = comments::unfinished_run(&comment.body)
+                    && self.service.cluster.find_run(run).await?.is_none()
+                    && or_empty(is_insider(hosts, remote, &comment.author).await)?
+                {
+                    let text = comments::text_of_lost(run);
+                    or_empty(hosts.edit_comment(remote, thread, comment.id, &text).await)?;
+                }
+            }
+            issues.pop();
+        }
+        Ok(issues.is_empty())
+    }
+
+    /// The audit's record of a restore has the time of the backup.
+    async fn backup_time(&self) -> Result<Timestamp, Unsent> {
+        Ok(self.service.cluster.last_restore().await?.map_or(Timestamp(0), |record| record.at))
     }
 
     async fn check_head(
@@ -156,6 +206,33 @@ impl Reporter {
             }
         }
         Ok(Status::without_run(Phase::Cancelled, "The run was lost in a restore: start it again"))
+    }
+
+    /// A commit that has passed before a restore stays green if the repetition of its deployment is rejected.
+    pub(super) async fn keep_lost_success(
+        &self,
+        remote: &Remote,
+        place: &StatusPlace,
+        run: RunId,
+        status: &mut Status,
+    ) -> Result<(), Unsent> {
+        let Some(report) = &status.report else { return Ok(()) };
+        let inner = report.failed_step.as_ref().and_then(|step| step.code.as_deref());
+        let code = report.run.error.as_ref().map(|error| inner.unwrap_or(&error.code));
+        if place.pull_request.is_some()
+            || code.is_none_or(|code| !NO_VERDICT.contains(&code))
+            || !self.service.may_repeat_lost_run(Timestamp(report.run.created_at.0))
+        {
+            return Ok(());
+        }
+        let lost = self.service.lost_result(remote, place, Some(run)).await.map_err(|error| match error {
+            RepositoryError::Host(error) => Unsent::Host(error),
+            _ => Unsent::Unready,
+        })?;
+        if lost == Some(SentState::Green) {
+            (status.phase, status.description) = (Phase::Completed, "Completed before a restore".to_owned());
+        }
+        Ok(())
     }
 
     async fn known_run(&self, status: &SentStatus) -> Result<Option<RunId>, Unsent> {

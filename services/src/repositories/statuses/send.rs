@@ -83,6 +83,9 @@ impl Reporter {
         }
         let stays_red =
             self.add_earlier(&open, one.history.as_deref().unwrap_or_default(), &mut runs).await?;
+        for (status, run) in &mut runs {
+            self.keep_lost_success(remote, &place_of_run(&open, run), run.run, status).await?;
+        }
         let ranks: Vec<_> = runs.iter().map(|(status, run)| (run.trust, status.phase)).collect();
         if one.unsure_until.take_if(|until| *until <= Instant::now()).is_some() {
             one.shown.clear();
