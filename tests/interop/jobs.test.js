@@ -454,10 +454,11 @@ test("twenty copies of a machine each take one job of a matrix, and exit", async
   assert.deepEqual(team.lines("built").sort(), workers.map(({ name }) => name).sort());
 });
 
-test("long summaries do not fail a matrix", async (t) => {
+test("long summaries do not fail a matrix, also among declared outputs", async (t) => {
   const team = await startTeam(t);
   team.worker("one", { slots: 2 });
-  const step = { matrix: { part: [...Array(30).keys()] }, run: "seq 10000 >$ORC_SUMMARY" };
+  const script = { id: "report", run: "seq 10000 >$ORC_SUMMARY", outputs: { part: "matrix.part" } };
+  const step = { matrix: { part: [...Array(30).keys()] }, steps: [script] };
   const run = await team.assertEnds(await team.push([step]), "completed");
-  assert.equal(run.outputs.filter(({ summary }) => summary.startsWith("1\n2\n")).length, 30);
+  assert.equal(run.outputs.filter(({ report }) => report.summary.startsWith("1\n2\n")).length, 30);
 });

@@ -299,9 +299,12 @@ fn keep_artifacts(reader: &mut Reader<'_>, draft: &mut Draft<'_>, form: Form) {
 
 /// Adds a script's test report and summary to declared outputs, which would otherwise hide them from the run's readers.
 fn keep_reports(step: &Node, outputs: &mut Vec<(Text, Text)>) {
-    let has_summary =
-        step.get("run").and_then(Node::text).is_some_and(|script| script.contains("ORC_SUMMARY"));
-    for (name, is_written) in [("testReport", step.get("reports").is_some()), ("summary", has_summary)] {
+    let has_summary = outputs.iter().all(|(name, _)| &**name != "summary")
+        && step.get("run").and_then(Node::text).is_some_and(|script| script.contains("ORC_SUMMARY"));
+    // A large matrix cuts a summary only after an exit code. Elsewhere, that field is the user's data.
+    for (name, is_written) in
+        [("testReport", step.get("reports").is_some()), ("exitCode", has_summary), ("summary", has_summary)]
+    {
         if is_written && !outputs.is_empty() && outputs.iter().all(|(declared, _)| &**declared != name) {
             outputs.push((Text::from(name), Text::from(format!("output.{name}"))));
         }

@@ -143,7 +143,7 @@ fn a_trace_that_shows_a_masked_value_gets_a_warning() {
 fn declared_outputs_keep_the_test_report_and_the_summary() {
     for (step, expected) in [
         ("run: x, reports: { junit: a.xml }, outputs: { a: output.a }", "a testReport"),
-        ("run: x >$ORC_SUMMARY, outputs: { a: output.a }", "a summary"),
+        ("run: x >$ORC_SUMMARY, outputs: { a: output.a }", "a exitCode summary"),
         ("run: x >$ORC_SUMMARY, outputs: { summary: output.a }", "summary"),
         ("run: x >$ORC_SUMMARY, reports: { junit: a.xml }", ""),
         ("run: x, outputs: { a: output.a }", "a"),
