@@ -145,18 +145,16 @@ fn computed(reader: &mut Reader<'_>, node: &Node) -> String {
     let lists: Vec<String> =
         whole.into_iter().chain(axes.values().copied()).map(|axis| list_of(reader, axis)).collect();
     reader.matrix = Some(axes.keys().map(|name| Axis { name: (*name).to_owned(), texts: None }).collect());
-    if axes.is_empty() {
-        return lists.concat();
-    }
     let fields: Vec<String> =
         axes.keys().enumerate().map(|(at, name)| format!("'{name}': {NAME}Value{at}")).collect();
-    let mut items = format!("{{{}}}", fields.join(", "));
-    for (at, list) in lists.iter().enumerate().rev() {
+    let mut items = if axes.is_empty() { lists.concat() } else { format!("{{{}}}", fields.join(", ")) };
+    for (at, list) in lists.iter().enumerate().take(axes.len()).rev() {
         let flatten = if at + 1 < lists.len() { ".flatten()" } else { "" };
-        // The line break keeps a trailing comment from swallowing the closing parenthesis.
-        items = format!("({list}\n).map({NAME}Value{at}, {items}){flatten}");
+        items = format!("{list}.map({NAME}Value{at}, {items}){flatten}");
     }
-    if let Err(error) = expression::check(&items) {
+    if !lists.is_empty()
+        && let Err(error) = expression::check(&items)
+    {
         reader.report.at(
             node,
             code::LIMIT,
@@ -166,10 +164,11 @@ fn computed(reader: &mut Reader<'_>, node: &Node) -> String {
     items
 }
 
-/// Returns a list of a computed matrix as an expression.
+/// Returns a list of a computed matrix as an expression. A missing output is null, which must not pass as no items.
 fn list_of(reader: &mut Reader<'_>, axis: &Node) -> String {
     if is_expression(axis) {
-        return reader.expression(axis, "the list").as_deref().unwrap_or("[]").to_owned();
+        // The line break keeps a trailing comment from swallowing the closing parenthesis.
+        return format!("requireList({}\n)", reader.expression(axis, "the list").as_deref().unwrap_or("[]"));
     }
     refuse_templates(reader, axis);
     if !matches!(&axis.value, Value::List(choices) if !choices.is_empty()) {

@@ -33,6 +33,9 @@ pub(super) const IN_ZONE: &str = "@zone";
 pub(super) const BELOW_SECOND: &str = "@below_second";
 pub(super) const PREPARE: &str = "@prepare";
 
+/// A computed matrix calls this function, and so can users.
+pub(super) const REQUIRE_LIST: &str = "requireList";
+
 /// The approximate size of a value without its content.
 pub(super) const VALUE_BYTES: u64 = 16;
 
@@ -61,7 +64,8 @@ pub(super) const ARGUMENT_CONVERSIONS: [(&str, &str); 10] = [
 ];
 
 /// All functions defined here, with the number of their arguments.
-const FUNCTIONS: [(&str, usize, Function); 26] = [
+const FUNCTIONS: [(&str, usize, Function); 27] = [
+    (REQUIRE_LIST, 1, require_list),
     (artifacts::FIND, 2, artifacts::find),
     (TICK, 1, tick),
     (WEIGH, 1, weigh),
@@ -118,6 +122,18 @@ pub(super) fn user_message(error: &ExecutionError) -> Option<&str> {
 
 pub(super) fn only<'b, 'v>(args: Vec<CowVal<'b, 'v>>) -> CowVal<'b, 'v> {
     args.into_iter().next().expect("declared with one argument")
+}
+
+fn require_list<'b, 'v>(args: Vec<CowVal<'b, 'v>>) -> Outcome<'b, 'v> {
+    let value = only(args);
+    if value.downcast_ref::<CelList>().is_some() {
+        return Ok(value);
+    }
+    Err(user_error(if value.downcast_ref::<CelNull>().is_some() {
+        "the list is null: check that its output is written. To allow that, write `LIST == null ? [] : LIST`"
+    } else {
+        "the value is not a list: an output must be a JSON array"
+    }))
 }
 
 fn tick<'b, 'v>(args: Vec<CowVal<'b, 'v>>) -> Outcome<'b, 'v> {

@@ -227,8 +227,9 @@ impl Form {
 
 /// The standard functions that are allowed, grouped by their forms. [`super::extensions`] has further ones. The macros
 /// `has`, `all`, `exists`, `exists_one`, `map` and `filter` are expanded before function names are checked.
-pub(super) const FUNCTIONS: [(&[&str], &[Form]); 7] = [
+pub(super) const FUNCTIONS: [(&[&str], &[Form]); 8] = [
     (&[artifacts::FIND], &[Plain(2)]),
+    (&[super::functions::REQUIRE_LIST], &[Plain(1)]),
     (&["size"], &[Plain(1), Method(0)]),
     (&["matches"], &[Method(1), Plain(2)]),
     (&["contains", "startsWith", "endsWith", "or", "orValue", "of", "ofNonZeroValue"], &[Method(1)]),

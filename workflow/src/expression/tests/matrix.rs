@@ -52,6 +52,22 @@ fn a_list_or_all_combinations_may_be_computed() {
 }
 
 #[test]
+fn a_misspelled_output_fails_a_matrix() {
+    for (fields, expected) in [
+        ("matrix: { v: '${{ steps.a.outputs.all }}' }", "failed"),
+        ("matrix: { v: [1], w: '${{ steps.a.outputs.all }}' }", "failed"),
+        ("matrix: { include: '${{ steps.a.outputs.all }}' }", "failed"),
+        ("matrix: { v: '${{ steps.a.outputs }}' }", "failed"),
+        ("matrix: { v: '${{ steps.a.outputs.all == null ? [] : [1] }}' }", "completed"),
+        ("foreach: { items: '${{ steps.a.outputs.all }}' }", "completed"),
+    ] {
+        let first = "{ id: a, action: pass, outputs: { all: output.misspelled } }";
+        let text = format!("steps: [{first}, {{ id: b, {fields}, action: pass }}]");
+        assert_eq!(execute(&text, "").0, expected, "{fields}");
+    }
+}
+
+#[test]
 fn a_computed_item_has_its_own_workspace_but_cannot_choose_the_shell() {
     let text = "checkout: true\nsteps: [{ id: a, matrix: { v: '${{ git.changed }}' }, run: x }]";
     let definition = compiled(text);
