@@ -410,6 +410,19 @@ async function endOfPause({ run }) {
 }
 
 function testGitHub(host) {
+  test("an unchanged red change is tested once more, and then waits for advice or a green status", async () => {
+    const [pull, stalled] = [await propose(host, "echo new > broken"), /the agent has changed nothing.*fails `other`/];
+    const second = await waits(pull, stalled);
+    assert.equal((await answers(pull)).length, 1);
+    await host.push({ unrelated: "" });
+    await host.say(pull.number, "ann", "/orc Why?");
+    await until("the agent answers", async () => (await answers(pull)).length > 1);
+    const third = await waits(pull, stalled, second);
+    for (const status of host.double.statuses(third)) status.state = "success";
+    assert.deepEqual([await waits(pull, UNREVIEWED), (await answers(pull)).length], [third, 2]);
+    await host.closePull(pull.number);
+  });
+
   test("an idle landing gets its answers for free, and an edited comment approves nothing", async (t) => {
     const [pull, statuses] = [await propose(host, "echo new > idle"), new Set()];
     const head = await waits(pull, UNREVIEWED);

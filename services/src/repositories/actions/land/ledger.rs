@@ -55,6 +55,8 @@ pub(super) struct Ledger {
     pub(super) seen: Vec<u32>,
     /// Those in the feedback of this round. Its result may still be lost, so they count as new until the next round.
     pub(super) given: Vec<u32>,
+    /// The last round that went back to the agent with a red status, and the hash of its patch.
+    pub(super) failed: Option<(String, String)>,
     pub(super) entry: Option<Entry>,
     pub(super) is_handed_over: bool,
     /// The tip onto which the host was asked to make a commit.
@@ -149,6 +151,12 @@ impl Ledger {
             || (!self.is_adopted && self.heads.iter().any(|own| own == head))
     }
 
+    /// Whether `head` is the agent's commit of a patch that has already failed in an earlier round.
+    pub(super) fn repeats_failure(&self, head: &str, patch: &str) -> bool {
+        self.commit == head
+            && self.failed.as_ref().is_some_and(|(round, failed)| *round != self.round && failed == patch)
+    }
+
     pub(super) fn with_round(
         mut self,
         round: &str,
@@ -166,6 +174,7 @@ impl Ledger {
             heads: vec![commit.to_owned()],
             base: base.to_owned(),
             seen: self.seen,
+            failed: self.failed,
             ..Ledger::default()
         }
     }
@@ -239,6 +248,16 @@ mod tests {
         let ledger = Ledger { index: 2, ..Ledger::default().with_round("own", "c2", "b", None) };
         assert_eq!([0, 1, 2, 3].map(|index| ledger.is_ahead_of("other", index)), [true, true, true, false]);
         assert!(!ledger.is_ahead_of("own", 2));
+    }
+
+    #[test]
+    fn only_the_same_patch_in_a_later_round_repeats_a_failure() {
+        let mut first = Ledger::default().with_round("one", "c1", "b", None);
+        first.failed = Some(("one".to_owned(), "patch".to_owned()));
+        assert!(!first.repeats_failure("c1", "patch"), "a lost result is given again");
+        let second = first.with_round("two", "c2", "moved", None);
+        assert!(second.repeats_failure("c2", "patch"));
+        assert!(!second.repeats_failure("c2", "edited") && !second.repeats_failure("merge", "patch"));
     }
 
     #[test]

@@ -15,19 +15,28 @@ mod talk;
 
 use std::{fmt::Display, sync::Arc};
 
-use orc_api::repo_actions::{HOST_UNAVAILABLE, LAND};
+use orc_api::{
+    ArtifactRef,
+    repo_actions::{HOST_UNAVAILABLE, LAND},
+};
 use orc_domain::{GitEvent, Rights};
 use orc_internal::{
     commit_order::CommitOrder,
-    git_host::{HostError, MergeMethod, Proposal, PullRequest, Review, StatusPlace, Thread},
+    git_host::{HostError, MergeMethod, Proposal, PullRequest, Review, SentState, StatusPlace, Thread},
 };
 use serde::{Deserialize, de::IgnoredAny};
 use serde_json::{Value, json};
 use tokio::sync::OnceCell;
 
-use super::{Action, Failed, HOST_REFUSED, WorkerReport, readiness::describe_request, texts::inert};
+use super::{
+    Action, Failed, HOST_REFUSED, WorkerReport,
+    readiness::{describe_request, names_in},
+    texts::inert,
+};
 use crate::repositories::{
-    comment_text::cut, intake::files::WorkflowFile, is_insider, is_of_agent, reference,
+    comment_text::{COMMAND, cut},
+    intake::files::WorkflowFile,
+    is_insider, is_of_agent, reference,
 };
 use ledger::{Ledger, Signer};
 use notes::Note;
@@ -53,6 +62,7 @@ struct Change {
     base: String,
     tree: String,
     files: Vec<IgnoredAny>,
+    patch: Option<ArtifactRef>,
     /// The commits that the agent's workspace has taken in.
     #[serde(default)]
     parents: Vec<String>,
@@ -253,11 +263,11 @@ impl Landing<'_> {
             pull.ledger.adopt(pull.head.clone());
         }
         pull.ledger.merged_onto.take_if(|tip| *tip != self.tip);
-        self.follow(pull).await
+        self.follow(change, pull).await
     }
 
     /// The branch has the commit of this round.
-    async fn follow(&mut self, mut pull: Pull) -> Result<Value, Failed> {
+    async fn follow(&mut self, change: &Change, mut pull: Pull) -> Result<Value, Failed> {
         let progress = self.review_progress(&pull).await?;
         let talk = Talk::read(self.action, &pull).await;
         let talk = match talk {
@@ -271,6 +281,19 @@ impl Landing<'_> {
         pull.reviews.clone_from(&talk.reviews);
         let statuses =
             self.action.hosts.commit_statuses(&self.action.remote, &pull.head, Some(pull.number)).await?;
+        if let Some(names) = names_in(&statuses, &[SentState::Red]) {
+            // Unlike the tree, the patch stays the same when other files of the target change.
+            let patch = change.patch.as_ref().map_or(&change.tree, |patch| &patch.sha256);
+            if pull.ledger.repeats_failure(&pull.head, patch) && !talk.calls_agent() {
+                self.take_back(&mut pull).await?;
+                let cause = format!(
+                    "the agent has changed nothing after a red test, and it fails {names}: run the test again, \
+                     push a fix, or give advice in a comment that begins with `{COMMAND}`"
+                );
+                return Err(self.leave(pull, &cause).await);
+            }
+            pull.ledger.failed = Some((self.round.clone(), patch.clone()));
+        }
         let failure = self.failure(&pull, &statuses).await?;
         let mut objection = talk.objection(&pull.head);
         if objection.is_none() && self.awaits_review(progress).await? {
