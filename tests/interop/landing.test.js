@@ -254,10 +254,26 @@ function testEnds(host) {
     const { runId } = await cluster.call("POST", `/runs/${pull.run}/retry`, {});
     const head = await waits(pull, UNREVIEWED, revised);
     await cancel(runId);
+    await waits(pull, new RegExp(`${runId}. has ended.*: Cancelled`));
     await command(pull, `/orc merge ${head}`);
     await obeyed(pull);
     await assertTested(pull);
     assert.equal((await host.git("ls-tree", "--name-only", "main")).match(/^later\./gm).length, 2);
+  });
+
+  test("a pull request shows that its agent has failed, or that its command is cancelled", async () => {
+    const pull = await propose(host, rounds("echo new > broken", "exit 1"));
+    await waits(pull, /no longer follows this pull request: Failed at step code \(EXIT_1\)/);
+
+    const sha = host.push({ abandoned: "" }, "abandoned");
+    host.verdicts.set(sha, "pending");
+    const { number } = host.repository.addPull("abandoned", "");
+    const shows = (state) => until(`#${number}: ${state}`, () => host.pullComments(number).some(({ body }) => state.test(body)));
+    await command({ host, number }, `/orc merge ${sha}`);
+    await shows(/waits, because/);
+    const { id } = (await runsOf(cluster, host.repository)).find(({ git }) => git.pr === number && git.event === "comment");
+    await cluster.call("POST", `/runs/${id}/cancel`, {});
+    await shows(/no longer follows this pull request: Cancelled/);
   });
 
   test("an answer without a change is posted on the issue", async () => {

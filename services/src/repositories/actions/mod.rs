@@ -216,8 +216,12 @@ impl Action<'_> {
 
     /// Twelve digits that only this run and its retries compute for `subject`.
     fn fingerprint(&self, subject: &str) -> String {
-        hex::encode(&Sha256::digest(format!("{} {subject}", self.original))[..6])
+        fingerprint(self.original, subject)
     }
+}
+
+fn fingerprint(original: RunId, subject: &str) -> String {
+    hex::encode(&Sha256::digest(format!("{original} {subject}"))[..6])
 }
 
 fn is_of_confidential_issue(run: &Run) -> bool {

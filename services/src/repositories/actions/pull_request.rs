@@ -1,11 +1,11 @@
 //! `repo.pull_request`: pushes a worker's commit to the run's own branch, and opens or updates its pull request.
 
-use orc_domain::{GitOrigin, Role};
+use orc_domain::{GitOrigin, Role, RunId};
 use orc_internal::git_host::{Draft, Push};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
-use super::{Action, Failed, marked, marker};
+use super::{Action, Failed, fingerprint, marked, marker};
 use crate::repositories::reference;
 
 const NAME_BYTES_MAX: usize = 60;
@@ -97,8 +97,7 @@ impl Action<'_> {
                 "`branch` has 1 to {NAME_BYTES_MAX} letters, digits, `-` and `_`"
             )));
         }
-        let items: Vec<&Role> = self.roles.iter().filter(|role| matches!(role, Role::Item { .. })).collect();
-        Ok(format!("{}{name}-{}", GitOrigin::AGENT_BRANCHES, self.fingerprint(&json!(items).to_string())))
+        Ok(format!("{}{name}-{}", GitOrigin::AGENT_BRANCHES, branch_digits(self.original, &self.roles)))
     }
 
     /// A new round replaces the branch's commit, which must not discard the work of a person.
@@ -117,4 +116,10 @@ impl Action<'_> {
         );
         Err(Failed::new("HEAD_MOVED", message))
     }
+}
+
+/// The end of the name of a step's branch.
+pub(super) fn branch_digits(original: RunId, roles: &[Role]) -> String {
+    let items: Vec<&Role> = roles.iter().filter(|role| matches!(role, Role::Item { .. })).collect();
+    fingerprint(original, &json!(items).to_string())
 }

@@ -1,6 +1,7 @@
 //! Keeps one comment on the issue of each run that has a landing, with the run's state, cost and question. A failed
 //! run of the trigger `review` or `comment` gets one on its pull request. A state key lists the unfinished comments, so
-//! a new leader needs nothing from the old one. See decisions 101 and 103.
+//! a new leader needs nothing from the old one. The end of a run also replaces the state of its unfinished
+//! landings. See decisions 101 and 103.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -156,13 +157,43 @@ impl Reporter {
         self.store(backlog).await
     }
 
-    /// Returns whether the comment needs no further update.
+    /// Returns whether the run needs no further update.
     async fn update(&self, id: RunId, one: &mut Tracked, question: Option<&Asked>) -> Result<bool, Unsent> {
         let cluster = &self.service.cluster;
         // A replaced leader must send nothing old.
         cluster.read_barrier().await.map_err(|_| Unsent::Unready)?;
         let Some(run) = cluster.find_run(id).await? else { return Ok(true) };
-        let Some((repository, thread)) = thread_of(cluster, &run) else { return Ok(true) };
+        // A locked issue must not hide the end from the pull request.
+        let commented = self.update_comment(&run, one, question).await;
+        let is_marked = run.status.is_terminal() && self.end_landings(&run).await?;
+        Ok(commented? && is_marked)
+    }
+
+    /// Returns whether the pull requests of an ended run need no further update.
+    async fn end_landings(&self, run: &Arc<Run>) -> Result<bool, Unsent> {
+        let Some(repository) = landing_repository(&self.service.cluster, run).await? else { return Ok(true) };
+        let status = self.status_of(run.id).await?;
+        let marked = self.service.mark_abandoned(&repository, run, &state_of(&status)).await;
+        match marked {
+            Ok(is_marked) => Ok(is_marked),
+            Err(RepositoryError::Host(error)) => {
+                warn!(repository = %repository.name, run = %run.id, %error, "a pull request keeps its state");
+                let is_hopeless = status.is_hopeless(&error, Timestamp(run.created_at.0));
+                if is_hopeless { Ok(true) } else { Err(Unsent::Host(error)) }
+            }
+            Err(_) => Err(Unsent::Unready),
+        }
+    }
+
+    /// Returns whether the comment needs no further update.
+    async fn update_comment(
+        &self,
+        run: &Run,
+        one: &mut Tracked,
+        question: Option<&Asked>,
+    ) -> Result<bool, Unsent> {
+        let (cluster, id) = (&self.service.cluster, run.id);
+        let Some((repository, thread)) = thread_of(cluster, run) else { return Ok(true) };
         let status = self.status_of(id).await?;
         let (text, question) = match run.origin.repository_file().filter(|git| git.event.is_review()) {
             Some(git) if matches!(status.phase, Phase::Failed | Phase::TimedOut) => {
@@ -376,30 +407,37 @@ fn takes_comments(repository: &Repository) -> bool {
     grants.names_action(LAND) || grants.actions.iter().any(|pattern| covers(pattern, REVIEW))
 }
 
-fn has_thread(git: &GitOrigin) -> bool {
-    git.event.is_review() || (matches!(git.event, GitEvent::Issue(_)) && git.trust == Trust::Trusted)
+fn may_write(git: &GitOrigin) -> bool {
+    git.event.is_review() || git.trust == Trust::Trusted
 }
 
 fn started(event: &Event) -> Option<RunId> {
     let Event::RunCreated(run) = event else { return None };
-    (run.parent.is_none() && run.origin.repository_file().is_some_and(has_thread)).then_some(run.id)
+    (run.parent.is_none() && run.origin.repository_file().is_some_and(may_write)).then_some(run.id)
 }
 
 fn live_runs(state: &State) -> Vec<RunId> {
     let top_level = state.runs_with_commit().filter(|run| run.parent.is_none());
-    top_level.filter(|run| run.origin.repository_file().is_some_and(has_thread)).map(|run| run.id).collect()
+    top_level.filter(|run| run.origin.repository_file().is_some_and(may_write)).map(|run| run.id).collect()
 }
 
 async fn may_need_comment(cluster: &Cluster, id: RunId) -> Result<bool, Unsent> {
     // The event of a new run can precede its row.
     cluster.read_barrier().await.map_err(|_| Unsent::Unready)?;
     let Some(run) = cluster.find_run(id).await? else { return Ok(false) };
-    match thread_of(cluster, &run) {
-        Some((_, Thread::Issue(_))) => {}
-        found => return Ok(found.is_some()),
+    let is_review = matches!(thread_of(cluster, &run), Some((_, Thread::PullRequest(_))));
+    Ok(is_review || landing_repository(cluster, &run).await?.is_some())
+}
+
+/// `None` unless the run's file has a landing, and its grant.
+async fn landing_repository(cluster: &Cluster, run: &Run) -> Result<Option<Arc<Repository>>, Unsent> {
+    let Some(git) = run.origin.repository_file() else { return Ok(None) };
+    let repository = cluster.repository(&git.repo).filter(|row| git.is_of(row));
+    if Rights::of(git, repository.as_deref()).check_named_action(LAND).is_err() {
+        return Ok(None);
     }
-    let Some(definition) = cluster.find_definition(run.definition).await? else { return Ok(false) };
-    Ok(definition.has_action(LAND))
+    let Some(definition) = cluster.find_definition(run.definition).await? else { return Ok(None) };
+    Ok(repository.filter(|_| definition.has_action(LAND)))
 }
 
 /// `None` without a grant, which is the operator's consent to the comment and its replies.
@@ -426,24 +464,28 @@ fn text_of_failure(status: &Status, git: &GitOrigin) -> String {
 }
 
 /// The issue may be public, so an error has its step and its code, but not its message.
-fn text_of(status: &Status, question: Option<&Asked>) -> String {
-    let (id, mut state) = (&status.run_id, status.description.clone());
-    let mut heading = status.url().map_or_else(|| format!("`{id}`"), |url| format!("[{id}]({url})"));
-    if let Some(report) = &status.report {
+fn state_of(status: &Status) -> String {
+    let mut state = status.description.clone();
+    if let Some(report) = &status.report
+        && let Some(error) = &report.run.error
+    {
         let of_step = report.failed_step.as_ref().and_then(|step| step.code.as_ref());
-        if let Some(error) = &report.run.error {
-            state = format!("{state} ({})", of_step.unwrap_or(&error.code));
-        }
-        if let Some(cost) = report.cost_usd {
-            let note = if report.is_cost_guessed {
-                ", which is a guess: see `orc worker --model-prices`"
-            } else {
-                ""
-            };
-            heading = format!("{heading} has cost ${cost:.2}{note}");
-        }
+        state = format!("{state} ({})", of_step.unwrap_or(&error.code));
     }
-    let text = format!("{HEADING_START}{heading}\n\n{}", as_code(&one_line(&state, DESCRIPTION_CHARS_MAX)));
+    one_line(&state, DESCRIPTION_CHARS_MAX)
+}
+
+fn text_of(status: &Status, question: Option<&Asked>) -> String {
+    let id = &status.run_id;
+    let mut heading = status.url().map_or_else(|| format!("`{id}`"), |url| format!("[{id}]({url})"));
+    if let Some(report) = &status.report
+        && let Some(cost) = report.cost_usd
+    {
+        let note =
+            if report.is_cost_guessed { ", which is a guess: see `orc worker --model-prices`" } else { "" };
+        heading = format!("{heading} has cost ${cost:.2}{note}");
+    }
+    let text = format!("{HEADING_START}{heading}\n\n{}", as_code(&state_of(status)));
     match question.filter(|_| !status.phase.is_final()) {
         Some(asked) if asked.takes_reply => {
             let prompt = cut(&asked.prompt, PROMPT_BYTES_MAX);

@@ -34,8 +34,10 @@ pub(super) struct Signer {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(super) struct Ledger {
-    /// The top-level run of an agent's landing.
+    /// The top-level run of the landing.
     pub(super) run: Option<RunId>,
+    /// Whether the state beside the ledger says how the landing has ended.
+    pub(super) is_final: bool,
     pub(super) round: String,
     /// The number of that round, from 0.
     pub(super) index: u32,

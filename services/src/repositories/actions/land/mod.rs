@@ -2,6 +2,7 @@
 //! the host, and takes at most one step. This file follows an agent's pull request, and `commands` a person's.
 //! See decision 101.
 
+mod abandoned;
 mod checks;
 pub(super) mod commands;
 mod forks;

@@ -5,21 +5,21 @@ use std::collections::BTreeMap;
 
 use orc_internal::{
     commit_status::one_line,
-    git_host::{Draft, HostError, Thread},
+    git_host::{Draft, GitHosts, HostError, Remote, Thread},
 };
 
 use super::{
     super::Failed,
-    Landing, Pull,
-    ledger::{LEDGER_START, Ledger},
+    Landing, Pull, is_insider,
+    ledger::{LEDGER_START, Ledger, Signer},
 };
 
 const STATE_CHARS_MAX: usize = 1_000;
 
 /// The comment that has the ledger of a person's pull request.
 pub(super) struct Note {
-    id: u64,
-    body: String,
+    pub(super) id: u64,
+    pub(super) body: String,
 }
 
 impl Landing<'_> {
@@ -38,22 +38,27 @@ impl Landing<'_> {
 
     /// The step has its result, even if the pull request keeps an older state.
     pub(super) async fn finish(&self, pull: &mut Pull, state: &str) {
-        pull.ledger.entry = None;
+        (pull.ledger.entry, pull.ledger.is_final) = (None, true);
         if self.is_commanded() && pull.note.is_none() {
             return;
         }
-        if let Err(failed) = self.save(pull, state).await {
+        if let Err(failed) = self.write(pull, state).await {
             tracing::warn!(number = pull.number, cause = %failed.error.message, "a pull request keeps its state");
         }
     }
 
     /// Writes the ledger and the state that people see, unless the host has both.
     pub(super) async fn save(&self, pull: &mut Pull, state: &str) -> Result<(), Failed> {
+        pull.ledger.is_final = false;
+        self.write(pull, state).await
+    }
+
+    async fn write(&self, pull: &mut Pull, state: &str) -> Result<(), Failed> {
+        pull.ledger.run = self.action.runs.last().map(|top| top.id);
         let state = one_line(state, STATE_CHARS_MAX);
         if self.is_commanded() {
             return self.save_note(pull, &state).await;
         }
-        pull.ledger.run = self.action.runs.last().map(|top| top.id);
         let Some(body) = pull.ledger.write(&pull.proposal.body, &state, &self.signer, &self.branch)? else {
             return Ok(());
         };
@@ -82,24 +87,30 @@ impl Landing<'_> {
         Ok(())
     }
 
-    /// The comments of a pull request that have a valid ledger, oldest first. A stranger's copy does not count.
     pub(super) async fn notes_on(&self, number: u64) -> Result<Vec<(Note, Ledger)>, HostError> {
-        let action = self.action;
-        let (mut all, mut authors) = (Vec::new(), BTreeMap::<String, bool>::new());
-        for comment in
-            action.hosts.comments(&action.remote, Thread::PullRequest(number), LEDGER_START).await?
-        {
-            let ledger = Ledger::read(&comment.body, &self.signer, &subject(number));
-            let is_own = match authors.get(&comment.author).copied() {
-                _ if ledger.heads.is_empty() => continue,
-                Some(known) => known,
-                None => action.may_be_own(&comment.author).await?,
-            };
-            authors.insert(comment.author, is_own);
-            all.extend(is_own.then_some((Note { id: comment.id, body: comment.body }, ledger)));
-        }
-        Ok(all)
+        read(self.action.hosts, &self.action.remote, &self.signer, number).await
     }
+}
+
+/// The comments of a pull request that have a valid ledger, oldest first. A stranger's copy does not count.
+pub(super) async fn read(
+    hosts: &dyn GitHosts,
+    remote: &Remote,
+    signer: &Signer,
+    number: u64,
+) -> Result<Vec<(Note, Ledger)>, HostError> {
+    let (mut all, mut authors) = (Vec::new(), BTreeMap::<String, bool>::new());
+    for comment in hosts.comments(remote, Thread::PullRequest(number), LEDGER_START).await? {
+        let ledger = Ledger::read(&comment.body, signer, &subject(number));
+        let is_own = match authors.get(&comment.author).copied() {
+            _ if ledger.heads.is_empty() => continue,
+            Some(known) => known,
+            None => is_insider(hosts, remote, &comment.author).await?,
+        };
+        authors.insert(comment.author, is_own);
+        all.extend(is_own.then_some((Note { id: comment.id, body: comment.body }, ledger)));
+    }
+    Ok(all)
 }
 
 /// Takes the place of the branch in a signature, because forks can have branches of the same name.

@@ -1,0 +1,90 @@
+//! Replaces the state of a landing whose run has ended before it. The step cannot do that, because it gets no call
+//! after a cancel, a timeout or the failure of another step.
+
+use std::sync::Arc;
+
+use orc_domain::{GitEvent, Repository, Run, State, StepKind};
+use orc_internal::git_host::{Draft, Thread};
+
+use super::{
+    super::pull_request::branch_digits,
+    ledger::{Ledger, Signer},
+    notes,
+};
+use crate::repositories::{Repositories, RepositoryError, is_of_agent};
+
+impl Repositories {
+    /// `run` has ended with `outcome`. Returns false if the call must be repeated later.
+    pub(in crate::repositories) async fn mark_abandoned(
+        &self,
+        repository: &Repository,
+        run: &Arc<Run>,
+        outcome: &str,
+    ) -> Result<bool, RepositoryError> {
+        let Some(git) = run.origin.repository_file() else { return Ok(true) };
+        let Some(signer) = Signer::of(&self.cluster, git.repo_id) else { return Ok(true) };
+        let ended = Arc::clone(run);
+        if self.cluster.inspect(move |state: &State| has_successor(state, &ended)).await? {
+            return Ok(false);
+        }
+        let text =
+            format!("The run `{}` has ended, and no longer follows this pull request: {outcome}.", run.id);
+        let rewritten = |body: &str, subject: &str| {
+            let ledger = Ledger::read(body, &signer, subject);
+            if ledger.run != Some(run.id) || ledger.is_final {
+                return None;
+            }
+            let ledger = Ledger { is_final: true, entry: None, ..ledger };
+            ledger.write(body, &text, &signer, subject).ok().flatten()
+        };
+        let hosts = &**self.hosts()?;
+        let remote = self.polling_remote(repository).await?;
+        if let Some((_, number)) = commanded_pull(run) {
+            let all = notes::read(hosts, &remote, &signer, number).await?;
+            for (note, _) in all {
+                if let Some(body) = rewritten(&note.body, &notes::subject(number)) {
+                    hosts.edit_comment(&remote, Thread::PullRequest(number), note.id, &body).await?;
+                }
+            }
+            return Ok(true);
+        }
+        let suffix = self.suffix_of_branches(run).await?;
+        let mut open = hosts.pull_requests(&remote).await?;
+        open.retain(|request| is_of_agent(request) && request.branch.ends_with(&suffix));
+        for listed in open {
+            let proposal = hosts.proposal(&remote, listed.number).await?;
+            let (branch, base, title) = (&listed.branch, &listed.base, &proposal.request.title);
+            if let Some(body) = rewritten(&proposal.body, branch) {
+                let draft = Draft { number: Some(listed.number), branch, base, title, body: &body };
+                hosts.propose(&remote, draft).await?;
+            }
+        }
+        Ok(true)
+    }
+
+    /// Saves a request for each pull request of another run. It is empty if the run has items, whose branches differ.
+    async fn suffix_of_branches(&self, run: &Arc<Run>) -> Result<String, RepositoryError> {
+        let definition = self.cluster.find_definition(run.definition).await?;
+        if definition
+            .is_none_or(|own| own.all_steps().any(|step| matches!(step.kind, StepKind::ForEach { .. })))
+        {
+            return Ok(String::new());
+        }
+        Ok(branch_digits(self.original_of(Arc::clone(run)).await?, &[]))
+    }
+}
+
+/// Whether a retry or another command may be writing the same ledger. No host compares a text before it replaces it.
+fn has_successor(state: &State, ended: &Run) -> bool {
+    let pull = commanded_pull(ended);
+    state.runs_with_commit().filter(|run| run.ended_at.is_none()).any(|run| {
+        run.earlier.is_some_and(|earlier| earlier.run == ended.id)
+            || (pull.is_some() && commanded_pull(run) == pull)
+    })
+}
+
+/// The repository's id and the number of the pull request, if a command has started the run.
+fn commanded_pull(run: &Run) -> Option<(u64, u64)> {
+    let git = run.origin.repository_file().filter(|git| git.event == GitEvent::Comment)?;
+    Some((git.repo_id, git.pr?))
+}
