@@ -581,6 +581,17 @@ function testHostQueue(host) {
     host.mergePull(pull.number);
     await landed(pull);
   });
+
+  test("a cancelled run takes its pull request out of the host's queue", async (t) => {
+    Object.assign(host.double, { mergeQueue: new Set(), protection: { contexts: ["other"] } });
+    t.after(() => Object.assign(host.double, { mergeQueue: undefined, protection: undefined }));
+    const pull = await propose(host, "echo > withdrawn");
+    await approve(pull, await waits(pull, UNREVIEWED));
+    await waits(pull, /in the host's merge queue/);
+    await cluster.call("POST", `/runs/${pull.run}/cancel`, {});
+    await waits(pull, /no longer follows this pull request: Cancelled/);
+    assert.equal(host.double.mergeQueue.size, 0);
+  });
 }
 
 function testTrain(host) {

@@ -3,8 +3,8 @@
 
 use std::sync::Arc;
 
-use orc_domain::{GitEvent, Repository, Run, State, StepKind};
-use orc_internal::git_host::{Draft, Thread};
+use orc_domain::{GitEvent, Repository, Run, RunId, State, StepKind};
+use orc_internal::git_host::{Draft, GitHosts, HostError, QueueRequest, QueueState, Remote, Thread};
 
 use super::{
     super::pull_request::branch_digits,
@@ -27,22 +27,13 @@ impl Repositories {
         if self.cluster.inspect(move |state: &State| has_successor(state, &ended)).await? {
             return Ok(false);
         }
-        let text =
-            format!("The run `{}` has ended, and no longer follows this pull request: {outcome}.", run.id);
-        let rewritten = |body: &str, subject: &str| {
-            let ledger = Ledger::read(body, &signer, subject);
-            if ledger.run != Some(run.id) || ledger.is_final {
-                return None;
-            }
-            let ledger = Ledger { is_final: true, entry: None, ..ledger };
-            ledger.write(body, &text, &signer, subject).ok().flatten()
-        };
         let hosts = &**self.hosts()?;
         let remote = self.polling_remote(repository).await?;
+        let ending = Ending { hosts, remote: &remote, signer: &signer, run: run.id, outcome };
         if let Some((_, number)) = commanded_pull(run) {
             let all = notes::read(hosts, &remote, &signer, number).await?;
             for (note, _) in all {
-                if let Some(body) = rewritten(&note.body, &notes::subject(number)) {
+                if let Some(body) = ending.release(number, &note.body, &notes::subject(number)).await? {
                     hosts.edit_comment(&remote, Thread::PullRequest(number), note.id, &body).await?;
                 }
             }
@@ -54,7 +45,7 @@ impl Repositories {
         for listed in open {
             let proposal = hosts.proposal(&remote, listed.number).await?;
             let (branch, base, title) = (&listed.branch, &listed.base, &proposal.request.title);
-            if let Some(body) = rewritten(&proposal.body, branch) {
+            if let Some(body) = ending.release(listed.number, &proposal.body, branch).await? {
                 let draft = Draft { number: Some(listed.number), branch, base, title, body: &body };
                 hosts.propose(&remote, draft).await?;
             }
@@ -71,6 +62,33 @@ impl Repositories {
             return Ok(String::new());
         }
         Ok(branch_digits(self.original_of(Arc::clone(run)).await?, &[]))
+    }
+}
+
+struct Ending<'a> {
+    hosts: &'a dyn GitHosts,
+    remote: &'a Remote,
+    signer: &'a Signer,
+    run: RunId,
+    outcome: &'a str,
+}
+
+impl Ending<'_> {
+    /// Takes a pull request that the run has followed out of the host's queue, and returns its new `body`.
+    async fn release(&self, number: u64, body: &str, subject: &str) -> Result<Option<String>, HostError> {
+        let Ending { hosts, remote, signer, run, outcome } = *self;
+        let ledger = Ledger::read(body, signer, subject);
+        if ledger.run != Some(run) || ledger.is_final {
+            return Ok(None);
+        }
+        let is_handed_over = ledger.may_be_in_host_queue()
+            && matches!(hosts.host_queue(remote, number, QueueRequest::Leave).await?, QueueState::Refused(_));
+        let warning = if is_handed_over { " The host's queue may still merge it." } else { "" };
+        let text = format!(
+            "The run `{run}` has ended, and no longer follows this pull request: {outcome}.{warning}"
+        );
+        let ledger = Ledger { is_final: true, entry: None, is_handed_over, ..ledger };
+        Ok(ledger.write(body, &text, signer, subject).ok().flatten())
     }
 }
 

@@ -79,10 +79,9 @@ impl Landing<'_> {
         self.give_back(pull, talk, Some(cause)).await
     }
 
-    /// Takes the pull request out of the host's queue, which would merge it over a new objection. The answer to its
-    /// hand-over may have been lost, so any approved one may be there.
+    /// Takes the pull request out of the host's queue, which would merge it over a new objection.
     pub(super) async fn take_back(&self, pull: &mut Pull) -> Result<(), Failed> {
-        if pull.ledger.is_handed_over || pull.ledger.is_audited {
+        if pull.ledger.may_be_in_host_queue() {
             let state =
                 self.action.hosts.host_queue(&self.action.remote, pull.number, QueueRequest::Leave).await?;
             if let QueueState::Refused(cause) = state {

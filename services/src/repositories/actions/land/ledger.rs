@@ -153,6 +153,11 @@ impl Ledger {
             || (!self.is_adopted && self.heads.iter().any(|own| own == head))
     }
 
+    /// The answer to a hand-over may have been lost, so any approved pull request may be there.
+    pub(super) fn may_be_in_host_queue(&self) -> bool {
+        self.is_handed_over || self.is_audited
+    }
+
     /// Whether `head` is the agent's commit of a patch that has already failed in an earlier round.
     pub(super) fn repeats_failure(&self, head: &str, patch: &str) -> bool {
         self.commit == head
