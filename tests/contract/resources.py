@@ -114,6 +114,8 @@ class Resources:
                 variables |= makers[name]()
         if operation.id in ("getSignIn", "removeSignIn", "startSignIn"):
             self._provider()
+        if operation.id in ("getDiscoveryDocument", "getPublicKeys", "rotateSigningKey"):
+            self.call("PUT", "/identity", {"issuer": "https://id.example.test"})
         if operation.id == "resumeRun":
             self.call("POST", f"/runs/{variables['RUN']}/pause")
         if operation.id == "sendComponentHeartbeat":
