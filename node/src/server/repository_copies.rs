@@ -7,7 +7,7 @@ use std::{
 };
 
 use orc_api::ReadRepository;
-use orc_domain::{BlockIx, Definition, GitOrigin, StepKind, TaskId};
+use orc_domain::{BlockIx, Definition, GitOrigin, TaskId};
 use orc_integrations::git_hosts::{Hosts, RepositoryCopy};
 use orc_internal::{
     git_host::{Answer, HostError, Remote, Transfer},
@@ -171,7 +171,7 @@ impl NodeCopies {
 /// Whether an agent works in the workspace with this owner and name.
 pub(super) fn has_agent(definition: &Definition, owner: BlockIx, name: &str) -> bool {
     definition.all_steps().any(|step| {
-        matches!(&step.kind, StepKind::Task { action, .. } if &**action == "agent")
+        step.action().is_some_and(|action| &**action == "agent")
             && step.options.workspace.as_ref().is_some_and(|used| used.owner == owner && &*used.name == name)
     })
 }
