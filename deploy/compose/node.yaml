@@ -6,7 +6,7 @@
 
 services:
   node:
-    image: ${ORC_IMAGE:-orc:0.2.0}
+    image: ${ORC_IMAGE:-orc:0.3.0}
     command: server
     restart: unless-stopped
     stop_grace_period: 40s

@@ -29,7 +29,7 @@ spec:
         appArmorProfile: { type: Unconfined }
       containers:
         - name: worker
-          image: registry.example.com/orc-agents:0.2.0
+          image: registry.example.com/orc-agents:0.3.0
           command:
             - sh
             - -euc

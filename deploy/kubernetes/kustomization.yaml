@@ -10,4 +10,4 @@ images:
   # Name the registry to which you have pushed the image.
   - name: orc
     newName: registry.example.com/orc
-    newTag: 0.2.0
+    newTag: 0.3.0

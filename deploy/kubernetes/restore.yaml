@@ -28,7 +28,7 @@ spec:
       containers:
         - name: restore
           # Name the image of your nodes.
-          image: registry.example.com/orc:0.2.0
+          image: registry.example.com/orc:0.3.0
           command: [sleep, 1d]
           workingDir: /var/lib/orc
           securityContext:
