@@ -19,6 +19,9 @@ pub struct ReadRepository {
     /// Sends `uploadPack` to another repository of the same host, such as `acme/lib`. It needs a grant.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub submodule: Option<String>,
+    /// Asks the nodes to keep the commit for checkpoints instead. The answer is `true` or `false`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keep: bool,
 }
 
 impl ReadRepository {

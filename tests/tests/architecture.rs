@@ -124,7 +124,7 @@ const UNSUPERVISED_TASKS: [(&str, &[&str]); 19] = [
     ("gateway/src/runs/batch_work.rs", &["a batch"]),
     ("gateway/src/state/history.rs", &["an export"]),
     ("node/src/server/mod.rs", &["the job `http` and its connections"]),
-    ("node/src/server/repository_copies.rs", &["a piece of a bundle", "a fetch"]),
+    ("node/src/server/repository_copies.rs", &["an answer to a peer", "a fetch"]),
     ("services/src/artifacts/handover.rs", &["the removal of a node"]),
     ("services/src/artifacts/peer.rs", &["a repair", "an access to the disk"]),
     ("services/src/repositories/intake/mod.rs", &["the turn of a repository"]),

@@ -35,9 +35,7 @@ impl Fetch<'_> {
                 return Err(io::Error::other(format!("`{id}` is not the full id of a commit")));
             }
         }
-        let mut init = vec!["init", "--quiet", "--template="];
-        init.extend((sha.len() == 64).then_some("--object-format=sha256"));
-        git::run(folder, &init).await?;
+        git::init(folder, sha).await?;
         fs::create_dir_all(folder.join(".git/hooks"))?;
         fs::create_dir_all(folder.join(".git/info"))?;
         fs::write(folder.join(".git/info/exclude"), "")?;

@@ -19,6 +19,13 @@ pub(crate) async fn run(folder: &Path, arguments: &[&str]) -> io::Result<Vec<u8>
     output(command(folder, arguments)).await
 }
 
+/// Creates a repository with the hash function of the id `sha`.
+pub(super) async fn init(folder: &Path, sha: &str) -> io::Result<()> {
+    let mut arguments = vec!["init", "--quiet", "--template="];
+    arguments.extend((sha.len() == 64).then_some("--object-format=sha256"));
+    run(folder, &arguments).await.map(drop)
+}
+
 /// Moves `HEAD` to a commit, and writes its files. With `checkout.workers`, a busy worker would be slower.
 pub(super) async fn write_files(folder: &Path, commit: &str) -> io::Result<()> {
     run(folder, &["reset", "--quiet", "--hard", commit, "--"]).await.map(drop)

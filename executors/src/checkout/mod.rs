@@ -9,6 +9,7 @@ mod lfs;
 mod merge;
 mod objects;
 mod protocol;
+mod salvage;
 pub(crate) mod source;
 mod store;
 mod submodules;
@@ -108,7 +109,10 @@ impl Checkout {
         // Git never runs in the workspace, where a container could have left a configuration with commands.
         let draft = private.join(format!("{LIST}-{}", crate::random_name()));
         fs::create_dir(&draft)?;
-        let mut list = self.build(ctx, &draft, is_isolated).await?;
+        let mut list = match self.build(ctx, &draft, is_isolated).await {
+            Ok(list) => list,
+            Err(error) => Box::pin(self.salvage(ctx, &draft, is_isolated, &error)).await.ok_or(error)?,
+        };
         if self.target().is_some() {
             crate::change::record_merge(private, &commit::resolve(&draft, "HEAD").await?)?;
         }
@@ -126,12 +130,13 @@ impl Checkout {
     }
 
     async fn origin(&self, ctx: &TaskCtx, draft: &Path) -> Option<Origin> {
-        // The host may prune LFS files and the commits of forks, and the nodes keep neither.
-        if self.lfs || crate::faults::is_of_fork(ctx) {
+        let commit = self.commit.as_ref()?;
+        // The host may prune LFS files, and the nodes do not keep them.
+        if self.lfs || !source::is_commit_kept(ctx, draft).await.ok()? {
             return None;
         }
         let pack = match self.target() {
-            Some(target) => Some(merge::pack(draft, &self.commit.as_ref()?.sha, target).await.ok()?),
+            Some(target) => Some(merge::pack(draft, &commit.sha, target).await.ok()?),
             None => None,
         };
         Origin::of(ctx, draft, pack).await
@@ -153,13 +158,24 @@ impl Checkout {
     }
 
     async fn build(&self, ctx: &TaskCtx, folder: &Path, is_isolated: bool) -> io::Result<File> {
+        self.build_from(None, ctx, folder, is_isolated).await
+    }
+
+    /// `objects` is a repository that supplies the commit in place of its usual source.
+    async fn build_from(
+        &self,
+        objects: Option<&Path>,
+        ctx: &TaskCtx,
+        folder: &Path,
+        is_isolated: bool,
+    ) -> io::Result<File> {
         let (began, depth) = (Instant::now(), self.depth.unwrap_or(1));
         let is_of_fork = crate::faults::is_of_fork(ctx);
         let (source, commit) = match (&self.commit, &self.clone) {
             (Some(commit), _) => {
                 let target = commit.target.clone().filter(|_| self.merge || commit.base.is_some());
                 let store = Store {
-                    copies: self.copies.clone().filter(|_| commit.repository.is_some()),
+                    copies: self.copies.clone().filter(|_| commit.repository.is_some() && objects.is_none()),
                     repository: format!(
                         "{}\0{}",
                         commit.repository.as_deref().unwrap_or_default(),
@@ -178,7 +194,7 @@ impl Checkout {
             }
         };
         ctx.log_to(&LogStream::System, format!("Fetching {}", commit.url));
-        let fetch = Fetch { source, commit: &commit, depth, folder };
+        let fetch = Fetch { source: objects.map_or(source, Source::Clone), commit: &commit, depth, folder };
         match &commit.target {
             Some(target) if self.merge => {
                 ctx.log_to(&LogStream::System, format!("Merging with {target:.12} of the target branch"));

@@ -69,6 +69,15 @@ impl Source<'_> {
     }
 }
 
+/// Whether the nodes confirm that the task's commit outlasts its removal from the host. Older nodes refuse the request.
+pub(super) async fn is_commit_kept(ctx: &TaskCtx, folder: &Path) -> io::Result<bool> {
+    let (mut request, mut answer) = (ReadRepository::default(), tempfile::tempfile_in(folder)?);
+    request.keep = true;
+    download(ctx, request, &answer).await?;
+    answer.rewind()?;
+    Ok(serde_json::from_reader(answer)?)
+}
+
 async fn download(ctx: &TaskCtx, mut request: ReadRepository, file: &File) -> io::Result<()> {
     let store = ctx.client().ok_or_else(|| io::Error::other("the attempt has no cluster"))?.artifacts();
     let (mut file, began) = (tokio::fs::File::from_std(file.try_clone()?), Instant::now());

@@ -122,6 +122,12 @@ pub async fn remove(gateway: Arc<Gateway>, call: Call) -> Answered {
         gateway.logs.prepare_removal(id).await?;
     }
     let needed = if is_forced { None } else { handover::prepare_removal(&gateway.artifacts, id).await? };
+    if !is_forced && let Some(sha) = gateway.repositories.stranded_commit(id).await? {
+        let detail = format!("an agent's job needs the commit {sha}, and no node other than {id} has it yet");
+        let hint =
+            "start the nodes that are down, free their disks, and try again; `?force=true` accepts the loss";
+        return Err(Refusal::new(codes::INVALID_TRANSITION, detail).hint(hint));
+    }
     gateway.note(&call, "cluster.remove", &id.to_string()).await?;
     match needed {
         Some(needed) => gateway.cluster.replica().remove_relying_on(id, &needed).await?,

@@ -31,6 +31,10 @@ pub async fn read(gateway: Arc<Gateway>, call: Call) -> Answered {
             Refusal::not_found("the task belongs to no connected repository")
                 .hint("connect it, and start a new run")
         })?;
+    if request.keep {
+        let is_kept = gateway.repositories.confirm_commit(id, git).await;
+        return Ok(Reply::ready(is_kept.to_string().into_bytes().into_response()));
+    }
     let transfer =
         gateway.repositories.read(id, &repository, git, &request).await.map_err(|error| match error {
             // A rejected token may be in the middle of a rotation.

@@ -12,7 +12,7 @@ use orc_raft::error::ReadError;
 use orc_services::repositories::RepositoryError;
 use tokio::time::{Instant, sleep};
 
-use super::repository_copies::{Commits, Keeping, NodeCopies, commits_of, has_agent};
+use super::repository_copies::{Commits, Keeping, NodeCopies, WAIT_MAX, commits_of, has_agent};
 
 const INTERVAL: Duration = Duration::from_secs(5);
 /// A copy that a killed git has left locked is deleted, and then needs its commits again.
@@ -36,7 +36,7 @@ struct Update {
 }
 
 pub(super) async fn run(copies: Arc<NodeCopies>) {
-    let mut keeper = Keeper { copies: copies.clone(), origins: BTreeMap::new(), updates: BTreeMap::new() };
+    let mut keeper = Keeper::new(copies.clone());
     loop {
         sleep(INTERVAL).await;
         copies.close_idle_bundles().await;
@@ -53,7 +53,17 @@ pub(super) async fn run(copies: Arc<NodeCopies>) {
     }
 }
 
+/// The commits that jobs need, by the id of the repository.
+pub(super) async fn wanted(copies: Arc<NodeCopies>) -> Result<BTreeMap<u64, Commits>, ReadError> {
+    let mut keeper = Keeper::new(copies);
+    keeper.read_origins().await.map(|()| keeper.wanted())
+}
+
 impl Keeper {
+    fn new(copies: Arc<NodeCopies>) -> Keeper {
+        Keeper { copies, origins: BTreeMap::new(), updates: BTreeMap::new() }
+    }
+
     async fn read_origins(&mut self) -> Result<(), ReadError> {
         let of_jobs = |state: &State| {
             let rows = state.workspaces.iter().filter(|(_, row)| row.job.is_some());
@@ -83,11 +93,18 @@ impl Keeper {
             .is_some_and(|definition| has_agent(&definition, key.owner, &key.name))
     }
 
-    async fn update_all(&mut self) {
+    fn wanted(&self) -> BTreeMap<u64, Commits> {
         let mut wanted: BTreeMap<u64, Commits> = BTreeMap::new();
         for git in self.origins.values().flatten() {
             wanted.entry(git.repo_id).or_default().extend(commits_of(git));
         }
+        let rows = self.copies.cluster.access();
+        wanted.retain(|id, _| rows.repositories.values().any(|row| row.id == *id));
+        wanted
+    }
+
+    async fn update_all(&mut self) {
+        let mut wanted = self.wanted();
         let (rows, mut earlier) = (self.copies.cluster.access(), std::mem::take(&mut self.updates));
         for row in rows.repositories.values() {
             let commits = wanted.remove(&row.id).unwrap_or_default();
@@ -122,7 +139,7 @@ impl Keeper {
         let remote = self.copies.repositories.remote(repository)?;
         let copy = RepositoryCopy::new(&self.copies.hosts, repository.id, &remote);
         let kept = copy.kept().await;
-        let outcome = self.copies.keep(repository.id, &remote, commits).await;
+        let outcome = self.copies.keep(repository.id, &remote, commits, WAIT_MAX).await;
         for sha in kept.difference(commits) {
             copy.release(sha).await?;
         }

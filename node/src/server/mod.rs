@@ -5,6 +5,8 @@ mod backups;
 mod banner;
 mod bootstrap;
 mod certificates;
+#[cfg(feature = "integrations")]
+mod commit_holders;
 mod error;
 #[cfg(feature = "integrations")]
 mod exporters;

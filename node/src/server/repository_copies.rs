@@ -6,16 +6,18 @@ use std::{
     time::Duration,
 };
 
+use futures::future::BoxFuture;
 use orc_api::ReadRepository;
-use orc_domain::{BlockIx, Definition, GitOrigin, TaskId};
+use orc_domain::{BlockIx, Definition, GitOrigin, NodeId, TaskId};
 use orc_integrations::git_hosts::{Hosts, RepositoryCopy};
 use orc_internal::{
     git_host::{Answer, HostError, Remote, Transfer},
     locks::Locks,
 };
+use orc_raft::error::ReadError;
 use orc_services::{
     replica::Cluster,
-    repositories::{BundleRequest, Copies, PeerBundle, Repositories, WantedCommit},
+    repositories::{BundleRequest, Copies, KeepRequest, PeerBundle, Repositories, WantedCommit},
 };
 use tokio::{
     runtime::Handle,
@@ -23,8 +25,10 @@ use tokio::{
     time::{Instant, timeout},
 };
 
+use super::commit_holders;
+
 /// A longer fetch continues in the background. A worker gives up on a node that is silent for 45 s.
-const WAIT_MAX: Duration = Duration::from_secs(20);
+pub(super) const WAIT_MAX: Duration = Duration::from_secs(20);
 const BUNDLE_IDLE_MAX: Duration = Duration::from_secs(60);
 const BUNDLES_MAX: usize = 64;
 
@@ -65,17 +69,28 @@ impl Copies for NodeCopies {
         Box::pin(async move {
             let is_arriving = request.lfs.is_none()
                 && self.job_has_agent(task) == Some(true)
-                && self.keep(git.repo_id, remote, &commits_of(git)).await == Keeping::Arriving;
+                && self.keep(git.repo_id, remote, &commits_of(git), WAIT_MAX).await == Keeping::Arriving;
             let copy = RepositoryCopy::new(&self.hosts, git.repo_id, remote);
             copy.read(&git.sha, request, is_arriving).await
         })
     }
 
-    fn bundle_piece(self: Arc<Self>, request: BundleRequest) -> Answer<'static, Option<Vec<u8>>> {
-        // The request arrives on the consensus thread, which must not wait for git to start.
-        let runtime = self.runtime.clone();
-        let reading = runtime.spawn(async move { self.next_piece(request).await });
-        Box::pin(async move { Ok(reading.await.ok().flatten()) })
+    fn bundle_piece(self: Arc<Self>, request: BundleRequest) -> BoxFuture<'static, Option<Vec<u8>>> {
+        self.clone().answer_peer(async move { self.next_piece(request).await })
+    }
+
+    fn keep_for_peer(self: Arc<Self>, request: KeepRequest) -> BoxFuture<'static, Option<Commits>> {
+        self.clone().answer_peer(async move { self.keep_requested(request).await })
+    }
+
+    fn confirm(self: Arc<Self>, task: TaskId, git: &GitOrigin) -> BoxFuture<'_, bool> {
+        Box::pin(async move {
+            self.job_has_agent(task) == Some(true) && commit_holders::confirm(&self, git).await
+        })
+    }
+
+    fn stranded(self: Arc<Self>, leaving: NodeId) -> BoxFuture<'static, Result<Option<String>, ReadError>> {
+        Box::pin(async move { commit_holders::stranded(&self, leaving).await })
     }
 }
 
@@ -92,6 +107,15 @@ impl NodeCopies {
         })
     }
 
+    /// A peer's request arrives on the consensus thread, which must not wait for git to start.
+    fn answer_peer<T: Send + 'static>(
+        &self,
+        answer: impl Future<Output = Option<T>> + Send + 'static,
+    ) -> BoxFuture<'static, Option<T>> {
+        let answering = self.runtime.spawn(answer);
+        Box::pin(async move { answering.await.ok().flatten() })
+    }
+
     fn job_has_agent(&self, task: TaskId) -> Option<bool> {
         let (run, step) = task.step()?;
         let run = self.cluster.run(&run)?;
@@ -100,7 +124,22 @@ impl NodeCopies {
         Some(has_agent(&definition, used.owner, &used.name))
     }
 
-    pub(super) async fn keep(self: &Arc<Self>, id: u64, remote: &Remote, commits: &Commits) -> Keeping {
+    /// Returns those of the commits that this node can now send to other nodes.
+    pub(super) async fn keep_requested(self: &Arc<Self>, request: KeepRequest) -> Option<Commits> {
+        let remote = self.remote_of(request.repo_id)?;
+        self.keep(request.repo_id, &remote, &request.commits, request.wait).await;
+        let copy = RepositoryCopy::new(&self.hosts, request.repo_id, &remote);
+        let kept = if copy.is_shallow() { Commits::new() } else { copy.kept().await };
+        Some(&kept & &request.commits)
+    }
+
+    pub(super) async fn keep(
+        self: &Arc<Self>,
+        id: u64,
+        remote: &Remote,
+        commits: &Commits,
+        wait: Duration,
+    ) -> Keeping {
         let kept = RepositoryCopy::new(&self.hosts, id, remote).kept().await;
         let missing = commits - &kept;
         if missing.is_empty() {
@@ -123,7 +162,7 @@ impl NodeCopies {
             });
             task.await.unwrap_or(Keeping::Failed)
         };
-        timeout(WAIT_MAX, fetching).await.unwrap_or(Keeping::Arriving)
+        timeout(wait, fetching).await.unwrap_or(Keeping::Arriving)
     }
 
     /// Returns the host's error if no other node sends the commit either.
@@ -157,10 +196,13 @@ impl NodeCopies {
     }
 
     fn open_bundle(&self, wanted: &WantedCommit) -> Option<Box<dyn Transfer>> {
+        let remote = self.remote_of(wanted.repo_id)?;
+        RepositoryCopy::new(&self.hosts, wanted.repo_id, &remote).bundle(&wanted.sha, &wanted.tips).ok()
+    }
+
+    fn remote_of(&self, id: u64) -> Option<Remote> {
         let rows = self.cluster.access();
-        let row = rows.repositories.values().find(|row| row.id == wanted.repo_id)?;
-        let remote = self.repositories.remote(row).ok()?;
-        RepositoryCopy::new(&self.hosts, row.id, &remote).bundle(&wanted.sha, &wanted.tips).ok()
+        self.repositories.remote(rows.repositories.values().find(|row| row.id == id)?).ok()
     }
 
     pub(super) async fn close_idle_bundles(&self) {

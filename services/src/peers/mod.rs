@@ -46,6 +46,8 @@ pub enum PeerRequest {
     HasReadSession(orc_domain::SessionId),
     /// Asks for the next piece of a kept commit. The answer is not JSON.
     ReadBundle(crate::repositories::BundleRequest),
+    /// Asks a node to keep commits. The answer lists those that it keeps.
+    KeepCommits(crate::repositories::KeepRequest),
 }
 
 pub struct Responder {
@@ -90,6 +92,7 @@ impl Responder {
             Ok(PeerRequest::LogUptime) => to_vec(&logs.started.elapsed()),
             Ok(PeerRequest::HasReadSession(session)) => to_vec(&logs.has_read(session)),
             Ok(PeerRequest::ReadBundle(request)) => return repositories.bundle_piece(request).await,
+            Ok(PeerRequest::KeepCommits(request)) => to_vec(&repositories.keep_for_peer(request).await),
             // The coordinators have their own requests, and answer any other with `NotUnderstood`.
             Err(_) => return self.coordinator.handle_ask(request).await,
         };

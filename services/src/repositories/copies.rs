@@ -3,9 +3,11 @@
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use orc_api::ReadRepository;
 use orc_domain::{GitOrigin, NodeId, TaskId};
 use orc_internal::git_host::{Answer, Remote, Transfer};
+use orc_raft::error::ReadError;
 use serde::{Deserialize, Serialize};
 
 use super::Repositories;
@@ -28,7 +30,24 @@ pub trait Copies: Send + Sync {
     ) -> Answer<'a, Box<dyn Transfer>>;
 
     /// Returns `None` at the end of the bundle.
-    fn bundle_piece(self: Arc<Self>, request: BundleRequest) -> Answer<'static, Option<Vec<u8>>>;
+    fn bundle_piece(self: Arc<Self>, request: BundleRequest) -> BoxFuture<'static, Option<Vec<u8>>>;
+
+    /// Returns those of the commits that this node keeps.
+    fn keep_for_peer(self: Arc<Self>, request: KeepRequest) -> BoxFuture<'static, Option<BTreeSet<String>>>;
+
+    /// Whether the checkpoints of the task's job may rely on the nodes for its commit.
+    fn confirm(self: Arc<Self>, task: TaskId, git: &GitOrigin) -> BoxFuture<'_, bool>;
+
+    /// Returns a commit that the removal of this node could lose.
+    fn stranded(self: Arc<Self>, leaving: NodeId) -> BoxFuture<'static, Result<Option<String>, ReadError>>;
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+pub struct KeepRequest {
+    pub repo_id: u64,
+    pub commits: BTreeSet<String>,
+    /// A longer fetch continues after the answer.
+    pub wait: Duration,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -77,9 +96,23 @@ impl Repositories {
         self.copies.get_or_init(|| copies);
     }
 
+    pub async fn confirm_commit(&self, task: TaskId, git: &GitOrigin) -> bool {
+        let Some(copies) = self.copies.get().cloned() else { return false };
+        copies.confirm(task, git).await
+    }
+
+    pub async fn stranded_commit(&self, leaving: NodeId) -> Result<Option<String>, ReadError> {
+        let Some(copies) = self.copies.get().cloned() else { return Ok(None) };
+        copies.stranded(leaving).await
+    }
+
+    pub(crate) async fn keep_for_peer(&self, request: KeepRequest) -> Option<BTreeSet<String>> {
+        self.copies.get().cloned()?.keep_for_peer(request).await
+    }
+
     pub(crate) async fn bundle_piece(&self, request: BundleRequest) -> Vec<u8> {
         let Some(copies) = self.copies.get().cloned() else { return Vec::new() };
-        let piece = copies.bundle_piece(request).await.ok().flatten();
+        let piece = copies.bundle_piece(request).await;
         piece.map(|piece| [PIECE_MARK, &piece[..]].concat()).unwrap_or_default()
     }
 }

@@ -37,7 +37,7 @@ use orc_raft::error::ReadError;
 use crate::{Proposer, replica::Cluster, secrets::RepositoryCredentials};
 pub use actions::{BuiltCommit, WorkerReport, check_pull_request};
 pub use connect::{ConnectRequest, Connection, name_in_hook, ssh_advice};
-pub use copies::{BundleRequest, Copies, PeerBundle, WantedCommit};
+pub use copies::{BundleRequest, Copies, KeepRequest, PeerBundle, WantedCommit};
 pub use disk::limit_disk;
 pub use restore::RESTORE_KEY;
 pub use statuses::{COMMENTS_KEY, Render, Reporter};

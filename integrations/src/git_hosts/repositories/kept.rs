@@ -40,6 +40,12 @@ impl<'a> RepositoryCopy<'a> {
         self.list(&[self.refs.as_str()]).await
     }
 
+    /// Git accepts no bundle from a copy that lacks a part of its history.
+    #[must_use]
+    pub fn is_shallow(&self) -> bool {
+        self.path.join("shallow").exists()
+    }
+
     /// The newest commits of the copy. A bundle for it can omit their history.
     pub async fn tips(&self) -> BTreeSet<String> {
         self.list(&["--count=256", "--sort=-committerdate"]).await
