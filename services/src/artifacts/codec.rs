@@ -8,13 +8,12 @@ use std::{
 use bytes::{Buf, Bytes, BytesMut};
 use orc_api::FileEncoding;
 use orc_domain::{FrameStart, ZstdStream};
-use sha2::{Digest, Sha256};
 use zstd::stream::{
     raw::{self, DParameter, Operation},
     write::Encoder,
 };
 
-use super::disk::BLOCK;
+use super::{disk::BLOCK, hash::Sha256};
 
 const LEVEL: i32 = 3;
 /// One step decompresses about this much, so an upload exceeds its limit by no more before it is refused.
@@ -119,8 +118,8 @@ impl Transcoder {
     /// Returns the hash of the plain content, and the stream if the blob is compressed.
     pub(super) fn finish(self) -> ([u8; 32], Option<ZstdStream>) {
         let Transcoder { mode, plain, stored, frames, .. } = self;
-        let stream = ZstdStream { sha256: stored.hash.finalize().into(), bytes: stored.bytes, frames };
-        (plain.hash.finalize().into(), (!matches!(mode, Mode::Copy)).then_some(stream))
+        let stream = ZstdStream { sha256: stored.hash.finish(), bytes: stored.bytes, frames };
+        (plain.hash.finish(), (!matches!(mode, Mode::Copy)).then_some(stream))
     }
 }
 
@@ -208,6 +207,7 @@ mod tests {
             let by_worker = transcode(Some(FileEncoding::Zstd), &blob, piece_bytes).unwrap();
             assert_eq!((by_worker.plain_bytes(), &by_worker.output), (length as u64, &blob));
             let (hash, stream) = by_node.finish();
+            assert_eq!(hash[..], <sha2::Sha256 as sha2::Digest>::digest(content)[..]);
             assert_eq!(by_worker.finish(), (hash, stream.clone()));
             assert_eq!(stream.unwrap().frames.len(), length / frame);
         }

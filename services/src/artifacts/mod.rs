@@ -11,6 +11,7 @@ mod download;
 mod error;
 mod eviction;
 pub mod handover;
+mod hash;
 mod incoming;
 mod keys;
 mod peer;

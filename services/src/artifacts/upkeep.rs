@@ -5,7 +5,6 @@ use std::{collections::BTreeSet, ops::Bound, sync::Arc, time::Duration};
 
 use futures::{StreamExt, TryStreamExt, stream};
 use orc_domain::{Artifact, ArtifactCommand, ArtifactId, NodeId, State, Timestamp};
-use sha2::{Digest, Sha256};
 use tokio::time::{Instant, sleep};
 use tracing::{debug, info, warn};
 
@@ -15,6 +14,7 @@ use super::{
     copies::{COPIES, Reader, Space, WINDOW, Writer, candidates, removed_holders},
     disk::{self, BLOCK},
     error::lost,
+    hash::Sha256,
     peer,
     verify::{has_hash, verify, verify_forever},
 };
@@ -346,7 +346,7 @@ async fn restore(store: &ArtifactStore, file: &Artifact) -> Result<(), ArtifactE
 
 async fn copy(store: &ArtifactStore, file: &Artifact) -> Result<(), ArtifactError> {
     let (id, bytes) = (file.blob(), file.blob_bytes());
-    let (reader, mut hash) = (Reader::new(store, file), Sha256::new());
+    let (reader, mut hash) = (Reader::new(store, file), Sha256::default());
     let writer = Writer::create(store, id, &[store.cluster.node()], Space::Reserved(bytes)).await?;
     let blocks = stream::iter(0..bytes.div_ceil(BLOCK as u64))
         .map(|index| reader.block(store, index))

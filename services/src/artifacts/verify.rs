@@ -5,13 +5,13 @@ use std::{ops::Bound, time::Duration};
 
 use futures::{StreamExt, future::join_all};
 use orc_domain::{Artifact, ArtifactId, ArtifactPlace};
-use sha2::{Digest, Sha256};
 use tokio::time::sleep;
 
 use super::{
     ArtifactStore,
     disk::{self, BLOCK},
     error::CopyError,
+    hash::Sha256,
     peer::{compute, confirms_copy, on_disk},
 };
 
@@ -46,7 +46,7 @@ pub(super) async fn is_intact_everywhere(store: &ArtifactStore, file: &Artifact)
         }
         (Some(ArtifactPlace::Bucket { cluster, .. }), Some(bucket)) => {
             let Ok(mut pieces) = bucket.read(*cluster, blob, 0..bytes).await else { return false };
-            let mut hash = Sha256::new();
+            let mut hash = Sha256::default();
             while let Some(Ok(piece)) = pieces.next().await {
                 let Ok(next) = compute(store, move || hash.chain_update(piece)).await else { return false };
                 hash = next;
@@ -74,7 +74,7 @@ pub(super) async fn verify(
 }
 
 async fn compare(store: &ArtifactStore, file: &Artifact, pause: Option<Duration>) -> Result<(), CopyError> {
-    let (id, bytes, mut hash) = (file.blob(), file.blob_bytes(), Sha256::new());
+    let (id, bytes, mut hash) = (file.blob(), file.blob_bytes(), Sha256::default());
     for index in 0..bytes.div_ceil(BLOCK as u64) {
         // Hashing on a disk thread leaves the calling thread free for consensus.
         hash = on_disk(store, move |disk| {
@@ -92,5 +92,5 @@ pub(super) fn has_hash(file: &Artifact, hash: Sha256) -> bool {
     let compressed = file.compressed.as_ref().map(|compressed| compressed.stream.sha256);
     let recorded = compressed.or(file.content.as_ref().map(|content| content.sha256));
     // A checkpoint is hashed before its encryption. Its copies rely on the checksums of their blocks.
-    file.checkpoint.is_some() || recorded.is_some_and(|recorded| recorded == *hash.finalize())
+    file.checkpoint.is_some() || recorded.is_some_and(|recorded| recorded == hash.finish())
 }
