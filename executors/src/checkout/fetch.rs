@@ -65,7 +65,7 @@ impl Fetch<'_> {
     }
 
     async fn try_download(&self) -> io::Result<()> {
-        let references = self.references().await?;
+        let (references, head) = self.references().await?;
         let mut tips = Vec::from_iter(self.commit.ids().chain(references.values()).cloned());
         let mut seen = BTreeSet::new();
         tips.retain(|id| seen.insert(id.clone()));
@@ -77,7 +77,6 @@ impl Fetch<'_> {
             references.iter().map(|(name, id)| format!("update {name}\0{id}\0\0")).collect();
         git::feed(git::command(self.folder, &["update-ref", "-z", "--stdin"]), updates.as_bytes()).await?;
         // As in a clone, `origin/HEAD` exists only beside the default branch. A host may have a branch named `HEAD`.
-        let head = self.commit.default_branch.as_ref().map(|name| format!("refs/remotes/origin/{name}"));
         let file = self.folder.join(".git").join(ORIGIN_HEAD);
         match head.filter(|head| references.contains_key(head) && !file.exists()) {
             Some(head) => fs::write(file, format!("ref: {head}\n")),
@@ -92,9 +91,11 @@ impl Fetch<'_> {
         Ok(answer)
     }
 
-    /// The references to create, with their ids. The run's tag names the run's commit, even if it has moved.
-    async fn references(&self) -> io::Result<BTreeMap<String, String>> {
-        let Commit { sha, branch, tag, .. } = self.commit;
+    /// The references to create, with their ids, and the target of `origin/HEAD`. The run's tag names the run's
+    /// commit, even if it has moved.
+    async fn references(&self) -> io::Result<(BTreeMap<String, String>, Option<String>)> {
+        let Commit { sha, branch, tag, default_branch, wants_default_branch, .. } = self.commit;
+        let mut head = default_branch.as_ref().map(|name| format!("refs/remotes/origin/{name}"));
         let tag = tag.as_ref().map(|tag| format!("refs/tags/{tag}"));
         let branch =
             branch.as_ref().filter(|_| self.depth > 0).map(|name| format!("refs/remotes/origin/{name}"));
@@ -106,20 +107,27 @@ impl Fetch<'_> {
         let prefixes = match &tag {
             _ if self.depth == 0 => vec!["refs/heads/", "refs/tags/"],
             Some(tag) => vec![tag.as_str()],
-            None => return Ok(references),
+            None if *wants_default_branch => Vec::new(),
+            None => return Ok((references, head)),
         };
         let mut arguments = vec!["peel".to_owned()];
+        if *wants_default_branch {
+            arguments.extend(["symrefs", "ref-prefix HEAD"].map(String::from));
+        }
         arguments.extend(prefixes.iter().map(|prefix| format!("ref-prefix {prefix}")));
         let answer = self.ask("ls-refs", &arguments).await?;
         for found in protocol::references(BufReader::new(answer))? {
             let is_wanted =
                 if tag.as_ref() == Some(&found.name) { found.commit == *sha } else { self.depth == 0 };
-            if is_wanted {
+            if is_wanted || found.is_default {
                 let branch =
                     found.name.strip_prefix("refs/heads/").map(|name| format!("refs/remotes/origin/{name}"));
+                if found.is_default {
+                    head.clone_from(&branch);
+                }
                 references.insert(branch.unwrap_or(found.name), found.id);
             }
         }
-        Ok(references)
+        Ok((references, head))
     }
 }

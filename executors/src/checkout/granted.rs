@@ -65,8 +65,12 @@ impl Grant {
             let is_skipped = local.get(&format!("{name}.update")).is_some_and(|mode| mode == "none");
             let path = self.path_of(url).filter(|_| !is_skipped)?;
             let (place, sha) = links.get_key_value(Path::new(declared.get(&format!("{name}.path"))?))?;
-            let commit =
-                Commit { sha: sha.clone(), url: format!("{}{path}.git", self.host), ..Commit::default() };
+            let commit = Commit {
+                sha: sha.clone(),
+                url: format!("{}{path}.git", self.host),
+                wants_default_branch: true,
+                ..Commit::default()
+            };
             Some(Granted { name: name.to_owned(), path, place: place.clone(), commit })
         };
         Ok(local.iter().filter_map(granted).collect())

@@ -70,6 +70,9 @@ struct Commit {
     base: Option<String>,
     #[serde(rename = "default")]
     default_branch: Option<String>,
+    /// Whether the source's default branch is fetched too, as git does for a submodule.
+    #[serde(skip)]
+    wants_default_branch: bool,
     /// Further commits to fetch.
     #[serde(skip)]
     others: Vec<String>,

@@ -21,6 +21,8 @@ pub(super) struct Reference {
     pub(super) id: String,
     /// Differs from `id` for an annotated tag.
     pub(super) commit: String,
+    /// Whether `HEAD` names this branch. Only the answer to a request with `symrefs` says so.
+    pub(super) is_default: bool,
 }
 
 /// `sha` is any id of the repository. Its length tells the hash function.
@@ -35,6 +37,9 @@ pub(super) fn references(mut answer: impl Read) -> io::Result<Vec<Reference>> {
         let line = String::from_utf8_lossy(&packet);
         let mut words = line.split_ascii_whitespace();
         let (id, name) = words.next().zip(words.next()).ok_or_else(unexpected)?;
+        let target =
+            words.clone().find_map(|word| word.strip_prefix("symref-target:")).filter(|_| name == "HEAD");
+        let name = target.unwrap_or(name);
         let commit = words.find_map(|word| word.strip_prefix("peeled:")).unwrap_or(id);
         // A zero byte would end a field in the input of `git update-ref`.
         if !is_id(id.as_bytes()) || !is_id(commit.as_bytes()) || name.contains('\0') {
@@ -45,6 +50,7 @@ pub(super) fn references(mut answer: impl Read) -> io::Result<Vec<Reference>> {
                 name: name.to_owned(),
                 id: id.to_owned(),
                 commit: commit.to_owned(),
+                is_default: target.is_some(),
             });
         }
     }
@@ -115,7 +121,7 @@ pub(crate) fn fuzz_packets(bytes: &[u8]) {
         packets(bytes).filter(|all| all.iter().all(|packet| git_protocol::refusal(packet).is_none()));
     if let Ok(listed) = references(bytes) {
         assert!(complete.is_some(), "a cut or refused list was accepted");
-        for Reference { name, id, commit } in listed {
+        for Reference { name, id, commit, .. } in listed {
             assert!(name.starts_with("refs/heads/") || name.starts_with("refs/tags/"), "{name}");
             assert!(
                 !name.contains(['\0', '\n', ' ']) && is_hex(&id) && is_hex(&commit),

@@ -198,8 +198,13 @@ async fn a_granted_submodule_gets_its_recorded_commit_and_the_address_of_the_hos
     let [clone, work] = ["clone", "work"].map(|name| scene.0.path().join(name));
     let grant = Grant { host: "https://git.test/".into(), patterns: vec!["acme/*".into()] };
     let granted = grant.select(&work, &submodules::links(&work).await.unwrap()).await.unwrap();
-    for submodule in &granted {
-        submodule.fill(Source::Clone(&clone), &work, 1).await.unwrap();
+    assert_eq!(granted.len(), 2);
+    for (submodule, depth) in granted.iter().zip([0, 1]) {
+        submodule.fill(Source::Clone(&clone), &work, depth).await.unwrap();
+    }
+    for name in ["near", "ssh"] {
+        let script = "git fsck; git rev-parse --abbrev-ref origin/HEAD; git show origin/HEAD:file";
+        assert_eq!(scene.sh(&format!("cd work/{name}; {script}")), "origin/main two");
     }
     let shown = scene.sh("cd work; grep . */file; git config submodule.my.ssh.url");
     assert_eq!(shown, "near/file:one ssh/file:one https://git.test/acme/ssh.git");
