@@ -14,6 +14,7 @@ pub struct CommitOrder {
     pub seconds: u64,
     pub message: String,
     /// A commit that should already be this merge. If it has the same parents and tree, it is the result.
+    /// For a change, a parent that is the result if its merge with the base has the change's tree.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub existing: Option<String>,
 }

@@ -439,6 +439,22 @@ function testGitHub(host) {
     await host.closePull(pull.number);
   });
 
+  test("a mere answer adds no commit, and a later round keeps a person's revert to its tree", async () => {
+    const pull = await propose(host, "case $round in 0 | 2) echo $round > asked;; esac");
+    const ask = async (count, earlier) => {
+      await host.say(pull.number, "ann", `/orc Question ${count}`);
+      await until("the agent answers", async () => (await answers(pull)).length === count);
+      return waits(pull, UNREVIEWED, earlier);
+    };
+    const first = await waits(pull, UNREVIEWED);
+    await host.push({ "after-asked": "" });
+    assert.equal(await ask(1), first);
+    const revised = await ask(2, first);
+    host.repository.pulls[pull.number - 1].sha = host.push({ asked: "0\n" }, pull.branch);
+    const reverted = await waits(pull, UNREVIEWED, revised);
+    assert.deepEqual([await ask(3), await land(pull)], [reverted, reverted]);
+  });
+
   test("an idle landing gets its answers for free, and an edited comment approves nothing", async (t) => {
     const [pull, statuses] = [await propose(host, "echo new > idle"), new Set()];
     const head = await waits(pull, UNREVIEWED);

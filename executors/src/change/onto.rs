@@ -199,8 +199,11 @@ impl Baseline {
         let log = text(&git::output(log).await?);
         let (mut trees, mut contained) = (self.lineage.trees.clone(), BTreeSet::from([self.base.clone()]));
         for (commit, tree) in log.lines().filter_map(|line| line.split_once(' ')) {
-            // A later commit with the same tree is a person's revert.
-            let made = trees.iter().position(|known| known == tree).map(|index| trees.remove(index));
+            // A later commit with the same tree, or with that of an earlier change, is a person's revert.
+            let made = trees.iter().position(|known| known == tree);
+            if let Some(index) = made {
+                trees.drain(..=index);
+            }
             if made.is_some() || self.lineage.commits.iter().any(|known| known == commit) {
                 contained.insert(commit.to_owned());
             }

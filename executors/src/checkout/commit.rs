@@ -10,7 +10,7 @@ use orc_internal::commit_order::CommitOrder;
 use super::{
     Commit,
     fetch::Fetch,
-    git,
+    git, history,
     merge::{DEPTHS, deepen},
     source::Source,
 };
@@ -26,7 +26,8 @@ pub(crate) enum Built {
     Conflicts(Vec<String>),
 }
 
-/// Builds the commit with the tree of `change`. At most one parent is not the base of that change.
+/// Builds the commit with the tree of `change`. At most one parent is not the base of that change. If that parent is
+/// the order's `existing` commit and already has all edits, it is the result.
 pub(crate) async fn build(
     ctx: &TaskCtx,
     change: &Change,
@@ -36,14 +37,22 @@ pub(crate) async fn build(
     let temporary = tempfile::tempdir().map_err(failed)?;
     let target = order.parents.iter().find(|parent| **parent != change.base).cloned();
     let base = Commit { sha: change.base.clone(), target, url: ".".to_owned(), ..Commit::default() };
-    let folder = temporary.path();
-    Fetch { source: Source::Node(ctx), commit: &base, depth: 1, folder }
-        .without_files()
-        .await
-        .map_err(failed)?;
+    let (source, folder) = (Source::Node(ctx), temporary.path());
+    let fetched = match order.existing.as_slice() {
+        [] => Fetch { source, commit: &base, depth: 1, folder }.without_files().await,
+        existing => Box::pin(history::fetch(source, folder, &change.base, existing)).await,
+    };
+    fetched.map_err(failed)?;
     let tree = apply(folder, &change.base, patch).await.map_err(|error| mismatch(&error.to_string()))?;
     if tree != change.tree {
         return Err(mismatch(&format!("it gives the tree {tree}")));
+    }
+    if let Some(sha) = &order.existing {
+        // The base may have moved since that commit. Git fails on a conflict, which the change then resolves.
+        let merged = git::run(folder, &["merge-tree", "--write-tree", sha, &change.base]).await;
+        if merged.is_ok_and(|merged| id(&merged) == tree) {
+            return Ok(Built::Commit { sha: sha.clone(), pack: Vec::new() });
+        }
     }
     pack(folder, &tree, order).await.map_err(failed)
 }

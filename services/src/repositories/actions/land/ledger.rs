@@ -57,6 +57,8 @@ pub(super) struct Ledger {
     pub(super) seen: Vec<u32>,
     /// Those in the feedback of this round. Its result may still be lost, so they count as new until the next round.
     pub(super) given: Vec<u32>,
+    /// Whether the last feedback had only remarks of people. Any other cause needs a commit to test or review again.
+    pub(super) may_keep_head: bool,
     /// The last round that went back to the agent with a red status, and the hash of its patch.
     pub(super) failed: Option<(String, String)>,
     pub(super) entry: Option<Entry>,
@@ -171,11 +173,9 @@ impl Ledger {
         base: &str,
         previous: Option<String>,
     ) -> Ledger {
-        if self.round != round {
-            self.seen.append(&mut self.given);
-        }
+        self.begin_round(round);
         Ledger {
-            round: round.to_owned(),
+            round: self.round,
             commit: commit.to_owned(),
             previous,
             heads: vec![commit.to_owned()],
@@ -183,6 +183,13 @@ impl Ledger {
             seen: self.seen,
             failed: self.failed,
             ..Ledger::default()
+        }
+    }
+
+    pub(super) fn begin_round(&mut self, round: &str) {
+        if self.round != round {
+            self.seen.append(&mut self.given);
+            round.clone_into(&mut self.round);
         }
     }
 

@@ -1,4 +1,4 @@
-//! Puts the change of a round on the branch. The first one opens the pull request, and each later one adds a commit.
+//! Puts the change of a round on the branch. The first one opens the pull request, and later edits add a commit.
 
 use orc_domain::Role;
 use orc_internal::{
@@ -102,9 +102,18 @@ impl Landing<'_> {
         let Some(commit) = self.take_built(&parents) else {
             let (seconds, message) =
                 (self.action.task.created_at.0 / 1000, format!("Revise: {}", self.title()));
-            return self.order(CommitOrder { parents, seconds, message, ..CommitOrder::default() }).await;
+            let may_stay = pull.ledger.may_keep_head && pull.ledger.heads.contains(&pull.head);
+            let existing = may_stay.then(|| pull.head.clone());
+            return self
+                .order(CommitOrder { parents, seconds, message, existing, ..CommitOrder::default() })
+                .await;
         };
         self.answer_on(&pull).await?;
+        if commit.sha == pull.head {
+            pull.ledger.begin_round(&self.round);
+            pull.ledger.index = index;
+            return Err(self.wait(pull, "the agent has just answered").await);
+        }
         pull.ledger =
             pull.ledger.clone().with_round(&self.round, &commit.sha, &base, Some(pull.head.clone()));
         pull.ledger.index = index;

@@ -85,6 +85,10 @@ impl Talk {
         self.caller(&[]).is_some()
     }
 
+    pub(super) fn has_blocking_review(&self) -> bool {
+        self.news.iter().any(|remark| remark.author == self.own)
+    }
+
     /// A writer who asks for a round, in a remark whose key is not among `answered`.
     pub(super) fn caller(&self, answered: &[u32]) -> Option<&str> {
         let calls = self.news.iter().filter(|remark| remark.is_call && !answered.contains(&remark.key));
