@@ -30,8 +30,12 @@ struct Fixture {
 
 impl Fixture {
     async fn start() -> Result<Option<Self>> {
+        Self::start_with(Options::default()).await
+    }
+
+    async fn start_with(options: Options) -> Result<Option<Self>> {
         let Some(image) = test_image() else { return Ok(None) };
-        let cluster = Cluster::start("containers", 1, Options::default()).await?;
+        let cluster = Cluster::start("containers", 1, options).await?;
         let engine = cluster.folder().join("engine");
         // A test can pause removals by locking this script.
         let script = r#"echo "$* | $LEVEL" >>"$0.calls"; [ "$1" != rm ] || flock --shared 3 3<"$0"
@@ -468,6 +472,23 @@ async fn a_cached_home_folder_is_restored_at_the_same_path_for_any_user() -> Res
     let run = test.run(steps).await?;
     assert_eq!(run["outputs"]["stdout"], "/home/orc\n/home/orc\n", "{run}");
     Ok(())
+}
+
+#[tokio::test]
+async fn a_cache_of_release_0_2_is_restored_in_an_image_without_a_hit() -> Result<()> {
+    let options = Options { arguments: vec!["--set=rules=5".to_owned()], ..Options::default() };
+    let Some(test) = Fixture::start_with(options).await? else { return Ok(()) };
+    let mut on_machine = worker(&test.cluster, "machine")?;
+    on_machine.command.args(["--allow", "run"]);
+    on_machine.start()?;
+    let cache = json!({ "key": "k", "paths": "out", "relocatable": true });
+    let steps = json!([{ "run": "printf x >>out; cat out", "cache": cache }]);
+    // Under these rules, a step without an image stores its cache as that release did for any step.
+    let old = test.post("runs", json!({ "definition": { "name": "test", "steps": steps } })).await?;
+    test.ended(&format!("runs/{}", old["runId"].as_str().context("an id")?)).await?;
+    let run = test.run(steps).await?;
+    ensure!(run["outputs"]["stdout"] == "xx" && run["outputs"]["cacheHit"] == false, "{run}");
+    test.logs(run["id"].as_str().context("an id")?, "an earlier release stored the cache k").await
 }
 
 #[tokio::test]
