@@ -157,7 +157,7 @@ fn without_times(mut caches: Vec<Artifact>) -> Vec<Artifact> {
     caches
 }
 
-/// An item of a matrix stores the times of its files beside its cache, as `HASH@KEY`.
+/// The file times of a matrix item, and the image that built a cache, are stored beside it as `HASH@KEY`.
 fn holds_times(file: &Artifact) -> bool {
     file.name.strip_suffix(cache_key(file)).is_some_and(|hash| hash.ends_with('@'))
 }

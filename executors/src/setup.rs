@@ -44,6 +44,9 @@ pub(crate) struct StepSetup {
     #[serde(deserialize_with = "cache::list")]
     cache: Vec<CacheSetup>,
     pub(crate) container: Option<Container>,
+    /// Identifies the content of the container's image, if a cache needs that.
+    #[serde(skip)]
+    image_hash: Option<String>,
     pub(crate) sandbox: Option<SandboxSetup>,
     pub(crate) tools: BTreeMap<String, Value>,
     /// The installed `tools`.

@@ -205,6 +205,7 @@ async fn run_program(
     let wanted =
         Wanted { session: session.as_deref(), provider: request.provider(), prompt: &prompt, is_stored };
     let mut checkpoints = Box::pin(Checkpoints::open(ctx, workdir, &dir, &mut setup, wanted)).await?;
+    setup.pin_image(ctx, workdir, &folder).await?;
     let prepared = setup.prepare(ctx, &dir, setup.home(&dir, folder.path(), &mut request.env)).await?;
     let place = Place { ctx, workdir, setup: &setup, dir: &dir, folder: &folder, path_front: &path_front };
     let environment = environment(place, &request, provider.protocol, credentials, account)?;

@@ -18,6 +18,8 @@ use std::path::{Path, PathBuf};
 use orc_client::wire::codes;
 use orc_client::wire::container::{Container, Service};
 use orc_client::{TaskCtx, TaskError};
+use serde_json::json;
+use sha2::{Digest, Sha256};
 use tokio::process::ChildStdin;
 use tokio::time::{Instant, sleep};
 
@@ -68,6 +70,23 @@ impl Job<'_> {
     fn has_own_network(&self) -> bool {
         (self.is_confined && self.sandbox.is_none() && self.network.is_none()) || !self.services.is_empty()
     }
+}
+
+/// Replaces the name of the image with its id, because a tag can move during the attempt. Returns a hash of the
+/// image's layers and variables. Unlike the id, that hash is the same on all engines.
+pub(crate) async fn pin(
+    engine: &ContainerEngine,
+    container: &mut Container,
+    ctx: &TaskCtx,
+    folder: &Folder,
+) -> Result<String, TaskError> {
+    options::check_names(&BTreeMap::new(), Some(&container.image))?;
+    let attempt = Attempt::observer(engine, ctx, folder);
+    attempt.image(&container.image, container.pull).await?;
+    let fields = "--format=[{{json .ID}},{{json .RootFS.Layers}},{{json .Config}}]";
+    let found = attempt.inspect(&["image", "inspect", fields, "--", &container.image]).await?;
+    (container.image, container.pull) = (crate::text(found[0].clone()), false);
+    Ok(format!("{:x}", Sha256::digest(json!([found[1], found[2]["Env"]]).to_string())))
 }
 
 /// Like [`process::run`], but in a container. All containers are removed when the attempt ends, even if the

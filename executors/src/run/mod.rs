@@ -192,6 +192,7 @@ async fn run(ctx: TaskCtx, mut run: Run, scripts: Scripts) -> Result<Value, Task
     show_script(&ctx, &run, &redaction);
     let _temp =
         crate::job::add_variables(&scripts.workdir, &setup, &dir, &mut run.env).map_err(before_start)?;
+    setup.pin_image(&ctx, &scripts.workdir, &folder).await?;
     let home = setup.home(&dir, folder.path(), &mut run.env);
     let prepared = setup.prepare(&ctx, &dir, home).await.map_err(before_start)?;
     let baseline =

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use orc_client::wire::Artifact;
-use orc_client::{TaskError, Upload};
+use orc_client::{TaskCtx, TaskError, Upload};
 use serde::{Deserialize, Deserializer, de::Error as _};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
@@ -17,7 +17,9 @@ use super::cache_paths::{Base, by_base};
 use super::{
     Destination, FILES_FAILED, Prepared, StepSetup, When, files_failed, leaves, text_list, transfer_failed,
 };
+use crate::Workdir;
 use crate::files::{self, FileTimes, OwnWork, Patterns, Restoring, Selection, Sources};
+use crate::process::Folder;
 use crate::workdir::AttemptDir;
 
 /// Follows the key if the step failed. Such files may be incomplete, so they must never be an exact match.
@@ -45,6 +47,8 @@ pub(super) struct CacheSetup {
     matrix: Vec<Value>,
     /// The images of the steps that share the cache. The node adds them.
     images: Vec<Value>,
+    /// The position of the step's own image in `images`, if they are several.
+    image_index: Option<usize>,
     relocatable: bool,
     when: When,
 }
@@ -66,6 +70,22 @@ pub(crate) enum Home {
 }
 
 impl StepSetup {
+    /// Resolves the step's image before its caches are restored, because they belong to the image's content.
+    pub(crate) async fn pin_image(
+        &mut self,
+        ctx: &TaskCtx,
+        workdir: &Workdir,
+        folder: &Folder,
+    ) -> Result<(), TaskError> {
+        if !self.cache.is_empty()
+            && let Some(container) = &mut self.container
+        {
+            let pin = crate::container::pin(workdir.isolation.engine()?, container, ctx, folder);
+            self.image_hash = Some(super::unless_cancelled(ctx, pin).await??);
+        }
+        Ok(())
+    }
+
     /// Returns the home folder if a cache needs it, and sets `HOME` in `env` unless the step has done so.
     pub(crate) fn home(
         &self,
@@ -98,6 +118,9 @@ pub(super) struct CachePart {
     /// The items of the matrices around the step, its tools, and the kind of processor.
     variant: Vec<Value>,
     images: Vec<Value>,
+    /// The index and the hash of the step's image, if other images share the cache. Their steps cannot know that
+    /// hash, so it is stored beside the archive.
+    builder: Option<(usize, Option<String>)>,
     /// Whether file times are stored beside the archive, so that items with equal files share one blob.
     has_times_apart: bool,
     saves_after_failure: bool,
@@ -119,6 +142,10 @@ impl CachePart {
     /// The name has the archive's hash, so the times never meet another archive. Lists hide it by its `@`.
     fn name_of_times(&self, key: &str, archive_sha256: &str) -> String {
         self.name_with(key, Some(archive_sha256)).replacen(':', "@", 1)
+    }
+
+    fn name_of_builder(&self, key: &str, archive_sha256: &str) -> String {
+        self.name_of_times(key, &format!("builder of {archive_sha256}"))
     }
 
     fn name_with(&self, key: &str, tag: Option<&str>) -> String {
@@ -167,7 +194,11 @@ impl Prepared<'_> {
                 key: key.clone(),
                 location,
                 variant,
-                images: cache.images.clone(),
+                images: match cache.images.as_slice() {
+                    [name] => vec![name.clone(), json!(self.setup.image_hash)],
+                    names => names.to_vec(),
+                },
+                builder: cache.image_index.map(|index| (index, self.setup.image_hash.clone())),
                 has_times_apart: !cache.matrix.is_empty(),
                 saves_after_failure,
                 must_replace: false,
@@ -274,7 +305,9 @@ impl Prepared<'_> {
         let prefixes = Vec::from_iter(std::iter::once(&partial).chain(&failed).chain(restore_keys).cloned());
         let mut found = self.unless_cancelled(self.find(part, &prefixes)).await??;
         let is_exact = found.as_ref().is_some_and(|found| stored_key(found) == key.as_str());
-        if found.is_none() && !part.images.is_empty() {
+        if let Some(found) = &found {
+            self.unless_cancelled(self.check_builder(part, found)).await??;
+        } else if !part.images.is_empty() {
             found = self.unless_cancelled(self.find_of_unknown_image(part, &prefixes)).await??;
         }
         let Some(found) = found else {
@@ -312,6 +345,17 @@ impl Prepared<'_> {
          files work at any path, or run the step with `sandbox` or `image`"
     }
 
+    /// Refuses a cache that was built when the step's `image` meant other content.
+    async fn check_builder(&self, part: &CachePart, archive: &Artifact) -> Result<(), TaskError> {
+        let Some((own_index, own_hash)) = &part.builder else { return Ok(()) };
+        let name = part.name_of_builder(stored_key(archive), &archive.sha256);
+        let note = self.download_note(&name, "its image is unknown").await?;
+        match serde_json::from_slice::<(usize, Option<String>)>(&note) {
+            Ok((index, hash)) if index != *own_index || hash == *own_hash => Ok(()),
+            _ => Err(TaskError::permanent(OUTDATED, "the step's image has changed")),
+        }
+    }
+
     /// Returns `None` if the archive has its own times.
     async fn download_times(
         &self,
@@ -322,13 +366,19 @@ impl Prepared<'_> {
         if !part.has_times_apart || archive.name != part.stored_name(key, true) {
             return Ok(None);
         }
-        let (store, name) = (self.client()?.artifacts(), part.name_of_times(key, &archive.sha256));
-        let found = store.find_cache(self.ctx.task_id(), &name, &[]).await.map_err(transfer_failed)?;
+        let name = part.name_of_times(key, &archive.sha256);
+        Ok(Some(FileTimes::new(self.download_note(&name, "its file times are not stored").await?)))
+    }
+
+    /// Reads a file that is stored beside an archive.
+    async fn download_note(&self, name: &str, if_missing: &'static str) -> Result<Vec<u8>, TaskError> {
+        let store = self.client()?.artifacts();
+        let found = store.find_cache(self.ctx.task_id(), name, &[]).await.map_err(transfer_failed)?;
         let found = found.filter(|file| file.bytes <= FileTimes::BYTES_MAX);
-        let found = found.ok_or_else(|| TaskError::permanent(OUTDATED, "its file times are not stored"))?;
-        let mut list = Vec::<u8>::new();
-        store.download(&found.reference()).write_to(&mut list).await.map_err(transfer_failed)?;
-        Ok(Some(FileTimes::new(list)))
+        let found = found.ok_or_else(|| TaskError::permanent(OUTDATED, if_missing))?;
+        let mut note = Vec::<u8>::new();
+        store.download(&found.reference()).write_to(&mut note).await.map_err(transfer_failed)?;
+        Ok(note)
     }
 
     /// Asks for both names of the cache, and chooses between the answers in the node's own order.
@@ -420,7 +470,10 @@ impl Prepared<'_> {
             part.stored_name(&key, false)
         ));
         let _turn = self.unless_cancelled(super::turn_to_unpack(&turn)).await?;
-        if !part.must_replace && self.unless_cancelled(self.find(part, &[])).await??.is_some() {
+        if !part.must_replace
+            && let Some(found) = self.unless_cancelled(self.find(part, &[])).await??
+            && self.unless_cancelled(self.check_builder(part, &found)).await?.is_ok()
+        {
             self.log(format!("Another step has stored the cache {}", part.key));
             return Ok(());
         }
@@ -446,13 +499,18 @@ impl Prepared<'_> {
             TaskError::permanent(FILES_FAILED, format!("{why}: {advice}"))
         };
         let archive = stored.ok_or_else(empty)?;
+        if let Some(builder) = &part.builder {
+            let (name, note) = (part.name_of_builder(&key, &archive.sha256), json!(builder).to_string());
+            self.unless_cancelled(self.upload_note(&name, note.as_bytes())).await??;
+        }
         let Some(times) = times else { return Ok(()) };
-        self.unless_cancelled(self.upload_times(&part.name_of_times(&key, &archive.sha256), &times)).await?
+        let list = times.list().to_vec();
+        self.unless_cancelled(self.upload_note(&part.name_of_times(&key, &archive.sha256), &list)).await?
     }
 
-    async fn upload_times(&self, name: &str, times: &FileTimes) -> Result<(), TaskError> {
+    async fn upload_note(&self, name: &str, note: &[u8]) -> Result<(), TaskError> {
         let upload = Upload::cache(self.ctx.task_id(), self.ctx.token(), name);
-        let open = || futures::stream::iter([Ok(times.list().to_vec().into())]);
+        let open = || futures::stream::iter([Ok(note.to_vec().into())]);
         self.client()?.artifacts().upload(&upload, open).await.map(drop).map_err(transfer_failed)
     }
 

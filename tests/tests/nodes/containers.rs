@@ -475,6 +475,32 @@ async fn a_cached_home_folder_is_restored_at_the_same_path_for_any_user() -> Res
 }
 
 #[tokio::test]
+async fn a_moved_tag_misses_its_caches_and_still_passes_them_to_another_image() -> Result<()> {
+    let Some(test) = Fixture::start().await? else { return Ok(()) };
+    let tag = format!("localhost/orc-moved:{}", std::process::id());
+    let [own, shared] =
+        ["own", "shared"].map(|name| json!({ "key": "k", "restoreKeys": "k", "paths": name }));
+    let steps = json!([
+        { "image": tag, "run": "printf $V | tee -a own >>shared; cat own", "cache": [own, shared] },
+        { "workspace": false, "run": "cat shared", "cache": shared },
+    ]);
+    for (version, expected) in [("a", ["a", "a"]), ("b", ["b", "b"]), ("", ["bb", "b"])] {
+        let build = r#"id=$($0 create $1 true); $0 commit --change "ENV V=$3" $id $2; $0 rm $id"#;
+        if !version.is_empty() {
+            let built = Command::new("sh")
+                .args(["-ec", build, &test_engine(), &test.image, &tag, version])
+                .output()?;
+            ensure!(built.status.success(), "{built:?}");
+        }
+        let run = test.run(steps.clone()).await?;
+        let [first, second] = [0_usize, 1].map(|index| &run["steps"][index]["output"]);
+        ensure!(first["stdout"] == expected[0] && second["stdout"] == expected[1], "{run}");
+        ensure!(first["cacheHit"] == version.is_empty(), "{run}");
+    }
+    Ok(())
+}
+
+#[tokio::test]
 async fn a_cache_of_release_0_2_is_restored_in_an_image_without_a_hit() -> Result<()> {
     let options = Options { arguments: vec!["--set=rules=5".to_owned()], ..Options::default() };
     let Some(test) = Fixture::start_with(options).await? else { return Ok(()) };

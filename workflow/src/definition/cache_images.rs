@@ -28,6 +28,8 @@ pub fn add_cache_images(setup: &mut Map<String, Value>, definition: &Definition,
         let images = BTreeSet::from_iter(sharing.map(|other| other.image.as_deref()));
         if images.len() > 1 {
             cache.insert("images".to_owned(), json!(images));
+            let index = images.iter().position(|image| *image == own.image.as_deref());
+            cache.insert("imageIndex".to_owned(), json!(index));
         } else if let Some(image) = &image {
             cache.insert("images".to_owned(), json!([image]));
         }
