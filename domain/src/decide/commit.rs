@@ -31,7 +31,11 @@ pub(super) fn prepare(state: &State, create: &mut CreateRun) -> Decided {
             if held_forks(state, git).count() - events.len() >= HELD_MAX as usize {
                 return Err(Rejection::LimitExceeded { what: Limited::UnapprovedRuns, limit: HELD_MAX });
             }
-            events.push(Event::ApprovalAwaited { run: create.id, step, request: hold::request_of_fork(git) });
+            events.push(Event::ApprovalAwaited {
+                run: create.id,
+                step,
+                request: hold::request_of_commit(git),
+            });
         }
         None if git.needs_approval && !definition.blocks.is_empty() => {
             return Err(Rejection::Invalid("the cleanup of an unapproved commit cannot run".into()));

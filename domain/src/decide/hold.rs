@@ -1,4 +1,4 @@
-//! Holds a queued run until a person approves it: the run of a fork's commit, or the child run of a deployment.
+//! Holds a queued run until a person approves it: that of a fork's commit, of a deployment, or of repeated work.
 //! One of its steps carries the request, which is listed and answered like any approval. See decision 067.
 
 use alloc::{format, string::String, vec, vec::Vec};
@@ -12,7 +12,17 @@ use crate::{
 const DAYS_MAX: u64 = 30;
 pub(crate) const DURATION_MAX: Duration = Duration::from_secs(DAYS_MAX * 24 * 3_600);
 
-pub(super) fn request_of_fork(git: &GitOrigin) -> Json {
+pub(super) fn request_of_commit(git: &GitOrigin) -> Json {
+    if git.may_repeat_work {
+        let prompt = format!(
+            "Run {} for commit {:.12} ({}) of {}? The cluster was restored, and may have done this work before.",
+            git.path,
+            git.sha,
+            git.event.name(),
+            git.repo
+        );
+        return request(git, &prompt, &format!(r#""file":{}"#, quoted(&git.path)));
+    }
     let number = git.pr.unwrap_or_default();
     let prompt = format!("Run commit {} of pull request #{number}, from a fork of {}?", git.sha, git.repo);
     request(git, &prompt, &format!(r#""pr":{number}"#))
@@ -49,6 +59,7 @@ pub(super) fn decide(state: &State, run: &Run, git: &GitOrigin, verdict: &Verdic
             }
             vec![run]
         }
+        None if git.may_repeat_work => vec![run],
         None => state
             .held_runs(git.repo_id)
             .filter(|(other, of)| other.parent.is_none() && of.pr == git.pr && of.sha == git.sha)

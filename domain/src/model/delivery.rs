@@ -120,7 +120,8 @@ pub struct Intake {
     pub schedules_sha: Option<Text>,
     /// The number of the repository's rows in [`State::heads`].
     pub head_count: usize,
-    /// After a restore, the host may show pending statuses of runs that the cluster does not know.
+    /// After a restore, the host may show pending statuses of runs that the cluster does not know. For a plain
+    /// repository, the commits since the backup are not handled yet.
     pub may_have_lost_runs: bool,
     /// A pause lasts until the default branch no longer has the schedule.
     pub paused_schedules: BTreeSet<FileScheduleKey>,

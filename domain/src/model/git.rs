@@ -24,7 +24,7 @@ pub struct GitOrigin {
     pub author: Text,
     pub message: Text,
     pub trust: Trust,
-    /// The commit comes from a fork, its sender may not write to the repository, and it is not approved yet.
+    /// The run is not approved yet. Usually its commit is a fork's, whose sender may not write to the repository.
     pub needs_approval: bool,
     /// The run only asks for that approval. The leader then reads the commit's files. See decision 092.
     pub is_approval_run: bool,
@@ -36,6 +36,8 @@ pub struct GitOrigin {
     /// The run tests an agent's commit, or reviews a commit of the repository itself. Its file comes from another
     /// branch, and all its scripts need a sandbox.
     pub tests_agent_commit: bool,
+    /// A run that was lost in a restore may have done this work. Such a run begins with `needs_approval`.
+    pub may_repeat_work: bool,
 }
 
 layout! {
@@ -46,6 +48,7 @@ layout! {
     6 since V6: target;
     7 since V6: is_of_merge_queue;
     8 since V6: tests_agent_commit;
+    9 since V6: may_repeat_work;
 }
 
 impl GitOrigin {

@@ -114,6 +114,17 @@ fn an_approval_covers_all_files_and_retries_of_one_commit() {
 }
 
 #[test]
+fn each_run_that_may_repeat_work_gets_its_own_answer() {
+    let mut cluster = connected();
+    let repeated = GitOrigin { needs_approval: true, may_repeat_work: true, ..branch("main") };
+    push(&mut cluster, 1, GitOrigin { path: "fix".into(), ..repeated.clone() });
+    push(&mut cluster, 2, repeated);
+    push(&mut cluster, 3, branch("main"));
+    cluster.ok(answer(run_id(1), true, ANN));
+    assert_eq!(phases(&cluster, [1, 2, 3]), ["started", "held", "started"]);
+}
+
+#[test]
 fn an_unapproved_run_executes_no_cleanup_and_its_retry_asks_again() {
     for ending in ["APPROVAL_REJECTED", "APPROVAL_TIMEOUT", "CANCELLED", "replaced"] {
         let mut cluster = connected();

@@ -138,7 +138,7 @@ fn approvals(state: &State, repo_id: u64) -> BTreeMap<String, Approval> {
         };
         let top = std::iter::successors(Some(run), |run| state.runs.get(&run.parent.as_ref()?.run)).last()?;
         // One answer starts all files of a fork's commit.
-        let key = if git.needs_approval {
+        let key = if git.needs_approval && !git.may_repeat_work {
             format!("{}@{}", git.reference(), git.sha)
         } else {
             format!("{id}-{step}{suffix}")

@@ -4,7 +4,8 @@
 use std::time::Duration;
 
 use orc_domain::{Command, Expect, Json, RunId, StateKey, Timestamp};
-use orc_internal::git_host::{HostError, HostKind, Remote, SentState, StatusPlace};
+use orc_internal::git_host::{HostError, HostKind, Remote, SentState, SentStatus, StatusPlace};
+use orc_raft::error::ReadError;
 use serde::{Deserialize, Serialize};
 
 use super::{Repositories, RepositoryError};
@@ -38,7 +39,7 @@ impl Repositories {
         Ok(self.cluster.wait_applied(outcome.rev).await?)
     }
 
-    /// Whether the lost cluster may have handled a label or comment of this time.
+    /// Whether the lost cluster may have handled a label, comment or occurrence of this time.
     pub(super) fn precedes_restore(&self, at: orc_api::Timestamp) -> bool {
         self.restored_at().is_some_and(|restored| at.0 < restored.0)
     }
@@ -66,6 +67,11 @@ impl Repositories {
             }
         }
         Ok(None)
+    }
+
+    pub(super) async fn known_run(&self, status: &SentStatus) -> Result<Option<RunId>, ReadError> {
+        let Some(id) = status.run_id.as_deref().and_then(|id| id.parse().ok()) else { return Ok(None) };
+        Ok(self.cluster.find_run(id).await?.map(|run| run.id))
     }
 
     fn restored_at(&self) -> Option<Timestamp> {

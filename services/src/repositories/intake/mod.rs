@@ -13,6 +13,7 @@ mod issues;
 mod pace;
 mod reactions;
 mod refs;
+mod repeats;
 mod resolve;
 mod reviews;
 pub(super) mod schedules;

@@ -96,7 +96,13 @@ impl Turn<'_> {
             .last_run
             .filter(|_| pending.started.is_empty())
             .and_then(|run| self.service.cluster.reader().run(&run));
-        match (earlier.filter(|run| !run.status.is_terminal()), schedule.overlap) {
+        // An unanswered request after a restore must not make the schedule skip its later times.
+        let is_held = earlier.as_ref().is_some_and(|run| run.held_step().is_some());
+        let overlap = match schedule.overlap {
+            Overlap::Skip if is_held => Overlap::CancelRunning,
+            overlap => overlap,
+        };
+        match (earlier.filter(|run| !run.status.is_terminal()), overlap) {
             (None, _) | (_, Overlap::Allow) => {}
             (Some(_), Overlap::Skip) => {
                 return Ok(Resolved::Ignored("the schedule's last run has not ended"));

@@ -74,19 +74,24 @@ impl Turn<'_> {
         if let Err(error) = inputs::check(&files, pending) {
             return Ok(Some(error.to_string().into()));
         }
-        let Selection { starts, mut marks, mut reasons, changes } =
+        let Selection { mut starts, mut marks, mut reasons, changes } =
             self.select(pending, commit, &files).await?;
         marks.extend(self.missing_files(pending, commit, &files, changes).await?);
         if starts.is_empty() && reasons.is_empty() && marks.is_empty() {
             let wanted = pending.file.as_deref().unwrap_or("for this event in .orc/");
             reasons.push(format!("the commit has no workflow file {wanted}"));
         }
-        for (file, mut git, details) in starts {
+        for (file, git, _) in &mut starts {
             if commit.is_of_agent {
                 git.needs_approval = file.has_open_network();
                 git.tests_agent_commit = !git.needs_approval
                     && self.service.cluster.rules().has(RuleChange::AgentWorkersTestCommits);
             }
+            if self.may_repeat_work(pending, git, file).await? {
+                (git.needs_approval, git.may_repeat_work) = (true, true);
+            }
+        }
+        for (file, git, details) in starts {
             self.start(pending, &git, file, &details).await?;
         }
         // "Skipped" comes last, so that the commit is never green before its other files have a status.

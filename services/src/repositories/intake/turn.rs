@@ -117,6 +117,7 @@ impl Turn<'_> {
         if compares {
             self.compare().await?;
         }
+        self.end_catch_up().await?;
         let searched = self.find_causes(compares).await;
         let (handled, deployed) = (scheduled.and(searched).and(handled)?, deployed?);
         Ok(if matches!(handled, Progress::Waits) { handled } else { deployed })

@@ -4,7 +4,7 @@
 use std::collections::HashMap;
 
 use orc_api::repo_actions::LAND;
-use orc_domain::{Head, IntakeCommand, Mark, Repository, RunId, State, Text, Timestamp};
+use orc_domain::{Head, HostKind, IntakeCommand, Mark, Repository, RunId, State, Text, Timestamp};
 use orc_internal::{
     commit_status::{Phase, Status},
     git_host::{GitHosts, HostError, Remote, SentState, SentStatus, StatusPlace, Thread},
@@ -50,7 +50,8 @@ impl Reporter {
         let (cluster, mut checked) = (&self.service.cluster, HashMap::<u64, Progress>::new());
         let due = |state: &State| -> Vec<_> {
             let marked = state.intakes.iter().filter(|(_, intake)| intake.may_have_lost_runs);
-            marked.filter_map(|(name, _)| state.repositories.share(name)).collect()
+            let rows = marked.filter_map(|(name, _)| state.repositories.share(name));
+            rows.filter(|row| row.settings.host != HostKind::Git).collect()
         };
         loop {
             // The last requests of the old cluster may still arrive.
@@ -180,7 +181,7 @@ impl Reporter {
         let _lock = self.service.lock_statuses(remote, place).await;
         let sent = hosts.statuses(remote, place).await?;
         if let Some(newest @ SentStatus { run_id: Some(_), state: SentState::Pending }) = sent.first()
-            && self.known_run(newest).await?.is_none()
+            && self.service.known_run(newest).await?.is_none()
         {
             hosts.show(remote, place, &self.earlier_result(place, &sent).await?, None).await?;
         }
@@ -190,7 +191,7 @@ impl Reporter {
     /// The status that the commit would have without the lost runs that never ended.
     async fn earlier_result(&self, place: &StatusPlace, sent: &[SentStatus]) -> Result<Status, Unsent> {
         for status in sent {
-            let earlier = match (self.known_run(status).await?, status.state) {
+            let earlier = match (self.service.known_run(status).await?, status.state) {
                 (Some(run), _) => self.status_of(run).await?,
                 (None, SentState::Green) if status.run_id.is_none() => marks::status_of(Mark::Skipped),
                 (None, SentState::Green) => Status::without_run(Phase::Completed, "Completed"),
@@ -208,7 +209,7 @@ impl Reporter {
         Ok(Status::without_run(Phase::Cancelled, "The run was lost in a restore: start it again"))
     }
 
-    /// A commit that has passed before a restore stays green if the repetition of its deployment is rejected.
+    /// A commit that has passed before a restore stays green if the repetition of its work is rejected.
     pub(super) async fn keep_lost_success(
         &self,
         remote: &Remote,
@@ -219,25 +220,45 @@ impl Reporter {
         let Some(report) = &status.report else { return Ok(()) };
         let inner = report.failed_step.as_ref().and_then(|step| step.code.as_deref());
         let code = report.run.error.as_ref().map(|error| inner.unwrap_or(&error.code));
-        if place.pull_request.is_some()
-            || code.is_none_or(|code| !NO_VERDICT.contains(&code))
+        if code.is_none_or(|code| !NO_VERDICT.contains(&code))
             || !self.service.may_repeat_lost_run(Timestamp(report.run.created_at.0))
         {
             return Ok(());
         }
-        let lost = self.service.lost_result(remote, place, Some(run)).await.map_err(|error| match error {
-            RepositoryError::Host(error) => Unsent::Host(error),
-            _ => Unsent::Unready,
-        })?;
-        if lost == Some(SentState::Green) {
+        if self.has_passed_before(remote, place, run).await.map_err(unsent)? {
             (status.phase, status.description) = (Phase::Completed, "Completed before a restore".to_owned());
         }
         Ok(())
     }
 
-    async fn known_run(&self, status: &SentStatus) -> Result<Option<RunId>, Unsent> {
-        let Some(id) = status.run_id.as_deref().and_then(|id| id.parse().ok()) else { return Ok(None) };
-        Ok(self.service.cluster.find_run(id).await?.map(|run| run.id))
+    async fn has_passed_before(
+        &self,
+        remote: &Remote,
+        place: &StatusPlace,
+        id: RunId,
+    ) -> Result<bool, RepositoryError> {
+        let is_held = self.service.cluster.find_run(id).await?.is_some_and(|run| {
+            run.origin.repository_file().is_some_and(|git| git.may_repeat_work && git.needs_approval)
+        });
+        if is_held {
+            // Only the last status counts, because a pull request may have had another target before it.
+            let (all, own) = (or_empty(self.service.hosts()?.statuses(remote, place).await)?, id.to_string());
+            let last = all.iter().find(|sent| sent.run_id.as_ref() != Some(&own));
+            if let Some(last) = last
+                && self.service.known_run(last).await?.is_none()
+            {
+                return Ok(last.state == SentState::Green);
+            }
+        }
+        Ok(place.pull_request.is_none()
+            && self.service.lost_result(remote, place, Some(id)).await? == Some(SentState::Green))
+    }
+}
+
+fn unsent(error: RepositoryError) -> Unsent {
+    match error {
+        RepositoryError::Host(error) => Unsent::Host(error),
+        _ => Unsent::Unready,
     }
 }
 
