@@ -1,5 +1,5 @@
-//! Ends the statuses and comments that a restore has left pending. Their runs began after the backup, so only the host
-//! knows them.
+//! Ends the statuses, comments and landings that a restore has left pending. Their runs began after the backup, so only
+//! the host knows them.
 
 use std::collections::HashMap;
 
@@ -21,7 +21,7 @@ use crate::{
 const HEADS_PER_ROUND: usize = 20;
 /// The limit for all repositories together, since they may share a token. It is a quarter of GitHub's quota.
 const OLD_TAGS_PER_ROUND: usize = 10;
-const ISSUES_PER_ROUND: usize = 10;
+const THREADS_PER_ROUND: usize = 10;
 /// Covers the host's clock, and the minute in which GitLab does not date an issue again.
 const SKEW_MS: u64 = 180_000;
 
@@ -40,8 +40,8 @@ struct Progress {
     old_tag_count: usize,
     /// The repository's path on the host in the last round.
     path: Option<String>,
-    /// The unchecked issues, once they are listed.
-    issues: Option<Vec<u64>>,
+    /// The unchecked issues and pull requests, once they are listed.
+    threads: Option<Vec<Thread>>,
 }
 
 impl Reporter {
@@ -92,12 +92,12 @@ impl Reporter {
         let remote = self.service.confirmed_remote(repository).await.map_err(|_| Unsent::Unready)?;
         // After a rename, the last answers may have come from another repository.
         if progress.path.replace(remote.path.clone()).is_some_and(|earlier| earlier != remote.path) {
-            (progress.last, progress.issues) = (Position::default(), None);
+            (progress.last, progress.threads) = (Position::default(), None);
             return Ok(());
         }
-        let are_issues_checked = !repository.settings.grants.names_action(LAND)
-            || self.check_issues(hosts, &remote, progress).await?;
-        if heads.is_empty() && are_issues_checked {
+        let are_threads_checked = !repository.settings.grants.names_action(LAND)
+            || self.check_threads(hosts, &remote, repository.id, progress).await?;
+        if heads.is_empty() && are_threads_checked {
             self.service.note_restore(&self.proposer).await.map_err(|_| Unsent::Unready)?;
             let end = intake_command(repository, IntakeCommand::EndStatusCheck);
             self.proposer.propose(end).await.map_err(|_| Unsent::Unready)?;
@@ -120,36 +120,60 @@ impl Reporter {
         Ok(())
     }
 
-    /// Returns whether all issues that have changed since the backup are checked.
-    async fn check_issues(
+    /// Returns whether all open pull requests are checked, and all issues that have changed since the backup.
+    async fn check_threads(
         &self,
         hosts: &dyn GitHosts,
         remote: &Remote,
+        repo_id: u64,
         progress: &mut Progress,
     ) -> Result<bool, Unsent> {
         if !hosts.may_poll(remote).await? {
             return Ok(false);
         }
-        if progress.issues.is_none() {
+        if progress.threads.is_none() {
             let since = orc_api::Timestamp(self.backup_time().await?.0.saturating_sub(SKEW_MS));
             let changed = or_empty(hosts.changed_issues(remote, since).await)?;
-            progress.issues = Some(changed.iter().map(|issue| issue.number).collect());
+            let open = or_empty(hosts.pull_requests(remote).await)?;
+            let pulls = open.iter().map(|pull| Thread::PullRequest(pull.number));
+            progress.threads =
+                Some(pulls.chain(changed.iter().map(|issue| Thread::Issue(issue.number))).collect());
         }
-        let issues = progress.issues.get_or_insert_default();
-        for _ in 0..ISSUES_PER_ROUND {
-            let Some(thread) = issues.last().copied().map(Thread::Issue) else { break };
-            for comment in or_empty(hosts.comments(remote, thread, comments::MARKER_START).await)? {
-                if let Some(run) = comments::unfinished_run(&comment.body)
-                    && self.service.cluster.find_run(run).await?.is_none()
-                    && or_empty(is_insider(hosts, remote, &comment.author).await)?
-                {
-                    let text = comments::text_of_lost(run);
-                    or_empty(hosts.edit_comment(remote, thread, comment.id, &text).await)?;
-                }
+        let threads = progress.threads.get_or_insert_default();
+        for _ in 0..THREADS_PER_ROUND.min(threads.len()) {
+            let Some(thread) = threads.last().copied() else { break };
+            let is_checked = match thread {
+                Thread::Issue(_) => self.end_comments(hosts, remote, thread).await.map(|()| true)?,
+                Thread::PullRequest(number) => match self.service.mark_lost(repo_id, remote, number).await {
+                    Err(RepositoryError::Host(error)) => or_empty::<()>(Err(error)).map(|()| true)?,
+                    marked => marked.map_err(unsent)?,
+                },
+            };
+            if is_checked {
+                threads.pop();
+            } else {
+                threads.rotate_right(1);
             }
-            issues.pop();
         }
-        Ok(issues.is_empty())
+        Ok(threads.is_empty())
+    }
+
+    async fn end_comments(
+        &self,
+        hosts: &dyn GitHosts,
+        remote: &Remote,
+        thread: Thread,
+    ) -> Result<(), Unsent> {
+        for comment in or_empty(hosts.comments(remote, thread, comments::MARKER_START).await)? {
+            if let Some(run) = comments::unfinished_run(&comment.body)
+                && self.service.cluster.find_run(run).await?.is_none()
+                && or_empty(is_insider(hosts, remote, &comment.author).await)?
+            {
+                let text = comments::text_of_lost(run);
+                or_empty(hosts.edit_comment(remote, thread, comment.id, &text).await)?;
+            }
+        }
+        Ok(())
     }
 
     /// The audit's record of a restore has the time of the backup.

@@ -1,5 +1,5 @@
 //! Replaces the state of a landing whose run has ended before it. The step cannot do that, because it gets no call
-//! after a cancel, a timeout or the failure of another step.
+//! after a cancel, a timeout, the failure of another step or a restore.
 
 use std::sync::Arc;
 
@@ -8,10 +8,12 @@ use orc_internal::git_host::{Draft, GitHosts, HostError, QueueRequest, QueueStat
 
 use super::{
     super::pull_request::branch_digits,
-    ledger::{Ledger, Signer},
+    ledger::{LEDGER_START, Ledger, STATE_START, Signer},
     notes,
 };
-use crate::repositories::{Repositories, RepositoryError, is_of_agent};
+use crate::repositories::{Repositories, RepositoryError, is_insider, is_of_agent};
+
+const LOST: &str = "it was lost in a restore";
 
 impl Repositories {
     /// `run` has ended with `outcome`. Returns false if the call must be repeated later.
@@ -53,6 +55,46 @@ impl Repositories {
         Ok(true)
     }
 
+    /// Ends the landings of unknown runs on a pull request. Returns false if the call must be repeated later.
+    pub(in crate::repositories) async fn mark_lost(
+        &self,
+        repo_id: u64,
+        remote: &Remote,
+        number: u64,
+    ) -> Result<bool, RepositoryError> {
+        let Some(signer) = Signer::of(&self.cluster, repo_id) else { return Ok(true) };
+        let (hosts, thread) = (&**self.hosts()?, Thread::PullRequest(number));
+        let ending = |run| Ending { hosts, remote, signer: &signer, run, outcome: LOST };
+        let proposal = hosts.proposal(remote, number).await?;
+        let request = &proposal.request;
+        if is_of_agent(request)
+            && let Some(run) = self.lost_run(&proposal.body).await?
+            && let Some(body) = ending(run).end(number, &proposal.body, &request.branch).await?
+        {
+            let (branch, base, title) = (&request.branch, &request.base, &request.title);
+            hosts.propose(remote, Draft { number: Some(number), branch, base, title, body: &body }).await?;
+        }
+        for note in hosts.comments(remote, thread, LEDGER_START).await? {
+            if note.body.trim_start().starts_with(STATE_START)
+                && let Some(run) = self.lost_run(&note.body).await?
+                && is_insider(hosts, remote, &note.author).await?
+            {
+                if self.cluster.inspect(move |state: &State| has_command(state, (repo_id, number))).await? {
+                    return Ok(false);
+                }
+                if let Some(body) = ending(run).end(number, &note.body, &notes::subject(number)).await? {
+                    hosts.edit_comment(remote, thread, note.id, &body).await?;
+                }
+            }
+        }
+        Ok(true)
+    }
+
+    async fn lost_run(&self, body: &str) -> Result<Option<RunId>, RepositoryError> {
+        let Some(run) = Ledger::claimed_run(body) else { return Ok(None) };
+        Ok(self.cluster.find_run(run).await?.is_none().then_some(run))
+    }
+
     /// Saves a request for each pull request of another run. It is empty if the run has items, whose branches differ.
     async fn suffix_of_branches(&self, run: &Arc<Run>) -> Result<String, RepositoryError> {
         let definition = self.cluster.find_definition(run.definition).await?;
@@ -74,13 +116,19 @@ struct Ending<'a> {
 }
 
 impl Ending<'_> {
-    /// Takes a pull request that the run has followed out of the host's queue, and returns its new `body`.
+    /// Ends the landing if the run still follows the pull request.
     async fn release(&self, number: u64, body: &str, subject: &str) -> Result<Option<String>, HostError> {
-        let Ending { hosts, remote, signer, run, outcome } = *self;
-        let ledger = Ledger::read(body, signer, subject);
-        if ledger.run != Some(run) || ledger.is_final {
+        let ledger = Ledger::read(body, self.signer, subject);
+        if ledger.run != Some(self.run) || ledger.is_final {
             return Ok(None);
         }
+        self.end(number, body, subject).await
+    }
+
+    /// Takes the pull request out of the host's queue, and returns its new `body`.
+    async fn end(&self, number: u64, body: &str, subject: &str) -> Result<Option<String>, HostError> {
+        let Ending { hosts, remote, signer, run, outcome } = *self;
+        let ledger = Ledger::read(body, signer, subject);
         let is_handed_over = ledger.may_be_in_host_queue()
             && matches!(hosts.host_queue(remote, number, QueueRequest::Leave).await?, QueueState::Refused(_));
         let warning = if is_handed_over { " The host's queue may still merge it." } else { "" };
@@ -94,11 +142,13 @@ impl Ending<'_> {
 
 /// Whether a retry or another command may be writing the same ledger. No host compares a text before it replaces it.
 fn has_successor(state: &State, ended: &Run) -> bool {
-    let pull = commanded_pull(ended);
-    state.runs_with_commit().filter(|run| run.ended_at.is_none()).any(|run| {
-        run.earlier.is_some_and(|earlier| earlier.run == ended.id)
-            || (pull.is_some() && commanded_pull(run) == pull)
-    })
+    let mut live = state.runs_with_commit().filter(|run| run.ended_at.is_none());
+    live.any(|run| run.earlier.is_some_and(|earlier| earlier.run == ended.id))
+        || commanded_pull(ended).is_some_and(|pull| has_command(state, pull))
+}
+
+fn has_command(state: &State, pull: (u64, u64)) -> bool {
+    state.runs_with_commit().any(|run| run.ended_at.is_none() && commanded_pull(run) == Some(pull))
 }
 
 /// The repository's id and the number of the pull request, if a command has started the run.

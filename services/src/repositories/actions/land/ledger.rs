@@ -13,7 +13,7 @@ use super::super::{
 };
 use crate::replica::Cluster;
 
-const STATE_START: &str = "<!-- orc:state -->";
+pub(super) const STATE_START: &str = "<!-- orc:state -->";
 pub(super) const LEDGER_START: &str = "<!-- orc:land ";
 const LEDGER_END: &str = " -->";
 /// GitHub accepts 65,536 characters, which must also hold the agent's answer.
@@ -112,9 +112,14 @@ impl Signer {
 impl Ledger {
     /// A missing or edited ledger is empty. The head of the branch then counts as a person's push.
     pub(super) fn read(body: &str, signer: &Signer, branch: &str) -> Ledger {
-        let text = body.rsplit_once(LEDGER_START).and_then(|(_, rest)| rest.split_once(LEDGER_END));
-        let json = text.and_then(|(signed, _)| signer.verify(branch, signed));
+        let json = signed_text(body).and_then(|signed| signer.verify(branch, signed));
         json.and_then(|json| serde_json::from_str(json).ok()).unwrap_or_default()
+    }
+
+    /// The run that `body` claims to be following it. A restore may have lost the key of the signature.
+    pub(super) fn claimed_run(body: &str) -> Option<RunId> {
+        let unverified: Ledger = serde_json::from_str(signed_text(body)?.split_once(' ')?.1).ok()?;
+        unverified.run.filter(|_| !unverified.is_final)
     }
 
     /// Returns the new description, or `None` if `body` is up to date. It keeps the text that people have written.
@@ -205,6 +210,10 @@ impl Ledger {
         (self.heads, self.is_adopted, self.is_audited) = (vec![head], true, false);
         (self.previous, self.entry, self.is_handed_over) = (None, None, false);
     }
+}
+
+fn signed_text(body: &str) -> Option<&str> {
+    Some(body.rsplit_once(LEDGER_START)?.1.split_once(LEDGER_END)?.0)
 }
 
 #[cfg(test)]
