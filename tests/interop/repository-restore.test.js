@@ -3,11 +3,12 @@
 import assert from "node:assert/strict";
 import { readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { test } from "node:test";
+import { describe, test } from "node:test";
 
+import { HOSTS } from "./changes/hosts.js";
 import { eventually, startCluster } from "./cluster.js";
 import { pathOf, runOf, runsOf } from "./gitea/connect.js";
-import { connectDouble, PUSH } from "./github/connected.js";
+import { connectDouble, PULL, PUSH } from "./github/connected.js";
 import { Repository } from "./github/repository.js";
 
 /** `restore` replaces the cluster with the state of the last `backUp`. */
@@ -127,4 +128,100 @@ test("a restored cluster repeats no work of an agent, and keeps a deployed commi
   await hasStarted("comment", "failure", "issue", "review");
   assert.doesNotMatch((await cluster.request("GET", `${pathOf(repository)}/verdicts`)).text, /orc-agent/);
   assert.deepEqual(host.violations, []);
+});
+
+/** A file whose agent adds a line to `log`. */
+const paying = (log, triggers) => ({ name: "Agent", triggers, steps: [{ sandbox: false, agent: { provider: "sh", prompt: `echo >> ${log}` } }] });
+const requestsOf = (cluster, count) =>
+  eventually(`${count} runs ask`, async () => {
+    const { items } = await cluster.call("GET", "/approvals");
+    return items.length === count && items;
+  });
+
+// These tests mostly wait for the clock.
+describe("the work of lost runs", { concurrency: true }, () => {
+  test("a restored cluster asks before it repeats the agent of a push or pull request", async (t) => {
+    const { cluster, orc, backUp, restore } = await setUp(t);
+    const [plain, log] = [new Repository("plain"), join(cluster.folder, "paid")];
+    const agent = JSON.stringify(paying(log, { push: { branches: ["main"] }, pullRequest: {} }));
+    const completes = async ({ after }) => assert.equal((await cluster.ended((await runOf(cluster, plain, after)).id)).status, "completed");
+    cluster.start(t, ["worker", "--allow=run", "--agent=sh=sh"]);
+    plain.commit({ a: "" });
+    await orc("repo", "add", plain.folder, "--name=plain", "--poll=1s", "--grant-actions=agent");
+    const { host, repository, push, shows } = await connectDouble(t, cluster, "github", { a: "" }, ["--grant-actions=agent"]);
+    await backUp();
+    const change = repository.commit({ ".orc/ci.yaml": agent, ".orc/lint.yaml": JSON.stringify(onMain("Lint", { run: "true" })) });
+    await push({ a: "topic" }, "topic");
+    const pull = repository.addPull("topic", "");
+    const deliver = () => Promise.all([host.deliverPush(change), host.deliverPull(pull)]);
+    const bothShow = (pattern) => Promise.all([shows(change.after, PUSH, pattern), shows(pull.sha, PULL, pattern)]);
+    await deliver();
+    await bothShow(/^success/);
+    const lost = plain.commit({ ".orc/ci.yaml": agent });
+    await completes(lost);
+
+    await restore();
+    await eventually("the cluster answers", () => runsOf(cluster, repository));
+    await deliver();
+    for (const { id, request } of await requestsOf(cluster, 3)) {
+      assert.match(request.prompt, /ci\.yaml.*was restored/);
+      await cluster.call("POST", `/approvals/${id}/${request.repo === "plain" ? "approve" : "reject"}`, { by: "ann" });
+    }
+    await bothShow(/^success: Completed before a restore$/);
+    await completes(lost);
+    assert.equal(readFileSync(log).length, 4);
+    await shows(await push({ a: "new" }), PUSH, /^success/);
+    await completes(plain.commit({ a: "new" }));
+  });
+
+  test("a restored cluster holds the agent of a past scheduled time, but not that of the next one", async (t) => {
+    const { cluster, orc, backUp, restore } = await setUp(t);
+    const repository = new Repository("shop");
+    const cron = [{ schedule: "* * * * *", overlap: "skip" }];
+    repository.commit({ ".orc/ci.yaml": JSON.stringify(paying(join(cluster.folder, "paid"), { cron })) });
+    /** The statuses of the runs that began after `since`, oldest first, once one has completed. */
+    const newRuns = (since) =>
+      eventually("a new run completes", async () => {
+        const runs = (await runsOf(cluster, repository)).filter(({ createdAt }) => Date.parse(createdAt) > since);
+        const statuses = runs.map(({ status }) => status).reverse();
+        return statuses.includes("completed") && statuses;
+      });
+    cluster.start(t, ["worker", "--allow=run", "--agent=sh=sh"]);
+    await orc("repo", "add", repository.folder, "--name=shop", "--poll=1s", "--grant-actions=agent");
+    await eventually("the schedule is read", async () => (await cluster.call("GET", "/repos/shop")).schedules);
+    const isIdle = async () => (await runsOf(cluster, repository)).every(({ status }) => status === "completed");
+    await eventually("no run is due or active", async () => new Date().getSeconds() > 2 && new Date().getSeconds() < 45 && isIdle());
+    await backUp();
+    const since = Date.now();
+    await newRuns(since);
+
+    await restore();
+    assert.equal((await newRuns(since))[0], "cancelled");
+  });
+
+  test("a pull request says that its landing was lost in a restore", async (t) => {
+    const { cluster, backUp, restore } = await setUp(t);
+    cluster.start(t, ["worker", "--allow=repo,run", "--agent=sh=sh"]);
+    const host = await HOSTS.github(t, cluster, {
+      ".orc/land.yaml": readFileSync(new URL("changes/land.yaml", import.meta.url), "utf8"),
+      ".orc/merge.yaml": JSON.stringify({ name: "Merge", triggers: { comment: { command: "/orc merge" } }, steps: [{ action: "repo.land" }] }),
+    });
+    host.repository.issues.length = 10;
+    const shows = (pattern, number) =>
+      eventually(`#${number} says ${pattern}`, () => [host.pull(number), ...host.pullComments(number)].some(({ body }) => pattern.test(body)), 60_000);
+    await host.open("echo > kept");
+    await shows(/waits, because/, 1);
+    await backUp();
+    await host.open("echo > lost");
+    await shows(/waits, because/, 2);
+    const sha = host.push({ a: "" }, "topic");
+    host.setStatus(sha, "pending");
+    host.repository.addPull("topic", "");
+    await host.double.deliverComment(3, host.say(3, "ann", `/orc merge ${sha}`));
+    await shows(/waits, because/, 3);
+
+    await restore();
+    for (const number of [2, 3]) await shows(/no longer follows this pull request: it was lost in a restore/, number);
+    assert.match(host.pull(1).body, /waits, because/);
+  });
 });

@@ -11,6 +11,8 @@ use super::{
 
 /// The text of a file that does not compile.
 pub const INVALID: &str = r#"{"name": "Invalid", "stpes": []}"#;
+/// A skipped call of this workflow makes a restored cluster treat a file like one with an agent.
+pub const COSTLY: &str = "costly";
 const ONLY_PULL_REQUESTS: &str = "Pull requests";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -66,6 +68,10 @@ impl File {
             }
             File::Lib if edition % 3 == 2 => {
                 (ONLY_PULL_REQUESTS, json!({"pullRequest": {"paths": ["lib"]}}), vec![test])
+            }
+            File::Lib if edition % 3 == 1 && repository.history % 5 == 3 && !repository.is_calm => {
+                let call = json!({"id": "call", "if": "1 == 2", "workflow": COSTLY});
+                ("Library", changes(json!(["lib"])), vec![test, call])
             }
             File::Lib => ("Library", changes(json!(["lib"])), vec![test]),
             File::Release => ("Release", json!({"push": {"tags": ["v*"]}}), vec![test, deploy("production")]),

@@ -33,6 +33,10 @@ impl Laws<'_> {
                 }
             }
         }
+        self.record
+            .executions
+            .iter()
+            .try_for_each(|execution| self.costly_repetition_is_approved(execution))?;
         self.heads_run_once()
     }
 
@@ -127,6 +131,28 @@ impl Laws<'_> {
                 file.path()
             );
         }
+        Ok(())
+    }
+
+    fn costly_repetition_is_approved(&self, execution: &Execution) -> Result<()> {
+        let Execution { file, reference, commit, run, at, .. } = execution;
+        let Some(restore) = self.record.restored.filter(|restore| restore.at <= *at) else { return Ok(()) };
+        let is_costly = self.files(*commit).get(file.path()).is_some_and(|text| text.contains(files::COSTLY))
+            && !self.repository.now().is_of_fork(reference);
+        let mut backed_up = self.repository.states.iter().filter(|state| state.since <= restore.backed_up_at);
+        let mut statuses = self.repository.statuses_of(*commit, file.path(), reference.starts_with(PULLS));
+        let has_lost_run = backed_up.all(|state| state.commit_count <= *commit)
+            && statuses.any(|status| {
+                status.at < restore.at && status.run.as_ref().is_some_and(|other| other != run)
+            });
+        let is_wanted =
+            self.record.approvals.iter().any(|approval| approval.run == *run && approval.at <= *at)
+                || self.record.requests.iter().any(|(_, requested)| requested == reference);
+        ensure!(
+            !is_costly || !has_lost_run || is_wanted,
+            "law 9: a restored cluster repeated {} for commit {commit} at {at:?} without an approval",
+            file.path()
+        );
         Ok(())
     }
 

@@ -23,6 +23,8 @@ pub struct Record {
 
 #[derive(Clone, Copy)]
 pub struct Restore {
+    /// The backup has no run of a commit that was pushed after this time.
+    pub backed_up_at: Duration,
     pub at: Duration,
     /// When the hold on deployments ended.
     pub released_at: Duration,

@@ -25,11 +25,12 @@ pub(super) async fn restore(world: &World, rng: &mut Rng) -> Result<()> {
     let mut http = Http::default();
     let answer = http.send(&Harness::http(1), ApiRequest::new(Method::GET, "/cluster/backup")).await;
     fs::write(FILE, answer.map_err(|failed| anyhow!("no backup: {failed:?}"))?.collect().await?.to_bytes())?;
+    let backed_up_at = elapsed();
     sleep(Duration::from_secs(rng.u64(5..40))).await;
     world.harness.is_restore_due.set(true);
     // The workers may still receive what the old cluster has sent.
     sleep(Duration::from_millis(100)).await;
-    let restore = Restore { at: elapsed(), released_at: Duration::MAX };
+    let restore = Restore { backed_up_at, at: elapsed(), released_at: Duration::MAX };
     world.records.borrow_mut().iter_mut().for_each(|record| record.restored = Some(restore));
     Ok(())
 }
