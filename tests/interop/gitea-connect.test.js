@@ -96,6 +96,17 @@ test("an unreachable hook gets a warning with the fix, and a repair replaces the
   await runOf(cluster, shop, await shop.push({}));
 });
 
+test("a repository is connected while Gitea still handles its first push", async (t) => {
+  let isEmpty = true;
+  const api = await serve(shared, "/api/v1", ({ method, path, url, body }) => {
+    if (!isEmpty || !path.endsWith("/pulls")) return gitea.request(method, path + url.search, body);
+    isEmpty = false;
+    return refusal(404, "not found");
+  });
+  await connectShop(t, ["--host=gitea", `--api-url=${api.url}`, "--poll=1h"]);
+  assert.ok(!isEmpty);
+});
+
 test("a repeated call connects and runs once", async (t) => {
   t.after(() => cluster.request("DELETE", pathOf(shop)));
   const twice = async (path, body) => {

@@ -80,7 +80,7 @@ impl Repository<'_> {
     ) -> Result<Vec<PullRequest>, HostError> {
         let url = self.url(&[self.requests_path()], by_host!(self.service, OPEN_REQUESTS));
         let read = |request: &Value| by_host!(self.service, pull_request(request, "")).ok().flatten();
-        let failure = match self.poll(url, polled, read).await {
+        let failure = match self.poll(url.clone(), polled, read).await {
             Ok(requests) => return Ok(requests),
             Err(failure) => failure,
         };
@@ -88,6 +88,11 @@ impl Repository<'_> {
             let about = self.describe().await?;
             if self.well_formed(by_host!(self.service, has_no_requests(&about)))? {
                 return Ok(Vec::new());
+            }
+            // Gitea handles the first push in the background, so the repository may have been empty a moment ago.
+            if self.service == Service::Gitea {
+                let requests = self.poll(url, polled, read).await;
+                return requests.map_err(|failure| self.explain(Need::PullRequests, failure));
             }
         }
         Err(self.explain(Need::PullRequests, failure))
