@@ -216,7 +216,7 @@ impl<'a> StepContext<'a> {
         let young =
             |kept: &&CachedOutput| age_max.is_none_or(|max| self.state.meta.now.since(kept.at) <= max);
         let (key, own) = self.run.origin.repository_file().map_or((key, None), |git| {
-            let [shared, own] = key.shared_and_own();
+            let [shared, own] = key.shared_and_own(git.has_granted_submodules);
             (shared, (git.trust < crate::Trust::Trusted).then_some(own))
         });
         let found = own.iter().chain([&key]).filter_map(|key| self.state.outputs.get(key)).find(young);

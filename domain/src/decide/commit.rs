@@ -1,7 +1,7 @@
 //! Decides how the run of a repository's file starts: which runs it cancels or waits for, and whether it needs an
 //! approval.
 
-use alloc::{format, vec::Vec};
+use alloc::{format, sync::Arc, vec::Vec};
 use core::time::Duration;
 
 use crate::{
@@ -18,6 +18,7 @@ const WORKER_GRACE: Duration = Duration::from_secs(10);
 
 /// Gives a new top-level run its default group. The caller records the returned events after creating the run.
 pub(super) fn prepare(state: &State, create: &mut CreateRun) -> Decided {
+    note_submodule_grant(state, create);
     let Some(git) = create.origin.repository_file() else { return Ok(Vec::new()) };
     let Some(definition) = state.definitions.get(&create.definition).or(create.body.as_deref()) else {
         return Ok(Vec::new());
@@ -54,6 +55,15 @@ pub(super) fn prepare(state: &State, create: &mut CreateRun) -> Decided {
         create.group = (joins && git.event != GitEvent::Schedule).then_some(group);
     }
     Ok(events)
+}
+
+/// The run keeps the mark after the grant is withdrawn, because its folders and artifacts keep the files.
+fn note_submodule_grant(state: &State, create: &mut CreateRun) {
+    if let Some(git) = create.origin.git.as_mut().filter(|git| git.has_submodules && !git.is_fork())
+        && state.repositories.get(&git.repo).is_some_and(|row| !row.settings.grants.submodules.is_empty())
+    {
+        Arc::make_mut(git).has_granted_submodules = true;
+    }
 }
 
 fn group_of(state: &State, git: &GitOrigin) -> Group {

@@ -27,6 +27,8 @@ pub struct CacheScope {
     pub name: Option<Text>,
     /// Set for the file of a commit. See [`Repository::id`](crate::Repository::id).
     pub repo_id: Option<u64>,
+    /// See [`GitOrigin::has_granted_submodules`](crate::GitOrigin::has_granted_submodules).
+    pub has_granted_submodules: bool,
 }
 
 impl CacheScope {
@@ -39,6 +41,7 @@ crate::stored::layout! {
     CacheScope;
     fixed: is_file [name];
     4 since V5: repo_id;
+    5 since V6: has_granted_submodules;
 }
 
 /// A hash of the step's identity, its work, and the value of its `cache.key`.
@@ -47,10 +50,14 @@ pub struct CacheKey(pub [u8; 16]);
 
 impl CacheKey {
     /// For the file of a commit, the first half of a key is the hash of the work, and the second half that of
-    /// the ref. Returns the key of the trusted runs and that of the ref, which always differ.
-    pub(crate) fn shared_and_own(self) -> [CacheKey; 2] {
+    /// the ref. Returns the key of the trusted runs and that of the ref, which always differ. The last two
+    /// bits keep the runs with granted submodules apart from all others.
+    pub(crate) fn shared_and_own(self, has_granted_submodules: bool) -> [CacheKey; 2] {
         let bits = u128::from_be_bytes(self.0);
-        [bits & !u128::from(u64::MAX), bits | 1].map(|bits| CacheKey(bits.to_be_bytes()))
+        let work = bits & !u128::from(u64::MAX);
+        let keys =
+            if has_granted_submodules { [work | 0b010, (bits & !1) | 0b110] } else { [work, bits | 1] };
+        keys.map(|bits| CacheKey(bits.to_be_bytes()))
     }
 }
 

@@ -38,6 +38,11 @@ pub struct GitOrigin {
     pub tests_agent_commit: bool,
     /// A run that was lost in a restore may have done this work. Such a run begins with `needs_approval`.
     pub may_repeat_work: bool,
+    /// The file's checkout asks for submodules.
+    pub has_submodules: bool,
+    /// It does so, and the repository had a grant for them when this run, or one that it repeats, was created.
+    /// Only such a run can use the grant, and only such runs share its caches. Never set for a fork.
+    pub has_granted_submodules: bool,
 }
 
 layout! {
@@ -49,6 +54,8 @@ layout! {
     7 since V6: is_of_merge_queue;
     8 since V6: tests_agent_commit;
     9 since V6: may_repeat_work;
+    10 since V6: has_submodules;
+    11 since V6: has_granted_submodules;
 }
 
 impl GitOrigin {

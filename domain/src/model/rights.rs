@@ -126,7 +126,8 @@ impl<'a> Rights<'a> {
 
     /// The patterns of the repositories that a checkout may read. A fork could print their files, so it has none.
     pub fn submodules(self) -> &'a [Text] {
-        self.grants.filter(|_| !self.git.is_fork()).map_or(&[], |grants| &grants.submodules)
+        let is_granted = self.git.has_granted_submodules && !self.git.is_fork();
+        self.grants.filter(|_| is_granted).map_or(&[], |grants| &grants.submodules)
     }
 
     fn check(self, granted: &[Text], asked: &str, noun: &str, flag: &str) -> Result<(), Failure> {

@@ -161,8 +161,10 @@ impl State {
             (Some(own), Some(declared)) => Some(alloc::format!("{own}:{declared}").into()),
             (own, declared) => own.or(declared),
         };
-        let repo_id = run.origin.repository_file().map(|git| git.repo_id);
-        Some((run.workflow_name(), CacheScope { is_file, name, repo_id }))
+        let git = run.origin.repository_file();
+        let repo_id = git.map(|git| git.repo_id);
+        let has_granted_submodules = git.is_some_and(|git| git.has_granted_submodules);
+        Some((run.workflow_name(), CacheScope { is_file, name, repo_id, has_granted_submodules }))
     }
 
     fn readable_caches(&self, task: TaskId) -> Option<[(Text, CacheScope); 2]> {

@@ -491,11 +491,31 @@ fn untrusted_outputs_are_evicted_before_trusted_ones() {
 }
 
 #[test]
-fn a_fork_gets_no_granted_submodules() {
-    let cluster = connected(Grants { submodules: vec!["acme/*".into()], ..Grants::default() });
-    let repository = cluster.state.repositories.get(&REPO.into()).unwrap();
-    for (_, trust) in LEVELS {
-        let git = GitOrigin { repo_id: repository.id, trust, ..GitOrigin::default() };
-        assert_eq!(Rights::of(&git, Some(repository)).submodules().is_empty(), trust == Trust::Fork);
+fn a_fork_gets_neither_granted_submodules_nor_the_caches_of_their_runs() {
+    for (has_grant, has_submodules) in [(true, true), (true, false), (false, true)] {
+        let submodules = Vec::from_iter(has_grant.then(|| Text::from("acme/*")));
+        let mut cluster = connected(Grants { submodules, ..Grants::default() });
+        let work = StepDef { cache: Some(Cache { key: "k".into(), age_max: None }), ..script() };
+        let is_private = has_grant && has_submodules;
+        for (id, trust) in LEVELS {
+            let mut create = commit(&cluster, id, trust, work.clone());
+            Arc::make_mut(create.origin.git.as_mut().unwrap()).has_submodules = has_submodules;
+            cluster.ok(Command::CreateRun(create.into()));
+            let git = cluster.run(id).origin.git.clone().unwrap();
+            let rights = Rights::of(&git, cluster.state.repositories.get(&REPO.into()));
+            assert_eq!(rights.submodules().is_empty(), !is_private || trust == Trust::Fork);
+        }
+        cluster.ok(put(Grants::default(), Expect::Any));
+        // This run must not pass the files on to forks in a cache of its own.
+        start(&mut cluster, 4, Trust::Trusted, work);
+        let cacheable = Evaluation::Cacheable { key: CacheKey([2; 16]), config: None };
+        cluster.evaluated(1, 0, cacheable.clone());
+        assert!(cache_scopes::save(&mut cluster, 1, "deps", 9));
+        cluster.complete(step_task(1, 0), "1");
+        for (id, hits) in [(2, true), (3, !is_private), (4, !is_private)] {
+            assert_eq!(cluster.state.find_cache(step_task(id, 0), &"deps".into(), &[]).is_some(), hits);
+            cluster.evaluated(id, 0, cacheable.clone());
+            assert_eq!(cluster.run(id).outputs == Some("1".into()), hits);
+        }
     }
 }

@@ -102,7 +102,7 @@ mod tests {
             (HostKind::Git, Trust::Trusted, "acme/lib", "--grant-submodules"),
             (HostKind::Gitea, Trust::Fork, "acme/lib", "a fork may not"),
         ] {
-            let git = GitOrigin { trust, ..GitOrigin::default() };
+            let git = GitOrigin { trust, has_granted_submodules: true, ..GitOrigin::default() };
             let found = granted_address(&repository(host), &git, path, &ReadRepository::default());
             let (Ok(text) | Err(text)) = &found;
             assert!(text.contains(expected), "{path}: {text}");
@@ -111,8 +111,10 @@ mod tests {
 
     #[test]
     fn a_grant_covers_no_large_files() {
-        let (git, mut request) =
-            (GitOrigin { trust: Trust::Trusted, ..GitOrigin::default() }, ReadRepository::default());
+        let (git, mut request) = (
+            GitOrigin { trust: Trust::Trusted, has_granted_submodules: true, ..GitOrigin::default() },
+            ReadRepository::default(),
+        );
         request.lfs = Some(orc_api::LfsObject::default());
         assert!(granted_address(&repository(HostKind::Gitea), &git, "acme/lib", &request).is_err());
     }

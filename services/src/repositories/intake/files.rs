@@ -37,6 +37,15 @@ impl WorkflowFile {
             .is_ok_and(|compiled| compiled.definition.source.as_str().contains("git.changed"))
     }
 
+    pub(super) fn has_submodules(&self) -> bool {
+        self.compiled.as_ref().is_ok_and(|compiled| {
+            let source: serde_json::Value =
+                orc_internal::json_text::parse_stored(compiled.definition.source.as_str())
+                    .unwrap_or_default();
+            source["checkout"]["submodules"].as_bool() == Some(true)
+        })
+    }
+
     /// Whether the pushes of a branch start the file.
     pub(super) fn runs_on(&self, branch: &str) -> bool {
         self.has_trigger(&Git { branch: Some(branch.to_owned()), ..Git::default() })

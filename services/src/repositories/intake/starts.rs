@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use orc_actors::plan::{PlanError, request::RunRequest};
 use orc_domain::{
-    CreateRun, Failure, GitEvent, GitOrigin, IntakeCommand, Json, Limited, Mark, PendingDelivery, RefChange,
-    Rejection, RepositoryRejection, RuleChange, StartedBy, TITLE_LABEL, Text,
+    CreateRun, Failure, Feature, GitEvent, GitOrigin, IntakeCommand, Json, Limited, Mark, PendingDelivery,
+    RefChange, Rejection, RepositoryRejection, RuleChange, StartedBy, TITLE_LABEL, Text,
 };
 use orc_internal::git_host::HostError;
 use orc_workflow::definition::{
@@ -118,6 +118,9 @@ impl Turn<'_> {
         file: &WorkflowFile,
         details: &Details,
     ) -> Result<(), RepositoryError> {
+        let has_submodules =
+            self.service.cluster.rules() >= Feature::SUBMODULE_GRANTS.rules_min && file.has_submodules();
+        let git = &GitOrigin { has_submodules, ..git.clone() };
         let start =
             |create| IntakeCommand::Start { delivery: pending.delivery.id.clone(), create, failure: None };
         let (code, message) =
