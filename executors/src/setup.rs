@@ -202,11 +202,11 @@ impl Prepared<'_> {
         let (early, late): (Vec<_>, Vec<_>) =
             setup.cache.iter().partition(|cache| cache.key_files.is_empty());
         for cache in early {
-            self.restore(cache).await;
+            self.restore(cache).await?;
         }
         self.fetch_all_files().await?;
         for cache in late {
-            has_written |= self.restore(cache).await;
+            has_written |= self.restore(cache).await?;
         }
         // `keyFiles` may come from `files`, but the run's own files must win over those of a cache.
         if has_written {

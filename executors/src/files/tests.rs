@@ -267,6 +267,18 @@ fn a_file_beyond_the_stated_size_is_refused_before_it_is_read() {
 }
 
 #[test]
+fn a_partly_unpacked_cache_stays_marked_until_it_is_complete() {
+    let (archive, target) = (pack(&tree("echo >a; seq 9999 >b"), ".").unwrap(), tree(""));
+    let marker = target.path().join("markers/archive");
+    for (length, is_partial) in [(archive.len() / 2, true), (archive.len(), false)] {
+        let cache = Restoring { unfinished: Some(marker.clone()), ..Restoring::default() };
+        let unpacked = unpack(&archive[..length], File::open(&target).unwrap(), Some(cache));
+        let is_reported = unpacked.is_err_and(|error| error.downcast::<PartlyUnpacked>().is_ok());
+        assert_eq!([is_reported, marker.exists(), !target.path().join("b").exists()], [is_partial; 3]);
+    }
+}
+
+#[test]
 fn entries_are_packed_in_the_order_of_their_names() {
     let archive = pack(&tree("touch c f a e b d"), ".").unwrap();
     let mut archive = Archive::new(&archive[..]);

@@ -51,7 +51,14 @@ pub(crate) struct Restoring {
     pub(crate) times: Option<FileTimes>,
     /// Absent if no earlier step has used the folder.
     pub(crate) own_work: Option<OwnWork>,
+    /// This folder exists from the first write until the last one has succeeded.
+    pub(crate) unfinished: Option<PathBuf>,
 }
+
+/// The target may have some files of a cache, but not all.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub(crate) struct PartlyUnpacked(io::Error);
 
 /// Through such a link, a build would change the checkout.
 #[derive(Debug, thiserror::Error)]
@@ -65,8 +72,12 @@ pub(super) fn unpack(
     target: File,
     cache: Option<Restoring>,
 ) -> io::Result<Unpacked> {
-    let is_kept = |path: &Path| cache.as_ref().is_some_and(|cache| cache.kept.contains(path));
-    write_entries(input, bytes_max, target, cache.as_ref(), &is_kept)
+    let Some(cache) = cache else { return write_entries(input, bytes_max, target, None, &|_| false) };
+    cache.unfinished.as_ref().map_or(Ok(()), std::fs::create_dir_all)?;
+    let unpacked = write_entries(input, bytes_max, target, Some(&cache), &|path| cache.kept.contains(path))
+        .map_err(|error| io::Error::other(PartlyUnpacked(error)))?;
+    cache.unfinished.as_ref().map_or(Ok(()), std::fs::remove_dir)?;
+    Ok(unpacked)
 }
 
 pub(crate) fn unpack_without(

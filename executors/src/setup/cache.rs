@@ -1,4 +1,4 @@
-//! Restores and saves the file caches of a step. A failure here is logged, and never fails the step.
+//! Restores and saves the file caches of a step. A failure is only logged, unless it leaves a part of a cache.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,9 +27,11 @@ const FAILED: &str = " (failed)";
 /// Follows the key if a path was left out because it is a link. Such a cache is no exact match either.
 const PARTIAL: &str = " (part)";
 /// Marks a cache that is incomplete or no longer fits the checkout. Nothing was unpacked, so the step saves a new one.
-pub(super) const OUTDATED: &str = "outdated";
+const OUTDATED: &str = "outdated";
 /// Marks a cache that would undo the work of earlier steps. It counts as a miss.
-pub(super) const SUPERSEDED: &str = "superseded";
+const SUPERSEDED: &str = "superseded";
+/// Marks a partly unpacked cache. Its files may have replaced others, so the attempt fails.
+const PARTLY_UNPACKED: &str = "partly unpacked";
 /// How far the clock of a worker may be behind that of the cluster.
 const CLOCK_LAG_MAX: Duration = Duration::from_secs(300);
 
@@ -168,15 +170,25 @@ fn stored_key(cache: &Artifact) -> &str {
     cache.name.split_once(':').map_or("", |(_, key)| key)
 }
 
+pub(super) fn unpack_failed(error: io::Error) -> TaskError {
+    let code = match error.get_ref() {
+        Some(cause) if cause.is::<files::LinkToSource>() => OUTDATED,
+        Some(cause) if cause.is::<files::ChangedByJob>() => SUPERSEDED,
+        Some(cause) if cause.is::<files::PartlyUnpacked>() => PARTLY_UNPACKED,
+        _ => return files_failed(error),
+    };
+    TaskError::permanent(code, error.to_string())
+}
+
 impl Prepared<'_> {
     /// Returns whether files may have been written.
-    pub(super) async fn restore(&mut self, cache: &CacheSetup) -> bool {
+    pub(super) async fn restore(&mut self, cache: &CacheSetup) -> Result<bool, TaskError> {
         let key = match self.key_of(cache).await {
             Ok(key) => key,
             Err(error) => {
                 self.log(format!("Warning: the cache is not used: {}", error.message));
                 self.cache_hit = false;
-                return false;
+                return Ok(false);
             }
         };
         let (parts, mut has_written) = (by_base(&cache.paths), false);
@@ -205,6 +217,7 @@ impl Prepared<'_> {
                 was_partial: false,
             };
             let restored = self.restore_part(&mut part, &cache.restore_keys).await;
+            self.refuse_partial_files(&part, restored.as_ref().err()).await?;
             let is_exact = matches!(restored, Ok(Some(true)));
             // Workers of release 0.2.0 store such a link under the exact key.
             part.must_replace = is_exact && !self.links_to_uncached(&part).await.is_empty();
@@ -220,7 +233,54 @@ impl Prepared<'_> {
             }
             self.unsaved.extend(saves.then_some(part));
         }
-        has_written
+        Ok(has_written)
+    }
+
+    /// A workspace also keeps the files of an earlier attempt, which only the same archive can complete.
+    async fn refuse_partial_files(
+        &self,
+        part: &CachePart,
+        error: Option<&TaskError>,
+    ) -> Result<(), TaskError> {
+        if self.ctx.is_cancelled() {
+            return Err(super::stopped());
+        }
+        let has_unfinished = || {
+            let markers = self.unfinished_archives_of(part).and_then(|folder| folder.read_dir().ok());
+            markers.is_some_and(|mut markers| markers.next().is_some())
+        };
+        let cause = match error {
+            Some(error) if error.code == PARTLY_UNPACKED => error.message.as_str(),
+            _ if has_unfinished() => {
+                // A parallel step may still be unpacking.
+                let _turn = self.unless_cancelled(super::turn_to_unpack(self.shared_folder_of(part))).await?;
+                if !has_unfinished() {
+                    return Ok(());
+                }
+                "an earlier attempt was interrupted"
+            }
+            _ => return Ok(()),
+        };
+        let message = format!(
+            "the cache {} is only partly unpacked: {cause}. If a retry fails too, remove it with `orc cache delete` \
+             and start a new run",
+            part.key
+        );
+        Err(TaskError::new(FILES_FAILED, message))
+    }
+
+    /// The folder with the part's [`Restoring::unfinished`] markers.
+    fn unfinished_archives_of(&self, part: &CachePart) -> Option<PathBuf> {
+        let identity = format!("{} {}", part.patterns.join("\n"), self.folder_of(part.base).display());
+        Some(self.dir.workspace.as_ref()?.private.join(format!("unpacking-{:x}", Sha256::digest(identity))))
+    }
+
+    /// The folder for which steps take turns to unpack.
+    pub(super) fn shared_folder_of(&self, part: &CachePart) -> &Path {
+        match &self.home {
+            Some(Home::Host(home)) if part.base == Base::Home => home,
+            _ => &self.dir.root,
+        }
     }
 
     async fn key_of(&self, cache: &CacheSetup) -> Result<String, TaskError> {
@@ -252,7 +312,10 @@ impl Prepared<'_> {
         let has_restored = self.marker_of(part, found).is_some_and(|marker| marker.exists());
         let own_work =
             self.job_began_at().map(|start| OwnWork { period: start..self.began_at, has_restored });
-        Restoring { before: self.time_before_sources(), kept, is_absent, times, own_work }
+        let unfinished = self
+            .unfinished_archives_of(part)
+            .map(|folder| folder.join(format!("{:x}", Sha256::digest(&found.sha256))));
+        Restoring { before: self.time_before_sources(), kept, is_absent, times, own_work, unfinished }
     }
 
     /// This file exists once the workspace has restored the cache.

@@ -10,8 +10,7 @@ use orc_client::wire::{Artifact, ArtifactRef};
 use orc_client::{TaskError, Upload};
 use tokio::time::timeout;
 
-use super::cache::{CachePart, Home};
-use super::cache_paths::Base;
+use super::cache::{CachePart, unpack_failed};
 use super::{Prepared, files_failed, stopped, transfer_failed, turn_to_unpack};
 use crate::files::{self, Content, FileTimes, Obtained, Packing, Selection, Source, UnpackError, Unpacked};
 
@@ -37,9 +36,9 @@ impl Prepared<'_> {
         file: &ArtifactRef,
         destination: Destination<'_>,
     ) -> Result<Unpacked, TaskError> {
-        let shared = match (destination, &self.home) {
-            (Destination::Cache(part, ..), Some(Home::Host(home))) if part.base == Base::Home => home,
-            _ => &self.dir.root,
+        let shared = match destination {
+            Destination::Cache(part, ..) => self.shared_folder_of(part),
+            Destination::Files(_) => self.dir.root.as_path(),
         };
         let (began, progress) = (Instant::now(), AtomicU64::new(0));
         let described = match destination {
@@ -66,14 +65,7 @@ impl Prepared<'_> {
                 Ok(unpacked) => Ok((unpacked, obtained)),
                 Err(_) if self.ctx.is_cancelled() => Err(stopped()),
                 Err(UnpackError::Download(error)) => Err(transfer_failed(error)),
-                Err(UnpackError::Files(error)) => Err(match error.downcast::<files::LinkToSource>() {
-                    Ok(link) => TaskError::permanent(super::cache::OUTDATED, link.to_string()),
-                    Err(error) => {
-                        error.downcast::<files::ChangedByJob>().map_or_else(files_failed, |changed| {
-                            TaskError::permanent(super::cache::SUPERSEDED, changed.to_string())
-                        })
-                    }
-                }),
+                Err(UnpackError::Files(error)) => Err(unpack_failed(error)),
             }
         });
         let total = described.as_ref().and_then(|file| file.stored_bytes).unwrap_or(file.bytes);
