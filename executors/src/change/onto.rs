@@ -1,6 +1,6 @@
 //! `change.onto` merges commits into an agent's folder, and moves the base of its change. See decision 102.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
 use std::fs;
 use std::io::{self, Read};
@@ -35,6 +35,8 @@ pub(super) struct Lineage {
     commits: Vec<String>,
     /// The trees of the accepted changes. They identify the commits that were made of these files.
     trees: Vec<String>,
+    /// For each merged commit, how many of `trees` precede its first merge. None of its descendants was made of those.
+    earlier_tree_counts: BTreeMap<String, usize>,
     /// The commits of the last merge.
     onto: Vec<String>,
     /// The quoted names of the first files with conflicts, until a change is accepted.
@@ -65,11 +67,15 @@ impl Lineage {
     /// Records the tree of a change. An empty change has none, because its tree is that of another commit.
     pub(super) fn accept(&mut self, tree: Option<&str>) {
         self.conflicts.clear();
-        if let Some(tree) = tree.filter(|tree| self.trees.last().map(String::as_str) != Some(*tree)) {
+        let has_merged = self.earlier_tree_counts.values().any(|count| *count == self.trees.len());
+        if let Some(tree) =
+            tree.filter(|tree| has_merged || self.trees.last().map(String::as_str) != Some(*tree))
+        {
             self.trees.push(tree.to_owned());
         }
         if self.trees.len() > REMEMBERED_MAX {
             self.trees.remove(0);
+            self.earlier_tree_counts.values_mut().for_each(|count| *count = count.saturating_sub(1));
         }
     }
 
@@ -108,10 +114,13 @@ impl Baseline {
         if lineage.commits.is_empty() {
             lineage.commits.push(self.base.clone());
         }
+        let new = onto.iter().filter(|commit| !lineage.commits.contains(commit));
+        lineage.earlier_tree_counts.extend(new.map(|commit| (commit.clone(), self.lineage.trees.len())));
         lineage.commits.extend_from_slice(onto);
         while lineage.commits.len() > REMEMBERED_MAX {
             lineage.commits.remove(1);
         }
+        lineage.earlier_tree_counts.retain(|commit, _| lineage.commits.contains(commit));
         let edits = Diff { own: &folder, base: &ours, tree: &tree };
         let (entries, mut prepared) = (edits.paths().await.map_err(failed)?, self.prepared.clone());
         entries.iter().filter(|entry| entry.is_submodule()).for_each(|entry| prepared.outdate(&entry.path));
@@ -193,17 +202,23 @@ impl Baseline {
     /// edit of the agent's lines would conflict, and a revert of them would be lost.
     async fn find_contained(&self, folder: &Path, onto: &[String]) -> io::Result<BTreeSet<String>> {
         let first = self.lineage.commits.first().unwrap_or(&self.base);
-        let mut log =
-            git::command(folder, &["log", "--ignore-missing", "--topo-order", "--reverse", "--format=%H %T"]);
+        let mut log = git::command(
+            folder,
+            &["log", "--ignore-missing", "--topo-order", "--reverse", "--format=%H %T %P"],
+        );
         log.arg(&self.base).args(onto).arg(format!("^{first}")).arg("--");
         let log = text(&git::output(log).await?);
-        let (mut trees, mut contained) = (self.lineage.trees.clone(), BTreeSet::from([self.base.clone()]));
-        for (commit, tree) in log.lines().filter_map(|line| line.split_once(' ')) {
-            // A later commit with the same tree, or with that of an earlier change, is a person's revert.
-            let made = trees.iter().position(|known| known == tree);
-            if let Some(index) = made {
-                trees.drain(..=index);
-            }
+        let mut contained = BTreeSet::from([self.base.clone()]);
+        // How many trees each commit has left behind. A descendant with such a tree is a person's revert, even if
+        // that change never became a commit.
+        let mut passed = BTreeMap::<&str, usize>::new();
+        for line in log.lines() {
+            let mut ids = line.split_whitespace();
+            let (Some(commit), Some(tree)) = (ids.next(), ids.next()) else { continue };
+            let before = ids.filter_map(|parent| passed.get(parent).copied()).max().unwrap_or(0);
+            let made = self.lineage.trees.iter().skip(before).position(|known| known == tree);
+            let merged_after = self.lineage.earlier_tree_counts.get(commit).copied().unwrap_or(0);
+            passed.insert(commit, merged_after.max(before + made.map_or(0, |index| index + 1)));
             if made.is_some() || self.lineage.commits.iter().any(|known| known == commit) {
                 contained.insert(commit.to_owned());
             }

@@ -467,6 +467,22 @@ async fn a_persons_revert_to_an_earlier_round_is_merged() {
 }
 
 #[tokio::test]
+async fn a_persons_revert_to_a_change_without_a_commit_is_merged() {
+    let landing = Landing::new().await;
+    let tip = landing.push("main", "touch other");
+    for onto in [vec![tip.clone()], vec![landing.push("pr", "touch second"), tip.clone()]] {
+        landing.plan(&onto).await.unwrap();
+        let baseline = landing.read().await;
+        let tree = baseline.compare().await.unwrap().tree;
+        baseline.remember(Some(&tree)).await.unwrap();
+    }
+    landing.push("pr", "rm second");
+    let merge = "git -c user.name=a -c user.email=a@example.com merge --no-commit main >&2";
+    landing.plan(&[landing.push("pr", merge), tip]).await.unwrap();
+    assert_eq!(landing.change().await, "file");
+}
+
+#[tokio::test]
 async fn a_conflict_goes_to_the_agent_until_its_markers_are_gone() {
     let landing = Landing::new().await;
     let script = "sed -i s/1/target/ file; echo '* merge=union' >.gitattributes";
