@@ -523,8 +523,8 @@ function testLateVetoes(host) {
     });
   }
 
-  test("a request just before the merge starts a round, and one during the merge gets a comment", async () => {
-    const pull = await propose(host, "echo $round > requested");
+  test("a request just before the merge ends the approval, and one during the merge gets a comment", async () => {
+    const pull = await propose(host, "echo unchanged > requested");
     const ask = () => host.say(pull.number, "ann", "/orc Rename it");
     const head = await waits(pull, UNREVIEWED);
     testNewHeads(host);

@@ -58,6 +58,7 @@ pub(super) struct Ledger {
     /// Those in the feedback of this round. Its result may still be lost, so they count as new until the next round.
     pub(super) given: Vec<u32>,
     /// Whether the last feedback had only remarks of people. Any other cause needs a commit to test or review again.
+    /// So does an approved head, or the agent's mere answer to an objection would land it.
     pub(super) may_keep_head: bool,
     /// The last round that went back to the agent with a red status, and the hash of its patch.
     pub(super) failed: Option<(String, String)>,

@@ -318,7 +318,7 @@ impl Landing<'_> {
     }
 
     async fn give_back(&self, mut pull: Pull, talk: Talk, cause: Option<String>) -> Result<Value, Failed> {
-        pull.ledger.may_keep_head = cause.is_none() && !talk.has_blocking_review();
+        pull.ledger.may_keep_head = cause.is_none() && !talk.has_blocking_review() && talk.approver.is_none();
         let (feedback, given) = talk.into_feedback(self.action, cause).await?;
         (pull.ledger.given, pull.ledger.entry, pull.ledger.is_handed_over) = (given, None, false);
         self.save(&mut pull, rounds::WORKING).await?;

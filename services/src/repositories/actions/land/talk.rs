@@ -1,7 +1,7 @@
 //! Reads the reviews and comments of a pull request. Only writers count, and the token's own account counts only with
 //! a blocking review.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use orc_internal::git_host::{Comment, HostError, LineComment, Review, ReviewVerdict, Thread};
 use sha2::{Digest, Sha256};
@@ -191,13 +191,17 @@ impl Discussion {
 
     /// While a veto stands, each new line comment of its author starts a round.
     fn remarks(&self, vetoes: &[&str]) -> Vec<Remark> {
-        let mut all = Vec::new();
+        let (mut all, mut call_counts) = (Vec::new(), BTreeMap::<u32, u32>::new());
         for review in self.reviews.iter().filter(|review| review.verdict != ReviewVerdict::Dismissed) {
             let is_veto =
                 review.verdict == ReviewVerdict::ChangesRequested && vetoes.contains(&review.author.as_str());
             if is_veto || !review.body.trim().is_empty() {
                 let context = if is_veto { "has requested changes" } else { "has reviewed" };
-                all.push(of_review(review, context, is_veto || has_call(&review.body)));
+                let remark = of_review(review, context, is_veto || has_call(&review.body));
+                // After a mere answer, a person can repeat a request for the same commit.
+                let count = call_counts.entry(remark.key).or_default();
+                all.push(Remark { key: remark.key.wrapping_add(*count), ..remark });
+                *count += u32::from(has_call(&review.body));
             }
         }
         for line in &self.lines {
@@ -401,6 +405,14 @@ mod tests {
         assert!(
             !second.calls_agent() && second.objection(HEAD).unwrap().contains("ann has requested changes")
         );
+    }
+
+    #[test]
+    fn a_repeated_request_for_the_same_commit_is_new() {
+        let requests =
+            |count| vec![review("ann", ReviewVerdict::Commented, Some(HEAD), "/orc Rename it"); count];
+        let seen = talk(requests(1), &[], &[]).feedback(None).1;
+        assert_eq!([1, 2].map(|count| talk(requests(count), &[], &seen).calls_agent()), [false, true]);
     }
 
     #[test]
