@@ -167,7 +167,9 @@ describe("the work of lost runs", { concurrency: true }, () => {
       assert.match(request.prompt, /ci\.yaml.*was restored/);
       await cluster.call("POST", `/approvals/${id}/${request.repo === "plain" ? "approve" : "reject"}`, { by: "ann" });
     }
-    await bothShow(/^success: Completed before a restore$/);
+    await shows(change.after, PUSH, /^success: Completed before a restore$/);
+    // The lost run may have tested another target.
+    await shows(pull.sha, PULL, /^failure: Rejected/);
     await completes(lost);
     assert.equal(readFileSync(log).length, 4);
     await shows(await push({ a: "new" }), PUSH, /^success/);

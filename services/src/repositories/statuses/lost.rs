@@ -234,6 +234,7 @@ impl Reporter {
     }
 
     /// A commit that has passed before a restore stays green if the repetition of its work is rejected.
+    /// A pull request does not, because no status names the target for which it has passed.
     pub(super) async fn keep_lost_success(
         &self,
         remote: &Remote,
@@ -244,7 +245,8 @@ impl Reporter {
         let Some(report) = &status.report else { return Ok(()) };
         let inner = report.failed_step.as_ref().and_then(|step| step.code.as_deref());
         let code = report.run.error.as_ref().map(|error| inner.unwrap_or(&error.code));
-        if code.is_none_or(|code| !NO_VERDICT.contains(&code))
+        if place.pull_request.is_some()
+            || code.is_none_or(|code| !NO_VERDICT.contains(&code))
             || !self.service.may_repeat_lost_run(Timestamp(report.run.created_at.0))
         {
             return Ok(());
@@ -265,7 +267,7 @@ impl Reporter {
             run.origin.repository_file().is_some_and(|git| git.may_repeat_work && git.needs_approval)
         });
         if is_held {
-            // Only the last status counts, because a pull request may have had another target before it.
+            // The last status may also be "Skipped", which names no run.
             let (all, own) = (or_empty(self.service.hosts()?.statuses(remote, place).await)?, id.to_string());
             let last = all.iter().find(|sent| sent.run_id.as_ref() != Some(&own));
             if let Some(last) = last
@@ -274,8 +276,7 @@ impl Reporter {
                 return Ok(last.state == SentState::Green);
             }
         }
-        Ok(place.pull_request.is_none()
-            && self.service.lost_result(remote, place, Some(id)).await? == Some(SentState::Green))
+        Ok(self.service.lost_result(remote, place, Some(id)).await? == Some(SentState::Green))
     }
 }
 
