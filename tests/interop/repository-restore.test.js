@@ -176,6 +176,28 @@ describe("the work of lost runs", { concurrency: true }, () => {
     await completes(plain.commit({ a: "new" }));
   });
 
+  test("a restore does not show a pull request's success for its earlier target", async (t) => {
+    const { cluster, backUp, restore } = await setUp(t);
+    const worker = cluster.start(t, ["worker", "--allow=run"]);
+    const ci = { name: "CI", triggers: { pullRequest: {} }, steps: [{ run: "true" }] };
+    const { host, repository, push, shows } = await connectDouble(t, cluster, "github", { ".orc/ci.yaml": ci });
+    await push({ a: "" }, "release");
+    await push({ b: "" }, "topic");
+    const pull = repository.addPull("topic", "");
+    await host.deliverPull(pull);
+    await shows(pull.sha, PULL, /^success/);
+    await worker.kill();
+    await backUp();
+    await host.deliverPull(Object.assign(pull, { target: "release" }));
+    await shows(pull.sha, PULL, /^pending/);
+    const before = host.statuses(pull.sha).length;
+
+    await restore();
+    await eventually("the new target has a run", async () => (await runsOf(cluster, repository)).length === 2);
+    await shows(pull.sha, PULL, /^pending/);
+    assert.ok(host.statuses(pull.sha).slice(before).every(({ state }) => state !== "success"));
+  });
+
   test("a restored cluster holds the agent of a past scheduled time, but not that of the next one", async (t) => {
     const { cluster, orc, backUp, restore } = await setUp(t);
     const repository = new Repository("shop");

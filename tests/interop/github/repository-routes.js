@@ -199,11 +199,11 @@ function issueEdits({ repository }, { url }) {
   return { status: 200, body: { data: { resource: { lastEditedAt: editedAt, timelineItems: { nodes } } } } };
 }
 
-function pullView(example, { number, sha, branch, author, isFork, isClosed, body = "", mergedAs = null }) {
+function pullView(example, { number, sha, branch, author, isFork, isClosed, body = "", mergedAs = null, target = "main" }) {
   const repo = { ...example.head.repo, id: example.base.repo.id + Number(isFork) };
   const [head, base] = [
     { ...example.head, sha, ref: branch, repo },
-    { ...example.base, ref: "main" },
+    { ...example.base, ref: target },
   ];
   return {
     ...textView(example, { body, author }),

@@ -207,15 +207,32 @@ impl Reporter {
         if let Some(newest @ SentStatus { run_id: Some(_), state: SentState::Pending }) = sent.first()
             && self.service.known_run(newest).await?.is_none()
         {
-            hosts.show(remote, place, &self.earlier_result(place, &sent).await?, None).await?;
+            let target = match place.pull_request {
+                Some(number) => hosts.pull_request(remote, number).await?.map(|pull| pull.base),
+                None => None,
+            };
+            hosts
+                .show(remote, place, &self.earlier_result(place, &sent, target.as_deref()).await?, None)
+                .await?;
         }
         Ok(())
     }
 
-    /// The status that the commit would have without the lost runs that never ended.
-    async fn earlier_result(&self, place: &StatusPlace, sent: &[SentStatus]) -> Result<Status, Unsent> {
+    /// The status that the commit would have without the lost runs that never ended. A pull request is green only
+    /// if a known run has tested it for its `target`.
+    async fn earlier_result(
+        &self,
+        place: &StatusPlace,
+        sent: &[SentStatus],
+        target: Option<&str>,
+    ) -> Result<Status, Unsent> {
         for status in sent {
-            let earlier = match (self.service.known_run(status).await?, status.state) {
+            let run = self.service.known_run(status).await?;
+            let may_be_green = run.is_some() || status.state == SentState::Green;
+            if target.is_some() && may_be_green && self.target_of(run).await?.as_deref() != target {
+                break;
+            }
+            let earlier = match (run, status.state) {
                 (Some(run), _) => self.status_of(run).await?,
                 (None, SentState::Green) if status.run_id.is_none() => marks::status_of(Mark::Skipped),
                 (None, SentState::Green) => Status::without_run(Phase::Completed, "Completed"),
@@ -231,6 +248,16 @@ impl Reporter {
             }
         }
         Ok(Status::without_run(Phase::Cancelled, "The run was lost in a restore: start it again"))
+    }
+
+    async fn target_of(&self, run: Option<RunId>) -> Result<Option<Text>, Unsent> {
+        let Some(id) = run else { return Ok(None) };
+        Ok(self
+            .service
+            .cluster
+            .find_run(id)
+            .await?
+            .and_then(|run| run.origin.repository_file()?.base.clone()))
     }
 
     /// A commit that has passed before a restore stays green if the repetition of its work is rejected.
