@@ -155,7 +155,7 @@ describe("landings", { concurrency: true }, () => {
     group("gitea", "rounds", testRounds),
     group("gitea", "commands", testCommands),
     group("github", "the flow", testDouble, testHostQueue, testForks, testGitHub, testLateVetoes, testLatePushes, testDescription),
-    group("gitlab", "the flow", testDouble, testForks, testEnds, testTrain, testDescription),
+    group("gitlab", "the flow", testDouble, testForks, testEnds, testForcedPushes, testTrain, testDescription),
   ]);
   group("gitea", "the node", (host) => testNode(host, others));
 });
@@ -229,6 +229,26 @@ function testRounds(host) {
     assert.deepEqual([further, await main(host)], [[], tip]);
     await approve(pull, second);
     assert.equal(await landed(pull), second);
+  });
+}
+
+function testForcedPushes(host) {
+  test("no round brings back what a forced push has removed", async () => {
+    // The branch goes back behind a person's commit, or behind only the agent's last one.
+    const cases = [{ secret: "key\n" }, undefined].map(async (pushed) => {
+      const pull = await propose(host, "echo new > round$round");
+      const first = await waits(pull, UNREVIEWED);
+      const head = pushed ? host.push(pushed, pull.branch) : first;
+      await until("the landing knows the head", () => host.pull(pull.number).body.includes(head));
+      await host.say(pull.number, "ann", "/orc go on");
+      await revision(pull);
+      host.git("update-ref", `refs/heads/${pull.branch}`, first);
+      await until("the branch has a new commit", () => host.git("rev-parse", pull.branch) !== first);
+      assert.equal(host.git("diff", "--name-only", first, pull.branch), "round2");
+      assert.match((await answers(pull)).at(-1), /has rewritten the branch/);
+      host.closePull(pull.number);
+    });
+    await Promise.all(cases);
   });
 }
 

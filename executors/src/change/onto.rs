@@ -97,25 +97,41 @@ impl Lineage {
 
 impl Baseline {
     /// Stores the journal of the merge, and the new base. Returns false if the folder has these commits already.
-    pub(super) async fn plan_move(&self, source: Source<'_>, onto: &[String]) -> Result<bool, TaskError> {
+    pub(super) async fn plan_move(&self, source: Source<'_>, given: &[String]) -> Result<bool, TaskError> {
+        // `OLD...NEW` replaces the files with those of `NEW`. `OLD` only tells two such orders apart.
+        let reset = given.first().and_then(|first| first.split_once("...")).map(|(_, new)| new.to_owned());
+        let commits: Vec<String> =
+            reset.iter().chain(&given[usize::from(reset.is_some())..]).cloned().collect();
+        let onto = commits.as_slice();
         check_commits(onto)?;
-        let Some(base) = onto.last().filter(|_| self.lineage.onto != onto) else { return Ok(false) };
+        let Some(base) = onto.last().filter(|_| self.lineage.onto != given) else { return Ok(false) };
         let (scratch, _turn) = (private_folder()?, turn_to_unpack(&self.private).await);
         let [own, folder, output] = ["own", "history", "output"].map(|name| scratch.path().join(name));
         let (ours, own_paths) = Box::pin(self.gather(source, &own, &folder, onto)).await.map_err(failed)?;
-        let Merged { tree, conflicts } = Box::pin(self.merge(&folder, &ours, onto)).await.map_err(failed)?;
+        let (kept, contained) = match &reset {
+            Some(new) => (format!("{new}^{{tree}}"), BTreeSet::from([new.clone()])),
+            None => (ours.clone(), self.find_contained(&folder, onto).await.map_err(failed)?),
+        };
+        let Merged { tree, conflicts } =
+            Box::pin(Self::merge(&folder, &kept, contained, onto)).await.map_err(failed)?;
         let remaining = Diff { own: &folder, base, tree: &tree }.paths().await.map_err(failed)?;
         self.check_merge(&conflicts, &remaining)?;
 
-        let mut lineage = Lineage { onto: onto.to_vec(), is_unwritten: true, ..self.lineage.clone() };
+        let mut lineage = Lineage { onto: given.to_vec(), is_unwritten: true, ..self.lineage.clone() };
         lineage.brought = remaining.iter().map(Entry::version).collect();
-        lineage.brought.retain(|(path, _)| !own_paths.contains(Path::new(path)));
+        if reset.is_some() {
+            lineage.trees.clear();
+            lineage.earlier_tree_counts.clear();
+            lineage.commits.truncate(1);
+        } else {
+            lineage.brought.retain(|(path, _)| !own_paths.contains(Path::new(path)));
+        }
         lineage.conflicts = quoted(&conflicts);
         if lineage.commits.is_empty() {
             lineage.commits.push(self.base.clone());
         }
         let new = onto.iter().filter(|commit| !lineage.commits.contains(commit));
-        lineage.earlier_tree_counts.extend(new.map(|commit| (commit.clone(), self.lineage.trees.len())));
+        lineage.earlier_tree_counts.extend(new.map(|commit| (commit.clone(), lineage.trees.len())));
         lineage.commits.extend_from_slice(onto);
         while lineage.commits.len() > REMEMBERED_MAX {
             lineage.commits.remove(1);
@@ -168,9 +184,13 @@ impl Baseline {
     }
 
     /// `folder` has no files and no index yet, so no attribute can select a driver or hide a conflict.
-    async fn merge(&self, folder: &Path, ours: &str, onto: &[String]) -> io::Result<Merged> {
+    async fn merge(
+        folder: &Path,
+        ours: &str,
+        mut parents: BTreeSet<String>,
+        onto: &[String],
+    ) -> io::Result<Merged> {
         let mut merged = Merged { tree: ours.to_owned(), conflicts: BTreeSet::new() };
-        let mut parents = self.find_contained(folder, onto).await?;
         for theirs in onto {
             let mut commit =
                 git::command(folder, &["-c", "user.name=orc", "-c", "user.email=orc@noreply.invalid"]);

@@ -483,6 +483,25 @@ async fn a_persons_revert_to_a_change_without_a_commit_is_merged() {
 }
 
 #[tokio::test]
+async fn a_forced_push_takes_its_dropped_files_out_of_the_folder() {
+    let landing = Landing::new().await;
+    let (kept, tip) = (landing.push("pr", "touch kept"), landing.push("main", "touch other"));
+    let dropped = landing.push("pr", "echo key >secret");
+    let merge = [dropped.clone(), tip.clone()];
+    landing.plan(&merge).await.unwrap();
+    assert_eq!(landing.change().await, "file kept secret");
+
+    landing.sh(&format!("git -C host branch rewritten {kept}"));
+    let reset = [format!("{dropped}...{kept}"), tip];
+    assert!(landing.plan(&reset).await.unwrap());
+    assert_eq!(landing.change().await, "file kept");
+    assert!(!landing.plan(&reset).await.unwrap(), "a further attempt must keep its edits");
+
+    landing.plan(&merge).await.unwrap();
+    assert_eq!(landing.change().await, "file kept secret", "a person can push the commit again");
+}
+
+#[tokio::test]
 async fn a_conflict_goes_to_the_agent_until_its_markers_are_gone() {
     let landing = Landing::new().await;
     let script = "sed -i s/1/target/ file; echo '* merge=union' >.gitattributes";

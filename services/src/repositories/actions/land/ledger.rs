@@ -45,6 +45,14 @@ pub(super) struct Ledger {
     pub(super) commit: String,
     /// The head that this commit follows.
     pub(super) previous: Option<String>,
+    /// The newest commit of the branch that the agent's folder has, or is about to take in.
+    pub(super) held: String,
+    /// When the branch first lacked that commit, in milliseconds since 1970.
+    pub(super) missed_at: Option<u64>,
+    /// The last such commit that a forced push has taken off the branch.
+    pub(super) dropped: Option<String>,
+    /// Whether the folder may still have the content of `dropped`, which no round may publish again.
+    pub(super) needs_reset: bool,
     /// The commit to review, and then its clean merges with the target. An approval of one counts for all.
     pub(super) heads: Vec<String>,
     /// Whether a person has pushed the first of `heads`.
@@ -150,6 +158,13 @@ impl Ledger {
         self.round == round && self.previous.as_deref() != Some(head)
     }
 
+    /// Records that the commit of the round has reached the branch. A return to `previous` is then a forced push.
+    pub(super) fn confirm_push(&mut self) {
+        if self.previous.as_ref() == Some(&self.held) {
+            self.held.clone_from(&self.commit);
+        }
+    }
+
     /// A retry starts from the first round, and a restored snapshot from any earlier one.
     pub(super) fn is_ahead_of(&self, round: &str, index: u32) -> bool {
         self.round != round && index <= self.index
@@ -183,6 +198,8 @@ impl Ledger {
         Ledger {
             round: self.round,
             commit: commit.to_owned(),
+            held: previous.as_deref().unwrap_or(commit).to_owned(),
+            dropped: self.dropped,
             previous,
             heads: vec![commit.to_owned()],
             base: base.to_owned(),

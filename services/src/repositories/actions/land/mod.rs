@@ -67,6 +67,20 @@ struct Change {
     /// The commits that the agent's workspace has taken in.
     #[serde(default)]
     parents: Vec<String>,
+    /// The commit that the first parent has replaced in the workspace.
+    #[serde(skip)]
+    dropped: Option<String>,
+}
+
+impl Change {
+    /// Splits a first parent of the form `OLD...NEW`.
+    fn with_plain_parents(mut self) -> Change {
+        let first = self.parents.first().cloned().unwrap_or_default();
+        if let Some((old, new)) = first.split_once("...") {
+            (self.dropped, self.parents[0]) = (Some(old.to_owned()), new.to_owned());
+        }
+        self
+    }
 }
 
 struct Landing<'a> {
@@ -115,7 +129,7 @@ impl Action<'_> {
         if self.task.withdrawn_count > 0 && !self.hosts.may_poll(&self.remote).await? {
             return Err(self.paused("the rest of the token's quota is kept for deliveries and statuses"));
         }
-        match (arguments.change.take(), self.git.event == GitEvent::Comment) {
+        match (arguments.change.take().map(Change::with_plain_parents), self.git.event == GitEvent::Comment) {
             (Some(change), false) => self.land_change(&change, arguments, report).await,
             (None, true) => self.obey(arguments, report).await,
             _ => Err(Failed::invalid(
@@ -251,18 +265,21 @@ impl Landing<'_> {
                 .leave(pull, "its branch is deleted: restore it, or close the pull request")
                 .await);
         }
-        if !pull.ledger.has_pushed(&self.round, &pull.head) {
+        self.notice_forced_push(change, &mut pull).await?;
+        if pull.ledger.needs_reset || !pull.ledger.has_pushed(&self.round, &pull.head) {
             return self.add_round(change, pull).await;
         }
         if !pull.ledger.heads.contains(&pull.head) {
-            // A forced push has dropped the agent's commit.
+            // A person's push has preceded that of the agent's commit.
             if !self.contains(&pull.head, &pull.ledger.commit).await? {
                 // The result with these remarks was lost, or this round would have ended.
                 pull.ledger.given.clear();
                 return self.take_in(pull).await;
             }
+            pull.ledger.confirm_push();
             pull.ledger.adopt(pull.head.clone());
         }
+        pull.ledger.confirm_push();
         pull.ledger.merged_onto.take_if(|tip| *tip != self.tip);
         self.follow(change, pull).await
     }
@@ -321,14 +338,25 @@ impl Landing<'_> {
         pull.ledger.may_keep_head = cause.is_none() && !talk.has_blocking_review() && talk.approver.is_none();
         let (feedback, given) = talk.into_feedback(self.action, cause).await?;
         (pull.ledger.given, pull.ledger.entry, pull.ledger.is_handed_over) = (given, None, false);
-        self.save(&mut pull, rounds::WORKING).await?;
-        Ok(self.feedback(&pull, &feedback, pull.ledger.is_adopted))
+        let has_pushes = pull.ledger.is_adopted;
+        self.feedback(pull, &feedback, has_pushes).await
     }
 
     /// `onto` always ends with the tip, so the next change has a base that the branch's history allows.
-    fn feedback(&self, pull: &Pull, text: &str, has_pushes: bool) -> Value {
-        let onto = if has_pushes { json!([pull.head, self.tip]) } else { json!([self.tip]) };
-        json!({"done": false, "merged": false, "commit": null, "number": pull.number, "feedback": text, "onto": onto})
+    async fn feedback(&self, mut pull: Pull, text: &str, has_pushes: bool) -> Result<Value, Failed> {
+        if has_pushes {
+            pull.ledger.held.clone_from(&pull.head);
+        }
+        self.save(&mut pull, rounds::WORKING).await?;
+        let onto = match &pull.ledger.dropped {
+            Some(old) if pull.ledger.needs_reset => json!([format!("{old}...{}", pull.head), self.tip]),
+            _ if has_pushes => json!([pull.head, self.tip]),
+            _ => json!([self.tip]),
+        };
+        let number = pull.number;
+        Ok(
+            json!({"done": false, "merged": false, "commit": null, "number": number, "feedback": text, "onto": onto}),
+        )
     }
 
     async fn give_up(&self, mut pull: Pull) -> Result<Value, Failed> {

@@ -30,7 +30,7 @@ impl Landing<'_> {
     }
 
     pub(super) async fn wait(&self, mut pull: Pull, cause: &str) -> Failed {
-        match self.save(&mut pull, &format!("This pull request waits, because {cause}.")).await {
+        match self.save(&mut pull, &waiting(cause)).await {
             Ok(()) => self.action.paused(&format!("#{} waits, because {cause}", pull.number)),
             Err(failed) => failed,
         }
@@ -90,6 +90,10 @@ impl Landing<'_> {
     pub(super) async fn notes_on(&self, number: u64) -> Result<Vec<(Note, Ledger)>, HostError> {
         read(self.action.hosts, &self.action.remote, &self.signer, number).await
     }
+}
+
+pub(super) fn waiting(cause: &str) -> String {
+    format!("This pull request waits, because {cause}.")
 }
 
 /// The comments of a pull request that have a valid ledger, oldest first. A stranger's copy does not count.

@@ -12,12 +12,19 @@ use super::{
     super::{Action, BuiltCommit, Failed, marked, marker, pull_request::TITLE_CHARS_MAX, texts::inert},
     Change, Landing, Pull, cut, ended,
     ledger::Ledger,
+    notes::waiting,
 };
 
 const ANSWER_BYTES_MAX: usize = 40_000;
+/// For this long, a server of the host may show an earlier head, which looks like a forced push.
+const HOST_LAG_MS: u64 = 10_000;
 const TITLE_DEFAULT: &str = "Apply an agent's change";
 pub(super) const WORKING: &str = "The agent is working on the feedback.";
 pub(super) const NEW_COMMIT: &str = "it has a new commit";
+const MERGED_IN: &str = "The pull request has commits that your last change lacks. They are now merged into your \
+    folder. Resolve any conflict markers, and keep the intent of both sides.";
+const RESET: &str = "A person has rewritten the branch of the pull request, and its files have replaced those of your \
+    folder. Do not bring back what that person has removed.";
 
 impl Landing<'_> {
     /// `head` is set if an earlier attempt has pushed the branch, but has opened no pull request.
@@ -63,7 +70,7 @@ impl Landing<'_> {
         }
         let closes = action.own_issue().map(|number| format!("Closes #{number}\n\n")).unwrap_or_default();
         let text = format!("{closes}{}", self.answer());
-        let state = format!("This pull request waits, because {NEW_COMMIT}.");
+        let state = waiting(NEW_COMMIT);
         let body = ledger.write(&text, &state, &self.signer, &self.branch)?.unwrap_or(text);
         action.check_wanted()?;
         let draft =
@@ -72,10 +79,42 @@ impl Landing<'_> {
         Err(action.paused(&format!("the pull request is open at {url}")))
     }
 
+    /// A merge of a rewritten branch into the agent's folder would bring back all that the person has removed.
+    pub(super) async fn notice_forced_push(&self, change: &Change, pull: &mut Pull) -> Result<(), Failed> {
+        let (ledger, head) = (&mut pull.ledger, &pull.head);
+        // The folder of a run that has gone back is older than its reset.
+        ledger.needs_reset = ledger.dropped.is_some()
+            && ledger.dropped != change.dropped
+            && (ledger.needs_reset || ledger.is_ahead_of(&self.round, self.index()));
+        let is_kept = ledger.held.is_empty()
+            || ledger.held == *head
+            || (ledger.held == ledger.commit && ledger.heads.contains(head));
+        let now = self.action.cluster.now().0;
+        let missed_at = ledger.missed_at.take().unwrap_or(now);
+        if is_kept || self.contains(head, &ledger.held).await? {
+            return Ok(());
+        }
+        if now < missed_at + HOST_LAG_MS || self.action.head_of(&self.branch).await?.as_ref() != Some(head) {
+            ledger.missed_at = Some(missed_at);
+            self.save(pull, &waiting(NEW_COMMIT)).await?;
+            return Err(self.action.paused("the branch has just moved"));
+        }
+        (ledger.dropped, ledger.needs_reset) = (Some(ledger.held.clone()), true);
+        if ledger.round == self.round {
+            ledger.given.clear();
+        }
+        Ok(())
+    }
+
+    /// The number of this round, from 0.
+    fn index(&self) -> u32 {
+        let index_of = |role: &Role| if let Role::Round { index, .. } = role { *index } else { 0 };
+        self.action.roles.iter().map(index_of).sum()
+    }
+
     /// The new commit gets the change's tree as it is. It would undo any commit that the workspace has not taken in.
     pub(super) async fn add_round(&mut self, change: &Change, mut pull: Pull) -> Result<Value, Failed> {
-        let index_of = |role: &Role| if let Role::Round { index, .. } = role { *index } else { 0 };
-        let index: u32 = self.action.roles.iter().map(index_of).sum();
+        let index = self.index();
         if index > 0 && change.parents.is_empty() && pull.ledger.round != self.round {
             return Err(Failed::invalid(
                 "the change has not taken in the last round's commits: pass that round's `onto` to `change.onto`",
@@ -89,7 +128,7 @@ impl Landing<'_> {
             pull.ledger.given.clear();
         }
         let is_own = pull.ledger.is_own(&pull.head) && !(is_behind && pull.ledger.previous.is_some());
-        if !is_own && !change.parents.contains(&pull.head) {
+        if pull.ledger.needs_reset || (!is_own && !change.parents.contains(&pull.head)) {
             return self.take_in(pull).await;
         }
         if !pull.ledger.base.is_empty() && !self.contains(&base, &pull.ledger.base).await? {
@@ -135,22 +174,28 @@ impl Landing<'_> {
     }
 
     /// Saves the ledger, which must list the commit, and pushes. The landing then waits for the commit's tests.
-    pub(super) async fn add_commit(&self, pull: Pull, commit: BuiltCommit) -> Failed {
-        let head = pull.head.clone();
-        let waiting = self.wait(pull, NEW_COMMIT).await;
-        // Only a wait has an output. Without one, the ledger is not saved.
-        if waiting.output.is_null() {
-            return waiting;
+    pub(super) async fn add_commit(&self, mut pull: Pull, commit: BuiltCommit) -> Failed {
+        if let Err(failed) = self.save(&mut pull, &waiting(NEW_COMMIT)).await {
+            return failed;
         }
-        self.push(Some(head.as_str()), commit).await.err().unwrap_or(waiting)
+        if let Err(failed) = self.push(Some(pull.head.as_str()), commit).await {
+            return failed;
+        }
+        pull.ledger.confirm_push();
+        self.wait(pull, NEW_COMMIT).await
     }
 
     pub(super) async fn take_in(&self, mut pull: Pull) -> Result<Value, Failed> {
-        let text = "The pull request has commits that your last change lacks. They are now merged into your folder. \
-            Resolve any conflict markers, and keep the intent of both sides.";
+        let is_published = pull.ledger.round == self.round && pull.ledger.dropped != pull.ledger.previous;
+        let text = match (pull.ledger.needs_reset, is_published) {
+            (false, _) => MERGED_IN.to_owned(),
+            (true, true) => RESET.to_owned(),
+            (true, false) => {
+                format!("{RESET} Your last edits had not reached the branch, so make them again.")
+            }
+        };
         self.take_back(&mut pull).await?;
-        self.save(&mut pull, WORKING).await?;
-        Ok(self.feedback(&pull, text, true))
+        self.feedback(pull, &text, true).await
     }
 
     /// The worker's commit is void if a branch has moved since its order.
