@@ -48,6 +48,7 @@ describe("review agents", { concurrency: true }, () => {
       // Both move the default branch.
       describe("landings", { concurrency: false }, () => {
         test("an agent's pull request is repaired without a person, and its landing awaits only that review", () => testAgent(site));
+        if (kind === "github") test("only a later approval overrules the third blocking review", () => testThirdBlock(site));
         if (kind === "gitlab") test("a blocking review stops the first command to merge, whatever a stranger writes", () => testBlock(site));
       });
     });
@@ -141,6 +142,23 @@ async function testBlock(site) {
   await site.say(number, "ann", `/orc merge ${sha}`);
   await site.ended(number, 3);
   assert.ok(host.isMerged(number));
+}
+
+async function testThirdBlock(site) {
+  const { host } = site;
+  const issue = await host.open("printf '%s\\nbug\\n' $round > code");
+  const read = () => host.pulls().find(({ branch }) => branch.startsWith(`orc-agent/issue-${issue}-`));
+  let pull;
+  for (let round = 0; round < 3; round++) {
+    pull = await until("the agent has pushed", () => read().sha !== pull?.sha && read());
+    host.setStatus(pull.sha, "success");
+    await host.say(pull.number, "ann", `/orc merge ${pull.sha}`);
+    await site.announce(pull.number);
+  }
+  await until("the landing has read the review", () => host.isMerged(pull.number) || /still blocks/.test(read().body));
+  assert.ok(!host.isMerged(pull.number));
+  await site.say(pull.number, "ann", `/orc merge ${pull.sha}`);
+  await until("the pull request is merged", () => host.isMerged(pull.number));
 }
 
 async function testAgent(site) {

@@ -65,6 +65,8 @@ pub(super) struct Ledger {
     pub(super) seen: Vec<u32>,
     /// Those in the feedback of this round. Its result may still be lost, so they count as new until the next round.
     pub(super) given: Vec<u32>,
+    /// The key of a blocking review that is left to a person, and the id of the newest comment when it was first read.
+    pub(super) block: Option<(u32, u64)>,
     /// Whether the last feedback had only remarks of people. Any other cause needs a commit to test or review again.
     /// So does an approved head, or the agent's mere answer to an objection would land it.
     pub(super) may_keep_head: bool,

@@ -297,6 +297,7 @@ impl Landing<'_> {
             talk => talk?,
         };
         pull.reviews.clone_from(&talk.reviews);
+        pull.ledger.block = talk.block;
         let statuses =
             self.action.hosts.commit_statuses(&self.action.remote, &pull.head, Some(pull.number)).await?;
         if let Some(names) = names_in(&statuses, &[SentState::Red]) {

@@ -42,6 +42,8 @@ struct Discussion {
 pub(super) struct Talk {
     /// The first account that has approved the current commit.
     pub(super) approver: Option<String>,
+    /// The new value of [`Ledger::block`].
+    pub(super) block: Option<(u32, u64)>,
     /// The account that has requested changes.
     veto: Option<String>,
     /// The author of the pull request, who cannot approve it.
@@ -105,6 +107,10 @@ impl Talk {
                     .to_owned(),
             ),
             None if self.approver.is_some() => None,
+            None if self.block.is_some() => Some(format!(
+                "a review agent still blocks it: give the agent advice with `{COMMAND}`, or overrule the review \
+                 with a new approval or `{COMMAND} merge {head:.12}`"
+            )),
             None => Some(format!(
                 "it needs a writer's approving review, or the comment `{COMMAND} merge {head:.12}`, from an \
                  account other than {}",
@@ -171,7 +177,13 @@ impl Discussion {
             .map(|review| review.author.as_str())
             .filter(|author| counts(author) || !writers.is_known(author))
             .collect();
-        let review = in_force(&self.reviews, ReviewVerdict::Approved).into_iter().find(|review| {
+        // Only an approval that follows a blocking review overrules it.
+        let blocking = self.blocking(ledger);
+        let block = self.block_for_person(&blocking, ledger);
+        let is_block =
+            |review: &Review| block.is_some_and(|(key, _)| of_review(review, "", false).key == key);
+        let later = &self.reviews[self.reviews.iter().rposition(is_block).unwrap_or(0)..];
+        let review = in_force(later, ReviewVerdict::Approved).into_iter().find(|review| {
             let is_of_head = review.commit.as_ref().is_some_and(|commit| ledger.heads.contains(commit));
             is_of_head && counts(&review.author)
         });
@@ -179,14 +191,22 @@ impl Discussion {
             .comments
             .iter()
             .filter(|comment| !is_written_by_orc(&comment.body) && !self.edited.contains(&comment.id))
+            .filter(|comment| block.is_none_or(|(_, newest)| comment.id > newest))
             .find(|comment| counts(&comment.author) && names_head(&comment.body, &ledger.heads));
         let approver =
             review.map(|review| &review.author).or(command.map(|comment| &comment.author)).cloned();
         let mut news = self.remarks(&vetoes);
-        news.extend(self.blocking(ledger));
+        news.extend(blocking);
         news.retain(|remark| !ledger.seen.contains(&remark.key));
         let veto = vetoes.first().map(|author| (*author).to_owned());
-        Talk { approver, veto, own: self.own, news, writers, reviews: self.reviews }
+        Talk { approver, block, veto, own: self.own, news, writers, reviews: self.reviews }
+    }
+
+    /// A review has no time, so the ledger records which comments have preceded it.
+    fn block_for_person(&self, blocking: &[Remark], ledger: &Ledger) -> Option<(u32, u64)> {
+        let key = blocking.iter().rfind(|remark| !remark.is_call && remark.body.contains(BLOCKING))?.key;
+        let newest = self.comments.iter().map(|comment| comment.id).max().unwrap_or(0);
+        Some(ledger.block.filter(|(known, _)| *known == key).unwrap_or((key, newest)))
     }
 
     /// While a veto stands, each new line comment of its author starts a round.
@@ -238,7 +258,10 @@ impl Discussion {
         };
         all.extend(comments.map(|comment| of_comment(comment, is_of_head(&comment.body))));
         let seen_count = all.iter().filter(|remark| ledger.seen.contains(&remark.key)).count();
-        all.retain(|remark| remark.is_call && seen_count < BLOCKS_MAX && !ledger.seen.contains(&remark.key));
+        all.retain(|remark| remark.is_call && !ledger.seen.contains(&remark.key));
+        for remark in &mut all {
+            remark.is_call = seen_count < BLOCKS_MAX;
+        }
         let belongs = |line: &&LineComment| {
             line.author == self.own && all.iter().any(|remark| is_part_of(line, &remark.body))
         };
@@ -452,5 +475,13 @@ mod tests {
             assert_eq!(talk.calls_agent(), calls, "{count}");
             seen.extend(talk.feedback(None).1);
         }
+        assert!(seen.pop().is_some() && seen.len() == 2, "a person's round brings it to the agent");
+
+        let approval = review("ann", ReviewVerdict::Approved, Some(HEAD), "");
+        reviews.insert(3, approval.clone());
+        let early = talk(reviews.clone(), &[("ann", "/orc merge 0123456789ab")], &seen);
+        assert!(early.objection(HEAD).unwrap().contains("still blocks"));
+        reviews.push(approval);
+        assert_eq!(talk(reviews, &[], &seen).objection(HEAD), None);
     }
 }
