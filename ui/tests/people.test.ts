@@ -7,7 +7,7 @@ import { startGitea } from '../../tests/interop/gitea/server.js';
 import { freePorts } from '../../tests/interop/servers.js';
 import { expectAccessible } from './support/checks';
 import { Dashboard, PHONE } from './support/dashboard';
-import { actionsOf, rowOf, submit } from './support/steps';
+import { actionsOf, rowOf, runAgain, submit } from './support/steps';
 
 const API = '/repos/acme%2Fshop';
 const PAGE = 'repositories/acme%2Fshop';
@@ -127,6 +127,26 @@ test('an administrator also manages secrets and environments, and may start at a
     ].sort(),
     calls: ['read', 'run', 'approve', 'set a secret', 'set an environment'],
   });
+});
+
+test('a writer is told who can roll a deployment back', async () => {
+  await dashboard.call('PUT', `${API}/environments/production`, { approvers: [] });
+  const deploy = async () => {
+    const { runs } = await dashboard.call('POST', `${API}/runs`, { ref: 'main', file: '.orc/deploy.yaml' });
+    await expect.poll(() => dashboard.statusOf(runs[0])).toBe('completed');
+    return runs[0];
+  };
+  const older = await deploy();
+  await gitea.call('POST', '/repos/acme/shop/contents/newer', { content: btoa('newer') });
+  await deploy();
+  const { runId } = await dashboard.call('POST', `/runs/${older}/rerun`, {});
+  const page = await dashboard.open(`runs/${runId}`);
+  await gitea.user('wanda');
+  await gitea.call('PUT', '/repos/acme/shop/collaborators/wanda', { permission: 'write' });
+  await signIn(page, 'wanda');
+  await runAgain(page, 'retry');
+  await page.getByText('Only an administrator of the repository').waitFor();
+  expect(await page.getByTestId('submit').isDisabled()).toBe(true);
 });
 
 test('a stranger gets the reason, and no session', async () => {

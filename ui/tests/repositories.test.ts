@@ -255,6 +255,18 @@ test('an older commit is deployed again only after a question', async () => {
   await rowOf(page, 'production').getByRole('cell').nth(1).getByTitle(forced).waitFor();
 });
 
+test('a rerun asks before it rolls a deployment back', async () => {
+  await push('main', 'Change nothing again');
+  const page = await dashboard.open(`runs/${deployed.id}`);
+  await runAgain(page, 'rerun');
+  await page.getByLabel('Start from').selectOption('deploy');
+  await page.getByTestId('submit').click();
+  await page.getByRole('button', { name: 'Start it anyway' }).click();
+  const forced = await shownRunId(page, deployed.id);
+  await page.getByRole('link', { name: 'acme/shop' }).click();
+  await rowOf(page, 'production').getByRole('cell').nth(1).getByTitle(forced).waitFor();
+});
+
 test('a file is started with its inputs, and found by its trigger, file and short commit', async () => {
   const release = {
     name: 'Release',

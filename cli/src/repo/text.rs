@@ -131,7 +131,7 @@ pub(super) fn outcome(repo: &str, delivery: &DeliveryView) -> String {
 /// One line about the commit of a run.
 pub(crate) fn commit(git: &GitView) -> String {
     let place = match git.pr {
-        Some(number) if git.fork => format!("#{number} from a fork"),
+        Some(number) if git.fork => format!("#{number} from a fork or an agent"),
         Some(number) => format!("#{number}"),
         None => values::or_dash(git.tag.as_ref().or(git.branch.as_ref())),
     };

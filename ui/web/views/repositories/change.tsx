@@ -19,7 +19,9 @@ export function ChangeFacts({ git, title }: { git: Git; title?: string }) {
     'Pull request': git.pr && (
       <span class="row">
         <HostLink url={git.prUrl}>#{git.pr}</HostLink>
-        <span>{[git.fork && 'from a fork', git.base && `into ${git.base}`].filter(Boolean).join(' ')}</span>
+        <span>
+          {[git.fork && 'from a fork or an agent', git.base && `into ${git.base}`].filter(Boolean).join(' ')}
+        </span>
       </span>
     ),
     Commit: (
@@ -38,7 +40,7 @@ export function ChangeFacts({ git, title }: { git: Git; title?: string }) {
 }
 
 export function ChangeCell({ git }: { git: Git }) {
-  const ref = git.pr ? `#${git.pr}${git.fork ? ' (fork)' : ''}` : (git.branch ?? git.tag);
+  const ref = git.pr ? `#${git.pr}${git.fork ? ' (untrusted)' : ''}` : (git.branch ?? git.tag);
   return (
     <span title={[git.sha, git.repo, ref, git.author].join(' · ')}>
       <Sha sha={git.sha} /> {git.repo} <bdi class="label">{ref}</bdi> <bdi class="muted">{git.author}</bdi>

@@ -16,7 +16,7 @@ import { toast } from '../../kit/Toasts';
 import { changedInputs } from '../forms/form';
 import { InputFields, inputsForm, readForm } from '../forms/InputFields';
 import { scopeOf } from '../runs/permissions';
-import { offeringForce } from './force';
+import { offeringForce, whyRollback } from './force';
 import { firstFailedStep, outermost, type Report, type Step } from './steps';
 
 interface Props {
@@ -73,8 +73,10 @@ export function RerunDialog({ run, steps, from: suggested = '', item }: Props) {
       // Sending it back unchanged would freeze its expressions, and drop its secrets.
       stepInput: isSame(stepInput, report.data?.input) ? undefined : stepInput,
     };
-    await offeringForce(async (query) =>
-      showStarted(await api.post('/runs/{id}/rerun', { path, query, body })),
+    await offeringForce(
+      run,
+      async (query) => showStarted(await api.post('/runs/{id}/rerun', { path, query, body })),
+      await whyRollback(run, step ? steps.slice(steps.indexOf(step)) : steps),
     );
   };
   return (

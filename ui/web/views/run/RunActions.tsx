@@ -11,7 +11,7 @@ import { isNarrow } from '../../kit/media';
 import { toast } from '../../kit/Toasts';
 import { scopeOf } from '../runs/permissions';
 import { CommandsDialog } from './CommandsDialog';
-import { confirmForce, offeringForce, whyOutdated } from './force';
+import { offeringForce, whyOutdated, whyRollback } from './force';
 import { RerunButton, RerunDialog, showStarted, whyNotRepeatable } from './Rerun';
 import { SignalButton } from './Signal';
 import type { Report, Step } from './steps';
@@ -47,7 +47,11 @@ export function PlayButton({ id, run, step }: { id: string; run: Report; step: S
   };
   const confirm = () =>
     openDialog(
-      <FormDialog title={`Play “${step.name}”?`} submit="Play the step" onSubmit={() => offeringForce(play)}>
+      <FormDialog
+        title={`Play “${step.name}”?`}
+        submit="Play the step"
+        onSubmit={() => offeringForce(run, play)}
+      >
         <p>
           {run.endedAt
             ? 'This run has ended, so the step starts in a new run.'
@@ -121,8 +125,8 @@ function RunAgain({ run, steps }: Props) {
   const start = async (query: { force?: boolean }) =>
     showStarted(await api.post('/runs/{id}/retry', { path: { id: run.id }, query }));
   const retry = async () => {
-    const reason = await whyOutdated(run);
-    return reason ? confirmForce(reason, start) : offeringForce(start);
+    const repeated = steps.filter(({ status }) => status !== 'completed');
+    return offeringForce(run, start, (await whyOutdated(run)) ?? (await whyRollback(run, repeated)));
   };
   return (
     <Menu id="run-again" label="Run again" isPrimary={canRetry}>

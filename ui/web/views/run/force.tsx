@@ -2,21 +2,24 @@
 
 import { hasCode, ignoreNotFound } from '../../api/answers';
 import { api } from '../../api/client';
+import { may } from '../../api/session';
 import { capitalized } from '../../format/text';
 import { FormDialog, openDialog } from '../../kit/Dialog';
 import { LinkedProse } from '../explain/Explanation';
-import type { Report } from './steps';
+import { scopeOf } from '../runs/permissions';
+import type { Report, Step } from './steps';
 
 type Start = (query: { force?: boolean }) => Promise<void>;
 
-/** Calls `start`. If the cluster refuses because of a newer run, a dialog offers to call it with `force`. */
-export async function offeringForce(start: Start): Promise<void> {
+/** Calls `start`. With a `reason`, or if the cluster refuses because of a newer run, a dialog offers `force`. */
+export async function offeringForce(run: Report, start: Start, reason?: string): Promise<void> {
+  if (reason) return confirmForce(run, reason, start);
   try {
     await start({});
   } catch (error) {
     // A full group has the same code, but `force` does not help there.
     if (!hasCode(error, 'CONCURRENCY_CONFLICT') || !error.problem.hint?.includes('force=true')) throw error;
-    confirmForce(error.message, start);
+    confirmForce(run, error.message, start);
   }
 }
 
@@ -27,18 +30,41 @@ export async function whyOutdated({ git, error, failedStep }: Report): Promise<s
   return [error, step?.error].find((cause) => cause?.code === 'DEPLOYMENT_OUTDATED')?.message;
 }
 
-export function confirmForce(reason: string, start: Start): void {
+/** Which later deployment these steps would replace. The group of a deployment has the name of its environment. */
+export async function whyRollback(run: Report, steps: Step[]): Promise<string | undefined> {
+  const { git } = run;
+  const begun = steps.filter(({ details, startedAt }) => details.group && startedAt);
+  // Other people may still start a commit that a rollback has replaced, so the cluster decides for them.
+  if (!git || git.pr || begun.length === 0 || !mayForce(run)) return undefined;
+  const { items } = await api.get('/repos/{repo}/environments', { path: { repo: git.repo } });
+  for (const { name, latest } of items) {
+    const isLater = latest && latest.sha !== git.sha && latest.runId > run.id;
+    if (isLater && begun.some(({ details }) => details.group === name)) {
+      return `the newer run ${latest.runId} has reached the environment \`${name}\``;
+    }
+  }
+  return whyOutdated(run);
+}
+
+function mayForce(run: Report): boolean {
+  return !run.git || may('write') || may('operate', scopeOf(run));
+}
+
+function confirmForce(run: Report, reason: string, start: Start): void {
+  const refusal = !mayForce(run) && 'only an administrator of the repository or an operator can go back';
   openDialog(
     <FormDialog
       title="Go back to this older run?"
       submit="Start it anyway"
       danger
+      unavailable={refusal}
       onSubmit={() => start({ force: true })}
     >
       <p>
         <LinkedProse text={capitalized(reason)} />
       </p>
       <p>The repeated run counts as the newest. It can cancel newer runs and replace what they deployed.</p>
+      {refusal && <p>{capitalized(refusal)}.</p>}
     </FormDialog>,
   );
 }
