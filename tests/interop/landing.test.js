@@ -155,7 +155,7 @@ describe("landings", { concurrency: true }, () => {
     group("gitea", "rounds", testRounds),
     group("gitea", "commands", testCommands),
     group("github", "the flow", testDouble, testHostQueue, testForks, testGitHub, testLateVetoes, testLatePushes, testDescription),
-    group("gitlab", "the flow", testDouble, testForks, testEnds, testForcedPushes, testTrain, testDescription),
+    group("gitlab", "the flow", testDouble, testForks, testEnds, testPushesOfPeople, testTrain, testDescription),
   ]);
   group("gitea", "the node", (host) => testNode(host, others));
 });
@@ -232,7 +232,18 @@ function testRounds(host) {
   });
 }
 
-function testForcedPushes(host) {
+function testPushesOfPeople(host) {
+  test("an answer is posted although a person has pushed during its round", async () => {
+    const pushed = `git -C ${host.repository.folder} log --all --format=%h -- meanwhile | grep -q .`;
+    const pull = await propose(host, rounds("echo new > asked", `for _ in $(seq 300); do ${pushed} && break; sleep 0.2; done; echo more > asked`));
+    await host.say(pull.number, "ann", "/orc Why is that?");
+    await waits(pull, /The agent is working/);
+    host.push({ meanwhile: "" }, pull.branch);
+    await revision(pull);
+    assert.match((await answers(pull))[0], /Why is that/);
+    host.closePull(pull.number);
+  });
+
   test("no round brings back what a forced push has removed", async () => {
     // The branch goes back behind a person's commit, or behind only the agent's last one.
     const cases = [{ secret: "key\n" }, undefined].map(async (pushed) => {

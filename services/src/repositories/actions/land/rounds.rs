@@ -128,7 +128,15 @@ impl Landing<'_> {
             pull.ledger.given.clear();
         }
         let is_own = pull.ledger.is_own(&pull.head) && !(is_behind && pull.ledger.previous.is_some());
-        if pull.ledger.needs_reset || (!is_own && !change.parents.contains(&pull.head)) {
+        if pull.ledger.needs_reset {
+            return self.take_in(pull).await;
+        }
+        if !is_own && !change.parents.contains(&pull.head) {
+            // The next round answers only the merge.
+            if !is_behind {
+                self.action.check_publishable().await?;
+                self.answer_on(&pull).await?;
+            }
             return self.take_in(pull).await;
         }
         if !pull.ledger.base.is_empty() && !self.contains(&base, &pull.ledger.base).await? {
@@ -191,7 +199,7 @@ impl Landing<'_> {
             (false, _) => MERGED_IN.to_owned(),
             (true, true) => RESET.to_owned(),
             (true, false) => {
-                format!("{RESET} Your last edits had not reached the branch, so make them again.")
+                format!("{RESET} Your last round was not published, so repeat its edits and its answer.")
             }
         };
         self.take_back(&mut pull).await?;
