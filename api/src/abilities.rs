@@ -45,6 +45,7 @@ abilities! {
     // A worker replaces the value with the id of its disk.
     DISK "orc.disk" = "*" [] "supports workspaces, files and variables (a current `orc worker` does)";
     SCRIPT "orc.script" = "2" ["mergeStreams"] "knows all fields of this script (a current `orc worker` does)";
+    MASKS "orc.masks" = "1" [] "knows `::add-mask::` and `$ORC_SUMMARY` (a current `orc worker` does)";
     CACHE "orc.cache" = "2" [] "supports this form of `cache` (a current `orc worker` does)";
     CHECKOUT "orc.checkout" = "1" ["checkout", "confined"] "checks out commits (a current `orc worker` with git does)";
     MERGE "orc.checkout.merge" = "1" [] "checks out merges (a current `orc worker` with git does)";

@@ -61,3 +61,16 @@ test("the leader's failure to reach a gRPC port is shown at every node, and all 
     return true;
   });
 });
+
+test("the doctor names a worker that an upgrade has left out", async (t) => {
+  // A worker without scripts has only the abilities that it is given.
+  for (const [name, ...more] of [["behind"], ["current", "--label=orc.job=1"]]) {
+    cluster.start(t, ["worker", `--name=${name}`, "--label=orc.checkpoint=1", ...more]);
+  }
+  await eventually("both workers are connected", async () => {
+    const { output } = await cluster.orc(["component", "list"]);
+    return output.includes("behind") && output.includes("current");
+  });
+  const { output } = await cluster.orc(["doctor"]);
+  assert.deepEqual(output.match(/\S+(?= runs an older program)/g), ["behind"]);
+});

@@ -1,4 +1,4 @@
-//! Names the connected workers that cannot take jobs.
+//! Names the connected workers that cannot take jobs, or that an upgrade has left out.
 
 use orc_client::{
     Client, Error,
@@ -23,6 +23,10 @@ fn finding(worker: &ComponentView) -> Option<Finding> {
         None if has(abilities::JOB) && has(abilities::SCRIPT) && !has(abilities::CHECKOUT) => (
             "takes no jobs of a repository, because it has no git".to_owned(),
             "install git there, and restart the worker",
+        ),
+        None if has(abilities::CHECKPOINT) && !has(abilities::JOB) => (
+            "runs an older program, which logs masked values and whose jobs cannot start again".to_owned(),
+            "after the nodes, install the new program there, and end the worker with `orc component drain`",
         ),
         None => return None,
     };

@@ -111,6 +111,7 @@ impl TaskHandler for Handler {
     fn worker_labels(&self) -> Vec<(String, String)> {
         let fixed = [
             abilities::SETUP,
+            abilities::MASKS,
             abilities::CACHE,
             abilities::CHECKOUT,
             abilities::MERGE,

@@ -67,6 +67,7 @@ impl TaskHandler for Scripts {
             abilities::SCRIPT,
             abilities::REPORTS,
             abilities::STRICT_REPORTS,
+            abilities::MASKS,
             abilities::CACHE,
             abilities::CHECKOUT,
             abilities::MERGE,

@@ -79,6 +79,7 @@ pub(super) fn read_body<'n>(
     if let Body::Single(kind) = &mut draft.body {
         super::agent::apply(reader, node, kind, &mut draft.options);
         budget::apply(reader, node, kind, &mut draft.options);
+        setup::demand_masks(reader, kind, &mut draft.options);
     }
 }
 

@@ -2,7 +2,7 @@
 //! worker which files and containers to prepare.
 
 use orc_api::abilities::{self, Ability};
-use orc_domain::{Json, Scheduling, StepKind, Text};
+use orc_domain::{Json, Rules, Scheduling, StepKind, Text};
 use serde_json::{Map, Value as JsonValue};
 
 use super::{
@@ -94,6 +94,18 @@ fn needed_abilities(setup: &Map<String, JsonValue>) -> impl Iterator<Item = Abil
         .chain(merge)
         .chain(services::needed_engine(setup))
         .chain(container::has_newer_fields(setup).then_some(abilities::SCRIPT))
+}
+
+/// An older worker would log the value of `::add-mask::`, and fail a script that writes a summary.
+pub(super) fn demand_masks(reader: &mut Reader<'_>, kind: &StepKind, options: &mut Options) {
+    if let StepKind::Task { action, config, .. } = kind
+        && reader.rules >= Rules::V6
+        && matches!(&**action, "run" | "agent")
+        && ["::add-mask::", "ORC_SUMMARY"].into_iter().any(|name| config.as_str().contains(name))
+    {
+        reader.revisions.insert("masks and summaries need a worker that knows them");
+        options.labels.extend([abilities::MASKS.pair()]);
+    }
 }
 
 pub(super) fn check_workdir(reader: &mut Reader<'_>, node: &Node, action: &str, config: &Json) {

@@ -38,6 +38,7 @@ mod strict;
 mod templates;
 mod tools;
 mod triggers;
+mod upgrades;
 mod warnings;
 
 /// The expression checker used in these tests. It rejects `??` with a fixed message, so the tests do not
