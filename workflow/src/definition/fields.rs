@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use orc_api::repo_actions::{LAND, MERGE};
-use orc_domain::{StepOptions, Text};
+use orc_domain::{Rules, StepOptions, Text};
 
 use super::{
     error::code,
@@ -249,6 +249,9 @@ pub(super) fn read_plain(reader: &mut Reader<'_>, node: &Node) -> StepOptions {
     let cancel_grace = cancel_grace.or(merges.then_some(Duration::from_secs(90)));
     let is_uninterruptible = !reader.boolean(node, "interruptible").unwrap_or(!merges);
     let has_effects = reader.boolean(node, "effects").unwrap_or(false);
+    if let Some(effects) = node.get("effects").filter(|_| has_effects) {
+        reader.require_rules(effects, "unlike `retry: { maxLost: 0 }`, `effects`", Rules::V6);
+    }
     let passed_secrets: Option<Vec<Text>> = node
         .get("secrets")
         .map(|_| super::triggers::secrets(reader, node).into_iter().map(Text::from).collect());

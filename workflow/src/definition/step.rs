@@ -417,6 +417,9 @@ fn read_options(reader: &mut Reader<'_>, node: &Node, form: Form, defaults: &Def
     let allows_repeat = form.runs_on_worker()
         && reader.rules.has(orc_domain::RuleChange::EffectsAreNotRepeated)
         && defaults.allows_repeat_with(node, &retry);
+    if allows_repeat {
+        reader.revisions.insert("`retry` allows the repetition of effects");
+    }
     Options {
         timeout: timeout.unwrap_or(default_timeout),
         queue_timeout: reader.time_limit(node, "queueTimeout"),
