@@ -101,8 +101,16 @@ impl Drop for Removal {
 pub(crate) fn remove_abandoned() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
-        std::thread::spawn(|| remove_abandoned_in(&std::env::temp_dir(), ABANDONED_AGE_MIN));
+        std::thread::spawn(|| remove_predecessors_in(&std::env::temp_dir(), ABANDONED_AGE_MIN));
     });
+}
+
+/// A service manager restarts a worker within seconds, so the last folders are too new for the first pass.
+#[expect(clippy::disallowed_methods, reason = "the removal has its own thread")]
+fn remove_predecessors_in(parent: &Path, age_min: Duration) {
+    remove_abandoned_in(parent, age_min);
+    std::thread::sleep(age_min * 2);
+    remove_abandoned_in(parent, age_min);
 }
 
 fn remove_abandoned_in(parent: &Path, age_min: Duration) {
@@ -155,7 +163,7 @@ mod tests {
         lock.try_lock().expect("the folder is not locked");
         remove_abandoned_in(parent.path(), ABANDONED_AGE_MIN);
         assert!(killed.exists(), "a new folder is kept");
-        remove_abandoned_in(parent.path(), Duration::ZERO);
+        remove_predecessors_in(parent.path(), Duration::from_millis(100));
         assert_eq!((killed.exists(), at_work.exists(), other.exists()), (false, true, true));
     }
 
