@@ -3,6 +3,7 @@
 
 pub(crate) mod backup;
 mod key;
+mod upgrade;
 
 use std::{
     path::{Path, PathBuf},
@@ -205,12 +206,7 @@ async fn execute(
             let done = cluster.transfer_leadership(to.as_deref()).await?;
             out.item(&done, &done.leader, || format!("{} leads now", done.leader))
         }
-        ClusterCommand::Upgrade => {
-            let raised = cluster.upgrade().await?;
-            out.item(&raised, &raised.rules.to_string(), || {
-                format!("Rules of version {} decide now", raised.rules)
-            })
-        }
+        ClusterCommand::Upgrade => upgrade::run(out, &cluster).await,
         ClusterCommand::Snapshot => {
             let made = cluster.snapshot().await?;
             out.item(&made, &made.snapshot.to_string(), || {
