@@ -14,7 +14,7 @@ use orc_client::{TaskCtx, TaskError, TaskHandler};
 
 use crate::reserve::ReserveGuard;
 use crate::workspaces::space::{Level, Space};
-use crate::{Workdir, Workspaces};
+use crate::{ContainerEngine, Workdir, Workspaces};
 
 /// The step's own work has not begun, or its job can start again without a loss.
 const WORKER_UNFIT: &str = "WORKER_UNFIT";
@@ -58,6 +58,28 @@ pub(crate) fn of_cleanup(ctx: &TaskCtx, earlier: Option<&TaskError>, error: Task
     }
 }
 
+/// An engine that stops ends its containers, so an error since then says nothing about the commit.
+pub(crate) async fn of_engine(
+    ctx: &TaskCtx,
+    engine: &ContainerEngine,
+    since: Instant,
+    error: TaskError,
+) -> TaskError {
+    let may_repeat = repeatable_job(ctx).is_some() && !ctx.is_cancelled() && error.code != WORKER_UNFIT;
+    if may_repeat && Box::pin(engine.has_stopped_since(since)).await {
+        return TaskError::new(WORKER_UNFIT, "the worker's container engine has stopped during the job");
+    }
+    error
+}
+
+fn uses_containers(ctx: &TaskCtx) -> bool {
+    let Some(setup) = ctx.setup() else { return false };
+    let mut groups =
+        setup.step.get("serviceGroups").and_then(serde_json::Value::as_array).into_iter().flatten();
+    setup.step.contains_key("container")
+        || groups.any(|group| group["containers"].as_object().is_some_and(|all| !all.is_empty()))
+}
+
 /// A machine may be out of processes or memory.
 pub(crate) fn of_spawn(ctx: &TaskCtx, error: &io::Error, message: String) -> TaskError {
     let failed = TaskError::permanent("SPAWN_FAILED", message);
@@ -79,18 +101,20 @@ fn mentions(text: &str, phrases: &[&str]) -> bool {
 
 /// Wraps a handler whose work needs the worker's disk.
 pub(crate) fn guarded(workdir: &Workdir, inner: impl TaskHandler + 'static) -> Arc<dyn TaskHandler> {
-    Arc::new(Guarded { workspaces: workdir.workspaces.clone(), inner: Arc::new(inner) })
+    let engine = workdir.isolation.engine.clone();
+    Arc::new(Guarded { workspaces: workdir.workspaces.clone(), engine, inner: Arc::new(inner) })
 }
 
 #[derive(Clone)]
 struct Guarded {
     workspaces: Option<Workspaces>,
+    engine: Option<ContainerEngine>,
     inner: Arc<dyn TaskHandler>,
 }
 
 impl TaskHandler for Guarded {
     fn run(&self, ctx: TaskCtx, payload: Raw) -> BoxFuture<'static, Result<Raw, TaskError>> {
-        let Self { workspaces: Some(workspaces), inner } = self.clone() else {
+        let Self { workspaces: Some(workspaces), engine, inner } = self.clone() else {
             return self.inner.run(ctx, payload);
         };
         async move {
@@ -111,6 +135,12 @@ impl TaskHandler for Guarded {
                     result
                 }
                 _ => inner.run(ctx.clone(), payload).await,
+            };
+            let result = match (result, engine) {
+                (Err(error), Some(engine)) if uses_containers(&ctx) => {
+                    Err(of_engine(&ctx, &engine, began, error).await)
+                }
+                (result, _) => result,
             };
             let Some(mut fault) = fault_in(&ctx, space, began, result.as_ref().err()) else { return result };
             // The cluster gives up sooner on a job that fills the disk, so the jobs beside it can then pass.

@@ -403,6 +403,18 @@ describe("a job", { concurrency: 3 }, () => {
     assert.equal((await read()).endedAt, null);
   });
 
+  test("starts again if the container engine has restarted, and keeps any other failure", async (t) => {
+    const [team, bin] = [await startTeam(t), temporaryFolder()];
+    // This engine fails each step. It creates its default network during the first one.
+    const created = `[ -e ${bin}/created ] || date +%s%N >${bin}/created; cat ${bin}/created`;
+    const engine = `#!/bin/sh\ncase "$1 $2" in info*) echo {} ;; "network inspect") ${created} ;; esac\n`;
+    writeFileSync(`${bin}/docker`, engine, { mode: 0o755 });
+    team.worker("engine", { flags: ["--allow=container"], env: { PATH: `${bin}:${process.env.PATH}` } });
+    const runId = await team.push([{ ...BUILD, image: "debian" }]);
+    assert.equal((await team.assertEnds(runId, "failed")).error.code, "CONTAINER_FAILED");
+    assert.equal((await team.orc("runs", "logs", runId)).match(/pulling the image/g).length, 2);
+  });
+
   test("leaves a full worker and avoids one without git, and the doctor names both", AS_ROOT, async (t) => {
     const team = await startTeam(t);
     const { disk } = team.worker("full", { disk: team.smallDisk(16), slots: 9 });

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt;
 use std::process::Stdio;
-use std::time::Duration;
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use rustix::process::{getegid, geteuid};
 use serde_json::Value;
@@ -60,6 +60,20 @@ impl ContainerEngine {
     #[must_use]
     pub fn with_gpus(self, allows_gpus: bool) -> Self {
         Self { allows_gpus, ..self }
+    }
+
+    /// Whether Docker's daemon is down, or has started since then. Each start creates the default network anew,
+    /// unless the containers have survived. Podman has no daemon.
+    pub(crate) async fn has_stopped_since(&self, since: Instant) -> bool {
+        if self.is_podman {
+            return false;
+        }
+        let inspect = ["network", "inspect", "--format={{.Created.UnixNano}}", "bridge"];
+        let Ok(nanos) = ask(&self.program, &inspect).await else {
+            return ask(&self.program, &["version"]).await.is_err();
+        };
+        let created = UNIX_EPOCH + Duration::from_nanos(nanos.trim().parse().unwrap_or(0));
+        created.elapsed().is_ok_and(|age| age < since.elapsed())
     }
 
     async fn probe(program: &str) -> Result<Self, NoContainerEngine> {

@@ -37,7 +37,7 @@ static const uint64_t SIGNALS = 1 << (SIGHUP - 1) | 1 << (SIGTERM - 1) | 1 << (S
 static struct pollfd sources[3] = {{-1, POLLIN, 0}, {-1, POLLIN, 0}, {-1, POLLIN, 0}};
 static long engine, program;
 static int status = -1;
-static bool is_stopping;
+static bool is_stopping, is_interrupted;
 
 static void print(const char *text) {
     long length = 0;
@@ -133,6 +133,8 @@ static bool handle_signals(void) {
     struct signalfd_siginfo received;
     long ended = 0;
     while (CALL(read, sources[2].fd, &received, sizeof received, 0) > 0) {
+        // The worker sends SIGHUP first, unlike an engine that shuts down. A sender outside the container has no id.
+        is_interrupted |= received.ssi_signo == SIGTERM && !received.ssi_pid && !is_stopping;
         is_stopping |= received.ssi_signo != SIGCHLD;
         // Only for the first process does -1 mean exactly the other processes of the container.
         if (received.ssi_signo == SIGTERM) CALL(kill, CALL(getpid, 0, 0, 0, 0) == 1 ? -1 : -program, SIGTERM, 0, 0);
@@ -152,5 +154,7 @@ int main(int argc, char **argv) {
         if (!send_frame()) CALL(ppoll, sources, 3, 0, 0);
     // The worker logs a frame only when the next one has arrived.
     for (int count = 0; count < 3; count++) send_frame();
+    // Many programs exit with 0 on SIGTERM, although their work is not done.
+    if (is_interrupted && !status) status = 128 + SIGTERM;
     return CALL(exit, status, 0, 0, 0);
 }

@@ -1,6 +1,7 @@
 //! Services in containers that do not belong to the container of one script.
 
 use std::collections::BTreeMap;
+use std::time::Instant;
 
 use orc_client::{TaskCtx, TaskError};
 
@@ -20,6 +21,7 @@ pub(crate) struct SharedServices {
     engine: ContainerEngine,
     cleanup: Cleanup,
     folder: Folder,
+    ready_at: Instant,
 }
 
 impl SharedServices {
@@ -45,6 +47,7 @@ impl SharedServices {
                     engine: engine.clone(),
                     cleanup,
                     folder,
+                    ready_at: Instant::now(),
                 })
             }
             Err(error) => {
@@ -60,7 +63,7 @@ impl SharedServices {
         for (name, service) in &self.services {
             let state = attempt.state(&container_name(&attempt, name)).await;
             if let Some(error) = state.map_or_else(Some, |state| services::ended(name, service, &state)) {
-                return Some(error);
+                return Some(crate::faults::of_engine(ctx, &self.engine, self.ready_at, error).await);
             }
         }
         None

@@ -297,6 +297,17 @@ async fn nothing_remains_after_a_cancel_or_a_timeout() -> Result<()> {
 }
 
 #[tokio::test]
+async fn a_script_that_the_engine_stops_does_not_pass() -> Result<()> {
+    let Some(test) = Fixture::start().await? else { return Ok(()) };
+    // The container is stopped as soon as its script prints.
+    test.before_calls(
+        r#"[ "$1" != start ] || { ENGINE "$@" | { head -c 1; ENGINE stop "$3"; cat; } >/dev/null; exit $(ENGINE wait "$3"); }"#,
+    )?;
+    let script = "trap 'exit 0' TERM; sleep 60 & echo began; wait";
+    test.fails(json!({ "run": script, "mergeStreams": true }), "EXIT_143", "").await.map(drop)
+}
+
+#[tokio::test]
 async fn nothing_remains_after_the_worker_is_killed() -> Result<()> {
     let Some(mut test) = Fixture::start().await? else { return Ok(()) };
     let run = test.begin().await?;
