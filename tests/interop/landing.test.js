@@ -261,6 +261,21 @@ function testPushesOfPeople(host) {
     });
     await Promise.all(cases);
   });
+
+  test("a commit that returns after a forced push keeps its files", async () => {
+    const returned = `git -C ${host.repository.folder} show-ref --quiet --verify refs/test/returned`;
+    const pause = `[ $round != 2 ] || for _ in $(seq 300); do ${returned} && break; sleep 0.2; done`;
+    const pull = await propose(host, `${pause}; echo new > round$round`);
+    const first = await waits(pull, UNREVIEWED);
+    await host.say(pull.number, "ann", "/orc go on");
+    const second = await revision(pull);
+    host.git("update-ref", `refs/heads/${pull.branch}`, first);
+    await waits(pull, /The agent is working/);
+    for (const name of [`refs/heads/${pull.branch}`, "refs/test/returned"]) host.git("update-ref", name, second);
+    await until("the branch has a new commit", () => host.git("rev-parse", pull.branch) !== second);
+    assert.equal(host.git("diff", "--name-only", "--no-renames", second, pull.branch), "round2\nround3");
+    host.closePull(pull.number);
+  });
 }
 
 function testEnds(host) {

@@ -127,6 +127,10 @@ impl Landing<'_> {
         if is_behind {
             pull.ledger.given.clear();
         }
+        // A reset has taken the earlier rounds out of the folder, and their commits can return to the branch.
+        if change.dropped.is_some() && pull.ledger.round != self.round {
+            (pull.ledger.is_adopted, pull.ledger.previous) = (true, None);
+        }
         let is_own = pull.ledger.is_own(&pull.head) && !(is_behind && pull.ledger.previous.is_some());
         if pull.ledger.needs_reset {
             return self.take_in(pull).await;
