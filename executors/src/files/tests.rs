@@ -279,6 +279,21 @@ fn a_partly_unpacked_cache_stays_marked_until_it_is_complete() {
 }
 
 #[test]
+fn a_cache_that_fails_before_its_first_write_is_only_a_miss() {
+    let archive = pack(&tree("mkdir d; seq 9999 >d/a"), ".").unwrap();
+    for (present, expected) in
+        [("mkdir d", [false, false]), ("", [true, true]), ("mkdir d marker", [false, true])]
+    {
+        let target = tree(present);
+        let marker = target.path().join("marker");
+        let cache = Restoring { unfinished: Some(marker.clone()), ..Restoring::default() };
+        let unpacked = unpack(&archive[..archive.len() / 2], File::open(&target).unwrap(), Some(cache));
+        let is_partial = unpacked.is_err_and(|error| error.downcast::<PartlyUnpacked>().is_ok());
+        assert_eq!([is_partial, marker.exists()], expected, "{present}");
+    }
+}
+
+#[test]
 fn entries_are_packed_in_the_order_of_their_names() {
     let archive = pack(&tree("touch c f a e b d"), ".").unwrap();
     let mut archive = Archive::new(&archive[..]);

@@ -73,11 +73,16 @@ pub(super) fn unpack(
     cache: Option<Restoring>,
 ) -> io::Result<Unpacked> {
     let Some(cache) = cache else { return write_entries(input, bytes_max, target, None, &|_| false) };
+    let was_unfinished = cache.unfinished.as_deref().is_some_and(Path::exists);
     cache.unfinished.as_ref().map_or(Ok(()), std::fs::create_dir_all)?;
-    let unpacked = write_entries(input, bytes_max, target, Some(&cache), &|path| cache.kept.contains(path))
-        .map_err(|error| io::Error::other(PartlyUnpacked(error)))?;
-    cache.unfinished.as_ref().map_or(Ok(()), std::fs::remove_dir)?;
-    Ok(unpacked)
+    let unpacked = write_entries(input, bytes_max, target, Some(&cache), &|path| cache.kept.contains(path));
+    let is_partial = |error: &io::Error| {
+        was_unfinished || matches!(error.get_ref(), Some(cause) if cause.is::<PartlyUnpacked>())
+    };
+    if !unpacked.as_ref().is_err_and(is_partial) {
+        cache.unfinished.as_ref().map_or(Ok(()), std::fs::remove_dir)?;
+    }
+    unpacked
 }
 
 pub(crate) fn unpack_without(
@@ -96,25 +101,32 @@ fn write_entries(
     is_skipped: &dyn Fn(&Path) -> bool,
 ) -> io::Result<Unpacked> {
     let before = cache.and_then(|cache| cache.before);
-    let mut cursor = Cursor { target, before, open: Vec::new(), replaced: PathSample::default() };
+    let mut cursor =
+        Cursor { target, before, open: Vec::new(), replaced: PathSample::default(), has_written: false };
     let (times, mut index) = (cache.and_then(|cache| cache.times.as_ref()), 0);
     let entries = for_each_entry(input, bytes_max, |path, entry| {
         let time = times.map(|times| times.get(index)).transpose()?;
         index += 1;
         match cache {
-            _ if is_skipped(path) => io::copy(entry, &mut io::sink()).map(drop),
+            _ if is_skipped(path) => return io::copy(entry, &mut io::sink()).map(drop),
             Some(cache) if entry.header().entry_type().is_hard_link() => {
                 let first = first_path(entry)?;
                 if cache.kept.contains(&first) {
                     return Err(io::Error::other(LinkToSource(first)));
                 }
-                cursor.hard_link(&first, path)
+                cursor.hard_link(&first, path)?;
             }
-            _ => cursor.write(path, entry, time),
+            _ => cursor.write(path, entry, time)?,
         }
-    })?;
-    cursor.enter(&[])?;
-    Ok(Unpacked { entries, replaced: cursor.replaced })
+        cursor.has_written |= !entry.header().entry_type().is_dir();
+        Ok(())
+    });
+    let entries = entries.and_then(|count| cursor.enter(&[]).map(|_| count));
+    match entries {
+        Ok(entries) => Ok(Unpacked { entries, replaced: cursor.replaced }),
+        Err(error) if cache.is_some() && cursor.has_written => Err(io::Error::other(PartlyUnpacked(error))),
+        Err(error) => Err(error),
+    }
 }
 
 /// Fails if a path is a folder in the archive but not in the target, or the reverse, or with a
@@ -219,6 +231,8 @@ struct Cursor {
     before: Option<SystemTime>,
     open: Vec<OpenFolder>,
     replaced: PathSample,
+    /// Whether the target has got a file, a link or a new folder.
+    has_written: bool,
 }
 
 struct OpenFolder {
@@ -307,7 +321,10 @@ impl Cursor {
             attributes.map_or(Ok(()), |attributes| attributes.apply(&file))?;
         }
         for name in &names[shared..] {
+            let has_written =
+                self.has_written || statat(self.current(), *name, AtFlags::SYMLINK_NOFOLLOW).is_err();
             let file = open_folder(self.current(), name, true)?;
+            self.has_written = has_written;
             let (found, mut attributes) = (file.metadata()?, None);
             if found.mode() & 0o700 != 0o700 {
                 attributes = Some(Attributes { mode: found.mode(), modified: found.modified()? });
