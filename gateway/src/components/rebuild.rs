@@ -14,7 +14,7 @@ pub(super) fn notice(task: &Task) -> Option<String> {
     let work = match task.repeated_step() {
         Some(step) if step.has_effects => format!("Restoring the files of step `{}`", step.path),
         Some(step) => format!("Repeating step `{}`", step.path),
-        None => "Running this step".to_owned(),
+        None => return Some(format!("Running this step. The job left an earlier folder, because {cause}")),
     };
     Some(format!("{work}. The job has started again from its commit, because {cause}"))
 }
