@@ -4,7 +4,7 @@
 set -euo pipefail
 folder=$(realpath -m "${1:?usage: $0 FOLDER}")
 cd "$(dirname "$0")/../.."
-version=0.1.0 # the release before the version in Cargo.toml
+version=0.2.0 # the release before the version in Cargo.toml
 commit=$(sed -n 's/^ *"'$version'": "\(.*\)",/\1/p' tests/interfaces/release.py)
 corrections=$PWD/tests/release/corrections.patch
 [ ! "$folder/$commit" -nt "$corrections" ] || exit 0
@@ -29,5 +29,5 @@ cargo quick-test --locked --workspace --exclude orc-benches --test gateway --tes
   while read -r program; do
     cp "$program" "$folder/bin/$(basename "$program" | sed -E 's/-[0-9a-f]{16}$//')"
   done
-ORC_BIN=$folder/bin/orc DPKG_DEB_COMPRESSOR_TYPE=none packaging/build.sh "$folder/dist" deb
+ORC_BIN=$folder/bin/orc DPKG_DEB_COMPRESSOR_TYPE=none deploy/packaging/build.sh "$folder/dist" deb
 touch "$folder/$commit"
