@@ -116,20 +116,20 @@ PREVIOUS ?= $(TARGET_DIR)/previous
 previous-release: setup
 	tests/release/build_previous.sh $(PREVIOUS)
 
-test-upgrade: previous-release ## three packaged nodes under load: from the previous release to this one, back, and forward; root
+test-upgrade: previous-release ## three packaged nodes under load: from the previous release to this one, back, and forward; root, Gitea
 	rm -rf $(TARGET_DIR)/upgrade
 	deploy/packaging/build.sh $(TARGET_DIR)/upgrade deb
 	cp -r $(PREVIOUS)/dist $(TARGET_DIR)/upgrade/previous
 	$(IN_PYTHON_ENV) CI=true ORC_PACKAGES=$(abspath $(TARGET_DIR))/upgrade \
 	  tools/with_docker.sh timeout 20m $(PYTEST) --capture=no tests/install -k previous_package
 
-test-old-clients: previous-release test-programs ## the previous release's tests of its libraries and workers, against new nodes; ONLY=python for one
+test-old-clients: previous-release test-programs ## the previous release's tests of its libraries, workers and workflow files, against new nodes; ONLY=python for one
 	$(WITH_ORC) $(IN_PYTHON_ENV) timeout 60m tests/release/previous_clients.sh $(PREVIOUS) $(ONLY)
 
 test-bare: ## `make demo` and `make test` as an ordinary user on a Debian with only the README's packages; root
 	timeout 90m tests/release/bare_debian.sh
 
-test-from-git: ## `cargo install --git` of the current commit into target/installed, and a run with that program
+test-from-git: ## `cargo install --git` of the current commit into target/installed, and a repository's CI with that program
 	rm -rf $(TARGET_DIR)/installed
 	$(IN_PYTHON_ENV) CARGO_INSTALL_ROOT=$(abspath $(TARGET_DIR))/installed timeout 2h $(PYTEST) --capture=no tests/release
 

@@ -56,6 +56,9 @@ class Machine:
             raise AssertionError(f"`{command}` exited with {done.returncode}:\n{done.stdout}\n{journal}")
         return done.stdout
 
+    def write(self, path: str, text: str) -> None:
+        self.run(f"cat > {path} <<'END'\n{text}\nEND")
+
     def succeeds(self, command: str) -> bool:
         return self.attempt(command).returncode == 0
 

@@ -6,6 +6,7 @@ import time
 
 import pytest
 
+from first_commit import check_commit, commit_command
 from systems import Machine, follow, until
 
 pytestmark = pytest.mark.package("*.deb")
@@ -20,6 +21,7 @@ def test_one_machine_from_installation_to_purge(machines):
     assert "Completed" in follow("install", "## One machine", {"": machine})
     print(f"\n.deb: {time.monotonic() - began:.1f} s from a clean Debian to a completed run")
 
+    check_commit(machine.run, ORC, machine.run(f"cd / && runuser -u orc -- {commit_command()}"))
     check_files_and_isolation(machine)
     check_bridge(machine)
     check_watchdog(machine)

@@ -10,15 +10,17 @@ from dataclasses import dataclass
 
 import pytest
 
+from connected import Project
 from systems import TIMEOUT_SECONDS, Machine, execute, follow, until
 
 BEFORE = os.environ.get("ORC_BIN_BEFORE", "")
 pytestmark = pytest.mark.package("*.deb")
 
+WITH_PACKAGE = "## With the Debian package"
 SECTION = "### From a unit of your own"
 INSTALL, FORWARD, BACK = slice(1), slice(1, 4), slice(4, None)
 # Four debug builds on two cores sustain this load.
-RATE, LOAD_SECONDS = 20, 75
+RATE, LOAD_SECONDS = 20, int(os.environ.get("LOAD_SECONDS", "75"))
 OWN_UNIT = """
 [Service]
 User=orc
@@ -44,35 +46,52 @@ class WithPackage:
 
 @pytest.mark.package("previous/*.deb")
 def test_no_call_fails_from_the_previous_package_to_this_one_back_and_forward(machines):
-    *nodes, caller = machines(4)
-    for machine in [*nodes, caller]:
+    *nodes, caller, worker = machines(5)
+    for machine in [*nodes, caller, worker]:
         follow("install", "## Debian package", {"": WithPackage(machine, "./previous")})
     follow("install", "## Three machines", dict(zip("abc", nodes, strict=True)))
     local = "orc --local /var/lib/orc"
     until("three voters exist", lambda: "3 voters are up" in nodes[0].attempt(f"{local} doctor").stdout)
     nodes[0].run(f"{local} token create load --role admin --role worker --export --out load.env")
-    caller.run(f"cat > load.env <<'END'\n{nodes[0].run('cat load.env')}\nEND")
-    orc = ". ./load.env; orc --addr " + ",".join(f"https://{machine.address}:7420" for machine in nodes)
+    caller.write("load.env", nodes[0].run("cat load.env"))
+    urls = [f"https://{machine.address}:7420" for machine in nodes]
+    orc = f". ./load.env; orc --addr {','.join(urls)}"
+    project = Project(caller, worker, orc)
+    project.connect(urls)
 
     def status() -> dict:
-        return json.loads(caller.run(f"{orc} cluster status -o json"))
+        return project.call("cluster status")
 
-    def move_to(folder: str) -> None:
-        version = caller.run(f"dpkg-deb --field {folder}/orc_*.deb Version").strip()
-        assert version not in [node.get("version") for node in status()["nodes"]]
+    def move_nodes(folder: str) -> None:
+        before = nodes[0].run("orc version")
         for machine in nodes:
-            follow("upgrade", "## With the Debian package", {"": WithPackage(machine, folder)})
+            follow("upgrade", WITH_PACKAGE, {"": WithPackage(machine, folder)})
+        after = nodes[0].run("orc version")
+        assert after != before
+        version = after.split()[1]
         until(f"all nodes run {version}", lambda: [node.get("version") for node in status()["nodes"]] == [version] * 3)
 
+    def move_worker(folder: str) -> None:
+        follow("upgrade", WITH_PACKAGE, {"": WithPackage(worker, folder)}, INSTALL)
+        worker.run("systemctl restart orc-worker")
+
     rules = status()["rules"]
-    for name, folder in [("upgrade", "."), ("way back", "./previous")]:
-        with load_without_failures(caller, orc, name):
-            move_to(folder)
-    with load_without_failures(caller, orc, "upgrade with raised rules"):
-        move_to(".")
-        assert status()["rules"] == rules
-        nodes[0].run(f"{local} cluster upgrade --yes")
-        until("the rules are raised", lambda: status()["rules"] > rules)
+    with project.agent_waiting():
+        for name, folder in [("upgrade", "."), ("way back", "./previous")]:
+            with project.deploying(), load_without_failures(caller, orc, name):
+                move_nodes(folder)
+            move_worker(folder)
+        with project.deploying(), load_without_failures(caller, orc, "upgrade with raised rules"):
+            move_nodes(".")
+            assert status()["rules"] == rules
+            nodes[0].run(f"{local} cluster upgrade --yes")
+            until("the rules are raised", lambda: status()["rules"] > rules)
+            # A new leader compares the host's branches with the commits that were handled under the old rules.
+            project.call("cluster transfer-leader")
+        move_worker(".")
+    project.push()
+    project.check_deployments()
+    print(f"{len(project.commits)} commits were deployed once each, and the agent continued")
 
 
 @pytest.mark.skipif(not BEFORE, reason="BEFORE is not set")
@@ -106,8 +125,8 @@ def load_without_failures(caller: Machine, orc: str, name: str) -> Iterator[None
     with subprocess.Popen(caller.wrap(bench), stdout=subprocess.PIPE, text=True) as load:
         until("the load has begun", lambda: newest_run(caller, orc) != before)
         yield
-        assert load.poll() is None, "the load ended before the last step"
-        report = json.loads(load.communicate(timeout=TIMEOUT_SECONDS)[0])
+        assert load.poll() is None, "the load ended before the last step: raise LOAD_SECONDS"
+        report = json.loads(load.communicate(timeout=LOAD_SECONDS + TIMEOUT_SECONDS)[0])
     failed = report["errors"] + report["refused"]
     print(f"\n{name}: {report['rate'] * LOAD_SECONDS:.0f} runs, {failed} failed, p99 {report['p99Ms']} ms")
     assert failed == 0 and report["rate"] > 0.9 * RATE, report
@@ -123,8 +142,8 @@ def start_earlier_program(machine: Machine, number: int) -> None:
         "bootstrap = true" if number == 1 else 'join = ["10.0.0.1:7520"]',
     ]
     execute("docker", "cp", BEFORE, f"{machine.id}:/usr/local/bin/orc")
-    for path, text in {"/etc/orc.toml": "\n".join(settings), "/etc/systemd/system/orc.service": OWN_UNIT}.items():
-        machine.run(f"cat > {path} <<'END'\n{text}\nEND")
+    machine.write("/etc/orc.toml", "\n".join(settings))
+    machine.write("/etc/systemd/system/orc.service", OWN_UNIT)
     machine.run("useradd --system orc && systemctl enable --now orc")
     wait_until_ready(machine)
 

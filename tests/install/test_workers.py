@@ -1,24 +1,16 @@
 """The workers of the image and of the Debian package run the CI of a repository."""
 
-import json
 import shlex
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
+from first_commit import PLAIN, check_commit, commit_command
 from systems import PACKAGES, Folder, Machine, capture, execute, follow, until
 
 ORC = "orc --local /var/lib/orc"
-PLAIN = {"run": "sh test.sh"}
 CONFINED = {"sandbox": True, "run": "test $PWD = /workspace && sh test.sh"}
-COMMIT = """set -e
-git init --quiet --initial-branch main /var/lib/orc/shop && cd /var/lib/orc/shop && mkdir .orc
-echo 'echo "tested $(git rev-parse HEAD)"' > test.sh
-echo "$0" > .orc/ci.yaml
-git add . && git -c user.name=Ann -c user.email=ann@example.test commit --quiet --message 'Add CI'
-git rev-parse HEAD
-"""
 
 
 @pytest.mark.package("*-image-*.tar.gz")
@@ -39,7 +31,7 @@ def test_a_worker_of_the_image_checks_out_and_tests_a_commit(
         host.run(f"{orc} token create {name} --role worker --export > {name}.env")
         follow("docker", heading, {"": host}, slice(-1, None))
         commit = host.run(f"docker exec node {commit_command(step)}")
-        check_commit(host, orc, commit)
+        check_commit(host.run, orc, commit)
     finally:
         print(capture("docker", "logs", name).stdout)
         capture("docker", "rm", "--force", "--volumes", "node", name)
@@ -66,7 +58,7 @@ def machine(debian: None) -> Iterator[Machine]:
 def test_the_unit_tests_a_commit_in_a_sandbox_and_survives_a_full_disk(machine: Machine) -> None:
     machine.run("test -s /usr/share/orc/apparmor/orc-worker && test -s /usr/share/orc/apparmor.conf")
     follow("install", "## Agents and sandboxes", {"": machine})
-    check_commit(machine, ORC, machine.run(f"cd / && runuser -u orc -- {commit_command(CONFINED)}"))
+    check_commit(machine.run, ORC, machine.run(f"cd / && runuser -u orc -- {commit_command(CONFINED)}"))
     assert worker_arguments(machine) == ["--drain-timeout", "15m"]
     assert machine.unit("TimeoutStopUSec", "orc-worker") == "16min"
     group = machine.unit("ControlGroup", "orc-worker")
@@ -79,17 +71,6 @@ def test_the_unit_tests_a_commit_in_a_sandbox_and_survives_a_full_disk(machine: 
     machine.run("mount -o remount,size=20g,nr_inodes=1m /mnt")
     machine.run(f"{ORC} repo run shop --ref main --watch --timeout 1m")
     assert worker_arguments(machine) == options
-
-
-def commit_command(step: object) -> str:
-    """Returns a command that creates a repository with this step, and prints its commit."""
-    return shlex.join(["sh", "-c", COMMIT, json.dumps({"name": "CI", "triggers": {"push": {}}, "steps": [step]})])
-
-
-def check_commit(shell: Folder | Machine, orc: str, commit: str) -> None:
-    shell.run(f"{orc} repo add /var/lib/orc/shop --name shop --poll 1m")
-    shell.run(f"{orc} runs watch @last --timeout 1m")
-    assert f"tested {commit}" in shell.run(f"{orc} logs @last")
 
 
 def worker_arguments(machine: Machine) -> list[str]:
