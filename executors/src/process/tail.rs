@@ -2,14 +2,13 @@
 //! on a full pipe.
 
 use std::collections::VecDeque;
-use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use orc_internal::redaction::{CUT_MARK, Cuts, End};
 use tokio::io::AsyncRead;
+use tokio::sync::watch;
 use tokio::task::JoinHandle;
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep};
 
 use super::lines::Lines;
 use super::order::Turn;
@@ -18,9 +17,8 @@ use super::streams::Exit;
 use crate::cut;
 use crate::redaction::{Redaction, in_outputs};
 
-/// Limits how much output is still read after the program has exited. The reader task alternates between
-/// reading a chunk and logging it. This number of switches is enough to empty the pipe.
-const SWITCHES_MAX: u32 = 256;
+/// Limits how much output is still read after the program has exited. This number of chunks empties the pipe.
+const LATE_CHUNKS_MAX: u32 = 128;
 /// A relayed stream pauses while the other one waits for the log.
 const RELAY_GRACE: Duration = Duration::from_mins(10);
 
@@ -110,43 +108,58 @@ impl Tail {
 
 /// Reads a program's output stream in a background task.
 pub(super) struct Reader {
-    tail: Arc<Mutex<Tail>>,
-    /// Counts how often the background task has switched between reading a chunk and logging it. The count is
-    /// even while the task is reading.
-    switches: Arc<AtomicU32>,
+    ending: watch::Sender<Option<Ending>>,
     is_relayed: bool,
-    /// Returns the log, which holds an unfinished last line until the exit status is known.
-    task: JoinHandle<Option<Lines>>,
+    /// At the end of the stream, it also returns the log. That holds an unfinished last line until the exit status
+    /// is known.
+    task: JoinHandle<(Tail, Option<Lines>)>,
+}
+
+/// The limits of a reader whose program has exited.
+#[derive(Clone, Copy)]
+struct Ending {
+    began: Instant,
+    grace: Duration,
+    chunks_max: u32,
 }
 
 impl Reader {
     /// Fills `tail`, and sends every line to `log` if there is one.
     pub(super) fn start(
         mut stream: impl AsyncRead + Send + Unpin + 'static,
-        tail: Tail,
+        mut tail: Tail,
         mut log: Option<Lines>,
         turn: Turn,
     ) -> Self {
-        let tail = Arc::new(Mutex::new(tail));
-        let shared = Arc::clone(&tail);
-        let switches = Arc::new(AtomicU32::new(0));
-        let task_switches = Arc::clone(&switches);
+        let (ending, mut limits) = watch::channel(None::<Ending>);
         let task = tokio::spawn(async move {
-            let mut chunk = Vec::new();
-            while let count @ 1.. = turn.read(&mut stream, &mut chunk).await {
-                shared.lock().unwrap_or_else(PoisonError::into_inner).push(&chunk[..count]);
-                task_switches.fetch_add(1, Ordering::Relaxed);
+            let (mut chunk, mut late_chunks) = (Vec::new(), 0_u32);
+            loop {
+                // The read comes first, so a task that has had no processor time does not mistake that for silence.
+                let count = tokio::select! {
+                    biased;
+                    count = turn.read(&mut stream, &mut chunk) => count,
+                    () = grace_after_exit(&mut limits) => return (tail, None),
+                };
+                if count == 0 {
+                    return (tail, log);
+                }
+                tail.push(&chunk[..count]);
                 if let Some(log) = &mut log {
                     log.hide_masks_in(&chunk[..count]);
                     turn.wait().await;
                     log.push(&chunk[..count]).await;
                 }
                 turn.pass();
-                task_switches.fetch_add(1, Ordering::Relaxed);
+                if let Some(Ending { began, grace, chunks_max }) = *limits.borrow() {
+                    late_chunks = late_chunks.saturating_add(1);
+                    if late_chunks > chunks_max && began.elapsed() > grace {
+                        return (tail, None);
+                    }
+                }
             }
-            log
         });
-        Self { tail, switches, is_relayed: false, task }
+        Self { ending, is_relayed: false, task }
     }
 
     /// For a stream that holds more than a pipe, and that no descendant process can keep open.
@@ -159,26 +172,20 @@ impl Reader {
     /// The method gives up if no data arrives for `grace`, because a surviving descendant process may be
     /// keeping the stream open.
     pub(super) async fn finish(mut self, grace: Duration, exit: Exit) -> Tail {
-        let (grace, switches_max) =
-            if self.is_relayed { (RELAY_GRACE, u32::MAX) } else { (grace, SWITCHES_MAX) };
-        let begun = self.switches.load(Ordering::Relaxed);
-        let mut before = begun;
-        loop {
-            if let Ok(ended) = timeout(grace, &mut self.task).await {
-                if let Ok(Some(log)) = ended {
-                    log.end(exit).await;
-                }
-                break;
-            }
-            let now = self.switches.load(Ordering::Relaxed);
-            let only_reads = now == before && now.is_multiple_of(2);
-            if only_reads || now.wrapping_sub(begun) > switches_max {
-                break;
-            }
-            before = now;
+        let (grace, chunks_max) =
+            if self.is_relayed { (RELAY_GRACE, u32::MAX) } else { (grace, LATE_CHUNKS_MAX) };
+        self.ending.send_replace(Some(Ending { began: Instant::now(), grace, chunks_max }));
+        let (tail, log) = (&mut self.task).await.unwrap_or_default();
+        if let Some(log) = log {
+            log.end(exit).await;
         }
-        Tail { exit, ..std::mem::take(&mut *self.tail.lock().unwrap_or_else(PoisonError::into_inner)) }
+        Tail { exit, ..tail }
     }
+}
+
+async fn grace_after_exit(limits: &mut watch::Receiver<Option<Ending>>) {
+    let ending = limits.wait_for(Option::is_some).await.ok().and_then(|ending| *ending);
+    sleep(ending.map_or(Duration::ZERO, |ending| ending.grace)).await;
 }
 
 impl Drop for Reader {
@@ -190,6 +197,21 @@ impl Drop for Reader {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    #[expect(clippy::disallowed_methods, reason = "the stall is the subject of the test")]
+    async fn a_stalled_reader_loses_no_output() {
+        let stalled =
+            tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_time().build().unwrap();
+        stalled.spawn(async { std::thread::sleep(Duration::from_millis(200)) });
+        let reader = {
+            let _entered = stalled.enter();
+            Reader::start(&b"last line"[..], Tail { max: 20, ..Tail::default() }, None, Turn::alone())
+        };
+        let tail = reader.finish(Duration::from_millis(1), Exit::Success).await;
+        stalled.shutdown_background();
+        assert_eq!(tail.text(), "last line");
+    }
 
     #[test]
     fn the_end_is_kept() {
