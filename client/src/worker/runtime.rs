@@ -266,8 +266,9 @@ impl Runtime {
                         return SessionEnd::Broken;
                     }
                 }
-                _ = heartbeat.tick() => {
-                    if incoming.silence() > (heartbeat_interval * 3 / 2).max(SILENCE_MIN) {
+                due = heartbeat.tick() => {
+                    // A stalled worker sends no ping, so that time is not the node's silence.
+                    if incoming.silence().saturating_sub(due.elapsed()) > (heartbeat_interval * 3 / 2).max(SILENCE_MIN) {
                         return SessionEnd::Broken;
                     }
                     outgoing.ping();

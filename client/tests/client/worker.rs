@@ -300,3 +300,18 @@ async fn a_worker_names_the_proxy_that_drops_its_upgrade() {
         "{end:?}"
     );
 }
+
+#[tokio::test]
+async fn a_stalled_worker_keeps_its_session() {
+    let (_fixture, mut session) = fixture().await;
+    session.send_task("before", 1, "double", "2").await;
+    session.line().await.expect("a result");
+    tokio::time::pause();
+    tokio::time::advance(Duration::from_secs(10)).await;
+    tokio::time::resume();
+    // The worker's overdue timers fire before this one.
+    tokio::time::sleep(Duration::from_millis(1)).await;
+    session.send_task("after", 2, "double", "2").await;
+    // The first result is not accepted, so it may arrive again.
+    while !session.line().await.expect("the session is open").contains("after") {}
+}
