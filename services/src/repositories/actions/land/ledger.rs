@@ -45,6 +45,8 @@ pub(super) struct Ledger {
     pub(super) commit: String,
     /// The head that this commit follows.
     pub(super) previous: Option<String>,
+    /// Whether the host has neither confirmed nor refused the push of this commit.
+    pub(super) is_push_in_doubt: bool,
     /// The newest commit of the branch that the agent's folder has, or is about to take in.
     pub(super) held: String,
     /// When the branch first lacked that commit, in milliseconds since 1970.
@@ -162,6 +164,7 @@ impl Ledger {
 
     /// Records that the commit of the round has reached the branch. A return to `previous` is then a forced push.
     pub(super) fn confirm_push(&mut self) {
+        self.is_push_in_doubt = false;
         if self.previous.as_ref() == Some(&self.held) {
             self.held.clone_from(&self.commit);
         }
@@ -202,6 +205,7 @@ impl Ledger {
             commit: commit.to_owned(),
             held: previous.as_deref().unwrap_or(commit).to_owned(),
             dropped: self.dropped,
+            is_push_in_doubt: previous.is_some(),
             previous,
             heads: vec![commit.to_owned()],
             base: base.to_owned(),

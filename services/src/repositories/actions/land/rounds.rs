@@ -1,5 +1,6 @@
 //! Puts the change of a round on the branch. The first one opens the pull request, and later edits add a commit.
 
+use orc_api::repo_actions::HOST_UNAVAILABLE;
 use orc_domain::Role;
 use orc_internal::{
     commit_order::CommitOrder,
@@ -82,6 +83,9 @@ impl Landing<'_> {
     /// A merge of a rewritten branch into the agent's folder would bring back all that the person has removed.
     pub(super) async fn notice_forced_push(&self, change: &Change, pull: &mut Pull) -> Result<(), Failed> {
         let (ledger, head) = (&mut pull.ledger, &pull.head);
+        if ledger.is_push_in_doubt && (ledger.heads.contains(head) || self.has_arrived(ledger).await?) {
+            ledger.confirm_push();
+        }
         // The folder of a run that has gone back is older than its reset.
         ledger.needs_reset = ledger.dropped.is_some()
             && ledger.dropped != change.dropped
@@ -104,6 +108,14 @@ impl Landing<'_> {
             ledger.given.clear();
         }
         Ok(())
+    }
+
+    /// The branch cannot tell a lost push from one that a person has undone, but the host keeps a dropped commit.
+    async fn has_arrived(&self, ledger: &Ledger) -> Result<bool, HostError> {
+        match self.contains(&ledger.commit, &ledger.held).await {
+            Err(HostError::NotFound(_)) => Ok(false),
+            answer => answer,
+        }
     }
 
     /// The number of this round, from 0.
@@ -191,7 +203,9 @@ impl Landing<'_> {
             return failed;
         }
         if let Err(failed) = self.push(Some(pull.head.as_str()), commit).await {
-            return failed;
+            // The host may also keep the commit of a push that it has refused.
+            pull.ledger.is_push_in_doubt &= failed.error.code == HOST_UNAVAILABLE;
+            return self.save(&mut pull, &waiting(NEW_COMMIT)).await.err().unwrap_or(failed);
         }
         pull.ledger.confirm_push();
         self.wait(pull, NEW_COMMIT).await
