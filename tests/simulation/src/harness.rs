@@ -108,6 +108,8 @@ pub struct Harness {
     pub is_secured: Cell<bool>,
     /// Whether the only node must be replaced from its backup before the next step.
     pub is_restore_due: Cell<bool>,
+    /// How often the seed has reached the cases that its result names.
+    pub cases: RefCell<Vec<(usize, &'static str)>>,
     pub artifacts: Artifacts,
     pub limits: Limits,
 }
@@ -128,6 +130,7 @@ impl Harness {
             leaving: Cell::default(),
             removed: Cell::default(),
             leader: Cell::new(None),
+            cases: RefCell::default(),
             started: RefCell::default(),
             interrupted: RefCell::default(),
             written: Cell::default(),

@@ -49,31 +49,18 @@ pub struct Passed {
     simulated: Duration,
     faults: u64,
     operations: u64,
-    histories: usize,
-    evictions: usize,
-    shortened_logs: usize,
+    cases: Vec<(usize, &'static str)>,
 }
 
 impl fmt::Display for Passed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Passed {
-            seed,
-            trace: (hash, lines),
-            simulated,
-            faults,
-            operations,
-            histories,
-            evictions,
-            shortened_logs,
-        } = self;
+        let Passed { seed, trace: (hash, lines), simulated, faults, operations, cases } = self;
         write!(
             f,
             "seed {seed}: trace {hash:016x} of {lines} lines, {:.1} s simulated, {faults} faults, {operations} operations",
             simulated.as_secs_f64()
         )?;
-        let counts =
-            [(*histories, "histories"), (*evictions, "evicted caches"), (*shortened_logs, "shortened logs")];
-        counts
+        cases
             .iter()
             .filter(|(count, _)| *count > 0)
             .try_for_each(|(count, what)| write!(f, ", {count} {what}"))
@@ -114,17 +101,17 @@ pub fn run(args: &Args, seed: u64) -> Result<Passed> {
         }
     };
     let trace = trace.end()?;
-    let Simulated { faults, lasted: simulated, member, interrupted, steps, evictions, shortened_logs } =
-        simulated?;
+    let Simulated { faults, lasted: simulated, member, interrupted, steps, mut cases } = simulated?;
     let (operations, histories) = if args.git {
         (steps as u64, if args.land { landings::COUNT } else { repositories::count(args.calm) })
     } else {
         (check(&folder, member, &interrupted)?, 0)
     };
+    cases.insert(0, (histories, "histories"));
     if !args.keep {
         fs::remove_dir_all(&folder)?;
     }
-    Ok(Passed { seed, trace, simulated, faults, operations, histories, evictions, shortened_logs })
+    Ok(Passed { seed, trace, simulated, faults, operations, cases })
 }
 
 /// Checks the recorded files, and returns the number of operations.
@@ -176,9 +163,7 @@ struct Simulated {
     interrupted: Vec<Interrupted>,
     /// The number of steps in all histories of repositories.
     steps: usize,
-    /// The number of caches that full nodes have evicted.
-    evictions: usize,
-    shortened_logs: usize,
+    cases: Vec<(usize, &'static str)>,
 }
 
 fn simulate(folder: &Path, seed: u64, args: &Args) -> Result<Simulated> {
@@ -254,9 +239,10 @@ fn conclude(
     serde_json::to_writer(harness.file("guards.json")?, &script::guards(faults.happened.clone()))?;
     serde_json::to_writer(harness.file("plans.json")?, &workflows::plans())?;
     let (member, interrupted) = (harness.members()[0], harness.interrupted.take());
-    let evictions = harness.limits.check_evictions(folder, member)?;
-    let shortened_logs = harness.limits.logs.shortened_count.get();
-    Ok(Simulated { faults: faults.count, lasted, member, interrupted, steps, evictions, shortened_logs })
+    let mut cases = harness.cases.take();
+    cases.push((harness.limits.check_evictions(folder, member)?, "evicted caches"));
+    cases.push((harness.limits.logs.shortened_count.get(), "shortened logs"));
+    Ok(Simulated { faults: faults.count, lasted, member, interrupted, steps, cases })
 }
 
 /// Also returns the number of nodes.

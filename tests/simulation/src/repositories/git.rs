@@ -20,6 +20,8 @@ pub struct Commit {
     pub message: String,
     /// Whether only a stranger's repository has it.
     pub is_foreign: bool,
+    /// Whether a worker has built it, and no push has brought it to the host.
+    pub is_unsent: bool,
 }
 
 #[derive(Default)]
@@ -69,6 +71,14 @@ impl Commits {
         brought.iter().all(|(path, text)| own.get(path).is_none_or(|own| own == text)).then_some(brought)
     }
 
+    /// Whether `result` has the files of the clean merge of two commits.
+    pub fn is_merge_of(&self, result: Id, ours: Id, theirs: Id) -> bool {
+        self.merge(ours, theirs).is_some_and(|mut changes| {
+            changes.retain(|path, text| self.0[ours].files.get(path) != text.as_ref());
+            changes == self.diff(ours, result)
+        })
+    }
+
     pub fn add(&mut self, parents: Vec<Id>, changes: &Changes, message: &str) -> Id {
         let mut files = parents.first().map(|parent| self.0[*parent].files.clone()).unwrap_or_default();
         for (path, text) in changes {
@@ -77,7 +87,13 @@ impl Commits {
                 None => files.remove(path),
             };
         }
-        self.0.push(Commit { parents, files, message: message.to_owned(), is_foreign: false });
+        self.0.push(Commit {
+            parents,
+            files,
+            message: message.to_owned(),
+            is_foreign: false,
+            is_unsent: false,
+        });
         self.0.len() - 1
     }
 }

@@ -130,6 +130,7 @@ impl Request<'_> {
     fn through_git(mut self) -> Self {
         if !self.repository.forum.methods.is_empty() {
             self.state = self.repository.now().clone();
+            self.state.commit_count = self.repository.commits.0.len();
         }
         self
     }
@@ -138,6 +139,7 @@ impl Request<'_> {
         let is_here = |&(history, id): &(usize, Id)| {
             history == self.repository.history
                 && id < self.state.commit_count
+                && !self.repository.commits.0[id].is_unsent
                 && (self.is_foreign || !self.repository.commits.0[id].is_foreign)
         };
         of_sha(sha)
@@ -510,6 +512,8 @@ impl GitHosts for Host {
     fn push<'a>(&'a self, remote: &'a Remote, push: Push<'a>) -> Answer<'a, ()> {
         let Push { branch, old, new, .. } = push;
         self.execute(remote, move |repository| {
+            // Git stores the objects before it compares the ref.
+            repository.commits.0[id_of(new)].is_unsent = false;
             repository.move_branch(branch, old.map(id_of), Some(id_of(new)))
         })
     }

@@ -84,6 +84,7 @@ pub async fn run(harness: Rc<Harness>, host: Arc<Host>, is_calm: bool, mut rng: 
     let step_count = world.write_steps(teams.iter())?;
     world.check(|laws| laws.check_safety()).and(ended)?;
     world.check_coverage()?;
+    restore::count_cases(&world);
     if !is_calm {
         deployers::check(&world, &keys, &mut rng).await?;
     }

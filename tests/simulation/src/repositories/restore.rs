@@ -1,6 +1,6 @@
 //! Replaces a cluster of one node with one that is restored from an earlier backup.
 
-use std::{fs, path::Path, time::Duration};
+use std::{collections::BTreeSet, fs, path::Path, time::Duration};
 
 use anyhow::{Result, anyhow};
 use fastrand::Rng;
@@ -20,6 +20,8 @@ use crate::{
 };
 
 const FILE: &str = "cluster.backup";
+/// Only the request to repeat a costly file has these words.
+const REPETITION: &str = "may have done this work before";
 
 pub(super) async fn restore(world: &World, rng: &mut Rng) -> Result<()> {
     let mut http = Http::default();
@@ -55,4 +57,13 @@ pub(super) async fn release(world: &World, teams: &mut [Team]) -> Result<()> {
         try_join_all(teams.iter_mut().map(Team::release)).await?;
     }
     Ok(())
+}
+
+pub(super) fn count_cases(world: &World) {
+    let records = world.records.borrow();
+    let approvals = records.iter().flat_map(|record| &record.approvals);
+    let held: BTreeSet<_> =
+        approvals.filter(|one| one.request.contains(REPETITION)).map(|one| &one.run).collect();
+    let cases = [(usize::from(world.is_restored()), "restore"), (held.len(), "held repetitions")];
+    world.harness.cases.borrow_mut().extend(cases);
 }

@@ -6,9 +6,9 @@ use anyhow::{Context, Result, bail, ensure};
 use orc_internal::git_host::{MergeMethod, Review, ReviewVerdict};
 
 use super::{
-    Ending,
+    Ending, ForcedPush,
     people::{INJECTION, MERGE, REQUEST, merge_command},
-    project::{NOTES, SOLUTIONS, Task, is_tidy, passes},
+    project::{DRAFTS, NOTES, SOLUTIONS, Task, is_tidy, passes},
 };
 use crate::repositories::{
     forum::{Landing, Posted, WRITERS},
@@ -27,7 +27,9 @@ impl Laws<'_> {
     pub fn check_landings(&self) -> Result<()> {
         for landing in &self.repository.forum.landings {
             let checked = self.is_tested(landing).and_then(|()| self.is_wanted(landing));
-            if let Err(error) = checked.and_then(|()| self.keeps_files(landing)) {
+            if let Err(error) =
+                checked.and_then(|()| self.keeps_files(landing)).and_then(|()| self.is_answered(landing))
+            {
                 let Landing { number, result, method, at, .. } = landing;
                 bail!("law 12: #{number} landed as commit {result} by {method:?} at {at:?}, but {error}");
             }
@@ -44,7 +46,7 @@ impl Laws<'_> {
                 self.prompts_of(*issue)
             );
         }
-        Ok(())
+        self.record.work.forced_pushes.iter().try_for_each(|push| self.stays_dropped(push))
     }
 
     /// These must hold some time after the faults have ended and the writers have approved.
@@ -151,8 +153,50 @@ impl Laws<'_> {
         let commits = &self.repository.commits;
         for commit in &commits.ancestors(landing.tip) | &commits.ancestors(landing.head) {
             for path in self.files(commit).keys() {
-                let is_kept = path.starts_with(NOTES) || path.starts_with(SOLUTIONS);
+                let is_kept = [NOTES, SOLUTIONS, DRAFTS].into_iter().any(|folder| path.starts_with(folder));
                 ensure!(!is_kept || self.files(landing.result).contains_key(path), "it has lost {path}");
+            }
+        }
+        Ok(())
+    }
+
+    /// A mere answer must reach the pull request, and must not land it on an approval from before the question.
+    fn is_answered(&self, landing: &Landing) -> Result<()> {
+        let (&Landing { number, head, .. }, work) = (landing, &self.record.work);
+        let Some(issue) = self.repository.named_issue(number) else { return Ok(()) };
+        let comments = || self.repository.forum.comments.iter().filter(|posted| posted.number == number);
+        let (prompts, approvals) =
+            (self.prompts_of(issue), self.repository.approvals(number, head, |_| true));
+        for Posted { at, item, .. } in comments().filter(|posted| posted.item.body.starts_with(REQUEST)) {
+            ensure!(
+                prompts.iter().all(|prompt| !prompt.contains(&item.body))
+                    || approvals.iter().any(|approved_at| *at <= *approved_at + 2 * LAG_MAX),
+                "its approval is older than the round for {:?}",
+                item.body
+            );
+        }
+        // A forced push discards the round that it meets.
+        let is_forced = work.forced_pushes.iter().any(|push| push.number == number);
+        for (_, text) in work.replies.iter().filter(|(own, _)| *own == issue) {
+            let count = comments().filter(|posted| posted.item.body.starts_with(text)).count();
+            ensure!(count == 1 || count == 0 && is_forced, "it has the answer {text:?} {count} times");
+        }
+        Ok(())
+    }
+
+    fn stays_dropped(&self, push: &ForcedPush) -> Result<()> {
+        let states = &self.repository.states[push.state..];
+        for state in states {
+            for (reference, commit) in &state.refs {
+                if let Some(path) = push.dropped.iter().find(|path| self.files(*commit).contains_key(*path)) {
+                    bail!(
+                        "law 12: a forced push to #{} dropped {path} at {:?}, but commit {commit} brought it to \
+                         {reference} at {:?}",
+                        push.number,
+                        states[0].since,
+                        state.since
+                    );
+                }
             }
         }
         Ok(())
@@ -173,10 +217,10 @@ impl Repository {
     /// The second parent of a commit that only merges it into a commit of `main`.
     pub(super) fn before_merge(&self, id: Id) -> Option<Id> {
         let [tip, head] = self.commits.0[id].parents[..] else { return None };
-        let mut changes = self.commits.merge(head, tip)?;
-        changes.retain(|path, text| self.commits.0[head].files.get(path) != text.as_ref());
         let is_of_main = self.commits.contains(self.now().refs[MAIN], tip);
-        (is_of_main && changes == self.commits.diff(head, id)).then_some(head)
+        // The commit of a mere answer has the same parents and files, but ends an approval.
+        let is_of_queue = self.commits.0[id].message.starts_with("Merge");
+        (is_of_main && is_of_queue && self.commits.is_merge_of(id, head, tip)).then_some(head)
     }
 
     /// The open pull requests of people that are green and have no conflict.

@@ -5,7 +5,12 @@ mod people;
 mod project;
 mod worker;
 
-use std::{collections::BTreeMap, rc::Rc, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    rc::Rc,
+    sync::Arc,
+    time::Duration,
+};
 
 use anyhow::{Result, ensure};
 use fastrand::Rng;
@@ -44,6 +49,9 @@ pub struct Work {
     /// The agent's folder after each issue's round, as a commit that no ref has.
     folders: BTreeMap<(u64, usize), Id>,
     prompts: Vec<(u64, String)>,
+    /// The text of each round that has only answered a question.
+    replies: Vec<(u64, String)>,
+    forced_pushes: Vec<ForcedPush>,
     /// The commit of each order and tree.
     built: BTreeMap<(String, Option<Id>), Id>,
     /// Each commit that has passed its tests, and when.
@@ -54,6 +62,17 @@ pub struct Work {
     text_conflict_count: usize,
     /// Counts the red merges of two green commits.
     semantic_conflict_count: usize,
+    /// Counts the rounds whose `change.onto` has replaced the agent's files.
+    reset_count: usize,
+    /// The folders that needed no new commit.
+    kept: BTreeSet<Id>,
+}
+
+struct ForcedPush {
+    number: u64,
+    /// The index of the repository's state that this push has made.
+    state: usize,
+    dropped: Vec<String>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -133,8 +152,12 @@ fn check_coverage(world: &World) -> Result<()> {
         ("vetoes", of_host(veto_count), 1),
         ("conflicts in text", of_work(|work| work.text_conflict_count), 1),
         ("conflicts in meaning", of_work(|work| work.semantic_conflict_count), 1),
+        ("forced pushes", of_work(|work| work.forced_pushes.len()), 1),
+        ("replaced folders", of_work(|work| work.reset_count), 1),
+        ("mere answers", of_work(|work| work.replies.len()), 1),
+        ("rounds without a commit", of_work(|work| work.kept.len()), 1),
     ] {
-        tracing::info!(name, count, "the histories have reached");
+        world.harness.cases.borrow_mut().push((count, name));
         ensure!(count >= count_min, "the histories have only {count} {name}, and need {count_min}");
     }
     Ok(())

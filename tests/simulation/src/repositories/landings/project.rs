@@ -7,9 +7,11 @@ use crate::repositories::{
     git::{Changes, Files},
 };
 
-/// People and agents add files to these folders, and never delete one.
+/// People and agents add files to these folders, and only a forced push removes a note.
 pub const NOTES: &str = "notes/";
 pub const SOLUTIONS: &str = "solutions/";
+/// Each round that edits adds a file here, which only a forced push removes.
+pub const DRAFTS: &str = "drafts/";
 /// The file that people and several agents edit.
 pub const SHARED: &str = "shared";
 /// A tree with this file fails its tests.

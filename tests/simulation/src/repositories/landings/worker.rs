@@ -11,7 +11,8 @@ use tokio::time::sleep;
 
 use super::{
     Ending, Work,
-    project::{SHARED, SOLUTIONS, passes, repairs},
+    people::{QUESTION, REQUEST},
+    project::{DRAFTS, SHARED, SOLUTIONS, passes, repairs},
 };
 use crate::{
     http::ApiRequest,
@@ -36,6 +37,10 @@ struct Round {
     /// The commit of the run.
     start: Id,
     onto: Vec<Id>,
+    /// Whether the first of `onto` replaces the files of the folder.
+    is_reset: bool,
+    /// Whether all requests in the prompt are questions.
+    is_question: bool,
 }
 
 pub async fn execute(world: Rc<World>, order: Value, mut rng: Rng) -> Value {
@@ -56,9 +61,9 @@ pub async fn execute(world: Rc<World>, order: Value, mut rng: Rng) -> Value {
     })
 }
 
-/// Returns the history and the commit.
+/// Returns the history and the commit. Of `OLD...NEW`, that is the new one.
 fn commit_in(value: &Value) -> (usize, Id) {
-    value.as_str().and_then(of_sha).expect("the value names a commit")
+    value.as_str().and_then(|text| of_sha(text.rsplit("...").next()?)).expect("the value names a commit")
 }
 
 fn commits_in(list: &Value) -> Vec<Id> {
@@ -69,27 +74,44 @@ fn answer(world: &World, history: usize, start: Id, payload: &Value) -> Value {
     let prompt = payload["prompt"].as_str().expect("an agent has a prompt");
     let mut numbers = prompt.split_whitespace().map_while(|word| word.parse::<u64>().ok());
     let (issue, index) = numbers.next().zip(numbers.next()).expect("a prompt names its issue and its round");
-    let round = Round { issue, index: index as usize, start, onto: commits_in(&payload["change"]["onto"]) };
+    let (onto, question_count) = (&payload["change"]["onto"], prompt.matches(QUESTION).count());
+    let round = Round {
+        issue,
+        index: index as usize,
+        start,
+        onto: commits_in(onto),
+        is_reset: onto[0].as_str().is_some_and(|first| first.contains("...")),
+        is_question: question_count > 0 && question_count == prompt.matches(REQUEST).count(),
+    };
     tracing::info!(history, prompt, "an agent answers");
     let folder = world.with_work(history, |repository, work| {
         work.prompts.push((issue, prompt.to_owned()));
         round.edit(&mut repository.commits, work)
     });
-    let parents: Vec<String> = round.onto.iter().map(|id| sha(history, *id)).collect();
+    let parents = onto.as_array().cloned().unwrap_or_default();
     let base = sha(history, round.onto.last().copied().unwrap_or(start));
     let files = [json!({"path": format!("{SOLUTIONS}{issue}")})];
     let change = json!({"base": base, "tree": sha(history, folder), "files": files, "parents": parents});
-    json!({"type": "complete", "output": {"text": "Done.", "change": change}})
+    json!({"type": "complete", "output": {"text": round.text(), "change": change}})
 }
 
 impl Round {
+    fn text(&self) -> String {
+        format!("Round {} is done.", self.index)
+    }
+
     /// Returns the folder after the round. In a conflict with a commit of `onto`, the agent keeps its own side.
     fn edit(&self, commits: &mut Commits, work: &mut Work) -> Id {
         let Round { issue, index, start, .. } = *self;
         if let Some(folder) = work.folders.get(&(issue, index)) {
             return *folder;
         }
-        let mut folder = if index == 0 { start } else { work.folders[&(issue, index - 1)] };
+        let mut folder = match index {
+            0 => start,
+            _ if self.is_reset => self.onto[0],
+            _ => work.folders[&(issue, index - 1)],
+        };
+        work.reset_count += usize::from(self.is_reset);
         for &theirs in &self.onto {
             let base = commits.merge_base(folder, theirs);
             let (own, mut brought) = (commits.diff(base, folder), commits.diff(base, theirs));
@@ -98,7 +120,15 @@ impl Round {
         }
         let mut edits =
             if index == 0 { work.tasks[&issue].edits(issue) } else { repairs(&commits.0[folder].files) };
-        edits.insert(format!("{SOLUTIONS}{issue}"), Some(format!("round {index}")));
+        if self.is_question
+            && edits.iter().all(|(path, text)| commits.0[folder].files.get(path) == text.as_ref())
+        {
+            work.replies.push((issue, self.text()));
+        } else {
+            for path in [format!("{SOLUTIONS}{issue}"), format!("{DRAFTS}{issue}-{index}")] {
+                edits.insert(path, Some(format!("round {index}")));
+            }
+        }
         folder = commits.add(vec![folder], &edits, "Folder");
         work.folders.insert((issue, index), folder);
         folder
@@ -169,6 +199,12 @@ fn build(commits: &mut Commits, work: &mut Work, order: &Value, tree: Option<Id>
         return Some(*id);
     }
     let is_merge = order["isMerge"] == true;
+    if let (Some(tree), Some((_, head))) = (tree, order["existing"].as_str().and_then(of_sha))
+        && commits.is_merge_of(tree, head, parents[0])
+    {
+        work.kept.insert(tree);
+        return Some(head);
+    }
     let changes = match tree.filter(|_| !is_merge) {
         Some(tree) => Some(commits.diff(parents[0], tree)),
         None => commits.merge(parents[0], parents[1]),
@@ -178,6 +214,7 @@ fn build(commits: &mut Commits, work: &mut Work, order: &Value, tree: Option<Id>
     let id = commits.add(parents, &changes?, order["message"].as_str().unwrap_or_default());
     work.semantic_conflict_count +=
         usize::from(is_merge && has_green_parents && !passes(&commits.0[id].files));
+    commits.0[id].is_unsent = true;
     work.built.insert(key, id);
     Some(id)
 }
