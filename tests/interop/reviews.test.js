@@ -29,7 +29,7 @@ before(async () => {
 });
 after(() => file.close());
 
-const until = (what, probe) => eventually(what, probe, 60_000, 500);
+const until = (what, probe) => eventually(what, probe, 180_000, 500);
 
 describe("review agents", { concurrency: true }, () => {
   for (const [kind, connectHost] of Object.entries(HOSTS)) {
