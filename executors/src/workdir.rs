@@ -70,6 +70,11 @@ impl AttemptDir {
         Self { path, root, workspace: None, is_temporary: false, copies: None, _run: None, _stable: None }
     }
 
+    /// Whether the folder comes from `--workdir`, and so outlives the job.
+    pub(crate) fn is_of_operator(&self) -> bool {
+        self.workspace.is_none() && !self.is_temporary
+    }
+
     /// The worker's own folder around the working directory, if there is one. Its path repeats for caches.
     pub(crate) fn parent_of_work(&self) -> Option<PathBuf> {
         let has_parent = self.workspace.is_some() || self._stable.is_some();

@@ -162,7 +162,7 @@ impl Baseline {
         if baseline.parents.is_empty() {
             return Ok(baseline);
         }
-        if dir.workspace.is_none() && !dir.is_temporary {
+        if dir.is_of_operator() {
             return Err(failed(invalid(
                 "`change.onto` needs a workspace: remove `workdir`, or set `workspace`",
             )));

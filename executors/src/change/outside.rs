@@ -79,9 +79,8 @@ impl OuterFolder {
         let Place { ctx, workdir, setup, dir, .. } = place;
         let mut folders = Vec::new();
         if setup.is_isolated() || !workdir.is_fixed(ctx, dir) {
-            let is_of_operator = dir.workspace.is_none() && !dir.is_temporary;
             let root = Self::new(dir.root.clone(), place.seen(&dir.root), "");
-            folders.push(Self { kind: Kind::Root, is_of_operator, ..root });
+            folders.push(Self { kind: Kind::Root, is_of_operator: dir.is_of_operator(), ..root });
         }
         let attempt = place.folder.path();
         let has_home = setup.is_isolated() || setup.has_own_home;

@@ -2,6 +2,7 @@
 //! access goes through open folders, and the kernel follows no symbolic link.
 
 mod compression;
+mod journal;
 mod kept;
 mod links;
 mod listing;
@@ -26,6 +27,7 @@ use rustix::fs::{Mode, OFlags, mkdirat, openat};
 use rustix::io::Errno;
 
 pub(crate) use compression::decompressed;
+pub(crate) use journal::Journal;
 pub(crate) use kept::{Obtained, open_copy, sha256};
 pub(crate) use listing::{Listed, Listing};
 pub(crate) use own_work::{ChangedByJob, OwnWork};

@@ -279,6 +279,30 @@ fn a_partly_unpacked_cache_stays_marked_until_it_is_complete() {
 }
 
 #[test]
+fn an_interrupted_cache_in_a_shared_folder_is_completed_and_keeps_newer_files() {
+    let (archive, target) = (pack(&tree("printf 1 >a; seq 9999 >b; printf 3 >c"), ".").unwrap(), tree(""));
+    let (folder, stored) = (File::open(&target).unwrap(), tempfile::NamedTempFile::new().unwrap());
+    fs::write(&stored, &archive).unwrap();
+    let journal = Journal::begin(&folder, stored.as_file(), false, &Restoring::default()).unwrap();
+    unpack(&archive[..archive.len() / 2], File::open(&target).unwrap(), None).unwrap_err();
+    drop(journal);
+    shell(&target, "test ! -e c; printf newer >a");
+    Journal::complete_in(&folder, &Restoring::default()).unwrap();
+    assert_eq!(shell(&target, "echo $(ls -A) $(cat a c) $(wc -l <b)"), r"a b c newer3 9999\n");
+}
+
+#[tokio::test]
+async fn a_cancel_leaves_no_part_of_a_cache_in_a_shared_folder() {
+    let (target, stored) = (tree(""), tempfile::NamedTempFile::new().unwrap());
+    tokio::fs::write(&stored, pack(&tree("seq 99999 >a; touch b"), ".").unwrap()).await.unwrap();
+    let content =
+        Content { source: Source::Verified(stored.into_file()), is_compressed: false, bytes_max: u64::MAX };
+    let cache = Restoring { is_shared: true, is_absent: true, ..Restoring::default() };
+    receive(content, File::open(&target).unwrap(), Some(cache), &0.into(), async {}).await.unwrap();
+    assert_eq!(shell(&target, "echo $(ls -A)"), r"a b\n");
+}
+
+#[test]
 fn a_cache_that_fails_before_its_first_write_is_only_a_miss() {
     let archive = pack(&tree("mkdir d; seq 9999 >d/a"), ".").unwrap();
     for (present, expected) in

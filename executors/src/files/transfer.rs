@@ -16,7 +16,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::spawn_blocking;
 
 use super::{
-    PIECE_BYTES, QUEUED_PIECES_MAX, Selection, about,
+    Journal, PIECE_BYTES, QUEUED_PIECES_MAX, Selection, about,
     compression::{compress, decompressed},
     kept::Draft,
     pack::Survey,
@@ -73,12 +73,11 @@ pub(crate) async fn receive(
     cancelled: impl Future<Output = ()>,
 ) -> Result<Unpacked, UnpackError> {
     let (sender, pieces) = mpsc::channel(QUEUED_PIECES_MAX);
-    let (mut download, mut input) = match source {
-        Source::Download(download) => {
-            (Some(download), Incoming { pieces, piece: Some(Cursor::default()), spooled: None })
-        }
-        Source::Verified(file) => (None, Incoming { pieces, piece: None, spooled: Some(file) }),
+    let (mut download, piece, spooled) = match source {
+        Source::Download(download) => (Some(download), Some(Cursor::default()), None),
+        Source::Verified(file) => (None, None, Some(file)),
     };
+    let mut input = Incoming { pieces, piece, spooled, ignores_abort: false };
     let writer = spawn_blocking(move || {
         if cache.is_some() && input.spooled.is_none() {
             input.spool(&target)?;
@@ -87,15 +86,22 @@ pub(crate) async fn receive(
             check_conflicts(plain(&mut input, is_compressed)?, bytes_max, &target, cache)?;
             input.spooled.as_mut().map_or(Ok(()), Seek::rewind)?;
         }
-        // A thread that waits for a download would delay the report of an invalid archive.
-        if is_compressed && input.spooled.is_some() {
-            return read_ahead(decompressed(&mut input)?, |archive| {
-                unpack(archive, bytes_max, target, cache)
-            });
+        let mut journal = None;
+        if let Some((cache, archive)) =
+            cache.as_ref().filter(|cache| cache.is_shared).zip(input.spooled.as_ref())
+        {
+            journal = Journal::begin(&target, archive, is_compressed, cache)?;
+            input.ignores_abort = true;
         }
-        let unpacked = unpack(plain(&mut input, is_compressed)?, bytes_max, target, cache)?;
-        // The hash is known only after the last byte, which may follow the archive's end marker.
-        io::copy(&mut input, &mut io::sink()).map(|_| unpacked)
+        // A thread that waits for a download would delay the report of an invalid archive.
+        let unpacked = if is_compressed && input.spooled.is_some() {
+            read_ahead(decompressed(&mut input)?, |archive| unpack(archive, bytes_max, target, cache))
+        } else {
+            let unpacked = unpack(plain(&mut input, is_compressed)?, bytes_max, target, cache)?;
+            // The hash is known only after the last byte, which may follow the archive's end marker.
+            io::copy(&mut input, &mut io::sink()).map(|_| unpacked)
+        };
+        unpacked.inspect(|_| journal.map_or((), Journal::remove))
     });
     let forward = async {
         while let Some(download) = &mut download
@@ -121,7 +127,10 @@ pub(crate) async fn receive(
     Ok(written?)
 }
 
-fn plain<'a>(input: impl Read + 'a, is_compressed: bool) -> io::Result<BufReader<Box<dyn Read + 'a>>> {
+pub(super) fn plain<'a>(
+    input: impl Read + 'a,
+    is_compressed: bool,
+) -> io::Result<BufReader<Box<dyn Read + 'a>>> {
     let input: Box<dyn Read + 'a> =
         if is_compressed { Box::new(decompressed(input)?) } else { Box::new(input) };
     Ok(BufReader::with_capacity(PIECE_BYTES, input))
@@ -132,6 +141,7 @@ struct Incoming<P> {
     pieces: mpsc::Receiver<Option<P>>,
     piece: Option<Cursor<P>>,
     spooled: Option<File>,
+    ignores_abort: bool,
 }
 
 impl<P: AsRef<[u8]>> Incoming<P> {
@@ -147,7 +157,7 @@ impl<P: AsRef<[u8]>> Incoming<P> {
 
 impl<P: AsRef<[u8]>> Read for Incoming<P> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        if self.pieces.is_closed() {
+        if self.pieces.is_closed() && !self.ignores_abort {
             return Err(io::ErrorKind::BrokenPipe.into());
         }
         while let Some(piece) = &mut self.piece {

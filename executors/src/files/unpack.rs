@@ -53,6 +53,8 @@ pub(crate) struct Restoring {
     pub(crate) own_work: Option<OwnWork>,
     /// This folder exists from the first write until the last one has succeeded.
     pub(crate) unfinished: Option<PathBuf>,
+    /// Whether other jobs use the target too. It then gets a [`super::Journal`], and a cancel awaits the last file.
+    pub(crate) is_shared: bool,
 }
 
 /// The target may have some files of a cache, but not all.
@@ -93,7 +95,7 @@ pub(crate) fn unpack_without(
     write_entries(input, u64::MAX, target, None, is_skipped).map(drop)
 }
 
-fn write_entries(
+pub(super) fn write_entries(
     input: impl Read,
     bytes_max: u64,
     target: File,
@@ -124,7 +126,9 @@ fn write_entries(
     let entries = entries.and_then(|count| cursor.enter(&[]).map(|_| count));
     match entries {
         Ok(entries) => Ok(Unpacked { entries, replaced: cursor.replaced }),
-        Err(error) if cache.is_some() && cursor.has_written => Err(io::Error::other(PartlyUnpacked(error))),
+        Err(error) if cache.is_some() && cursor.has_written => {
+            Err(io::Error::new(error.kind(), PartlyUnpacked(error)))
+        }
         Err(error) => Err(error),
     }
 }

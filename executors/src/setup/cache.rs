@@ -18,7 +18,7 @@ use super::{
     Destination, FILES_FAILED, Prepared, StepSetup, When, files_failed, leaves, text_list, transfer_failed,
 };
 use crate::Workdir;
-use crate::files::{self, FileTimes, OwnWork, Patterns, Restoring, Selection, Sources};
+use crate::files::{self, FileTimes, Journal, OwnWork, Patterns, Restoring, Selection, Sources};
 use crate::process::Folder;
 use crate::workdir::AttemptDir;
 
@@ -216,6 +216,7 @@ impl Prepared<'_> {
                 must_replace: false,
                 was_partial: false,
             };
+            self.complete_interrupted(base).await?;
             let restored = self.restore_part(&mut part, &cache.restore_keys).await;
             self.refuse_partial_files(&part, restored.as_ref().err()).await?;
             let is_exact = matches!(restored, Ok(Some(true)));
@@ -234,6 +235,27 @@ impl Prepared<'_> {
             self.unsaved.extend(saves.then_some(part));
         }
         Ok(has_written)
+    }
+
+    /// Whether the folder outlives the job.
+    fn is_shared(&self, base: Base) -> bool {
+        match base {
+            Base::Home => matches!(self.home, Some(Home::Host(_))),
+            Base::Up(_) => self.dir.is_of_operator(),
+        }
+    }
+
+    async fn complete_interrupted(&self, base: Base) -> Result<(), TaskError> {
+        let Some(Ok(folder)) = self.is_shared(base).then(|| self.open_base(base, false)) else {
+            return Ok(());
+        };
+        let step = Restoring {
+            before: self.time_before_sources(),
+            kept: self.sources_in(base),
+            ..Restoring::default()
+        };
+        let complete = files::until_dropped(move |_| Journal::complete_in(&folder, &step));
+        self.unless_cancelled(complete).await?.map_err(files_failed)
     }
 
     /// A workspace also keeps the files of an earlier attempt, which only the same archive can complete.
@@ -272,7 +294,8 @@ impl Prepared<'_> {
     /// The folder with the part's [`Restoring::unfinished`] markers.
     fn unfinished_archives_of(&self, part: &CachePart) -> Option<PathBuf> {
         let identity = format!("{} {}", part.patterns.join("\n"), self.folder_of(part.base).display());
-        Some(self.dir.workspace.as_ref()?.private.join(format!("unpacking-{:x}", Sha256::digest(identity))))
+        let workspace = self.dir.workspace.as_ref().filter(|_| !self.is_shared(part.base))?;
+        Some(workspace.private.join(format!("unpacking-{:x}", Sha256::digest(identity))))
     }
 
     /// The folder for which steps take turns to unpack.
@@ -315,7 +338,8 @@ impl Prepared<'_> {
         let unfinished = self
             .unfinished_archives_of(part)
             .map(|folder| folder.join(format!("{:x}", Sha256::digest(&found.sha256))));
-        Restoring { before: self.time_before_sources(), kept, is_absent, times, own_work, unfinished }
+        let (before, is_shared) = (self.time_before_sources(), self.is_shared(part.base));
+        Restoring { before, kept, is_absent, times, own_work, unfinished, is_shared }
     }
 
     /// This file exists once the workspace has restored the cache.
