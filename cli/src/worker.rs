@@ -155,10 +155,19 @@ pub(super) async fn run(global: &Global, args: WorkerArgs) -> Result<(), Failure
     }
     // Spawn the worker on the runtime's threads, where its tasks also run. If the worker ran on the main
     // thread, each task would need a system call to wake that thread.
-    match tokio::spawn(worker.run(stop_requested())).await {
+    match tokio::spawn(worker.run(drain_requested(runs_programs))).await {
         Ok(ended) => Ok(ended?),
         Err(panic) => std::panic::resume_unwind(panic.into_panic()),
     }
+}
+
+async fn drain_requested(runs_programs: bool) {
+    let witness = async {
+        if runs_programs {
+            orc_executors::exit_if_terminated_with_children().await;
+        }
+    };
+    tokio::join!(stop_requested(), witness);
 }
 
 fn new_worker(client: &Client, args: &WorkerArgs) -> Result<Worker, Failure> {

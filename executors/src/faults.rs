@@ -136,6 +136,9 @@ impl TaskHandler for Guarded {
                 }
                 _ => inner.run(ctx.clone(), payload).await,
             };
+            if result.is_err() {
+                crate::process::confirm_result().await;
+            }
             let result = match (result, engine) {
                 (Err(error), Some(engine)) if uses_containers(&ctx) => {
                     Err(of_engine(&ctx, &engine, began, error).await)

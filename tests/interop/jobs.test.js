@@ -1,13 +1,14 @@
 // Law 8 with real git, scripts and disks: a verdict does not depend on what happens to a worker.
 
 import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { cpSync, rmSync, writeFileSync } from "node:fs";
 import { describe, test } from "node:test";
 
 import { eventually, temporaryFolder } from "./cluster.js";
 import { GATE, fill, formatter, startTeam } from "./jobs/team.js";
-import { freePorts } from "./servers.js";
+import { descendants, freePorts } from "./servers.js";
 
 const AS_ROOT = { skip: process.getuid() !== 0 && "mounting a disk needs root" };
 const BUILD = { id: "build", run: "mkdir build; echo $WORKER >>$OUTSIDE/built" };
@@ -37,6 +38,19 @@ describe("a job", { concurrency: 3 }, () => {
     assert.match(await team.orc("runs", "logs", runId), /format attempt 2.*Repeating step `build`.*its worker one went away/);
     await team.assertEnds(await team.retry(runId), "failed");
     assert.deepEqual(["built", "waiting", "deployed"].map((name) => team.lines(name).length), [3, 3, 1]);
+  });
+
+  test("does not pass through a SIGTERM to all processes of its worker", async (t) => {
+    const team = await startTeam(t);
+    const worker = team.worker("one");
+    const runId = await team.push([{ id: "check", run: `trap 'exit 0' TERM; ${GATE}; exit 3` }]);
+    await team.awaitLines("waiting", 1);
+    const processes = await eventually("the processes are listed", () => descendants(worker.child.pid));
+    spawnSync("kill", [worker.child.pid, ...processes.sort((a, b) => a - b)], { shell: true });
+    team.worker("two");
+    team.openGate();
+    assert.equal((await team.assertEnds(runId, "failed")).error.code, "EXIT_3");
+    assert.deepEqual(team.lines("waiting"), ["one", "two"]);
   });
 
   test("moves with its variables, and with the outputs that name its files", async (t) => {

@@ -2,13 +2,14 @@
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { chmodSync, existsSync, readFileSync, readdirSync } from "node:fs";
+import { chmodSync, existsSync, readdirSync } from "node:fs";
 import { createServer } from "node:http";
 import { test } from "node:test";
 
 import { claudeEnvironment, startClaudeApi } from "./claude/api.js";
 import { agent, bash, cluster, folderWith, log, orc, runToEnd, sent, shareCluster, startRun, startWorker, workerToken } from "./claude/harness.js";
 import { eventually, temporaryFolder } from "./cluster.js";
+import { descendants } from "./servers.js";
 
 shareCluster();
 
@@ -119,11 +120,6 @@ test("a cancel gives every process its grace, and no process survives its worker
   await eventually("all is gone", () => !processes.some(isAlive) && readdirSync(TMPDIR).length === 0);
   await orc("runs", "cancel", lost);
 });
-
-function descendants(pid) {
-  const childrenOf = (thread) => readFileSync(`/proc/${pid}/task/${thread}/children`, "utf8").match(/\d+/g) ?? [];
-  return readdirSync(`/proc/${pid}/task`).flatMap(childrenOf).flatMap((child) => [child, ...descendants(child)]);
-}
 
 test("a step never runs with less isolation than it or its worker asks for", async (t) => {
   const PATH = folderWith({ bwrap: "#!/bin/sh\necho no namespaces >&2; exit 1" });

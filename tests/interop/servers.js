@@ -4,7 +4,7 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { connect, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -162,4 +162,9 @@ async function reservePort() {
 export async function listen(server) {
   await once(server.listen(0, HOST), "listening");
   return server.address().port;
+}
+
+export function descendants(pid) {
+  const childrenOf = (thread) => readFileSync(`/proc/${pid}/task/${thread}/children`, "utf8").match(/\d+/g) ?? [];
+  return readdirSync(`/proc/${pid}/task`).flatMap(childrenOf).flatMap((child) => [child, ...descendants(child)]);
 }

@@ -14,6 +14,7 @@ mod streams;
 mod tail;
 mod tree;
 mod watchdog;
+mod witness;
 
 use std::ffi::OsString;
 use std::io;
@@ -41,6 +42,8 @@ use order::Turn;
 use streams::Exit;
 use tail::{Reader, Tail};
 use tree::Tree;
+pub(crate) use witness::confirm_result;
+pub use witness::exit_if_terminated_with_children;
 
 use crate::masks::Masks;
 use crate::redaction::Redaction;
@@ -226,6 +229,7 @@ pub(crate) async fn supervise<D: Future<Output = Result<(), TaskError>>>(
         }
     };
     watchdog.watch(&marker, None).await;
+    confirm_result().await;
     let exit = if error.is_some() { Exit::Killed } else { Exit::of(status) };
     // Keep sending heartbeats while the last log lines are flushed.
     let output = async { tokio::join!(stdout.finish(OUTPUT_GRACE, exit), stderr.finish(OUTPUT_GRACE, exit)) };
