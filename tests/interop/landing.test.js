@@ -262,6 +262,34 @@ function testPushesOfPeople(host) {
     await Promise.all(cases);
   });
 
+  test("a push without an answer is repeated only if it never arrived, and a comment names any other commit", async (t) => {
+    const faults = new Map();
+    t.after(() => (host.double.interceptPush = undefined));
+    host.double.interceptPush = (bytes, receive) => {
+      const branch = [...faults.keys()].find((name) => bytes.includes(name));
+      if (!branch) return receive();
+      faults.get(branch)(receive);
+      faults.delete(branch);
+      return null;
+    };
+    const cases = Object.entries({ unsent: "round1", undone: "round2", refused: "other\nround2" }).map(async ([fate, files]) => {
+      const pull = await propose(host, "echo new > round$round");
+      const first = await waits(pull, UNREVIEWED);
+      faults.set(pull.branch, (receive) => {
+        if (fate === "refused") host.push({ other: "" }, pull.branch);
+        if (fate !== "unsent") receive();
+        if (fate === "undone") host.git("update-ref", `refs/heads/${pull.branch}`, first);
+      });
+      await host.say(pull.number, "ann", "/orc go on");
+      await until("the branch has a round", () => /^Revise/.test(host.git("log", "-1", "--format=%s", pull.branch)));
+      assert.equal(host.git("diff", "--name-only", first, pull.branch), files);
+      const named = (await answers(pull)).join().match(/lacks the agent's commit (\w+)/)?.[1];
+      assert.equal(named && host.git("diff", "--name-only", first, named), fate === "unsent" ? undefined : "round1");
+      host.closePull(pull.number);
+    });
+    await Promise.all(cases);
+  });
+
   test("a commit that returns after a forced push keeps its files", async () => {
     const returned = `git -C ${host.repository.folder} show-ref --quiet --verify refs/test/returned`;
     const pause = `[ $round != 2 ] || for _ in $(seq 300); do ${returned} && break; sleep 0.2; done`;

@@ -45,16 +45,7 @@ pub(super) struct Ledger {
     pub(super) commit: String,
     /// The head that this commit follows.
     pub(super) previous: Option<String>,
-    /// Whether the host has neither confirmed nor refused the push of this commit.
-    pub(super) is_push_in_doubt: bool,
-    /// The newest commit of the branch that the agent's folder has, or is about to take in.
-    pub(super) held: String,
-    /// When the branch first lacked that commit, in milliseconds since 1970.
-    pub(super) missed_at: Option<u64>,
-    /// The last such commit that a forced push has taken off the branch.
-    pub(super) dropped: Option<String>,
-    /// Whether the folder may still have the content of `dropped`, which no round may publish again.
-    pub(super) needs_reset: bool,
+    pub(super) folder: Folder,
     /// The commit to review, and then its clean merges with the target. An approval of one counts for all.
     pub(super) heads: Vec<String>,
     /// Whether a person has pushed the first of `heads`.
@@ -82,6 +73,24 @@ pub(super) struct Ledger {
     pub(super) unguarded_under: Option<MergeRules>,
     /// The tip that the host was asked to merge into the branch of a fork, and the time of that request.
     pub(super) update: Option<(String, u64)>,
+}
+
+/// How the agent's folder relates to the branch.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Folder {
+    /// The newest commit of the branch that the folder has, or is about to take in.
+    pub(super) held: String,
+    /// The last such commit that the branch has lost.
+    pub(super) dropped: Option<String>,
+    pub(super) pending: Option<Pending>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Pending {
+    /// The host has neither confirmed nor refused the push of the round's commit.
+    Push,
+    /// The folder may still have the content of `dropped`, which no round may publish again.
+    Reset,
 }
 
 /// A place in the queue.
@@ -164,10 +173,14 @@ impl Ledger {
 
     /// Records that the commit of the round has reached the branch. A return to `previous` is then a forced push.
     pub(super) fn confirm_push(&mut self) {
-        self.is_push_in_doubt = false;
-        if self.previous.as_ref() == Some(&self.held) {
-            self.held.clone_from(&self.commit);
+        self.folder.pending = None;
+        if self.previous.as_ref() == Some(&self.folder.held) {
+            self.folder.held.clone_from(&self.commit);
         }
+    }
+
+    pub(super) fn needs_reset(&self) -> bool {
+        self.folder.pending == Some(Pending::Reset)
     }
 
     /// A retry starts from the first round, and a restored snapshot from any earlier one.
@@ -203,9 +216,11 @@ impl Ledger {
         Ledger {
             round: self.round,
             commit: commit.to_owned(),
-            held: previous.as_deref().unwrap_or(commit).to_owned(),
-            dropped: self.dropped,
-            is_push_in_doubt: previous.is_some(),
+            folder: Folder {
+                held: previous.as_deref().unwrap_or(commit).to_owned(),
+                dropped: self.folder.dropped,
+                pending: previous.is_some().then_some(Pending::Push),
+            },
             previous,
             heads: vec![commit.to_owned()],
             base: base.to_owned(),

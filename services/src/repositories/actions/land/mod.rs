@@ -39,7 +39,7 @@ use crate::repositories::{
     intake::files::WorkflowFile,
     is_insider, is_of_agent, reference,
 };
-use ledger::{Ledger, Signer};
+use ledger::{Ledger, Pending, Signer};
 use notes::Note;
 use talk::Talk;
 
@@ -266,7 +266,7 @@ impl Landing<'_> {
                 .await);
         }
         self.notice_forced_push(change, &mut pull).await?;
-        if pull.ledger.needs_reset || !pull.ledger.has_pushed(&self.round, &pull.head) {
+        if pull.ledger.needs_reset() || !pull.ledger.has_pushed(&self.round, &pull.head) {
             return self.add_round(change, pull).await;
         }
         if !pull.ledger.heads.contains(&pull.head) {
@@ -346,11 +346,12 @@ impl Landing<'_> {
     /// `onto` always ends with the tip, so the next change has a base that the branch's history allows.
     async fn feedback(&self, mut pull: Pull, text: &str, has_pushes: bool) -> Result<Value, Failed> {
         if has_pushes {
-            pull.ledger.held.clone_from(&pull.head);
+            pull.ledger.folder.held.clone_from(&pull.head);
+            pull.ledger.folder.pending.take_if(|pending| *pending == Pending::Push);
         }
         self.save(&mut pull, rounds::WORKING).await?;
-        let onto = match &pull.ledger.dropped {
-            Some(old) if pull.ledger.needs_reset => json!([format!("{old}...{}", pull.head), self.tip]),
+        let onto = match &pull.ledger.folder.dropped {
+            Some(old) if pull.ledger.needs_reset() => json!([format!("{old}...{}", pull.head), self.tip]),
             _ if has_pushes => json!([pull.head, self.tip]),
             _ => json!([self.tip]),
         };

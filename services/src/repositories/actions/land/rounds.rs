@@ -1,5 +1,7 @@
 //! Puts the change of a round on the branch. The first one opens the pull request, and later edits add a commit.
 
+use std::time::Duration;
+
 use orc_api::repo_actions::HOST_UNAVAILABLE;
 use orc_domain::Role;
 use orc_internal::{
@@ -8,17 +10,18 @@ use orc_internal::{
     json_text,
 };
 use serde_json::Value;
+use tokio::time::sleep;
 
 use super::{
     super::{Action, BuiltCommit, Failed, marked, marker, pull_request::TITLE_CHARS_MAX, texts::inert},
     Change, Landing, Pull, cut, ended,
-    ledger::Ledger,
+    ledger::{Ledger, Pending},
     notes::waiting,
 };
 
 const ANSWER_BYTES_MAX: usize = 40_000;
 /// For this long, a server of the host may show an earlier head, which looks like a forced push.
-const HOST_LAG_MS: u64 = 10_000;
+const HOST_LAG: Duration = Duration::from_secs(10);
 const TITLE_DEFAULT: &str = "Apply an agent's change";
 pub(super) const WORKING: &str = "The agent is working on the feedback.";
 pub(super) const NEW_COMMIT: &str = "it has a new commit";
@@ -82,37 +85,60 @@ impl Landing<'_> {
 
     /// A merge of a rewritten branch into the agent's folder would bring back all that the person has removed.
     pub(super) async fn notice_forced_push(&self, change: &Change, pull: &mut Pull) -> Result<(), Failed> {
-        let (ledger, head) = (&mut pull.ledger, &pull.head);
-        if ledger.is_push_in_doubt && (ledger.heads.contains(head) || self.has_arrived(ledger).await?) {
-            ledger.confirm_push();
-        }
-        // The folder of a run that has gone back is older than its reset.
-        ledger.needs_reset = ledger.dropped.is_some()
-            && ledger.dropped != change.dropped
-            && (ledger.needs_reset || ledger.is_ahead_of(&self.round, self.index()));
-        let is_kept = ledger.held.is_empty()
-            || ledger.held == *head
-            || (ledger.held == ledger.commit && ledger.heads.contains(head));
-        let now = self.action.cluster.now().0;
-        let missed_at = ledger.missed_at.take().unwrap_or(now);
-        if is_kept || self.contains(head, &ledger.held).await? {
+        let folder = &mut pull.ledger.folder;
+        let lacks_reset = folder.dropped.is_some() && folder.dropped != change.dropped;
+        folder.pending.take_if(|pending| *pending == Pending::Reset && !lacks_reset);
+        if pull.ledger.needs_reset() {
             return Ok(());
         }
-        if now < missed_at + HOST_LAG_MS || self.action.head_of(&self.branch).await?.as_ref() != Some(head) {
-            ledger.missed_at = Some(missed_at);
-            self.save(pull, &waiting(NEW_COMMIT)).await?;
-            return Err(self.action.paused("the branch has just moved"));
-        }
-        (ledger.dropped, ledger.needs_reset) = (Some(ledger.held.clone()), true);
-        if ledger.round == self.round {
-            ledger.given.clear();
+        let dropped = self.dropped_commit(pull).await?;
+        let ledger = &mut pull.ledger;
+        if dropped.is_some() {
+            (ledger.folder.dropped, ledger.folder.pending) = (dropped, Some(Pending::Reset));
+            if ledger.round == self.round {
+                ledger.given.clear();
+            }
+        } else if lacks_reset && ledger.is_ahead_of(&self.round, self.index()) {
+            // The folder of a run that has gone back is older than its reset.
+            ledger.folder.pending = Some(Pending::Reset);
         }
         Ok(())
     }
 
-    /// The branch cannot tell a lost push from one that a person has undone, but the host keeps a dropped commit.
+    /// A commit of the folder that the branch lacks, and may have had.
+    async fn dropped_commit(&self, pull: &mut Pull) -> Result<Option<String>, Failed> {
+        let (action, Ledger { commit, folder, heads, .. }) = (self.action, &pull.ledger);
+        let is_in_doubt = folder.pending == Some(Pending::Push);
+        let newest = if is_in_doubt { commit } else { &folder.held };
+        let is_kept = newest.is_empty() || (newest == commit && heads.contains(&pull.head));
+        if is_kept || self.contains(&pull.head, newest).await? {
+            if is_in_doubt {
+                pull.ledger.confirm_push();
+            }
+            return Ok(None);
+        }
+        sleep(HOST_LAG).await;
+        let proposal = action.hosts.proposal(&action.remote, pull.number).await?;
+        let is_same = proposal.is_open && proposal.body == pull.proposal.body;
+        if !is_same || action.head_of(&self.branch).await?.as_ref() != Some(&pull.head) {
+            return Err(action.paused("the pull request has just changed"));
+        }
+        pull.proposal = proposal;
+        if !is_in_doubt || !self.has_arrived(&pull.ledger).await? {
+            return Ok((!self.contains(&pull.head, &folder.held).await?).then(|| folder.held.clone()));
+        }
+        // A refused push and an undone one leave the same traces, so only a person may bring the commit back.
+        let text = format!(
+            "The branch lacks the agent's commit {commit}: its push has failed, or a person has undone it. The \
+             agent continues without that work. To keep it, fetch the commit and merge it into the branch."
+        );
+        self.post_once(Thread::PullRequest(pull.number), &text, &action.fingerprint(&text)).await?;
+        Ok(Some(commit.clone()))
+    }
+
+    /// The host keeps a dropped commit, so one that it lacks was never on the branch.
     async fn has_arrived(&self, ledger: &Ledger) -> Result<bool, HostError> {
-        match self.contains(&ledger.commit, &ledger.held).await {
+        match self.contains(&ledger.commit, &ledger.folder.held).await {
             Err(HostError::NotFound(_)) => Ok(false),
             answer => answer,
         }
@@ -144,7 +170,7 @@ impl Landing<'_> {
             (pull.ledger.is_adopted, pull.ledger.previous) = (true, None);
         }
         let is_own = pull.ledger.is_own(&pull.head) && !(is_behind && pull.ledger.previous.is_some());
-        if pull.ledger.needs_reset {
+        if pull.ledger.needs_reset() {
             return self.take_in(pull).await;
         }
         if !is_own && !change.parents.contains(&pull.head) {
@@ -204,7 +230,7 @@ impl Landing<'_> {
         }
         if let Err(failed) = self.push(Some(pull.head.as_str()), commit).await {
             // The host may also keep the commit of a push that it has refused.
-            pull.ledger.is_push_in_doubt &= failed.error.code == HOST_UNAVAILABLE;
+            pull.ledger.folder.pending.take_if(|_| failed.error.code != HOST_UNAVAILABLE);
             return self.save(&mut pull, &waiting(NEW_COMMIT)).await.err().unwrap_or(failed);
         }
         pull.ledger.confirm_push();
@@ -212,8 +238,9 @@ impl Landing<'_> {
     }
 
     pub(super) async fn take_in(&self, mut pull: Pull) -> Result<Value, Failed> {
-        let is_published = pull.ledger.round == self.round && pull.ledger.dropped != pull.ledger.previous;
-        let text = match (pull.ledger.needs_reset, is_published) {
+        let is_published =
+            pull.ledger.round == self.round && pull.ledger.folder.dropped != pull.ledger.previous;
+        let text = match (pull.ledger.needs_reset(), is_published) {
             (false, _) => MERGED_IN.to_owned(),
             (true, true) => RESET.to_owned(),
             (true, false) => {
@@ -236,6 +263,10 @@ impl Landing<'_> {
         let Err(error) = self.action.hosts.push(&self.action.remote, push).await else { return Ok(()) };
         if matches!(error, HostError::Invalid(_)) {
             let head = self.action.head_of(&self.branch).await?;
+            // An earlier request with this commit has arrived late.
+            if head.as_ref() == Some(&sha) {
+                return Ok(());
+            }
             if head.as_deref() != old {
                 return Err(self.action.paused("the branch has moved during the push"));
             }

@@ -160,7 +160,7 @@ impl Laws<'_> {
         Ok(())
     }
 
-    /// A mere answer must reach the pull request, and must not land it on an approval from before the question.
+    /// Each round must reach the pull request, and a mere answer must not land it on an approval from before the question.
     fn is_answered(&self, landing: &Landing) -> Result<()> {
         let (&Landing { number, head, .. }, work) = (landing, &self.record.work);
         let Some(issue) = self.repository.named_issue(number) else { return Ok(()) };
@@ -177,6 +177,12 @@ impl Laws<'_> {
         }
         // A forced push discards the round that it meets.
         let is_forced = work.forced_pushes.iter().any(|push| push.number == number);
+        let is_told = comments().any(|posted| posted.item.body.contains("continues without that work"));
+        for ((_, index), folder) in work.folders.range((issue, 0)..(issue + 1, 0)) {
+            let path = format!("{DRAFTS}{issue}-{index}");
+            let is_lost = self.files(*folder).contains_key(&path) && !self.files(head).contains_key(&path);
+            ensure!(!is_lost || is_forced || is_told, "it lacks {path}, and no comment says so");
+        }
         for (_, text) in work.replies.iter().filter(|(own, _)| *own == issue) {
             let count = comments().filter(|posted| posted.item.body.starts_with(text)).count();
             ensure!(count == 1 || count == 0 && is_forced, "it has the answer {text:?} {count} times");
