@@ -227,6 +227,27 @@ function testConfidentialIssues() {
 }
 
 function testDouble() {
+  test("a push to the pull request prevents a fast-forward, and one during it is reported and kept", async (t) => {
+    t.after(() => Object.assign(host.double, { intercept: undefined, interceptPush: undefined }));
+    const { issue, run, pull } = await approved("overtaken");
+    const { branch, sha } = host.pull(pull);
+    let pushed;
+    host.double.intercept = (request, handle) => {
+      if (request.path.endsWith(`/issues/${issue}`)) pushed ??= host.push({ early: "" }, branch);
+      return handle(request);
+    };
+    assert.equal((await merge(run)).error?.code, "HEAD_MOVED");
+
+    host.git("update-ref", `refs/heads/${branch}`, sha);
+    host.double.interceptPush = (_, receive) => {
+      pushed = host.push({ late: "" }, branch);
+      return receive();
+    };
+    assert.equal((await merge(await again(run))).error?.code, "MERGED_UNAPPROVED");
+    assert.deepEqual([host.git("rev-parse", "main"), host.git("rev-parse", branch)], [sha, pushed]);
+    host.closePull(pull);
+  });
+
   test("a push after the node's check prevents a squash, and is reported after a merge", async (t) => {
     t.after(() => (host.double.intercept = undefined));
     const { issue, run, change, pull } = await approved("raced");

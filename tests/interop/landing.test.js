@@ -500,6 +500,39 @@ async function endOfPause({ run }) {
 }
 
 function testGitHub(host) {
+  test("a forced push just before a fast-forward prevents it", async () => {
+    const tip = main(host);
+    // The API still shows the old head.
+    host.double.intercept = (request, handle) => {
+      testNewHeads(host);
+      if (request.pathname.endsWith("/graphql")) {
+        host.double.intercept = undefined;
+        rewrite(host, "rewritten");
+      }
+      return handle(request);
+    };
+    assert.match((await obeyed(await queueBranch(host, "rewritten"))).join(), /has changed since the command/);
+    assert.equal(main(host), tip);
+  });
+
+  test("a forced push during a fast-forward stays on its branch and gets a comment, even after a lost answer", async () => {
+    const pull = await propose(host, "echo new > overtaken");
+    const head = await waits(pull, UNREVIEWED);
+    let pushed;
+    host.double.interceptPush = (_, receive) => {
+      host.double.interceptPush = undefined;
+      pushed = rewrite(host, pull.branch);
+      receive();
+      return null;
+    };
+    await approve(pull, head);
+    const answer = await until("a comment follows", async () => (await answers(pull))[0]);
+    assert.match(answer, new RegExp(`without the push of ${pushed.slice(0, 12)}.* revert ${head.slice(0, 12)}`));
+    await assert.rejects(result(pull), { actual: "failed" });
+    assert.deepEqual([main(host), host.git("rev-parse", pull.branch), host.isMerged(pull.number)], [head, pushed, false]);
+    host.closePull(pull.number);
+  });
+
   test("an unchanged red change is tested once more, and then waits for advice or a green status", async () => {
     const [pull, stalled] = [await propose(host, "echo new > broken"), /the agent has changed nothing.*fails `other`/];
     const second = await waits(pull, stalled);
@@ -546,6 +579,13 @@ function testGitHub(host) {
     const { done, merged, number } = await result(pull);
     assert.deepEqual([done, merged, number], [true, false, pull.number]);
   });
+}
+
+/** Replaces the commits of a branch on a double, and returns its new head. */
+function rewrite(host, branch) {
+  const sha = host.git("commit-tree", "-p", "main", "-m", "Rewrite", "main^{tree}");
+  host.git("update-ref", `refs/heads/${branch}`, sha);
+  return sha;
 }
 
 /** Acts once, just before the double handles a request whose path ends with `end`. */

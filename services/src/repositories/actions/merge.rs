@@ -75,11 +75,11 @@ impl Action<'_> {
         let (request, target) = (&proposal.request, self.target()?);
         if proposal.merged_as.is_some() && request.sha == subject.commit && request.base == target {
             let output = self.verify(arguments, subject, &proposal).await?;
-            return self.found_merged(subject, output).await;
+            return self.found_merged(subject, &proposal, output).await;
         }
         let tip = head_of(&heads, target);
         if tip == subject.commit {
-            return self.found_merged(subject, merged(subject, &subject.commit)).await;
+            return self.found_merged(subject, &proposal, merged(subject, &subject.commit)).await;
         }
         let method =
             choose_method(arguments, method, subject, &proposal, &heads, target).map_err(unmerged)?;
@@ -91,12 +91,12 @@ impl Action<'_> {
         let merge = Merge { proposal: &proposal, commit: &subject.commit, parent: &subject.base, method };
         match self.hosts.merge(&self.remote, merge).await {
             Ok(MergeResult::Merged) if method == MergeMethod::FastForward => {
-                self.check_late_verdicts(subject, merged(subject, &subject.commit)).await
+                self.check_late_verdicts(subject, &proposal, merged(subject, &subject.commit)).await
             }
             Ok(MergeResult::Merged) => {
                 let proposal = self.hosts.proposal(&self.remote, subject.number).await?;
                 let output = self.verify(arguments, subject, &proposal).await?;
-                self.check_late_verdicts(subject, output).await
+                self.check_late_verdicts(subject, &proposal, output).await
             }
             Ok(MergeResult::MethodRefused(cause)) => Ok(Tried::MethodRefused(cause)),
             Ok(MergeResult::Pending(cause)) => Err(unmerged(self.pending(subject.number, &cause))),
@@ -107,14 +107,31 @@ impl Action<'_> {
     }
 
     /// A person may merge over a verdict, and then retry the run.
-    async fn found_merged(&self, subject: &Subject, output: Value) -> Result<Tried, Failed> {
+    async fn found_merged(
+        &self,
+        subject: &Subject,
+        proposal: &Proposal,
+        output: Value,
+    ) -> Result<Tried, Failed> {
         let is_retry = self.runs.last().is_some_and(|top| top.id != self.original);
-        if is_retry { Ok(Tried::Merged(output)) } else { self.check_late_verdicts(subject, output).await }
+        if is_retry {
+            Ok(Tried::Merged(output))
+        } else {
+            self.check_late_verdicts(subject, proposal, output).await
+        }
     }
 
-    async fn check_late_verdicts(&self, subject: &Subject, output: Value) -> Result<Tried, Failed> {
+    async fn check_late_verdicts(
+        &self,
+        subject: &Subject,
+        proposal: &Proposal,
+        output: Value,
+    ) -> Result<Tried, Failed> {
         let number = subject.number;
-        let mut flaw = self.late_veto(number, None).await;
+        let mut flaw = self.late_push(proposal, &subject.commit).await;
+        if matches!(flaw, Ok(None)) {
+            flaw = self.late_veto(number, None).await;
+        }
         if matches!(flaw, Ok(None)) {
             flaw = self.late_failure(number, &subject.commit).await;
         }
@@ -214,10 +231,7 @@ fn choose_method(
     } else if !is_of_agent(request) {
         return Err(Failed::invalid(format!("repo.pull_request has not opened #{number}: merge it by hand")));
     } else if head != commit {
-        (
-            "HEAD_MOVED",
-            format!("#{number} is at {head:.12}, but {commit:.12} was approved: review and merge it by hand"),
-        )
+        return Err(head_moved(subject, head));
     } else if request.base != target {
         ("BASE_MOVED", format!("#{number} does not target {target}: set that target, and retry the run"))
     } else if tip == base {
@@ -232,6 +246,13 @@ fn choose_method(
         )
     };
     Err(Failed::new(code, message))
+}
+
+pub(super) fn head_moved(subject: &Subject, head: &str) -> Failed {
+    let Subject { commit, number, .. } = subject;
+    let message =
+        format!("#{number} is at {head:.12}, but {commit:.12} was approved: review and merge it by hand");
+    Failed::new("HEAD_MOVED", message)
 }
 
 fn head_of<'a>(heads: &'a Heads, branch: &str) -> &'a str {

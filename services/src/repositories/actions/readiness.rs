@@ -9,7 +9,7 @@ use orc_internal::git_host::{
 };
 use orc_workflow::definition::repository::Git;
 
-use super::{Action, Failed, approval::Subject};
+use super::{Action, Failed, approval::Subject, merge::head_moved};
 use crate::repositories::intake::files::{Source, WorkflowFile};
 
 /// An error names at most this many statuses.
@@ -26,7 +26,7 @@ impl Action<'_> {
         tip: &str,
     ) -> Result<(), Failed> {
         let Subject { base, commit, number } = subject;
-        let statuses = self.check_verdicts(subject).await?;
+        let statuses = self.check_verdicts(subject, proposal).await?;
         // The host refuses this merge anyway, and the files cost several calls.
         if proposal.obstacle.is_some() {
             return Ok(());
@@ -45,21 +45,53 @@ impl Action<'_> {
             }
         }
         // The files have taken several calls, and no host compares verdicts in its merge call.
-        self.check_verdicts(subject).await.map(drop)
+        self.check_verdicts(subject, proposal).await.map(drop)
     }
 
-    async fn check_verdicts(&self, subject: &Subject) -> Result<Vec<CommitStatus>, Failed> {
+    async fn check_verdicts(
+        &self,
+        subject: &Subject,
+        proposal: &Proposal,
+    ) -> Result<Vec<CommitStatus>, Failed> {
         let Subject { commit, number, .. } = subject;
         let statuses = self.hosts.commit_statuses(&self.remote, commit, Some(*number)).await?;
         if let Some(names) = names_in(&statuses, &[SentState::Red, SentState::Cancelled]) {
             let fix = "once that is green, retry the run";
             return Err(Failed::new("STATUS_FAILED", format!("#{number} has not passed {names}: {fix}")));
         }
-        self.check_reviews(*number).await?;
+        let (reviews, head) = tokio::join!(self.check_reviews(*number), self.read_head(proposal));
+        reviews?;
+        if let Some(head) = head?.filter(|head| head != commit) {
+            return Err(head_moved(subject, &head));
+        }
         match names_in(&statuses, &[SentState::Pending]) {
             Some(names) => Err(self.untested(*number, &names)),
             None => Ok(statuses),
         }
+    }
+
+    /// On GitHub and GitLab, a fast-forward is a push to the target, which does not compare this head.
+    pub(super) async fn read_head(&self, proposal: &Proposal) -> Result<Option<String>, HostError> {
+        let request = &proposal.request;
+        if request.is_fork {
+            return Ok(Some(self.hosts.proposal(&self.remote, request.number).await?.request.sha));
+        }
+        self.head_of(&request.branch).await
+    }
+
+    /// Describes a push that the merge of the head `commit` has missed. The host leaves such a pull request open.
+    pub(super) async fn late_push(
+        &self,
+        proposal: &Proposal,
+        commit: &str,
+    ) -> Result<Option<String>, Failed> {
+        if proposal.merged_as.is_some() {
+            return Ok(None);
+        }
+        let head = self.read_head(proposal).await?.filter(|head| head != commit);
+        Ok(head.map(|head| {
+            format!("without the push of {head:.12}, which stays on its branch: review that push")
+        }))
     }
 
     /// Describes a veto on a merged pull request. That of the account `own` does not count.

@@ -212,7 +212,7 @@ impl Action<'_> {
         is_insider(self.hosts, &self.remote, login).await
     }
 
-    async fn head_of(&self, branch: &str) -> Result<Option<String>, HostError> {
+    pub(super) async fn head_of(&self, branch: &str) -> Result<Option<String>, HostError> {
         let name = reference::of_branch(branch);
         Ok(self.hosts.heads(&self.remote, &[&*name]).await?.refs.remove(&*name))
     }
@@ -374,15 +374,27 @@ impl Landing<'_> {
         if pull.proposal.merged_as.is_some() {
             return Ok(pull.proposal.merged_as.clone());
         }
-        // After a push to the target, the host needs a moment to mark the pull request.
-        let is_pushed =
-            pull.ledger.heads.contains(&pull.head) && self.contains(&self.tip, &pull.head).await?;
-        Ok(is_pushed.then(|| pull.head.clone()))
+        // After a push to the target, the host needs a moment to mark the pull request. It never does if the branch
+        // has moved meanwhile.
+        let Ledger { heads, is_audited, .. } = &pull.ledger;
+        let known =
+            if heads.contains(&pull.head) { Some(&pull.head) } else { heads.first().filter(|_| *is_audited) };
+        if let Some(known) = known
+            && self.contains(&self.tip, known).await?
+        {
+            for head in heads.iter().rev() {
+                if self.contains(&self.tip, head).await? {
+                    return Ok(Some(head.clone()));
+                }
+            }
+        }
+        Ok(None)
     }
 
     async fn merged(&self, mut pull: Pull, commit: String) -> Result<Value, Failed> {
         let output = ended(Some(pull.number), Some(commit.as_str()));
-        if is_of_agent(&pull.proposal.request) {
+        // Any other head may be a push that the merge lacks.
+        if is_of_agent(&pull.proposal.request) && pull.ledger.heads.contains(&pull.proposal.request.sha) {
             self.action.remove_merged_branch(pull.number, &pull.proposal.request.sha).await;
         }
         let Some(flaw) = self.flaw_of_merge(&pull, &commit).await? else {
@@ -414,6 +426,11 @@ impl Landing<'_> {
         // Without an approval, only a person can have merged it.
         if !pull.ledger.is_audited {
             return Ok(None);
+        }
+        if pull.ledger.heads.iter().any(|head| head == commit)
+            && let Some(push) = self.action.late_push(&pull.proposal, commit).await?
+        {
+            return Ok(Some(push));
         }
         let request = &pull.proposal.request;
         let own = (!self.is_commanded()).then_some(request.author.as_str());

@@ -219,8 +219,12 @@ impl Landing<'_> {
                 self.expect_merge(&mut pull).await?;
             }
             self.check_news(&pull).await?;
-            self.check_tip().await?;
-            self.check_verdicts(&pull).await?;
+            let (tip, verdicts, head) =
+                tokio::join!(self.check_tip(), self.check_verdicts(&pull), action.read_head(&pull.proposal));
+            tip.and(verdicts)?;
+            if head?.as_ref() != Some(&pull.head) {
+                return Err(action.paused("the branch has just moved"));
+            }
             action.check_wanted()?;
             let merge = Merge { proposal: &pull.proposal, commit: &pull.head, parent: &self.tip, method };
             let result = action.hosts.merge(&action.remote, merge).await?;
@@ -304,7 +308,7 @@ impl Landing<'_> {
         if tip.as_ref() == Some(&self.tip) { Ok(()) } else { Err(self.action.paused(TIP_MOVED)) }
     }
 
-    /// No host compares the reviews in its merge call, so this must be the last read before it.
+    /// No host compares the reviews in its merge call, so no other read may begin between this one and that call.
     pub(super) async fn check_verdicts(&self, pull: &Pull) -> Result<(), Failed> {
         let reviews = match self.action.hosts.reviews(&self.action.remote, pull.number).await {
             Err(HostError::Invalid(cause)) => return Err(self.action.paused(&cause)),

@@ -17,7 +17,7 @@ use crate::repositories::{
     repository::{LAG_MAX, Repository},
 };
 
-/// The longest time between a node's last look at `main` and the merge.
+/// The longest time between a node's last look at the branches and the merge.
 const RACE_MAX: Duration = Duration::from_secs(1);
 /// A node has seen each action of a person that precedes a merge by this time.
 const NOTICE_MAX: Duration = Duration::from_secs(45);
@@ -54,9 +54,9 @@ impl Laws<'_> {
         let work = &self.record.work;
         for issue in work.tasks.keys() {
             let numbers = self.pulls_of(*issue);
-            let landing = self.repository.forum.landings.iter().rfind(|one| numbers.contains(&one.number));
+            let landing = self.repository.forum.landings.iter().find(|one| numbers.contains(&one.number));
             let expected = match landing {
-                Some(landing) if self.is_overtaken(landing) => Ending::Overtaken,
+                Some(landing) if self.is_overtaken(landing) || self.misses_push(landing) => Ending::Overtaken,
                 Some(landing) if self.is_vetoed(landing, work.endings.get(issue)) => Ending::Vetoed,
                 Some(landing) if self.has_late_request(landing, *issue) => Ending::Vetoed,
                 None if work.closed_at.contains_key(issue) => Ending::Unmerged,
@@ -96,6 +96,11 @@ impl Laws<'_> {
             && missed.iter().all(|id| pushed_at.get(id).is_some_and(|at| landing.at <= *at + RACE_MAX))
     }
 
+    /// Another limit: a fast-forward by a push does not compare the head. The step must then report the new one.
+    fn misses_push(&self, landing: &Landing) -> bool {
+        self.repository.head_at(landing.number, landing.at) != Some(landing.head)
+    }
+
     /// The step must report a veto that the host showed at the merge, and may report any other of that moment.
     fn is_vetoed(&self, landing: &Landing, ending: Option<&Ending>) -> bool {
         let is_veto = |posted: &Posted<Review>| posted.item.verdict == ReviewVerdict::ChangesRequested;
@@ -124,6 +129,13 @@ impl Laws<'_> {
 
     fn is_wanted(&self, landing: &Landing) -> Result<()> {
         let Landing { number, head, at, .. } = *landing;
+        if self.misses_push(landing) {
+            let state = self.repository.now();
+            let source = &state.pulls[&number].source;
+            let recent = self.repository.tips(source, at.saturating_sub(RACE_MAX), at);
+            ensure!(recent.contains(&Some(head)), "its branch had long moved");
+            ensure!(state.refs.contains_key(source), "the branch with a later push is deleted");
+        }
         let approved_at = self.repository.approvals(number, head, |_| true).into_iter().min();
         let approved_at =
             approved_at.filter(|approved_at| *approved_at <= at).context("no writer had approved it")?;
@@ -192,6 +204,14 @@ impl Laws<'_> {
 
     fn stays_dropped(&self, push: &ForcedPush) -> Result<()> {
         let states = &self.repository.states[push.state..];
+        // Such a push counts as one after the merge.
+        if self.repository.forum.landings.iter().any(|landing| {
+            landing.number == push.number
+                && self.misses_push(landing)
+                && landing.at <= states[0].since + RACE_MAX
+        }) {
+            return Ok(());
+        }
         for state in states {
             for (reference, commit) in &state.refs {
                 if let Some(path) = push.dropped.iter().find(|path| self.files(*commit).contains_key(*path)) {

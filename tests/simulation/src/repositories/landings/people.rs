@@ -152,6 +152,7 @@ impl People {
             let step = self.world.with_work(self.history, |repository, work| {
                 let (&number, _) = repository.now().pulls.iter().find(|(number, pull)| {
                     pull.is_open
+                        && repository.merged_as(**number).is_none()
                         && known.get(number) != Some(pull)
                         && repository
                             .named_issue(**number)
@@ -217,7 +218,7 @@ fn draw(repository: &Repository, work: &Work, rng: &mut Rng) -> Option<Step> {
         _ => {}
     }
     let open: Vec<_> = repository.now().pulls.iter().filter(|(_, pull)| pull.is_open).collect();
-    let (&number, pull) = rng.choice(open)?;
+    let (&number, pull) = rng.choice(open).filter(|(number, _)| repository.merged_as(**number).is_none())?;
     let (issue, author) = (repository.named_issue(number), rng.choice(WRITERS)?);
     let review =
         |author: &'static str, commit: Id, is_veto: bool| Step::Review { number, author, commit, is_veto };
