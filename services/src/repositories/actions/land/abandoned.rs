@@ -8,10 +8,10 @@ use orc_internal::git_host::{Draft, GitHosts, HostError, QueueRequest, QueueStat
 
 use super::{
     super::pull_request::branch_digits,
-    ledger::{LEDGER_START, Ledger, STATE_START, Signer},
+    ledger::{Ledger, Signer},
     notes,
 };
-use crate::repositories::{Repositories, RepositoryError, is_insider, is_of_agent};
+use crate::repositories::{Repositories, RepositoryError, is_of_agent};
 
 const LOST: &str = "it was lost in a restore";
 
@@ -33,7 +33,7 @@ impl Repositories {
         let remote = self.polling_remote(repository).await?;
         let ending = Ending { hosts, remote: &remote, signer: &signer, run: run.id, outcome };
         if let Some((_, number)) = commanded_pull(run) {
-            let all = notes::read(hosts, &remote, &signer, number).await?;
+            let all = notes::claims(hosts, &remote, number).await?;
             for (note, _) in all {
                 if let Some(body) = ending.release(number, &note.body, &notes::subject(number)).await? {
                     hosts.edit_comment(&remote, Thread::PullRequest(number), note.id, &body).await?;
@@ -68,17 +68,14 @@ impl Repositories {
         let proposal = hosts.proposal(remote, number).await?;
         let request = &proposal.request;
         if is_of_agent(request)
-            && let Some(run) = self.lost_run(&proposal.body).await?
+            && let Some(run) = self.lost_run(&proposal.body, &signer, &request.branch).await?
             && let Some(body) = ending(run).end(number, &proposal.body, &request.branch).await?
         {
             let (branch, base, title) = (&request.branch, &request.base, &request.title);
             hosts.propose(remote, Draft { number: Some(number), branch, base, title, body: &body }).await?;
         }
-        for note in hosts.comments(remote, thread, LEDGER_START).await? {
-            if note.body.trim_start().starts_with(STATE_START)
-                && let Some(run) = self.lost_run(&note.body).await?
-                && is_insider(hosts, remote, &note.author).await?
-            {
+        for (note, _) in notes::claims(hosts, remote, number).await? {
+            if let Some(run) = self.lost_run(&note.body, &signer, &notes::subject(number)).await? {
                 if self.cluster.inspect(move |state: &State| has_command(state, (repo_id, number))).await? {
                     return Ok(false);
                 }
@@ -90,9 +87,17 @@ impl Repositories {
         Ok(true)
     }
 
-    async fn lost_run(&self, body: &str) -> Result<Option<RunId>, RepositoryError> {
+    /// Without the old key, a known run may have ended before the repository had a token again.
+    async fn lost_run(
+        &self,
+        body: &str,
+        signer: &Signer,
+        subject: &str,
+    ) -> Result<Option<RunId>, RepositoryError> {
         let Some(run) = Ledger::claimed_run(body) else { return Ok(None) };
-        Ok(self.cluster.find_run(run).await?.is_none().then_some(run))
+        let is_void = Ledger::read(body, signer, subject).run.is_none();
+        let known = self.cluster.find_run(run).await?;
+        Ok(known.is_none_or(|known| is_void && known.ended_at.is_some()).then_some(run))
     }
 
     /// Saves a request for each pull request of another run. It is empty if the run has items, whose branches differ.
@@ -118,8 +123,7 @@ struct Ending<'a> {
 impl Ending<'_> {
     /// Ends the landing if the run still follows the pull request.
     async fn release(&self, number: u64, body: &str, subject: &str) -> Result<Option<String>, HostError> {
-        let ledger = Ledger::read(body, self.signer, subject);
-        if ledger.run != Some(self.run) || ledger.is_final {
+        if Ledger::claimed_run(body) != Some(self.run) {
             return Ok(None);
         }
         self.end(number, body, subject).await

@@ -16,6 +16,7 @@ use super::{
     super::{Action, Failed, WorkerReport, marked, marker, readiness::names_in, texts::inert},
     Arguments, Landing, Pull, ended, is_of_agent,
     ledger::{Ledger, Signer},
+    notes::claims,
     reviewers::UNANSWERED,
     unreadable,
 };
@@ -202,7 +203,16 @@ impl Landing<'_> {
             (ledger.entry, ledger.is_audited, ledger.is_handed_over) = (None, false, false);
             ledger.unguarded_under = None;
         }
-        Ok(Pull { number, proposal, head, ledger, note, reviews: Vec::new() })
+        let mut pull = Pull { number, proposal, head, ledger, note, reviews: Vec::new() };
+        if pull.note.is_none() {
+            // A void note of this run may hide a hand-over.
+            let own = self.action.runs.last().map(|top| top.id);
+            let all = claims(self.action.hosts, &self.action.remote, number).await?;
+            pull.note = all.into_iter().find(|(_, run)| Some(*run) == own).map(|(void, _)| void);
+            pull.ledger.is_handed_over = pull.note.is_some();
+            self.take_back(&mut pull).await?;
+        }
+        Ok(pull)
     }
 
     /// Ends the landing without a merge. `cause` follows "because".

@@ -194,9 +194,10 @@ impl Ledger {
             || (!self.is_adopted && self.heads.iter().any(|own| own == head))
     }
 
-    /// The answer to a hand-over may have been lost, so any approved pull request may be there.
+    /// The answer to a hand-over may have been lost, so any approved pull request may be there. So may one whose
+    /// ledger is void.
     pub(super) fn may_be_in_host_queue(&self) -> bool {
-        self.is_handed_over || self.is_audited
+        self.is_handed_over || self.is_audited || self.heads.is_empty()
     }
 
     /// Whether `head` is the agent's commit of a patch that has already failed in an earlier round.

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use orc_domain::RunId;
 use orc_internal::{
     commit_status::one_line,
     git_host::{Draft, GitHosts, HostError, Remote, Thread},
@@ -11,7 +12,7 @@ use orc_internal::{
 use super::{
     super::Failed,
     Landing, Pull, is_insider,
-    ledger::{LEDGER_START, Ledger, Signer},
+    ledger::{LEDGER_START, Ledger, STATE_START, Signer},
 };
 
 const STATE_CHARS_MAX: usize = 1_000;
@@ -113,6 +114,28 @@ pub(super) async fn read(
         };
         authors.insert(comment.author, is_own);
         all.extend(is_own.then_some((Note { id: comment.id, body: comment.body }, ledger)));
+    }
+    Ok(all)
+}
+
+/// The comments that name a run as following the pull request, even if a restore has lost the key of their signature.
+pub(super) async fn claims(
+    hosts: &dyn GitHosts,
+    remote: &Remote,
+    number: u64,
+) -> Result<Vec<(Note, RunId)>, HostError> {
+    let (mut all, mut strangers) = (Vec::new(), Vec::<String>::new());
+    for comment in hosts.comments(remote, Thread::PullRequest(number), LEDGER_START).await? {
+        if comment.body.trim_start().starts_with(STATE_START)
+            && !strangers.contains(&comment.author)
+            && let Some(run) = Ledger::claimed_run(&comment.body)
+        {
+            if is_insider(hosts, remote, &comment.author).await? {
+                all.push((Note { id: comment.id, body: comment.body }, run));
+            } else {
+                strangers.push(comment.author);
+            }
+        }
     }
     Ok(all)
 }
