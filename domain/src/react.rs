@@ -251,6 +251,7 @@ pub(crate) fn effects_of(state: &State, event: &Event) -> Option<Effect> {
         }
         Event::Schedule(ScheduleEvent::Resumed { schedule })
         | Event::Schedule(ScheduleEvent::TitleOutdated { schedule })
+        | Event::Schedule(ScheduleEvent::Restored { schedule })
         | Event::Schedule(ScheduleEvent::Fired { schedule, turn: DueReason::Due, .. })
         | Event::Schedule(ScheduleEvent::Skipped { schedule, turn: DueReason::Due, .. })
         | Event::Schedule(ScheduleEvent::Queued { schedule, .. }) => {

@@ -55,6 +55,8 @@ pub enum RuleChange {
     DeploymentsKeepApprover,
     /// A restored cluster ends the pending statuses of the runs that began after its backup.
     RestoresEndLostStatuses,
+    /// A restored cluster skips the past times of schedules whose workflows have agents or `effects`.
+    RestoresSkipCostlySchedules,
     /// Deleting a branch or tag cancels its runs.
     DeletedRefsCancelRuns,
     /// A run that no worker can take leaves the queue of its branch.
@@ -105,6 +107,7 @@ impl RuleChange {
             | RuleChange::RestoresHoldDeployments
             | RuleChange::DeploymentsKeepApprover
             | RuleChange::RestoresEndLostStatuses
+            | RuleChange::RestoresSkipCostlySchedules
             | RuleChange::DeletedRefsCancelRuns
             | RuleChange::BlockedRunsLeaveQueues
             | RuleChange::StatusesStandForPushes

@@ -168,6 +168,7 @@ mod tests {
             missed: 0,
             titles: Vec::new(),
             labels: Vec::new(),
+            lost_until: Timestamp(0),
         };
         let Some(Command::PlanSchedule { instant, missed, .. }) = plan(&schedule, Timestamp(now)) else {
             panic!("the schedule has a next instant")

@@ -124,6 +124,7 @@ pub(crate) fn decide(state: &State, command: &Command) -> Decided {
         Command::StartFromBackup { .. } => Ok([
             environment::hold_all(state),
             delivery::begin_status_checks(state),
+            schedule::mark_restored(state),
             component::end_all_sessions(state),
         ]
         .concat()),

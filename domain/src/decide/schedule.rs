@@ -1,7 +1,7 @@
 //! Decisions about schedules. Each occurrence is handled once and never early. The leader computes the next
 //! occurrence, and its result is accepted only if the schedule has not changed in the meantime.
 
-use alloc::{boxed::Box, format, string::ToString, vec, vec::Vec};
+use alloc::{boxed::Box, collections::BTreeSet, format, string::ToString, vec, vec::Vec};
 use uuid::{Builder, Uuid};
 
 use crate::{
@@ -12,15 +12,15 @@ use crate::{
     decide::{Decided, groups, holds, legacy, run, workflow},
     event::Event,
     model::{
-        definition::Definition,
+        definition::{Definition, StepKind},
         ids::{Json, Labels, RunId, Text, Timestamp},
-        names::ScheduleId,
+        names::{ScheduleId, WorkflowName},
         schedule::{
             DueReason, Missed, Overlap, Schedule, ScheduleEvent, ScheduleSpec, SkipCause, TitledPlan, seed,
         },
         workflow::{Origin, StartedBy, TITLE_LABEL, WorkflowRef},
     },
-    rules::Rules,
+    rules::{RuleChange, Rules},
     state::State,
 };
 
@@ -134,6 +134,38 @@ pub(super) fn trigger_labelled(state: &State, id: &ScheduleId, run: RunId, label
     Ok(events)
 }
 
+/// Follows a restore. Other schedules catch up as they do after any downtime.
+pub(super) fn mark_restored(state: &State) -> Vec<Event> {
+    if !state.has(RuleChange::RestoresSkipCostlySchedules) {
+        return Vec::new();
+    }
+    let costly =
+        state.schedules.iter().filter(|(_, row)| !row.paused && may_be_costly(state, &row.spec.workflow));
+    costly
+        .map(|(_, row)| Event::Schedule(ScheduleEvent::Restored { schedule: row.spec.id.clone() }))
+        .collect()
+}
+
+/// Follows the calls of a workflow. Only latest versions are sure to be in memory, so a pinned call counts as costly.
+fn may_be_costly(state: &State, first: &WorkflowName) -> bool {
+    let (mut unread, mut seen) = (vec![first.clone()], BTreeSet::new());
+    while let Some(next) = unread.pop() {
+        let latest = state.workflows.get(&next).and_then(|row| state.definitions.get(&row.definition));
+        let Some(definition) = latest else { continue };
+        if definition.is_costly() {
+            return true;
+        }
+        for step in definition.all_steps() {
+            let StepKind::Workflow { name, version, .. } = &step.kind else { continue };
+            let (Ok(called), None) = (name.parse::<WorkflowName>(), version) else { return true };
+            if seen.insert(called.clone()) {
+                unread.push(called);
+            }
+        }
+    }
+    false
+}
+
 /// The next occurrence, as the leader computed it.
 pub(super) struct Plan<'a> {
     pub(super) instant: Timestamp,
@@ -193,6 +225,9 @@ pub(super) fn due(state: &State, id: &ScheduleId) -> Vec<Event> {
     if schedule.spec.is_missed(instant, state.meta.now) {
         return skip(schedule, instant, DueReason::Due, SkipCause::Late);
     }
+    if schedule.may_repeat(instant) {
+        return skip(schedule, instant, DueReason::Due, SkipCause::Restored);
+    }
     let overlaps = !schedule.running.is_empty() || !schedule.waiting.is_empty();
     match schedule.spec.overlap {
         Overlap::Skip if overlaps => skip(schedule, instant, DueReason::Due, SkipCause::Overlap),
@@ -235,7 +270,11 @@ fn replace(state: &State, schedule: &Schedule, instant: Timestamp) -> Vec<Event>
 pub(super) fn release(state: &State) -> Vec<Event> {
     let Some(id) = state.indexes.first_ready_schedule() else { return Vec::new() };
     let schedule = state.schedules.get(id).expect("the index contains only existing rows");
-    start_or_skip(state, schedule, schedule.waiting[0], DueReason::Waited)
+    let instant = schedule.waiting[0];
+    if schedule.may_repeat(instant) {
+        return skip(schedule, instant, DueReason::Waited, SkipCause::Restored);
+    }
+    start_or_skip(state, schedule, instant, DueReason::Waited)
 }
 
 /// Starts the run of an occurrence, or skips the occurrence.

@@ -241,6 +241,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event) {
         Event::Schedule(ScheduleEvent::TitleOutdated { schedule }) => {
             schedule::title_outdated(state, schedule)
         }
+        Event::Schedule(ScheduleEvent::Restored { schedule }) => schedule::restored(state, schedule),
         Event::Scheduling(event) => scheduling::changed(state, event),
         Event::Repository(event) => repository::changed(state, event),
         Event::Access(event) => access::changed(state, event),

@@ -31,6 +31,7 @@ pub(super) fn set(state: &mut State, spec: &ScheduleSpec) {
         missed: 0,
         titles: Vec::new(),
         labels: Vec::new(),
+        lost_until: Timestamp(0),
     };
     let schedule = match state.schedules.get(&spec.id) {
         None => fresh,
@@ -55,8 +56,10 @@ pub(super) fn paused(state: &mut State, id: &ScheduleId, paused: bool) {
 }
 
 pub(super) fn planned(state: &mut State, id: &ScheduleId, instant: Timestamp, missed: Option<&Missed>) {
+    let now = state.meta.now;
     state.change_schedule(id, |schedule| {
         schedule.next = Some(instant);
+        schedule.lost_until = schedule.lost_until.min(now);
         if let Some(missed) = missed {
             schedule.missed += missed.count;
             schedule.after = missed.last;
@@ -84,6 +87,10 @@ pub(super) fn title_outdated(state: &mut State, id: &ScheduleId) {
         schedule.labels.retain(|(instant, _)| schedule.waiting.contains(instant));
         schedule.next = None;
     });
+}
+
+pub(super) fn restored(state: &mut State, id: &ScheduleId) {
+    state.change_schedule(id, |schedule| (schedule.next, schedule.lost_until) = (None, Timestamp(u64::MAX)));
 }
 
 /// Marks an occurrence as done.
@@ -120,7 +127,8 @@ pub(super) fn skipped(
             | SkipCause::WorkflowPaused
             | SkipCause::QueueFull
             | SkipCause::RunLimit
-            | SkipCause::GroupBusy => {
+            | SkipCause::GroupBusy
+            | SkipCause::Restored => {
                 schedule.skipped += 1;
             }
         }

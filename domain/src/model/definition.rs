@@ -117,6 +117,12 @@ impl Definition {
         self.all_steps().filter_map(StepDef::action).any(|own| **own == *action)
     }
 
+    /// Whether a step pays for an agent, opens or lands a pull request, or has `effects: true`.
+    pub fn is_costly(&self) -> bool {
+        ["agent", "repo.pull_request", "repo.land"].into_iter().any(|action| self.has_action(action))
+            || self.all_steps().any(|step| step.options.has_effects)
+    }
+
     /// The steps of a block. Block 0 is the workflow itself.
     pub fn block(&self, block: BlockIx) -> &[StepDef] {
         match block.checked_sub(1) {

@@ -127,6 +127,9 @@ pub struct Schedule {
     pub titles: Vec<(Timestamp, Text)>,
     /// The other computed labels of these runs.
     pub labels: Vec<(Timestamp, Labels)>,
+    /// A lost cluster may have started the occurrences that were due before this time. A restore does not know the
+    /// time, so it sets the maximum, and the first plan of the new cluster lowers it.
+    pub lost_until: Timestamp,
 }
 
 layout! {
@@ -134,6 +137,7 @@ layout! {
     fixed: spec paused version created_at after next running waiting [last] started skipped missed;
     v3: titles;
     4 since V5: labels;
+    5 since V6: lost_until;
 }
 
 /// The next occurrence of a schedule, together with the title of its run. The other fields are those of
@@ -170,6 +174,10 @@ impl Schedule {
     /// When the next occurrence is due.
     pub fn due_at(&self) -> Option<Timestamp> {
         self.next.filter(|_| !self.paused).map(|instant| self.spec.fires_at(instant))
+    }
+
+    pub(crate) fn may_repeat(&self, instant: Timestamp) -> bool {
+        self.spec.fires_at(instant) < self.lost_until
     }
 
     /// Whether a waiting occurrence can start its run now.
@@ -218,6 +226,8 @@ pub enum SkipCause {
     RunLimit,
     /// The concurrency group is full and rejects new runs.
     GroupBusy,
+    /// The occurrence precedes a restore, and its work must not be done twice.
+    Restored,
 }
 
 impl SkipCause {
@@ -230,6 +240,7 @@ impl SkipCause {
             SkipCause::QueueFull => "queueFull",
             SkipCause::RunLimit => "runLimit",
             SkipCause::GroupBusy => "groupBusy",
+            SkipCause::Restored => "restored",
         }
     }
 }
@@ -290,5 +301,9 @@ pub enum ScheduleEvent {
         schedule: ScheduleId,
         instant: Timestamp,
         labels: Labels,
+    },
+    /// The cluster was restored, so the schedule skips its past occurrences.
+    Restored {
+        schedule: ScheduleId,
     },
 }

@@ -112,6 +112,44 @@ fn an_occurrence_starts_a_run_when_it_is_due_and_not_before() {
 }
 
 #[test]
+fn a_restored_cluster_catches_up_only_on_work_that_may_run_twice() {
+    let call = |name: &str, version| StepKind::Workflow {
+        name: name.into(),
+        version,
+        inputs: "{}".into(),
+        detach: false,
+    };
+    for (kind, has_effects, skipped) in [
+        (does("a"), false, 0),
+        (does("a"), true, 2),
+        (does("agent"), false, 2),
+        (call("deploy", None), false, 0),
+        (call("deploy", Some(1)), false, 2),
+        (call("paid", None), false, 2),
+    ] {
+        let mut cluster = Cluster::scheduled(ScheduleSpec { overlap: Overlap::Allow, ..minutely() });
+        let mut own = step("one", &[], kind);
+        own.options.has_effects = has_effects;
+        for (name, content, only) in [("paid", 2, step("one", &[], does("agent"))), ("deploy", 3, own)] {
+            let changed = ApplyWorkflow {
+                definition: definition(content, vec![only]),
+                ..apply_workflow(name, content)
+            };
+            cluster.ok(Command::ApplyWorkflow(Box::new(changed)));
+        }
+        cluster.ok(Command::StartFromBackup { token_min: Token(0) });
+        cluster.clock = Timestamp(12 * MINUTE + 1);
+        for _ in 0..3 {
+            cluster.plan();
+            cluster.pass(Duration::from_millis(1));
+        }
+        assert_eq!(cluster.count("minutely"), (2 - skipped, skipped, 0));
+        cluster.minutes(1);
+        assert_eq!(cluster.count("minutely"), (3 - skipped, skipped, 0));
+    }
+}
+
+#[test]
 fn an_outdated_plan_is_rejected() {
     let mut cluster = Cluster::scheduled(minutely());
     let not_awaited = Rejection::PlanNotAwaited { schedule: id("minutely") };

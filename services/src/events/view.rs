@@ -680,6 +680,7 @@ fn schedule_kind(event: &ScheduleEvent) -> &'static str {
         ScheduleEvent::Labelled { .. } => "schedule.labelled",
         ScheduleEvent::Titled { .. } => "schedule.titled",
         ScheduleEvent::TitleOutdated { .. } => "schedule.titleOutdated",
+        ScheduleEvent::Restored { .. } => "schedule.restored",
     }
 }
 
@@ -723,6 +724,7 @@ fn describe_schedule(event: &ScheduleEvent) -> EventContent {
         | ScheduleEvent::Paused { schedule }
         | ScheduleEvent::Labelled { schedule, .. }
         | ScheduleEvent::TitleOutdated { schedule }
+        | ScheduleEvent::Restored { schedule }
         | ScheduleEvent::Resumed { schedule } => of_schedule(schedule),
         ScheduleEvent::Planned { schedule, instant, missed } => of_schedule(schedule).and(|data| {
             data.text("instant", time(*instant)).maybe("missed", missed.as_ref().map(|missed| missed.count))

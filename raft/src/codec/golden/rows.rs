@@ -124,6 +124,7 @@ pub(super) fn schedule() -> Schedule {
         missed: 3,
         titles: Vec::new(),
         labels: Vec::new(),
+        lost_until: Timestamp(0),
     }
 }
 
