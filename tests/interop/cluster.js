@@ -92,7 +92,7 @@ export async function startCluster(t, { size = 1, settings = {}, env = {}, acces
   const disk = { "disk.low-percent": 0, "disk.low-bytes": 0, "disk.full-percent": 0 };
   const flags = Object.entries({ ...disk, ...settings }).map(([name, value]) => `--set=${name}=${value}`);
   if (access) flags.push("--access=on");
-  if (!access || size > 1) flags.push(`--cluster-key=${await cluster.newKey()}`);
+  if (!access || size > 1) flags.push(`--cluster-key=${(cluster.keyFile = await cluster.newKey())}`);
   for (let id = 1; id <= size; id++) await cluster.addNode(id, flags, env);
   if (access) cluster.env.ORC_TOKEN = await cluster.token("admin");
   await eventually("all nodes are voters", async () => {

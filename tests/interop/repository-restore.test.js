@@ -1,7 +1,7 @@
 // A restored cluster does not know the work after its backup.
 
 import assert from "node:assert/strict";
-import { readFileSync, rmSync } from "node:fs";
+import { copyFileSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { describe, test } from "node:test";
 
@@ -138,6 +138,8 @@ const requestsOf = (cluster, count) =>
     return items.length === count && items;
   });
 
+const MERGE = JSON.stringify({ name: "Merge", triggers: { comment: { command: "/orc merge" } }, steps: [{ action: "repo.land" }] });
+
 // These tests mostly wait for the clock.
 describe("the work of lost runs", { concurrency: true }, () => {
   test("a restored cluster asks before it repeats the agent of a push or pull request", async (t) => {
@@ -174,6 +176,61 @@ describe("the work of lost runs", { concurrency: true }, () => {
     assert.equal(readFileSync(log).length, 4);
     await shows(await push({ a: "new" }), PUSH, /^success/);
     await completes(plain.commit({ a: "new" }));
+  });
+
+  test("a restored cluster asks before it repeats work that has left no status", async (t) => {
+    const { cluster, backUp, restore } = await setUp(t);
+    const log = join(cluster.folder, "paid");
+    cluster.start(t, ["worker", "--allow=run", "--agent=sh=sh"]);
+    const { host, push, shows } = await connectDouble(t, cluster, "github", { a: "" }, ["--grant-actions=agent", "--poll=1s"]);
+    await backUp();
+    // To the restored cluster, this commit looks like one whose statuses the host has refused.
+    await cluster.nodes[0].kill("SIGTERM");
+    host.repository.commit({
+      ".orc/ci.yaml": JSON.stringify(paying(log, { push: { branches: ["main"] } })),
+      ".orc/lint.yaml": JSON.stringify(FILES[".orc/lint.yaml"]),
+      ".orc/publish.yaml": JSON.stringify(onMain("Publish", { run: "true", effects: true })),
+      ".orc/repair.yaml": JSON.stringify(paying(log, FILES[".orc/repair.yaml"].triggers)),
+    });
+
+    await restore();
+    await eventually("all files have runs", async () => (await runsOf(cluster, host.repository)).length === 4);
+    const { items } = await cluster.call("GET", "/approvals");
+    assert.deepEqual(items.map(({ request }) => request.file).sort(), [".orc/ci.yaml", ".orc/publish.yaml", ".orc/repair.yaml"]);
+    for (const { id } of items) await cluster.call("POST", `/approvals/${id}/reject`, { by: "ann" });
+    await shows(await push({ a: "new" }), PUSH, /^success/);
+  });
+
+  test("landings leave the host's queue after a restore without the old key", async (t) => {
+    const { cluster, backUp, restore } = await setUp(t);
+    const worker = cluster.start(t, ["worker", "--allow=repo"]);
+    const host = await HOSTS.github(t, cluster, { ".orc/merge.yaml": MERGE });
+    const { mergeQueue, token } = Object.assign(host.double, { mergeQueue: new Set(), protection: { contexts: ["other"] } });
+    const shows = (pattern, number) =>
+      eventually(`#${number} says ${pattern}`, () => host.pullComments(number).some(({ body }) => pattern.test(body)), 60_000);
+    async function handOver(branch) {
+      const sha = host.push({ [branch]: "" }, branch);
+      host.setStatus(sha, "success");
+      const { number } = host.repository.addPull(branch, "");
+      await host.double.deliverComment(number, host.say(number, "ann", `/orc merge ${sha}`));
+      await shows(/in the host's merge queue/, number);
+    }
+    await handOver("cancelled");
+    const [known] = await runsOf(cluster, host.repository);
+    await backUp();
+    await handOver("lost");
+    await worker.kill();
+
+    copyFileSync(await cluster.newKey(), cluster.keyFile);
+    await restore();
+    await eventually("the cluster answers", () => runsOf(cluster, host.repository));
+    await cluster.call("POST", `/runs/${known.id}/cancel`, {});
+    const { code, output } = await cluster.orc(["repo", "repair", host.repository.name, "--yes"], { ORC_REPO_TOKEN: token });
+    assert.equal(code, 0, output);
+    for (const number of [2, 1]) {
+      await shows(/no longer follows/, number);
+      assert.ok(!mergeQueue.has(number), `#${number} is still queued`);
+    }
   });
 
   test("a restore does not show a pull request's success for its earlier target", async (t) => {
@@ -228,7 +285,7 @@ describe("the work of lost runs", { concurrency: true }, () => {
     cluster.start(t, ["worker", "--allow=repo,run", "--agent=sh=sh"]);
     const host = await HOSTS.github(t, cluster, {
       ".orc/land.yaml": readFileSync(new URL("changes/land.yaml", import.meta.url), "utf8"),
-      ".orc/merge.yaml": JSON.stringify({ name: "Merge", triggers: { comment: { command: "/orc merge" } }, steps: [{ action: "repo.land" }] }),
+      ".orc/merge.yaml": MERGE,
     });
     host.repository.issues.length = 10;
     const shows = (pattern, number) =>

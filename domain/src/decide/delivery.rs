@@ -77,10 +77,8 @@ pub(super) fn decide(state: &State, command: &DeliveryCommand, user: Option<&Tex
 /// Follows a restore.
 pub(super) fn begin_status_checks(state: &State) -> Vec<Event> {
     let is_due = |row: &&Repository| {
-        let grants = &row.settings.grants;
-        let may_have_agents = !grants.actions.is_empty() || !grants.workflows.is_empty();
-        (row.settings.host != HostKind::Git || may_have_agents)
-            && state.has(RuleChange::RestoresEndLostStatuses)
+        let has_baseline = state.intakes.get(&row.name).is_some_and(|intake| intake.has_baseline);
+        (row.settings.host != HostKind::Git || has_baseline) && state.has(RuleChange::RestoresEndLostStatuses)
     };
     let rows = state.repositories.iter().map(|(_, row)| row).filter(is_due);
     rows.map(|row| event(DeliveryEvent::StatusCheckBegan { repo: row.name.clone() })).collect()

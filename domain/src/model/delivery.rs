@@ -121,7 +121,7 @@ pub struct Intake {
     /// The number of the repository's rows in [`State::heads`].
     pub head_count: usize,
     /// After a restore, the host may show pending statuses of runs that the cluster does not know. For a plain
-    /// repository, the commits since the backup are not handled yet.
+    /// repository, the time of the restore is not stored yet.
     pub may_have_lost_runs: bool,
     /// A pause lasts until the default branch no longer has the schedule.
     pub paused_schedules: BTreeSet<FileScheduleKey>,

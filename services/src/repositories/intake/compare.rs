@@ -29,11 +29,12 @@ const HISTORY_QUESTIONS_MAX: usize = 50;
 pub(super) type Difference = (Text, Option<Text>);
 
 /// The commits of all refs and open pull requests.
-struct Listing {
-    shas: BTreeMap<Text, Text>,
+#[derive(Clone)]
+pub(super) struct Listing {
+    pub(super) shas: BTreeMap<Text, Text>,
     /// The target branch of each pull request.
     bases: BTreeMap<Text, Text>,
-    has_all_pull_requests: bool,
+    pub(super) has_all_pull_requests: bool,
     has_tags: bool,
 }
 
@@ -62,6 +63,8 @@ impl Turn<'_> {
         let with_tags = was_in_doubt || !expects_delivery || self.pace.are_tags_due(now);
         let listing = self.list(with_tags, self.hosts.may_poll(&self.remote).await?).await?;
         self.refresh().await?;
+        let follows_restore = self.service.may_repeat_lost_run(now);
+        let first = (follows_restore && self.pace.first_listing.is_none()).then(|| (now, listing.clone()));
         let intake = self.intake.clone();
         let read = move |state: &State| {
             let prefixes: &[&str] =
@@ -75,6 +78,9 @@ impl Turn<'_> {
         // An idle repository costs no further request.
         if was_in_doubt || lacks_id || !found.is_empty() {
             self.confirm_address().await?;
+        }
+        if first.is_some() || !follows_restore {
+            self.pace.first_listing = first;
         }
         if found.is_empty() {
             found.extend(self.missing_first_run().await?);

@@ -8,7 +8,12 @@ use orc_internal::{
     outside::{Health, times},
 };
 
-use super::{Standing, compare::Difference, reactions::Interests, turn::Progress};
+use super::{
+    Standing,
+    compare::{Difference, Listing},
+    reactions::Interests,
+    turn::Progress,
+};
 use crate::repositories::{RepositoryError, reference};
 
 /// How long the delivery of a change may take before it counts as lost.
@@ -27,6 +32,8 @@ const RATE_LIMIT_MAX: Duration = Duration::from_secs(3_600);
 pub(super) struct Pace {
     pub(super) ended_at: Timestamp,
     pub(super) compared_at: Timestamp,
+    /// The time and the refs of the first comparison. Kept only while runs may repeat those that a restore has lost.
+    pub(super) first_listing: Option<(Timestamp, Listing)>,
     /// The differences that the last comparison left to their deliveries.
     pub(super) awaited: BTreeSet<Difference>,
     /// The last comparison has found more differences than it could deliver.

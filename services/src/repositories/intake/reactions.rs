@@ -91,13 +91,11 @@ impl Turn<'_> {
         let files = self.workflow_files(&sha).await?;
         for (path, cause) in starts {
             if let Some(file) = files.iter().find(|file| file.path == path) {
-                self.start(
-                    pending,
-                    &GitOrigin { path, ..git.clone() },
-                    file,
-                    &Details { cause, ..Details::default() },
-                )
-                .await?;
+                let mut git = GitOrigin { path, ..git.clone() };
+                if event == GitEvent::Failure && self.may_repeat_work(pending, &git, file).await? {
+                    (git.needs_approval, git.may_repeat_work) = (true, true);
+                }
+                self.start(pending, &git, file, &Details { cause, ..Details::default() }).await?;
             }
         }
         Ok(HeadChange::Set { sha, base: mark })

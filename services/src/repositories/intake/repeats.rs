@@ -1,14 +1,11 @@
-//! Finds the files that a restored cluster must not run again without an approval, because they pay for an agent or
-//! open a pull request. Other files just run again.
+//! Finds the files that a restored cluster must not run again without an approval, because they pay for an agent, open
+//! a pull request or have effects. Other files just run again.
 
-use orc_api::repo_actions::{LAND, PULL_REQUEST};
-use orc_domain::{
-    DeliveryVia, GitOrigin, HostKind, IntakeCommand, PendingDelivery, RefChange, StepKind, Timestamp,
-};
+use orc_domain::{DeliveryVia, GitOrigin, HostKind, PendingDelivery, RefChange, StepKind};
 use orc_internal::git_host::SentState;
 
 use super::{files::WorkflowFile, turn::Turn};
-use crate::repositories::{RepositoryError, restore::or_empty, statuses};
+use crate::repositories::{RepositoryError, reference, restore::or_empty, statuses};
 
 impl Turn<'_> {
     pub(super) async fn may_repeat_work(
@@ -24,16 +21,36 @@ impl Turn<'_> {
         {
             return Ok(false);
         }
+        let name = pending.delivery.reference.as_deref().unwrap_or_default();
         match &pending.change {
             // A person has asked for this run.
             RefChange::Requested => Ok(false),
-            // Neither a schedule nor a plain repository has statuses.
             RefChange::Due { occurrence, .. } => {
                 Ok(self.service.precedes_restore(orc_api::Timestamp(occurrence.instant.0)))
             }
-            _ if self.repository.settings.host == HostKind::Git => Ok(self.intake.may_have_lost_runs),
+            RefChange::Failed(_) => {
+                let branch = reference::of_branch(&self.repository.settings.default_branch);
+                Ok(self.may_precede_restore(pending, &branch, git))
+            }
+            _ if self.may_precede_restore(pending, name, git) => Ok(true),
+            _ if self.repository.settings.host == HostKind::Git => Ok(false),
             _ => self.has_lost_status(git, pending.delivery.via == DeliveryVia::Poll).await,
         }
+    }
+
+    /// A push has no reliable time, and a lost run may have posted no status. So a commit is new only if it has reached
+    /// the ref `name` after the leader's first comparison.
+    fn may_precede_restore(&self, pending: &PendingDelivery, name: &str, git: &GitOrigin) -> bool {
+        if !self.service.precedes_restore(orc_api::Timestamp(self.repository.created_at.0)) {
+            return false;
+        }
+        let Some((listed_at, listing)) = &self.pace.first_listing else { return true };
+        let delivery = &pending.delivery;
+        let was_there = match listing.shas.get(name) {
+            Some(sha) => *sha == git.sha || delivery.sha.as_ref() == Some(sha),
+            None => git.pr.is_some() && !listing.has_all_pull_requests && delivery.via == DeliveryVia::Poll,
+        };
+        was_there || delivery.received_at <= *listed_at
     }
 
     async fn has_lost_status(&mut self, git: &GitOrigin, is_polled: bool) -> Result<bool, RepositoryError> {
@@ -53,25 +70,12 @@ impl Turn<'_> {
         }
         Ok(false)
     }
-
-    /// Once a plain repository has caught up with its host, all further commits are newer than the restore.
-    pub(super) async fn end_catch_up(&mut self) -> Result<(), RepositoryError> {
-        if !self.intake.may_have_lost_runs || self.repository.settings.host != HostKind::Git {
-            return Ok(());
-        }
-        let is_behind = self.pace.compared_at == Timestamp(0)
-            || self.pace.is_in_doubt
-            || self.pace.is_cut
-            || !self.pace.awaited.is_empty()
-            || self.intake.pending.iter().any(|pending| pending.covers_all_files());
-        if is_behind { Ok(()) } else { self.send(IntakeCommand::EndStatusCheck).await }
-    }
 }
 
 /// Any called workflow may have an agent.
 fn is_costly(file: &WorkflowFile) -> bool {
     file.compiled.as_ref().is_ok_and(|compiled| {
-        ["agent", PULL_REQUEST, LAND].into_iter().any(|action| compiled.definition.has_action(action))
+        compiled.definition.is_costly()
             || compiled.definition.all_steps().any(|step| matches!(step.kind, StepKind::Workflow { .. }))
     })
 }

@@ -99,6 +99,9 @@ impl Turn<'_> {
         self.refresh().await?;
         if self.intake.may_have_lost_runs {
             self.service.note_restore(self.proposer).await?;
+            if self.repository.settings.host == HostKind::Git {
+                self.send(IntakeCommand::EndStatusCheck).await?;
+            }
         }
         if !self.intake.has_baseline {
             self.add_baseline().await?;
@@ -117,7 +120,6 @@ impl Turn<'_> {
         if compares {
             self.compare().await?;
         }
-        self.end_catch_up().await?;
         let searched = self.find_causes(compares).await;
         let (handled, deployed) = (scheduled.and(searched).and(handled)?, deployed?);
         Ok(if matches!(handled, Progress::Waits) { handled } else { deployed })
