@@ -100,7 +100,11 @@ impl Node {
 
     async fn answers_as(&self, stored: &Stored) -> Result<()> {
         for (path, (status, old)) in &stored.answers {
-            let (now, new) = self.call(Method::GET, path).await?;
+            let (now, mut new) = self.call(Method::GET, path).await?;
+            // A restored cluster with a repository stores the time of its restore.
+            if let Some(items) = new.get_mut("items").and_then(Value::as_array_mut) {
+                items.retain(|item| item["key"] != "orc.restored");
+            }
             ensure!(now == *status, "GET {path} answers {now} instead of {status}: {new}");
             let lost = missing(old, &new, "");
             ensure!(lost.is_empty(), "GET {path}: {}", lost.join("; "));
