@@ -19,6 +19,7 @@ use crate::{ContainerEngine, Workdir, Workspaces};
 /// The step's own work has not begun, or its job can start again without a loss.
 const WORKER_UNFIT: &str = "WORKER_UNFIT";
 pub(crate) const DISK_FULL: &str = "DISK_FULL";
+const CONTAINER_STOPPED: &str = "the step's container was stopped from outside";
 const VERSION_CHARS_MAX: usize = 32;
 /// What git and the worker report if the machine is out of processes or memory.
 const NO_RESOURCES: [&str; 2] = ["resource temporarily unavailable", "cannot allocate memory"];
@@ -70,6 +71,11 @@ pub(crate) async fn of_engine(
         return TaskError::new(WORKER_UNFIT, "the worker's container engine has stopped during the job");
     }
     error
+}
+
+/// An operator or the engine has stopped a container. Returns `None` if the job cannot start again.
+pub(crate) fn of_stopped_container(ctx: &TaskCtx) -> Option<TaskError> {
+    repeatable_job(ctx).map(|_| TaskError::new(WORKER_UNFIT, CONTAINER_STOPPED))
 }
 
 fn uses_containers(ctx: &TaskCtx) -> bool {
@@ -190,7 +196,10 @@ fn fault_in(ctx: &TaskCtx, space: &Space, began: Instant, error: Option<&TaskErr
     let was_full = match error.code.as_str() {
         _ if error.is_parked() || ctx.is_cancelled() => false,
         WORKER_UNFIT => {
-            space.rest("it could not start its last task");
+            // A script can imitate the report of a stop, which must not delay other jobs.
+            if error.message != CONTAINER_STOPPED {
+                space.rest("it could not start its last task");
+            }
             return Some(error.clone());
         }
         "WORKSPACE_LOST" => false,

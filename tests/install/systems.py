@@ -73,7 +73,7 @@ class Machine:
         return self.run(f"systemctl show --value --property {name} {unit}").strip()
 
     def remove(self) -> None:
-        execute("docker", "rm", "--force", self.id)
+        execute("docker", "rm", "--force", "--volumes", self.id)
 
 
 class Folder:

@@ -5,21 +5,22 @@ import shlex
 
 import pytest
 
-from systems import Machine, build_image, debian_root, execute, follow
+from systems import Machine, build_image, debian_root, execute, follow, until
 
 pytestmark = [
     pytest.mark.package("*.deb"),
     pytest.mark.skipif(not os.environ.get("ENGINES"), reason="ENGINES is not set"),
 ]
 IMAGE = "localhost/orc-engines:latest"
-NESTING = ["--cap-add", "NET_ADMIN", "--security-opt", "seccomp=unconfined"]
-# These settings suit an engine inside a container. A user namespace can mount /proc only if a whole one is visible.
+NESTING = ["--cap-add", "NET_ADMIN", "--security-opt", "seccomp=unconfined", "--security-opt", "systempaths=unconfined"]
+NESTING += ["--device", "/dev/net/tun", "--dns", "127.0.0.1", "--volume", "/var/lib/orc-worker"]
+# These settings suit an engine inside a container.
 PREPARE = """set -e
 for group in /sys/fs/cgroup/*/tasks; do [ ! -e $group ] || mount -o remount,bind,rw ${group%/*}; done
-mkdir -p /run/proc /etc/docker && mount -t proc proc /run/proc
+mkdir -p /etc/docker && chmod 666 /dev/net/tun
 echo '{"storage-driver": "vfs", "bridge": "none", "iptables": false, "ip-forward": false}' > /etc/docker/daemon.json
-printf '[containers]\nnetns = "host"\n[engine]\nruntime = "runc"\n' > /etc/containers/containers.conf
-printf '[storage]\ndriver = "vfs"\n' > /etc/containers/storage.conf
+printf '[engine]\nruntime = "runc"\n' > /etc/containers/containers.conf
+printf '[storage]\ndriver = "overlay"\n' > /etc/containers/storage.conf
 """
 CLIENTS = {"Docker": "docker", "Podman": "cd / && runuser -u orc-worker -- env XDG_RUNTIME_DIR=/run/orc-worker podman"}
 RUN = "orc --local /var/lib/orc run - --watch --timeout 2m"
@@ -31,11 +32,18 @@ steps:
   - run: test ! -e /usr/bin/orc && whoami > note
   - { image: { name: localhost/base, user: "1001" }, run: 'cat note && echo "user=$(id -u)" >> $ORC_OUTPUT' }
 """
+SERVED = """
+name: Served
+workspace: true
+defaults: { retry: 1, image: localhost/base }
+steps:
+  - { services: { db: { image: localhost/healthy, command: [sleep, "300"] } }, run: getent hosts db }
+"""
 
 
 @pytest.fixture(scope="module")
 def image(debian: None) -> str:
-    build_image(IMAGE, "docker.io", "podman", "netavark", "uidmap")
+    build_image(IMAGE, "docker.io", "podman", "netavark", "uidmap", "slirp4netns", "aardvark-dns")
     return IMAGE
 
 
@@ -50,8 +58,30 @@ def test_the_drop_in_lets_the_worker_run_containers(image, engine, request):
     execute("docker", "cp", debian_root(), f"{machine.id}:/base.tar")
     machine.run(f"{CLIENTS[engine]} import /base.tar localhost/base")
     assert "user=1001" in machine.run(f"echo {shlex.quote(WORKFLOW)} | {RUN}")
+    check_killed_unit(machine, CLIENTS[engine])
     if engine == "Podman":
         check_short_name(machine)
+        check_service(machine, CLIENTS[engine])
+    assert not machine.run("find /var/cache/orc-worker -maxdepth 1 -type f")
+
+
+def check_killed_unit(machine: Machine, client: str) -> None:
+    """The watchdogs die with the unit, so the next worker must remove the containers."""
+    workflow = "{name: Killed, steps: [{retry: {limit: 1, maxLost: 0}, image: localhost/base, run: sleep 300}]}"
+    machine.run(f"echo '{workflow}' | orc --local /var/lib/orc run -")
+    until("the script runs", lambda: machine.run(f"{client} ps --quiet 2>/dev/null"))
+    machine.run("systemctl kill --signal KILL orc-worker")
+    started = "journalctl _SYSTEMD_INVOCATION_ID=$(systemctl show --value --property InvocationID orc-worker)"
+    until("systemd restarts the worker", lambda: machine.unit("NRestarts", "orc-worker") != "0")
+    until("the worker connects", lambda: "Connected" in machine.run(started))
+    assert not machine.run(f"{client} ps --all --quiet 2>/dev/null")
+
+
+def check_service(machine: Machine, client: str) -> None:
+    """A unit has no login session, in which podman would run its name server and the health checks."""
+    machine.write("/srv/Dockerfile", "FROM localhost/base\nHEALTHCHECK CMD true")
+    machine.run(f"{client} build --format docker --tag localhost/healthy /srv")
+    machine.run(f"echo {shlex.quote(SERVED)} | {RUN}")
 
 
 def check_short_name(machine: Machine) -> None:

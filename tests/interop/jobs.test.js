@@ -417,17 +417,30 @@ describe("a job", { concurrency: 3 }, () => {
     assert.equal((await read()).endedAt, null);
   });
 
-  test("starts again if the container engine has restarted, and keeps any other failure", async (t) => {
-    const [team, bin] = [await startTeam(t), temporaryFolder()];
-    // This engine fails each step. It creates its default network during the first one.
-    const created = `[ -e ${bin}/created ] || date +%s%N >${bin}/created; cat ${bin}/created`;
-    const engine = `#!/bin/sh\ncase "$1 $2" in info*) echo {} ;; "network inspect") ${created} ;; esac\n`;
-    writeFileSync(`${bin}/docker`, engine, { mode: 0o755 });
-    team.worker("engine", { flags: ["--allow=container"], env: { PATH: `${bin}:${process.env.PATH}` } });
-    const runId = await team.push([{ ...BUILD, image: "debian" }]);
-    assert.equal((await team.assertEnds(runId, "failed")).error.code, "CONTAINER_FAILED");
-    assert.equal((await team.orc("runs", "logs", runId)).match(/pulling the image/g).length, 2);
-  });
+  // Each engine fails every script, and shows one sign of an interruption during the first.
+  for (const [event, answer] of Object.entries({
+    "Docker has restarted": '"network inspect") [ -e seen ] || date +%s%N >seen; cat seen',
+    "Docker has restarted without a bridge": '"network inspect") mkdir -p data/tmp; exit 1',
+    "its container was stopped": "start*) mkdir seen && echo orc: the container was stopped from outside >&2; exit 143",
+  })) {
+    test(`starts again if ${event}, and keeps any other failure`, async (t) => {
+      const [team, bin] = [await startTeam(t), temporaryFolder()];
+      const engine = `#!/bin/sh
+        cd ${bin}
+        case "$1 $2" in
+          ${answer} ;;
+          info*) mkdir -p data; echo '{"DockerRootDir": "${bin}/data"}' ;;
+          *inspect) echo '{"Status": "exited"}' ;;
+          create*) echo >>${team.outside}/created ;;
+          start*) exit 143 ;;
+        esac`;
+      writeFileSync(`${bin}/docker`, engine, { mode: 0o755 });
+      team.worker("engine", { flags: ["--allow=container"], env: { PATH: `${bin}:${process.env.PATH}` } });
+      const runId = await team.push([{ ...BUILD, image: "debian" }]);
+      assert.equal((await team.assertEnds(runId, "failed")).error.code, "EXIT_143");
+      assert.equal(team.lines("created").length, 2);
+    });
+  }
 
   test("leaves a full worker and avoids one without git, and the doctor names both", AS_ROOT, async (t) => {
     const team = await startTeam(t);
@@ -446,6 +459,28 @@ describe("a job", { concurrency: 3 }, () => {
     free();
     await eventually("the worker recovers", async () => !(await doctor()).includes("full takes"));
   });
+});
+
+test("podman removes a dead worker's networks last, and gets no archive, timer or daemon from a step", async (t) => {
+  const [team, bin] = [await startTeam(t), temporaryFolder()];
+  const engine = `#!/bin/sh
+    cd ${team.outside}
+    case "$*" in
+      info*) echo '{"host": {}}' ;;
+      ps*scope*) echo block_service_db; echo step_script ;;
+      "network ls"*scope*) echo block_network ;;
+      ps*=block*|ps*=step*) echo "$4" >>calls ;;
+      init*|healthcheck*|"cp - "*) echo "$1$ORC_TASK_TOKEN" >>calls ;;
+      *inspect*) grep -q healthcheck calls || health=starting
+        echo '{"Status": "exited", "Running": true, "Health": {"Status": "'$health'"}}' ;;
+    esac`;
+  writeFileSync(`${bin}/podman`, engine, { mode: 0o755 });
+  team.worker("engine", { flags: ["--allow=container", `--container-engine=${bin}/podman`] });
+  const runId = await team.push([{ ...BUILD, image: "debian", services: { db: { image: "db", readyTimeout: "20s" } } }]);
+  await team.cluster.ended(runId);
+
+  assert.deepEqual(team.lines("calls"), ["label=orc.attempt=step", "label=orc.attempt=block", "init", "healthcheck"]);
+  await team.assertEnds(runId, "completed");
 });
 
 test("six waiting jobs are counted by label, and spread to a new worker", async (t) => {

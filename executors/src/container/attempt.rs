@@ -2,7 +2,9 @@
 //! which the cleanup finds it.
 
 use std::collections::BTreeMap;
+use std::fs::{self, Permissions};
 use std::io::Read;
+use std::os::unix::fs::PermissionsExt;
 use std::process::Stdio;
 use std::time::Duration;
 
@@ -15,6 +17,7 @@ use tokio::time::timeout;
 use super::cleanup::Cleanup;
 use super::modes::SavedModes;
 use super::options::{Environment, confine, podman_source};
+use super::script::no_folder;
 use super::{CONTAINER_FAILED, ContainerEngine};
 use crate::process::{self, Finished, Folder};
 
@@ -26,7 +29,7 @@ pub(super) const QUOTE_BYTES: usize = 1024;
 pub(super) struct Attempt<'a> {
     pub(super) ctx: &'a TaskCtx,
     pub(super) folder: &'a Folder,
-    engine: &'a ContainerEngine,
+    pub(super) engine: &'a ContainerEngine,
     pub(super) cleanup: Cleanup,
     is_confined: bool,
     /// The modes in each folder that another user got access to, with the container that gives the folder back.
@@ -134,6 +137,12 @@ impl<'a> Attempt<'a> {
         self.change(self.command(&["start", name]), "", &format!("start {what}")).await
     }
 
+    /// Podman's first container on a network starts daemons that all networks share. If they descended from the
+    /// client that runs a script, they would be killed at its end.
+    pub(super) async fn initialize(&mut self, name: &str) -> Result<(), TaskError> {
+        self.change(self.command(&["init", name]), "", "prepare the script's container").await
+    }
+
     /// Reads a file in a container's `/etc`. A missing file is empty. A link or a large file gives `None`.
     pub(super) async fn read_etc(&self, container: &str, file: &str) -> Option<String> {
         let copied = self.call(&["cp", &format!("{container}:/etc/{file}"), "-"], "").await.ok()?;
@@ -161,6 +170,17 @@ impl<'a> Attempt<'a> {
         files: &[(&str, impl AsRef<[u8]>)],
         mode: u32,
     ) -> Result<(), TaskError> {
+        // Podman would leave a temporary file behind for each archive on its input.
+        if self.engine.is_podman {
+            let folder = Folder::new()?;
+            for (name, content) in files {
+                let path = folder.path().join(name);
+                fs::write(&path, content).map_err(no_folder)?;
+                fs::set_permissions(&path, Permissions::from_mode(mode)).map_err(no_folder)?;
+                Box::pin(self.copy(&path.to_string_lossy(), b"", target)).await?;
+            }
+            return Ok(());
+        }
         let mut archive = tar::Builder::new(Vec::new());
         for (name, content) in files {
             let mut header = tar::Header::new_gnu();
@@ -169,7 +189,11 @@ impl<'a> Attempt<'a> {
             archive.append_data(&mut header, name, content.as_ref()).expect("the names are plain");
         }
         let archive = archive.into_inner().expect("writing to memory succeeds");
-        let copied = self.call_within(&["cp", "-", target], &archive, CALL_WITHIN).await?;
+        Box::pin(self.copy("-", &archive, target)).await
+    }
+
+    async fn copy(&self, source: &str, input: &[u8], target: &str) -> Result<(), TaskError> {
+        let copied = self.call_within(&["cp", source, target], input, CALL_WITHIN).await?;
         if copied.exit_code() != 0 {
             return Err(self.failed("copy a file into the container", &copied.quote(QUOTE_BYTES)));
         }

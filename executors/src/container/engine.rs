@@ -2,8 +2,9 @@
 
 use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt;
+use std::path::PathBuf;
 use std::process::Stdio;
-use std::time::{Duration, Instant, UNIX_EPOCH};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use rustix::process::{getegid, geteuid};
 use serde_json::Value;
@@ -27,6 +28,8 @@ pub struct ContainerEngine {
     /// The label of all containers and networks whose workers share this worker's temporary folder. Only for
     /// those can this worker tell whether their attempt has ended.
     pub(super) scope: String,
+    /// The folder of Docker's daemon. A worker in a container may not see it.
+    data_folder: PathBuf,
 }
 
 /// The error for a worker that cannot use any container engine.
@@ -63,17 +66,19 @@ impl ContainerEngine {
     }
 
     /// Whether Docker's daemon is down, or has started since then. Each start creates the default network anew,
-    /// unless the containers have survived. Podman has no daemon.
+    /// unless the containers have survived. Without that network, the time of its data folder shows the start.
+    /// Podman has no daemon.
     pub(crate) async fn has_stopped_since(&self, since: Instant) -> bool {
         if self.is_podman {
             return false;
         }
+        let is_newer = |time: SystemTime| time.elapsed().is_ok_and(|age| age < since.elapsed());
         let inspect = ["network", "inspect", "--format={{.Created.UnixNano}}", "bridge"];
         let Ok(nanos) = ask(&self.program, &inspect).await else {
-            return ask(&self.program, &["version"]).await.is_err();
+            return ask(&self.program, &["version"]).await.is_err()
+                || self.data_folder.metadata().and_then(|folder| folder.modified()).is_ok_and(is_newer);
         };
-        let created = UNIX_EPOCH + Duration::from_nanos(nanos.trim().parse().unwrap_or(0));
-        created.elapsed().is_ok_and(|age| age < since.elapsed())
+        is_newer(UNIX_EPOCH + Duration::from_nanos(nanos.trim().parse().unwrap_or(0)))
     }
 
     async fn probe(program: &str) -> Result<Self, NoContainerEngine> {
@@ -95,6 +100,7 @@ impl ContainerEngine {
             allows_gpus: false,
             owner: if is_rootless { (0, 0) } else { (geteuid().as_raw(), getegid().as_raw()) },
             scope: format!("orc.scope={scope:.16x}"),
+            data_folder: PathBuf::from(info["DockerRootDir"].as_str().unwrap_or_default()),
         })
     }
 
@@ -105,6 +111,9 @@ impl ContainerEngine {
         let networks = ask(&self.program, &["network", "ls", &filter, "--format={{.Name}}"]).await?;
         let names = containers.lines().chain(networks.lines());
         let attempts: BTreeSet<&str> = names.filter_map(|name| name.split('_').next()).collect();
+        let mut attempts = Vec::from_iter(attempts);
+        // The network of a block's services can only be removed after the containers of its steps.
+        attempts.sort_by_key(|attempt| networks.contains(*attempt));
         for attempt in attempts.into_iter().filter(|attempt| Folder::is_abandoned(attempt)) {
             if let Ok(cleanup) = Cleanup::start(self, attempt, None)
                 && cleanup.run().await

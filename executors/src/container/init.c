@@ -32,10 +32,12 @@ __asm__(".text; .globl _start; _start: ldr x0, [sp]; add x1, sp, 8; bl main;"
 #define CALL(name, a, b, c, d) call((long)(a), (long)(b), (long)(c), (long)(d), SYS_##name)
 
 static const uint64_t SIGNALS = 1 << (SIGHUP - 1) | 1 << (SIGTERM - 1) | 1 << (SIGCHLD - 1);
+// `script.rs` looks for this line.
+static const char INTERRUPTED[] = "orc: the container was stopped from outside\n";
 
 // The pipes of the two streams, and the signals.
 static struct pollfd sources[3] = {{-1, POLLIN, 0}, {-1, POLLIN, 0}, {-1, POLLIN, 0}};
-static long engine, program;
+static long engine, engine_errors, program;
 static int status = -1;
 static bool is_stopping, is_interrupted;
 
@@ -134,7 +136,11 @@ static bool handle_signals(void) {
     long ended = 0;
     while (CALL(read, sources[2].fd, &received, sizeof received, 0) > 0) {
         // The worker sends SIGHUP first, unlike an engine that shuts down. A sender outside the container has no id.
-        is_interrupted |= received.ssi_signo == SIGTERM && !received.ssi_pid && !is_stopping;
+        if (received.ssi_signo == SIGTERM && !received.ssi_pid && !is_stopping) {
+            is_interrupted = true;
+            // SIGKILL may follow, so the report cannot wait for the exit.
+            CALL(write, engine_errors, INTERRUPTED, sizeof INTERRUPTED - 1, 0);
+        }
         is_stopping |= received.ssi_signo != SIGCHLD;
         // Only for the first process does -1 mean exactly the other processes of the container.
         if (received.ssi_signo == SIGTERM) CALL(kill, CALL(getpid, 0, 0, 0, 0) == 1 ? -1 : -program, SIGTERM, 0, 0);
@@ -147,6 +153,7 @@ static bool handle_signals(void) {
 int main(int argc, char **argv) {
     CALL(rt_sigprocmask, SIG_BLOCK, &SIGNALS, 0, sizeof SIGNALS);
     sources[2].fd = checked(CALL(signalfd4, -1, &SIGNALS, sizeof SIGNALS, SFD_CLOEXEC | SFD_NONBLOCK));
+    engine_errors = checked(CALL(fcntl, STDERR_FILENO, F_DUPFD_CLOEXEC, 3, 0));
     if (argv[1][0] == 'f') open_pipes();
     else CALL(dup3, STDOUT_FILENO, STDERR_FILENO, 0, 0);
     start(argv + 2, argv + argc + 1);

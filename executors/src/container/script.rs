@@ -21,6 +21,8 @@ pub(super) const WORKSPACE: &str = "/workspace";
 const KILLED: i32 = 137;
 /// The name and the content of `init.c` in the container's root folder.
 const INIT: (&str, &[u8]) = (".orc-init", include_bytes!(concat!(env!("OUT_DIR"), "/init")));
+/// The line that `init.c` prints after a SIGTERM that came neither from the worker nor from the container.
+const INTERRUPTED: &str = "orc: the container was stopped from outside";
 
 /// Creates the script's container without starting it. Returns its name.
 pub(super) async fn create(
@@ -39,7 +41,7 @@ pub(super) async fn create(
     options.push(format!("--workdir={}", workdir(job.root, program.dir.as_deref())?.display()));
     // The worker logs the output. A copy in the engine's log would keep secrets unmasked.
     options.extend(["--log-driver=none".to_owned(), "--no-healthcheck".to_owned()]);
-    options.push("--init=false".to_owned());
+    options.extend(["--init=false".to_owned(), "--stop-signal=SIGTERM".to_owned()]);
     let (mut env, mut init) = (variables(attempt, job.root, program), Vec::new());
     if let Some(sandbox) = &job.sandbox {
         init = enclose(sandbox, &mut options, &mut env);
@@ -75,6 +77,9 @@ pub(super) async fn create(
     // A mount would inherit `noexec` from the worker's temporary folder.
     attempt.write_files(&format!("{name}:/"), &[INIT], 0o555).await?;
     register(attempt, job, &name, &user).await;
+    if job.engine.is_podman && job.has_own_network() {
+        attempt.initialize(&name).await?;
+    }
     Ok(name)
 }
 
@@ -162,6 +167,12 @@ pub(super) async fn failure(
     container: &Container,
     finished: &Finished,
 ) -> Option<TaskError> {
+    if finished.exit_code() != 0
+        && finished.stderr.untrimmed(QUOTE_BYTES).contains(INTERRUPTED)
+        && let Some(fault) = crate::faults::of_stopped_container(attempt.ctx)
+    {
+        return Some(fault);
+    }
     let state = match attempt.state(name).await {
         Ok(state) => state,
         Err(error) => return Some(error),

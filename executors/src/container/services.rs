@@ -94,6 +94,10 @@ async fn why_not_ready(
     }
     let Some(ready) = &service.ready else {
         let health = state["Health"]["Status"].as_str().filter(|health| !matches!(*health, "" | "healthy"));
+        // Podman leaves health checks to timers of systemd, which a worker may not have.
+        if health.is_some() && attempt.engine.is_podman {
+            attempt.call(&["healthcheck", "run", &container], "").await?;
+        }
         return Ok(health.map(|health| format!("the image's health check says `{health}`")));
     };
     // The command may contain a secret, so the shell reads it from its input.

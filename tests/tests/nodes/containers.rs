@@ -304,7 +304,9 @@ async fn a_script_that_the_engine_stops_does_not_pass() -> Result<()> {
         r#"[ "$1" != start ] || { ENGINE "$@" | { head -c 1; ENGINE stop "$3"; cat; } >/dev/null; exit $(ENGINE wait "$3"); }"#,
     )?;
     let script = "trap 'exit 0' TERM; sleep 60 & echo began; wait";
-    test.fails(json!({ "run": script, "mergeStreams": true }), "EXIT_143", "").await.map(drop)
+    test.fails(json!({ "run": script, "mergeStreams": true }), "EXIT_143", "stopped from outside")
+        .await
+        .map(drop)
 }
 
 #[tokio::test]
