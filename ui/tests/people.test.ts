@@ -147,6 +147,12 @@ test('a writer is told who can roll a deployment back', async () => {
   await runAgain(page, 'retry');
   await page.getByText('Only an administrator of the repository').waitFor();
   expect(await page.getByTestId('submit').isDisabled()).toBe(true);
+
+  await page.goto(page.url().replace(runId, older));
+  await runAgain(page, 'rerun');
+  await page.getByTestId('submit').click();
+  await page.getByText('Only an administrator of the repository').waitFor();
+  expect(await page.getByTestId('submit').isDisabled()).toBe(true);
 });
 
 test('a stranger gets the reason, and no session', async () => {

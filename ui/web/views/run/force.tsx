@@ -34,12 +34,14 @@ export async function whyOutdated({ git, error, failedStep }: Report): Promise<s
 export async function whyRollback(run: Report, steps: Step[]): Promise<string | undefined> {
   const { git } = run;
   const begun = steps.filter(({ details, startedAt }) => details.group && startedAt);
-  // Other people may still start a commit that a rollback has replaced, so the cluster decides for them.
-  if (!git || git.pr || begun.length === 0 || !mayForce(run)) return undefined;
+  if (!git || git.pr || begun.length === 0) return undefined;
   const { items } = await api.get('/repos/{repo}/environments', { path: { repo: git.repo } });
+  const ref = git.tag ? `refs/tags/${git.tag}` : `refs/heads/${git.branch}`;
   for (const { name, latest } of items) {
     const isLater = latest && latest.sha !== git.sha && latest.runId > run.id;
-    if (isLater && begun.some(({ details }) => details.group === name)) {
+    // An undeployed commit of another ref may be ahead. The dialog would leave a writer no way to deploy it.
+    const asks = ({ status }: Step) => mayForce(run) || status === 'completed' || latest?.ref === ref;
+    if (isLater && begun.some((step) => step.details.group === name && asks(step))) {
       return `the newer run ${latest.runId} has reached the environment \`${name}\``;
     }
   }
