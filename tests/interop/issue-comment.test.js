@@ -71,8 +71,10 @@ describe("the comment of a run", { concurrency: true }, () => {
         assert.match((await cluster.request("GET", "/access/log?what=approval.onHost")).text, /host:ann run_/);
       });
 
-      test("a failure names its step, and not its output", async () => {
-        assert.doesNotMatch(await shows(await host.open("fail"), /Failed at step guard \(EXIT_1\)/), /private/);
+      test("a failure names its step and how to continue, and not its output", async () => {
+        const text = await shows(await host.open("fail"), /Failed at step guard \(EXIT_1\)/);
+        assert.match(text, /reads no replies.*orc runs retry run_/);
+        assert.doesNotMatch(text, /private/);
         assert.deepEqual(host.double?.violations ?? [], []);
       });
     });

@@ -237,7 +237,7 @@ function testPushesOfPeople(host) {
     const pushed = `git -C ${host.repository.folder} log --all --format=%h -- meanwhile | grep -q .`;
     const pull = await propose(host, rounds("echo new > asked", `for _ in $(seq 300); do ${pushed} && break; sleep 0.2; done; echo more > asked`));
     await host.say(pull.number, "ann", "/orc Why is that?");
-    await waits(pull, /The agent is working/);
+    await waits(pull, /The agent is working.*answer on its issue/);
     host.push({ meanwhile: "" }, pull.branch);
     await revision(pull);
     assert.match((await answers(pull))[0], /Why is that/);

@@ -200,6 +200,9 @@ impl Reporter {
                 (text_of_failure(&status, git), None)
             }
             Some(_) => return Ok(status.phase.is_final()),
+            None if matches!(status.phase, Phase::Failed | Phase::TimedOut | Phase::Cancelled) => {
+                (text_of_unresolved(&status), None)
+            }
             None => (text_of(&status, question), question.filter(|asked| asked.takes_reply)),
         };
         if text == one.shown && question.is_none() {
@@ -458,6 +461,15 @@ fn text_of_failure(status: &Status, git: &GitOrigin) -> String {
     format!(
         "{}\n\n`{path}` has failed on {sha:.12}. The run has the details. To try again, give the file's command, or use \
          `orc runs retry {}`.",
+        text_of(status, None),
+        status.run_id
+    )
+}
+
+/// The comment may have asked for a reply, which no run reads any more.
+fn text_of_unresolved(status: &Status) -> String {
+    format!(
+        "{}\n\nThe run has ended, and reads no replies. To continue, use `orc runs retry {}`.",
         text_of(status, None),
         status.run_id
     )

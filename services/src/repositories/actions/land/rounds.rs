@@ -23,7 +23,8 @@ const ANSWER_BYTES_MAX: usize = 40_000;
 /// For this long, a server of the host may show an earlier head, which looks like a forced push.
 const HOST_LAG: Duration = Duration::from_secs(10);
 const TITLE_DEFAULT: &str = "Apply an agent's change";
-pub(super) const WORKING: &str = "The agent is working on the feedback.";
+pub(super) const WORKING: &str =
+    "The agent is working on the feedback. If it has a question, answer on its issue or in the dashboard.";
 pub(super) const NEW_COMMIT: &str = "it has a new commit";
 const MERGED_IN: &str = "The pull request has commits that your last change lacks. They are now merged into your \
     folder. Resolve any conflict markers, and keep the intent of both sides.";
