@@ -91,7 +91,7 @@ async function testFork(site) {
   const overtaken = double && site.host.say(number, "ann", "/review");
   const sha = await push({ code: "one\ntwo\nbug\n" });
   await until("the host shows the push", async () => (await site.host.pulls()).some((pull) => pull.sha === sha));
-  await (double ? double.deliverComment(number, overtaken) : site.say(number, "ann", `/review ${first}`));
+  await (double ? double.deliverComment(number, overtaken) : site.say(number, "ann", `/review ${first.slice(0, 10)}`));
   await until("the command is refused", async () =>
     (await site.host.pullComments(number)).some(({ body }) => body.includes(`comment \`/review ${sha.slice(0, 12)}\``)),
   );

@@ -20,7 +20,7 @@ use super::{
 use crate::repositories::{
     RepositoryError,
     actions::is_left_to_agent,
-    comment_text::{COMMAND, COMMIT_DIGITS_MIN, is_written_by_orc},
+    comment_text::{COMMAND, COMMIT_DIGITS_MIN, is_written_by_orc, prose_lines},
     deliveries::generated,
     is_of_agent, login_of, reference,
 };
@@ -30,6 +30,8 @@ const SKEW_MS: u64 = 180_000;
 /// Each of these costs a call to the host. A further delivery continues.
 const STRANGERS_MAX: usize = 50;
 const EXPIRED_MAX: usize = 20;
+/// Git and the hosts show at least this many digits of a commit. They can rule a head out, but cannot confirm it.
+const SHOWN_DIGITS_MIN: usize = 7;
 const PUSHED: &str = "the pull request may have got a commit after the command";
 const EDITED: &str = "the comment with the command is edited";
 
@@ -189,10 +191,10 @@ impl Turn<'_> {
         if edited.contains(&comment.id) {
             return Ok(Verdict::Doubt(EDITED, call.command));
         }
-        let is_meant = match &call.commit {
-            Some(digits) => request.sha.starts_with(digits.as_str()),
-            None => self.hosts.is_pushed_before(&self.remote, &request, comment).await?,
-        };
+        let digits = call.commit.as_deref().unwrap_or_default();
+        let is_meant = request.sha.starts_with(digits)
+            && (digits.len() >= COMMIT_DIGITS_MIN
+                || self.hosts.is_pushed_before(&self.remote, &request, comment).await?);
         if !is_meant {
             return Ok(Verdict::Doubt(PUSHED, call.command));
         }
@@ -258,9 +260,9 @@ fn handled(head: &Head) -> (u64, u64) {
 /// On each line, the longest command counts. A line that names another commit than the first one is left out.
 fn call_in(body: &str, files: &[WorkflowFile]) -> Option<Call> {
     let is_commit =
-        |word: &&str| word.len() >= COMMIT_DIGITS_MIN && word.bytes().all(|digit| digit.is_ascii_hexdigit());
+        |word: &&str| word.len() >= SHOWN_DIGITS_MIN && word.bytes().all(|digit| digit.is_ascii_hexdigit());
     let mut found: Option<Call> = None;
-    for line in body.lines() {
+    for line in prose_lines(body) {
         let matching: Vec<_> = triggers_of(files)
             .filter_map(|(path, of)| Some((path, of.command.as_ref()?, of.arguments_in(line)?)))
             .collect();
@@ -269,7 +271,9 @@ fn call_in(body: &str, files: &[WorkflowFile]) -> Option<Call> {
             if Some(arguments.len()) != fewest {
                 continue;
             }
-            let commit = arguments.first().copied().filter(is_commit).map(str::to_ascii_lowercase);
+            let word =
+                arguments.first().map(|word| word.trim_matches(|sign: char| sign.is_ascii_punctuation()));
+            let commit = word.filter(is_commit).map(str::to_ascii_lowercase);
             let call = found.get_or_insert_with(|| Call {
                 command: command.clone(),
                 paths: Vec::new(),
@@ -305,6 +309,7 @@ mod tests {
         for (body, paths, commit) in [
             ("/orc merge", "b", None),
             ("Fine.\r\n/orc merge 0123456789AB\r\n", "b", Some("0123456789ab")),
+            ("/orc merge `0123abc`.", "b", Some("0123abc")),
             ("/orc merged it", "ac", None),
             ("/orc add\n/orc merge\n/orc", "acb", None),
         ] {
@@ -312,6 +317,6 @@ mod tests {
             let started: String = call.paths.iter().map(|path| &**path).collect();
             assert_eq!((started.as_str(), call.commit.as_deref()), (paths, commit), "{body}");
         }
-        assert_eq!(call_in("> /orc\n/orca", &files), None);
+        assert_eq!(call_in("> /orc\n/orca\n```\n/orc merge\n```", &files), None);
     }
 }

@@ -17,7 +17,7 @@ use super::{
     ledger::Ledger,
 };
 use crate::repositories::{
-    comment_text::{COMMAND, COMMIT_DIGITS_MIN, is_written_by_orc},
+    comment_text::{COMMAND, COMMIT_DIGITS_MIN, is_written_by_orc, prose_lines},
     writers::Writers,
 };
 
@@ -285,7 +285,7 @@ fn without_markers(body: &str) -> String {
 
 /// The words of each line that begins with the command, without the command itself.
 fn commands(body: &str) -> impl Iterator<Item = Vec<&str>> {
-    body.lines().filter_map(|line| {
+    prose_lines(body).into_iter().filter_map(|line| {
         let mut words = line.split_whitespace();
         (words.next() == Some(COMMAND)).then(|| words.collect::<Vec<&str>>())
     })
@@ -383,6 +383,7 @@ mod tests {
             ("ann", "/orc merge 0123456", false),
             ("ann", "/orc merge", false),
             ("ann", "> /orc merge 0123456789ab", false),
+            ("ann", "Later, write:\n```\n/orc merge 0123456789ab\n```", false),
             ("guest", "/orc merge 0123456789ab", false),
             ("bot", "/orc merge 0123456789ab", false),
             ("ann", "/orc merge 0123456789ab\n/orc go on\n\n<!-- orc 12 -->", false),
