@@ -13,7 +13,7 @@ pytestmark = [
 ]
 IMAGE = "localhost/orc-engines:latest"
 NESTING = ["--cap-add", "NET_ADMIN", "--security-opt", "seccomp=unconfined", "--security-opt", "systempaths=unconfined"]
-NESTING += ["--device", "/dev/net/tun", "--dns", "127.0.0.1", "--volume", "/var/lib/orc-worker"]
+NESTING += ["--device", "/dev/net/tun", "--volume", "/var/lib/orc-worker"]
 # These settings suit an engine inside a container.
 PREPARE = """set -e
 for group in /sys/fs/cgroup/*/tasks; do [ ! -e $group ] || mount -o remount,bind,rw ${group%/*}; done
