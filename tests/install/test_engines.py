@@ -24,6 +24,7 @@ printf '[storage]\ndriver = "overlay"\n' > /etc/containers/storage.conf
 """
 CLIENTS = {"Docker": "docker", "Podman": "cd / && runuser -u orc-worker -- env XDG_RUNTIME_DIR=/run/orc-worker podman"}
 RUN = "orc --local /var/lib/orc run - --watch --timeout 2m"
+SECRET = "hush-8812734"
 WORKFLOW = """
 name: Contained
 workspace: true
@@ -37,7 +38,10 @@ name: Served
 workspace: true
 defaults: { retry: 1, image: localhost/base }
 steps:
-  - { services: { db: { image: localhost/healthy, command: [sleep, "300"] } }, run: getent hosts db }
+  - services: { db: { image: localhost/healthy, command: [sleep, "300"], env: { KEY: "${{ secrets.KEY }}" } } }
+    env: { KEY: "${{ secrets.KEY }}", EMPTY: "" }
+    run: getent hosts db && echo "EXPORTED=$KEY" >> $ORC_ENV
+  - run: test -n "$EXPORTED"
 """
 
 
@@ -62,6 +66,7 @@ def test_the_drop_in_lets_the_worker_run_containers(image, engine, request):
     if engine == "Podman":
         check_short_name(machine)
         check_service(machine, CLIENTS[engine])
+        check_no_secret_stays(machine, CLIENTS[engine])
     assert not machine.run("find /var/cache/orc-worker -maxdepth 1 -type f")
 
 
@@ -79,9 +84,17 @@ def check_killed_unit(machine: Machine, client: str) -> None:
 
 def check_service(machine: Machine, client: str) -> None:
     """A unit has no login session, in which podman would run its name server and the health checks."""
-    machine.write("/srv/Dockerfile", "FROM localhost/base\nHEALTHCHECK CMD true")
+    machine.write("/srv/Dockerfile", "FROM localhost/base\nHEALTHCHECK CMD printenv KEY >/dev/null")
+    machine.run(f"printf {SECRET} | orc --local /var/lib/orc secret set KEY")
     machine.run(f"{client} build --format docker --tag localhost/healthy /srv")
     machine.run(f"echo {shlex.quote(SERVED)} | {RUN}")
+
+
+def check_no_secret_stays(machine: Machine, client: str) -> None:
+    """Podman's database does not overwrite the configuration of a removed container."""
+    assert not machine.run(f"{client} secret ls --quiet 2>/dev/null")
+    folders = "/var/lib/orc-worker/.local/share/containers /run/orc-worker"
+    assert not machine.run(f"grep -rl --exclude-dir=overlay {SECRET} {folders} || test $? = 1")
 
 
 def check_short_name(machine: Machine) -> None:

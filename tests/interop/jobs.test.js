@@ -483,6 +483,28 @@ test("podman removes a dead worker's networks last, and gets no archive, timer o
   await team.assertEnds(runId, "completed");
 });
 
+test("podman gets a step's variables as secrets, which are removed like those of a dead worker", async (t) => {
+  const [team, bin] = [await startTeam(t), temporaryFolder()];
+  const engine = `#!/bin/sh
+    cd ${team.outside}; mkdir -p secrets; cd secrets
+    case "$*" in
+      info*) echo '{"host": {}}' ;;
+      ps*scope*) touch "dead_1_orc.scope.\${3##*=}" foreign_1 ;;
+      "secret create"*) cat >"$3" ;;
+      "secret ls"*) ls ;;
+      "secret rm"*) shift 2; rm "$@"; ls >../left ;;
+      create*) { echo "$*"; cat; } >>../config; grep -h hush ./* >>../stored || true ;;
+      *inspect*) echo '{"Status": "exited"}' ;;
+    esac`;
+  writeFileSync(`${bin}/podman`, engine, { mode: 0o755 });
+  team.worker("engine", { flags: ["--allow=container", `--container-engine=${bin}/podman`] });
+  await team.assertEnds(await team.push([{ ...BUILD, image: "debian", env: { KEY: "hush", EMPTY: "" } }]), "completed");
+
+  assert.doesNotMatch(team.lines("config").join(), /hush|ORC_TOKEN=|target=EMPTY/);
+  assert.match(team.lines("config").join(), /type=env,target=KEY/);
+  assert.deepEqual([team.lines("stored"), team.lines("left")], [["hush"], ["foreign_1"]]);
+});
+
 test("six waiting jobs are counted by label, and spread to a new worker", async (t) => {
   const team = await startTeam(t);
   const [flags, labels] = [["--label=gpu=true"], { gpu: "true" }];

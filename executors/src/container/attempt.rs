@@ -1,5 +1,5 @@
-//! Calls the engine's client for one attempt. Everything that is created here carries the attempt's label, by
-//! which the cleanup finds it.
+//! Calls the engine's client for one attempt. Everything that is created here carries the attempt's label or name,
+//! by which the cleanup finds it.
 
 use std::collections::BTreeMap;
 use std::fs::{self, Permissions};
@@ -8,6 +8,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::process::Stdio;
 use std::time::Duration;
 
+use orc_client::wire::setup::TaskSecrets;
 use orc_client::{TaskCtx, TaskError};
 use orc_internal::json_text;
 use serde_json::Value;
@@ -19,6 +20,7 @@ use super::modes::SavedModes;
 use super::options::{Environment, confine, podman_source};
 use super::script::no_folder;
 use super::{CONTAINER_FAILED, ContainerEngine};
+use crate::masks::Masks;
 use crate::process::{self, Finished, Folder};
 
 const CALL_WITHIN: Duration = Duration::from_secs(300);
@@ -32,6 +34,7 @@ pub(super) struct Attempt<'a> {
     pub(super) engine: &'a ContainerEngine,
     pub(super) cleanup: Cleanup,
     is_confined: bool,
+    secret_count: usize,
     /// The modes in each folder that another user got access to, with the container that gives the folder back.
     pub(super) modes: Vec<(SavedModes, String)>,
 }
@@ -65,7 +68,15 @@ impl<'a> Attempt<'a> {
 
     /// Inspects the containers that were created with `folder`, and never removes them.
     pub(super) fn observer(engine: &'a ContainerEngine, ctx: &'a TaskCtx, folder: &'a Folder) -> Self {
-        Self { ctx, folder, engine, cleanup: Cleanup::default(), is_confined: true, modes: Vec::new() }
+        Self {
+            ctx,
+            folder,
+            engine,
+            cleanup: Cleanup::default(),
+            is_confined: true,
+            secret_count: 0,
+            modes: Vec::new(),
+        }
     }
 
     /// The engine's name for a container or network of this attempt.
@@ -117,9 +128,15 @@ impl<'a> Attempt<'a> {
 
     pub(super) async fn create(&mut self, mut container: NewContainer<'_>) -> Result<(), TaskError> {
         if self.is_confined {
-            confine(&mut container.options, &container.env);
+            confine(&mut container.options, &mut container.env, self.engine.is_podman);
         }
-        let environment = Environment::new(container.env)?;
+        let environment = Environment::new(container.env, |name, value| {
+            self.engine.is_podman && self.may_be_secret(name, value)
+        })?;
+        for (name, value) in &environment.secrets {
+            let secret = Box::pin(self.create_secret(value)).await?;
+            container.options.push(format!("--secret={secret},type=env,target={name}"));
+        }
         let argv = environment.wrap(container.argv);
         let mut command = self.command(&["create", "--pull=never", "--env-file=/dev/stdin"]);
         command.arg(format!("--name={}", container.name)).args(self.labels()).args(container.options);
@@ -131,6 +148,23 @@ impl<'a> Attempt<'a> {
         command.args(argv.first().map(|program| format!("--entrypoint={program}")));
         command.args(["--", container.image]).args(argv.iter().skip(1));
         self.change(command, &environment.file, &format!("create a container of {}", container.image)).await
+    }
+
+    /// An earlier step can export a secret that this attempt does not know, but not under a name with `ORC_`.
+    fn may_be_secret(&self, name: &str, value: &str) -> bool {
+        let masks = Masks::in_memory(self.ctx).values().clone();
+        let secrets = self.ctx.secrets().into_iter().flat_map(TaskSecrets::iter).map(|(_, secret)| secret);
+        let mut known = secrets.chain(masks.iter().map(String::as_str));
+        !name.starts_with("ORC_") || name == "ORC_TOKEN" || known.any(|secret| value.contains(secret))
+    }
+
+    /// Podman's database keeps traces of a removed container's variables, but its store of secrets does not.
+    async fn create_secret(&mut self, value: &str) -> Result<String, TaskError> {
+        self.secret_count += 1;
+        let name = self.name(&format!("{}{}", self.secret_count, self.engine.secret_suffix()));
+        let command = self.command(&["secret", "create", &name, "-"]);
+        self.change(command, value, "store a variable of a container").await?;
+        Ok(name)
     }
 
     pub(super) async fn start(&mut self, name: &str, what: &str) -> Result<(), TaskError> {

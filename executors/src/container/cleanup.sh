@@ -1,5 +1,5 @@
 # shellcheck shell=sh disable=SC2086 # Lists of ids are split into words on purpose.
-# Waits until it reads `remove` or its input closes, then removes the containers and the network of one attempt.
+# Waits until it reads `remove` or its input closes, then removes the containers, secrets and network of one attempt.
 engine=$1 attempt=$2 at_once=$3 folder=${4-} client=''
 trap '' HUP INT PIPE QUIT TERM
 while read -r line && [ "$line" != remove ]; do client=$line; done
@@ -20,6 +20,12 @@ remove() {
   # These containers were created in advance. They give the script's files back to the worker's user.
   for name in $chowns; do "$engine" start --attach "$name"; done
   [ -z "$chowns" ] || "$engine" rm --force --volumes $at_once $chowns || return
+  # Only podman has this option, and secrets.
+  if [ "$at_once" ]; then
+    names=$("$engine" secret ls --format '{{.Name}}') || return
+    secrets=$(echo "$names" | grep "^${attempt}_")
+    [ -z "$secrets" ] || "$engine" secret rm $secrets || return
+  fi
   networks=$("$engine" network ls --quiet --filter "label=orc.attempt=$attempt") || return
   [ -z "$networks" ] || "$engine" network rm $networks
 }

@@ -104,12 +104,23 @@ impl ContainerEngine {
         })
     }
 
-    /// Removes the containers and networks of the attempts that no longer lock their folder.
+    /// The name of a secret ends with the scope, because podman cannot filter secrets by label.
+    pub(super) fn secret_suffix(&self) -> String {
+        format!("_{}", self.scope.replace('=', "."))
+    }
+
+    /// Removes the containers, networks and secrets of the attempts that no longer lock their folder.
     async fn sweep(&self) -> Result<(), NoContainerEngine> {
         let filter = format!("--filter=label={}", self.scope);
         let containers = ask(&self.program, &["ps", "--all", &filter, "--format={{.Names}}"]).await?;
         let networks = ask(&self.program, &["network", "ls", &filter, "--format={{.Name}}"]).await?;
-        let names = containers.lines().chain(networks.lines());
+        let secrets = if self.is_podman {
+            ask(&self.program, &["secret", "ls", "--format={{.Name}}"]).await?
+        } else {
+            String::new()
+        };
+        let secrets = secrets.lines().filter(|name| name.ends_with(&self.secret_suffix()));
+        let names = containers.lines().chain(networks.lines()).chain(secrets);
         let attempts: BTreeSet<&str> = names.filter_map(|name| name.split('_').next()).collect();
         let mut attempts = Vec::from_iter(attempts);
         // The network of a block's services can only be removed after the containers of its steps.

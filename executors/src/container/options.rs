@@ -92,7 +92,7 @@ pub(super) fn limits(memory: Option<u64>, cpus: Option<f64>) -> Vec<String> {
 }
 
 /// Restricts a container of a fork. Root keeps the capabilities that package managers and databases need.
-pub(super) fn confine(options: &mut Vec<String>, env: &BTreeMap<String, String>) {
+pub(super) fn confine(options: &mut Vec<String>, env: &mut BTreeMap<String, String>, is_podman: bool) {
     options.extend(
         ["--security-opt=no-new-privileges", "--pids-limit=4096", "--cap-drop=ALL"].map(String::from),
     );
@@ -102,8 +102,12 @@ pub(super) fn confine(options: &mut Vec<String>, env: &BTreeMap<String, String>)
     // passwords. A fork has no secrets, so its own values may appear in an option.
     for name in ["HTTP_PROXY", "HTTPS_PROXY", "FTP_PROXY", "ALL_PROXY", "NO_PROXY"] {
         let names = [name.to_owned(), name.to_lowercase()];
-        let own = names.iter().find_map(|name| env.get(name)).map_or("", String::as_str);
-        options.extend(names.map(|name| format!("--env={name}={own}")));
+        let own = names.iter().find_map(|name| env.get(name)).cloned().unwrap_or_default();
+        if is_podman {
+            env.extend(names.map(|name| (name, own.clone())));
+        } else {
+            options.extend(names.map(|name| format!("--env={name}={own}")));
+        }
     }
 }
 
@@ -118,13 +122,18 @@ pub(super) fn mount(source: &Path, target: &Path) -> String {
 pub(super) struct Environment {
     /// Lines of `NAME=value` for the client's standard input.
     pub(super) file: String,
+    /// The variables that go through podman's store of secrets.
+    pub(super) secrets: Vec<(String, String)>,
     /// The variables that do not fit on a line. Each travels in the client's environment under a neutral
     /// name, and a shell in the container renames it.
     carried: Vec<(String, String)>,
 }
 
 impl Environment {
-    pub(super) fn new(variables: BTreeMap<String, String>) -> Result<Self, TaskError> {
+    pub(super) fn new(
+        variables: BTreeMap<String, String>,
+        is_secret: impl Fn(&str, &str) -> bool,
+    ) -> Result<Self, TaskError> {
         let mut environment = Self::default();
         for (name, value) in variables {
             let fits = !value.contains(['\n', '\r']) && name.len() + value.len() < LINE_BYTES_MAX;
@@ -137,7 +146,10 @@ impl Environment {
                      `run` step by `with`, its script reads them in the file $ORC_INPUT"
                 )));
             }
-            if fits {
+            // Podman refuses an empty secret.
+            if !value.is_empty() && is_secret(&name, &value) {
+                environment.secrets.push((name, value));
+            } else if fits {
                 environment.file += &format!("{name}={value}\n");
             } else {
                 environment.carried.push((name, value));
@@ -192,7 +204,7 @@ mod tests {
     fn invalid_variables_are_rejected() {
         for (name, value) in [("", "x"), ("A\nB", "x"), ("#A", "x"), ("A*", ""), ("a.b", "x\ny"), ("A", "\0")]
         {
-            assert!(Environment::new([(name.into(), value.into())].into()).is_err(), "{name}");
+            assert!(Environment::new([(name.into(), value.into())].into(), |_, _| true).is_err(), "{name}");
         }
     }
 }
