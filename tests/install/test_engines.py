@@ -35,6 +35,7 @@ steps:
 """
 SERVED = """
 name: Served
+secrets: [KEY]
 workspace: true
 defaults: { retry: 1, image: localhost/base }
 steps:
