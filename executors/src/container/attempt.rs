@@ -127,12 +127,13 @@ impl<'a> Attempt<'a> {
     }
 
     pub(super) async fn create(&mut self, mut container: NewContainer<'_>) -> Result<(), TaskError> {
-        if self.is_confined {
-            confine(&mut container.options, &mut container.env, self.engine.is_podman);
-        }
-        let environment = Environment::new(container.env, |name, value| {
+        let carried = self
+            .is_confined
+            .then(|| confine(&mut container.options, &mut container.env, self.engine.is_podman));
+        let mut environment = Environment::new(container.env, |name, value| {
             self.engine.is_podman && self.may_be_secret(name, value)
         })?;
+        environment.carried.extend(carried.unwrap_or_default());
         for (name, value) in &environment.secrets {
             let secret = Box::pin(self.create_secret(value)).await?;
             container.options.push(format!("--secret={secret},type=env,target={name}"));

@@ -92,23 +92,33 @@ pub(super) fn limits(memory: Option<u64>, cpus: Option<f64>) -> Vec<String> {
 }
 
 /// Restricts a container of a fork. Root keeps the capabilities that package managers and databases need.
-pub(super) fn confine(options: &mut Vec<String>, env: &mut BTreeMap<String, String>, is_podman: bool) {
+/// Returns variables for [`Environment::carried`].
+pub(super) fn confine(
+    options: &mut Vec<String>,
+    env: &mut BTreeMap<String, String>,
+    is_podman: bool,
+) -> Vec<(String, String)> {
     options.extend(
         ["--security-opt=no-new-privileges", "--pids-limit=4096", "--cap-drop=ALL"].map(String::from),
     );
     let kept = ["CHOWN", "DAC_OVERRIDE", "FOWNER", "KILL", "NET_BIND_SERVICE", "SETGID", "SETUID"];
     options.extend(kept.map(|capability| format!("--cap-add={capability}")));
     // Unless an option sets them, Docker fills these from the `proxies` of the worker's user, which may contain
-    // passwords. A fork has no secrets, so its own values may appear in an option.
+    // passwords. An option must not show the step's own password either.
+    let mut carried = Vec::new();
     for name in ["HTTP_PROXY", "HTTPS_PROXY", "FTP_PROXY", "ALL_PROXY", "NO_PROXY"] {
         let names = [name.to_owned(), name.to_lowercase()];
         let own = names.iter().find_map(|name| env.get(name)).cloned().unwrap_or_default();
         if is_podman {
             env.extend(names.map(|name| (name, own.clone())));
+        } else if own.contains('@') {
+            options.extend(names.iter().map(|name| format!("--env={name}=")));
+            carried.extend(names.map(|name| (name, own.clone())));
         } else {
             options.extend(names.map(|name| format!("--env={name}={own}")));
         }
     }
+    carried
 }
 
 /// The option that mounts a folder. Its value is a line of CSV.
@@ -126,7 +136,7 @@ pub(super) struct Environment {
     pub(super) secrets: Vec<(String, String)>,
     /// The variables that do not fit on a line. Each travels in the client's environment under a neutral
     /// name, and a shell in the container renames it.
-    carried: Vec<(String, String)>,
+    pub(super) carried: Vec<(String, String)>,
 }
 
 impl Environment {
@@ -198,6 +208,14 @@ mod tests {
     fn podman_pulls_a_short_name_as_docker_does() {
         assert_eq!(podman_source("postgres:15"), "docker://postgres:15");
         assert_eq!(podman_source("team/node:20@sha256:0f"), "docker://team/node@sha256:0f");
+    }
+
+    #[test]
+    fn no_option_shows_the_password_of_a_proxy() {
+        let (mut options, proxy) =
+            (Vec::new(), ("ftp_proxy".to_owned(), "http://ann:hidden@proxy".to_owned()));
+        assert!(confine(&mut options, &mut [proxy.clone()].into(), false).contains(&proxy));
+        assert!(!options.concat().contains("hidden"), "{options:?}");
     }
 
     #[test]
