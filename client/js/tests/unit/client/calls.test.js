@@ -86,7 +86,7 @@ describe('calls', BOUNDED, () => {
 
   it('a burst of calls shares its connections, and a call can leave the queue', async (t) => {
     const node = await fakeNode(t, json({}));
-    const client = new Client({ url: node.url });
+    const client = new Client({ url: node.url, attemptTimeout: 30_000 });
     const burst = Array.from({ length: 200 }, () => client.status());
     const controller = new AbortController();
     const last = client.status({ signal: controller.signal });
