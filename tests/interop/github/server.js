@@ -1,7 +1,7 @@
 // The HTTP server under the doubles of GitHub and GitLab. It records requests, and lets a test disturb them.
 
 import assert from "node:assert/strict";
-import { createServer } from "node:http";
+import { createServer, request as send } from "node:http";
 import { buffer } from "node:stream/consumers";
 
 import { HOST, listen } from "../servers.js";
@@ -86,14 +86,11 @@ const parse = (body, type) =>
 export const patternOf = (route) =>
   new RegExp(`^${route.replace("{path}", "(?<path>.+)").replaceAll(/\{(\w+)\}/g, "(?<$1>[^/]+)")}$`);
 
-/** Sends a delivery, and fails unless it is accepted. */
+/** Sends a delivery on a new connection, as the hosts do, and fails unless it is accepted. */
 export async function post(url, body, headers) {
-  const response = await fetch(url, {
-    method: "POST",
-    body,
-    headers: { "content-type": "application/json", ...headers },
-  });
-  assert.ok(response.ok, await response.text());
+  const options = { method: "POST", agent: false, headers: { "content-type": "application/json", ...headers } };
+  const response = await new Promise((resolve, reject) => send(url, options, resolve).on("error", reject).end(body));
+  assert.ok(response.statusCode < 300, String(await buffer(response)));
 }
 
 export const refusal = (status, message, headers) => ({ status, headers, body: { message } });
