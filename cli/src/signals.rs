@@ -98,13 +98,7 @@ async fn interrupted_or(others: Vec<SignalKind>) {
 }
 
 fn not_ignored(signals: [i32; 2]) -> impl Iterator<Item = i32> {
-    let ignored = ignored_signals().unwrap_or(u64::MAX);
-    signals.into_iter().filter(move |signal| ignored & (1 << (signal - 1)) == 0)
-}
-
-/// Returns the mask of signals that this process ignores. The lowest bit stands for signal 1.
-fn ignored_signals() -> Option<u64> {
-    let status = std::fs::read_to_string("/proc/self/status").ok()?;
-    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"))?;
-    u64::from_str_radix(mask.trim(), 16).ok()
+    signals
+        .into_iter()
+        .filter(|signal| orc_executors::signal_mask_has("self", "SigIgn", *signal) == Some(false))
 }

@@ -55,7 +55,7 @@ pub use container::{ContainerEngine, NoContainerEngine};
 pub use exec::{exec_handler, exec_handler_in};
 pub use files::{UnpackError, remove_tree, unpack_artifact};
 pub use isolation::Isolation;
-pub use process::{exit_if_terminated_with_children, supervise_if_first_process};
+pub use process::{exit_if_terminated_with_children, signal_mask_has, supervise_if_first_process};
 pub use proxy::{InvalidNetwork, Network};
 pub use sandbox::{NoSandbox, Sandbox};
 pub use workdir::Workdir;

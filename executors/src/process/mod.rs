@@ -43,7 +43,7 @@ use streams::Exit;
 use tail::{Reader, Tail};
 use tree::Tree;
 pub(crate) use witness::confirm_result;
-pub use witness::exit_if_terminated_with_children;
+pub use witness::{exit_if_terminated_with_children, signal_mask_has};
 
 use crate::masks::Masks;
 use crate::redaction::Redaction;

@@ -56,12 +56,14 @@ impl Witness {
 
     /// On a busy machine, the signal may still be pending.
     fn is_terminated(&mut self) -> bool {
-        self.pending_signals().is_some_and(|mask| mask & (1 << (SIGTERM - 1)) != 0)
+        self.shell.id().and_then(|pid| signal_mask_has(&pid.to_string(), "ShdPnd", SIGTERM)) == Some(true)
             || matches!(self.shell.try_wait(), Ok(Some(status)) if status.signal() == Some(SIGTERM))
     }
+}
 
-    fn pending_signals(&self) -> Option<u64> {
-        let status = std::fs::read_to_string(format!("/proc/{}/status", self.shell.id()?)).ok()?;
-        u64::from_str_radix(status.lines().find_map(|line| line.strip_prefix("ShdPnd:"))?.trim(), 16).ok()
-    }
+/// Whether a mask in the status of a process, such as `SigIgn`, has the signal. Returns `None` without `/proc`.
+pub fn signal_mask_has(process: &str, mask: &str, signal: i32) -> Option<bool> {
+    let status = std::fs::read_to_string(format!("/proc/{process}/status")).ok()?;
+    let digits = status.lines().find_map(|line| line.strip_prefix(mask)?.strip_prefix(':'))?;
+    Some(u64::from_str_radix(digits.trim(), 16).ok()? & (1 << (signal - 1)) != 0)
 }
