@@ -127,13 +127,15 @@ impl<'a> Attempt<'a> {
     }
 
     pub(super) async fn create(&mut self, mut container: NewContainer<'_>) -> Result<(), TaskError> {
-        let carried = self
-            .is_confined
-            .then(|| confine(&mut container.options, &mut container.env, self.engine.is_podman));
-        let mut environment = Environment::new(container.env, |name, value| {
+        if self.is_confined {
+            confine(&mut container.options, &mut container.env);
+        }
+        let mut environment = Environment::new(container.env.clone(), |name, value| {
             self.engine.is_podman && self.may_be_secret(name, value)
         })?;
-        environment.carried.extend(carried.unwrap_or_default());
+        if self.is_confined && !self.engine.is_podman {
+            container.options.extend(environment.override_proxies(&container.env));
+        }
         for (name, value) in &environment.secrets {
             let secret = Box::pin(self.create_secret(value)).await?;
             container.options.push(format!("--secret={secret},type=env,target={name}"));

@@ -9,6 +9,7 @@ use orc_client::TaskError;
 use super::Job;
 use super::services::Services;
 
+const PROXY_VARIABLES: [&str; 5] = ["HTTP_PROXY", "HTTPS_PROXY", "FTP_PROXY", "ALL_PROXY", "NO_PROXY"];
 const SERVICES_MAX: usize = 16;
 /// The size of `/dev/shm` without a memory limit. The engines' 64 MiB are too few for browsers.
 const SHARED_MEMORY_BYTES: u64 = 2 << 30;
@@ -92,33 +93,17 @@ pub(super) fn limits(memory: Option<u64>, cpus: Option<f64>) -> Vec<String> {
 }
 
 /// Restricts a container of a fork. Root keeps the capabilities that package managers and databases need.
-/// Returns variables for [`Environment::carried`].
-pub(super) fn confine(
-    options: &mut Vec<String>,
-    env: &mut BTreeMap<String, String>,
-    is_podman: bool,
-) -> Vec<(String, String)> {
+pub(super) fn confine(options: &mut Vec<String>, env: &mut BTreeMap<String, String>) {
     options.extend(
         ["--security-opt=no-new-privileges", "--pids-limit=4096", "--cap-drop=ALL"].map(String::from),
     );
     let kept = ["CHOWN", "DAC_OVERRIDE", "FOWNER", "KILL", "NET_BIND_SERVICE", "SETGID", "SETUID"];
     options.extend(kept.map(|capability| format!("--cap-add={capability}")));
-    // Unless an option sets them, Docker fills these from the `proxies` of the worker's user, which may contain
-    // passwords. An option must not show the step's own password either.
-    let mut carried = Vec::new();
-    for name in ["HTTP_PROXY", "HTTPS_PROXY", "FTP_PROXY", "ALL_PROXY", "NO_PROXY"] {
-        let names = [name.to_owned(), name.to_lowercase()];
+    // The engine would fill these from the settings of the worker's user, which may contain passwords.
+    for names in PROXY_VARIABLES.map(|name| [name.to_owned(), name.to_lowercase()]) {
         let own = names.iter().find_map(|name| env.get(name)).cloned().unwrap_or_default();
-        if is_podman {
-            env.extend(names.map(|name| (name, own.clone())));
-        } else if own.contains('@') {
-            options.extend(names.iter().map(|name| format!("--env={name}=")));
-            carried.extend(names.map(|name| (name, own.clone())));
-        } else {
-            options.extend(names.map(|name| format!("--env={name}={own}")));
-        }
+        env.extend(names.map(|name| (name, own.clone())));
     }
-    carried
 }
 
 /// The option that mounts a folder. Its value is a line of CSV.
@@ -136,7 +121,7 @@ pub(super) struct Environment {
     pub(super) secrets: Vec<(String, String)>,
     /// The variables that do not fit on a line. Each travels in the client's environment under a neutral
     /// name, and a shell in the container renames it.
-    pub(super) carried: Vec<(String, String)>,
+    carried: Vec<(String, String)>,
 }
 
 impl Environment {
@@ -166,6 +151,19 @@ impl Environment {
             }
         }
         Ok(environment)
+    }
+
+    /// Docker prefers its own proxies to those in the file, but not to these options. No option shows a password.
+    pub(super) fn override_proxies(&mut self, variables: &BTreeMap<String, String>) -> Vec<String> {
+        let mut options = Vec::new();
+        for (name, value) in
+            variables.iter().filter(|(name, _)| PROXY_VARIABLES.contains(&&*name.to_uppercase()))
+        {
+            let has_password = value.contains('@');
+            self.carried.extend(has_password.then(|| (name.clone(), value.clone())));
+            options.push(format!("--env={name}={}", if has_password { "" } else { value }));
+        }
+        options
     }
 
     /// The variables to add to the client's environment.
@@ -212,9 +210,10 @@ mod tests {
 
     #[test]
     fn no_option_shows_the_password_of_a_proxy() {
-        let (mut options, proxy) =
-            (Vec::new(), ("ftp_proxy".to_owned(), "http://ann:hidden@proxy".to_owned()));
-        assert!(confine(&mut options, &mut [proxy.clone()].into(), false).contains(&proxy));
+        let (mut environment, proxy) =
+            (Environment::default(), ("ftp_proxy".to_owned(), "http://ann:hidden@proxy".to_owned()));
+        let options = environment.override_proxies(&[proxy.clone()].into());
+        assert!(environment.carried.contains(&proxy));
         assert!(!options.concat().contains("hidden"), "{options:?}");
     }
 
