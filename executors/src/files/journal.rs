@@ -3,11 +3,11 @@
 //! written files is no option, because other jobs may use them.
 
 use std::fs::File;
-use std::io::{self, ErrorKind, Read, Seek, Write};
+use std::io::{self, Read, Seek, Write};
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::Path;
 
-use rustix::fs::{AtFlags, Mode, OFlags, openat, statat, unlinkat};
+use rustix::fs::{AtFlags, FileType, Mode, OFlags, openat, statat, unlinkat};
 
 use super::own_work::changed_at;
 use super::transfer::plain;
@@ -73,29 +73,30 @@ impl Journal {
         self.file.write_all_at(&[if is_compressed { COMPRESSED } else { PLAIN }], 0)
     }
 
-    /// Fails only on a full disk. Any other error would return each time, and block all caches of the folder.
     fn replay(&self, step: &Restoring) -> io::Result<()> {
         let mut form = [INCOMPLETE];
         if (&self.file).read_exact(&mut form).is_err() || form == [INCOMPLETE] {
             return Ok(());
         }
         let began = self.file.metadata()?.modified()?;
+        // A newer file or link also wins over the contents of a folder that it has replaced.
         let is_kept = |path: &Path| {
             step.kept.contains(path)
-                || statat(&self.folder, path, AtFlags::SYMLINK_NOFOLLOW)
-                    .is_ok_and(|found| changed_at(&found) >= began)
+                || path.ancestors().any(|part| {
+                    statat(&self.folder, part, AtFlags::SYMLINK_NOFOLLOW).is_ok_and(|found| {
+                        changed_at(&found) >= began
+                            && (part == path || FileType::from_raw_mode(found.st_mode) != FileType::Directory)
+                    })
+                })
         };
-        let (archive, cache) = (
-            plain(&self.file, form == [COMPRESSED])?,
-            Restoring { before: step.before, ..Restoring::default() },
-        );
-        match write_entries(archive, u64::MAX, self.folder.try_clone()?, Some(&cache), &is_kept) {
-            Err(error) if matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded) => {
-                return Err(error);
-            }
-            Err(error) => tracing::warn!(%error, "a partly unpacked cache cannot be completed"),
-            Ok(_) => {}
-        }
-        Ok(())
+        let archive = plain(&self.file, form == [COMPRESSED])?;
+        let cache = Restoring { before: step.before, ..Restoring::default() };
+        let written = write_entries(archive, u64::MAX, self.folder.try_clone()?, Some(&cache), &is_kept);
+        written.map(drop).map_err(|error| {
+            io::Error::other(format!(
+                "a partly unpacked cache in the worker's home or --workdir cannot be completed: {error}. Remove the \
+                 cause, or else the cache's files and {NAME} there"
+            ))
+        })
     }
 }

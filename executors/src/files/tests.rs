@@ -278,17 +278,31 @@ fn a_partly_unpacked_cache_stays_marked_until_it_is_complete() {
     }
 }
 
-#[test]
-fn an_interrupted_cache_in_a_shared_folder_is_completed_and_keeps_newer_files() {
-    let (archive, target) = (pack(&tree("printf 1 >a; seq 9999 >b; printf 3 >c"), ".").unwrap(), tree(""));
+/// Unpacks half of a cache in a shared folder, runs the script there, and completes the cache.
+fn complete_after(script: &str) -> (tempfile::TempDir, std::io::Result<()>) {
+    let files = tree("printf 1 >a; seq 9999 >b; printf 3 >c; mkdir d; printf 4 >d/e");
+    let (archive, target) = (pack(&files, ".").unwrap(), tree(""));
     let (folder, stored) = (File::open(&target).unwrap(), tempfile::NamedTempFile::new().unwrap());
     fs::write(&stored, &archive).unwrap();
     let journal = Journal::begin(&folder, stored.as_file(), false, &Restoring::default()).unwrap();
     unpack(&archive[..archive.len() / 2], File::open(&target).unwrap(), None).unwrap_err();
     drop(journal);
-    shell(&target, "test ! -e c; printf newer >a");
-    Journal::complete_in(&folder, &Restoring::default()).unwrap();
-    assert_eq!(shell(&target, "echo $(ls -A) $(cat a c) $(wc -l <b)"), r"a b c newer3 9999\n");
+    shell(&target, script);
+    (target, Journal::complete_in(&folder, &Restoring::default()))
+}
+
+#[test]
+fn an_interrupted_cache_in_a_shared_folder_is_completed_and_keeps_newer_files() {
+    let (target, completed) = complete_after("test ! -e c; printf newer >a; printf file >d");
+    completed.unwrap();
+    assert_eq!(shell(&target, "echo $(ls -A) $(cat a c d) $(wc -l <b)"), r"a b c d newer3file 9999\n");
+}
+
+#[test]
+fn a_cache_that_cannot_be_completed_fails_each_step_with_a_cache() {
+    let (target, completed) = complete_after("truncate -s 9000 .orc-unpacking");
+    assert!(completed.unwrap_err().to_string().contains("the cache's files and .orc-unpacking"));
+    Journal::complete_in(&File::open(&target).unwrap(), &Restoring::default()).unwrap_err();
 }
 
 #[tokio::test]

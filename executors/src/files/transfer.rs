@@ -101,7 +101,12 @@ pub(crate) async fn receive(
             // The hash is known only after the last byte, which may follow the archive's end marker.
             io::copy(&mut input, &mut io::sink()).map(|_| unpacked)
         };
-        unpacked.inspect(|_| journal.map_or((), Journal::remove))
+        if let Some(journal) =
+            journal.filter(|_| !unpacked.as_ref().is_err_and(super::PartlyUnpacked::caused))
+        {
+            journal.remove();
+        }
+        unpacked
     });
     let forward = async {
         while let Some(download) = &mut download

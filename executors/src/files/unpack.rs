@@ -62,6 +62,12 @@ pub(crate) struct Restoring {
 #[error("{0}")]
 pub(crate) struct PartlyUnpacked(io::Error);
 
+impl PartlyUnpacked {
+    pub(super) fn caused(error: &io::Error) -> bool {
+        matches!(error.get_ref(), Some(cause) if cause.is::<Self>())
+    }
+}
+
 /// Through such a link, a build would change the checkout.
 #[derive(Debug, thiserror::Error)]
 #[error("it has a hard link to {}, which belongs to the checkout", .0.display())]
@@ -78,10 +84,7 @@ pub(super) fn unpack(
     let was_unfinished = cache.unfinished.as_deref().is_some_and(Path::exists);
     cache.unfinished.as_ref().map_or(Ok(()), std::fs::create_dir_all)?;
     let unpacked = write_entries(input, bytes_max, target, Some(&cache), &|path| cache.kept.contains(path));
-    let is_partial = |error: &io::Error| {
-        was_unfinished || matches!(error.get_ref(), Some(cause) if cause.is::<PartlyUnpacked>())
-    };
-    if !unpacked.as_ref().is_err_and(is_partial) {
+    if !unpacked.as_ref().is_err_and(|error| was_unfinished || PartlyUnpacked::caused(error)) {
         cache.unfinished.as_ref().map_or(Ok(()), std::fs::remove_dir)?;
     }
     unpacked
