@@ -125,7 +125,10 @@ fn write_without_event(state: &mut State, command: &Command, by: Option<&Author>
         Command::StartFromBackup { token_min } => {
             state.meta.token = (*token_min).max(Token(state.meta.token.0 + TOKENS_SKIPPED));
             crate::evolve::access::mark_restored_settings(state);
+            crate::evolve::lost_work::mark_all(state);
         }
+        // A cancel also records `RunResumed`, but allows no repeat.
+        Command::ResumeRun { run } => crate::evolve::lost_work::allow_repeat(state, *run),
         // No event is recorded when the leader's event cursor moves. Otherwise, every move would create
         // another event to process, and the cursor would never catch up.
         Command::FollowEvents { upto, .. } => state.meta.followed = state.meta.followed.max(*upto),
@@ -162,6 +165,7 @@ impl Transition<'_> {
             self.effects.extend(effects_of(self.state, &event));
             evolve(self.state, &event);
             self.follow_ups.extend(event.wakes_run().map(FollowUp::ContinueRun));
+            self.follow_ups.extend(crate::react::check_repeat(self.state, &event));
             self.follow_ups.extend(react(self.state, &event));
             let meta = &mut self.state.meta;
             meta.seq += 1;

@@ -65,6 +65,8 @@ pub(crate) enum FollowUp {
     ResolveDeadlock(RunId),
     /// A worker for one job has received that job.
     Drain(ComponentId),
+    /// Pause a run if a step would repeat the work of a lost cluster.
+    PauseRepeat(RunId),
 }
 
 /// Returns the follow-ups of an event that has already been applied to `state`.
@@ -177,6 +179,15 @@ pub(crate) fn react(state: &State, event: &Event) -> Vec<FollowUp> {
         }
         _ => Vec::new(),
     }
+}
+
+/// Precedes the event's other follow-ups.
+pub(crate) fn check_repeat(state: &State, event: &Event) -> Option<FollowUp> {
+    let (Event::StepStarted { run, .. } | Event::RunStarted { run } | Event::RunContinued { run }) = event
+    else {
+        return None;
+    };
+    state.runs.get(run)?.lost_work.map(|_| FollowUp::PauseRepeat(*run))
 }
 
 /// Starts the next item of a `foreach` whose items enter a concurrency group one by one.

@@ -57,6 +57,8 @@ pub enum RuleChange {
     RestoresEndLostStatuses,
     /// A restored cluster skips the past times of schedules whose workflows have agents or `effects`.
     RestoresSkipCostlySchedules,
+    /// A restored cluster pauses a run before it repeats [`LostWork`](crate::LostWork).
+    RestoresPauseRepeats,
     /// Deleting a branch or tag cancels its runs.
     DeletedRefsCancelRuns,
     /// A run that no worker can take leaves the queue of its branch.
@@ -108,6 +110,7 @@ impl RuleChange {
             | RuleChange::DeploymentsKeepApprover
             | RuleChange::RestoresEndLostStatuses
             | RuleChange::RestoresSkipCostlySchedules
+            | RuleChange::RestoresPauseRepeats
             | RuleChange::DeletedRefsCancelRuns
             | RuleChange::BlockedRunsLeaveQueues
             | RuleChange::StatusesStandForPushes

@@ -1,7 +1,7 @@
 // A restored cluster does not know the work after its backup.
 
 import assert from "node:assert/strict";
-import { copyFileSync, readFileSync, rmSync } from "node:fs";
+import { copyFileSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, test } from "node:test";
 
@@ -23,9 +23,10 @@ async function setUp(t) {
   async function restore() {
     await node.kill("SIGTERM");
     rmSync(node.dataDir, { recursive: true });
-    await orc("cluster", "restore", backup, `--data-dir=${node.dataDir}`, "--node-id=1");
+    const output = await orc("cluster", "restore", backup, `--data-dir=${node.dataDir}`, "--node-id=1");
     rmSync(join(node.dataDir, "cluster.pem"), { force: true });
     await node.start();
+    return output;
   }
   return { cluster, orc, restore, backUp: () => orc("cluster", "backup", backup) };
 }
@@ -178,6 +179,48 @@ describe("the work of lost runs", { concurrency: true }, () => {
     await completes(plain.commit({ a: "new" }));
   });
 
+  test("live runs and the runs that they trigger pause before they repeat effects", async (t) => {
+    const { cluster, orc, backUp, restore } = await setUp(t);
+    const [shop, site, log] = [new Repository("shop"), new Repository("site"), join(cluster.folder, "done")];
+    const writes = (word, more) => ({ run: `echo ${word} >> ${log}`, ...more });
+    const done = () => readFileSync(log, "utf8").trim().split("\n").sort();
+    const settled = () =>
+      eventually("all runs have paused or completed", async () => {
+        const { items } = await cluster.call("GET", "/runs");
+        return items.length === 7 && items.every(({ status }) => ["paused", "completed"].includes(status)) && items;
+      });
+    for (const workflow of [
+      { name: "plain", steps: [writes("plain")] },
+      { name: "live", steps: [writes("live", { effects: true })] },
+      { name: "later", steps: [{ run: "true" }, writes("later", { effects: true })] },
+      { name: "after", triggers: { workflow: [{ name: "plain" }] }, steps: [writes("after", { effects: true })] },
+      paying(`${log} agent`, { event: [{ type: "step.completed", filter: "trigger.event.data.stepId == 'lint'" }] }),
+    ]) {
+      const file = join(cluster.folder, `${workflow.name.toLowerCase()}.json`);
+      writeFileSync(file, JSON.stringify(workflow));
+      await orc("workflow", "apply", file);
+    }
+    for (const [name, repository] of Object.entries({ shop, site })) {
+      repository.commit({ a: "" });
+      await orc("repo", "add", repository.folder, `--name=${name}`, "--poll=1s");
+    }
+    await orc("repo", "env", "set", "shop", "production");
+    shop.commit({ ".orc/ci.yaml": JSON.stringify(onMain("CI", writes("deploy", { environment: "production" }))) });
+    for (const workflow of ["plain", "live", "later"]) await cluster.call("POST", "/runs", { workflow });
+    await eventually("the deployment has begun", async () => (await cluster.call("GET", "/repos/shop/environments")).items[0].latest);
+    await backUp();
+    site.commit({ ".orc/ci.yaml": JSON.stringify(onMain("Lint", { id: "lint", run: "true" })) });
+
+    await restore();
+    cluster.start(t, ["worker", "--allow=run", "--agent=sh=sh"]);
+    const paused = (await settled()).filter(({ status }) => status === "paused");
+    assert.deepEqual(done(), ["plain"]);
+    assert.match(await orc("runs", "explain", paused[0].id), /before a restore/);
+    for (const { id } of paused) await orc("runs", "resume", id);
+    await settled();
+    assert.deepEqual(done(), ["after", "agent", "deploy", "later", "live", "plain"]);
+  });
+
   test("a restored cluster asks before it repeats work that has left no status", async (t) => {
     const { cluster, backUp, restore } = await setUp(t);
     const log = join(cluster.folder, "paid");
@@ -222,7 +265,7 @@ describe("the work of lost runs", { concurrency: true }, () => {
     await worker.kill();
 
     copyFileSync(await cluster.newKey(), cluster.keyFile);
-    await restore();
+    assert.match(await restore(), /the host may merge them/);
     await eventually("the cluster answers", () => runsOf(cluster, host.repository));
     await cluster.call("POST", `/runs/${known.id}/cancel`, {});
     const { code, output } = await cluster.orc(["repo", "repair", host.repository.name, "--yes"], { ORC_REPO_TOKEN: token });

@@ -271,6 +271,10 @@ pub(crate) async fn restore(
     report_key(out, args.cluster_key.is_some(), secret_count, unreadable_count);
     out.hint(&format!("start it: orc server --node-id {node_id} --data-dir {}", data_dir.display()));
     out.hint("other nodes join it with new numbers and empty folders: orc server … --join HOST:PORT");
+    out.hint(
+        "runs continue from the backup. From version 6 of the rules, they pause before they repeat `effects` or a \
+         deployment: see `orc runs list --status paused,cancelling`, then `orc runs resume` or `orc runs terminate`",
+    );
     Ok(())
 }
 
@@ -293,6 +297,12 @@ fn report_key(out: &Out, has_key: bool, secret_count: usize, unreadable_count: u
             "warning: the key does not decrypt {unreadable_count} of {secrets}: after the start, `orc doctor` names them"
         ),
     });
+    if unreadable_count > 0 {
+        out.hint(
+            "warning: without a repository's token, orc cannot take pull requests out of the host's merge queue, \
+             so the host may merge them: remove them there, or run `orc repo repair` right after the start",
+        );
+    }
 }
 
 /// A restore checks the length of a backup first, so it needs a file. Only the owner can read the copy.

@@ -15,7 +15,7 @@ use crate::model::{
         Timestamp,
     },
     names::{ScheduleId, WorkflowName},
-    run::Group,
+    run::{Group, LostWork},
     schedule::ScheduleSpec,
     scheduling::Scheduling,
     step::Step,
@@ -88,6 +88,7 @@ pub struct CreateRun {
     pub membership: Option<Box<Membership>>,
     /// The [masked values](crate::Run::masks) of the run whose results or inputs this run gets.
     pub masks: Vec<Json>,
+    pub lost_work: Option<LostWork>,
 }
 
 layout! {
@@ -100,6 +101,7 @@ layout! {
     6 since V5: membership;
     7 since V5: binding;
     8 since V6: masks;
+    9 since V6: lost_work;
 }
 
 impl CreateRun {
@@ -127,6 +129,7 @@ impl CreateRun {
             age: None,
             membership: None,
             masks: Vec::new(),
+            lost_work: None,
         }
     }
 }

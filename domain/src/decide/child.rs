@@ -45,6 +45,7 @@ pub(super) fn blank(state: &State, parent: &Run, role: Role) -> CreateRun {
         priority: parent.priority,
         parent: Some(Box::new(Parent { run: parent.id, role, item: None })),
         origin: Origin { trigger: None, ..parent.origin.clone() },
+        lost_work: super::lost_work::of(state, parent),
         ..CreateRun::new(id, parent.definition)
     }
 }

@@ -32,6 +32,7 @@ pub mod key;
 pub mod legacy;
 mod lineage;
 mod log_bundle;
+pub(crate) mod lost_work;
 pub mod manual;
 mod masks;
 pub mod message;
@@ -125,6 +126,7 @@ pub(crate) fn decide(state: &State, command: &Command) -> Decided {
             environment::hold_all(state),
             delivery::begin_status_checks(state),
             schedule::mark_restored(state),
+            lost_work::pause_all(state),
             component::end_all_sessions(state),
         ]
         .concat()),
@@ -213,6 +215,7 @@ pub(crate) fn follow(state: &State, follow_up: &FollowUp) -> Vec<Event> {
         FollowUp::FeedAll(run) => child::feed_all(state, *run),
         FollowUp::AfterChild { parent, outcome, gated } => child::after(state, parent, outcome, *gated),
         FollowUp::PauseChildren(run, pause) => child::pause_all(state, *run, *pause),
+        FollowUp::PauseRepeat(run) => lost_work::pause(state, *run),
         FollowUp::NextHandler(run) => handler::next(state, *run),
         FollowUp::DeliverSignals(run) => signal::deliver(state, *run),
         FollowUp::AfterTask { task, completed } => task::after(state, *task, *completed),

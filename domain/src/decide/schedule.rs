@@ -15,6 +15,7 @@ use crate::{
         definition::{Definition, StepKind},
         ids::{Json, Labels, RunId, Text, Timestamp},
         names::{ScheduleId, WorkflowName},
+        run::LostWork,
         schedule::{
             DueReason, Missed, Overlap, Schedule, ScheduleEvent, ScheduleSpec, SkipCause, TitledPlan, seed,
         },
@@ -134,14 +135,13 @@ pub(super) fn trigger_labelled(state: &State, id: &ScheduleId, run: RunId, label
     Ok(events)
 }
 
-/// Follows a restore. Other schedules catch up as they do after any downtime.
+/// Follows a restore.
 pub(super) fn mark_restored(state: &State) -> Vec<Event> {
     if !state.has(RuleChange::RestoresSkipCostlySchedules) {
         return Vec::new();
     }
-    let costly =
-        state.schedules.iter().filter(|(_, row)| !row.paused && may_be_costly(state, &row.spec.workflow));
-    costly
+    let active = state.schedules.iter().filter(|(_, row)| !row.paused);
+    active
         .map(|(_, row)| Event::Schedule(ScheduleEvent::Restored { schedule: row.spec.id.clone() }))
         .collect()
 }
@@ -225,7 +225,7 @@ pub(super) fn due(state: &State, id: &ScheduleId) -> Vec<Event> {
     if schedule.spec.is_missed(instant, state.meta.now) {
         return skip(schedule, instant, DueReason::Due, SkipCause::Late);
     }
-    if schedule.may_repeat(instant) {
+    if schedule.may_repeat(instant) && may_be_costly(state, &schedule.spec.workflow) {
         return skip(schedule, instant, DueReason::Due, SkipCause::Restored);
     }
     let overlaps = !schedule.running.is_empty() || !schedule.waiting.is_empty();
@@ -271,7 +271,7 @@ pub(super) fn release(state: &State) -> Vec<Event> {
     let Some(id) = state.indexes.first_ready_schedule() else { return Vec::new() };
     let schedule = state.schedules.get(id).expect("the index contains only existing rows");
     let instant = schedule.waiting[0];
-    if schedule.may_repeat(instant) {
+    if schedule.may_repeat(instant) && may_be_costly(state, &schedule.spec.workflow) {
         return skip(schedule, instant, DueReason::Waited, SkipCause::Restored);
     }
     start_or_skip(state, schedule, instant, DueReason::Waited)
@@ -334,6 +334,7 @@ fn start(state: &State, schedule: &Schedule, instant: Timestamp, turn: DueReason
     }
     let mut create =
         CreateRun { inputs, labels, priority, origin, group, ..CreateRun::new(run, workflow.definition) };
+    create.lost_work = (!by_hand && schedule.may_repeat(instant)).then_some(LostWork::CaughtUp);
     let mut events = groups::enter(state, &mut create, None)?;
     events.push(Event::Schedule(ScheduleEvent::Fired { schedule: id.clone(), instant, turn, run }));
     events.push(Event::RunCreated(Box::new(create)));

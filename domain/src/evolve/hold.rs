@@ -25,6 +25,7 @@ pub(super) fn decided(state: &mut State, id: RunId, approved: bool, by: &Text) {
     let approver = (approved && state.has(RuleChange::DeploymentsKeepApprover)).then(|| by.clone());
     state.change_run(id, |run| {
         run.approved_by = approver.filter(|_| run.wanted_environment().is_some());
+        run.lost_work.take_if(|_| approved);
         let step = &mut run.steps[usize::from(place)];
         (step.status, step.started_at, step.wakes_at, step.work) = (StepStatus::Pending, None, None, None);
         // A retry copies the origin, and so needs no second approval of the commit.

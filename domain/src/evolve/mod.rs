@@ -23,6 +23,7 @@ mod idle;
 mod job;
 mod key;
 mod legacy;
+pub(crate) mod lost_work;
 mod message;
 mod question;
 pub(crate) mod repository;

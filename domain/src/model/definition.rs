@@ -119,8 +119,7 @@ impl Definition {
 
     /// Whether a step pays for an agent, opens or lands a pull request, or has `effects: true`.
     pub fn is_costly(&self) -> bool {
-        ["agent", "repo.pull_request", "repo.land"].into_iter().any(|action| self.has_action(action))
-            || self.all_steps().any(|step| step.options.has_effects)
+        self.all_steps().any(StepDef::is_costly)
     }
 
     /// The steps of a block. Block 0 is the workflow itself.
@@ -312,6 +311,11 @@ impl StepDef {
     /// Whether the step is a deployment, or has `effects: true`.
     pub fn has_effects(&self) -> bool {
         self.options.has_effects || self.as_block().is_some_and(|block| block.is_deployment)
+    }
+
+    pub(crate) fn is_costly(&self) -> bool {
+        let is_action = |action: &str| self.action().is_some_and(|own| **own == *action);
+        self.options.has_effects || ["agent", "repo.pull_request", "repo.land"].into_iter().any(is_action)
     }
 
     /// A step with default settings and without dependencies.

@@ -128,6 +128,8 @@ pub struct Run {
     pub masks: Vec<Json>,
     /// The user who released this deployment. Only set for the child run that holds the environment.
     pub approved_by: Option<Text>,
+    /// Set until a person resumes the run or approves its start.
+    pub lost_work: Option<LostWork>,
 }
 
 layout! {
@@ -144,6 +146,16 @@ layout! {
     9 since V6: awaits_lineage;
     10 since V6: masks;
     11 since V6: approved_by;
+    12 since V6: lost_work;
+}
+
+/// Why a run of a restored cluster may repeat work of the lost one. The runs that it starts or triggers inherit this.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum LostWork {
+    /// The run was live in the backup. It pauses at `effects` and in deployments.
+    Continued,
+    /// The run's scheduled time or commit precedes the restore. It pauses at any costly step.
+    CaughtUp,
 }
 
 /// A run's concurrency group.
@@ -216,6 +228,7 @@ impl Run {
             has_released_slot: false,
             awaits_lineage: false,
             approved_by: None,
+            lost_work: create.lost_work,
             masks: create.masks.clone(),
         }
     }

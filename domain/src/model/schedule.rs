@@ -302,7 +302,7 @@ pub enum ScheduleEvent {
         instant: Timestamp,
         labels: Labels,
     },
-    /// The cluster was restored, so the schedule skips its past occurrences.
+    /// The cluster was restored, so past occurrences may have run already.
     Restored {
         schedule: ScheduleId,
     },

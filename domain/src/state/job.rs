@@ -106,7 +106,7 @@ impl State {
         run.into_iter().flat_map(|run| self.with_ancestors(run))
     }
 
-    fn is_declared_with_effects(&self, run: &Run) -> bool {
+    pub(crate) fn is_declared_with_effects(&self, run: &Run) -> bool {
         let step = run.parent.as_ref().and_then(|parent| {
             let (Role::Step(step) | Role::Round { step, .. } | Role::Handler(crate::Job::Compensate(step))) =
                 parent.role

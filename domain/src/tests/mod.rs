@@ -34,6 +34,7 @@ mod jobs;
 mod keys;
 mod lineage;
 mod log_bundles;
+mod lost_work;
 mod messages;
 mod models;
 mod properties;

@@ -146,6 +146,9 @@ fn a_restored_cluster_catches_up_only_on_work_that_may_run_twice() {
         assert_eq!(cluster.count("minutely"), (2 - skipped, skipped, 0));
         cluster.minutes(1);
         assert_eq!(cluster.count("minutely"), (3 - skipped, skipped, 0));
+        let caught_up =
+            cluster.state.runs.iter().filter(|(_, run)| run.lost_work == Some(LostWork::CaughtUp));
+        assert_eq!(caught_up.count(), if skipped == 0 { 2 } else { 0 });
     }
 }
 

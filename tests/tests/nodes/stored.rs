@@ -161,6 +161,10 @@ impl Node {
         let deadline = Instant::now() + TIMEOUT;
         for path in runs.chain(tasks) {
             while self.call(Method::GET, &path).await?.1["status"] != "completed" {
+                // A restored run pauses at a step with effects.
+                if !has_files && self.call(Method::GET, &path).await?.1["status"] == "paused" {
+                    self.call(Method::POST, &format!("{path}/resume")).await?;
+                }
                 ensure!(
                     Instant::now() < deadline,
                     "{path} does not complete: {}",

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use orc_domain::{
-    Event, GitOrigin, Recorded, Repeat, Run, RunId, StepIx, StepKind, Text, Transaction, Unreadable,
+    Event, GitOrigin, LostWork, Recorded, Repeat, Run, RunId, StepIx, StepKind, Text, Transaction, Unreadable,
 };
 use serde_json::Value;
 
@@ -28,6 +28,7 @@ pub(super) struct Chain {
     pub(super) cache_scope: Option<Text>,
     /// The commit whose level of trust a triggered run inherits.
     pub(super) git: Option<Arc<GitOrigin>>,
+    pub(super) lost_work: Option<LostWork>,
 }
 
 impl Leader {
@@ -49,7 +50,7 @@ impl Leader {
     /// this chain.
     async fn chain_of(&self, run: RunId) -> Result<Chain, Unreadable> {
         let (mut next, mut names, mut before) = (Some(run), Vec::new(), Vec::new());
-        let (mut cache_scope, mut git) = (None, None);
+        let (mut cache_scope, mut git, mut lost_work) = (None, None, None);
         for _ in 0..ANCESTORS_MAX {
             let Some(run) = next else { break };
             let Some(run) = self.state.archive().find_run(run).await? else { break };
@@ -60,6 +61,7 @@ impl Leader {
             }
             cache_scope = run.passed_cache_scope().or(cache_scope);
             git = git.or_else(|| run.origin.git.clone());
+            lost_work = run.lost_work.filter(|_| run.parent.is_none()).or(lost_work);
             next = starter(&run);
             if next.is_none() {
                 before = stored_chain(&run);
@@ -67,7 +69,7 @@ impl Leader {
         }
         names.reverse();
         before.append(&mut names);
-        Ok(Chain { workflows: before, cache_scope, git })
+        Ok(Chain { workflows: before, cache_scope, git, lost_work })
     }
 
     /// Finds the run whose step changed a state key. The search goes backwards within the log entry, because

@@ -163,7 +163,7 @@ impl Start<'_> {
         let mut create = wanted.create(&self.target.compiled, &self.target.definition)?;
         create.labels.extend(self.chain.cache_scope.clone().map(|scope| (CACHE_SCOPE_LABEL.into(), scope)));
         create.origin.git.clone_from(&self.chain.git);
-        Ok(CreateRun { id: self.run(), ..create })
+        Ok(CreateRun { id: self.run(), lost_work: self.chain.lost_work, ..create })
     }
 
     /// The command that starts the run, or holds it back if the trigger has `debounce`.

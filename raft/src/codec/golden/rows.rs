@@ -194,6 +194,7 @@ pub(super) fn run() -> Run {
         has_released_slot: false,
         awaits_lineage: false,
         approved_by: None,
+        lost_work: None,
         masks: Vec::new(),
     }
 }

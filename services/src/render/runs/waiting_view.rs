@@ -261,7 +261,12 @@ impl WaitContext {
                 })
             }
             RunStatus::Paused => {
-                let detail = "the run is paused until a user resumes it";
+                let detail = match run.lost_work {
+                    Some(_) => {
+                        "the run is paused, and may repeat work from before a restore: resume or terminate it"
+                    }
+                    None => "the run is paused until a user resumes it",
+                };
                 Some(WaitingFor { on: vec![run.id.to_string()], ..reason("pause", detail) })
             }
             RunStatus::Running if run.finishing => {

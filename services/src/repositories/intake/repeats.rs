@@ -1,7 +1,9 @@
 //! Finds the files that a restored cluster must not run again without an approval, because they pay for an agent, open
 //! a pull request or have effects. Other files just run again.
 
-use orc_domain::{DeliveryVia, GitOrigin, HostKind, PendingDelivery, RefChange, StepKind};
+use orc_domain::{
+    DeliveryVia, GitOrigin, HostKind, LostWork, PendingDelivery, RefChange, RuleChange, StepKind,
+};
 use orc_internal::git_host::SentState;
 
 use super::{files::WorkflowFile, turn::Turn};
@@ -14,27 +16,46 @@ impl Turn<'_> {
         git: &GitOrigin,
         file: &WorkflowFile,
     ) -> Result<bool, RepositoryError> {
-        // A fork has no grants, and so no costly steps.
-        if git.is_fork()
-            || !self.service.may_repeat_lost_run(pending.delivery.received_at)
-            || !is_costly(file)
-        {
+        if !is_costly(file) {
             return Ok(false);
+        }
+        match self.may_be_caught_up(pending, git) {
+            Some(answer) => Ok(answer),
+            None => self.has_lost_status(git, pending.delivery.via == DeliveryVia::Poll).await,
+        }
+    }
+
+    /// A file that runs again unasked can trigger a costly workflow.
+    pub(super) fn lost_work(
+        &self,
+        pending: &PendingDelivery,
+        git: &GitOrigin,
+        file: &WorkflowFile,
+    ) -> Option<LostWork> {
+        let is_caught_up = self.service.cluster.rules().has(RuleChange::RestoresPauseRepeats)
+            && self.may_be_caught_up(pending, git) == Some(true);
+        (is_caught_up && !is_costly(file)).then_some(LostWork::CaughtUp)
+    }
+
+    /// `None` if only the host's statuses can tell.
+    fn may_be_caught_up(&self, pending: &PendingDelivery, git: &GitOrigin) -> Option<bool> {
+        // A fork has no grants, and so no costly steps.
+        if git.is_fork() || !self.service.may_repeat_lost_run(pending.delivery.received_at) {
+            return Some(false);
         }
         let name = pending.delivery.reference.as_deref().unwrap_or_default();
         match &pending.change {
             // A person has asked for this run.
-            RefChange::Requested => Ok(false),
+            RefChange::Requested => Some(false),
             RefChange::Due { occurrence, .. } => {
-                Ok(self.service.precedes_restore(orc_api::Timestamp(occurrence.instant.0)))
+                Some(self.service.precedes_restore(orc_api::Timestamp(occurrence.instant.0)))
             }
             RefChange::Failed(_) => {
                 let branch = reference::of_branch(&self.repository.settings.default_branch);
-                Ok(self.may_precede_restore(pending, &branch, git))
+                Some(self.may_precede_restore(pending, &branch, git))
             }
-            _ if self.may_precede_restore(pending, name, git) => Ok(true),
-            _ if self.repository.settings.host == HostKind::Git => Ok(false),
-            _ => self.has_lost_status(git, pending.delivery.via == DeliveryVia::Poll).await,
+            _ if self.may_precede_restore(pending, name, git) => Some(true),
+            _ => (self.repository.settings.host == HostKind::Git).then_some(false),
         }
     }
 

@@ -121,8 +121,11 @@ impl Turn<'_> {
         let has_submodules =
             self.service.cluster.rules() >= Feature::SUBMODULE_GRANTS.rules_min && file.has_submodules();
         let git = &GitOrigin { has_submodules, ..git.clone() };
-        let start =
-            |create| IntakeCommand::Start { delivery: pending.delivery.id.clone(), create, failure: None };
+        let lost_work = self.lost_work(pending, git, file);
+        let start = |mut create: Box<CreateRun>| {
+            create.lost_work = lost_work;
+            IntakeCommand::Start { delivery: pending.delivery.id.clone(), create, failure: None }
+        };
         let (code, message) =
             match file.compiled.as_ref().map(|compiled| plan(compiled, git, pending, details)) {
                 Err(errors) => ("INVALID_DEFINITION", errors.render(&file.path)),

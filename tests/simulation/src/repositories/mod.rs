@@ -116,6 +116,9 @@ async fn settle(world: &World, teams: &mut [Team]) -> Result<()> {
     let mut quiet = 0;
     for _ in 0..ROUNDS_MAX {
         try_join_all(teams.iter_mut().map(Team::approve)).await?;
+        if world.is_restored() {
+            try_join_all(teams.iter_mut().map(Team::resume)).await?;
+        }
         sleep(ROUND).await;
         try_join_all(teams.iter_mut().map(Team::read_verdicts)).await?;
         quiet = if world.check(|laws| laws.check_end()).is_ok() { quiet + 1 } else { 0 };

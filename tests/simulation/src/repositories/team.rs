@@ -205,6 +205,16 @@ impl Team {
         Ok(())
     }
 
+    /// Resumes the runs that a restore has paused.
+    pub async fn resume(&mut self) -> Result<()> {
+        let path = format!("/runs?status=paused&repo={}", self.name());
+        let listed = self.require(Method::GET, &path, Value::Null).await?;
+        for id in listed["items"].as_array().into_iter().flatten().filter_map(|run| run["id"].as_str()) {
+            self.call(Method::POST, &format!("/runs/{id}/resume"), json!({})).await?;
+        }
+        Ok(())
+    }
+
     async fn roll_back(&mut self, environment: &str) -> Result<Value> {
         let earlier = self.world.records.borrow()[self.history]
             .deployments(environment)
