@@ -203,6 +203,12 @@ test("a stranger's change that no file watches is skipped without an approval, b
   await repo.push(file({ triggers: { pullRequest: {} }, steps: [{ run: "true" }] }), { branch: "strict" });
   await repo.call("PATCH", `/pulls/${number}`, { base: "strict" });
   assert.equal((await repo.status(sha, PULL, "pending")).description, "Waiting for approval");
+
+  await cluster.call("POST", `/runs/${(await runOf(cluster, repo, sha)).id}/cancel`, {});
+  assert.match((await repo.status(sha, PULL, "error")).description, /^Not approved/);
+  // A skip for another target would also turn the unapproved pull request green.
+  await repo.pullRequest("main", { from: fork });
+  await repo.status(sha, PULL, "pending");
 });
 
 test("unapproved pull requests take little memory, and an approved one has a budget", async (t) => {

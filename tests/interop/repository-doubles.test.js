@@ -156,6 +156,18 @@ for (const { kind, start, name, pulls } of HOSTS) {
       assert.notEqual((await shows(sha, PULL, /^pending: Waiting for approval/)).ref, "main");
     });
 
+    test("the files of a rejected fork stop waiting, and an approved retry runs them", async () => {
+      const sha = await open({ ".orc/ci.yaml": "name: CI\nsteps: [{ delay: 2ms }]\n" }, { author: "de", isFork: true });
+      const find = async () => (await cluster.call("GET", "/approvals")).items.find(({ request }) => request.sha === sha);
+      const answer = async (verb) => cluster.call("POST", `/approvals/${(await eventually("the fork asks", find)).id}/${verb}`, { by: "ann" });
+      await shows(sha, PULL, /^pending: Waiting for approval/);
+      await answer("reject");
+      await shows(sha, PULL, /^(error|canceled): Not approved/);
+      await cluster.call("POST", `/runs/${(await runOf(cluster, repository, sha)).id}/retry`, {});
+      await answer("approve");
+      await shows(sha, PULL, /^success/);
+    });
+
     test("an approved fork that has dropped the trigger gets a final status", async () => {
       const file = "name: CI\ntriggers: { push: {} }\nsteps: [{ delay: 1ms }]\n";
       const sha = await open({ ".orc/ci.yaml": file }, { author: "de", isFork: true });

@@ -4,7 +4,7 @@ use orc_api::{FileVerdictView, Page, VerdictView};
 use orc_domain::{Check, GitOrigin, Head, Mark, Repository, RuleChange, Rules, RunStatus, State};
 use orc_raft::error::ReadError;
 
-use super::{Repositories, reference};
+use super::{Repositories, reference, statuses::APPROVAL_PATH};
 use crate::notifications::news::NO_VERDICT;
 
 /// Worst first.
@@ -89,7 +89,10 @@ pub(super) fn of_default_branch(state: &State, repository: &Repository) -> Optio
 
 fn judge(state: &State, name: &str, head: &Head) -> (Verdict, VerdictView) {
     let checks = &head.checks;
-    let mut files: Vec<_> = checks.files.iter().map(|(path, check)| judge_file(state, path, check)).collect();
+    let approval = checks.files.get(APPROVAL_PATH);
+    let is_refused = matches!(approval, Some(Check::Ended { status, .. }) if *status != RunStatus::Completed);
+    let mut files: Vec<_> =
+        checks.files.iter().map(|(path, check)| judge_file(state, path, check, is_refused)).collect();
     files.sort_by_key(|(verdict, _)| *verdict);
     let best = match (checks.is_partial, &checks.tested_sha) {
         (true, _) => Verdict::Unknown,
@@ -116,11 +119,13 @@ fn why_unknown(rules: Rules, head: &Head) -> &'static str {
     }
 }
 
-fn judge_file(state: &State, path: &str, check: &Check) -> (Verdict, FileVerdictView) {
+/// `is_refused` is set if the request of a fork has ended without an approval.
+fn judge_file(state: &State, path: &str, check: &Check, is_refused: bool) -> (Verdict, FileVerdictView) {
     let (verdict, word) = match check {
         // The file has passed on a commit with the same watched files.
         Check::Marked(Mark::Skipped | Mark::SkippedAfterApproval) => (Verdict::Passed, Some("skipped")),
         Check::Marked(Mark::MissingFile) => (Verdict::Failed, Some("missing")),
+        Check::Marked(Mark::AwaitingApproval) if is_refused => (Verdict::Cancelled, None),
         Check::Marked(Mark::AwaitingApproval) => (Verdict::Waiting, None),
         Check::Live(id) => match state.runs.get(id) {
             Some(run) if run.shown_status() == RunStatus::Waiting.name() => (Verdict::Waiting, None),
@@ -167,6 +172,14 @@ mod tests {
         ] {
             assert_eq!(verdict_of(&files, Checks::default()), expected, "{files:?}");
         }
+    }
+
+    #[test]
+    fn the_files_of_a_rejected_fork_no_longer_wait() {
+        let mut head = Head::default();
+        head.checks.files.insert("ci".into(), Check::Marked(Mark::AwaitingApproval));
+        head.checks.files.insert(APPROVAL_PATH.into(), ended(RunStatus::Failed, Some("APPROVAL_REJECTED")));
+        assert_eq!(judge(&State::default(), "refs/pull/1/head", &head).0, Verdict::Cancelled);
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! Starts the one run that stands for an unapproved commit of a fork. See decision 092.
 
 use orc_domain::{GitOrigin, Mark, PendingDelivery, Text};
-use orc_internal::git_host::{HostError, SentState, SentStatus};
+use orc_internal::git_host::HostError;
 use orc_workflow::definition::{Compiler, repository::FOLDER};
 use serde_json::json;
 
@@ -12,10 +12,10 @@ use super::{
     starts::{Details, visible},
     turn::Turn,
 };
-use crate::repositories::{RepositoryError, statuses};
-
-/// No workflow file has this path. It gives the status its name.
-const APPROVAL_PATH: &str = ".orc/approval";
+use crate::repositories::{
+    RepositoryError,
+    statuses::{self, APPROVAL_PATH},
+};
 
 impl Turn<'_> {
     /// Reads only the files of the target branch. Returns the reason if none of them would run.
@@ -51,12 +51,12 @@ impl Turn<'_> {
         Ok(Some(reasons.join("; ").into()))
     }
 
-    /// Whether an earlier request has left the file pending. Only an approval ends that, because the request may be
-    /// for another target branch.
+    /// Whether an earlier request has left the file unapproved. Only an approval ends that, because the request may
+    /// be for another target branch.
     async fn is_held(&self, git: &GitOrigin, file: &WorkflowFile) -> Result<bool, HostError> {
         let place = statuses::place(&git.sha, &file.path, None, git.pr);
         let sent = self.hosts.statuses(&self.remote, &place).await.or_else(unless_outage)?;
-        Ok(sent.first() == Some(&SentStatus { run_id: None, state: SentState::Pending }))
+        Ok(statuses::is_unapproved(&sent))
     }
 
     /// The timeout exceeds the time for which the leader retries a delivery.

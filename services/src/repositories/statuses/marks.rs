@@ -17,7 +17,26 @@ impl Repositories {
         mark: Mark,
     ) -> Result<(), HostError> {
         let waits_for_runs = self.cluster.rules().has(RuleChange::StatusesStandForPushes);
-        self.show_unless(remote, place, &status_of(mark), |sent| is_kept(mark, sent, waits_for_runs)).await
+        let lacks_approval = mark == Mark::Skipped && place.pull_request.is_some();
+        self.show_unless(remote, place, &status_of(mark), |sent| {
+            (lacks_approval && is_unapproved(sent)) || is_kept(mark, sent, waits_for_runs)
+        })
+        .await
+    }
+
+    /// Shows `status` for the files that still wait for the approval at `approval`.
+    pub(super) async fn end_waiting_marks(
+        &self,
+        remote: &Remote,
+        approval: &StatusPlace,
+        status: &Status,
+    ) -> Result<(), HostError> {
+        let Some(hosts) = &self.hosts else { return Ok(()) };
+        for file in hosts.pending_files(remote, &approval.sha, approval.pull_request).await? {
+            let place = StatusPlace { file, ..approval.clone() };
+            self.show_unless(remote, &place, status, |sent| is_final(sent) || !is_unapproved(sent)).await?;
+        }
+        Ok(())
     }
 
     /// The statuses that are not final yet. The removal of their repository forgets them.
@@ -98,6 +117,14 @@ pub(super) fn status_of(mark: Mark) -> Status {
 pub(super) fn was_skipped(sent: &[SentStatus]) -> bool {
     let decides = |status: &&SentStatus| status.run_id.is_none() || status.state == SentState::Red;
     sent.iter().find(decides).is_some_and(|status| status.state == SentState::Green)
+}
+
+/// Whether the file of a pull request waits for an approval, or has not received it.
+pub(in crate::repositories) fn is_unapproved(sent: &[SentStatus]) -> bool {
+    matches!(
+        sent.first(),
+        Some(SentStatus { run_id: None, state: SentState::Pending | SentState::Cancelled })
+    )
 }
 
 fn is_final(sent: &[SentStatus]) -> bool {

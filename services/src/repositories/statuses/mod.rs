@@ -32,8 +32,11 @@ use tokio::{
 use super::Repositories;
 use crate::Proposer;
 pub use comments::COMMENTS_KEY;
+pub(super) use marks::is_unapproved;
 use send::Unsent;
 
+/// Names the status of a fork's approval. No workflow file has this path.
+pub(super) const APPROVAL_PATH: &str = ".orc/approval";
 const SCAN_PAUSE: Duration = Duration::from_millis(200);
 /// The end of a run cuts the pause down to this multiple of the time that the last scan took.
 const SCAN_PAUSE_FACTOR: u32 = 20;
@@ -109,7 +112,10 @@ impl Reporter {
         let (mut tracked, mut queue, mut sending) = (HashMap::new(), Queue::default(), JoinSet::new());
         let (mut failing, first_seq) = (HashMap::new(), self.service.cluster.last_seq());
         let mut scans = pin!(stream::unfold(LastScan::default(), |last| self.scan(last)));
+        // By commit, until when an unanswered mark may overwrite the status of a run.
+        let mut late_marks: HashMap<Text, Instant> = HashMap::new();
         loop {
+            late_marks.retain(|_, until| *until > Instant::now());
             // The queue gives each repository one turn at a time, so a slow host delays no other.
             while let Some(key) = queue.pop() {
                 let Some(mut one): Option<Tracked> =
@@ -119,6 +125,7 @@ impl Reporter {
                     self.update_health(&mut failing, &queue, &key.repo);
                     continue;
                 };
+                one.unsure_until = one.unsure_until.max(late_marks.get(&one.open.status.sha).copied());
                 let reporter = self.clone();
                 sending.spawn(async move { (reporter.send(&key, &mut one).await, key, one) });
             }
@@ -129,6 +136,11 @@ impl Reporter {
                 },
                 Some(sent) = sending.join_next() => {
                     let (result, key, sent) = sent.expect("sending a status does not panic");
+                    if (sent.open.status.mark.is_some() || &*sent.open.status.path == APPROVAL_PATH)
+                        && matches!(result, Err(Unsent::Host(HostError::Unavailable { retry_after: None, .. })))
+                    {
+                        late_marks.insert(sent.open.status.sha.clone(), Instant::now() + LATE_MAX);
+                    }
                     let path = sent.path.filter(|_| result.is_ok());
                     match result {
                         // A refusal says nothing about the repository. The next refresh tries again.

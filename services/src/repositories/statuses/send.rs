@@ -1,7 +1,7 @@
 //! Sends one status. As in a bridge, its runs are read only now, so a late turn never carries an old state.
 
 use orc_api::Timestamp;
-use orc_domain::{Command, CommitStatus, DeliveryCommand, Mark, RunId, StatusRun, Trust};
+use orc_domain::{Command, CommitStatus, DeliveryCommand, Mark, RunId, State, StatusRun, Trust};
 use orc_internal::{
     commit_status::{Phase, Status},
     git_host::{GitHosts, HostError, HostKind, Remote, StatusPlace, Thread},
@@ -10,7 +10,7 @@ use orc_raft::error::ReadError;
 use tokio::time::Instant;
 use tracing::warn;
 
-use super::{Key, LATE_MAX, Reporter, Tracked, choice::decisive, marks, place, place_of_run};
+use super::{APPROVAL_PATH, Key, LATE_MAX, Reporter, Tracked, choice::decisive, marks, place, place_of_run};
 
 pub(super) enum Unsent {
     Host(HostError),
@@ -72,6 +72,7 @@ impl Reporter {
         for run in &open.runs {
             runs.push((self.status_of(run.run).await?, run.clone()));
         }
+        let is_approved = runs.iter().all(|(status, _)| status.phase == Phase::Completed);
         if one.history.is_none()
             && remote.kind != HostKind::GitLab
             && let Some((status, run)) = runs.last()
@@ -109,7 +110,27 @@ impl Reporter {
             }
         }
         result?;
-        Ok(one.unsure_until.is_none() && ranks.iter().all(|(_, phase)| phase.is_final()))
+        let has_ended = ranks.iter().all(|(_, phase)| phase.is_final())
+            && (&*open.path != APPROVAL_PATH || is_approved || self.end_unapproved(remote, &open).await?);
+        Ok(has_ended && one.unsure_until.is_none())
+    }
+
+    /// Ends the statuses of a fork's files. Returns false while the host has yet to receive one of them.
+    async fn end_unapproved(&self, remote: &Remote, approval: &CommitStatus) -> Result<bool, Unsent> {
+        let all = self.service.cluster.inspect(State::open_statuses).await?;
+        let is_early = all.iter().any(|(_, other)| {
+            (&other.repo, &other.sha) == (&approval.repo, &approval.sha)
+                && other.mark.as_ref().is_some_and(|marked| marked.mark == Mark::AwaitingApproval)
+        });
+        if is_early {
+            return Ok(false);
+        }
+        let status = Status::without_run(Phase::Cancelled, "Not approved");
+        for run in &approval.runs {
+            let ended = self.service.end_waiting_marks(remote, &place_of_run(approval, run), &status).await;
+            ended.or_else(|error| unless_hopeless(error, approval, &status))?;
+        }
+        Ok(true)
     }
 
     pub(super) async fn status_of(&self, id: RunId) -> Result<Status, Unsent> {
