@@ -290,6 +290,22 @@ function testPushesOfPeople(host) {
     await Promise.all(cases);
   });
 
+  test("the deletion of a merged branch is repeated after an outage, and a refusal gets a comment", async (t) => {
+    t.after(() => (host.double.interceptPush = undefined));
+    for (const isRefused of [false, true]) {
+      const pull = await propose(host, `echo new > deleted-${isRefused}`);
+      const report = `ng refs/heads/${pull.branch} protected\n`;
+      host.double.interceptPush = (bytes, receive) => {
+        if (!bytes.includes(`${"0".repeat(40)} refs/heads/${pull.branch}`)) return receive();
+        host.double.interceptPush = undefined;
+        return isRefused ? `${(report.length + 4).toString(16).padStart(4, "0")}${report}0000` : null;
+      };
+      await land(pull);
+      assert.equal(host.git("branch", "--list", pull.branch) !== "", isRefused);
+      assert.equal(/deletion of its branch/.test((await answers(pull)).join()), isRefused);
+    }
+  });
+
   test("a commit that returns after a forced push keeps its files", async () => {
     const returned = `git -C ${host.repository.folder} show-ref --quiet --verify refs/test/returned`;
     const pause = `[ $round != 2 ] || for _ in $(seq 300); do ${returned} && break; sleep 0.2; done`;

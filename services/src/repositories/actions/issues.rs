@@ -84,6 +84,16 @@ impl Action<'_> {
         Ok(json!({"id": id}))
     }
 
+    pub(super) async fn post_once(&self, thread: Thread, text: &str, id: &str) -> Result<(), Failed> {
+        let marker = marker(id);
+        if text.is_empty() || !self.hosts.comments(&self.remote, thread, &marker).await?.is_empty() {
+            return Ok(());
+        }
+        self.check_wanted()?;
+        self.hosts.add_comment(&self.remote, thread, &marked(text, &marker)).await?;
+        Ok(())
+    }
+
     /// An issue may become confidential after its run has started.
     pub(super) async fn check_publishable(&self) -> Result<(), Failed> {
         let may_be_hidden = self.remote.kind == HostKind::GitLab && !self.began_confidential;

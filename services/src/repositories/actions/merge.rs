@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use orc_api::repo_actions::{HOST_UNAVAILABLE, MERGE_REFUSED};
-use orc_internal::git_host::{Heads, HostError, Merge, MergeMethod, MergeResult, Proposal};
+use orc_internal::git_host::{Heads, HostError, Merge, MergeMethod, MergeResult, Proposal, Thread};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
@@ -11,8 +11,12 @@ use tokio::time::{sleep, timeout};
 use super::{Action, Failed, approval::Subject};
 use crate::repositories::{is_of_agent, reference};
 
-const DELETE_WITHIN: Duration = Duration::from_secs(10);
-const MARK_PAUSE: Duration = Duration::from_secs(1);
+/// Together with [`COMMENT_WITHIN`], this leaves half of an action's time for the merge.
+const DELETE_WITHIN: Duration = Duration::from_secs(30);
+const COMMENT_WITHIN: Duration = Duration::from_secs(10);
+const DELETE_PAUSE: Duration = Duration::from_secs(1);
+const BRANCH_STAYS: &str =
+    "This change is merged, but the deletion of its branch has failed. Delete it if it still exists.";
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
@@ -145,26 +149,48 @@ impl Action<'_> {
         Err(Failed { output, ..Failed::new("MERGED_UNAPPROVED", message) })
     }
 
-    /// A branch that stays does no harm, so the step succeeds anyway.
+    /// The merge has succeeded, so a branch that stays only gets a comment.
     pub(super) async fn remove_merged_branch(&self, number: u64, head: &str) {
-        let deleted = timeout(DELETE_WITHIN, self.delete_branch(number, head)).await;
+        let attempts = async {
+            loop {
+                match self.delete_branch(number, head).await {
+                    Ok(true) => return Ok(()),
+                    Ok(false) => sleep(DELETE_PAUSE).await,
+                    Err(HostError::Unavailable { retry_after, .. }) => {
+                        sleep(retry_after.unwrap_or_default().max(DELETE_PAUSE)).await;
+                    }
+                    Err(error) => return Err(error),
+                }
+            }
+        };
+        let deleted = timeout(DELETE_WITHIN, attempts).await;
         if !matches!(deleted, Ok(Ok(()))) {
-            tracing::warn!(repo = %self.git.repo, number, ?deleted, "a merged branch stays");
+            let (thread, id) = (Thread::PullRequest(number), self.fingerprint(BRANCH_STAYS));
+            let posted = timeout(COMMENT_WITHIN, self.post_once(thread, BRANCH_STAYS, &id)).await;
+            let has_comment = matches!(posted, Ok(Ok(())));
+            tracing::warn!(repo = %self.git.repo, number, ?deleted, has_comment, "a merged branch stays");
         }
     }
 
-    /// Waits until the host has marked the pull request as merged. Without its branch, the host would close it.
-    async fn delete_branch(&self, number: u64, head: &str) -> Result<(), HostError> {
-        let mut proposal = self.hosts.proposal(&self.remote, number).await?;
-        while proposal.is_open {
-            sleep(MARK_PAUSE).await;
-            proposal = self.hosts.proposal(&self.remote, number).await?;
-        }
+    /// Returns false until the host has marked the pull request as merged. Without its branch, the host would close it.
+    async fn delete_branch(&self, number: u64, head: &str) -> Result<bool, HostError> {
+        let proposal = self.hosts.proposal(&self.remote, number).await?;
         let request = &proposal.request;
         if !is_of_agent(request) {
-            return Ok(());
+            return Ok(true);
         }
-        self.hosts.delete_branch(&self.remote, &request.branch, head).await
+        let result = if proposal.is_open {
+            Ok(false)
+        } else {
+            self.hosts.delete_branch(&self.remote, &request.branch, head).await.map(|()| true)
+        };
+        // The branch may be gone already, or have a later push that must stay.
+        if matches!(result, Ok(false) | Err(HostError::Invalid(_)))
+            && self.head_of(&request.branch).await?.as_deref() != Some(head)
+        {
+            return Ok(true);
+        }
+        result
     }
 
     /// A host that makes the commit does not compare the base, so a push can arrive after the node's check.

@@ -404,7 +404,7 @@ impl Landing<'_> {
         let message = format!("#{} is merged, but {flaw} or revert {commit:.12}", pull.number);
         self.finish(&mut pull, &message).await;
         let (thread, id) = (Thread::PullRequest(pull.number), self.action.fingerprint(&commit));
-        match self.post_once(thread, &inert(&message), &id).await {
+        match self.action.post_once(thread, &inert(&message), &id).await {
             Err(failed) if failed.error.code != HOST_REFUSED => Err(failed),
             // A locked thread must not hide the result.
             _ => Err(Failed { output, ..Failed::new("MERGED_UNAPPROVED", message) }),

@@ -13,7 +13,7 @@ use serde_json::Value;
 use tokio::time::sleep;
 
 use super::{
-    super::{Action, BuiltCommit, Failed, marked, marker, pull_request::TITLE_CHARS_MAX, texts::inert},
+    super::{Action, BuiltCommit, Failed, pull_request::TITLE_CHARS_MAX, texts::inert},
     Change, Landing, Pull, cut, ended,
     ledger::{Ledger, Pending},
     notes::waiting,
@@ -133,7 +133,7 @@ impl Landing<'_> {
             "The branch lacks the agent's commit {commit}: its push has failed, or a person has undone it. The \
              agent continues without that work. To keep it, fetch the commit and merge it into the branch."
         );
-        self.post_once(Thread::PullRequest(pull.number), &text, &action.fingerprint(&text)).await?;
+        action.post_once(Thread::PullRequest(pull.number), &text, &action.fingerprint(&text)).await?;
         Ok(Some(commit.clone()))
     }
 
@@ -280,17 +280,7 @@ impl Landing<'_> {
     }
 
     async fn post_answer(&self, thread: Thread) -> Result<(), Failed> {
-        self.post_once(thread, &self.answer(), &self.round).await
-    }
-
-    pub(super) async fn post_once(&self, thread: Thread, text: &str, id: &str) -> Result<(), Failed> {
-        let (action, marker) = (self.action, marker(id));
-        if text.is_empty() || !action.hosts.comments(&action.remote, thread, &marker).await?.is_empty() {
-            return Ok(());
-        }
-        action.check_wanted()?;
-        action.hosts.add_comment(&action.remote, thread, &marked(text, &marker)).await?;
-        Ok(())
+        self.action.post_once(thread, &self.answer(), &self.round).await
     }
 
     fn answer(&self) -> String {
