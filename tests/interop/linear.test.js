@@ -336,6 +336,15 @@ test("keys", async (t) => {
     assert.deepEqual([issues.length, issues.at(-2).comments.length, issues.at(-1).comments.length], [count + 2, 0, 2]);
   });
 
+  await t.test("a lost reply does not hide the issue that an update or a comment has reached", async () => {
+    const updated = await report("closed");
+    linear.disturb("issueUpdate", drop);
+    assert.equal((await act("update_issue", { key: "closed", state: "completed" })).id, updated.id);
+    const commented = await report("closed");
+    linear.disturb("commentCreate", () => close(issues.at(-1)) && "drop");
+    assert.equal((await act("comment", { key: "closed", body: "Late" })).id, commented.id);
+  });
+
   await t.test("archived and deleted issues are replaced, and a reopened one is used again", async () => {
     const archived = workspace.issue((await report("gone")).id);
     archived.archivedAt = new Date().toISOString();

@@ -5,6 +5,7 @@ use std::time::Duration;
 use orc_internal::outside::{Backoff, times};
 use serde_json::{Value, json};
 use tokio::time::Instant;
+use uuid::Uuid;
 
 use super::{
     Bridge,
@@ -43,9 +44,10 @@ impl Job<'_> {
     pub(super) async fn perform(&self, action: &Action) -> Result<Value, Failure> {
         let mut backoff = Backoff::up_to(times().pause_max);
         let (began, mut has_reloaded) = (Instant::now(), false);
+        let mut chosen = None;
         loop {
             let pause = backoff.next_pause();
-            match self.perform_once(action).await {
+            match self.perform_once(action, &mut chosen).await {
                 Err(failure)
                     if failure.stops_all_calls()
                         && began.elapsed() < OUTAGE_MAX
@@ -64,14 +66,14 @@ impl Job<'_> {
         }
     }
 
-    async fn perform_once(&self, action: &Action) -> Result<Value, Failure> {
+    async fn perform_once(&self, action: &Action, chosen: &mut Option<Uuid>) -> Result<Value, Failure> {
         let changed = |issue| Filed { issue, created: false };
         let filed = match action {
             Action::Get(Lookup { issue: Line(id) }) => {
                 return issues::describe(&self.caller, id).await?.ok_or_else(|| unknown(id));
             }
             Action::Create(new) => Some(self.create(new).await?),
-            Action::Update(update) => self.update(update).await?.map(changed),
+            Action::Update(update) => self.update(update, chosen).await?.map(changed),
             Action::Comment(comment) => self.comment(comment).await?.map(changed),
         };
         let Some(Filed { issue, created }) = filed else {
@@ -112,9 +114,14 @@ impl Job<'_> {
         Ok(Filed { issue, created: true })
     }
 
-    async fn update(&self, update: &Update) -> Result<Option<Issue>, Failure> {
-        let target = self.target(update.issue.as_ref(), update.key.as_ref(), update.team.as_deref());
-        let Some(issue) = target.await? else { return Ok(None) };
+    /// A repetition keeps the `chosen` issue. An unanswered update may have closed it, and its key may have a new one.
+    async fn update(&self, update: &Update, chosen: &mut Option<Uuid>) -> Result<Option<Issue>, Failure> {
+        let target = match *chosen {
+            Some(id) if update.key.is_some() => issues::find(&self.caller, &id.to_string()).await?,
+            _ => self.target(update.issue.as_ref(), update.key.as_ref(), update.team.as_deref()).await?,
+        };
+        let Some(issue) = target else { return Ok(None) };
+        *chosen = Some(issue.id);
         let (names, team_id) = (&self.bridge.names, &issue.team.id);
         // Only real changes are sent, so that a repeated update cannot be refused for its labels.
         let mut added = names.labels(&self.caller, team_id, &update.add_labels).await?;
@@ -146,7 +153,8 @@ impl Job<'_> {
         }
         match self.target(new.issue.as_ref(), new.key.as_ref(), new.team.as_deref()).await? {
             Some(issue) => issues::comment(&self.caller, self.origin, issue, &new.body).await.map(Some),
-            None => Ok(None),
+            // An earlier attempt may have commented on an issue that has been closed since.
+            None => issues::commented_by(&self.caller, self.origin).await,
         }
     }
 
