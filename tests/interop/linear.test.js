@@ -266,6 +266,21 @@ test("faults", async (t) => {
   });
 });
 
+test("an update of a killed bridge does not close the key's next issue", async (t) => {
+  const { linear, issues, bridge } = await setUp(t);
+  const report = { key: "again", title: "Broken" };
+  const first = await act("create_issue", report);
+  linear.disturb("issueUpdate", () => "hang");
+  const id = await start(oneStep("update_issue", { key: "again", state: "completed" }));
+  await eventually("the issue is closed", () => issues[0].state.name === "Done");
+  await cluster.orc(["runs", "pause", id]);
+  await bridge.kill();
+  await startBridge(t, cluster, linear);
+  await act("create_issue", report);
+  await cluster.orc(["runs", "resume", id]);
+  assert.deepEqual([(await finished(id)).outputs.id, issues[1].state.name], [first.id, "Backlog"]);
+});
+
 test("rate limits", async (t) => {
   const { linear, issues } = await setUp(t);
   const statuses = (from) => linear.requests.slice(from).map(({ status }) => status);

@@ -5,7 +5,6 @@ use std::time::Duration;
 use orc_internal::outside::{Backoff, times};
 use serde_json::{Value, json};
 use tokio::time::Instant;
-use uuid::Uuid;
 
 use super::{
     Bridge,
@@ -44,10 +43,9 @@ impl Job<'_> {
     pub(super) async fn perform(&self, action: &Action) -> Result<Value, Failure> {
         let mut backoff = Backoff::up_to(times().pause_max);
         let (began, mut has_reloaded) = (Instant::now(), false);
-        let mut chosen = None;
         loop {
             let pause = backoff.next_pause();
-            match self.perform_once(action, &mut chosen).await {
+            match self.perform_once(action).await {
                 Err(failure)
                     if failure.stops_all_calls()
                         && began.elapsed() < OUTAGE_MAX
@@ -66,14 +64,14 @@ impl Job<'_> {
         }
     }
 
-    async fn perform_once(&self, action: &Action, chosen: &mut Option<Uuid>) -> Result<Value, Failure> {
+    async fn perform_once(&self, action: &Action) -> Result<Value, Failure> {
         let changed = |issue| Filed { issue, created: false };
         let filed = match action {
             Action::Get(Lookup { issue: Line(id) }) => {
                 return issues::describe(&self.caller, id).await?.ok_or_else(|| unknown(id));
             }
             Action::Create(new) => Some(self.create(new).await?),
-            Action::Update(update) => self.update(update, chosen).await?.map(changed),
+            Action::Update(update) => self.update(update).await?.map(changed),
             Action::Comment(comment) => self.comment(comment).await?.map(changed),
         };
         let Some(Filed { issue, created }) = filed else {
@@ -114,14 +112,15 @@ impl Job<'_> {
         Ok(Filed { issue, created: true })
     }
 
-    /// A repetition keeps the `chosen` issue. An unanswered update may have closed it, and its key may have a new one.
-    async fn update(&self, update: &Update, chosen: &mut Option<Uuid>) -> Result<Option<Issue>, Failure> {
-        let target = match *chosen {
-            Some(id) if update.key.is_some() => issues::find(&self.caller, &id.to_string()).await?,
-            _ => self.target(update.issue.as_ref(), update.key.as_ref(), update.team.as_deref()).await?,
-        };
+    async fn update(&self, update: &Update) -> Result<Option<Issue>, Failure> {
+        let mut target =
+            self.target(update.issue.as_ref(), update.key.as_ref(), update.team.as_deref()).await?;
+        // A new state may close the issue, and its key may then get another. The comment leads a repetition back.
+        if let (Some(_), Some(state)) = (&update.key, &update.state) {
+            let text = format!("A workflow requests the state {}.", markdown::code_span(state));
+            target = self.comment_once(target, &text).await?;
+        }
         let Some(issue) = target else { return Ok(None) };
-        *chosen = Some(issue.id);
         let (names, team_id) = (&self.bridge.names, &issue.team.id);
         // Only real changes are sent, so that a repeated update cannot be refused for its labels.
         let mut added = names.labels(&self.caller, team_id, &update.add_labels).await?;
@@ -151,9 +150,14 @@ impl Job<'_> {
         if new.body.trim().is_empty() {
             return Err(Failure::InvalidPayload("the `body` of a comment must not be empty".to_owned()));
         }
-        match self.target(new.issue.as_ref(), new.key.as_ref(), new.team.as_deref()).await? {
-            Some(issue) => issues::comment(&self.caller, self.origin, issue, &new.body).await.map(Some),
-            // An earlier attempt may have commented on an issue that has been closed since.
+        let target = self.target(new.issue.as_ref(), new.key.as_ref(), new.team.as_deref()).await?;
+        self.comment_once(target, &new.body).await
+    }
+
+    /// Returns the issue that has the comment, which an earlier attempt may have chosen.
+    async fn comment_once(&self, target: Option<Issue>, body: &str) -> Result<Option<Issue>, Failure> {
+        match target {
+            Some(issue) => issues::comment(&self.caller, self.origin, issue, body).await.map(Some),
             None => issues::commented_by(&self.caller, self.origin).await,
         }
     }
