@@ -100,9 +100,9 @@ pub(super) fn hold_all(state: &State) -> Vec<Event> {
             let held = RepositoryEvent::EnvironmentHeld { name: repo.clone(), environment: row.name.clone() };
             events.push(Event::Repository(Box::new(held)));
             let row = Environment { is_held: true, ..row.clone() };
-            let unasked =
-                waiting(state, repo, &row.name).into_iter().filter(|(run, _)| run.held_step().is_none());
-            events.extend(unasked.filter_map(|(run, git)| ask(state, run, git, &row)));
+            // Open requests need the warning too: the lost cluster may have approved them.
+            let deployments = waiting(state, repo, &row.name).into_iter();
+            events.extend(deployments.filter_map(|(run, git)| ask(state, run, git, &row)));
         }
     }
     events

@@ -156,3 +156,17 @@ fn a_restore_makes_a_waiting_deployment_ask() {
     report(&mut cluster, child, Lineage::Unordered);
     assert_eq!(latest(&cluster), "a");
 }
+
+#[test]
+fn a_restore_adds_its_warning_to_an_open_request() {
+    let mut cluster = shop();
+    let change = ProtectionChange { approvers: Some(vec!["ann".into()]), ..ProtectionChange::default() };
+    cluster
+        .ok(RepositoryCommand::SetEnvironment { name: REPO.into(), environment: "prod".into(), change }
+            .into());
+    push(&mut cluster, 1, tag("a"));
+    let child = arrive(&mut cluster, 1);
+    cluster.ok(Command::StartFromBackup { token_min: Token(0) });
+    let work = cluster.state.runs.get(&child).expect("the deployment waits").steps[0].work.as_deref();
+    assert!(matches!(work, Some(Work::Approval(asked)) if asked.as_str().contains("was restored")));
+}
