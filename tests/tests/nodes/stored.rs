@@ -38,6 +38,7 @@ const TIME_DEPENDENT_FIELDS: [&str; 11] = [
 /// The node's wall clock is set to the time of the recording plus this many seconds. If the node used the
 /// real time, timeouts and retention periods would expire.
 const CLOCK_OFFSET_SECONDS: i64 = 60;
+const RESTORE_WARNING: &str = " The cluster was restored, so the target may have a newer commit.";
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The answers of the old version, recorded when its data was stored.
@@ -98,7 +99,7 @@ impl Node {
         Ok((answer.status().as_u16(), serde_json::from_slice(&answer.bytes().await?).unwrap_or_default()))
     }
 
-    async fn answers_as(&self, stored: &Stored) -> Result<()> {
+    async fn answers_as(&self, stored: &Stored, is_restored: bool) -> Result<()> {
         for (path, (status, old)) in &stored.answers {
             let (now, mut new) = self.call(Method::GET, path).await?;
             // A restored cluster with a repository stores the time of its restore.
@@ -106,7 +107,13 @@ impl Node {
                 items.retain(|item| item["key"] != "orc.restored");
             }
             ensure!(now == *status, "GET {path} answers {now} instead of {status}: {new}");
-            let lost = missing(old, &new, "");
+            let mut ignored = TIME_DEPENDENT_FIELDS.to_vec();
+            // A restore renews the open request of a deployment.
+            if is_restored && new.to_string().contains(RESTORE_WARNING) {
+                new = serde_json::from_str(&new.to_string().replace(RESTORE_WARNING, ""))?;
+                ignored.extend(["digest", "since", "until", "startedAt", "rev"]);
+            }
+            let lost = missing(old, &new, "", &ignored);
             ensure!(lost.is_empty(), "GET {path}: {}", lost.join("; "));
         }
         Ok(())
@@ -185,19 +192,19 @@ fn command(clock: &Path) -> Result<Command> {
 }
 
 /// Lists the parts of the old answer that are missing or different in the new answer.
-fn missing(old: &Value, new: &Value, place: &str) -> Vec<String> {
+fn missing(old: &Value, new: &Value, place: &str, ignored: &[&str]) -> Vec<String> {
     match (old, new) {
         (Value::Object(old), Value::Object(new)) => {
-            let stable = old.iter().filter(|(name, _)| !TIME_DEPENDENT_FIELDS.contains(&name.as_str()));
+            let stable = old.iter().filter(|(name, _)| !ignored.contains(&name.as_str()));
             let lost = stable.flat_map(|(name, value)| match new.get(name) {
-                Some(now) => missing(value, now, &format!("{place}.{name}")),
+                Some(now) => missing(value, now, &format!("{place}.{name}"), ignored),
                 None => vec![format!("{place}.{name} is gone")],
             });
             lost.collect()
         }
         (Value::Array(old), Value::Array(new)) if old.len() == new.len() => {
             let pairs = old.iter().zip(new).enumerate();
-            pairs.flat_map(|(at, (old, new))| missing(old, new, &format!("{place}[{at}]"))).collect()
+            pairs.flat_map(|(at, (old, new))| missing(old, new, &format!("{place}[{at}]"), ignored)).collect()
         }
         (Value::String(old), Value::String(new)) if without_port(old) == without_port(new) => Vec::new(),
         _ if old == new => Vec::new(),
@@ -263,10 +270,10 @@ async fn opens_whole(kind: &str) -> Result<()> {
         let folder = TempDir::new("stored")?;
         let data = data_of(&release, folder.path(), kind)?;
         let node = Node::start(folder.path(), &data, &stored.made_at, archived(&release, "token")?).await?;
-        node.answers_as(&stored).await.context("with the old version of the rules")?;
+        node.answers_as(&stored, kind == "backup").await.context("with the old version of the rules")?;
         let (status, raised) = node.call(Method::POST, "/cluster/upgrade").await?;
         ensure!(status == 200, "the rules stay as they are: {raised}");
-        node.answers_as(&stored).await.context("with the latest version of the rules")?;
+        node.answers_as(&stored, kind == "backup").await.context("with the latest version of the rules")?;
         node.completes(&stored, kind == "data").await?;
     }
     Ok(())
