@@ -23,6 +23,8 @@ cd "$folder/source"
 
 # These tests then take their nodes from ORC_BIN, and their workers and commands from the release.
 sed -i 's/env!("CARGO_BIN_EXE_orc")/std::env::var("ORC_BIN").unwrap()/' node/tests/gateway/node.rs
+# The manual runs ORC_BIN, which prints another version.
+sed -i "s/orc $version /orc … /" docs/start.md
 patch --quiet --strip=1 <"$corrections"
 cargo quick-test --locked --workspace --exclude orc-benches --test gateway --test javascript_api --no-run \
   --message-format json-render-diagnostics | grep -oP '"executable":"\K[^"]+' |
