@@ -192,7 +192,6 @@ fn fault_in(ctx: &TaskCtx, space: &Space, began: Instant, error: Option<&TaskErr
         return (lowest == Level::Full && repeatable_job(ctx).is_some())
             .then(|| disk_full(space, DISK_FULL, "its files may be incomplete"));
     };
-    let lacks_space = |text: &str| mentions(text, &NO_SPACE);
     let was_full = match error.code.as_str() {
         _ if error.is_parked() || ctx.is_cancelled() => false,
         WORKER_UNFIT => {
@@ -210,6 +209,10 @@ fn fault_in(ctx: &TaskCtx, space: &Space, began: Instant, error: Option<&TaskErr
     };
     let code = if error.code == "CHECKOUT_FAILED" { WORKER_UNFIT } else { DISK_FULL };
     was_full.then(|| disk_full(space, code, &error.message))
+}
+
+pub(crate) fn lacks_space(text: &str) -> bool {
+    mentions(text, &NO_SPACE)
 }
 
 pub(crate) fn repeatable_job(ctx: &TaskCtx) -> Option<&WorkspaceOrder> {

@@ -11,7 +11,7 @@ use rustix::fs::{AtFlags, FileType, Mode, OFlags, openat, statat, unlinkat};
 
 use super::own_work::changed_at;
 use super::transfer::plain;
-use super::unpack::{Restoring, write_entries};
+use super::unpack::{PartlyUnpacked, Restoring, write_entries};
 
 const NAME: &str = ".orc-unpacking";
 /// The first byte of the file describes the archive that follows it.
@@ -92,11 +92,15 @@ impl Journal {
         let archive = plain(&self.file, form == [COMPRESSED])?;
         let cache = Restoring { before: step.before, ..Restoring::default() };
         let written = write_entries(archive, u64::MAX, self.folder.try_clone()?, Some(&cache), &is_kept);
-        written.map(drop).map_err(|error| {
-            io::Error::other(format!(
-                "a partly unpacked cache in the worker's home or --workdir cannot be completed: {error}. Remove the \
-                 cause, or else the cache's files and {NAME} there"
-            ))
-        })
+        written.map(drop).map_err(|error| incomplete(&error))
     }
+}
+
+/// The worker recognizes a full disk by the words of the cause.
+pub(super) fn incomplete(cause: &io::Error) -> io::Error {
+    let message = format!(
+        "a partly unpacked cache in the worker's home or --workdir cannot be completed: {cause}. Remove the \
+         cause, or else the cache's files and {NAME} there"
+    );
+    io::Error::new(cause.kind(), PartlyUnpacked(io::Error::other(message)))
 }

@@ -299,6 +299,13 @@ fn an_interrupted_cache_in_a_shared_folder_is_completed_and_keeps_newer_files() 
 }
 
 #[test]
+fn a_full_disk_stays_a_fault_of_the_worker_while_a_cache_is_completed() {
+    let error = journal::incomplete(&fs::write("/dev/full", "x").unwrap_err());
+    assert_eq!(error.kind(), std::io::ErrorKind::StorageFull);
+    assert!(crate::faults::lacks_space(&error.to_string()) && PartlyUnpacked::caused(&error));
+}
+
+#[test]
 fn a_cache_that_cannot_be_completed_fails_each_step_with_a_cache() {
     let (target, completed) = complete_after("truncate -s 9000 .orc-unpacking");
     assert!(completed.unwrap_err().to_string().contains("the cache's files and .orc-unpacking"));

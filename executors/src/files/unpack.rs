@@ -60,7 +60,7 @@ pub(crate) struct Restoring {
 /// The target may have some files of a cache, but not all.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
-pub(crate) struct PartlyUnpacked(io::Error);
+pub(crate) struct PartlyUnpacked(pub(super) io::Error);
 
 impl PartlyUnpacked {
     pub(super) fn caused(error: &io::Error) -> bool {
