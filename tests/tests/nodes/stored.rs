@@ -107,13 +107,10 @@ impl Node {
                 items.retain(|item| item["key"] != "orc.restored");
             }
             ensure!(now == *status, "GET {path} answers {now} instead of {status}: {new}");
-            let mut ignored = TIME_DEPENDENT_FIELDS.to_vec();
-            // A restore renews the open request of a deployment.
-            if is_restored && new.to_string().contains(RESTORE_WARNING) {
-                new = serde_json::from_str(&new.to_string().replace(RESTORE_WARNING, ""))?;
-                ignored.extend(["digest", "since", "until", "startedAt", "rev"]);
+            if is_restored {
+                undo_renewal(old, &mut new);
             }
-            let lost = missing(old, &new, "", &ignored);
+            let lost = missing(old, &new, "");
             ensure!(lost.is_empty(), "GET {path}: {}", lost.join("; "));
         }
         Ok(())
@@ -191,20 +188,35 @@ fn command(clock: &Path) -> Result<Command> {
     Ok(command)
 }
 
+/// A restore renews the open request of a deployment. Resets the fields that this changes in an approval or a run.
+fn undo_renewal(old: &Value, new: &mut Value) {
+    for (list, fields) in [("items", &["digest", "since", "until"][..]), ("steps", &["startedAt"])] {
+        for index in 0..new[list].as_array().map_or(0, Vec::len) {
+            let text = new[list][index].to_string();
+            if text.contains(RESTORE_WARNING) {
+                let item = &mut new[list][index];
+                *item = text.replace(RESTORE_WARNING, "").parse().expect("the warning is inside a string");
+                fields.iter().for_each(|field| item[field] = old[list][index][field].clone());
+                new["rev"] = old["rev"].clone();
+            }
+        }
+    }
+}
+
 /// Lists the parts of the old answer that are missing or different in the new answer.
-fn missing(old: &Value, new: &Value, place: &str, ignored: &[&str]) -> Vec<String> {
+fn missing(old: &Value, new: &Value, place: &str) -> Vec<String> {
     match (old, new) {
         (Value::Object(old), Value::Object(new)) => {
-            let stable = old.iter().filter(|(name, _)| !ignored.contains(&name.as_str()));
+            let stable = old.iter().filter(|(name, _)| !TIME_DEPENDENT_FIELDS.contains(&name.as_str()));
             let lost = stable.flat_map(|(name, value)| match new.get(name) {
-                Some(now) => missing(value, now, &format!("{place}.{name}"), ignored),
+                Some(now) => missing(value, now, &format!("{place}.{name}")),
                 None => vec![format!("{place}.{name} is gone")],
             });
             lost.collect()
         }
         (Value::Array(old), Value::Array(new)) if old.len() == new.len() => {
             let pairs = old.iter().zip(new).enumerate();
-            pairs.flat_map(|(at, (old, new))| missing(old, new, &format!("{place}[{at}]"), ignored)).collect()
+            pairs.flat_map(|(at, (old, new))| missing(old, new, &format!("{place}[{at}]"))).collect()
         }
         (Value::String(old), Value::String(new)) if without_port(old) == without_port(new) => Vec::new(),
         _ if old == new => Vec::new(),
