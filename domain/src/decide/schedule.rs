@@ -146,6 +146,10 @@ pub(super) fn mark_restored(state: &State) -> Vec<Event> {
         .collect()
 }
 
+fn may_repeat_costly_work(state: &State, schedule: &Schedule, instant: Timestamp) -> bool {
+    schedule.may_repeat(instant) && may_be_costly(state, &schedule.spec.workflow)
+}
+
 /// Follows the calls of a workflow. Only latest versions are sure to be in memory, so a pinned call counts as costly.
 fn may_be_costly(state: &State, first: &WorkflowName) -> bool {
     let (mut unread, mut seen) = (vec![first.clone()], BTreeSet::new());
@@ -225,7 +229,7 @@ pub(super) fn due(state: &State, id: &ScheduleId) -> Vec<Event> {
     if schedule.spec.is_missed(instant, state.meta.now) {
         return skip(schedule, instant, DueReason::Due, SkipCause::Late);
     }
-    if schedule.may_repeat(instant) && may_be_costly(state, &schedule.spec.workflow) {
+    if may_repeat_costly_work(state, schedule, instant) {
         return skip(schedule, instant, DueReason::Due, SkipCause::Restored);
     }
     let overlaps = !schedule.running.is_empty() || !schedule.waiting.is_empty();
@@ -271,7 +275,7 @@ pub(super) fn release(state: &State) -> Vec<Event> {
     let Some(id) = state.indexes.first_ready_schedule() else { return Vec::new() };
     let schedule = state.schedules.get(id).expect("the index contains only existing rows");
     let instant = schedule.waiting[0];
-    if schedule.may_repeat(instant) && may_be_costly(state, &schedule.spec.workflow) {
+    if may_repeat_costly_work(state, schedule, instant) {
         return skip(schedule, instant, DueReason::Waited, SkipCause::Restored);
     }
     start_or_skip(state, schedule, instant, DueReason::Waited)
