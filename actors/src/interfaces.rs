@@ -129,6 +129,8 @@ pub struct Compacted {
 pub trait TriggerSource: ReplicatedState {
     fn first_seq(&self) -> u64;
     fn last_seq(&self) -> u64;
+    /// The number of the last restore's event, if it follows `after`.
+    fn restore_seq(&self, after: u64) -> Read<'_, Option<u64>>;
     /// The matching events after number `after`. The first event may exceed `bytes_max`.
     fn events_within(
         &self,

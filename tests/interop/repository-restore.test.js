@@ -221,6 +221,19 @@ describe("the work of lost runs", { concurrency: true }, () => {
     assert.deepEqual(done(), ["after", "agent", "deploy", "later", "live", "plain"]);
   });
 
+  test("the events of a backup that had no run yet start paused runs", async (t) => {
+    const { cluster, backUp, restore } = await setUp(t);
+    const triggers = { event: [{ type: "state.changed", filter: "trigger.event.data.key == 'last'" }] };
+    await cluster.call("POST", "/workflows", { name: "publish", triggers, steps: [{ run: "true", effects: true }] });
+    // The leader is still busy with the earlier keys during the backup.
+    const keys = [...Array(999).keys()].map((index) => `key${index}`).concat("last");
+    await cluster.call("POST", "/state/txn", { ops: keys.map((key) => ({ op: "set", key, value: 1 })) });
+    await backUp();
+    await restore();
+    const run = await eventually("the run starts", async () => (await cluster.call("GET", "/runs")).items[0]);
+    assert.equal(run.status, "paused");
+  });
+
   test("a restored cluster asks before it repeats work that has left no status", async (t) => {
     const { cluster, backUp, restore } = await setUp(t);
     const log = join(cluster.folder, "paid");

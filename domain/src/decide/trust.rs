@@ -8,7 +8,7 @@ use crate::{
     decide::{
         Decided,
         begin::{StepContext, StepInput},
-        decide, run,
+        decide, lost_work, run,
     },
 };
 
@@ -52,7 +52,7 @@ fn check_artifacts(state: &State, run: &Run, value: &Json) -> Result<(), Failure
     Err(Failure::new(NOT_GRANTED, message))
 }
 
-/// Like [`decide`], but the work that a task causes keeps the level of trust and the cache scope of its run.
+/// Like [`decide`], but the work that a task causes keeps its run's level of trust, cache scope and `lost_work`.
 pub(super) fn decide_for(state: &State, command: &Command, by: &Author) -> Decided {
     let Some(own) = restricted_run(state, by) else { return decide(state, command) };
     if let Command::CreateRun(create) = command {
@@ -61,6 +61,7 @@ pub(super) fn decide_for(state: &State, command: &Command, by: &Author) -> Decid
         if create.origin.git.is_none() && !create.origin.is_file() {
             create.origin.git.clone_from(&own.origin.git);
         }
+        create.lost_work = lost_work::of(state, own);
         return run::create(state, &create);
     }
     let mut events = decide(state, command)?;
@@ -76,7 +77,10 @@ fn restricted_run<'a>(state: &'a State, by: &Author) -> Option<&'a Run> {
     let Caller::Attempt(task, _) = by.caller else { return None };
     let run = state.runs.get(&task.step()?.0).filter(|_| state.rules() >= Rules::V5)?;
     let has_scope = |run: &Run| run.labels.contains_key(CACHE_SCOPE_LABEL);
-    (run.origin.git.is_some() || state.enclosing_workflow_runs(run.id).any(has_scope)).then_some(run)
+    (run.origin.git.is_some()
+        || run.lost_work.is_some()
+        || state.enclosing_workflow_runs(run.id).any(has_scope))
+    .then_some(run)
 }
 
 fn triggering_name(event: &Event) -> Option<Text> {

@@ -154,7 +154,7 @@ layout! {
 pub enum LostWork {
     /// The run was live in the backup. It pauses at `effects` and in deployments.
     Continued,
-    /// The run's scheduled time or commit precedes the restore. It pauses at any costly step.
+    /// The run's scheduled time, event or commit precedes the restore. It pauses at any costly step.
     CaughtUp,
 }
 

@@ -53,3 +53,16 @@ fn a_cancel_does_not_release_the_effects_of_a_cleanup() {
         assert_eq!(attempts(&cluster, TaskId::Step(cleanup, 0)), 1);
     }
 }
+
+#[test]
+fn the_runs_and_events_that_a_restored_task_causes_count_as_its_own() {
+    let mut cluster = Cluster::new();
+    cluster.start_run(1, vec![step("build", &[], does("a")), publish(&[0])]);
+    restore(&mut cluster);
+    let task = Caller::Attempt(step_task(1, 0), cluster.token(step_task(1, 0)));
+    let first = cluster.state.journal.events.len();
+    cluster.ok(Command::PostEvent { kind: "built".into(), data: Json::null() }.by(task, None));
+    assert_eq!(cluster.state.journal.events[first].event.acting_run(), Some((run_id(1), 1)));
+    cluster.ok(create_run(2, &definition(2, vec![publish(&[])])).by(task, None));
+    assert_eq!((cluster.run(2).status, attempts(&cluster, step_task(2, 0))), (RunStatus::Paused, 0));
+}

@@ -113,7 +113,7 @@ async fn check_position(gateway: &Gateway, query: &AuditQuery, since: Option<u64
     if !query.cluster.as_ref().map_or(is_ahead, |named| *named != own) {
         return Ok(());
     }
-    let shared = gateway.cluster.last_restore().await?.map(|restore| restore.seq - 1);
+    let shared = gateway.cluster.last_restore(0).await?.map(|restore| restore.seq - 1);
     if shared.is_none() && query.cluster.is_none() {
         return Ok(());
     }

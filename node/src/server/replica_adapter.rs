@@ -198,6 +198,10 @@ impl TriggerSource for ReplicaAdapter {
         self.cluster.last_seq()
     }
 
+    fn restore_seq(&self, after: u64) -> Read<'_, Option<u64>> {
+        Box::pin(self.cluster.last_restore(after).map_ok(|found| found.map(|record| record.seq)).err_into())
+    }
+
     fn events_within(
         &self,
         after: u64,

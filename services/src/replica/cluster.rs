@@ -92,11 +92,11 @@ impl Cluster {
     }
 
     /// The audit's record of the last restore from a backup.
-    pub async fn last_restore(&self) -> Result<Option<Arc<Recorded>>, ReadError> {
+    pub async fn last_restore(&self, after_seq: u64) -> Result<Option<Arc<Recorded>>, ReadError> {
         let filter = Box::new(|record: &Recorded| {
             record.event.access().is_some_and(|event| event.fact.what() == Note::RESTORE)
         });
-        let search = AuditQuery { seqs: 1..u64::MAX, newest_first: true, limit: 1, filter };
+        let search = AuditQuery { seqs: after_seq + 1..u64::MAX, newest_first: true, limit: 1, filter };
         Ok(self.audit(search).await?.records.into_iter().next())
     }
 

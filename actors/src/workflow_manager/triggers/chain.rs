@@ -40,10 +40,14 @@ impl Leader {
             None if matches!(recorded.event, Event::Posted(..)) => self.writer(recorded, &[1]).await?,
             run => run,
         };
-        match run {
-            Some(run) => self.chain_of(run).await,
-            None => Ok(Chain::default()),
+        let mut chain = match run {
+            Some(run) => self.chain_of(run).await?,
+            None => Chain::default(),
+        };
+        if self.restore_seq.get().is_some_and(|restore| recorded.seq < *restore) {
+            chain.lost_work = Some(LostWork::CaughtUp);
         }
+        Ok(chain)
     }
 
     /// Returns the workflows that led to a run, including the run's own workflow. All events of the run share

@@ -11,13 +11,18 @@ mod starts;
 mod waiters;
 mod waits;
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 
 use futures::{
     StreamExt,
     stream::{self, FuturesOrdered},
 };
-use orc_domain::{Command, EventCursor, Idempotency, Outcome, Proposal, Recorded, State, Unreadable};
+use orc_domain::{
+    Command, EventCursor, Idempotency, Outcome, Proposal, Recorded, RuleChange, State, Unreadable,
+};
 use tokio::{
     sync::broadcast::error::RecvError,
     task::coop::consume_budget,
@@ -45,11 +50,13 @@ const PAUSE_READ: Duration = Duration::from_secs(1);
 struct Leader {
     state: Arc<dyn TriggerSource>,
     proposer: ProposerHandle,
+    /// The lost cluster may have handled the events before this one.
+    restore_seq: OnceLock<u64>,
 }
 
 /// Follows the event log until the node stops. The caller drops the future when the leadership ends.
 pub async fn follow(state: Arc<dyn TriggerSource>, proposer: ProposerHandle) {
-    let leader = Leader { state, proposer };
+    let leader = Leader { state, proposer, restore_seq: OnceLock::new() };
     while let Err(Unreadable::Failed(error)) = leader.follow().await {
         warn!(%error, "events cannot be read now: the runs that they trigger start later");
         sleep(PAUSE_READ).await;
@@ -96,6 +103,11 @@ impl<'a> Follower<'a> {
         let index = TriggerIndex::at(leader, followed.rev, &following.awaited).await?;
         let since = following.awaited.iter().map(|awaited| awaited.wait.since).min();
         let progress = if index.has_triggers() || TriggerIndex::any_now(leader).await? {
+            if leader.state.rules().has(RuleChange::RestoresPauseRepeats)
+                && let Some(seq) = leader.state.restore_seq(followed.seq).await?
+            {
+                leader.restore_seq.get_or_init(|| seq);
+            }
             Progress::at_entry_end(followed, followed)
         } else if let Some(first) = since.filter(|since| *since > followed.seq) {
             Progress::inside_entry(followed, position_of(leader, first).await?)

@@ -178,7 +178,7 @@ impl Reporter {
 
     /// The audit's record of a restore has the time of the backup.
     async fn backup_time(&self) -> Result<Timestamp, Unsent> {
-        Ok(self.service.cluster.last_restore().await?.map_or(Timestamp(0), |record| record.at))
+        Ok(self.service.cluster.last_restore(0).await?.map_or(Timestamp(0), |record| record.at))
     }
 
     async fn check_head(
