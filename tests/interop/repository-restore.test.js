@@ -234,6 +234,18 @@ describe("the work of lost runs", { concurrency: true }, () => {
     assert.equal(run.status, "paused");
   });
 
+  test("a cancelled run explains that its cleanup is paused", async (t) => {
+    const { cluster, orc, backUp, restore } = await setUp(t);
+    const definition = { name: "slow", steps: [{ delay: "1h" }], finally: [{ run: "true", effects: true }] };
+    const { runId } = await cluster.call("POST", "/runs", { definition });
+    await backUp();
+    await restore();
+    await orc("runs", "cancel", runId);
+    const explained = async () => (await orc("runs", "explain", runId)).match(/`finally` is paused: resume or terminate (\w+)/);
+    await orc("runs", "terminate", (await eventually("the cleanup pauses", explained))[1]);
+    assert.equal((await cluster.ended(runId)).status, "cancelled");
+  });
+
   test("a restored cluster asks before it repeats work that has left no status", async (t) => {
     const { cluster, backUp, restore } = await setUp(t);
     const log = join(cluster.folder, "paid");

@@ -333,6 +333,7 @@ impl Gateway {
             census: self.cluster.census().await?,
             config: self.cluster.config(),
             holders: Vec::new(),
+            paused_handler: None,
         })
     }
 }

@@ -116,6 +116,9 @@ impl Gateway {
             let blocks = self.read_blocks(run, reading).await?;
             if let Some(context) = &mut reading.context {
                 context.holders = self.holders(run).await?;
+                let mut handlers = run.handling.iter().flat_map(|handling| &handling.started);
+                context.paused_handler = handlers
+                    .find_map(|(_, id)| (self.cluster.run(id)?.status == RunStatus::Paused).then_some(*id));
             }
             let mut report = {
                 let details = RunDetails {

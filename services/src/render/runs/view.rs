@@ -93,7 +93,9 @@ impl RunDetails<'_> {
 
     fn waiting_for(&self, steps: &[Option<WaitingFor>], working: bool) -> Option<WaitingFor> {
         let context = self.wait_context?;
-        let handlers = self.definition.and_then(|definition| waiting_view::of_handlers(self.run, definition));
+        let handlers = self
+            .definition
+            .and_then(|definition| waiting_view::of_handlers(self.run, definition, context.paused_handler));
         handlers.or_else(|| context.of_run(self.run, steps, working))
     }
 

@@ -21,6 +21,8 @@ pub struct WaitContext {
     pub config: Arc<ClusterConfig>,
     /// The active runs that share a concurrency group with the run being explained.
     pub holders: Vec<RunId>,
+    /// A restore can pause the cleanup of the run being explained, although that run is stopping.
+    pub paused_handler: Option<RunId>,
 }
 
 /// The maximum number of components that an explanation names.
@@ -363,9 +365,13 @@ fn of_group(group: &Group, holders: &[RunId]) -> Option<WaitingFor> {
 }
 
 /// Explains which handler a run is waiting for after its last step has ended.
-pub fn of_handlers(run: &Run, definition: &Definition) -> Option<WaitingFor> {
+pub fn of_handlers(run: &Run, definition: &Definition, paused: Option<RunId>) -> Option<WaitingFor> {
     let handling = run.handling.as_ref().filter(|_| run.status != RunStatus::Paused)?;
     let current = handling.current?;
+    if let Some(child) = paused {
+        let detail = format!("its `{}` is paused: resume or terminate {child}", current.name());
+        return Some(WaitingFor { on: vec![child.to_string()], ..reason("pause", detail) });
+    }
     let at_work = handling.started.iter().filter(|(job, _)| *job == current);
     let word = match current {
         orc_domain::Job::Compensate(step) => format!("it undoes `{}`", step_id(run, Some(definition), step)),
