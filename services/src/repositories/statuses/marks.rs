@@ -17,9 +17,25 @@ impl Repositories {
         mark: Mark,
     ) -> Result<(), HostError> {
         let waits_for_runs = self.cluster.rules().has(RuleChange::StatusesStandForPushes);
-        let lacks_approval = mark == Mark::Skipped && place.pull_request.is_some();
+        let is_kept = |sent: &[SentStatus]| is_kept(mark, place, sent, waits_for_runs);
+        self.show_unless(remote, place, &status_of(mark), is_kept).await
+    }
+
+    /// Sends a mark again if another mark has overwritten it.
+    pub(super) async fn replace_late_mark(
+        &self,
+        remote: &Remote,
+        place: &StatusPlace,
+        mark: Mark,
+    ) -> Result<(), HostError> {
+        let own = match mark {
+            Mark::Skipped | Mark::SkippedAfterApproval => SentState::Green,
+            Mark::AwaitingApproval => SentState::Pending,
+            Mark::MissingFile => SentState::Red,
+        };
         self.show_unless(remote, place, &status_of(mark), |sent| {
-            (lacks_approval && is_unapproved(sent)) || is_kept(mark, sent, waits_for_runs)
+            sent.first().is_some_and(|newest| newest.run_id.is_some() || newest.state == own)
+                || is_kept(mark, place, sent, true)
         })
         .await
     }
@@ -92,9 +108,10 @@ impl Repositories {
 
 /// Whether the newest status stays. If a skip waits for the runs of its place, a pending run is one that a restore
 /// has lost.
-fn is_kept(mark: Mark, sent: &[SentStatus], waits_for_runs: bool) -> bool {
+fn is_kept(mark: Mark, place: &StatusPlace, sent: &[SentStatus], waits_for_runs: bool) -> bool {
     let Some(SentStatus { run_id, state }) = sent.first() else { return false };
     match (mark, state) {
+        (Mark::Skipped, _) if place.pull_request.is_some() && is_unapproved(sent) => true,
         (_, SentState::Cancelled) => false,
         // The commit may have been skipped for another target branch.
         (Mark::AwaitingApproval | Mark::MissingFile, _) => run_id.is_some(),
@@ -145,7 +162,9 @@ mod tests {
 
     #[test]
     fn a_mark_replaces_no_verdict_and_a_skip_ends_no_request() {
+        let place = super::super::place("sha", "file", None, Some(1));
         for (new, sent, expected) in [
+            (Mark::Skipped, vec![mark(Cancelled)], true),
             (Mark::Skipped, vec![run(Red)], true),
             (Mark::Skipped, vec![run(Cancelled)], false),
             (Mark::Skipped, vec![run(Pending)], false),
@@ -154,9 +173,9 @@ mod tests {
             (Mark::AwaitingApproval, vec![run(Green)], true),
             (Mark::AwaitingApproval, vec![mark(Green), run(Cancelled)], false),
         ] {
-            assert_eq!(is_kept(new, &sent, true), expected, "{new:?} {sent:?}");
+            assert_eq!(is_kept(new, &place, &sent, true), expected, "{new:?} {sent:?}");
         }
-        assert!(is_kept(Mark::Skipped, &[run(Pending)], false));
+        assert!(is_kept(Mark::Skipped, &place, &[run(Pending)], false));
     }
 
     #[test]

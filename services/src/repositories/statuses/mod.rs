@@ -92,6 +92,14 @@ struct Tracked {
     path: Option<String>,
 }
 
+impl Tracked {
+    fn note_failure(&mut self, error: &HostError) {
+        if let HostError::Unavailable { retry_after: None, .. } = error {
+            self.unsure_until = Some(Instant::now() + LATE_MAX);
+        }
+    }
+}
+
 #[derive(Default)]
 struct LastScan {
     seq: u64,
@@ -112,10 +120,7 @@ impl Reporter {
         let (mut tracked, mut queue, mut sending) = (HashMap::new(), Queue::default(), JoinSet::new());
         let (mut failing, first_seq) = (HashMap::new(), self.service.cluster.last_seq());
         let mut scans = pin!(stream::unfold(LastScan::default(), |last| self.scan(last)));
-        // By commit, until when an unanswered mark may overwrite the status of a run.
-        let mut late_marks: HashMap<Text, Instant> = HashMap::new();
         loop {
-            late_marks.retain(|_, until| *until > Instant::now());
             // The queue gives each repository one turn at a time, so a slow host delays no other.
             while let Some(key) = queue.pop() {
                 let Some(mut one): Option<Tracked> =
@@ -125,7 +130,6 @@ impl Reporter {
                     self.update_health(&mut failing, &queue, &key.repo);
                     continue;
                 };
-                one.unsure_until = one.unsure_until.max(late_marks.get(&one.open.status.sha).copied());
                 let reporter = self.clone();
                 sending.spawn(async move { (reporter.send(&key, &mut one).await, key, one) });
             }
@@ -136,11 +140,7 @@ impl Reporter {
                 },
                 Some(sent) = sending.join_next() => {
                     let (result, key, sent) = sent.expect("sending a status does not panic");
-                    if (sent.open.status.mark.is_some() || &*sent.open.status.path == APPROVAL_PATH)
-                        && matches!(result, Err(Unsent::Host(HostError::Unavailable { retry_after: None, .. })))
-                    {
-                        late_marks.insert(sent.open.status.sha.clone(), Instant::now() + LATE_MAX);
-                    }
+                    let has_failed = result.is_err();
                     let path = sent.path.filter(|_| result.is_ok());
                     match result {
                         // A refusal says nothing about the repository. The next refresh tries again.
@@ -153,6 +153,9 @@ impl Reporter {
                         let path = path.filter(|_| sent.open == one.open);
                         let is_marked = sent.is_marked && sent.open == one.open;
                         *one = Tracked { open: one.open.clone(), refresh_at: one.refresh_at, path, is_marked, ..sent };
+                    }
+                    if has_failed {
+                        expect_late_marks(&mut tracked);
                     }
                 }
                 () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => {}
@@ -265,7 +268,23 @@ fn follow(
         }
         tracked.insert(key, one);
     }
+    expect_late_marks(&mut tracked);
     tracked
+}
+
+/// An unanswered mark may also overwrite other statuses of its commit. The end of an approval sends marks too.
+fn expect_late_marks(tracked: &mut HashMap<Key, Tracked>) {
+    let (mut by_commit, now) = (HashMap::new(), Instant::now());
+    for one in tracked.values().filter(|one| one.unsure_until > Some(now)) {
+        let status = &one.open.status;
+        if status.mark.is_some() || &*status.path == APPROVAL_PATH {
+            let until = by_commit.entry(status.sha.clone()).or_default();
+            *until = one.unsure_until.max(*until);
+        }
+    }
+    for one in tracked.values_mut() {
+        one.unsure_until = one.unsure_until.max(by_commit.get(&one.open.status.sha).copied().flatten());
+    }
 }
 
 fn place_of_run(status: &CommitStatus, run: &StatusRun) -> StatusPlace {

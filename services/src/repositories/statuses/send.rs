@@ -1,7 +1,7 @@
 //! Sends one status. As in a bridge, its runs are read only now, so a late turn never carries an old state.
 
 use orc_api::Timestamp;
-use orc_domain::{Command, CommitStatus, DeliveryCommand, Mark, RunId, State, StatusRun, Trust};
+use orc_domain::{Command, CommitStatus, DeliveryCommand, Mark, RunId, State, StatusMark, StatusRun, Trust};
 use orc_internal::{
     commit_status::{Phase, Status},
     git_host::{GitHosts, HostError, HostKind, Remote, StatusPlace, Thread},
@@ -10,7 +10,7 @@ use orc_raft::error::ReadError;
 use tokio::time::Instant;
 use tracing::warn;
 
-use super::{APPROVAL_PATH, Key, LATE_MAX, Reporter, Tracked, choice::decisive, marks, place, place_of_run};
+use super::{APPROVAL_PATH, Key, Reporter, Tracked, choice::decisive, marks, place, place_of_run};
 
 pub(super) enum Unsent {
     Host(HostError),
@@ -44,12 +44,7 @@ impl Reporter {
         let confirmed = confirm_path(hosts, one, &mut remote, repository.settings.id_on_host).await;
         let sent = match (confirmed, &open.mark) {
             (Ok(()), None) => Ok(self.send_runs(hosts, &remote, one).await?),
-            (Ok(()), Some(marked)) => {
-                let place = place(&open.sha, &open.path, marked.reference.as_deref(), marked.pr);
-                let sent = self.service.mark(&remote, &place, marked.mark).await;
-                one.is_marked = sent.is_ok();
-                sent.map(|()| true)
-            }
+            (Ok(()), Some(marked)) => self.send_mark(&remote, one, marked).await,
             (Err(error), _) => Err(error),
         };
         let without_run = Status::without_run(Phase::Deleted, "");
@@ -59,6 +54,26 @@ impl Reporter {
             closed.ok().and_then(|outcome| outcome.result.ok()).ok_or(Unsent::Unready)?;
         }
         Ok(())
+    }
+
+    /// Returns whether no late request can overwrite the mark.
+    async fn send_mark(
+        &self,
+        remote: &Remote,
+        one: &mut Tracked,
+        marked: &StatusMark,
+    ) -> Result<bool, HostError> {
+        let open = &one.open.status;
+        let place = place(&open.sha, &open.path, marked.reference.as_deref(), marked.pr);
+        let is_sure = one.unsure_until.is_none_or(|until| until <= Instant::now());
+        let sent = match (one.is_marked, is_sure) {
+            (false, _) => self.service.mark(remote, &place, marked.mark).await,
+            (true, true) => self.service.replace_late_mark(remote, &place, marked.mark).await,
+            (true, false) => Ok(()),
+        };
+        sent.inspect_err(|error| one.note_failure(error))?;
+        one.is_marked = true;
+        Ok(is_sure)
     }
 
     /// Returns whether the host has the final results.
@@ -111,12 +126,13 @@ impl Reporter {
         }
         result?;
         let has_ended = ranks.iter().all(|(_, phase)| phase.is_final())
-            && (&*open.path != APPROVAL_PATH || is_approved || self.end_unapproved(remote, &open).await?);
+            && (&*open.path != APPROVAL_PATH || is_approved || self.end_unapproved(remote, one).await?);
         Ok(has_ended && one.unsure_until.is_none())
     }
 
     /// Ends the statuses of a fork's files. Returns false while the host has yet to receive one of them.
-    async fn end_unapproved(&self, remote: &Remote, approval: &CommitStatus) -> Result<bool, Unsent> {
+    async fn end_unapproved(&self, remote: &Remote, one: &mut Tracked) -> Result<bool, Unsent> {
+        let approval = &one.open.status.clone();
         let all = self.service.cluster.inspect(State::open_statuses).await?;
         let is_early = all.iter().any(|(_, other)| {
             (&other.repo, &other.sha) == (&approval.repo, &approval.sha)
@@ -128,7 +144,9 @@ impl Reporter {
         let status = Status::without_run(Phase::Cancelled, "Not approved");
         for run in &approval.runs {
             let ended = self.service.end_waiting_marks(remote, &place_of_run(approval, run), &status).await;
-            ended.or_else(|error| unless_hopeless(error, approval, &status))?;
+            ended
+                .inspect_err(|error| one.note_failure(error))
+                .or_else(|error| unless_hopeless(error, approval, &status))?;
         }
         Ok(true)
     }
@@ -157,9 +175,7 @@ impl Reporter {
                 Ok(())
             }
             Err(error) => {
-                if let HostError::Unavailable { retry_after: None, .. } = error {
-                    one.unsure_until = Some(Instant::now() + LATE_MAX);
-                }
+                one.note_failure(&error);
                 unless_hopeless(error, &one.open.status, status)
             }
         }
