@@ -77,6 +77,11 @@ impl Turn<'_> {
         let Selection { mut starts, mut marks, mut reasons, changes } =
             self.select(pending, commit, &files).await?;
         marks.extend(self.missing_files(pending, commit, &files, changes).await?);
+        // A fork may have proposed the same commit before.
+        let is_approved = commit.git.pr.is_some() && !commit.git.needs_approval;
+        if is_approved && pending.covers_all_files() {
+            self.end_waiting_files(&commit.git, &files, &mut marks).await?;
+        }
         if starts.is_empty() && reasons.is_empty() && marks.is_empty() {
             let wanted = pending.file.as_deref().unwrap_or("for this event in .orc/");
             reasons.push(format!("the commit has no workflow file {wanted}"));
@@ -95,16 +100,19 @@ impl Turn<'_> {
             self.start(pending, &git, file, &details).await?;
         }
         // "Skipped" comes last, so that the commit is never green before its other files have a status.
-        marks.sort_by_key(|(_, mark)| *mark == Mark::Skipped);
+        marks.sort_by_key(|(_, mark)| *mark != Mark::MissingFile);
         for (path, mark) in marks {
             if mark == Mark::Skipped {
-                // A fork may have proposed the same commit before.
-                let is_approved = commit.git.pr.is_some() && !commit.git.needs_approval;
                 let mark = if is_approved { Mark::SkippedAfterApproval } else { mark };
                 reasons.push(self.mark_skipped(&commit.git, &path, mark).await?);
             } else {
                 self.mark(&commit.git, &path, mark).await?;
-                reasons.push(format!("{path}: only the target branch has this check, so update the branch"));
+                reasons.push(match mark {
+                    Mark::MissingFile => {
+                        format!("{path}: only the target branch has this check, so update the branch")
+                    }
+                    _ => format!("{path}: the target branch no longer has this check"),
+                });
             }
         }
         Ok((!reasons.is_empty()).then(|| reasons.join("; ").into()))
