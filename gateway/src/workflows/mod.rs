@@ -182,9 +182,9 @@ impl Gateway {
         warnings: &mut Vec<String>,
     ) -> Vec<(ScheduleId, Json, Option<Group>)> {
         let mut others = Vec::new();
-        for schedule in self.cluster.schedules(None, usize::MAX) {
+        for schedule in self.cluster.schedules(Some(name.as_str()), None, usize::MAX) {
             let spec = &schedule.spec;
-            if spec.of_file || spec.workflow != *name {
+            if spec.of_file {
                 continue;
             }
             let given = orc_workflow::json::parse(spec.given.as_str()).unwrap_or_default();

@@ -52,8 +52,7 @@ pub async fn list(gateway: Arc<Gateway>, call: Call) -> Answered {
     let limit = paging::limit(query.limit)?;
     let after = paging::cursor::<ScheduleId>(query.cursor.as_deref())?;
     gateway.await_consistency(&call).await?;
-    let mut rows = gateway.cluster.schedules(after.as_ref(), usize::MAX);
-    rows.retain(|row| query.workflow.as_ref().is_none_or(|name| row.spec.workflow.as_str() == name));
+    let mut rows = gateway.cluster.schedules(query.workflow.as_deref(), after, limit + 1);
     let more = rows.len() > limit;
     rows.truncate(limit);
     let next = rows.last().filter(|_| more).map(|row| row.spec.id.clone());

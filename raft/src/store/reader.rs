@@ -131,7 +131,8 @@ impl StateReader {
 
     /// Returns at most `limit` workflows in name order, starting after the given name.
     pub fn workflows(&self, after: Option<&WorkflowName>, limit: usize) -> Vec<Arc<Workflow>> {
-        rows_after(&self.view().workflows, after, limit)
+        let from = after.map_or(Bound::Unbounded, Bound::Excluded);
+        self.view().workflows.first(from, limit).into_iter().map(|(_, row)| row).collect()
     }
 
     pub fn schedule(&self, id: &ScheduleId) -> Option<Arc<Schedule>> {
@@ -139,8 +140,15 @@ impl StateReader {
     }
 
     /// Returns at most `limit` schedules in id order, starting after the given id.
-    pub fn schedules(&self, after: Option<&ScheduleId>, limit: usize) -> Vec<Arc<Schedule>> {
-        rows_after(&self.view().schedules, after, limit)
+    pub fn schedules(
+        &self,
+        workflow: Option<&str>,
+        after: Option<ScheduleId>,
+        limit: usize,
+    ) -> Vec<Arc<Schedule>> {
+        let range = (after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded);
+        let wanted = |row: &Schedule| workflow.is_none_or(|name| row.spec.workflow.as_str() == name);
+        self.view().schedules.search(&range, true, limit, &wanted).into_iter().map(|(_, row)| row).collect()
     }
 
     /// A named snapshot of the state keys.
@@ -512,11 +520,6 @@ impl StateReader {
         };
         self.blocking(read_settled).await
     }
-}
-
-fn rows_after<K: RowKey, V: Clone>(rows: &Shards<K, V>, after: Option<&K>, limit: usize) -> Vec<Arc<V>> {
-    let from = after.map_or(Bound::Unbounded, Bound::Excluded);
-    rows.first(from, limit).into_iter().map(|(_, row)| row).collect()
 }
 
 #[cfg(test)]
