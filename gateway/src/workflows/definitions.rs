@@ -19,7 +19,7 @@ impl Gateway {
     pub async fn definition(&self, body: &[u8], definition: &RawValue) -> Result<Arc<Compiled>, Refusal> {
         let rules = self.confirm_rules(Rules::LATEST).await?;
         let text = definition.get();
-        let compiled = self.catalog.definitions.get(text, &self.cluster.config(), rules);
+        let compiled = self.catalog.compile(text, rules).await;
         compiled.map_err(|errors| Refusal::definition(in_body(errors, body, text).under("/definition")))
     }
 }

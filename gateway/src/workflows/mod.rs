@@ -111,11 +111,7 @@ impl Gateway {
     async fn apply_workflow(&self, call: &Call, wanted: Option<WorkflowName>) -> Answered {
         let text = call.document()?;
         let rules = self.confirm_rules(Rules::LATEST).await?;
-        let compiled = self
-            .catalog
-            .definitions
-            .get(&text, &self.cluster.config(), rules)
-            .map_err(Refusal::definition)?;
+        let compiled = self.catalog.compile(&text, rules).await.map_err(Refusal::definition)?;
         compiled.refuse_repository_file().map_err(Refusal::definition)?;
         let Storable { name, schedules } = compiled.storable().map_err(Refusal::definition)?;
         if let Some(wanted) = wanted.as_ref().filter(|wanted| **wanted != name) {

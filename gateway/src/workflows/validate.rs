@@ -16,7 +16,7 @@ use crate::{
     },
 };
 use orc_workflow::definition::{
-    Compiler, DefinitionErrors,
+    DefinitionErrors,
     outline::{self, StepOutline},
 };
 
@@ -27,8 +27,7 @@ pub async fn validate(gateway: Arc<Gateway>, call: Call) -> Answered {
     let text = call.document()?;
     let mut report = ValidationReport::default();
     let rules = gateway.confirm_rules(Rules::LATEST).await?;
-    let config = gateway.cluster.config();
-    let checked = Compiler::new(&config).under(rules).text(&text).and_then(|compiled| {
+    let checked = gateway.catalog.compile(&text, rules).await.and_then(|compiled| {
         let stored =
             if query.inline || compiled.is_of_repository { None } else { Some(compiled.storable()?.name) };
         Ok((compiled, stored))

@@ -9,13 +9,19 @@ use orc_domain::{
 use orc_raft::{error::ReadError, replica::Replica};
 use orc_workflow::expression::{WorkflowCall, group_of};
 use serde_json::{Value, json};
+use tokio::sync::Mutex;
 
-use orc_workflow::definition::{Compiled, Definitions};
+use orc_workflow::definition::{Compiled, DefinitionErrors, Definitions};
+
+/// A longer text can take milliseconds to compile.
+const SHORT_TEXT_BYTES_MAX: usize = 8 << 10;
 
 pub struct Catalog {
     replica: Replica,
     /// A cache of compiled definitions, keyed by their source text.
     pub definitions: Definitions,
+    /// Long texts are compiled one at a time, which limits the memory.
+    compiling: Arc<Mutex<()>>,
 }
 
 pub struct Stored {
@@ -34,14 +40,33 @@ pub enum CatalogError {
     UnknownVersion(WorkflowName, u64),
     /// This release no longer accepts the definition.
     #[error("version {1} of workflow {0} can no longer be read: {2}")]
-    Unreadable(WorkflowName, u64, orc_workflow::definition::DefinitionErrors),
+    Unreadable(WorkflowName, u64, DefinitionErrors),
     #[error(transparent)]
     Read(#[from] ReadError),
 }
 
 impl Catalog {
     pub fn new(replica: Replica) -> Arc<Catalog> {
-        Arc::new(Catalog { replica, definitions: Definitions::default() })
+        Arc::new(Catalog { replica, definitions: Definitions::default(), compiling: Arc::default() })
+    }
+
+    /// Compiles a caller's text. A long one gets another thread, so it delays no ordinary calls.
+    pub async fn compile(
+        self: &Arc<Self>,
+        text: &str,
+        rules: Rules,
+    ) -> Result<Arc<Compiled>, DefinitionErrors> {
+        let config = self.replica.reader().config();
+        if text.len() <= SHORT_TEXT_BYTES_MAX {
+            return self.definitions.get(text, &config, rules);
+        }
+        let (turn, catalog, text) =
+            (self.compiling.clone().lock_owned().await, self.clone(), text.to_owned());
+        let compiled = orc_runtime::blocking(move || {
+            let _turn = turn;
+            catalog.definitions.get(&text, &config, rules)
+        });
+        compiled.await.expect("the compiler does not panic")
     }
 
     /// Loads a version of a workflow, or the latest version if `version` is `None`.
