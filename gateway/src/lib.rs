@@ -82,6 +82,7 @@ pub struct Gateway {
     calls: Arc<Budget>,
     /// Memory for stream buffers.
     streams: Arc<Budget>,
+    event_texts: orc_services::events::SharedTexts,
     exports: Arc<Semaphore>,
     waiters: Waiters,
     task_signer: access::task::TaskSigner,
@@ -159,6 +160,7 @@ impl Gateway {
             limits: settings.limits,
             calls: Budget::new(CALLS_BYTES_MAX),
             streams: Budget::new(STREAMS_BYTES_MAX),
+            event_texts: orc_services::events::SharedTexts::default(),
             exports: Arc::new(Semaphore::new(EXPORTS_MAX)),
             waiters: services.waiters,
             sign_ins: services.sign_ins,

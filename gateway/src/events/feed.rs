@@ -305,16 +305,17 @@ impl Feed {
         mut room: Reservation,
         events: &[Arc<Recorded>],
     ) -> Result<(), StreamEnd> {
-        let (mut text, mut count) = (String::new(), 0);
         self.names.load(&self.gateway.cluster, events).await;
-        for recorded in events.iter().filter(|recorded| self.wanted.sends(recorded)) {
-            sse::event(&mut text, &envelope(recorded, &self.names));
-            count += 1;
-        }
-        if text.is_empty() {
+        let events = Vec::from_iter(events.iter().filter(|recorded| self.wanted.sends(recorded)));
+        if events.is_empty() {
             return Ok(());
         }
-        room.fit(text.len(), count);
+        let text = self.gateway.event_texts.of(&events, || {
+            let mut text = String::new();
+            events.iter().for_each(|recorded| sse::event(&mut text, &envelope(recorded, &self.names)));
+            text
+        });
+        room.fit(text.len(), events.len());
         self.pieces.send(room, text).map_err(|_| StreamEnd)
     }
 

@@ -86,7 +86,7 @@ impl Drop for Reservation {
 }
 
 struct Piece {
-    text: String,
+    text: Arc<String>,
     _room: Reservation,
 }
 
@@ -207,8 +207,8 @@ impl StreamWriter {
     }
 
     /// Sends a piece in the room reserved for it.
-    pub fn send(&self, room: Reservation, text: String) -> Result<(), StreamEnd> {
-        let piece = Bytes::from_owner(Piece { text, _room: room });
+    pub fn send(&self, room: Reservation, text: impl Into<Arc<String>>) -> Result<(), StreamEnd> {
+        let piece = Bytes::from_owner(Piece { text: text.into(), _room: room });
         // The channel is large enough for all events that the buffer admits, so an error can only mean that
         // the reader has disconnected.
         self.pieces.try_send(piece).map_err(|_| StreamEnd::Gone)

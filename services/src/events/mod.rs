@@ -8,7 +8,9 @@ mod names;
 mod question_view;
 mod repository_view;
 mod scheduling_view;
+mod shared;
 pub mod view;
 pub mod waiters;
 
 pub use names::EventNames;
+pub use shared::SharedTexts;
