@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 
-import { eventually, startCluster } from "./cluster.js";
+import { eventually, scope, startCluster } from "./cluster.js";
 import { connectDouble, PULL } from "./github/connected.js";
 
 const LINT = "orc/lint.yaml (pull request)";
@@ -11,8 +11,10 @@ const workflow = (triggers) => JSON.stringify({ name: "CI", triggers, steps: [{ 
 
 /** The fork changes `changed` in a repository with `files`. Its pull request has no delivery yet. */
 async function setUp(t, files, changed) {
-  const cluster = await startCluster(t);
-  const double = await connectDouble(t, cluster, "github", files);
+  const outer = scope();
+  const cluster = await startCluster(outer);
+  // The removal of the repository needs the cluster.
+  const double = await connectDouble(t, cluster, "github", files).finally(() => t.after(outer.close));
   const { after: sha } = double.repository.commit(changed, "refs/pull/1/head");
   const pull = { number: 1, sha, branch: "fix", author: "de", isFork: true };
   double.repository.pulls.push(pull);
