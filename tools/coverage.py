@@ -13,6 +13,7 @@ import shlex
 import shutil
 import subprocess
 import sys
+import tempfile
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 OUT = pathlib.Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).resolve() / "coverage.lcov"
@@ -45,7 +46,7 @@ def measure(arguments: list[str]) -> str:
     programs = [f"--object={path}" for message in messages if (path := json.loads(message).get("executable"))]
     statuses = [subprocess.call(["cargo", *run, *arguments], cwd=ROOT, env=env)]
     if not arguments:
-        statuses.append(run_interop(counters / "orc", env["LLVM_PROFILE_FILE"]))
+        statuses.append(run_interop(env["LLVM_PROFILE_FILE"]))
     if any(statuses):
         print("some tests failed; the coverage includes the lines that they ran", file=sys.stderr)
     merged = counters / "merged.profdata"
@@ -55,12 +56,16 @@ def measure(arguments: list[str]) -> str:
     return OUT.read_text()
 
 
-def run_interop(wrapper: pathlib.Path, counters: str) -> int:
+def run_interop(counters: str) -> int:
     """Runs the tests of the integrations. They clear the environment of `orc`, so a script names the counters."""
-    program = shlex.quote(str(OUT.parent / "debug/orc"))
-    wrapper.write_text(f'#!/bin/sh\nLLVM_PROFILE_FILE={shlex.quote(counters)} exec {program} "$@"\n')
-    wrapper.chmod(0o755)
-    return subprocess.call(["make", "interop", f"ORC_BIN={wrapper}"], cwd=ROOT)
+    with tempfile.TemporaryDirectory() as folder:
+        # Some tests start the program as another user, or show only its folder to a sandbox.
+        os.chmod(folder, 0o755)
+        program = shlex.quote(shutil.copy(OUT.parent / "debug/orc", folder))
+        wrapper = pathlib.Path(folder, "orc.sh")
+        wrapper.write_text(f'#!/bin/sh\nLLVM_PROFILE_FILE={shlex.quote(counters)} exec {program} "$@"\n')
+        wrapper.chmod(0o755)
+        return subprocess.call(["make", "interop", f"ORC_BIN={wrapper}"], cwd=ROOT)
 
 
 def is_test(path):

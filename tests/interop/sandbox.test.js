@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { chmodSync, existsSync, readdirSync } from "node:fs";
+import { dirname } from "node:path";
 import { createServer } from "node:http";
 import { test } from "node:test";
 
@@ -94,7 +95,7 @@ test("the worker follows no link of a sandbox, and keeps its variables inside", 
 });
 
 test("with permissions, a step calls the cluster within them", async (t) => {
-  startWorker(t, {}, ["--allow=run", `--sandbox-read=${process.env.ORC_BIN}`]);
+  startWorker(t, {}, ["--allow=run", `--sandbox-read=${dirname(process.env.ORC_BIN)}`]);
   const step = { env: { CLI: process.env.ORC_BIN }, run: '"$CLI" state set own.key 7; ! "$CLI" state set other 7' };
   await printed([step], { permissions: { state: ["own.*"] } });
   assert.match(await orc("state", "get", "own.key"), /7/);
