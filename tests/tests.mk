@@ -29,7 +29,7 @@ laws-mutants: ## whether generated files reveal eleven planted bugs, at least on
 fuzz: setup-release ## every parser of external input, SECONDS=60 each, starting from the corpus; TARGET=workflow for one
 	SECONDS_EACH=$(or $(SECONDS),60) timeout 2h tools/fuzz.sh $(TARGET)
 
-coverage: setup ## line coverage of the Rust tests and of `interop`, by package, about 30 minutes; fails below 90 %
+coverage: setup ## line coverage of the Rust tests and of `interop`, by package, about an hour; fails below 90 %
 	@tools/with_docker.sh $(PYTHON) tools/coverage.py $(ARGS)
 
 ## Test the interfaces
