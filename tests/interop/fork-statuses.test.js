@@ -44,18 +44,16 @@ describe("an approved fork", { concurrency: true }, () => {
     await eventually("both results return", () => states() === "success,failure", 90_000);
   });
 
-  for (const [kind, pullRequest] of Object.entries({ another: {}, no: { branches: ["main"] } })) {
-    test(`skips a file of its old target if the new target has ${kind} check`, async (t) => {
-      const files = { ".orc/ci.yaml": workflow({ pullRequest }), ".orc/lint.yaml": workflow({ pullRequest: { branches: ["main"] } }) };
-      const { host, sha, pull, push, shows, request, approve } = await setUp(t, files, { code: "" });
-      await push({ notes: "" }, "next");
-      await host.deliverPull(pull);
-      const first = await request();
-      await shows(sha, LINT, /Waiting for approval/);
-      await host.deliverPull(Object.assign(pull, { target: "next" }));
-      await approve(await request(first));
-      await shows(sha, PULL, /^success/);
-      await shows(sha, LINT, /^success: Skipped/);
-    });
-  }
+  test("ends the check of its old target, and does not show it as green", async (t) => {
+    const files = { ".orc/ci.yaml": workflow({ pullRequest: {} }), ".orc/lint.yaml": workflow({ pullRequest: { branches: ["main"] } }) };
+    const { host, sha, pull, push, shows, request, approve } = await setUp(t, files, { code: "" });
+    await push({ notes: "" }, "next");
+    await host.deliverPull(pull);
+    const first = await request();
+    await shows(sha, LINT, /Waiting for approval/);
+    await host.deliverPull(Object.assign(pull, { target: "next" }));
+    await approve(await request(first));
+    await shows(sha, PULL, /^success/);
+    await shows(sha, LINT, /^failure.*update this branch/);
+  });
 });

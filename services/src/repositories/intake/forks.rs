@@ -1,6 +1,6 @@
 //! Starts the one run that stands for an unapproved commit of a fork. See decision 092.
 
-use orc_domain::{Check, GitOrigin, Head, Mark, PendingDelivery, State, Text};
+use orc_domain::{Check, GitOrigin, Mark, PendingDelivery, Text};
 use orc_internal::git_host::HostError;
 use orc_workflow::definition::{
     Compiler,
@@ -39,10 +39,7 @@ impl Turn<'_> {
             }
         }
         let is_workflow = |path: &String| path.split('/').next() == Some(FOLDER);
-        if changes.paths.as_ref().is_none_or(|paths| paths.iter().any(is_workflow))
-            || !due.is_empty()
-            || !self.waiting_files(&commit.git).await?.is_empty()
-        {
+        if changes.paths.as_ref().is_none_or(|paths| paths.iter().any(is_workflow)) || !due.is_empty() {
             for path in due {
                 self.mark(&commit.git, path, Mark::AwaitingApproval).await?;
             }
@@ -57,42 +54,24 @@ impl Turn<'_> {
         Ok(Some(reasons.join("; ").into()))
     }
 
-    /// Adds a mark for each waiting file that gets no other status from the approved commit.
+    /// Ends the checks that only an earlier target required. A skip would show untested code as green, also after a
+    /// change back to that target.
     pub(super) async fn end_waiting_files(
-        &mut self,
+        &self,
         git: &GitOrigin,
         own: &[WorkflowFile],
         marks: &mut Vec<(Text, Mark)>,
     ) -> Result<(), RepositoryError> {
-        for path in self.waiting_files(git).await? {
-            let is_in = |files: &[WorkflowFile]| {
-                files.iter().any(|file| file.path == path && may_run(file, &visible(git)))
-            };
-            if !is_in(own) && marks.iter().all(|(marked, _)| *marked != path) {
-                let is_required = self.target_files(git).await?.as_deref().is_none_or(is_in);
-                marks.push((path, if is_required { Mark::MissingFile } else { Mark::SkippedAfterApproval }));
+        let head = self.head(&git.reference()).await?.filter(|head| head.sha == git.sha);
+        for (path, check) in head.iter().flat_map(|head| &head.checks.files) {
+            if *check == Check::Marked(Mark::AwaitingApproval)
+                && !own.iter().any(|file| file.path == *path && may_run(file, &visible(git)))
+                && marks.iter().all(|(marked, _)| marked != path)
+            {
+                marks.push((path.clone(), Mark::MissingFile));
             }
         }
         Ok(())
-    }
-
-    /// The files that wait for an approval of the pull request, perhaps for an earlier target branch. Leaves out
-    /// those that also wait in another pull request of the commit, because both share one status.
-    async fn waiting_files(&self, git: &GitOrigin) -> Result<Vec<Text>, RepositoryError> {
-        let (repo, sha, reference) = (git.repo.clone(), git.sha.clone(), git.reference());
-        let search = move |state: &State| {
-            let waits = |head: &Head, path: &Text| {
-                head.sha == sha && head.checks.files.get(path) == Some(&Check::Marked(Mark::AwaitingApproval))
-            };
-            let Some(own) = state.head(&repo, &reference) else { return Vec::new() };
-            let is_shared = |path: &Text| {
-                state
-                    .heads_of(&repo, "refs/pull/")
-                    .any(|(name, head)| *name != *reference && waits(head, path))
-            };
-            own.checks.files.keys().filter(|path| waits(own, path) && !is_shared(path)).cloned().collect()
-        };
-        Ok(self.service.cluster.inspect(search).await?)
     }
 
     /// Whether an earlier request has left the file unapproved. Only an approval ends that, because the request may

@@ -100,19 +100,16 @@ impl Turn<'_> {
             self.start(pending, &git, file, &details).await?;
         }
         // "Skipped" comes last, so that the commit is never green before its other files have a status.
-        marks.sort_by_key(|(_, mark)| *mark != Mark::MissingFile);
+        marks.sort_by_key(|(_, mark)| *mark == Mark::Skipped);
         for (path, mark) in marks {
             if mark == Mark::Skipped {
                 let mark = if is_approved { Mark::SkippedAfterApproval } else { mark };
                 reasons.push(self.mark_skipped(&commit.git, &path, mark).await?);
             } else {
                 self.mark(&commit.git, &path, mark).await?;
-                reasons.push(match mark {
-                    Mark::MissingFile => {
-                        format!("{path}: only the target branch has this check, so update the branch")
-                    }
-                    _ => format!("{path}: the target branch no longer has this check"),
-                });
+                reasons.push(format!(
+                    "{path}: only the target branch has or had this check, so update the branch"
+                ));
             }
         }
         Ok((!reasons.is_empty()).then(|| reasons.join("; ").into()))
