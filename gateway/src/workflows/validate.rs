@@ -27,7 +27,7 @@ pub async fn validate(gateway: Arc<Gateway>, call: Call) -> Answered {
     let text = call.document()?;
     let mut report = ValidationReport::default();
     let rules = gateway.confirm_rules(Rules::LATEST).await?;
-    let checked = gateway.catalog.compile(&text, rules).await.and_then(|compiled| {
+    let checked = gateway.catalog.validate(&text, rules).await.and_then(|compiled| {
         let stored =
             if query.inline || compiled.is_of_repository { None } else { Some(compiled.storable()?.name) };
         Ok((compiled, stored))

@@ -11,7 +11,7 @@ use orc_workflow::expression::{WorkflowCall, group_of};
 use serde_json::{Value, json};
 use tokio::sync::Mutex;
 
-use orc_workflow::definition::{Compiled, DefinitionErrors, Definitions};
+use orc_workflow::definition::{Compiled, Compiler, DefinitionErrors, Definitions};
 
 /// A longer text can take milliseconds to compile.
 const SHORT_TEXT_BYTES_MAX: usize = 8 << 10;
@@ -50,21 +50,38 @@ impl Catalog {
         Arc::new(Catalog { replica, definitions: Definitions::default(), compiling: Arc::default() })
     }
 
-    /// Compiles a caller's text. A long one gets another thread, so it delays no ordinary calls.
+    /// Compiles a caller's text, and caches the result.
     pub async fn compile(
         self: &Arc<Self>,
         text: &str,
         rules: Rules,
     ) -> Result<Arc<Compiled>, DefinitionErrors> {
-        let config = self.replica.reader().config();
-        if text.len() <= SHORT_TEXT_BYTES_MAX {
-            return self.definitions.get(text, &config, rules);
+        let (config, catalog) = (self.replica.reader().config(), self.clone());
+        match self.definitions.cached(text, &config, rules) {
+            Some(compiled) => Ok(compiled),
+            None => self.run_compiler(text, move |text| catalog.definitions.get(text, &config, rules)).await,
         }
-        let (turn, catalog, text) =
-            (self.compiling.clone().lock_owned().await, self.clone(), text.to_owned());
+    }
+
+    /// Compiles a draft. It stays out of the cache, where it could evict the definitions that runs use.
+    pub async fn validate(&self, text: &str, rules: Rules) -> Result<Compiled, DefinitionErrors> {
+        let config = self.replica.reader().config();
+        self.run_compiler(text, move |text| Compiler::new(&config).under(rules).text(text)).await
+    }
+
+    /// A long text gets another thread, so it delays no ordinary calls.
+    async fn run_compiler<T: Send + 'static>(
+        &self,
+        text: &str,
+        compile: impl FnOnce(&str) -> T + Send + 'static,
+    ) -> T {
+        if text.len() <= SHORT_TEXT_BYTES_MAX {
+            return compile(text);
+        }
+        let (turn, text) = (self.compiling.clone().lock_owned().await, text.to_owned());
         let compiled = orc_runtime::blocking(move || {
             let _turn = turn;
-            catalog.definitions.get(&text, &config, rules)
+            compile(&text)
         });
         compiled.await.expect("the compiler does not panic")
     }

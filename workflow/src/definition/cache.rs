@@ -43,8 +43,12 @@ impl Definitions {
         config: &Arc<ClusterConfig>,
         rules: Rules,
     ) -> Result<Arc<Compiled>, DefinitionErrors> {
-        let hash = Sha256::new().chain_update(rules.number().to_be_bytes()).chain_update(text).finalize();
-        self.get_or(hash.into(), config, || Compiler::new(config).under(rules).text(text))
+        self.get_or(hash_of(text, rules), config, || Compiler::new(config).under(rules).text(text))
+    }
+
+    /// Like [`Definitions::get`], but compiles nothing.
+    pub fn cached(&self, text: &str, config: &Arc<ClusterConfig>, rules: Rules) -> Option<Arc<Compiled>> {
+        self.find(&hash_of(text, rules), config)
     }
 
     /// Like [`Definitions::get`], but for a stored workflow. The workflow may have been accepted by an
@@ -60,12 +64,8 @@ impl Definitions {
         config: &Arc<ClusterConfig>,
         compile: impl FnOnce() -> Result<Compiled, DefinitionErrors>,
     ) -> Result<Arc<Compiled>, DefinitionErrors> {
-        {
-            let mut cache = self.cache.lock();
-            cache.use_config(config);
-            if let Some(compiled) = cache.by_text.get(&hash) {
-                return Ok(compiled);
-            }
+        if let Some(compiled) = self.find(&hash, config) {
+            return Ok(compiled);
         }
         let compiled = Arc::new(compile()?);
         let bytes = memory_bytes(&compiled);
@@ -74,6 +74,16 @@ impl Definitions {
         cache.by_text.insert(hash, compiled.clone(), bytes);
         Ok(compiled)
     }
+
+    fn find(&self, hash: &Hash, config: &Arc<ClusterConfig>) -> Option<Arc<Compiled>> {
+        let mut cache = self.cache.lock();
+        cache.use_config(config);
+        cache.by_text.get(hash)
+    }
+}
+
+fn hash_of(text: &str, rules: Rules) -> Hash {
+    Sha256::new().chain_update(rules.number().to_be_bytes()).chain_update(text).finalize().into()
 }
 
 /// An estimate. The parts that it leaves out are no larger than the source text.
@@ -100,6 +110,8 @@ mod tests {
         let first = definitions.get(text, &config, Rules::V5).expect("the workflow compiles");
         let again = definitions.get(text, &config, Rules::V5).expect("the workflow compiles");
         assert!(Arc::ptr_eq(&first, &again));
+        assert!(definitions.cached(text, &config, Rules::V5).is_some_and(|it| Arc::ptr_eq(&first, &it)));
+        assert!(definitions.cached(text, &config, Rules::V4).is_none());
         let older = definitions.get(text, &config, Rules::V4).expect("the workflow compiles");
         assert_eq!([&first, &older].map(|it| it.definition.rules_min()), [Rules::V5, Rules::V0]);
         let other =
