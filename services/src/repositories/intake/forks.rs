@@ -1,6 +1,6 @@
 //! Starts the one run that stands for an unapproved commit of a fork. See decision 092.
 
-use orc_domain::{Check, GitOrigin, Mark, PendingDelivery, Text};
+use orc_domain::{GitOrigin, Mark, PendingDelivery, Text};
 use orc_internal::git_host::HostError;
 use orc_workflow::definition::{
     Compiler,
@@ -54,26 +54,6 @@ impl Turn<'_> {
         Ok(Some(reasons.join("; ").into()))
     }
 
-    /// Ends the checks that only an earlier target required. A skip would show untested code as green, also after a
-    /// change back to that target.
-    pub(super) async fn end_waiting_files(
-        &self,
-        git: &GitOrigin,
-        own: &[WorkflowFile],
-        marks: &mut Vec<(Text, Mark)>,
-    ) -> Result<(), RepositoryError> {
-        let head = self.head(&git.reference()).await?.filter(|head| head.sha == git.sha);
-        for (path, check) in head.iter().flat_map(|head| &head.checks.files) {
-            if *check == Check::Marked(Mark::AwaitingApproval)
-                && !own.iter().any(|file| file.path == *path && may_run(file, &visible(git)))
-                && marks.iter().all(|(marked, _)| marked != path)
-            {
-                marks.push((path.clone(), Mark::MissingFile));
-            }
-        }
-        Ok(())
-    }
-
     /// Whether an earlier request has left the file unapproved. Only an approval ends that, because the request may
     /// be for another target branch.
     async fn is_held(&self, git: &GitOrigin, file: &WorkflowFile) -> Result<bool, HostError> {
@@ -92,6 +72,11 @@ impl Turn<'_> {
     }
 }
 
-fn may_run(file: &WorkflowFile, git: &Git) -> bool {
+pub(super) fn may_run(file: &WorkflowFile, git: &Git) -> bool {
     file.compiled.is_err() || file.has_trigger(git)
+}
+
+/// Also true for a pull request from a branch, because a fork may have proposed the same commit before.
+pub(super) fn ends_approval(git: &GitOrigin) -> bool {
+    git.pr.is_some() && !git.needs_approval
 }

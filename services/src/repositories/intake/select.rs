@@ -1,12 +1,13 @@
 //! Chooses the workflow files that a delivery starts, and those that get a status without a run.
 
 use orc_domain::{
-    GitEvent, GitOrigin, HostKind, Mark, PendingDelivery, RefChange, Repository, Rules, Text, Trust,
+    Check, GitEvent, GitOrigin, HostKind, Mark, PendingDelivery, RefChange, Repository, Rules, Text, Trust,
 };
 use orc_workflow::definition::repository::{FOLDER, is_workflow_path};
 
 use super::{
     files::WorkflowFile,
+    forks::{ends_approval, may_run},
     resolve::Commit,
     skips::Changes,
     starts::{Details, visible},
@@ -90,42 +91,49 @@ impl Turn<'_> {
         Ok(selection)
     }
 
-    /// The files that the target of a pull request has got since its merge base. Without a status, a required
-    /// check would block the pull request, and the host would show no reason.
+    /// The files that the target of a pull request has or had, but the commit does not run. Without a status, a
+    /// required check would block the pull request with no reason. A skip would show untested code as green.
     pub(super) async fn missing_files(
         &mut self,
         pending: &PendingDelivery,
         commit: &Commit,
         own: &[WorkflowFile],
         known: Option<Changes>,
-    ) -> Result<Vec<(Text, Mark)>, RepositoryError> {
-        let Some(target) = commit.git.target.as_ref().filter(|_| pending.covers_all_files()) else {
-            return Ok(Vec::new());
-        };
-        // The approval of a fork has left a pending status, which needs an end even if the fork has changed the file.
+    ) -> Result<Vec<Text>, RepositoryError> {
         let (git, is_approved) = (visible(&commit.git), matches!(pending.change, RefChange::Approved { .. }));
-        let is_missing = |path: &str| {
-            !own.iter().any(|file| match &file.compiled {
-                Ok(_) if is_approved => *file.path == *path && file.has_trigger(&git),
-                Ok(_) | Err(_) => file.sources.iter().any(|source| source == path),
-            })
+        let runs = |path: &str| own.iter().any(|file| *file.path == *path && may_run(file, &git));
+        let mut missing: Vec<Text> = Vec::new();
+        if ends_approval(&commit.git) {
+            let head = self.head(&commit.git.reference()).await?.filter(|head| head.sha == commit.git.sha);
+            for (path, check) in head.iter().flat_map(|head| &head.checks.files) {
+                if *check == Check::Marked(Mark::AwaitingApproval) && !runs(path) {
+                    missing.push(path.clone());
+                }
+            }
+        }
+        let Some(target) = &commit.git.target else {
+            return Ok(missing);
+        };
+        // Older rules store no marks. A pending status needs an end even if the fork has changed the file.
+        let is_missing = |path: &str| match is_approved {
+            true => !runs(path),
+            false => !own.iter().any(|file| file.sources.iter().any(|source| source == path)),
         };
         let paths = self.hosts.files(&self.remote, target, FOLDER).await?;
         if !paths.iter().any(|path| is_workflow_path(path) && is_missing(path)) {
-            return Ok(Vec::new());
+            return Ok(missing);
         }
         let changes = match known {
             Some(changes) => changes,
             None => self.changes(commit).await?,
         };
-        let mut marks = Vec::new();
         for file in changes.target.iter().filter(|file| is_missing(&file.path)) {
             let is_deleted = changes.paths.iter().flatten().any(|path| *path == *file.path) && !is_approved;
-            if file.has_trigger(&git) && !is_deleted {
-                marks.push((file.path.clone(), Mark::MissingFile));
+            if file.has_trigger(&git) && !is_deleted && !missing.contains(&file.path) {
+                missing.push(file.path.clone());
             }
         }
-        Ok(marks)
+        Ok(missing)
     }
 }
 

@@ -16,6 +16,7 @@ use serde_json::{Value, json};
 
 use super::{
     files::WorkflowFile,
+    forks::ends_approval,
     resolve::Commit,
     select::{Selection, queued_pull_request},
     turn::Turn,
@@ -76,11 +77,9 @@ impl Turn<'_> {
         }
         let Selection { mut starts, mut marks, mut reasons, changes } =
             self.select(pending, commit, &files).await?;
-        marks.extend(self.missing_files(pending, commit, &files, changes).await?);
-        // A fork may have proposed the same commit before.
-        let is_approved = commit.git.pr.is_some() && !commit.git.needs_approval;
-        if is_approved && pending.covers_all_files() {
-            self.end_waiting_files(&commit.git, &files, &mut marks).await?;
+        if pending.covers_all_files() {
+            let missing = self.missing_files(pending, commit, &files, changes).await?;
+            marks.extend(missing.into_iter().map(|path| (path, Mark::MissingFile)));
         }
         if starts.is_empty() && reasons.is_empty() && marks.is_empty() {
             let wanted = pending.file.as_deref().unwrap_or("for this event in .orc/");
@@ -103,7 +102,7 @@ impl Turn<'_> {
         marks.sort_by_key(|(_, mark)| *mark == Mark::Skipped);
         for (path, mark) in marks {
             if mark == Mark::Skipped {
-                let mark = if is_approved { Mark::SkippedAfterApproval } else { mark };
+                let mark = if ends_approval(&commit.git) { Mark::SkippedAfterApproval } else { mark };
                 reasons.push(self.mark_skipped(&commit.git, &path, mark).await?);
             } else {
                 self.mark(&commit.git, &path, mark).await?;
