@@ -52,6 +52,7 @@ class Cluster:
         self.ca = folder / "ca.pem"
         self.admin_token: str | None = None
         self.nodes = [Node(self, number) for number in range(1, size + 1)]
+        self._workers: list[str] = []
 
     def __enter__(self) -> Self:
         try:
@@ -62,6 +63,7 @@ class Cluster:
         return self
 
     def __exit__(self, *_: object) -> None:
+        self.processes.stop(self._workers)
         for node in self.nodes:
             node.kill()
 
@@ -119,7 +121,8 @@ class Cluster:
         return {"ORC_ADDR": ",".join(node.url for node in self.nodes if node.is_running), **login}
 
     def start_worker(self, name: str, *flags: object) -> int:
-        """Returns the process id, without waiting for the worker."""
+        """Returns the process id, without waiting for the worker. The worker stops with the cluster."""
+        self._workers.append(name)
         return self.processes.start(name, [self.binary, "worker", "--name", name, *flags], self.variables()).pid
 
     def orc(self, *arguments: str | Path) -> str:

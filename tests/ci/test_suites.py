@@ -75,12 +75,9 @@ def test_named_suites_run_alone_and_only_their_results_are_recorded(tmp_path: Pa
 def test_a_connected_repository_builds_its_own_programs(tmp_path: Path) -> None:
     with Cluster(tmp_path / "cluster", access=True) as cluster:
         cluster.start_worker("ci", "--allow=run", f"--workspaces={tmp_path}/workspaces")
-        try:
-            cluster.orc("repo", "add", clone(tmp_path / "clone"), "--name=orc", "--poll=5s")
-            cluster.orc("runs", "watch", "@last")
-            assert "reports/chaos-pipelines" in cluster.orc("runs", "logs", "@last")
-        finally:
-            cluster.processes.stop(["ci"])
+        cluster.orc("repo", "add", clone(tmp_path / "clone"), "--name=orc", "--poll=5s")
+        cluster.orc("runs", "watch", "@last")
+        assert "reports/chaos-pipelines" in cluster.orc("runs", "logs", "@last")
 
 
 def clone(folder: Path, rules: str = "", workflow: str = WORKFLOW) -> Path:
