@@ -247,7 +247,7 @@ function testPushesOfPeople(host) {
   test("no round brings back what a forced push has removed", async () => {
     // The branch goes back behind a person's commit, or behind only the agent's last one.
     const cases = [{ secret: "key\n" }, undefined].map(async (pushed) => {
-      const pull = await propose(host, "echo new > round$round");
+      const pull = await propose(host, `echo ${Boolean(pushed)} > round$round`);
       const first = await waits(pull, UNREVIEWED);
       const head = pushed ? host.push(pushed, pull.branch) : first;
       await until("the landing knows the head", () => host.pull(pull.number).body.includes(head));
@@ -273,7 +273,8 @@ function testPushesOfPeople(host) {
       return null;
     };
     const cases = Object.entries({ unsent: "round1", undone: "round2", refused: "other\nround2" }).map(async ([fate, files]) => {
-      const pull = await propose(host, "echo new > round$round");
+      // With equal files, two cases could build the same commit, which the push of either would deliver.
+      const pull = await propose(host, `echo ${fate} > round$round`);
       const first = await waits(pull, UNREVIEWED);
       faults.set(pull.branch, (receive) => {
         if (fate === "refused") host.push({ other: "" }, pull.branch);
