@@ -18,6 +18,9 @@ const FOLDERS: [&str; 3] = ["HOME", "PWD", "TMPDIR"];
 /// The longest value that a message repeats, in bytes.
 const SHOWN_BYTES_MAX: usize = 200;
 
+/// The names in the `env` of a workflow or template, and whether each entry holds a secret.
+pub(super) type DeclaredEnv = Rc<BTreeMap<String, bool>>;
+
 /// The dependency graph of the `env` entries.
 struct Entries<'n> {
     nodes: BTreeMap<&'n str, &'n Node>,
@@ -28,7 +31,8 @@ struct Entries<'n> {
 /// entry that contains a secret.
 pub(super) fn read(reader: &mut Reader<'_>, env: &Node) {
     let entries = entries(reader, env);
-    reader.env.push(entries.nodes.keys().map(|name| (*name).to_owned()).collect());
+    let declared = entries.nodes.iter().map(|(name, node)| ((*name).to_owned(), holds_secret(node)));
+    reader.env.push(Rc::new(declared.collect()));
     for (name, uses) in &entries.uses {
         for used in uses {
             check_use(reader, &entries, name, used);
@@ -115,6 +119,17 @@ pub(super) fn check_secrets(report: &mut Report, root: &Node) {
             entry.key
         );
         report.warn_once(&entry.value, &warning);
+    }
+}
+
+/// Warns about an expression that reads an entry with a secret. Only the worker's node fills in secrets.
+pub(super) fn advise_on_use(reader: &mut Reader<'_>, node: &Node, name: &str) {
+    if reader.env.iter().rev().find_map(|env| env.get(name)) == Some(&true) {
+        let warning = format!(
+            "`env.{name}` holds a secret, so it is empty in an expression: name the secret itself in the `env`, \
+             `with` or `http` of a step, or read `${name}` in a script"
+        );
+        reader.report.advise(node, &warning);
     }
 }
 

@@ -365,6 +365,7 @@ impl NameScope<'_> {
                 }
                 ("env", Some(name)) => {
                     check_env(reader, node, name);
+                    super::env::advise_on_use(reader, node, name);
                     self.check_exported(&mut reader.report, node, name);
                 }
                 ("trigger", Some(field)) if !names_of(&TRIGGER).contains(&field.as_str()) => {
@@ -553,7 +554,7 @@ fn check_var(reader: &mut Reader<'_>, node: &Node, name: &String) {
 }
 
 fn check_env(reader: &mut Reader<'_>, node: &Node, name: &str) {
-    let declared = || reader.env.iter().flat_map(|names| names.iter());
+    let declared = || reader.env.iter().flat_map(|env| env.keys());
     if declared().any(|known| known == name) {
         return;
     }

@@ -1,13 +1,14 @@
 //! Reads typed values from the document tree and reports invalid values. The reader also collects the names
 //! used in expressions, so that the `names` module can check them.
 
-use std::{collections::BTreeSet, ops::RangeInclusive, rc::Rc, time::Duration};
+use std::{collections::BTreeSet, ops::RangeInclusive, time::Duration};
 
 use orc_domain::{ClusterConfig, Labels, Priority, Retry, Rules, Text};
 
 use super::{
     CheckExpression, InputSchema,
     duration::{duration_of_number, format_duration, parse_duration},
+    env::DeclaredEnv,
     error::{Report, code},
     field_hints,
     graph::Mark,
@@ -68,7 +69,7 @@ pub(super) struct Reader<'c> {
     /// The local variables in scope, such as the item of a `foreach` or the `output` of a step.
     pub(super) bound: Vec<Text>,
     /// Names of the entries in the `env` of the workflow and of each enclosing template.
-    pub(super) env: Vec<Rc<[String]>>,
+    pub(super) env: Vec<DeclaredEnv>,
     /// The declared secrets.
     pub(super) secrets: Vec<String>,
     /// Whether the current value is passed to a task. Only such values may contain secrets.

@@ -1,7 +1,7 @@
 //! Reads `templates` and `uses`. A template is compiled again for each use, because its steps inherit the
 //! settings of the step that uses it.
 
-use std::{collections::BTreeSet, mem, rc::Rc};
+use std::{collections::BTreeSet, mem};
 
 use orc_domain::{ClusterConfig, ComponentId, Json, StepKind, TemplateUse, Text};
 use serde_json::Value as JsonValue;
@@ -14,6 +14,7 @@ use super::{
     bundle::is_path,
     call,
     document::read_mode,
+    env::DeclaredEnv,
     error::code,
     form::{config_of, object},
     graph::{Linker, Mark, STEPS_MAX},
@@ -65,7 +66,7 @@ pub(super) struct Expansion {
 /// The names that exist only inside a template.
 pub(super) struct TemplateScope {
     inputs: InputSchema,
-    env: Vec<Rc<[String]>>,
+    env: Vec<DeclaredEnv>,
     /// The names that the template's `env`, `outputs` and other settings use.
     pub(super) uses: Vec<Use>,
 }

@@ -451,3 +451,22 @@ fn a_job_with_outputs_keeps_its_artifacts() {
         "{outputs:?}"
     );
 }
+
+#[test]
+fn an_env_entry_with_a_secret_is_empty_in_an_expression() {
+    let warning = "`env.KEY` holds a secret";
+    let template = |env: &str| {
+        format!("- uses: t\ntemplates: {{ t: {{ env: {env}, steps: [{{ run: x, if: env.KEY == 'a' }}] }} }}")
+    };
+    check(
+        "strict: true\nsecrets: [KEY]\nenv: { KEY: '${{ secrets.KEY }}', PLAIN: a }",
+        &[
+            ("- { run: x, env: { A: 'Bearer ${{ env.KEY }}' } }", warning),
+            ("- { run: x, if: env.KEY != '' }", warning),
+            ("- { run: x, image: a, services: { b: { image: b, command: ['${{ env.KEY }}'] } } }", warning),
+            ("- { run: x, env: { A: '${{ env.PLAIN }}' } }", ""),
+            (&template("{ OTHER: a }"), warning),
+            (&template("{ KEY: a }"), ""),
+        ],
+    );
+}
