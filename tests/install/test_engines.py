@@ -42,7 +42,21 @@ steps:
   - services: { db: { image: localhost/healthy, command: [sleep, "300"], env: { KEY: "${{ secrets.KEY }}" } } }
     env: { KEY: "${{ secrets.KEY }}", EMPTY: "" }
     run: getent hosts db && echo "EXPORTED=$KEY" >> $ORC_ENV
-  - run: test -n "$EXPORTED"
+  - run: test -n "$EXPORTED" && mkdir "$EXPORTED"
+  - shell: env INNER=${{ secrets.KEY }} sh -e {0}
+    workdir: ${{ secrets.KEY }}
+    with: { args: [plain, "", "a=${{ secrets.KEY }}"] }
+    run: |
+      test "$INNER $PWD $*" = "$EXPORTED /workspace/$EXPORTED plain  a=$EXPORTED"
+      ! env | grep ORC_HIDDEN
+  - { id: mask, run: 'echo ::add-mask::hush-masked; echo key=hush-masked >> $ORC_OUTPUT' }
+  - services:
+      db: &masked
+        image: localhost/base
+        command: [sh, -c, 'touch "/$$-$0"; sleep 300', "${{ steps.mask.outputs.key }}"]
+        ready: ls /1-*masked
+    run: getent hosts db
+  - { services: { db: *masked }, steps: [{ run: getent hosts db }] }
 """
 
 
@@ -93,9 +107,9 @@ def check_service(machine: Machine, client: str) -> None:
 
 def check_no_secret_stays(machine: Machine, client: str) -> None:
     """Podman's database does not overwrite the configuration of a removed container."""
-    assert not machine.run(f"{client} secret ls --quiet 2>/dev/null")
+    until("the block's service is removed", lambda: not machine.run(f"{client} secret ls --quiet 2>/dev/null"))
     folders = "/var/lib/orc-worker/.local/share/containers /run/orc-worker"
-    assert not machine.run(f"grep -rl --exclude-dir=overlay {SECRET} {folders} || test $? = 1")
+    assert not machine.run(f"grep -rl --exclude-dir=overlay -e {SECRET} -e hush-masked {folders} || test $? = 1")
 
 
 def check_short_name(machine: Machine) -> None:

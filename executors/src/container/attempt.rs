@@ -155,10 +155,13 @@ impl<'a> Attempt<'a> {
 
     /// An earlier step can export a secret that this attempt does not know, but not under a name with `ORC_`.
     fn may_be_secret(&self, name: &str, value: &str) -> bool {
+        !name.starts_with("ORC_") || name == "ORC_TOKEN" || self.has_secret(value)
+    }
+
+    pub(super) fn has_secret(&self, text: &str) -> bool {
         let masks = Masks::in_memory(self.ctx).values().clone();
         let secrets = self.ctx.secrets().into_iter().flat_map(TaskSecrets::iter).map(|(_, secret)| secret);
-        let mut known = secrets.chain(masks.iter().map(String::as_str));
-        !name.starts_with("ORC_") || name == "ORC_TOKEN" || known.any(|secret| value.contains(secret))
+        secrets.chain(masks.iter().map(String::as_str)).any(|secret| text.contains(secret))
     }
 
     /// Podman's database keeps traces of a removed container's variables, but its store of secrets does not.

@@ -1,6 +1,7 @@
 // The first process of a script's container. Arguments: merged|framed PROGRAM [ARGUMENT...]
 // It reaps orphans, and exits with the program's status. After SIGHUP it also waits for all other processes.
 // SIGTERM does the same, and is passed on to them. `process/relayed.rs` describes the frames.
+// With `exec` as its first argument, it only restores the secrets of a service, and becomes the program.
 
 #include <errno.h>
 #include <fcntl.h>
@@ -53,11 +54,34 @@ static long checked(long result) {
     return CALL(exit, 125, 0, 0, 0);
 }
 
+static char *strip_prefix(char *text, const char *prefix) {
+    while (*prefix)
+        if (*text++ != *prefix++) return NULL;
+    return text;
+}
+
 static const char *search_path(char **env) {
-    for (; *env; env++)
-        for (int at = 0; (*env)[at] == "PATH="[at];)
-            if (++at == 5) return *env + at;
+    for (char *path; *env; env++)
+        if ((path = strip_prefix(*env, "PATH="))) return path;
     return "/bin:/usr/bin";
+}
+
+// Undoes the hiding of `init.rs`, and removes its variables.
+static void restore_secrets(char **argv, char **env) {
+    char **kept = env;
+    for (char *rest; *env; env++) {
+        if ((rest = strip_prefix(*env, "ORC_HIDDEN_WORKDIR="))) {
+            if (CALL(chdir, rest, 0, 0, 0) == 0) continue;
+            print("the script cannot enter its `workdir`: check that the image has this folder\n");
+            CALL(exit, 125, 0, 0, 0);
+        } else if (strip_prefix(*env, "ORC_HIDDEN_ARGUMENT_")) {
+            for (char **word = argv; *word; word++)
+                if ((rest = strip_prefix(*env, *word)) && *rest == '=') *word = rest + 1;
+        } else {
+            *kept++ = *env;
+        }
+    }
+    *kept = NULL;
 }
 
 // Returns whether the file exists. A file without `#!` is a shell script, for which `argv[-1]` has room.
@@ -88,16 +112,21 @@ static bool search_and_execute(char *name, char **argv, char **env) {
     }
 }
 
-static void start(char **argv, char **env) {
-    program = checked(CALL(clone, SIGCHLD, 0, 0, 0));
-    if (program) return;
-    CALL(setpgid, 0, 0, 0, 0);
-    CALL(rt_sigprocmask, SIG_UNBLOCK, &SIGNALS, 0, sizeof SIGNALS);
+static void become_program(char **argv, char **env) {
+    restore_secrets(argv, env);
     char *name = argv[0];
     bool exists = search_and_execute(name, argv, env);
     print(name);
     print(exists ? ": cannot be executed: check its permissions\n" : ": not found: add it to the image\n");
     CALL(exit, exists ? 126 : 127, 0, 0, 0);
+}
+
+static void start(char **argv, char **env) {
+    program = checked(CALL(clone, SIGCHLD, 0, 0, 0));
+    if (program) return;
+    CALL(setpgid, 0, 0, 0, 0);
+    CALL(rt_sigprocmask, SIG_UNBLOCK, &SIGNALS, 0, sizeof SIGNALS);
+    become_program(argv, env);
 }
 
 // This process keeps the pipes as its own streams, because some programs log to /proc/1/fd/1.
@@ -151,6 +180,7 @@ static bool handle_signals(void) {
 }
 
 int main(int argc, char **argv) {
+    if (argv[1][0] == 'e') become_program(argv + 2, argv + argc + 1);
     CALL(rt_sigprocmask, SIG_BLOCK, &SIGNALS, 0, sizeof SIGNALS);
     sources[2].fd = checked(CALL(signalfd4, -1, &SIGNALS, sizeof SIGNALS, SFD_CLOEXEC | SFD_NONBLOCK));
     engine_errors = checked(CALL(fcntl, STDERR_FILENO, F_DUPFD_CLOEXEC, 3, 0));

@@ -5,6 +5,7 @@
 mod attempt;
 mod cleanup;
 mod engine;
+mod init;
 mod modes;
 mod options;
 mod script;

@@ -8,6 +8,7 @@ use orc_client::TaskError;
 use orc_client::wire::container::Container;
 
 use super::attempt::{Attempt, NewContainer, QUOTE_BYTES};
+use super::init::{create_with_init, workdir_option};
 use super::options::{limits, mount};
 use super::user::{lend, register};
 use super::{Enclosure, HOME, Job, OUT_OF_MEMORY};
@@ -19,8 +20,6 @@ use crate::sandbox;
 pub(super) const WORKSPACE: &str = "/workspace";
 /// The exit code of a process that SIGKILL has ended.
 const KILLED: i32 = 137;
-/// The name and the content of `init.c` in the container's root folder.
-const INIT: (&str, &[u8]) = (".orc-init", include_bytes!(concat!(env!("OUT_DIR"), "/init")));
 /// The line that `init.c` prints after a SIGTERM that came neither from the worker nor from the container.
 const INTERRUPTED: &str = "orc: the container was stopped from outside";
 
@@ -38,7 +37,7 @@ pub(super) async fn create(
     let mut options = limits(*memory, *cpus);
     options.extend(gpus.iter().map(|gpus| format!("--gpus={gpus}")));
     options.extend(mounts(job, &root, folder).map_err(no_folder)?);
-    options.push(format!("--workdir={}", workdir(job.root, program.dir.as_deref())?.display()));
+    let workdir = workdir(job.root, program.dir.as_deref())?;
     // The worker logs the output. A copy in the engine's log would keep secrets unmasked.
     options.extend(["--log-driver=none".to_owned(), "--no-healthcheck".to_owned()]);
     options.extend(["--init=false".to_owned(), "--stop-signal=SIGTERM".to_owned()]);
@@ -70,12 +69,11 @@ pub(super) async fn create(
         // The image has no home folder for the worker's user.
         env.entry("HOME".to_owned()).or_insert_with(|| HOME.to_owned());
     }
-    let first = [format!("/{}", INIT.0), if program.merges_streams { "merged" } else { "framed" }.to_owned()];
-    let argv = first.into_iter().chain(init.iter().chain(&program.argv).map(text)).collect();
+    options.push(workdir_option(attempt, &workdir.to_string_lossy(), &mut env));
+    let mode = if program.merges_streams { "merged" } else { "framed" };
+    let argv = init.iter().chain(&program.argv).map(text).collect();
     let name = attempt.name("script");
-    attempt.create(NewContainer { name: &name, image, options, env, argv }).await?;
-    // A mount would inherit `noexec` from the worker's temporary folder.
-    attempt.write_files(&format!("{name}:/"), &[INIT], 0o555).await?;
+    create_with_init(attempt, mode, NewContainer { name: &name, image, options, env, argv }).await?;
     register(attempt, job, &name, &user).await;
     if job.engine.is_podman && job.has_own_network() {
         attempt.initialize(&name).await?;

@@ -12,6 +12,7 @@ use tokio::time::{sleep, timeout};
 
 use super::OUT_OF_MEMORY;
 use super::attempt::{Attempt, NewContainer, QUOTE_BYTES};
+use super::init::{create_with_init, must_hide};
 use super::options::{invalid, limits};
 use super::script::memory_advice;
 use crate::redaction::Redaction;
@@ -49,7 +50,13 @@ pub(super) async fn start(
         options.extend(["--log-driver=json-file".to_owned(), "--log-opt=max-size=10m".to_owned()]);
         options.extend(service.port.filter(|_| publishes).map(|port| format!("--publish=127.0.0.1::{port}")));
         let container = container_name(attempt, name);
-        attempt.create(NewContainer { name: &container, image: &service.image, options, env, argv }).await?;
+        let new = NewContainer { name: &container, image: &service.image, options, env, argv };
+        // The masked output of an earlier step can be an argument.
+        if new.argv.iter().any(|word| must_hide(attempt, word)) {
+            Box::pin(create_with_init(attempt, "exec", new)).await?;
+        } else {
+            attempt.create(new).await?;
+        }
         attempt.start(&container, &format!("the service {name}")).await?;
     }
     Ok(())

@@ -115,4 +115,23 @@ mod tests {
             );
         }
     }
+
+    #[test]
+    fn the_init_process_restores_hidden_arguments_and_the_folder() {
+        for (mode, folder, expected) in [
+            ("merged", "/dev", (0, "/dev|a=b\n||c|kept|")),
+            ("exec", "/dev", (0, "/dev|a=b\n||c|kept|")),
+            ("exec", "/dev/null", (125, "")),
+        ] {
+            let script = r#"env | grep HIDDEN; printf '%s|' "$PWD" "$0" "$@" "$PLAIN""#;
+            let output = std::process::Command::new(concat!(env!("OUT_DIR"), "/init"))
+                .args([mode, "sh", "-c", script, "ORC_HIDDEN_ARGUMENT_1", "", "ORC_HIDDEN_ARGUMENT_10"])
+                .env_clear()
+                .envs([("ORC_HIDDEN_ARGUMENT_1", "a=b\n"), ("ORC_HIDDEN_ARGUMENT_10", "c")])
+                .envs([("ORC_HIDDEN_WORKDIR", folder), ("PLAIN", "kept")])
+                .output()
+                .unwrap();
+            assert_eq!((output.status.code().unwrap(), &*String::from_utf8_lossy(&output.stdout)), expected);
+        }
+    }
 }
