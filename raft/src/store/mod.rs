@@ -26,6 +26,7 @@ mod packing;
 mod published;
 mod reader;
 pub(crate) mod records;
+mod recovery;
 mod retention;
 pub(crate) mod rocks;
 mod scrub;

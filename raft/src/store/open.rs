@@ -2,7 +2,7 @@
 //! are not, the [`StartError`] says what to do.
 
 use std::{
-    fs::{self, File, TryLockError},
+    fs::{File, TryLockError},
     path::{Path, PathBuf},
     sync::Arc,
     time::Duration,
@@ -19,12 +19,12 @@ use super::{
     copy::COPIES_MAX,
     deferred::Deferred,
     disk::StateDisk,
-    files::{create_folder, file_names, start_error},
+    files::{create_folder, start_error},
     flusher::{Flusher, FlusherHandle},
     folders::Folders,
     load::Loaded,
     published::Published,
-    records::damaged_kind,
+    recovery::{check_database, check_state},
     snapshot::Snapshots,
 };
 use crate::{
@@ -149,23 +149,6 @@ fn open_log(folders: &Folders, identity: &Identity, has_pointer: bool) -> Result
     Ok(log)
 }
 
-/// Fails if a database has lost its file `CURRENT`. RocksDB would start a new database and delete the tables.
-/// Also fails if RocksDB would hang at a damaged record.
-fn check_database(folder: &Path) -> Result<(), StartError> {
-    let names = file_names(folder).map_err(start_error(folder))?;
-    if !names.is_empty() {
-        let path = folder.join("CURRENT");
-        fs::metadata(&path).map_err(start_error(path))?;
-    }
-    for name in names.iter().filter(|name| name.ends_with(".log") || name.starts_with("MANIFEST-")) {
-        let path = folder.join(name);
-        if let Some(at) = damaged_kind(&fs::read(&path).map_err(start_error(&path))?) {
-            return Err(StartError::LogLength { path, at });
-        }
-    }
-    Ok(())
-}
-
 fn open_state(
     folders: &Folders,
     current: Option<PathBuf>,
@@ -176,7 +159,7 @@ fn open_state(
         None => folders.next().map_err(start_error("the state's folder"))?,
     };
     create_folder(&folder).map_err(start_error(&folder))?;
-    check_database(&folder)?;
+    check_state(&folder)?;
     let wrap = StateDisk::start_error(&folder);
     let disk = StateDisk::open(&folder).map_err(|error| wrap(ReadError::Disk(error)))?;
     phases.end("tables");

@@ -11,8 +11,10 @@ const HEADER: usize = 7;
 const KINDS: std::ops::RangeInclusive<u8> = 1..=4;
 /// The kinds of records that end a write.
 const FINAL_KINDS: [u8; 2] = [1, 4];
+/// The kinds in recycled files, which neither database has.
+const RECYCLED_KINDS: [u8; 6] = [5, 6, 7, 8, 11, 131];
 
-/// The offset of the first record whose length is damaged. RocksDB would drop the record and everything after
+/// The offset of the first record whose length is damaged or erased. RocksDB would drop the record and those after
 /// it, as if a crash had truncated it. Dropping is safe only if no valid record follows.
 pub fn damaged_length(file: &Path) -> std::io::Result<Option<usize>> {
     Ok(find(&fs::read(file)?))
@@ -22,13 +24,21 @@ fn find(bytes: &[u8]) -> Option<usize> {
     offsets(bytes).last().filter(|at| body(bytes, *at).is_none() && follows(bytes, at + 1))
 }
 
-/// The offset of the first record whose kind is damaged. RocksDB reads some kinds in an endless loop.
+/// The offset of the first record with the kind of a recycled file. RocksDB reads such a header in an endless loop,
+/// before it checks the length or the checksum. After other damage, it continues with the next block.
 pub fn damaged_kind(bytes: &[u8]) -> Option<usize> {
-    offsets(bytes).find(|at| {
-        let Some([kind, content @ ..]) = body(bytes, *at) else { return false };
-        let was_written = |kind: u8| checksum(&[&[kind], content].concat()) == stored_checksum(bytes, *at);
-        !KINDS.contains(kind) && KINDS.into_iter().any(was_written)
+    bytes.chunks(BLOCK).enumerate().find_map(|(number, block)| {
+        let at = offsets(block).find(|at| RECYCLED_KINDS.contains(&block[at + HEADER - 1]))?;
+        read(&block[..at]).map(|_| number * BLOCK + at)
     })
+}
+
+/// The offset of the first record that is damaged or incomplete.
+pub fn unreadable(bytes: &[u8]) -> Option<usize> {
+    let is_valid =
+        |at: usize| body(bytes, at).is_some_and(|body| checksum(body) == stored_checksum(bytes, at));
+    let incomplete = || read(bytes).map(|contents| contents.end).filter(|end| *end < bytes.len());
+    offsets(bytes).find(|at| !is_valid(*at)).or_else(incomplete)
 }
 
 /// The writes in a file.
@@ -56,19 +66,18 @@ pub fn read(bytes: &[u8]) -> Option<Contents> {
     Some(contents)
 }
 
-/// The offset of each record, up to the first one that does not fit or to preallocated space.
+/// The offset of each record, up to the first one without a body.
 fn offsets(bytes: &[u8]) -> impl Iterator<Item = usize> {
     let next = |at: &usize| {
         let end = at + HEADER - 1 + body(bytes, *at)?.len();
         Some(if BLOCK - end % BLOCK < HEADER { end.next_multiple_of(BLOCK) } else { end })
     };
-    let is_record = |at: &usize| bytes.get(at + 4..at + HEADER).is_some_and(|rest| rest != [0; 3]);
-    std::iter::successors(Some(0), next).take_while(is_record)
+    std::iter::successors(Some(0), next).take_while(|at| at + HEADER <= bytes.len())
 }
 
-/// The kind and the content of a record, unless they exceed the block or the file.
+/// The kind and the content of a record, unless they exceed the block or the file, or the header is empty.
 fn body(bytes: &[u8], at: usize) -> Option<&[u8]> {
-    bytes.get(at..at + HEADER)?;
+    bytes.get(at + 4..at + HEADER).filter(|rest| *rest != [0; 3])?;
     let end = at + HEADER + length_of(bytes, at);
     bytes.get(at + HEADER - 1..end).filter(|_| end <= (at / BLOCK + 1) * BLOCK)
 }
@@ -119,6 +128,16 @@ mod tests {
             assert_eq!(find(&log[..length]), None, "cut at {length}");
         }
         assert_eq!(find(&[log, vec![0; 500]].concat()), None);
+    }
+
+    #[test]
+    fn a_recycled_kind_counts_only_where_rocksdb_reads_a_header() {
+        let mut log = [log(), vec![5; HEADER]].concat();
+        assert_eq!(damaged_kind(&log), Some(log.len() - HEADER));
+        log[HEADER] ^= 1;
+        assert_eq!(damaged_kind(&log), None);
+        log.resize(BLOCK + HEADER, 5);
+        assert_eq!(damaged_kind(&log), Some(BLOCK));
     }
 
     #[test]

@@ -50,9 +50,14 @@ pub fn compare(checksums: &Checksums, folder: &Path, name: &str, found: u32) -> 
 }
 
 fn open_verified(folder: &Path) -> Result<StateDisk, SnapshotError> {
+    let disk = open_read_only(folder).map_err(SnapshotError::Database)?;
+    read_blocks(&disk.db, &[], usize::MAX)?;
+    Ok(disk)
+}
+
+pub fn open_read_only(folder: &Path) -> Result<StateDisk, rocksdb::Error> {
     let options = verifying_options();
-    let db = DB::open_for_read_only(&options, folder, false).map_err(SnapshotError::Database)?;
-    read_blocks(&db, &[], usize::MAX)?;
+    let db = DB::open_for_read_only(&options, folder, false)?;
     Ok(StateDisk { db, path: folder.to_owned(), options })
 }
 

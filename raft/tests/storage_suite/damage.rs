@@ -111,7 +111,7 @@ fn flip(path: &Path, at: u64) {
 }
 
 #[tokio::test]
-async fn a_flipped_kind_of_record_does_not_hang_the_start() {
+async fn a_damaged_header_of_a_record_neither_hangs_the_start_nor_drops_records() {
     for (database, part) in
         [("log", ".log"), ("log", "MANIFEST"), ("state-0", ".log"), ("state-0", "MANIFEST")]
     {
@@ -122,11 +122,52 @@ async fn a_flipped_kind_of_record_does_not_hang_the_start() {
         drop(node);
         let file = largest(&folder.path().join("group-0").join(database), part);
         let bytes = fs::read(&file).unwrap();
-        let second_record = 7 + u64::from(u16::from_le_bytes([bytes[4], bytes[5]]));
-        flip(&file, second_record + 6);
-        let error = Node::open_with(folder.path(), options(1)).await.err();
-        assert!(matches!(&error, Some(StartError::LogLength { path, .. }) if *path == file), "{error:?}");
+        let second = record_offsets(&bytes)[1];
+        // The state may lose its newest writes.
+        let count = if (database, part) == ("state-0", ".log") { 2 } else { 4 };
+        for (fields, byte) in [(6..7, 5), (0..7, 131), (5..6, 0x7f), (0..7, 0)].into_iter().take(count) {
+            let mut damaged = bytes.clone();
+            damaged[second..][fields].fill(byte);
+            fs::write(&file, damaged).unwrap();
+            assert_refused(folder.path(), &file).await;
+        }
     }
+}
+
+#[tokio::test]
+async fn a_cut_manifest_is_refused_only_if_it_loses_a_table() {
+    let mut fixture = Fixture::new().await;
+    fixture.node.add_history(3, 1).await;
+    // A snapshot flushes the state, so the manifest ends with a new table.
+    build(&mut fixture.node).await;
+    fixture.node.add_history(4, 1).await;
+    fixture.node.reader.sync().await.unwrap();
+    let (file, folder) = (fixture.file("state-0", "MANIFEST"), fixture.folder.path());
+    drop(fixture.node);
+    let bytes = fs::read(&file).unwrap();
+    let offsets = record_offsets(&bytes);
+    let table = offsets.windows(2).rfind(|record| record[1] - record[0] > 80).unwrap()[0];
+    for kept in [3, 40] {
+        fs::write(&file, &bytes[..table + kept]).unwrap();
+        assert_refused(folder, &file).await;
+    }
+    fs::write(&file, [&bytes, &bytes[table..table + 40]].concat()).unwrap();
+    Node::open(folder).await;
+}
+
+/// The start of each record and the end of the last one, in a file of one block.
+fn record_offsets(bytes: &[u8]) -> Vec<usize> {
+    let next =
+        |at: &usize| Some(at + 7 + usize::from(u16::from_le_bytes(*bytes.get(at + 4..)?.first_chunk()?)));
+    std::iter::successors(Some(0), next).collect()
+}
+
+async fn assert_refused(folder: &Path, file: &Path) {
+    let error = Node::open_with(folder, options(1)).await.err();
+    assert!(
+        matches!(&error, Some(StartError::LogLength { path, .. }) if path == file),
+        "{file:?}: {error:?}"
+    );
 }
 
 #[tokio::test]
