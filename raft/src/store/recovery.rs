@@ -33,11 +33,13 @@ pub fn check_state(folder: &Path) -> Result<(), StartError> {
     check_database(folder)?;
     let mut files = files_with_records(folder)?.into_iter().peekable();
     while let Some(path) = files.next() {
-        let is_newest_log = files.peek().is_none() && !is_manifest(&path);
-        let gap = if is_newest_log {
-            damaged_length(&path)
-        } else {
+        let gap = if is_manifest(&path) {
             fs::read(&path).map(|bytes| unreadable(&bytes))
+        } else if files.peek().is_some() {
+            // An older log remains only during a flush, and can have lost whole records at its end.
+            fs::read(&path).map(|bytes| unreadable(&bytes).or(Some(bytes.len())))
+        } else {
+            damaged_length(&path)
         };
         // A crash can leave the same bytes, so only the rows can tell.
         if let Some(at) = gap.map_err(start_error(&path))? {
@@ -66,7 +68,7 @@ fn is_manifest(path: &Path) -> bool {
 }
 
 fn has_all_rows(folder: &Path) -> Result<bool, ReadError> {
-    tracing::info!("a file of the state is incomplete: verifying all rows");
+    tracing::info!("a file of the state may be incomplete: verifying all rows");
     let disk = open_read_only(folder)?;
     Ok(disk.hash_rows()? == disk.head()?.position.hash)
 }

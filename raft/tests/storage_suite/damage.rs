@@ -155,6 +155,24 @@ async fn a_cut_manifest_is_refused_only_if_it_loses_a_table() {
     Node::open(folder).await;
 }
 
+#[tokio::test]
+async fn a_gap_between_two_write_ahead_logs_of_the_state_is_refused() {
+    let mut fixture = Fixture::new().await;
+    let (older, mut ends) = (fixture.file("state-0", ".log"), Vec::new());
+    for round in 3..6 {
+        fixture.node.add_history(round, 1).await;
+        fixture.node.reader.sync().await.unwrap();
+        ends.push(fs::read(&older).unwrap().len());
+    }
+    drop(fixture.node);
+    let bytes = fs::read(&older).unwrap();
+    fs::write(older.with_file_name("001000.log"), &bytes[ends[1]..]).unwrap();
+    fs::write(&older, &bytes[..ends[0]]).unwrap();
+    assert_refused(fixture.folder.path(), &older).await;
+    fs::write(&older, &bytes[..ends[1]]).unwrap();
+    Node::open(fixture.folder.path()).await;
+}
+
 /// The start of each record and the end of the last one, in a file of one block.
 fn record_offsets(bytes: &[u8]) -> Vec<usize> {
     let next =
