@@ -12,7 +12,7 @@ use crate::{
     codec::{self, Corrupt, Kind, LogRecord, Owner, Place, Stored, VoteRow, Why},
     error::{ReadError, StartError},
     store::{
-        records,
+        recovery::check_log,
         rocks::{bytes_between, first_within, log_options, open_error, settle},
     },
     types::{LogEntry, LogId, Vote},
@@ -60,26 +60,11 @@ pub struct Writes<'a> {
     buffer: Vec<u8>,
 }
 
-/// Fails if a damaged length field would cause RocksDB to truncate the log.
-fn check_lengths(path: &Path) -> Result<(), StartError> {
-    let failed = |source| StartError::File { path: path.to_owned(), source };
-    let files = std::fs::read_dir(path).map_err(failed)?;
-    for file in files {
-        let file = file.map_err(failed)?.path();
-        if file.extension().is_some_and(|extension| extension == "log")
-            && let Some(at) = records::damaged_length(&file).map_err(failed)?
-        {
-            return Err(StartError::LogLength { path: file, at });
-        }
-    }
-    Ok(())
-}
-
 impl LogDisk {
     /// Opens the database and checks that it belongs to the data folder with this `incarnation`. A missing
     /// database is an error unless `may_create` is set.
     pub fn open(path: &Path, incarnation: Uuid, may_create: bool) -> Result<LogDisk, StartError> {
-        check_lengths(path)?;
+        check_log(path, may_create)?;
         let families = ["default", FACTS].map(|name| ColumnFamilyDescriptor::new(name, log_options()));
         let db = DB::open_cf_descriptors(&log_options(), path, families)
             .and_then(|db| settle(&db).map(|()| db))

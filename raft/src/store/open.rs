@@ -24,7 +24,7 @@ use super::{
     folders::Folders,
     load::Loaded,
     published::Published,
-    recovery::{check_database, check_state},
+    recovery::check_state,
     snapshot::Snapshots,
 };
 use crate::{
@@ -137,9 +137,6 @@ fn open_log(folders: &Folders, identity: &Identity, has_pointer: bool) -> Result
     create_folder(&folder).map_err(start_error(&folder))?;
     let last_state = folders.last_number().map_err(start_error("the state's folder"))?;
     // The log is created before the first state, so a folder with a state must have a log.
-    if last_state.is_some() {
-        check_database(&folder)?;
-    }
     let log = OpenedLog::open(&folder, identity.incarnation, last_state.is_none())?;
     // If the pointer file is missing, the cleanup deletes all state folders. That is safe only if the state
     // can be rebuilt from the log.

@@ -3,8 +3,6 @@
 //! These files consist of blocks of 32 KiB. Each record in a block starts with a checksum, a length and a
 //! kind. A write that crosses the end of a block is split into several records.
 
-use std::{fs, path::Path};
-
 const BLOCK: usize = 32 * 1024;
 const HEADER: usize = 7;
 /// The valid kinds of records: complete, first fragment, middle fragment and last fragment.
@@ -16,11 +14,7 @@ const RECYCLED_KINDS: [u8; 6] = [5, 6, 7, 8, 11, 131];
 
 /// The offset of the first record whose length is damaged or erased. RocksDB would drop the record and those after
 /// it, as if a crash had truncated it. Dropping is safe only if no valid record follows.
-pub fn damaged_length(file: &Path) -> std::io::Result<Option<usize>> {
-    Ok(find(&fs::read(file)?))
-}
-
-fn find(bytes: &[u8]) -> Option<usize> {
+pub fn damaged_length(bytes: &[u8]) -> Option<usize> {
     offsets(bytes).last().filter(|at| body(bytes, *at).is_none() && follows(bytes, at + 1))
 }
 
@@ -125,9 +119,9 @@ mod tests {
     fn a_log_cut_short_by_a_crash_is_accepted() {
         let log = log();
         for length in 0..=log.len() {
-            assert_eq!(find(&log[..length]), None, "cut at {length}");
+            assert_eq!(damaged_length(&log[..length]), None, "cut at {length}");
         }
-        assert_eq!(find(&[log, vec![0; 500]].concat()), None);
+        assert_eq!(damaged_length(&[log, vec![0; 500]].concat()), None);
     }
 
     #[test]
@@ -144,6 +138,6 @@ mod tests {
     fn a_damaged_record_length_is_detected() {
         let mut log = log();
         log[5] ^= 0x10;
-        assert_eq!(find(&log), Some(0));
+        assert_eq!(damaged_length(&log), Some(0));
     }
 }

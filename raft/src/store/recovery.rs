@@ -14,40 +14,46 @@ use super::{
 };
 use crate::error::{ReadError, StartError};
 
-/// Fails if RocksDB would hang at a damaged record, or ignore valid records of the manifest.
-pub fn check_database(folder: &Path) -> Result<(), StartError> {
+/// Fails if RocksDB would hang at a damaged record of the Raft log, or ignore valid records.
+pub fn check_log(folder: &Path, may_create: bool) -> Result<(), StartError> {
+    // A crash during the first start can leave a database that has no manifest yet.
+    if may_create && !folder.join("CURRENT").exists() {
+        return Ok(());
+    }
     for path in files_with_records(folder)? {
-        let mut damage = damaged_kind(&fs::read(&path).map_err(start_error(&path))?);
-        if damage.is_none() && is_manifest(&path) {
-            damage = damaged_length(&path).map_err(start_error(&path))?;
-        }
-        if let Some(at) = damage {
+        let bytes = fs::read(&path).map_err(start_error(&path))?;
+        if let Some(at) = damaged_header(&bytes) {
             return Err(StartError::LogLength { path, at });
         }
     }
     Ok(())
 }
 
-/// Also fails if the state would lack some writes, but have later ones. The Raft log replaces only the newest writes.
+/// Fails if RocksDB would hang, or if the state would lack some writes, but have later ones. The Raft log replaces
+/// only the newest writes.
 pub fn check_state(folder: &Path) -> Result<(), StartError> {
-    check_database(folder)?;
+    let mut first_gap = None;
     let mut files = files_with_records(folder)?.into_iter().peekable();
     while let Some(path) = files.next() {
-        let gap = if is_manifest(&path) {
-            fs::read(&path).map(|bytes| unreadable(&bytes))
+        let bytes = fs::read(&path).map_err(start_error(&path))?;
+        let (damage, gap) = if is_manifest(&path) {
+            (damaged_header(&bytes), unreadable(&bytes))
         } else if files.peek().is_some() {
             // An older log remains only during a flush, and can have lost whole records at its end.
-            fs::read(&path).map(|bytes| unreadable(&bytes).or(Some(bytes.len())))
+            (damaged_kind(&bytes), unreadable(&bytes).or(Some(bytes.len())))
         } else {
-            damaged_length(&path)
+            (damaged_kind(&bytes), damaged_length(&bytes))
         };
-        // A crash can leave the same bytes, so only the rows can tell.
-        if let Some(at) = gap.map_err(start_error(&path))? {
-            let is_whole = has_all_rows(folder).map_err(StateDisk::start_error(folder))?;
-            return if is_whole { Ok(()) } else { Err(StartError::LogLength { path, at }) };
+        if let Some(at) = damage {
+            return Err(StartError::LogLength { path, at });
         }
+        first_gap = first_gap.or(gap.map(|at| StartError::LogLength { path, at }));
     }
-    Ok(())
+    // A crash can leave the same bytes, so only the rows can tell.
+    match first_gap {
+        Some(error) if !has_all_rows(folder).map_err(StateDisk::start_error(folder))? => Err(error),
+        _ => Ok(()),
+    }
 }
 
 /// The current manifest, and then the write-ahead logs from the oldest. Fails if the database has lost its file
@@ -61,6 +67,10 @@ fn files_with_records(folder: &Path) -> Result<Vec<PathBuf>, StartError> {
         names.sort_by_key(|name| name.trim_end_matches(".log").parse::<u64>().ok());
     }
     Ok(names.iter().map(|name| folder.join(name)).collect())
+}
+
+fn damaged_header(bytes: &[u8]) -> Option<usize> {
+    damaged_kind(bytes).or_else(|| damaged_length(bytes))
 }
 
 fn is_manifest(path: &Path) -> bool {
