@@ -149,25 +149,26 @@ pub(super) async fn run(global: &Global, args: WorkerArgs) -> Result<(), Failure
             "a worker needs at least one action: use --allow, --exec or --agent".to_owned(),
         ));
     }
+    let stop = stop_requested();
     if !global.quiet {
         note(&format!("Worker {id} offers {} · ends on Ctrl-C", actions.join(", ")));
         worker = worker.on_connected(|address| note(&format!("Connected to {address}")));
     }
     // Spawn the worker on the runtime's threads, where its tasks also run. If the worker ran on the main
     // thread, each task would need a system call to wake that thread.
-    match tokio::spawn(worker.run(drain_requested(runs_programs))).await {
+    match tokio::spawn(worker.run(drain_requested(stop, runs_programs))).await {
         Ok(ended) => Ok(ended?),
         Err(panic) => std::panic::resume_unwind(panic.into_panic()),
     }
 }
 
-async fn drain_requested(runs_programs: bool) {
+async fn drain_requested(stop: impl Future<Output = ()>, runs_programs: bool) {
     let witness = async {
         if runs_programs {
             orc_executors::exit_if_terminated_with_children().await;
         }
     };
-    tokio::join!(stop_requested(), witness);
+    tokio::join!(stop, witness);
 }
 
 fn new_worker(client: &Client, args: &WorkerArgs) -> Result<Worker, Failure> {

@@ -179,10 +179,13 @@ fn of_flags(args: &ServerArgs) -> Result<Layer, ConfigErrors> {
 }
 
 /// Waits for a shutdown signal. If `with_stdin` is set, closing stdin also ends the wait.
-async fn shutdown(with_stdin: bool) {
-    tokio::select! {
-        () = stop_requested() => {}
-        () = stdin_closed(), if with_stdin => {}
+fn shutdown(with_stdin: bool) -> impl Future<Output = ()> {
+    let stop = stop_requested();
+    async move {
+        tokio::select! {
+            () = stop => {}
+            () = stdin_closed(), if with_stdin => {}
+        }
     }
 }
 

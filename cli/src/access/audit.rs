@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use clap::Args;
+use futures::{StreamExt, stream};
 use orc_client::{
     Error, EventStream,
     wire::{AuditQuery, AuditRecord, Millis, Timestamp},
@@ -80,26 +81,30 @@ pub(crate) async fn run(global: &Global, out: &Out, args: AuditArgs) -> Result<(
     (query.before, query.until) = args.until.map(|at| (at.seq, at.time)).unwrap_or_default();
     (query.limit, query.cluster) = (Some(args.limit), args.cluster);
     with_timeout(global, async {
-        if !args.follow || args.since.is_none() {
-            query.sort = args.since.is_none().then(|| "-seq".to_owned());
-            let mut page = access.audit(&query).await.map_err(explain_old_node)?;
-            page.items.sort_by_key(|record| record.seq);
-            if !args.follow && out.wants_one_document() {
-                return out.document(&page);
-            }
-            page.items.iter().try_for_each(|record| show(out, record))?;
-            if let Some(last) = page.items.get(args.limit as usize - 1).filter(|_| args.since.is_some()) {
-                out.hint(&format!("more records may follow: --since {}", last.seq));
-            }
-            query.since = Some(page.last_seq);
+        if args.follow && args.since.is_some() {
+            return follow(out, Vec::new(), access.audit_stream(&query).await?).await;
         }
-        if args.follow { follow(out, access.audit_stream(&query).await?).await } else { Ok(()) }
+        query.sort = args.since.is_none().then(|| "-seq".to_owned());
+        let mut page = access.audit(&query).await.map_err(explain_old_node)?;
+        page.items.sort_by_key(|record| record.seq);
+        if args.follow {
+            query.since = Some(page.last_seq);
+            return follow(out, page.items, access.audit_stream(&query).await?).await;
+        }
+        if out.wants_one_document() {
+            return out.document(&page);
+        }
+        page.items.iter().try_for_each(|record| show(out, record))?;
+        if let Some(last) = page.items.get(args.limit as usize - 1).filter(|_| args.since.is_some()) {
+            out.hint(&format!("more records may follow: --since {}", last.seq));
+        }
+        Ok(())
     })
     .await
 }
 
-async fn follow(out: &Out, records: EventStream) -> Result<(), Failure> {
-    show_each(records, |record| match record {
+async fn follow(out: &Out, earlier: Vec<AuditRecord>, later: EventStream) -> Result<(), Failure> {
+    show_each(stream::iter(earlier).map(Ok).chain(later), |record| match record {
         Ok(record) => show(out, &record),
         Err(Error::EventsReset { first_seq }) => {
             note(&format!("the records before {first_seq} are no longer stored"));

@@ -109,11 +109,12 @@ enum WorkloadName {
 pub(crate) async fn run(global: &Global, out: &Out, args: BenchArgs) -> Result<(), Failure> {
     let options = select_cluster(global, args)?;
     let begun = Instant::now();
+    let interrupt = interrupted();
     let stop = async {
         match global.timeout {
             // The benchmark ends on either a timeout or an interruption.
-            Some(timeout) => drop(tokio::time::timeout(timeout, interrupted()).await),
-            None => interrupted().await,
+            Some(timeout) => drop(tokio::time::timeout(timeout, interrupt).await),
+            None => interrupt.await,
         }
     };
     let report = super::run(&options, stop).await.map_err(|error| match (error, global.timeout) {

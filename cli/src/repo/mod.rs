@@ -17,6 +17,7 @@ use crate::{
     Failure, Global, Out,
     args::{PageArgs, ids, inputs::InputArgs},
     connect::{client, with_timeout},
+    interrupted,
     output::watch::{WatchArg, show_or_watch},
     runs::start::watch_run,
 };
@@ -208,9 +209,9 @@ async fn all(client: &Client) -> Result<Vec<RepoView>, Error> {
 }
 
 async fn watch_all(global: &Global, out: &Out, client: &Client, runs: &[String]) -> Result<(), Failure> {
-    let mut verdict = Ok(());
+    let (mut verdict, mut stop) = (Ok(()), std::pin::pin!(interrupted()));
     for run in runs {
-        match watch_run(global, out, client, run, true).await {
+        match watch_run(global, out, client, run, true, &mut stop).await {
             Err(Failure::NotCompleted) => verdict = Err(Failure::NotCompleted),
             other => other?,
         }

@@ -33,6 +33,7 @@ use crate::{
     batch::bulk,
     confirm::confirm,
     connect::{client, with_timeout},
+    interrupted,
     logs::{self, RunLogsArgs},
     output::{
         Column, column, ids_column, optional_column, spare_column, style, text_column,
@@ -286,7 +287,7 @@ pub(crate) async fn run(global: &Global, out: &Out, command: RunsCommand) -> Res
         }
         RunsCommand::Watch { id, no_exit_status } => {
             let id = with_timeout(global, ids::run(&client, &id, Access::Read)).await?;
-            watch_run(global, out, &client, &id, !no_exit_status).await
+            watch_run(global, out, &client, &id, !no_exit_status, interrupted()).await
         }
         RunsCommand::Logs(args) => with_timeout(global, logs::show_run(out, &client, args)).await,
         RunsCommand::Transcript(args) => with_timeout(global, transcript::show(out, &client, args)).await,

@@ -20,6 +20,7 @@ use crate::{
     args::ids::{self, Access},
     confirm::confirm,
     connect::{with_time_limits, with_timeout},
+    interrupted,
     output::note,
     workflow::repository_folder,
 };
@@ -80,8 +81,9 @@ pub(super) async fn run(
     let request = request.trigger(Value::Object(trigger));
     let (handle, started) = with_timeout(global, async { Ok(request.send_told().await?) }).await?;
     ids::remember(&local, handle.id());
+    let stop = interrupted();
     start::show_started(out, &local, &compiled.definition.name, started, true).await?;
-    start::watch_run(global, out, &local, handle.id(), true).await?;
+    start::watch_run(global, out, &local, handle.id(), true, stop).await?;
     with_timeout(global, require_executed(&local, handle.id(), &step)).await
 }
 

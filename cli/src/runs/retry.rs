@@ -11,6 +11,7 @@ use super::{RunActionArgs, start::watch_run};
 use crate::{
     Failure, Global, Out,
     args::{ids, inputs::Types, values},
+    interrupted,
     output::style,
 };
 
@@ -114,8 +115,9 @@ pub(super) async fn show(
     let status = style::status(started.status.as_str());
     let line = format!("Run {} is {status}{}{duplicate_note}", started.run_id, of.unwrap_or_default());
     if watch {
+        let stop = interrupted();
         out.hint(&line);
-        return watch_run(global, out, client, &started.run_id, true).await;
+        return watch_run(global, out, client, &started.run_id, true, stop).await;
     }
     out.item(started, &started.run_id, || line)?;
     out.hint(&format!("watch it: orc runs watch {}", started.run_id));

@@ -142,9 +142,10 @@ pub(crate) async fn run(global: &Global, out: &Out, args: RunArgs) -> Result<(),
     let sent = with_timeout(global, async { Ok(start.send_told().await?) }).await;
     let (handle, started) = sent.map_err(|failure| suggest_runs_command(failure, &args.workflow))?;
     ids::remember(&client, handle.id());
+    let stop = args.watch.then(interrupted);
     show_started(out, &client, &title, started, args.watch).await?;
-    if args.watch {
-        return watch_run(global, out, &client, handle.id(), !args.no_exit_status).await;
+    if let Some(stop) = stop {
+        return watch_run(global, out, &client, handle.id(), !args.no_exit_status, stop).await;
     }
     out.hint(&format!("watch it: orc runs watch {}", handle.id()));
     Ok(())
@@ -233,13 +234,14 @@ fn compile_with_inputs(args: &RunArgs) -> Result<(Compiled, Inputs), Failure> {
     Ok((compiled, inputs))
 }
 
-/// Watches a run until it ends. The progress goes to stderr, the result to stdout.
+/// Watches a run until it ends or `stop` completes. The progress goes to stderr, the result to stdout.
 pub(crate) async fn watch_run(
     global: &Global,
     out: &Out,
     client: &Client,
     id: &str,
     exit_status: bool,
+    stop: impl Future<Output = ()>,
 ) -> Result<(), Failure> {
     let is_quiet = global.quiet || out.is_structured();
     let mut progress = Progress::new(is_quiet);
@@ -250,7 +252,7 @@ pub(crate) async fn watch_run(
     };
     let followed = tokio::select! {
         followed = with_timeout(global, follow(client, id, draw)) => followed,
-        () = interrupted() => Err(Failure::Interrupted),
+        () = stop => Err(Failure::Interrupted),
     };
     progress.finish();
     let view = match followed {

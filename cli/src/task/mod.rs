@@ -316,10 +316,11 @@ async fn schedule(global: &Global, out: &Out, client: &Client, args: ScheduleArg
         let scheduled = TaskScheduled { task_id: handle.id().to_owned(), status };
         return out.item(&scheduled, handle.id(), || format!("Task {} is {}", handle.id(), scheduled.status));
     }
+    let stop = interrupted();
     out.hint(&format!("Task {}", style::bold(handle.id())));
     let ended = tokio::select! {
         ended = with_timeout(global, async { Ok(handle.wait().await?) }) => ended,
-        () = interrupted() => {
+        () = stop => {
             note(&format!("the task goes on: orc task get {}", handle.id()));
             Err(Failure::Interrupted)
         }
