@@ -12,7 +12,7 @@ const GRANTS = "--grant-actions=agent,repo.*,repo.land";
 
 export const HOSTS = {
   gitea: async (t, ...rest) => (await shareGitea(t))(t, ...rest),
-  github: async (t, ...rest) => connectDouble(await startGitHub(t), "hub/shop", ...rest),
+  github: async (t, cluster, files, name = "hub/shop") => connectDouble(await startGitHub(t), name, cluster, files),
   gitlab: async (t, ...rest) => connectDouble(await startGitLab(t), "lab/web/shop", ...rest),
 };
 

@@ -13,7 +13,7 @@ const PASSING = ["success", "neutral", "skipped"];
 export function mergeableState(github, pull) {
   const { repository, protection } = github;
   if (repository.hasConflict(pull.sha)) return "dirty";
-  if (protection?.strict && protection.contexts?.length && !repository.contains(pull.sha, "main")) return "behind";
+  if (protection?.strict && protection.contexts?.length && !repository.contains(pull.sha, repository.defaultBranch)) return "behind";
   if (pull.isBlocked || missingStatus(github, pull.sha)) return "blocked";
   return [...results(github, pull.sha).values()].every((result) => PASSING.includes(result)) ? "clean" : "unstable";
 }

@@ -10,7 +10,7 @@ const packet = (text) => (Buffer.byteLength(text) + 4).toString(16).padStart(4, 
  */
 export function refusedPush(double, request) {
   const { commands, capabilities, pack } = parse(request);
-  const { old, sha } = commands.find(({ ref }) => ref === "refs/heads/main") ?? {};
+  const { old, sha } = commands.find(({ ref }) => ref === `refs/heads/${double.repository.defaultBranch}`) ?? {};
   if (!sha || !double.protection) return undefined;
   if (pack.length > 0) double.repository.unpack(pack);
   const refused = double.refusePush({ sha, isForced: !double.repository.contains(sha, old) });

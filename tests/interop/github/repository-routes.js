@@ -55,7 +55,7 @@ export const REPOSITORY_ROUTES = Object.entries({
   "GET /pulls/{pull_number}": readPull,
   "GET /pulls/{pull_number}/files": ({ repository }, { pull_number, example }) =>
     repository
-      .changed(`main...${repository.pulls[pull_number - 1].sha}`)
+      .changed(`${repository.defaultBranch}...${repository.pulls[pull_number - 1].sha}`)
       .map((filename) => ({ ...example[0], filename, patch: repository.hunks(repository.pulls[pull_number - 1], filename) })),
   "POST /pulls/{pull_number}/reviews": addReview,
   "GET /activity": ({ repository }, { query, example }) =>
@@ -75,7 +75,8 @@ export const REPOSITORY_ROUTES = Object.entries({
         ...{ path, line, pull_request_review_id: review },
       })),
     ),
-  "POST /pulls": ({ repository }, { body, example }) => pullView(example, repository.addPull(body.head, body.body)),
+  "POST /pulls": ({ repository }, { body, example }) =>
+    repository.typeOf(body.base) ? pullView(example, repository.addPull(body.head, body.body)) : refusal(422, "Validation Failed"),
   "PATCH /pulls/{pull_number}": ({ repository }, { pull_number, body, example }) =>
     pullView(example, Object.assign(repository.pulls[pull_number - 1], body)),
   "PUT /pulls/{pull_number}/merge": mergePull,
@@ -136,7 +137,7 @@ function readPull(github, { pull_number, example }) {
   return {
     ...view,
     ...{ mergeable_state, mergeable: isKnown ? mergeable_state !== "dirty" : null },
-    changed_files: github.repository.changed(`main...${pull.sha}`).length,
+    changed_files: github.repository.changed(`${github.repository.defaultBranch}...${pull.sha}`).length,
   };
 }
 
@@ -144,8 +145,8 @@ function readPull(github, { pull_number, example }) {
 function updateBranch({ repository }, { pull_number, body }) {
   const pull = repository.pulls[pull_number - 1];
   if (body.expected_head_sha !== pull.sha) return refusal(422, "expected head sha didn't match current head ref.");
-  const tree = repository.git("merge-tree", "--write-tree", pull.sha, "main");
-  pull.sha = repository.git("commit-tree", "-p", pull.sha, "-p", "main", "-m", "Merge branch 'main'", tree);
+  const tree = repository.git("merge-tree", "--write-tree", pull.sha, repository.defaultBranch);
+  pull.sha = repository.git("commit-tree", "-p", pull.sha, "-p", repository.defaultBranch, "-m", "Merge branch 'main'", tree);
   repository.git("update-ref", `refs/pull/${pull.number}/head`, pull.sha);
   return {};
 }
@@ -235,7 +236,7 @@ export function deliverComment(github, number, comment) {
 }
 
 async function send({ repository }, event, body, hooks = repository.hooks) {
-  const about = { ...body.repository, full_name: repository.name, default_branch: "main" };
+  const about = { ...body.repository, full_name: repository.name, default_branch: repository.defaultBranch };
   const text = JSON.stringify({ ...body, repository: about });
   for (const { config } of hooks.filter(({ events }) => ["ping", ...events].includes(event))) {
     const signature = await sign(config.secret, text);

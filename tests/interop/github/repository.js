@@ -10,6 +10,7 @@ const ENV = { PATH: process.env.PATH, GIT_CONFIG_NOSYSTEM: "1" };
 
 export class Repository {
   folder = temporaryFolder();
+  defaultBranch = "main";
   hooks = [];
   /**
    * Each has `number`, `sha`, `branch`, `author` and `isFork`, and may have `isClosed`, `comments` and `reviews`.
@@ -32,7 +33,7 @@ export class Repository {
   }
 
   get listedPulls() {
-    return this.hidesPulls ? [] : this.pulls.filter(({ isClosed }) => !isClosed);
+    return this.hidesPulls ? [] : this.pulls.filter(({ isClosed, mergedAs }) => !isClosed && !mergedAs);
   }
 
   /** Answers a request for the list of pull requests. */
@@ -44,10 +45,10 @@ export class Repository {
     return this.#run(args).toString().trim();
   }
 
-  /** Adds a commit to `ref`, which starts at `main`. Returns the fields of a push. */
-  commit(files, ref = "refs/heads/main", message = `Change ${ref}`) {
+  /** Adds a commit to `ref`, which starts at the default branch. Returns the fields of a push. */
+  commit(files, ref = `refs/heads/${this.defaultBranch}`, message = `Change ${ref}`) {
     const head = (name) => this.git("for-each-ref", "--format=%(objectname)", name);
-    const before = head(ref) || head("refs/heads/main");
+    const before = head(ref) || head(`refs/heads/${this.defaultBranch}`);
     if (before) this.git("read-tree", before);
     for (const [name, content] of Object.entries(files)) {
       mkdirSync(dirname(join(this.folder, name)), { recursive: true });
@@ -100,11 +101,22 @@ export class Repository {
   }
 
   hasConflict(sha) {
-    return !this.#succeeds("merge-tree", "--write-tree", "main", sha);
+    return !this.#succeeds("merge-tree", "--write-tree", this.defaultBranch, sha);
   }
 
   unpack(pack) {
     this.#run(["unpack-objects", "-q"], pack);
+  }
+
+  /** A host's rename consists of this step and `retarget`. Only GitHub's double shows it. */
+  renameDefaultBranch(name) {
+    this.git("branch", "--move", this.defaultBranch, name);
+    this.defaultBranch = name;
+  }
+
+  /** A merged pull request keeps its target. */
+  retarget(name) {
+    for (const pull of this.pulls.filter(({ mergedAs }) => !mergedAs)) pull.target = name;
   }
 
   addHook(fields) {
@@ -119,15 +131,15 @@ export class Repository {
 
   addPull(branch, body) {
     const [number, sha] = [this.pulls.length + 1, this.git("rev-parse", branch)];
-    this.pulls.push({ number, sha, branch, body, author: "dev", isFork: false });
+    this.pulls.push({ number, sha, branch, body, author: "dev", isFork: false, target: this.defaultBranch });
     return this.pulls.at(-1);
   }
 
   merge(pull, isSquash) {
     const { sha } = pull;
-    const tree = this.git("merge-tree", "--write-tree", "main", sha);
-    pull.mergedAs = this.git("commit-tree", "-p", "main", ...(isSquash ? [] : ["-p", sha]), "-m", "Merge", tree);
-    this.git("update-ref", "refs/heads/main", pull.mergedAs);
+    const tree = this.git("merge-tree", "--write-tree", this.defaultBranch, sha);
+    pull.mergedAs = this.git("commit-tree", "-p", this.defaultBranch, ...(isSquash ? [] : ["-p", sha]), "-m", "Merge", tree);
+    this.git("update-ref", `refs/heads/${this.defaultBranch}`, pull.mergedAs);
   }
 
   addComment(number, body, author = "dev") {
@@ -161,7 +173,7 @@ export class Repository {
 
   /** The changes of a pull request to one file, without git's header. */
   hunks(pull, path) {
-    return this.git("diff", `main...${pull.sha}`, "--", path).match(/^@@.*/ms)?.[0] ?? "";
+    return this.git("diff", `${this.defaultBranch}...${pull.sha}`, "--", path).match(/^@@.*/ms)?.[0] ?? "";
   }
 
   /** `kept` tells whether the line is unchanged. The result is undefined outside the diff. */
@@ -182,7 +194,7 @@ export class Repository {
     const isPushed = ({ branch, mergedAs }) => !mergedAs && this.git("branch", "--list", branch);
     for (const pull of service === "receive-pack" ? this.pulls.filter(isPushed) : []) {
       pull.sha = this.git("rev-parse", pull.branch);
-      if (pull.sha === this.git("rev-parse", "main")) pull.mergedAs = pull.sha;
+      if (pull.sha === this.git("rev-parse", this.defaultBranch)) pull.mergedAs = pull.sha;
     }
     return answer;
   }

@@ -77,13 +77,19 @@ impl Action<'_> {
         let proposal = self.hosts.proposal(&self.remote, subject.number).await.map_err(unread)?;
         // An earlier call may have merged it. After a push, a host needs a moment to mark the pull request.
         let (request, target) = (&proposal.request, self.target()?);
-        if proposal.merged_as.is_some() && request.sha == subject.commit && request.base == target {
+        if proposal.merged_as.is_some()
+            && request.sha == subject.commit
+            && self.is_or_was_target(&request.base)
+        {
             let output = self.verify(arguments, subject, &proposal).await?;
             return self.found_merged(subject, &proposal, output).await;
         }
         let tip = head_of(&heads, target);
         if tip == subject.commit {
             return self.found_merged(subject, &proposal, merged(subject, &subject.commit)).await;
+        }
+        if proposal.is_open && is_of_agent(request) && request.base != target {
+            return Err(unmerged(self.wrong_target(subject.number).await));
         }
         let method =
             choose_method(arguments, method, subject, &proposal, &heads, target).map_err(unmerged)?;
@@ -204,7 +210,7 @@ impl Action<'_> {
             return Err(Failed::new(HOST_UNAVAILABLE, "the host has not finished the merge"));
         };
         let (Subject { base, number, .. }, branch) = (subject, proposal.request.base.as_str());
-        let cause = if branch != self.target()? {
+        let cause = if !self.is_or_was_target(branch) {
             "its target had changed".to_owned()
         } else if arguments.allow_moved_base
             || *commit == subject.commit
@@ -258,8 +264,6 @@ fn choose_method(
         return Err(Failed::invalid(format!("repo.pull_request has not opened #{number}: merge it by hand")));
     } else if head != commit {
         return Err(head_moved(subject, head));
-    } else if request.base != target {
-        ("BASE_MOVED", format!("#{number} does not target {target}: set that target, and retry the run"))
     } else if tip == base {
         return Ok(method);
     } else if arguments.allow_moved_base {

@@ -9,6 +9,7 @@ mod pull_request;
 mod readiness;
 mod readiness_view;
 mod review;
+mod target;
 mod texts;
 
 use std::{iter::successors, sync::Arc, time::Duration};
@@ -158,14 +159,16 @@ impl Action<'_> {
     async fn perform(&self, report: WorkerReport) -> Result<Value, Failed> {
         match &*self.task.action {
             GET_ISSUE => self.get_issue().await,
-            LAND if self.git.event == GitEvent::Comment => self.land(report).boxed().await,
+            LAND if self.git.event == GitEvent::Comment => {
+                self.unless_renamed(self.land(report).boxed().await).await
+            }
             REVIEW => self.review().await,
             COMMENT if self.git.event.is_review() => self.comment().await,
             _ if self.git.trust != Trust::Trusted => Err(Failed::new(NOT_GRANTED, UNTRUSTED)),
             COMMENT => self.comment().await,
-            PULL_REQUEST => self.pull_request(report.commit).await,
-            LAND => self.land(report).boxed().await,
-            MERGE => self.merge().await,
+            PULL_REQUEST => self.unless_renamed(self.pull_request(report.commit).await).await,
+            LAND => self.unless_renamed(self.land(report).boxed().await).await,
+            MERGE => self.unless_renamed(self.merge().await).await,
             other => {
                 Err(Failed::new(codes::ACTION_UNKNOWN, format!("`{other}` is no action of a repository")))
             }
@@ -206,12 +209,6 @@ impl Action<'_> {
 
     fn own_issue(&self) -> Option<u64> {
         if let GitEvent::Issue(number) = self.git.event { Some(number) } else { None }
-    }
-
-    /// The branch of a trusted run was the default branch, which may have another name by now.
-    fn target(&self) -> Result<&str, Failed> {
-        let message = "the run of a tag has no branch to change: use a run of the default branch";
-        self.git.branch.as_ref().map(|_| self.default_branch).ok_or_else(|| Failed::new(NOT_GRANTED, message))
     }
 
     /// Twelve digits that only this run and its retries compute for `subject`.

@@ -45,10 +45,11 @@ impl Action<'_> {
         let name = reference::of_branch(&branch);
         let head = self.hosts.heads(&self.remote, &[&name]).await?.refs.remove(&*name);
         let open = if head.is_some() { self.hosts.pull_requests(&self.remote).await? } else { Vec::new() };
-        let number = open
-            .iter()
-            .find(|open| !open.is_fork && open.branch == branch && open.base == base)
-            .map(|open| open.number);
+        let own: Vec<_> = open.iter().filter(|open| !open.is_fork && open.branch == branch).collect();
+        let number = own.iter().find(|open| open.base == base).map(|open| open.number);
+        if let (None, Some(other)) = (number, own.first()) {
+            self.await_retarget(other.number).await?;
+        }
         if head.as_ref() != Some(&sha) {
             if let Some(head) = &head {
                 self.check_own(&branch, head, number).await?;

@@ -135,6 +135,12 @@ impl Landing<'_> {
         command: &Command,
     ) -> Result<Value, Failed> {
         let (action, mut pull) = (self.action, self.with_ledger(proposal, head).await?);
+        // A merged pull request keeps the name that its target had.
+        if action.git.base.as_deref() == Some(&pull.proposal.request.base)
+            && let Some(commit) = pull.proposal.merged_as.clone()
+        {
+            return self.merged(pull, commit).await;
+        }
         if pull.proposal.request.base != self.target {
             return self.stop(pull, &format!("the queue takes only pull requests for {}", self.target)).await;
         }

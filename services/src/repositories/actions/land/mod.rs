@@ -184,10 +184,7 @@ impl Action<'_> {
     async fn head_and_tip(&self, branch: &str, target: &str) -> Result<(Option<String>, String), Failed> {
         let names = [reference::of_branch(branch), reference::of_branch(target)];
         let heads = self.hosts.heads(&self.remote, &[&*names[0], &*names[1]]).await?;
-        // The leader stores the new name with its next delivery or comparison.
-        if let Some(name) = heads.default_branch.filter(|name| name != target) {
-            return Err(self.paused(&format!("the default branch has changed from {target} to {name}")));
-        }
+        self.check_default_branch(&heads)?;
         let mut refs = heads.refs;
         let (head, tip) = (refs.get(&*names[0]).cloned(), refs.remove(&*names[1]));
         Ok((
@@ -218,7 +215,7 @@ impl Action<'_> {
     }
 
     /// With an output, the worker knows that the call has left nothing in doubt.
-    fn paused(&self, message: &str) -> Failed {
+    pub(super) fn paused(&self, message: &str) -> Failed {
         let mut failed = Failed { output: json!({"done": false}), ..self.waiting(message.to_owned()) };
         if failed.error.retryable.is_none() {
             failed.error.message += ". A landing needs newer rules to wait: run `orc cluster upgrade`";
@@ -229,13 +226,20 @@ impl Action<'_> {
 
 impl Landing<'_> {
     async fn find(&self) -> Result<Option<Proposal>, Failed> {
-        let Action { hosts, remote, .. } = self.action;
+        let Action { hosts, remote, git, .. } = self.action;
         let listed =
             self.open.iter().find(|request| request.branch == self.branch && request.base == self.target);
-        let number = match listed {
+        let mut number = match listed {
             Some(request) => Some(request.number),
             None => hosts.find_proposal(remote, &self.branch, self.target).await?,
         };
+        // A merged pull request keeps the name that its target had.
+        if number.is_none()
+            && self.open.iter().all(|request| request.branch != self.branch)
+            && let Some(old_target) = git.branch.as_deref().filter(|name| *name != self.target)
+        {
+            number = hosts.find_proposal(remote, &self.branch, old_target).await?;
+        }
         let Some(number) = number else { return Ok(None) };
         let proposal = hosts.proposal(remote, number).await?;
         // Any reader can propose the branch, and would then count as the own account.

@@ -1,7 +1,5 @@
 //! Puts the change of a round on the branch. The first one opens the pull request, and later edits add a commit.
 
-use std::time::Duration;
-
 use orc_api::repo_actions::HOST_UNAVAILABLE;
 use orc_domain::Role;
 use orc_internal::{
@@ -13,15 +11,13 @@ use serde_json::Value;
 use tokio::time::sleep;
 
 use super::{
-    super::{Action, BuiltCommit, Failed, pull_request::TITLE_CHARS_MAX, texts::inert},
+    super::{Action, BuiltCommit, Failed, pull_request::TITLE_CHARS_MAX, target::HOST_LAG, texts::inert},
     Change, Landing, Pull, cut, ended,
     ledger::{Ledger, Pending},
     notes::waiting,
 };
 
 const ANSWER_BYTES_MAX: usize = 40_000;
-/// For this long, a server of the host may show an earlier head, which looks like a forced push.
-const HOST_LAG: Duration = Duration::from_secs(10);
 const TITLE_DEFAULT: &str = "Apply an agent's change";
 pub(super) const WORKING: &str =
     "The agent is working on the feedback. If it has a question, answer on its issue or in the dashboard.";
@@ -36,11 +32,7 @@ impl Landing<'_> {
     pub(super) async fn begin(&mut self, change: &Change, head: Option<String>) -> Result<Value, Failed> {
         let action = self.action;
         if let Some(other) = self.open.iter().find(|request| request.branch == self.branch) {
-            let message = format!(
-                "#{} does not target {}: set that target, and retry the run",
-                other.number, self.target
-            );
-            return Err(Failed::new("BASE_MOVED", message));
+            return Err(action.wrong_target(other.number).await);
         }
         action.check_publishable().await?;
         if change.files.is_empty() {
@@ -118,6 +110,7 @@ impl Landing<'_> {
             }
             return Ok(None);
         }
+        // An earlier head looks like a forced push.
         sleep(HOST_LAG).await;
         let proposal = action.hosts.proposal(&action.remote, pull.number).await?;
         let is_same = proposal.is_open && proposal.body == pull.proposal.body;
