@@ -9,6 +9,7 @@ import { eventually, scope, startCluster } from "./cluster.js";
 import { pathOf, runsOf } from "./gitea/connect.js";
 import { PULL, PUSH, connectDouble } from "./github/connected.js";
 import { Quota } from "./github/quota.js";
+import { refusal } from "./github/server.js";
 
 const CI = { name: "CI", triggers: { push: {}, pullRequest: { paths: ["src/**"] } }, steps: [{ delay: "1ms" }] };
 
@@ -72,6 +73,25 @@ function testGitHub() {
     await shows(sha, PUSH, /^success: Completed/);
     assert.ok(host.requests.some(({ url, status }) => url.href.includes(sha) && url.pathname.endsWith(".orc") && status === 404));
     assert.equal((await runsOf(cluster, repository, sha)).length, 1);
+  });
+
+  test("a server that lacks a new pull request does not close it", async (t) => {
+    const { host, repository, shows } = await start(t, "github");
+    repository.commit({ "src/a": "" }, "refs/heads/work");
+    const pull = repository.addPull("work", "");
+    await host.deliverPull(pull);
+    await shows(pull.sha, PULL, /^success/);
+    // Each of two further deliveries reads the pull request once.
+    let reads = 0;
+    host.intercept = (request, handle) =>
+      request.path.endsWith("/pulls/1") && ++reads === 2 ? refusal(404, "Not Found") : handle(request);
+    await Promise.all([host.deliverPull(pull), host.deliverPull(pull)]);
+    const reasons = await eventually("both deliveries are handled", async () => {
+      const { items } = await cluster.call("GET", `${pathOf(repository)}/deliveries`);
+      const ignored = items.filter(({ ref, result }) => ref === "refs/pull/1/head" && result === "ignored");
+      return reads >= 2 && items.every(({ result }) => result !== "pending") && ignored.map(({ reason }) => reason);
+    });
+    assert.deepEqual([...new Set(reasons)], ["this commit was handled before"]);
   });
 
   test("a list has 30 items a page, and a link to the next one", async (t) => {

@@ -28,10 +28,15 @@ pub(super) const SAME_REQUEST_FOR: Duration = Duration::from_hours(6);
 const CHANGED: &str = "the issue has changed since it got its label, and its author has no write access: read it, and add the label again";
 const CONFIDENTIAL: &str =
     "the issue is confidential, and a run could publish it: `confidential: true` in the trigger allows that";
+const CLOSED: &str = "the issue is closed";
 const UNWANTED: &str = "no valid file of the default branch has the trigger `issue`";
 
 impl Turn<'_> {
-    pub(super) async fn resolve_issue(&mut self, number: u64) -> Result<Resolved, RepositoryError> {
+    pub(super) async fn resolve_issue(
+        &mut self,
+        pending: &PendingDelivery,
+        number: u64,
+    ) -> Result<Resolved, RepositoryError> {
         let Some(sha) = self.newest_sha().await? else { return Ok(Resolved::Ignored(UNWANTED)) };
         let files = self.workflow_files(&sha).await?;
         let labels: BTreeSet<String> =
@@ -39,8 +44,10 @@ impl Turn<'_> {
         if labels.is_empty() && self.head(&reference::of_issue(number)).await?.is_none() {
             return Ok(Resolved::Ignored(UNWANTED));
         }
-        let Some(issue) = self.hosts.issue(&self.remote, number).await?.filter(|issue| issue.open) else {
-            return Ok(Resolved::Removed("the issue is closed"));
+        let issue = match self.hosts.issue(&self.remote, number).await? {
+            Some(issue) if issue.open => issue,
+            Some(_) => return Ok(Resolved::Removed(CLOSED)),
+            None => return Ok(self.missing(pending, CLOSED).await?),
         };
         let added = self.new_labelings(&issue, &labels).await?;
         let Some(last) = added.iter().max_by_key(|labeling| labeling.id) else {

@@ -3,13 +3,13 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use orc_domain::{
-    DeliveryResult, DeliverySource, DeliveryVia, Head, HostKind, PendingDelivery, RepositorySettings, State,
-    Text, Timestamp,
+    DeliveryResult, DeliverySource, DeliveryVia, Head, HostKind, PendingDelivery, RefChange,
+    RepositorySettings, State, Text, Timestamp,
 };
 use orc_internal::git_host::Heads;
 use orc_raft::error::ReadError;
 
-use super::turn::Turn;
+use super::{resolve::Resolved, turn::Turn};
 use crate::repositories::{RepositoryError, reference};
 
 /// For how long a host's answers may be behind its deliveries.
@@ -40,6 +40,35 @@ impl Turn<'_> {
         let name = delivery.reference.clone().unwrap_or_default();
         let is_recent = move |state: &State| just_delivered(state, &repo, now, USUAL_LAG_MAX).contains(&name);
         self.service.cluster.inspect(is_recent).await
+    }
+
+    /// The host lacks the subject of a delivery. If a hook has just announced that subject, the answer may come from a
+    /// server that lags, and must not cancel its runs.
+    pub(super) async fn missing(
+        &self,
+        pending: &PendingDelivery,
+        reason: &'static str,
+    ) -> Result<Resolved, ReadError> {
+        let (repo, began_at) = (self.repository.name.clone(), self.began_at);
+        let name = pending.delivery.reference.clone().unwrap_or_default();
+        let is_removal = pending.change == RefChange::Removed;
+        let may_lag = move |state: &State| {
+            let source = DeliverySource::Repository(repo.clone());
+            // The first removal is news. A further one may repeat a delivery from before the ref's return.
+            let was_removed = state.deliveries_of(&source).any(|known| {
+                known.result != DeliveryResult::Pending
+                    && known.reference.as_ref() == Some(&name)
+                    && known.sha.is_none()
+            });
+            (!is_removal || was_removed)
+                && state.head(&repo, &name).is_some()
+                && just_delivered(state, &repo, began_at, USUAL_LAG_MAX).contains(&name)
+        };
+        Ok(if self.service.cluster.inspect(may_lag).await? {
+            Resolved::Waits
+        } else {
+            Resolved::Removed(reason)
+        })
     }
 
     /// The commit that a ref has on the host. The request also covers other pending deliveries.

@@ -60,7 +60,7 @@ impl Turn<'_> {
             (RefChange::Pushed { .. }, None) if is_repeated(pending, head.as_ref(), None) => {
                 Ok(Resolved::Ignored(REPEATED))
             }
-            (RefChange::Issue(number), _) => self.resolve_issue(*number).await,
+            (RefChange::Issue(number), _) => self.resolve_issue(pending, *number).await,
             (RefChange::Failed(run), _) => self.resolve_failure(*run).await,
             (RefChange::Unreviewed(number), _) => self.resolve_review(pending, *number).await,
             (RefChange::Commented(number), _) => self.resolve_command(*number).await,
@@ -75,7 +75,7 @@ impl Turn<'_> {
             (RefChange::Removed | RefChange::Proposed { .. } | RefChange::Approved { .. }, None) => {
                 Ok(match self.current_sha(&reference).await? {
                     Some(_) => Resolved::Ignored("the ref exists again"),
-                    None => Resolved::Removed(DELETED),
+                    None => self.missing(pending, DELETED).await?,
                 })
             }
         }
@@ -140,7 +140,7 @@ impl Turn<'_> {
     ) -> Result<Resolved, RepositoryError> {
         let current = self.current_sha(reference).await?;
         let Some(sha) = pending.delivery.sha.clone().or(current) else {
-            return Ok(Resolved::Removed(DELETED));
+            return Ok(self.missing(pending, DELETED).await?);
         };
         // A run that sets the status of a push must do the work of a push.
         let event = if pending.covers_all_files() { GitEvent::Push } else { GitEvent::Manual };
@@ -161,7 +161,7 @@ impl Turn<'_> {
         let Some(PullRequest { sha, branch, base, is_fork, .. }) =
             self.hosts.pull_request(&self.remote, number).await?
         else {
-            return Ok(Resolved::Removed(CLOSED));
+            return Ok(self.missing(pending, CLOSED).await?);
         };
         if pending.change == RefChange::Removed {
             return Ok(Resolved::Ignored("the pull request is open again"));

@@ -9,7 +9,7 @@ use std::{
 use orc_domain::{
     Command, Delivery, DeliveryCommand, DeliveryResult, DeliverySource, DeliveryVia, Expect, HeadChange,
     HostKind, Intake, IntakeCommand, PendingDelivery, RefChange, Rejection, Repository, RepositoryCommand,
-    RepositoryRejection, RepositorySettings, State, Text,
+    RepositoryRejection, RepositorySettings, State, Text, Timestamp,
 };
 use orc_internal::git_host::{GitHosts, HostError, Remote};
 
@@ -32,6 +32,8 @@ pub(super) struct Turn<'a> {
     pub(super) repository: Arc<Repository>,
     pub(super) intake: Arc<Intake>,
     pub(super) pace: &'a mut Pace,
+    /// All answers of the host in this turn are newer.
+    pub(super) began_at: Timestamp,
     /// The last handled commit of the default branch.
     pub(super) default_sha: Option<Text>,
     /// The host's commits of some refs. They were read after the arrival of the deliveries that they judge.
@@ -65,6 +67,7 @@ pub(super) async fn take(
                 repository,
                 intake,
                 pace,
+                began_at: service.cluster.now(),
                 default_sha: None,
                 tips: BTreeMap::new(),
                 files: Vec::new(),
