@@ -212,6 +212,17 @@ function testApprovals() {
     });
   }
 
+  test("a moved head is reported before another target", async (t) => {
+    const host = await connect(t, read("agent.yaml"));
+    const run = await start(host);
+    await decide(host, run, "approve");
+    host.repository.retarget("release");
+    host.push({ unseen: "" }, host.branchOf(1));
+    await cluster.call("POST", `/runs/${run}/signals/merge`, { allowMovedBase: false, method: null });
+    const error = await until("the merge fails", async () => (await cluster.call("GET", `/runs/${run}/steps/merge`)).error);
+    assert.equal(error.code, "HEAD_MOVED");
+  });
+
   test("the step finds a merge from before the rename", async (t) => {
     const host = await connect(t, read("agent.yaml"));
     const run = await start(host);

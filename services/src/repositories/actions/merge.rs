@@ -88,7 +88,8 @@ impl Action<'_> {
         if tip == subject.commit {
             return self.found_merged(subject, &proposal, merged(subject, &subject.commit)).await;
         }
-        if proposal.is_open && is_of_agent(request) && request.base != target {
+        let has_approved_head = head_of(&heads, &request.branch) == subject.commit;
+        if proposal.is_open && is_of_agent(request) && has_approved_head && request.base != target {
             return Err(unmerged(self.wrong_target(subject.number).await));
         }
         let method =
