@@ -6,7 +6,7 @@ import { readFileSync } from "node:fs";
 import { after, before, describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { HOSTS } from "./changes/hosts.js";
+import { beforeRequest, HOSTS, MERGE } from "./changes/hosts.js";
 import { eventually, scope, startCluster } from "./cluster.js";
 import { pathOf, runsOf } from "./gitea/connect.js";
 
@@ -14,7 +14,6 @@ const WITHIN_MS = 120_000;
 /** The time between the two steps of a slow rename. */
 const GAP_MS = 2_000;
 const read = (name) => readFileSync(new URL(`changes/${name}`, import.meta.url), "utf8");
-const MERGE = JSON.stringify({ name: "Merge", triggers: { comment: { command: "/orc merge" } }, steps: [{ action: "repo.land" }] });
 
 const file = scope();
 let cluster;
@@ -59,19 +58,6 @@ async function awaitInRun(run, what, probe) {
 async function outputOf(run, step) {
   await awaitInRun(run, "the run ends", async () => (await cluster.call("GET", `/runs/${run}`)).status === "completed");
   return (await cluster.call("GET", `/runs/${run}/steps/${step}`)).output;
-}
-
-/** Acts once, before the double handles the next request whose method and path match, and whose query has `parameter`. */
-function beforeRequest({ double }, pattern, act, parameter) {
-  return new Promise((resolve) => {
-    double.intercept = (request, handle) => {
-      if (pattern.test(`${request.method} ${request.pathname}`) && (!parameter || request.query.has(parameter))) {
-        double.intercept = undefined;
-        resolve(act());
-      }
-      return handle(request);
-    };
-  });
 }
 
 /** Renames the branch before a request. Its hook comes only after the node's call has ended. */

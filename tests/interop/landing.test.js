@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { after, before, describe, test } from "node:test";
 
-import { HOSTS, shareGitea } from "./changes/hosts.js";
+import { beforeRequest, HOSTS, MERGE, shareGitea } from "./changes/hosts.js";
 import { eventually, scope, startCluster } from "./cluster.js";
 import { runsOf } from "./gitea/connect.js";
 
@@ -17,7 +17,6 @@ const LAND = readFileSync(new URL("changes/land.yaml", import.meta.url), "utf8")
 // A tree is red if it has the file `broken`, or if it has `caller` without `library`.
 const SCRIPT = "if [ -e broken ] || { [ -e caller ] && [ ! -e library ]; }; then echo the cause; exit 1; fi";
 const CI = JSON.stringify({ name: "CI", triggers: { pullRequest: {} }, steps: [{ id: "test", run: SCRIPT }] });
-const MERGE = JSON.stringify({ name: "Merge", triggers: { comment: { command: "/orc merge" } }, steps: [{ action: "repo.land" }] });
 const UNREVIEWED = /needs a writer's approving review/;
 
 const file = scope();
@@ -605,17 +604,6 @@ function rewrite(host, branch) {
   return sha;
 }
 
-/** Acts once, just before the double handles a request whose path ends with `end`. */
-function beforeRequest({ double }, end, act) {
-  double.intercept = (request, handle) => {
-    if (request.pathname.endsWith(end)) {
-      double.intercept = undefined;
-      act();
-    }
-    return handle(request);
-  };
-}
-
 /** Gives the command for a new pull request of a person on a double. */
 async function queueBranch(host, branch) {
   host.push({ [branch]: "" }, branch);
@@ -659,7 +647,7 @@ function testLateVetoes(host) {
     const ask = () => host.say(pull.number, "ann", "/orc Rename it");
     const head = await waits(pull, UNREVIEWED);
     testNewHeads(host);
-    beforeRequest(host, "/graphql", ask);
+    beforeRequest(host, /\/graphql$/, ask);
     await approve(pull, head);
     const revised = await revision(pull);
     duringMerge(host, ask);
@@ -685,7 +673,7 @@ function testLatePushes(host) {
   test("a push of the last moment never lands untested, and the wait for the host's rule tests nothing again", async () => {
     host.allowFastForward(false);
     host.double.protection = undefined;
-    beforeRequest(host, "/merge", () => host.push({ last: "" }));
+    beforeRequest(host, /\/merge$/, () => host.push({ last: "" }));
     const pull = await queueBranch(host, "guarded");
     const namesRule = ({ body }) => body.includes("Require branches to be up to date");
     await until("the landing names the rule", () => host.pullComments(pull.number).some(namesRule));

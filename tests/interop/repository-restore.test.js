@@ -5,7 +5,7 @@ import { copyFileSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, test } from "node:test";
 
-import { HOSTS } from "./changes/hosts.js";
+import { HOSTS, MERGE } from "./changes/hosts.js";
 import { eventually, startCluster } from "./cluster.js";
 import { pathOf, runOf, runsOf } from "./gitea/connect.js";
 import { connectDouble, PULL, PUSH } from "./github/connected.js";
@@ -138,8 +138,6 @@ const requestsOf = (cluster, count) =>
     const { items } = await cluster.call("GET", "/approvals");
     return items.length === count && items;
   });
-
-const MERGE = JSON.stringify({ name: "Merge", triggers: { comment: { command: "/orc merge" } }, steps: [{ action: "repo.land" }] });
 
 // These tests mostly wait for the clock.
 describe("the work of lost runs", { concurrency: true }, () => {

@@ -5,7 +5,7 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { after, before, describe, test } from "node:test";
 
-import { HOSTS } from "./changes/hosts.js";
+import { HOSTS, MERGE } from "./changes/hosts.js";
 import { eventually, scope, startCluster } from "./cluster.js";
 import { pathOf, runsOf } from "./gitea/connect.js";
 
@@ -15,7 +15,6 @@ const STRAY = JSON.stringify({
   triggers: { comment: { command: "/review elsewhere" } },
   steps: [{ action: "repo.comment", with: { body: "Hello", pullRequest: 99 } }],
 });
-const MERGE = JSON.stringify({ name: "Merge", triggers: { comment: { command: "/orc merge" } }, steps: [{ action: "repo.land" }] });
 const FILES = { ".orc/land.yaml": LAND, ".orc/merge.yaml": MERGE, ".orc/review.yaml": REVIEW, ".orc/stray.yaml": STRAY, code: "one\n" };
 
 const file = scope();

@@ -10,11 +10,27 @@ import { startGitLab } from "../gitlab/double.js";
 
 const GRANTS = "--grant-actions=agent,repo.*,repo.land";
 
+/** The workflow file for the command `/orc merge`. */
+export const MERGE = JSON.stringify({ name: "Merge", triggers: { comment: { command: "/orc merge" } }, steps: [{ action: "repo.land" }] });
+
 export const HOSTS = {
   gitea: async (t, ...rest) => (await shareGitea(t))(t, ...rest),
   github: async (t, cluster, files, name = "hub/shop") => connectDouble(await startGitHub(t), name, cluster, files),
   gitlab: async (t, ...rest) => connectDouble(await startGitLab(t), "lab/web/shop", ...rest),
 };
+
+/** Acts once, before the double handles the next request whose method and path match, and whose query has `parameter`. */
+export function beforeRequest({ double }, pattern, act, parameter) {
+  return new Promise((resolve) => {
+    double.intercept = (request, handle) => {
+      if (pattern.test(`${request.method} ${request.pathname}`) && (!parameter || request.query.has(parameter))) {
+        double.intercept = undefined;
+        resolve(act());
+      }
+      return handle(request);
+    };
+  });
+}
 
 /** Starts Gitea, and returns a function like those of `HOSTS`. Each of its calls creates another repository. */
 export async function shareGitea(t) {

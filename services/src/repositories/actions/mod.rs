@@ -159,7 +159,7 @@ impl Action<'_> {
     async fn perform(&self, report: WorkerReport) -> Result<Value, Failed> {
         match &*self.task.action {
             GET_ISSUE => self.get_issue().await,
-            LAND if self.git.event == GitEvent::Comment => {
+            LAND if self.git.event == GitEvent::Comment || self.git.trust == Trust::Trusted => {
                 self.unless_renamed(self.land(report).boxed().await).await
             }
             REVIEW => self.review().await,
@@ -167,7 +167,6 @@ impl Action<'_> {
             _ if self.git.trust != Trust::Trusted => Err(Failed::new(NOT_GRANTED, UNTRUSTED)),
             COMMENT => self.comment().await,
             PULL_REQUEST => self.unless_renamed(self.pull_request(report.commit).await).await,
-            LAND => self.unless_renamed(self.land(report).boxed().await).await,
             MERGE => self.unless_renamed(self.merge().await).await,
             other => {
                 Err(Failed::new(codes::ACTION_UNKNOWN, format!("`{other}` is no action of a repository")))

@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use orc_domain::{
-    DeliveryResult, DeliverySource, DeliveryVia, Head, HostKind, PendingDelivery, RefChange,
+    Delivery, DeliveryResult, DeliverySource, DeliveryVia, Head, HostKind, PendingDelivery, RefChange,
     RepositorySettings, State, Text, Timestamp,
 };
 use orc_internal::git_host::Heads;
@@ -36,10 +36,7 @@ impl Turn<'_> {
         if !replaces || delivery.via != DeliveryVia::Hook || !pending.started.is_empty() {
             return Ok(false);
         }
-        let (repo, now) = (self.repository.name.clone(), self.service.cluster.now());
-        let name = delivery.reference.clone().unwrap_or_default();
-        let is_recent = move |state: &State| just_delivered(state, &repo, now, USUAL_LAG_MAX).contains(&name);
-        self.service.cluster.inspect(is_recent).await
+        self.was_just_delivered(delivery, self.service.cluster.now()).await
     }
 
     /// The host lacks the subject of a delivery. If a hook has just announced that subject, the answer may come from a
@@ -49,26 +46,29 @@ impl Turn<'_> {
         pending: &PendingDelivery,
         reason: &'static str,
     ) -> Result<Resolved, ReadError> {
-        let (repo, began_at) = (self.repository.name.clone(), self.began_at);
-        let name = pending.delivery.reference.clone().unwrap_or_default();
-        let is_removal = pending.change == RefChange::Removed;
-        let may_lag = move |state: &State| {
-            let source = DeliverySource::Repository(repo.clone());
-            // The first removal is news. A further one may repeat a delivery from before the ref's return.
-            let was_removed = state.deliveries_of(&source).any(|known| {
-                known.result != DeliveryResult::Pending
-                    && known.reference.as_ref() == Some(&name)
-                    && known.sha.is_none()
-            });
-            (!is_removal || was_removed)
-                && state.head(&repo, &name).is_some()
-                && just_delivered(state, &repo, began_at, USUAL_LAG_MAX).contains(&name)
+        let delivery = &pending.delivery;
+        // The first removal is news. A further one may repeat a delivery from before the ref's return.
+        let may_lag = self.head(delivery.reference.as_deref().unwrap_or_default()).await?.is_some()
+            && self.was_just_delivered(delivery, self.began_at).await?
+            && (pending.change != RefChange::Removed || self.was_removed_before(delivery).await?);
+        Ok(if may_lag { Resolved::Waits } else { Resolved::Removed(reason) })
+    }
+
+    /// Whether a hook announced the present state of the delivery's ref shortly before `at`.
+    async fn was_just_delivered(&self, delivery: &Delivery, at: Timestamp) -> Result<bool, ReadError> {
+        let (repo, name) = (self.repository.name.clone(), delivery.reference.clone().unwrap_or_default());
+        let is_recent = move |state: &State| just_delivered(state, &repo, at, USUAL_LAG_MAX).contains(&name);
+        self.service.cluster.inspect(is_recent).await
+    }
+
+    /// The log does not store the kind of a delivery, so each handled one without a commit counts as a removal.
+    async fn was_removed_before(&self, removal: &Delivery) -> Result<bool, ReadError> {
+        let (source, name) =
+            (DeliverySource::Repository(self.repository.name.clone()), removal.reference.clone());
+        let is_removal = move |known: &Delivery| {
+            known.result != DeliveryResult::Pending && known.reference == name && known.sha.is_none()
         };
-        Ok(if self.service.cluster.inspect(may_lag).await? {
-            Resolved::Waits
-        } else {
-            Resolved::Removed(reason)
-        })
+        self.service.cluster.inspect(move |state: &State| state.deliveries_of(&source).any(is_removal)).await
     }
 
     /// The commit that a ref has on the host. The request also covers other pending deliveries.
