@@ -65,7 +65,7 @@ test("refs that lag behind a delivery do not run the earlier commit again", asyn
   const { cluster, host, repository, first, isGreen, afterPolls, url } = await start(t);
   await cluster.call("POST", "/repos", { url, token: host.token });
   await cluster.call("PATCH", pathOf(repository), { poll: "1s" });
-  host.staleRefs = repository.serve("upload-pack", "0014command=ls-refs\n0001000csymrefs\n0000", "version=2");
+  host.staleRefs = repository.listRefs();
   const change = repository.commit({ code: "new" });
   await host.deliverPush(change);
   await isGreen(change.after);

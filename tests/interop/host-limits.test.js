@@ -2,16 +2,19 @@
 
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
 
 import { Gitlab } from "@gitbeaker/rest";
 
 import { eventually, scope, startCluster } from "./cluster.js";
-import { pathOf, runsOf } from "./gitea/connect.js";
+import { pathOf, runOf, runsOf } from "./gitea/connect.js";
 import { PULL, PUSH, connectDouble } from "./github/connected.js";
 import { Quota } from "./github/quota.js";
 import { refusal } from "./github/server.js";
 
 const CI = { name: "CI", triggers: { push: {}, pullRequest: { paths: ["src/**"] } }, steps: [{ delay: "1ms" }] };
+const AGENT = { name: "Agent", triggers: { issue: { label: "agent" } }, steps: [{ wait: { signal: "go" } }] };
+const USUAL_LAG_MS = 5000;
 
 const file = scope();
 let cluster;
@@ -22,11 +25,21 @@ before(async () => {
 after(() => file.close());
 
 /** Connects a repository, and waits until its first status is complete. */
-async function start(t, kind) {
+async function start(t, kind, files = {}) {
   await eventually("the cluster runs", () => cluster);
-  const site = await connectDouble(t, cluster, kind, { ".orc/ci.yaml": CI });
+  const site = await connectDouble(t, cluster, kind, { ".orc/ci.yaml": CI, ...files });
   await site.shows(site.first, PUSH, /^success/);
   return site;
+}
+
+/** Waits until `count` deliveries of a ref are handled, and returns the reasons of the ignored ones, newest first. */
+function ignoredReasons(repository, name, count) {
+  return eventually(`${count} deliveries of ${name} are handled`, async () => {
+    const { items } = await cluster.call("GET", `${pathOf(repository)}/deliveries`);
+    const handled = items.filter(({ ref, result }) => ref === name && result !== "pending");
+    const ignored = handled.filter(({ result }) => result === "ignored");
+    return handled.length >= count && [...new Set(ignored.map(({ reason }) => reason))];
+  });
 }
 
 const secondsFromNow = (seconds) => Math.ceil(Date.now() / 1000) + seconds;
@@ -86,13 +99,82 @@ function testGitHub() {
     host.intercept = (request, handle) =>
       request.path.endsWith("/pulls/1") && ++reads === 2 ? refusal(404, "Not Found") : handle(request);
     await Promise.all([host.deliverPull(pull), host.deliverPull(pull)]);
-    const reasons = await eventually("both deliveries are handled", async () => {
-      const { items } = await cluster.call("GET", `${pathOf(repository)}/deliveries`);
-      const ignored = items.filter(({ ref, result }) => ref === "refs/pull/1/head" && result === "ignored");
-      return reads >= 2 && items.every(({ result }) => result !== "pending") && ignored.map(({ reason }) => reason);
-    });
-    assert.deepEqual([...new Set(reasons)], ["this commit was handled before"]);
+    assert.deepEqual(await ignoredReasons(repository, "refs/pull/1/head", 3), ["this commit was handled before"]);
+    assert.ok(reads > 2);
   });
+
+  test("a repeated removal does not cancel the runs of a branch that a server lacks", async (t) => {
+    const { host, repository, shows } = await start(t, "github");
+    const refsWithoutBranch = repository.listRefs();
+    const removal = { ref: "refs/heads/work", after: "0".repeat(40), deleted: true };
+    await host.deliverPush(removal);
+    await ignoredReasons(repository, removal.ref, 1);
+    const push = repository.commit({ ".orc/ci.yaml": JSON.stringify({ ...AGENT, triggers: CI.triggers }) }, removal.ref);
+    await host.deliverPush(push);
+    await shows(push.after, PUSH, /Running/);
+
+    Object.assign(host, { staleRefs: refsWithoutBranch, staleListings: 1 });
+    await host.deliverPush(push);
+    await host.deliverPush(removal);
+    assert.equal((await ignoredReasons(repository, removal.ref, 4))[0], "the ref exists again");
+    assert.deepEqual((await runsOf(cluster, repository, push.after)).map(({ status }) => status), ["waiting"]);
+  });
+
+  test("a poll of a server that lags undoes no change of a branch", async (t) => {
+    const { host, repository, shows } = await start(t, "github");
+    await cluster.call("PATCH", pathOf(repository), { poll: "1s" });
+    const [created, moved, deleted] = ["created", "moved", "deleted"].map((name) => `refs/heads/${name}`);
+    const reasonsAfter = (count) =>
+      Promise.all([created, moved, deleted].map((name) => ignoredReasons(repository, name, count + Number(name !== created))));
+    for (const name of [moved, deleted]) await shows(repository.commit({ code: "1" }, name).after, PUSH, /^success/);
+    // Changes within this time would wait, and the lag below would then exceed it.
+    await sleep(USUAL_LAG_MS);
+    const staleRefs = repository.listRefs();
+    for (const name of [created, moved]) repository.commit({ code: "2" }, name);
+    repository.git("update-ref", "-d", deleted);
+    await reasonsAfter(1);
+
+    // One answer goes to the poll, and one to the check of the changes that the poll has found.
+    Object.assign(host, { staleRefs, staleListings: 2 });
+    const outdated = "this commit is no longer the newest one";
+    assert.deepEqual((await reasonsAfter(2)).map(([newest]) => newest), ["the ref exists again", outdated, outdated]);
+  });
+
+  test("a server that lags does not withdraw the deployment of a polled commit", async (t) => {
+    const { host, repository, shows } = await start(t, "github");
+    await cluster.call("PATCH", pathOf(repository), { poll: "1s" });
+    assert.equal((await cluster.orc(["repo", "env", "set", repository.name, "production"])).code, 0);
+    const staleRefs = repository.listRefs();
+    const steps = [...AGENT.steps, { id: "deploy", environment: "production", steps: CI.steps }];
+    const sha = repository.commit({ ".orc/ci.yaml": JSON.stringify({ ...CI, steps }) }).after;
+    const { id } = await runOf(cluster, repository, sha);
+    Object.assign(host, { staleRefs, staleListings: 2 });
+    await cluster.call("POST", `/runs/${id}/signals/go`, {});
+    const { description } = await shows(sha, PUSH, /^(success|failure|error)/);
+    assert.match(description, /^Completed/);
+    assert.deepEqual((await runsOf(cluster, repository, sha)).map(({ status }) => status), ["completed"]);
+  });
+
+  for (const source of ["hook", "poll"]) {
+    test(`a server that lacks a new issue does not cancel the run that a ${source} started`, async (t) => {
+      const { host, repository } = await start(t, "github", { ".orc/agent.yaml": AGENT });
+      const issue = { number: 1, body: "", author: "dev", sender: "dev", at: new Date().toISOString(), comments: [] };
+      // The second delivery arrives while the leader handles the first one, and reaches the other server.
+      let reads = 0;
+      host.intercept = async (request, handle) => {
+        if (!request.path.endsWith("/issues/1")) return handle(request);
+        if (++reads === 1) await host.deliverIssue(issue);
+        return reads === 2 ? refusal(404, "Not Found") : handle(request);
+      };
+      repository.issues.push(issue);
+      await (source === "hook" ? host.deliverIssue(issue) : cluster.call("PATCH", pathOf(repository), { poll: "1s" }));
+      const reasons = await ignoredReasons(repository, "issues/1", 2);
+      assert.deepEqual(reasons, ["the issue has no new label of a trigger from a user with write access"]);
+      assert.ok(reads > 2);
+      const runs = (await runsOf(cluster, repository)).filter(({ git }) => git.event === "issue");
+      assert.deepEqual(runs.map(({ status }) => status), ["waiting"]);
+    });
+  }
 
   test("a list has 30 items a page, and a link to the next one", async (t) => {
     const { repository, callPulls } = await start(t, "github");

@@ -41,6 +41,11 @@ export class Repository {
     return query.get("state") === "all" ? this.pulls : this.listedPulls;
   }
 
+  /** The present answer to a request for all refs, as `staleRefs` of the server takes it. */
+  listRefs() {
+    return this.serve("upload-pack", "0014command=ls-refs\n0001000csymrefs\n0000", "version=2");
+  }
+
   git(...args) {
     return this.#run(args).toString().trim();
   }

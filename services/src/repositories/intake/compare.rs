@@ -70,7 +70,8 @@ impl Turn<'_> {
             let prefixes: &[&str] =
                 if listing.has_tags { &["refs/"] } else { &[reference::BRANCHES, reference::PULL_REQUESTS] };
             let heads = prefixes.iter().flat_map(|prefix| state.heads_of(&repo, prefix)).collect();
-            (differences(&intake, &heads, &listing), just_delivered(state, &repo, now, LAG_MAX))
+            let may_lag = just_delivered(state, &repo, &[DeliveryVia::Hook], now, LAG_MAX);
+            (differences(&intake, &heads, &listing), may_lag)
         };
         let (mut found, may_lag) = self.service.cluster.inspect(read).await?;
         let lacks_id = self.repository.settings.id_on_host.is_none()

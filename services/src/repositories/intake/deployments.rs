@@ -3,7 +3,9 @@
 
 use std::sync::Arc;
 
-use orc_domain::{Environment, GitOrigin, IntakeCommand, Lineage, Run, RunId, State, Text, Timestamp};
+use orc_domain::{
+    DeliveryVia, Environment, GitOrigin, IntakeCommand, Lineage, Run, RunId, State, Text, Timestamp,
+};
 use orc_internal::git_host::HostError;
 
 use super::{
@@ -122,9 +124,11 @@ impl Turn<'_> {
         let recent = self
             .service
             .cluster
-            .inspect(move |state: &State| just_delivered(state, &repo, now, LAG_MAX))
+            .inspect(move |state: &State| just_delivered(state, &repo, &[DeliveryVia::Hook], now, LAG_MAX))
             .await?;
-        Ok(recent.contains(reference) || self.is_pending(reference))
+        Ok(recent.contains(reference)
+            || self.is_pending(reference)
+            || self.was_just_delivered(reference, now).await?)
     }
 
     /// A commit that the host has deleted contains no other.

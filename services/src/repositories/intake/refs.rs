@@ -16,6 +16,7 @@ use crate::repositories::{RepositoryError, reference};
 pub(super) const LAG_MAX: Duration = Duration::from_secs(30);
 /// For how long a delivery waits for such a host. Quick pushes to a pull request wait too, so it is shorter.
 const USUAL_LAG_MAX: Duration = Duration::from_secs(5);
+const FROM_HOST: &[DeliveryVia] = &[DeliveryVia::Hook, DeliveryVia::Poll];
 const REFS_PER_REQUEST: usize = 100;
 
 impl Turn<'_> {
@@ -25,40 +26,45 @@ impl Turn<'_> {
         self.service.cluster.inspect(move |state: &State| state.head(&repo, &reference).cloned()).await
     }
 
-    /// Whether a hook has just set another commit. The host might then confirm a late delivery of the commit before.
+    /// Whether the ref has just changed in another way. A server that lags might then confirm its earlier commit.
     pub(super) async fn is_unsettled(
         &self,
         pending: &PendingDelivery,
         head: Option<&Text>,
     ) -> Result<bool, ReadError> {
         let delivery = &pending.delivery;
-        let replaces = head.zip(delivery.sha.as_ref()).is_some_and(|(head, sha)| head != sha);
-        if !replaces || delivery.via != DeliveryVia::Hook || !pending.started.is_empty() {
+        let replaces = delivery.sha.is_some() && delivery.sha.as_ref() != head;
+        if !replaces || !FROM_HOST.contains(&delivery.via) || !pending.started.is_empty() {
             return Ok(false);
         }
-        self.was_just_delivered(delivery, self.service.cluster.now()).await
+        self.was_just_delivered(delivery.reference.as_deref().unwrap_or_default(), self.service.cluster.now())
+            .await
     }
 
-    /// The host lacks the subject of a delivery. If a hook has just announced that subject, the answer may come from a
-    /// server that lags, and must not cancel its runs.
+    /// The host lacks the subject of a delivery. If that subject is new, the answer may come from a server that lags,
+    /// and must not cancel its runs.
     pub(super) async fn missing(
         &self,
         pending: &PendingDelivery,
         reason: &'static str,
     ) -> Result<Resolved, ReadError> {
         let delivery = &pending.delivery;
-        // The first removal is news. A further one may repeat a delivery from before the ref's return.
-        let may_lag = self.head(delivery.reference.as_deref().unwrap_or_default()).await?.is_some()
-            && self.was_just_delivered(delivery, self.began_at).await?
-            && (pending.change != RefChange::Removed || self.was_removed_before(delivery).await?);
+        // A hook's first removal is news. A further one may repeat a delivery from before the ref's return.
+        let is_announced = pending.change == RefChange::Removed && delivery.via == DeliveryVia::Hook;
+        let reference = delivery.reference.as_deref().unwrap_or_default();
+        let may_lag = self.head(reference).await?.is_some()
+            && self.was_just_delivered(reference, self.began_at).await?
+            && (!is_announced || self.was_removed_before(delivery).await?);
         Ok(if may_lag { Resolved::Waits } else { Resolved::Removed(reason) })
     }
 
-    /// Whether a hook announced the present state of the delivery's ref shortly before `at`.
-    async fn was_just_delivered(&self, delivery: &Delivery, at: Timestamp) -> Result<bool, ReadError> {
-        let (repo, name) = (self.repository.name.clone(), delivery.reference.clone().unwrap_or_default());
-        let is_recent = move |state: &State| just_delivered(state, &repo, at, USUAL_LAG_MAX).contains(&name);
-        self.service.cluster.inspect(is_recent).await
+    /// Whether a hook or a poll reported the present state of a ref shortly before `at`.
+    /// A plain git repository has one server, which cannot lag.
+    pub(super) async fn was_just_delivered(&self, reference: &str, at: Timestamp) -> Result<bool, ReadError> {
+        let (repo, name) = (self.repository.name.clone(), Text::from(reference));
+        let is_recent =
+            move |state: &State| just_delivered(state, &repo, FROM_HOST, at, USUAL_LAG_MAX).contains(&name);
+        Ok(self.repository.settings.host != HostKind::Git && self.service.cluster.inspect(is_recent).await?)
     }
 
     /// The log does not store the kind of a delivery, so each handled one without a commit counts as a removal.
@@ -111,11 +117,17 @@ impl Turn<'_> {
     }
 }
 
-/// The refs whose head a hook has just set or removed. The host may still list their earlier commits.
-pub(super) fn just_delivered(state: &State, repo: &Text, now: Timestamp, within: Duration) -> BTreeSet<Text> {
+/// The refs whose head one of `sources` has just set or removed. The host may still list their earlier commits.
+pub(super) fn just_delivered(
+    state: &State,
+    repo: &Text,
+    sources: &[DeliveryVia],
+    now: Timestamp,
+    within: Duration,
+) -> BTreeSet<Text> {
     let deliveries = state.deliveries_of(&DeliverySource::Repository(repo.clone()));
     let recent = deliveries.filter(|delivery| {
-        delivery.via == DeliveryVia::Hook
+        sources.contains(&delivery.via)
             && delivery.result != DeliveryResult::Pending
             && now.since(delivery.received_at) < within
     });

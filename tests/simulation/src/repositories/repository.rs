@@ -154,7 +154,7 @@ impl Repository {
                 None => pull.is_open = false,
             }
         }
-        let lags = !self.is_calm && self.hook.is_some() && self.rng.u32(..4) == 0;
+        let lags = !self.is_calm && self.rng.u32(..4) == 0;
         let lag = if lags { LAG_MAX.mul_f64(self.rng.f64()) } else { Duration::ZERO };
         (state.since, state.commit_count) = (elapsed(), self.commits.0.len());
         state.settled_at = state.settled_at.max(state.since + lag);
