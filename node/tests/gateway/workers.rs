@@ -7,6 +7,7 @@ use serde_json::json;
 
 use crate::{
     driver::{PollingWorker, ended, start_run},
+    lists::dedicated_node,
     node::{WAIT_TIMEOUT, shared, until},
 };
 
@@ -67,7 +68,9 @@ async fn a_task_may_depend_on_one_that_ended_long_ago() {
 
 #[tokio::test]
 async fn a_session_carries_tasks_messages_and_drains() {
-    let node = shared().await;
+    // On the shared node, the broadcast would end the polls of other tests.
+    let process = dedicated_node().await;
+    let node = process.client();
     let client = || Client::builder().nodes([node.base.clone()]).build().expect("a client");
     let (stop, stopped) = tokio::sync::oneshot::channel::<()>();
     let worker = Worker::new(client()).id("session-worker").slots(2).task_fn(
