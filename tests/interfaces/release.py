@@ -9,6 +9,7 @@ from pathlib import Path
 COMMITS = {
     "0.1.0": "56f3687b6ada0f53fae089e49c3f42633994eac2",
     "0.2.0": "dfac1c465278f50ed9524396de931833994affb2",
+    "0.3.0": "84ec72cb6bb025c84868cfc92c502eec38a28428",
 }
 LATEST = list(COMMITS.values())[-1]
 HERE = Path(__file__).resolve().parent

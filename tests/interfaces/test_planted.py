@@ -98,13 +98,21 @@ def test_command_breaks_are_found(command_lines: set[str]) -> None:
     }
 
 
-def test_a_removed_flag_of_orc_repo_is_found() -> None:
+def test_a_removed_flag_breaks_the_releases_that_had_it() -> None:
     def ask(command: str) -> str:
-        text = commands.ask(command)
-        return text.replace("--poll", "--renamed") if command == "orc repo add -h" else text
+        flag = {"orc repo add -h": "--poll", "orc worker -h": "--one-job"}.get(command)
+        return commands.ask(command).replace(flag, "--renamed") if flag else commands.ask(command)
 
-    released = release.recorded(release.COMMITS["0.2.0"], "commands")
-    assert list(commands.breaks(released, commands.describe(ask))) == ["`orc repo add --poll VALUE` is gone"]
+    def breaks_of(version: str) -> set[str]:
+        return set(commands.breaks(release.recorded(release.COMMITS[version], "commands"), planted))
+
+    planted = commands.describe(ask)
+    assert breaks_of("0.1.0") == set()
+    assert breaks_of("0.2.0") == {"`orc repo add --poll VALUE` is gone"}
+    assert breaks_of("0.3.0") - breaks_of("0.2.0") == {
+        "`orc worker --one-job` is gone",
+        "`orc worker --one-job reads ORC_WORKER_ONE_JOB` is gone",
+    }
 
 
 def test_http_breaks_are_found(released: Path) -> None:
