@@ -11,6 +11,7 @@ ENV ORC_CACHE=/rocksdb
 COPY Cargo.toml Cargo.lock ./
 COPY .cargo .cargo
 COPY tools/compilers.sh tools/rocksdb.sh tools/rustc_wrapper.sh tools/
+COPY secret_forms/Cargo.toml secret_forms/
 COPY domain/Cargo.toml domain/
 COPY runtime/Cargo.toml runtime/
 COPY raft/Cargo.toml raft/

@@ -20,7 +20,7 @@ OUT = pathlib.Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).resolve(
 # Minimum line coverage in percent, for `domain` and overall.
 DOMAIN_MIN, ALL_MIN = 90, 90
 PACKAGES = ["domain", "raft", "actors", "workflow", "api", "internal", "services", "gateway", "client", "executors"]
-PACKAGES += ["integrations", "cli", "node"]
+PACKAGES += ["integrations", "cli", "node", "secret_forms"]
 
 
 def find_llvm_tool(name: str) -> str:

@@ -25,7 +25,6 @@ mod tests;
 
 pub mod pattern;
 pub mod ref_pattern;
-pub mod secret_forms;
 
 pub use crate::apply::{Applied, apply};
 pub use crate::command::access::{AccessCommand, AccessRejection, Caller, CommandBy, NewToken};

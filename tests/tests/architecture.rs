@@ -17,13 +17,14 @@ use tree::{File, crate_of, root, rust_files, text_files};
 
 /// Each entry lists a crate folder, the workspace packages that the crate may depend on, and the packages
 /// that only its tests may use.
-const ALLOWED_DEPENDENCIES: [(&str, &[&str], &[&str]); 19] = [
-    ("domain", &[], &[]),
+const ALLOWED_DEPENDENCIES: [(&str, &[&str], &[&str]); 20] = [
+    ("secret_forms", &[], &[]),
+    ("domain", &["orc-secret-forms"], &[]),
     ("runtime", &[], &[]),
     ("raft", &["orc-domain", "orc-runtime"], &[]),
     ("workflow", &["orc-api", "orc-domain", "orc-internal"], &[]),
     ("api", &[], &[]),
-    ("internal", &["orc-api", "orc-domain"], &[]),
+    ("internal", &["orc-api", "orc-secret-forms"], &[]),
     ("actors", &["orc-domain", "orc-runtime", "orc-workflow"], &[]),
     (
         "services",
@@ -135,6 +136,9 @@ const UNSUPERVISED_TASKS: [(&str, &[&str]); 19] = [
 /// The document that maps each supported part of the JavaScript API to its test.
 const JAVASCRIPT_API: &str = "tests/tests/nodes/javascript_api/README.md";
 
+/// The crates whose code computes the replicated state.
+const RULES: [&str; 2] = ["domain", "secret_forms"];
+
 const LINES_MAX: usize = 800;
 const HEADER_LINES_MAX: usize = 8;
 
@@ -205,14 +209,16 @@ fn comments_and_the_manual_avoid_unclear_phrases() {
 
 #[test]
 fn the_domain_is_no_std() {
-    let lib = std::fs::read_to_string(root().join("domain/src/lib.rs")).expect("the domain has a lib.rs");
-    assert!(rules::is_no_std(&lib), "domain/src/lib.rs must say #![no_std]");
+    for folder in RULES {
+        let lib = std::fs::read_to_string(root().join(folder).join("src/lib.rs")).expect("it is a library");
+        assert!(rules::is_no_std(&lib), "{folder}/src/lib.rs must say #![no_std]");
+    }
 }
 
 #[test]
 fn the_domain_cannot_differ_between_replicas() {
     let files: Vec<File> =
-        rust_files().into_iter().filter(|file| file.path.starts_with("domain/src/")).collect();
+        rust_files().into_iter().filter(|file| RULES.contains(&crate_of(&file.path))).collect();
     let test_files = source::test_files(files.iter().map(|file| (file.path.as_str(), file.text.as_str())));
     let checked = files.into_iter().filter(|file| !test_files.contains(&file.path));
     assert_none(&over(checked, |file| {

@@ -4,8 +4,10 @@
 use alloc::{collections::BTreeSet, format, vec::Vec};
 use core::iter::from_fn;
 
+use orc_secret_forms::end_of_string;
+
 use crate::{
-    decide::{hiding::has_masked_value, step::steps_of, truncate::end_of_string},
+    decide::{hiding::has_masked_value, step::steps_of},
     event::Event,
     model::{
         control::FlowEvent,

@@ -3,6 +3,8 @@
 
 use alloc::{string::String, vec::Vec};
 
+use orc_secret_forms::end_of_string;
+
 use crate::model::ids::Json;
 
 /// The candidate lengths for truncated stdout and stderr, in bytes. Truncation keeps the end of the text, and
@@ -168,18 +170,6 @@ impl<'t> PrintedTextShortener<'t> {
         self.changed = true;
         if let Some(container) = self.stack.last_mut() {
             container.cut = true;
-        }
-    }
-}
-
-/// Position of the `"` that ends a string.
-pub(crate) fn end_of_string(bytes: &[u8], begin: usize) -> Option<usize> {
-    let mut at = begin + 1;
-    loop {
-        match bytes.get(at)? {
-            b'"' => return Some(at),
-            b'\\' => at += 2,
-            _ => at += 1,
         }
     }
 }

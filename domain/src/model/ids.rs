@@ -59,6 +59,12 @@ impl Json {
     }
 }
 
+impl AsRef<str> for Json {
+    fn as_ref(&self) -> &str {
+        self.as_str()
+    }
+}
+
 impl From<String> for Json {
     fn from(text: String) -> Self {
         Json(Text::from(text))

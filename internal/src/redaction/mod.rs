@@ -10,12 +10,10 @@ mod wrapped;
 use std::{collections::BTreeSet, fmt, ops::Range};
 
 use orc_api::credential;
-use orc_domain::secret_forms::{
-    DecodedText, ESC, Encodings, Form, colour_codes, of_mask, of_secret, read_string,
-};
+use orc_secret_forms::{DecodedText, ESC, Encodings, Form, colour_codes, of_mask, of_secret, read_string};
 use serde::de::IgnoredAny;
 
-pub use orc_domain::secret_forms::{MaskFinder, SECRET_BYTES_MIN, Words};
+pub use orc_secret_forms::{MaskFinder, SECRET_BYTES_MIN, Words};
 use patterns::{Matcher, PIECE_BYTES, Pattern, rewritten};
 pub use screen::ScreenRedactor;
 pub use wrapped::without_token_lines;

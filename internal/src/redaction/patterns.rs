@@ -1,7 +1,7 @@
 //! Searches a text for the forms of secrets.
 
 use aho_corasick::AhoCorasick;
-use orc_domain::secret_forms::{Form, SECRET_BYTES_MIN};
+use orc_secret_forms::{Form, SECRET_BYTES_MIN};
 
 use super::{Cuts, End, Found, Part};
 use crate::json_text;

@@ -4,7 +4,8 @@
 use orc_api::{
     AttemptView, ErrorBody, ItemView, PipelineView, Raw, RunReport, StepView, TaskView, WaitingFor,
 };
-use orc_domain::{Json, secret_forms::MaskFinder};
+use orc_domain::Json;
+use orc_internal::redaction::MaskFinder;
 use serde_json::value::RawValue;
 
 /// The masked values of a top-level run, which also apply to its child runs.

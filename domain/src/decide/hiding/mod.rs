@@ -6,6 +6,8 @@ mod values;
 use alloc::{sync::Arc, vec::Vec};
 use core::{iter::successors, slice};
 
+use orc_secret_forms::MaskFinder;
+
 use self::values::MaskedValues;
 use crate::{
     event::Event,
@@ -18,7 +20,6 @@ use crate::{
         step::StepOutcome,
         workflow::TITLE_LABEL,
     },
-    secret_forms::MaskFinder,
     state::State,
 };
 

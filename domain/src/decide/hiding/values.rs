@@ -3,10 +3,9 @@
 use alloc::vec::Vec;
 use core::cell::OnceCell;
 
-use crate::{
-    model::ids::{Json, Text},
-    secret_forms::MaskFinder,
-};
+use orc_secret_forms::MaskFinder;
+
+use crate::model::ids::{Json, Text};
 
 /// The masks of a run.
 pub(super) struct MaskedValues {

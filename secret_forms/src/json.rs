@@ -4,7 +4,6 @@ use alloc::{format, string::String, vec::Vec};
 use core::iter::from_fn;
 
 use super::read_string;
-use crate::decide::truncate::end_of_string;
 
 /// A string with its quotes, a number, a word, or another single character.
 pub(super) struct Token<'a> {
@@ -97,4 +96,16 @@ pub(super) fn escape(text: &str) -> String {
         }
     }
     result
+}
+
+/// The position of the `"` that ends the JSON string which starts at `begin`.
+pub fn end_of_string(bytes: &[u8], begin: usize) -> Option<usize> {
+    let mut at = begin + 1;
+    loop {
+        match bytes.get(at)? {
+            b'"' => return Some(at),
+            b'\\' => at += 2,
+            _ => at += 1,
+        }
+    }
 }

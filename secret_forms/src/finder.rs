@@ -8,7 +8,6 @@ use super::{
     json::{self, Token},
     of_mask, read_string,
 };
-use crate::model::ids::Json;
 
 const HIDDEN: &str = "***";
 
@@ -57,8 +56,8 @@ impl MaskFinder {
     }
 
     /// Takes the values as JSON strings, as a run stores them.
-    pub fn of_run(masks: &[Json]) -> MaskFinder {
-        let values: Vec<String> = masks.iter().map(|mask| read_string(mask.as_str())).collect();
+    pub fn of_run(masks: &[impl AsRef<str>]) -> MaskFinder {
+        let values: Vec<String> = masks.iter().map(|mask| read_string(mask.as_ref())).collect();
         MaskFinder::new(&values)
     }
 
@@ -256,7 +255,7 @@ mod tests {
 
     #[test]
     fn values_that_overlap_leave_no_rest() {
-        let finder = MaskFinder::of_run(&[r#""abcd""#, r#""cdef""#].map(Json::from));
+        let finder = MaskFinder::of_run(&[r#""abcd""#, r#""cdef""#]);
         assert_eq!(finder.hidden("<abcdef>").as_deref(), Some("<***>"));
     }
 }

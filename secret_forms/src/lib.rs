@@ -1,6 +1,9 @@
 //! The forms in which a secret or a masked value can appear in a text. The rules and the redactor of logs share them.
 //! Stored events depend on these forms, so a change needs a new version of the rules.
 
+#![no_std]
+extern crate alloc;
+
 mod decode;
 mod finder;
 mod json;
@@ -10,6 +13,7 @@ use alloc::{borrow::ToOwned, string::String, vec, vec::Vec};
 
 pub use self::decode::{DecodedText, ESC, colour_codes, read_string};
 pub use self::finder::MaskFinder;
+pub use self::json::end_of_string;
 pub use self::words::Words;
 
 /// Secrets shorter than this are not redacted, because they would match ordinary text.
