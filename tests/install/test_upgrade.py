@@ -85,7 +85,8 @@ def test_no_call_fails_from_the_previous_package_to_this_one_back_and_forward(ma
             move_nodes(".")
             assert status()["rules"] == rules
             nodes[0].run(f"{local} cluster upgrade --yes")
-            until("the rules are raised", lambda: status()["rules"] > rules)
+            newest = status()["rulesKnown"]
+            until("the newest rules decide", lambda: status()["rules"] == newest)
             # A new leader compares the host's branches with the commits that were handled under the old rules.
             project.call("cluster transfer-leader")
         move_worker(".")

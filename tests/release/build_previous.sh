@@ -1,11 +1,12 @@
 #!/usr/bin/env bash
 # Usage: tests/release/build_previous.sh FOLDER
-# Builds the previous release once. FOLDER gets its source, its programs and tests in `bin`, and its .deb in `dist`.
+# Builds the newest release of tests/interfaces/release.py once.
+# FOLDER gets its source, its programs and tests in `bin`, and its .deb in `dist`.
 set -euo pipefail
 folder=$(realpath -m "${1:?usage: $0 FOLDER}")
 cd "$(dirname "$0")/../.."
-version=0.2.0 # the release before the version in Cargo.toml
-commit=$(sed -n 's/^ *"'$version'": "\(.*\)",/\1/p' tests/interfaces/release.py)
+read -r version commit < <(sed -n 's/^ *"\([0-9.]*\)": "\(.*\)",/\1 \2/p' tests/interfaces/release.py | tail -n 1)
+in_copy=$PWD/tools/in_copy.sh
 corrections=$PWD/tests/release/corrections.patch
 [ ! "$folder/$commit" -nt "$corrections" ] || exit 0
 
@@ -25,8 +26,8 @@ cd "$folder/source"
 sed -i 's/env!("CARGO_BIN_EXE_orc")/std::env::var("ORC_BIN").unwrap()/' node/tests/gateway/node.rs
 # The manual runs ORC_BIN, which prints another version.
 sed -i "s/orc $version /orc … /" docs/start.md
-patch --quiet --strip=1 <"$corrections"
-cargo quick-test --locked --workspace --exclude orc-benches --test gateway --test javascript_api --no-run \
+if grep --quiet '^@@' "$corrections"; then patch --quiet --strip=1 <"$corrections"; fi
+"$in_copy" . cargo quick-test --locked --test gateway --test nodes --no-run \
   --message-format json-render-diagnostics | grep -oP '"executable":"\K[^"]+' |
   while read -r program; do
     cp "$program" "$folder/bin/$(basename "$program" | sed -E 's/-[0-9a-f]{16}$//')"

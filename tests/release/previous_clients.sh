@@ -9,7 +9,7 @@ export PYTHONPATH=$folder/source/client/python/src
 
 test_javascript() { cd client/js && npm ci --prefer-offline --no-audit --no-fund && node tests/run.js; }
 test_python() { cd client/python && pytest --quiet; }
-test_rust() { cd tests && "$folder/bin/javascript_api"; }
+test_rust() { cd tests && "$folder/bin/nodes" javascript_api::; }
 test_conformance() { ORC_RUST_DRIVER=$folder/bin/conformance-driver pytest --quiet tests/conformance; }
 test_workers() {
   cd node && "$folder/bin/gateway" scripts:: workspace_files:: control_flow:: patterns:: examples:: workers:: \
