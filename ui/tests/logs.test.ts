@@ -258,3 +258,21 @@ test('a failed run names the innermost step with its last lines, and a step that
   await page.getByText('tests[3.11].lint passed only on attempt 2').waitFor();
   await expectAccessible(page, 'run-last-lines');
 });
+
+test('a scroll event that arrives after the log has left the page throws nothing', async () => {
+  const log = await startLoggingRun(dashboard);
+  await log.writeNumbered(1, 100);
+  await log.complete();
+  const page = await dashboard.open(`runs/${log.run}?tab=logs`);
+  await expect.poll(() => lastLine(page)).toBe('line 100');
+  const box = await page.getByRole('log').elementHandle();
+  await page.getByRole('navigation', { name: 'Views' }).getByRole('link', { name: 'Runs' }).click();
+  await page.getByRole('log').waitFor({ state: 'detached' });
+  const errors = await box?.evaluate((element) => {
+    const messages: string[] = [];
+    addEventListener('error', ({ message }) => messages.push(message));
+    element.dispatchEvent(new Event('scroll'));
+    return messages;
+  });
+  expect(errors).toEqual([]);
+});

@@ -66,7 +66,9 @@ export function LogLines({ log }: { log: LogWindow }) {
   }, [log]);
 
   const onScroll = () => {
-    const element = box.current as HTMLElement;
+    const element = box.current;
+    // The browser sends this event in the next frame, when the log may have left the page.
+    if (!element) return;
     if (element.scrollTop < last.current.top && distanceToEnd(element) > 2) log.follows.value = false;
     last.current.top = element.scrollTop;
     advance();
