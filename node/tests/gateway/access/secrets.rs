@@ -258,6 +258,8 @@ async fn no_secret_is_stored_while_the_nodes_of_an_open_cluster_have_different_k
     cluster.nodes.pop();
     ClusterKey::generate().write(&cluster.data(1).join("cluster.pem")).expect("a file");
     cluster.nodes.push(node::start(cluster.server(1)).await);
+    // The node replays the time with access on. It may require TLS meanwhile, and then has to reconnect to the leader.
+    until(|| async { (cluster.local(1).read("/secrets").await.status == 200).then_some(()) }).await;
     let refused = cluster.local(1).put("/secrets/KEY", r#"{"value":"a value"}"#).await;
     assert!(refused.status == 409 && refused.text.contains("node-1 does not have"), "{}", refused.text);
 }
