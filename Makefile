@@ -76,18 +76,26 @@ check: lint ## format, lints, docs, tests
 # Lints another workspace with the profile of this one, so that both share the checks of their dependencies.
 CLIPPY_OTHER = cargo clippy --config Cargo.toml --target-dir $(TARGET_DIR) --manifest-path
 
-lint: setup lint-python ## format, lints and docs
+lint: setup lint-python lint-simulation $(addprefix lint-,$(or $(ALSO),docs fuzz libraries)) ## format, lints and docs
 	cargo fmt --all --check
-	cargo fmt --manifest-path $(SIMULATION)/Cargo.toml --check
 	cargo fmt --manifest-path tests/fuzz/Cargo.toml --check
 	cargo fmt --manifest-path benches/libraries/Cargo.toml --check
 	tests/mutants/plant.sh --check
 	cargo clippy --workspace --all-targets -- -D warnings
-	cargo clippy -p orc-client -- -D warnings # without the feature `tls`
+
+lint-simulation: setup
+	cargo fmt --manifest-path $(SIMULATION)/Cargo.toml --check
 	$(CLIPPY_OTHER) $(SIMULATION)/Cargo.toml -- -D warnings
-	$(CLIPPY_OTHER) tests/fuzz/Cargo.toml --all-features -- -D warnings
-	$(CLIPPY_OTHER) benches/libraries/Cargo.toml -- -D warnings
+
+lint-docs: setup
 	RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --features tokio/test-util
+
+lint-fuzz: setup
+	$(CLIPPY_OTHER) tests/fuzz/Cargo.toml --all-features -- -D warnings
+
+lint-libraries: setup
+	cargo clippy -p orc-client -- -D warnings # without the feature `tls`
+	$(CLIPPY_OTHER) benches/libraries/Cargo.toml -- -D warnings
 
 TYPED_SCRIPTS := .ci/*.py tools/{build,machine,nodes,processes}.py benches/{bench_artifacts,bench_ci,bench_history,bench_libraries,history,soak,ci/*,libraries/*}.py deploy/packaging/*.py
 MYPY = $(IN_PYTHON_ENV) MYPYPATH=tools:tests/manual mypy --strict --cache-dir=/dev/null

@@ -1,4 +1,4 @@
-# The CI of this repository. Each suite is a target of `make`, and `.ci/run` lists the tools that a worker needs.
+# The CI of this repository. `.ci/sizes.py` lists the suites, and `.ci/run` the tools that a worker needs.
 name: CI
 strict: true
 triggers:
@@ -8,28 +8,36 @@ inputs:
   target:
     type: string
     default: target
-    description: The folder of Cargo's output. Any other folder must hold a build that has passed `make test`.
+    description: The folder of Cargo's output. Any other folder must hold the build of `make ci-programs`.
   source:
     type: string
     default: .
     description: The checkout that `target` was built from. In any other, Cargo would compile all our crates again.
-  skip:
+  full:
+    type: boolean
+    default: false
+    description: Runs the full size of each suite, and the suites that have no small size.
+  passed:
     type: string
     default: ""
-    description: The suites to leave out, separated by commas.
-env: { CARGO_TARGET_DIR: "${{ inputs.target }}", SOURCE: "${{ inputs.source }}" }
-checkout: { depth: 0 } # The suite `interfaces` reads the commits of the releases.
-timeout: 2h
+    description: The suites that have passed on these files already, separated by commas. They are left out.
+env:
+  CARGO_TARGET_DIR: ${{ inputs.target }}
+  SOURCE: ${{ inputs.source }}
+  SIZE: "${{ inputs.full ? '--all' : '' }}"
+checkout: { depth: 0 } # The number of commits selects the sizes, and the suite `interfaces` reads the releases.
+timeout: 8h
 
 x-suite: &suite
   workspace: default # Otherwise each item of a matrix gets a folder of its own, without the build.
-  if: always() && steps.build.status != 'failed' && !(matrix.suite in inputs.skip.split(','))
-  timeout: 80m
+  if: always() && steps.build.status != 'failed' && !(matrix.suite in inputs.passed.split(','))
+  timeout: 2h
   env:
     SUITE: ${{ matrix.suite }}
     REPORTS: reports/${{ matrix.suite }}
     ORC_BIN: ${{ inputs.target }}/debug/orc
-  run: make --keep-going "$SUITE"
+  # The path of the checkout is new, so an incremental cache would be of no use.
+  run: CARGO_INCREMENTAL=0 .ci/sizes.py "$SUITE" $SIZE
 
 x-reports: &reports
   junit: reports/${{ matrix.suite }}/*.xml
@@ -44,24 +52,38 @@ steps:
       # These results do not depend on timing, so the suites take only idle processor time.
       - id: offline
         <<: *suite
-        matrix: { suite: [lint, licenses, sim-ci, histories, laws-ci] }
-        run: CARGO_INCREMENTAL=1 chrt --idle 0 make --keep-going --directory "$SOURCE" "$SUITE"
+        matrix:
+          suite: [landings, lint, sim, git-histories, histories, laws, git-record-check, licenses]
+          maxParallel: 2
+        run: cd "$SOURCE" && chrt --idle 0 .ci/sizes.py "$SUITE" $SIZE
 
       # More than two suites with real nodes would disturb each other on two cores.
+      - id: systems
+        <<: *suite
+        matrix: { suite: [interop, install-ci, test-kubernetes], maxParallel: 1 }
+        reports: *reports
+
       - id: clients
         <<: *suite
         matrix:
           suite: [test-dashboard, test-js, test-python, conformance, test-packages, contract, interfaces, test-build, test-ci]
-          maxParallel: 2
-        reports: *reports
-
-      - id: systems
-        <<: *suite
-        needs: [clients]
-        matrix: { suite: [interop, test-kubernetes, install-ci], maxParallel: 1 }
+          maxParallel: 1
         reports: *reports
 
       - id: faults
         <<: *suite
-        needs: [systems]
+        needs: [systems, clients]
         matrix: { suite: [chaos-smoke, chaos-pipelines], maxParallel: 1 }
+
+  - id: team
+    <<: *suite
+    if: &full always() && inputs.full && steps.build.status != 'failed' && !(matrix.suite in inputs.passed.split(','))
+    matrix: { suite: [agent-team] }
+    reports: *reports
+
+  # These suites compile programs of their own, so they run in the checkout of the build.
+  - id: searches
+    <<: *suite
+    if: *full
+    matrix: { suite: [fail-points, chaos-mutants, laws-mutants, mutants, laws-real], maxParallel: 1 }
+    run: cd "$SOURCE" && .ci/sizes.py "$SUITE" $SIZE

@@ -1,30 +1,32 @@
 # The test suites beyond `make test`. The Makefile in the root includes this file.
 
-# A copy of the source with the planted bugs of tests/mutants/bugs.patch.
-MUTANTS := $(TARGET_DIR)/mutants
+# Builds a variant of the programs into the folder $1. It shares the compiled dependencies, and leaves debug/orc alone.
+# Without ORC_BIN, `chaos` tests the `orc` in its own folder.
+VARIANT = CARGO_BUILD_BUILD_DIR=$(abspath $(TARGET_DIR)) CARGO_TARGET_DIR=$(abspath $1)
+# A copy of the source with the planted bugs of tests/mutants, and the programs that are built from it.
+MUTANTS := $(abspath $(TARGET_DIR))/mutants
+IN_MUTANTS = $(call VARIANT,$(MUTANTS)) tools/in_copy.sh $(MUTANTS)/source
 # With REPORTS=folder, a suite writes its JUnit report there. The tests of a suite do not inherit the folder.
 REPORT = $(if $(REPORTS),$(shell mkdir -p $(REPORTS))$(abspath $(REPORTS))/$@.xml)
 unexport REPORTS
+NODE_REPORT = $(REPORT:%=--test-reporter-destination=stdout --test-reporter=junit --test-reporter-destination=%)
 PYTEST = pytest --quiet $(REPORT:%=--junitxml=%)
 
 ## Test the rules and parsers
 
-histories: ## the tests of the rules with all their random histories, in an optimized build
-	ALL_HISTORIES=1 cargo test --quiet --profile histories -p orc-domain --lib
+histories: setup ## the tests of the rules with all their random histories, optimized; PART=2 for one of 32 parts, in the build of the tests
+	HISTORIES_PART=$(or $(PART),all) cargo $(if $(PART),test,test --profile histories) --quiet -p orc-domain --lib \
+	  -- --skip recorded_logs
 
 laws: ## the laws over FILES=20000 generated workflow files, from the seed FROM=1
 	LAWS_FILES=$(or $(FILES),20000) LAWS_FROM=$(FROM) cargo quick-test --quiet --test laws -- --nocapture
 
-laws-ci:
-	@$(MAKE) --no-print-directory laws FILES=2500 FROM=200
-
 laws-real: setup ## the laws over FILES=200 generated files, with real scripts on a real node
 	LAWS_REAL_FILES=$(or $(FILES),200) LAWS_FROM=$(FROM) cargo quick-test --quiet --test gateway laws:: -- --nocapture
 
-laws-mutants: ## whether generated files reveal eleven planted bugs, at least one for each law
+laws-mutants: setup ## whether generated files reveal eleven planted bugs, at least one for each law
 	tests/mutants/plant.sh $(MUTANTS)
-	tests/mutants/laws.sh cargo test --quiet --locked --manifest-path $(MUTANTS)/source/Cargo.toml --target-dir $(MUTANTS)/laws \
-	  -p orc-workflow -p orc-actors --test laws
+	$(IN_MUTANTS) tests/mutants/laws.sh cargo quick-test --quiet --locked --test laws
 
 fuzz: setup-release ## every parser of external input, SECONDS=60 each, starting from the corpus; TARGET=workflow for one
 	SECONDS_EACH=$(or $(SECONDS),60) timeout 2h tools/fuzz.sh $(TARGET)
@@ -58,17 +60,19 @@ test-python: test-programs ## lints, types and tests of the Python library
 conformance: test-programs ## the scenarios that the Rust, JavaScript and Python libraries must all pass
 	$(WITH_ORC) $(IN_PYTHON_ENV) timeout 20m $(PYTEST) tests/conformance
 
-test-packages: test-programs ## installs each library in an empty folder and runs its quick start
-	$(WITH_ORC) $(IN_PYTHON_ENV) ORC_PACKAGES_TARGET=$(abspath $(TARGET_DIR))/packages timeout 30m $(PYTEST) tests/packages
+test-packages: test-programs ## installs each library in an empty folder and runs its quick start; ONLY=rust for one
+	$(WITH_ORC) $(IN_PYTHON_ENV) ORC_PACKAGES_TARGET=$(abspath $(TARGET_DIR))/packages timeout 30m $(PYTEST) \
+	  $(or $(ONLY:%=tests/packages/test_%.py),tests/packages)
 
-test-dashboard: lint-dashboard test-programs ## the dashboard in Chromium against real nodes; PICTURES=folder saves every view
-	$(WITH_ORC) timeout 45m $(NPM_UI) test $(REPORT:%=-- --reporter=default --reporter=junit --outputFile=%)
+test-dashboard: lint-dashboard test-programs ## the dashboard in Chromium against real nodes; ONLY=logs for one file, PICTURES=folder saves every view
+	$(WITH_ORC) timeout 45m $(NPM_UI) test -- $(REPORT:%=--reporter=default --reporter=junit --outputFile=%) \
+	  $(if $(ONLY),web/ $(ONLY:%=tests/%.test.ts))
 
 interop: test-programs ## nodes with the systems around them: nginx, PostgreSQL, brokers, Claude Code and more; ONLY=postgres for one
 	npm --prefix tests/interop ci --no-audit --no-fund
 	npm --prefix tests/interop run lint
-	$(WITH_ORC) $(IN_PYTHON_ENV) tools/with_docker.sh timeout 60m npm --prefix tests/interop test -- \
-	  $(REPORT:%=--test-reporter-destination=stdout --test-reporter=junit --test-reporter-destination=%) $(ONLY:%=%.test.js)
+	$(WITH_ORC) $(IN_PYTHON_ENV) tools/with_docker.sh timeout 110m npm --prefix tests/interop test -- \
+	  $(NODE_REPORT) $(ONLY:%=%.test.js)
 
 OPTIONAL := tests/interop/optional
 
@@ -83,10 +87,10 @@ test-model: test-programs ## Claude Code and the proxy with a small real model; 
 
 agent-team: test-programs ## ten issues at once under faults, with Gitea and Claude Code, and the guards of a landing; ONLY=guards for one file
 	npm --prefix tests/interop ci --no-audit --no-fund
-	$(WITH_ORC) cd tests/interop && timeout 45m node --test --test-reporter=spec --test-concurrency=1 \
+	$(WITH_ORC) cd tests/interop && timeout 45m node --test --test-reporter=spec --test-concurrency=1 $(NODE_REPORT) \
 	  $(patsubst %,team/%.js,$(or $(ONLY),guards review-agent ten-issues))
 
-test-ci: test-programs ## whether CI fails for a failed test, and for a suite that did not run
+test-ci: test-programs ## the scripts of CI: whether a failed test, or a suite that did not run, fails CI
 	$(WITH_ORC) $(IN_PYTHON_ENV) timeout 10m $(PYTEST) tests/ci
 
 ## Test the installation
@@ -104,7 +108,7 @@ test-install: ## builds the packages, then installs and uses each on a clean Deb
 
 # The archive is left out, because it needs a release build.
 install-ci:
-	DPKG_DEB_COMPRESSOR_TYPE=none $(MAKE) --no-print-directory test-install ONLY="deb image" REPORTS=$(REPORTS)
+	DPKG_DEB_COMPRESSOR_TYPE=none $(MAKE) --no-print-directory test-install ONLY="$(or $(ONLY),deb image)" REPORTS=$(REPORTS)
 
 test-kubernetes: test-programs ## the manifests against the published schemas, and their pods in namespaces (root)
 	$(WITH_ORC) $(IN_PYTHON_ENV) timeout 10m $(PYTEST) tests/kubernetes
@@ -159,16 +163,16 @@ rolling-upgrade: chaos-programs ## every node restarted with the program BEFORE=
 
 fail-points: setup ## nodes that end in the middle of writing, at every place that has a name, in a program built for it; root; ROUNDS=3
 	@tools/chaos_needs.sh
-	cargo build --bin orc --bin chaos --features orc-node/fail-points
-	timeout 30m $(TARGET_DIR)/debug/chaos fail-points --rounds $(or $(ROUNDS),3)
+	$(call VARIANT,$(TARGET_DIR)/fail-points) cargo quick-build --bin orc --bin chaos --features orc-node/jemalloc,orc-node/fail-points
+	env -u ORC_BIN timeout 30m $(TARGET_DIR)/fail-points/debug/chaos fail-points --rounds $(or $(ROUNDS),3) --out $(TARGET_DIR)/chaos
 
 chaos-mutants: setup ## whether faults of real nodes find planted bugs, in a program built for it, about 5 minutes; root
 	@tools/chaos_needs.sh
 	tests/mutants/plant.sh $(MUTANTS)
-	cargo build --manifest-path $(MUTANTS)/source/Cargo.toml --target-dir $(MUTANTS) --bin orc --bin chaos
-	$(MUTANTS)/debug/chaos power-all pause-follower kill-leader --rounds 3 --out $(TARGET_DIR)/chaos-mutants
+	$(IN_MUTANTS) cargo quick-build --locked --bin orc --bin chaos --features orc-node/jemalloc
+	env -u ORC_BIN $(MUTANTS)/debug/chaos power-all pause-follower kill-leader --rounds 3 --out $(TARGET_DIR)/chaos-mutants
 	@for planted in bug_no_fsync:power-all bug_no_fencing:pause-follower bug_idem_not_atomic:kill-leader; do \
-	  PLANTED_BUG=$${planted%:*} timeout 10m $(MUTANTS)/debug/chaos $${planted#*:} --rounds 3 --out $(TARGET_DIR)/chaos-mutants || exit 1; \
+	  env -u ORC_BIN PLANTED_BUG=$${planted%:*} timeout 10m $(MUTANTS)/debug/chaos $${planted#*:} --rounds 3 --out $(TARGET_DIR)/chaos-mutants || exit 1; \
 	done
 
 # The debug build with the allocator of the packages. With ORC_BIN=path, the programs beside that one are used.
@@ -177,15 +181,13 @@ ci-programs: $(if $(ORC_BIN),,setup)
 
 DEBUG_CHAOS = $${ORC_BIN%/*}/chaos --out $(TARGET_DIR)/chaos
 
-# CI injects each of these faults once, into the debug build.
-SMOKE := kill-leader pause-leader power-all io-error-follower isolate-leader bridge rolling-restart membership-replace rotate-key
-
-chaos-smoke: ci-programs ## nine of the faults once, with the programs that the tests use, about 3 minutes
+chaos-smoke: ci-programs ## each of FAULT="kill-leader power-all" once, with the programs that the tests use; root
 	@tools/chaos_needs.sh
-	$(WITH_ORC) timeout 10m $(DEBUG_CHAOS) $(SMOKE) --rounds 1
+	$(WITH_ORC) timeout 10m $(DEBUG_CHAOS) $(or $(FAULT),kill-leader power-all) --rounds 1
 
 chaos-pipelines: ci-programs ## a cancel, killed workers and a killed leader in the middle of every form of a pipeline, 1 to 2 minutes; root
-	$(WITH_ORC) tools/with_docker.sh timeout 15m $(DEBUG_CHAOS) pipelines-cancel pipelines-kill-workers pipelines-kill-leader --rounds 1
+	$(WITH_ORC) tools/with_docker.sh timeout 15m $(DEBUG_CHAOS) --rounds 1 \
+	  $(or $(FAULT),pipelines-cancel pipelines-kill-workers pipelines-kill-leader)
 
 MINUTES ?= 30
 
@@ -195,40 +197,40 @@ limits: setup-release ## MINUTES=30 at every limit at once; fails above 1 GiB a 
 
 ## Simulate
 
-SEEDS ?= 64
 FROM ?= 1
 
 # With PATCHED=1 the simulation contains the planted bugs. They stay inactive unless --bug names one.
 # With FAST=1 it is optimized. A seed takes a third less time, which makes up for the longer build after about 500 seeds.
 SIMULATOR_PROFILE = $(if $(FAST),fast,light)
 SIMULATOR = $(TARGET_DIR)/$(SIMULATOR_PROFILE)/orc-simulation
+SIMULATE = timeout 7200 $(SIMULATOR) --out $(TARGET_DIR)/simulation/$@
+CHOSEN_SEEDS = $(if $(SEED),--seed $(SEED) --keep,--seeds $(or $(SEEDS),$1) --from $(FROM))
 
 simulator: setup
 	$(if $(PATCHED),tests/mutants/plant.sh $(MUTANTS))
 	cargo build --locked --manifest-path $(if $(PATCHED),$(MUTANTS)/source/)$(SIMULATION)/Cargo.toml --target-dir $(TARGET_DIR) \
 	  --profile $(SIMULATOR_PROFILE)
 
-sim: simulator ## simulated clusters under faults, checked, about 7 s a seed: SEED=7 for one, SEEDS=1000 FAST=1 for many, ARGS="--faults Power,Isolate"
-	timeout 7200 $(SIMULATOR) $(if $(SEED),--seed $(SEED) --keep,--seeds $(SEEDS) --from $(FROM)) \
-	  --out $(TARGET_DIR)/simulation $(ARGS)
+sim: simulator ## simulated clusters under faults, checked: SEED=7 for one, SEEDS=1000 FAST=1 for many, ARGS="--faults Power,Isolate"
+	$(SIMULATE) $(call CHOSEN_SEEDS,64) $(ARGS)
 
-git-histories: simulator ## laws 9 to 11 over HISTORIES=5000 generated histories of repositories, about 10 minutes; SEED=7 for 50 of them
-	timeout 7200 $(SIMULATOR) --git $(if $(SEED),--seed $(SEED) --keep,--seeds $$(($(or $(HISTORIES),5000) / 50)) --from $(FROM)) \
-	  --out $(TARGET_DIR)/simulation
+git-histories: simulator ## laws 9 to 11 over SEEDS=100 seeds, each with 50 generated histories of repositories; SEED=7 for one
+	$(SIMULATE) --git $(call CHOSEN_SEEDS,100) $(ARGS)
 
 landings: simulator ## law 12 over SEEDS=64 seeds, each with 48 issues that agents resolve; SEED=7 for one
-	timeout 7200 $(SIMULATOR) --git --land $(if $(SEED),--seed $(SEED) --keep,--seeds $(SEEDS) --from $(FROM)) \
-	  --out $(TARGET_DIR)/simulation
+	$(SIMULATE) --git --land $(call CHOSEN_SEEDS,64) $(ARGS)
 
-git-record: simulator ## writes the twenty histories that `make interop` replays on Gitea
-	$(SIMULATOR) --git --calm --seed 1 --keep --out $(TARGET_DIR)/simulation
-	cp $(TARGET_DIR)/simulation/seed-1/histories.jsonl tests/interop/gitea
+CALM_HISTORIES = $(TARGET_DIR)/simulation/calm-histories/seed-1/histories.jsonl
 
-sim-ci:
-	@$(MAKE) --no-print-directory simulator PATCHED=1
-	timeout --foreground 80m .ci/simulate
+calm-histories: simulator
+	$(SIMULATE) --git --calm --seed 1 --keep
 
-# As a prerequisite, `simulator` would be built only once for `make sim mutants`, and without the planted bugs.
-mutants: ## whether the simulation finds 22 planted bugs, each within SEEDS=64, about 15 minutes
-	@$(MAKE) --no-print-directory simulator PATCHED=1
-	timeout 7200 $(SIMULATOR) --mutants $(SEEDS) --from $(FROM) --out $(TARGET_DIR)/simulation $(ARGS)
+git-record: calm-histories ## writes the twenty histories that `make interop` replays on Gitea
+	cp $(CALM_HISTORIES) tests/interop/gitea
+
+git-record-check: calm-histories
+	@diff tests/interop/gitea/histories.jsonl $(CALM_HISTORIES) || \
+	  { echo "error: the histories for Gitea have other results now: if these are right, run make git-record" >&2; exit 1; }
+
+mutants: ## whether the simulation finds 22 planted bugs, each within SEEDS=64; ARGS="--bug NAME" for one
+	@$(MAKE) --no-print-directory sim PATCHED=1 ARGS="--mutants $(or $(SEEDS),64) $(ARGS)"

@@ -131,6 +131,12 @@ class Processes:
             if (status := self.running[name].poll()) is not None:
                 raise Failed(f"{name} exited unexpectedly with status {status}{self.tail(name)}")
 
+    def reap_orphans(self) -> None:
+        """Removes the adopted processes that have ended. Each would hold its process id until this script ends."""
+        own = {process.pid for process in self.running.values()}
+        while (ended := os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT)) and ended.si_pid not in own:
+            os.waitpid(ended.si_pid, 0)
+
     def tail(self, name: str) -> str:
         lines = (self.folder / f"{name}.log").read_text(errors="replace").splitlines()[-15:]
         return "".join(f"\n    {line[:400]}" for line in lines)

@@ -1,5 +1,5 @@
 // Histories of the simulation give the same statuses, merges and deployments on a real Gitea with branch protection.
-// `make sim-ci` compares the simulation with the same file. HISTORIES=20 replays all of them.
+// `make git-record-check` compares the simulation with the same file. HISTORIES=20 replays all of them.
 
 import { readFileSync } from "node:fs";
 import { test } from "node:test";

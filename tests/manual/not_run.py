@@ -193,7 +193,7 @@ NOT_RUN = {
     "docs/integrations/redis.md": BROKER,
     "docs/internals/architecture.md": [NotRun(r"\s*HTTP ─", "is a diagram", None)],
     "docs/internals/testing.md": [
-        NotRun("cargo (test|quick-)|make sim", "builds or runs another test suite"),
+        NotRun("cargo (test|quick-)|make (quick|sim|test)|bash .ci", "builds or runs another test suite"),
     ],
     "docs/libraries/rust.md": [NotRun("use |cargo ", "installs or compiles, and is run by tests/packages", None)],
     "docs/operations/clocks.md": [NotRun("WARN", "needs a wrong wall clock", check_clock_warning)],

@@ -39,5 +39,7 @@ fn generated_files_keep_their_verdict_whatever_happens_to_workers() {
         exercised.into_iter().for_each(|name| *counts.entry(name).or_default() += 1);
     }
     println!("Of {count} files from seed {from}, this many exercised: {counts:#?}");
-    assert!(count < 200 || counts.values().all(|count| *count > 0), "a case is missing");
+    // The first 200 files have every case. A few hundred others may lack a rare one.
+    let must_cover = count >= if from == 0 { 200 } else { 2_000 };
+    assert!(!must_cover || counts.values().all(|count| *count > 0), "a case is missing");
 }

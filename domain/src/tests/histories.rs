@@ -296,17 +296,29 @@ impl Drop for SeedReporter {
     }
 }
 
+const PARTS: u64 = 32;
+
+/// An unoptimized build needs minutes for all `count` seeds, so they form 32 parts. `HISTORIES_PART` names one of them,
+/// or `all`. `SEED` selects a single seed instead, and `HISTORIES` a number of seeds.
 pub(super) fn seeds(count: u64) -> core::ops::Range<u64> {
     let number = |name: &str| env::var(name).ok().and_then(|text| text.parse::<u64>().ok());
-    match number("SEED") {
-        Some(seed) => seed..seed + 1,
-        None => 0..number("HISTORIES").unwrap_or(shortened(count)),
+    let length = count.div_ceil(PARTS);
+    match (number("SEED"), number("HISTORIES"), env::var("HISTORIES_PART").as_deref()) {
+        (Some(seed), ..) => seed..seed + 1,
+        (_, Some(count), _) => 0..count,
+        (.., Ok("all")) => 0..length * PARTS,
+        (.., Ok(text)) => {
+            let part = text.parse::<u64>().ok().filter(|part| (1..=PARTS).contains(part));
+            let end = part.expect("HISTORIES_PART is `all`, or a number from 1 to 32") * length;
+            end - length..end
+        }
+        (.., Err(_)) => 0..length,
     }
 }
 
-/// An unoptimized build needs minutes for all histories. `make histories` runs them all, and CI calls it.
-pub(super) fn shortened(count: u64) -> u64 {
-    if env::var_os("ALL_HISTORIES").is_some() { count } else { count.div_ceil(32) }
+/// Whether the chosen seeds must exercise the rare cases of a generator. A single seed or a later part need not.
+pub(super) fn must_cover() -> bool {
+    seeds(PARTS).start == 0 && env::var_os("SEED").is_none()
 }
 
 #[test]

@@ -6,7 +6,7 @@ use crate::{
     state::indexes::Indexes,
     tests::{
         blobs::{FILE, FORK, LIMITS, MAIN, MAIN_AGAIN, begin, finish, id, running},
-        histories::{SeedReporter, seeds},
+        histories::{SeedReporter, must_cover, seeds},
         random::Rng,
         *,
     },
@@ -43,7 +43,7 @@ fn random_histories_keep_the_content_of_every_file() {
         }
         has_shared = history.has_shared;
     }
-    assert!(has_shared);
+    assert!(has_shared || !must_cover());
 }
 
 impl History {

@@ -5,7 +5,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 
 use crate::tests::{
     commits::{REPO, answer, branch, connected, fork, request},
-    histories::{SeedReporter, seeds},
+    histories::{SeedReporter, must_cover, seeds},
     random::Rng,
     *,
 };
@@ -44,7 +44,7 @@ fn random_deployments_are_exclusive_ordered_and_approved() {
         history.finish();
         started_blocks.extend(history.started_blocks);
     }
-    assert!(seeds(HISTORIES).count() == 1 || started_blocks.is_superset(&[DEPLOY, UNDO].into()));
+    assert!(!must_cover() || started_blocks.is_superset(&[DEPLOY, UNDO].into()));
 }
 
 /// Tests, deploys, and waits for a signal. The signal never comes, so half of the files roll back.

@@ -6,7 +6,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use crate::tests::{
     commits::{REPO, connected},
     deliveries::{finish, receive, send, start},
-    histories::{SeedReporter, seeds},
+    histories::{SeedReporter, must_cover, seeds},
     random::Rng,
     *,
 };
@@ -48,7 +48,7 @@ fn a_paused_schedule_starts_no_run_until_it_is_resumed() {
         }
         has_dropped |= !history.dropped.is_empty();
     }
-    assert!(seeds(HISTORIES).count() == 1 || has_dropped);
+    assert!(!must_cover() || has_dropped);
 }
 
 fn key(path: &str) -> FileScheduleKey {

@@ -2,7 +2,7 @@
 //! invariants, no question is stranded, waiting uses no attempt, and no decision counts with a wrong digest.
 
 use crate::tests::{
-    histories::{Replicas, SeedReporter, finish, seeds},
+    histories::{Replicas, SeedReporter, finish, must_cover, seeds},
     questions::{question, shown},
     random::{Rng, random_command, random_effect_result},
     *,
@@ -12,22 +12,22 @@ const WRONG_DIGEST: &str = "0";
 
 #[test]
 fn random_questions_preserve_all_invariants() {
-    let (seeds, mut continued) = (seeds(256), 0);
-    for seed in seeds.clone() {
+    let mut continued = 0;
+    for seed in seeds(256) {
         let _reporter = SeedReporter(seed);
         continued += history(&mut Rng(seed), false).continued;
     }
-    assert!(continued > 0 || seeds.count() == 1, "some parked tasks continue");
+    assert!(continued > 0 || !must_cover(), "some parked tasks continue");
 }
 
 #[test]
 fn random_outages_of_a_model_preserve_all_invariants() {
-    let (seeds, mut paused) = (seeds(256), 0);
-    for seed in seeds.clone() {
+    let mut paused = 0;
+    for seed in seeds(256) {
         let _reporter = SeedReporter(seed);
         paused += history(&mut Rng(seed), true).paused;
     }
-    assert!(paused > 0 || seeds.count() == 1, "some tasks wait for their model");
+    assert!(paused > 0 || !must_cover(), "some tasks wait for their model");
 }
 
 struct Counts {

@@ -1,13 +1,13 @@
 //! Properties of random histories, one per file. Each file also has a test that injects a bug and expects the
-//! property to fail. `SEED=n` replays one history, and `RUNS=n` sets the total number of runs.
+//! property to fail. `SEED=n` replays one history, and `HISTORIES=n` sets the number of histories.
 
 extern crate std;
 
 use alloc::{format, string::String, vec::Vec};
-use std::{env, println};
+use std::println;
 
 use crate::tests::{
-    histories::shortened,
+    histories::seeds,
     random::{Rng, random_command, random_effect_result},
     random_runs::{awaited_from_outside, random_definition_of},
     *,
@@ -149,18 +149,9 @@ impl<P: Property> History<P> {
     }
 }
 
-fn number(name: &str) -> Option<u64> {
-    env::var(name).ok().and_then(|text| text.parse().ok())
-}
-
 /// Checks that the property holds in [`RUNS`] random runs.
 pub(super) fn holds<P: Property>() {
-    let histories = number("RUNS").unwrap_or(shortened(RUNS as u64)).div_ceil(RUNS_OF_ONE as u64);
-    let seeds = match number("SEED") {
-        Some(seed) => seed..seed + 1,
-        None => 0..histories,
-    };
-    for seed in seeds {
+    for seed in seeds(RUNS.div_ceil(RUNS_OF_ONE) as u64) {
         if let Err(broken) = History::<P>::new(seed, None).whole() {
             println!("failed at SEED={seed}");
             panic!("{broken}");
