@@ -5,8 +5,10 @@ SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
 
-# The simulation is a workspace of its own: it builds our crates with a simulated network, which no other program may get.
-SIMULATION := tests/simulation
+# Cargo chooses the features of dependencies from the selected packages, and compiles each choice separately. With these
+# flags, it chooses those of `make test`. The simulation depends on every crate, and has no target without its feature.
+SAME_FEATURES := -p orc-simulation
+SIMULATION := --workspace --exclude orc-benches --no-default-features --features orc-simulation/simulation --bin orc-simulation
 TARGET_DIR := $(or $(CARGO_TARGET_DIR),target)
 # Tests and benchmarks must not use the cluster that `orc login` has saved.
 export ORC_CONTEXT := none
@@ -84,8 +86,7 @@ lint: setup lint-python lint-simulation $(addprefix lint-,$(or $(ALSO),docs fuzz
 	cargo clippy --workspace --all-targets -- -D warnings
 
 lint-simulation: setup
-	cargo fmt --manifest-path $(SIMULATION)/Cargo.toml --check
-	$(CLIPPY_OTHER) $(SIMULATION)/Cargo.toml -- -D warnings
+	cargo clippy $(SIMULATION) -- -D warnings
 
 lint-docs: setup
 	RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --features tokio/test-util
@@ -119,7 +120,6 @@ lint-dashboard: ## lints and types of the dashboard, and whether ui/dist is the 
 
 fix: setup ## format and apply the lints' suggestions
 	cargo fmt --all
-	cargo fmt --manifest-path $(SIMULATION)/Cargo.toml
 	cargo fmt --manifest-path tests/fuzz/Cargo.toml
 	cargo fmt --manifest-path benches/libraries/Cargo.toml
 	cargo clippy --workspace --all-targets --fix --allow-dirty --allow-staged

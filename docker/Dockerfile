@@ -31,9 +31,10 @@ COPY node/commit/Cargo.toml node/commit/
 COPY tests/Cargo.toml tests/
 COPY benches/Cargo.toml benches/
 COPY tests/checker/Cargo.toml tests/checker/
-RUN for crate in */ node/commit tests/checker; do mkdir -p "$crate/src" && touch "$crate/src/lib.rs" "$crate/src/main.rs"; done \
+COPY tests/simulation/Cargo.toml tests/simulation/
+RUN for crate in */ node/commit tests/checker tests/simulation; do mkdir -p "$crate/src" && touch "$crate/src/lib.rs" "$crate/src/main.rs"; done \
  && tools/compilers.sh --install && tools/rocksdb.sh optimized \
- && rm -r */src node/commit/src tests/checker/src
+ && rm -r */src node/commit/src tests/checker/src tests/simulation/src
 COPY . .
 # The context has no .git, so `orc version` shows this commit.
 ARG ORC_BUILD_COMMIT

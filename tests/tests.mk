@@ -15,7 +15,7 @@ PYTEST = pytest --quiet $(REPORT:%=--junitxml=%)
 ## Test the rules and parsers
 
 histories: setup ## the tests of the rules with all their random histories, optimized; PART=2 for one of 32 parts, in the build of the tests
-	HISTORIES_PART=$(or $(PART),all) cargo $(if $(PART),test,test --profile histories) --quiet -p orc-domain --lib \
+	HISTORIES_PART=$(or $(PART),all) cargo $(if $(PART),quick-test $(SAME_FEATURES),test --profile search) --quiet -p orc-domain --lib \
 	  -- --skip recorded_logs
 
 laws: ## the laws over FILES=20000 generated workflow files, from the seed FROM=1
@@ -200,16 +200,14 @@ limits: setup-release ## MINUTES=30 at every limit at once; fails above 1 GiB a 
 FROM ?= 1
 
 # With PATCHED=1 the simulation contains the planted bugs. They stay inactive unless --bug names one.
-# With FAST=1 it is optimized. A seed takes a third less time, which makes up for the longer build after about 500 seeds.
-SIMULATOR_PROFILE = $(if $(FAST),fast,light)
-SIMULATOR = $(TARGET_DIR)/$(SIMULATOR_PROFILE)/orc-simulation
+# It shares the build of the tests, and compiles only the crates above `runtime` again. With FAST=1 it is optimized.
+SIMULATOR = $(if $(PATCHED),$(MUTANTS),$(TARGET_DIR))/$(if $(FAST),search,debug)/orc-simulation
 SIMULATE = timeout 7200 $(SIMULATOR) --out $(TARGET_DIR)/simulation/$@
 CHOSEN_SEEDS = $(if $(SEED),--seed $(SEED) --keep,--seeds $(or $(SEEDS),$1) --from $(FROM))
 
 simulator: setup
 	$(if $(PATCHED),tests/mutants/plant.sh $(MUTANTS))
-	cargo build --locked --manifest-path $(if $(PATCHED),$(MUTANTS)/source/)$(SIMULATION)/Cargo.toml --target-dir $(TARGET_DIR) \
-	  --profile $(SIMULATOR_PROFILE)
+	$(if $(PATCHED),$(IN_MUTANTS)) cargo build --locked $(SIMULATION) $(if $(FAST),--profile search)
 
 sim: simulator ## simulated clusters under faults, checked: SEED=7 for one, SEEDS=1000 FAST=1 for many, ARGS="--faults Power,Isolate"
 	$(SIMULATE) $(call CHOSEN_SEEDS,64) $(ARGS)

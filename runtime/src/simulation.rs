@@ -11,13 +11,15 @@ mod hooks {
 
     use tokio::runtime::{Handle, Id};
 
+    type DiskDelay = Box<dyn Fn(Id) -> Duration>;
+
     thread_local! {
         static VOTES: RefCell<BTreeMap<u64, (u64, u64)>> = const { RefCell::new(BTreeMap::new()) };
         static GIVEN: RefCell<Vec<u64>> = const { RefCell::new(Vec::new()) };
         static RECORDS: RefCell<BTreeMap<u64, (u64, u64)>> = const { RefCell::new(BTreeMap::new()) };
         static TOKEN_MAX: Cell<u64> = const { Cell::new(0) };
         static BROKEN: RefCell<Option<String>> = const { RefCell::new(None) };
-        static DISK: RefCell<Option<Box<dyn Fn(Id) -> Duration>>> = const { RefCell::new(None) };
+        static DISK: RefCell<Option<DiskDelay>> = const { RefCell::new(None) };
     }
 
     /// Reports that a node has granted its vote in this term.

@@ -89,7 +89,9 @@ pub fn run(args: &Args, seed: u64) -> Result<Passed> {
     // The simulation needs a fresh thread. On the main thread, the standard library has already drawn random
     // numbers that do not come from the seed.
     let (done, simulated) = mpsc::sync_channel(1);
-    std::thread::Builder::new().spawn(move || done.send(simulate(&place, seed, &own)))?;
+    std::thread::Builder::new()
+        .stack_size(orc_runtime::STACK_BYTES)
+        .spawn(move || done.send(simulate(&place, seed, &own)))?;
     let simulated = loop {
         match simulated.recv_timeout(LONGEST) {
             Ok(simulated) => break simulated,
