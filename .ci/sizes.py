@@ -62,7 +62,7 @@ class Seeds:
 WHOLE = Size("whole")
 # These suites run whole for every commit.
 SHORT = (
-    "conformance", "git-record-check", "interfaces", "licenses", "test", "test-build", "test-ci",
+    "conformance", "git-cases", "git-record-check", "interfaces", "licenses", "test", "test-build", "test-ci",
     "test-js", "test-kubernetes", "test-python", "test-timed",
 )  # fmt: skip
 # These suites run only with --all.

@@ -218,6 +218,9 @@ git-histories: simulator ## laws 9 to 11 over SEEDS=100 seeds, each with 50 gene
 landings: simulator ## law 12 over SEEDS=64 seeds, each with 48 issues that agents resolve; SEED=7 for one
 	$(SIMULATE) --git --land $(call CHOSEN_SEEDS,64) $(ARGS)
 
+git-cases: simulator ## the scripted cases of repositories, with the latencies of SEEDS=8 seeds
+	$(SIMULATE) --git --cases $(call CHOSEN_SEEDS,8) $(ARGS)
+
 CALM_HISTORIES = $(TARGET_DIR)/simulation/calm-histories/seed-1/histories.jsonl
 
 calm-histories: simulator

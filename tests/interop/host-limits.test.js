@@ -1,20 +1,19 @@
 // The rate limits, the lag and the pages of the doubles of GitHub and GitLab.
+// The simulation has the cases that depend on the time of an outdated answer: `make git-cases`.
 
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
-import { setTimeout as sleep } from "node:timers/promises";
 
 import { Gitlab } from "@gitbeaker/rest";
 
 import { eventually, scope, startCluster } from "./cluster.js";
-import { pathOf, runOf, runsOf } from "./gitea/connect.js";
+import { pathOf, runsOf } from "./gitea/connect.js";
 import { PULL, PUSH, connectDouble } from "./github/connected.js";
 import { Quota } from "./github/quota.js";
 import { refusal } from "./github/server.js";
 
 const CI = { name: "CI", triggers: { push: {}, pullRequest: { paths: ["src/**"] } }, steps: [{ delay: "1ms" }] };
 const AGENT = { name: "Agent", triggers: { issue: { label: "agent" } }, steps: [{ wait: { signal: "go" } }] };
-const USUAL_LAG_MS = 5000;
 
 const file = scope();
 let cluster;
@@ -88,93 +87,16 @@ function testGitHub() {
     assert.equal((await runsOf(cluster, repository, sha)).length, 1);
   });
 
-  test("a server that lacks a new pull request does not close it", async (t) => {
-    const { host, repository, shows } = await start(t, "github");
-    repository.commit({ "src/a": "" }, "refs/heads/work");
-    const pull = repository.addPull("work", "");
-    await host.deliverPull(pull);
-    await shows(pull.sha, PULL, /^success/);
-    // Each of two further deliveries reads the pull request once.
-    let reads = 0;
+  test("a pull request or an issue that the host answers with 404 counts as closed", async (t) => {
+    const { host, repository } = await start(t, "github", { ".orc/agent.yaml": AGENT });
+    const issue = { number: 2, body: "", author: "dev", sender: "dev", at: new Date().toISOString(), comments: [] };
     host.intercept = (request, handle) =>
-      request.path.endsWith("/pulls/1") && ++reads === 2 ? refusal(404, "Not Found") : handle(request);
-    await Promise.all([host.deliverPull(pull), host.deliverPull(pull)]);
-    assert.deepEqual(await ignoredReasons(repository, "refs/pull/1/head", 3), ["this commit was handled before"]);
-    assert.ok(reads > 2);
+      /(pulls\/1|issues\/2)$/.test(request.path) ? refusal(404, "Not Found") : handle(request);
+    repository.commit({ "src/a": "" }, "refs/heads/work");
+    await Promise.all([host.deliverPull(repository.addPull("work", "")), host.deliverIssue(issue)]);
+    assert.deepEqual(await ignoredReasons(repository, "refs/pull/1/head", 1), ["the pull request is closed"]);
+    assert.deepEqual(await ignoredReasons(repository, "issues/2", 1), ["the issue is closed"]);
   });
-
-  test("a repeated removal does not cancel the runs of a branch that a server lacks", async (t) => {
-    const { host, repository, shows } = await start(t, "github");
-    const refsWithoutBranch = repository.listRefs();
-    const removal = { ref: "refs/heads/work", after: "0".repeat(40), deleted: true };
-    await host.deliverPush(removal);
-    await ignoredReasons(repository, removal.ref, 1);
-    const push = repository.commit({ ".orc/ci.yaml": JSON.stringify({ ...AGENT, triggers: CI.triggers }) }, removal.ref);
-    await host.deliverPush(push);
-    await shows(push.after, PUSH, /Running/);
-
-    Object.assign(host, { staleRefs: refsWithoutBranch, staleListings: 1 });
-    await host.deliverPush(push);
-    await host.deliverPush(removal);
-    assert.equal((await ignoredReasons(repository, removal.ref, 4))[0], "the ref exists again");
-    assert.deepEqual((await runsOf(cluster, repository, push.after)).map(({ status }) => status), ["waiting"]);
-  });
-
-  test("a poll of a server that lags undoes no change of a branch", async (t) => {
-    const { host, repository, shows } = await start(t, "github");
-    await cluster.call("PATCH", pathOf(repository), { poll: "1s" });
-    const [created, moved, deleted] = ["created", "moved", "deleted"].map((name) => `refs/heads/${name}`);
-    const reasonsAfter = (count) =>
-      Promise.all([created, moved, deleted].map((name) => ignoredReasons(repository, name, count + Number(name !== created))));
-    for (const name of [moved, deleted]) await shows(repository.commit({ code: "1" }, name).after, PUSH, /^success/);
-    // Changes within this time would wait, and the lag below would then exceed it.
-    await sleep(USUAL_LAG_MS);
-    const staleRefs = repository.listRefs();
-    for (const name of [created, moved]) repository.commit({ code: "2" }, name);
-    repository.git("update-ref", "-d", deleted);
-    await reasonsAfter(1);
-
-    // One answer goes to the poll, and one to the check of the changes that the poll has found.
-    Object.assign(host, { staleRefs, staleListings: 2 });
-    const outdated = "this commit is no longer the newest one";
-    assert.deepEqual((await reasonsAfter(2)).map(([newest]) => newest), ["the ref exists again", outdated, outdated]);
-  });
-
-  test("a server that lags does not withdraw the deployment of a polled commit", async (t) => {
-    const { host, repository, shows } = await start(t, "github");
-    await cluster.call("PATCH", pathOf(repository), { poll: "1s" });
-    assert.equal((await cluster.orc(["repo", "env", "set", repository.name, "production"])).code, 0);
-    const staleRefs = repository.listRefs();
-    const steps = [...AGENT.steps, { id: "deploy", environment: "production", steps: CI.steps }];
-    const sha = repository.commit({ ".orc/ci.yaml": JSON.stringify({ ...CI, steps }) }).after;
-    const { id } = await runOf(cluster, repository, sha);
-    Object.assign(host, { staleRefs, staleListings: 2 });
-    await cluster.call("POST", `/runs/${id}/signals/go`, {});
-    const { description } = await shows(sha, PUSH, /^(success|failure|error)/);
-    assert.match(description, /^Completed/);
-    assert.deepEqual((await runsOf(cluster, repository, sha)).map(({ status }) => status), ["completed"]);
-  });
-
-  for (const source of ["hook", "poll"]) {
-    test(`a server that lacks a new issue does not cancel the run that a ${source} started`, async (t) => {
-      const { host, repository } = await start(t, "github", { ".orc/agent.yaml": AGENT });
-      const issue = { number: 1, body: "", author: "dev", sender: "dev", at: new Date().toISOString(), comments: [] };
-      // The second delivery arrives while the leader handles the first one, and reaches the other server.
-      let reads = 0;
-      host.intercept = async (request, handle) => {
-        if (!request.path.endsWith("/issues/1")) return handle(request);
-        if (++reads === 1) await host.deliverIssue(issue);
-        return reads === 2 ? refusal(404, "Not Found") : handle(request);
-      };
-      repository.issues.push(issue);
-      await (source === "hook" ? host.deliverIssue(issue) : cluster.call("PATCH", pathOf(repository), { poll: "1s" }));
-      const reasons = await ignoredReasons(repository, "issues/1", 2);
-      assert.deepEqual(reasons, ["the issue has no new label of a trigger from a user with write access"]);
-      assert.ok(reads > 2);
-      const runs = (await runsOf(cluster, repository)).filter(({ git }) => git.event === "issue");
-      assert.deepEqual(runs.map(({ status }) => status), ["waiting"]);
-    });
-  }
 
   test("a list has 30 items a page, and a link to the next one", async (t) => {
     const { repository, callPulls } = await start(t, "github");

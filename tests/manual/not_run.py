@@ -194,6 +194,7 @@ NOT_RUN = {
     "docs/internals/architecture.md": [NotRun(r"\s*HTTP ─", "is a diagram", None)],
     "docs/internals/testing.md": [
         NotRun("cargo (test|quick-)|make (quick|sim|test)|bash .ci", "builds or runs another test suite"),
+        NotRun(r"site\.connect", "is a part of a scripted case", None),
     ],
     "docs/libraries/rust.md": [NotRun("use |cargo ", "installs or compiles, and is run by tests/packages", None)],
     "docs/operations/clocks.md": [NotRun("WARN", "needs a wrong wall clock", check_clock_warning)],

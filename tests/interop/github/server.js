@@ -11,13 +11,12 @@ import { advertisement, refusedPush } from "./pushes.js";
  * Serves `handle(request)`, which returns `{ status, body, headers }`.
  * A test can set `intercept(request, handle)` to answer in its place. The answer `null` breaks the connection.
  * `interceptPush(bytes, receive)` does the same for a push.
- * It can also set `repository`, which the double then serves. While `staleRefs` is set, git lists those refs instead,
- * at most `staleListings` times.
+ * It can also set `repository`, which the double then serves. While `staleRefs` is set, git lists those refs instead.
  * `lagMs` is the time that the API needs for a new commit or pull request. It starts at the first call about it.
  * With `Infinity`, the lag lasts until the test sets 0. While `isReadOnly` is set, the token may not push.
  */
 export async function serve(t, basePath, handle) {
-  const double = { requests: [], refusedGitCalls: 0, staleListings: Infinity, intercept: undefined, lagMs: 0 };
+  const double = { requests: [], refusedGitCalls: 0, intercept: undefined, lagMs: 0 };
   const firstCalls = new Map();
   double.isLate = (subject) => {
     if (!firstCalls.has(subject)) firstCalls.set(subject, { at: performance.now(), lags: double.lagMs > 0 });
@@ -53,7 +52,7 @@ export async function serve(t, basePath, handle) {
       outgoing.writeHead(200, { "content-type": `application/x-git-${service}-result` });
       const refused = service === "receive-pack" && refusedPush(double, received);
       if (refused) return outgoing.end(refused);
-      const isStale = double.staleRefs && received.includes("command=ls-refs") && double.staleListings-- > 0;
+      const isStale = double.staleRefs && received.includes("command=ls-refs");
       const receive = () => (isStale ? double.staleRefs : double.repository.serve(service, received, protocol));
       const report = service === "receive-pack" && double.interceptPush ? double.interceptPush(received, receive) : receive();
       return report === null ? outgoing.destroy() : outgoing.end(report);

@@ -71,6 +71,9 @@ pub struct Args {
     /// With --git: 8 histories in which `repo.land` merges the pull requests of agents and people
     #[arg(long, requires = "git", conflicts_with = "calm")]
     land: bool,
+    /// With --git: the scripted cases of repositories
+    #[arg(long, requires = "git", conflicts_with_all = ["calm", "land"])]
+    cases: bool,
     /// Plant this bug, to see whether the simulation finds it (needs a build of the patched source)
     #[arg(long)]
     bug: Option<String>,

@@ -29,7 +29,7 @@ use crate::{
     limits::Scenario,
     nodes::{self, Nodes},
     panics, power,
-    repositories::{self, Host, landings},
+    repositories::{self, Host, cases, landings},
     rules, script, system,
     trace::Trace,
     workflows,
@@ -104,10 +104,11 @@ pub fn run(args: &Args, seed: u64) -> Result<Passed> {
     };
     let trace = trace.end()?;
     let Simulated { faults, lasted: simulated, member, interrupted, steps, mut cases } = simulated?;
-    let (operations, histories) = if args.git {
-        (steps as u64, if args.land { landings::COUNT } else { repositories::count(args.calm) })
-    } else {
-        (check(&folder, member, &interrupted)?, 0)
+    let (operations, histories) = match args {
+        Args { cases: true, .. } => (steps as u64, cases::COUNT),
+        Args { land: true, .. } => (steps as u64, landings::COUNT),
+        Args { git: true, .. } => (steps as u64, repositories::count(args.calm)),
+        _ => (check(&folder, member, &interrupted)?, 0),
     };
     cases.insert(0, (histories, "histories"));
     if !args.keep {
@@ -192,6 +193,7 @@ fn simulate(folder: &Path, seed: u64, args: &Args) -> Result<Simulated> {
     let (result, shared, own, forked) = (ended.clone(), harness.clone(), args.clone(), rng.fork());
     sim.client("load", async move {
         result.replace(Some(match git_host {
+            Some(host) if own.cases => cases::run(shared, host, forked).await,
             Some(host) if own.land => landings::run(shared, host, forked).await,
             Some(host) => repositories::run(shared, host, own.calm, forked).await,
             None => script::run(shared, forked).await.map(|()| 0),

@@ -23,6 +23,7 @@ use super::{
     files::File,
     forum::{BOT, COMMANDS, ISSUES, LABEL, STRANGER, WRITERS, number_of, shown},
     git::{BRANCHES, FORKED, Id, MAIN, SKIP_MARK, of_sha, sha},
+    lagging::Read,
     landings::is_tidy,
     repository::{Event, LATE_MAX, Pull, Repository, State, Status},
 };
@@ -317,6 +318,7 @@ impl GitHosts for Host {
     fn heads<'a>(&'a self, remote: &'a Remote, prefixes: &'a [&'a str]) -> Answer<'a, Heads> {
         self.answer(remote, |request| {
             let Request { repository, state, .. } = request.through_git();
+            let state = repository.lagging.receive(Read::Refs).unwrap_or(state);
             let wanted =
                 state.refs.iter().filter(|(name, _)| prefixes.iter().any(|prefix| name.starts_with(prefix)));
             let refs = wanted.map(|(name, id)| (name.clone(), sha(repository.history, *id))).collect();
@@ -347,6 +349,7 @@ impl GitHosts for Host {
 
     fn pull_request<'a>(&'a self, remote: &'a Remote, number: u64) -> Answer<'a, Option<PullRequest>> {
         self.answer(remote, move |Request { repository, state, .. }| {
+            let state = repository.lagging.receive(Read::PullRequest).unwrap_or(state);
             Ok(state
                 .pulls
                 .get(&number)
@@ -430,7 +433,10 @@ impl GitHosts for Host {
     }
 
     fn issue<'a>(&'a self, remote: &'a Remote, number: u64) -> Answer<'a, Option<Issue>> {
-        self.answer(remote, move |request| Ok(request.repository.forum.issues.get(&number).cloned()))
+        self.answer(remote, move |Request { repository, .. }| {
+            let lags = repository.lagging.receive(Read::Issue).is_some();
+            Ok(repository.forum.issues.get(&number).filter(|_| !lags).cloned())
+        })
     }
 
     fn changed_issues<'a>(&'a self, remote: &'a Remote, since: Timestamp) -> Answer<'a, Vec<Issue>> {

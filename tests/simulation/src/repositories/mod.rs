@@ -1,6 +1,7 @@
 //! Simulates a cluster with many connected repositories. Each has a generated history on a simulated host, and laws 9
 //! to 11 are checked for each.
 
+pub mod cases;
 mod courier;
 mod deployers;
 mod files;
@@ -8,6 +9,7 @@ mod forum;
 mod generator;
 mod git;
 mod host;
+mod lagging;
 pub mod landings;
 mod laws;
 mod record;

@@ -9,6 +9,7 @@ use super::{
     files::File,
     forum::Forum,
     git::{Commits, FORKED, Id, MAIN},
+    lagging::LaggingServer,
 };
 use crate::system::elapsed;
 
@@ -71,6 +72,7 @@ pub struct Repository {
     pub hook: Option<(String, String)>,
     pub outbox: Vec<Event>,
     pub down_until: Duration,
+    pub lagging: LaggingServer,
     pub rng: Rng,
 }
 
@@ -113,6 +115,7 @@ impl Repository {
             hook: None,
             outbox: Vec::new(),
             down_until: Duration::ZERO,
+            lagging: LaggingServer::default(),
             rng,
         }
     }

@@ -41,11 +41,11 @@ impl Team {
         Team { world, history, steps: rng.fork(), rng, log: Vec::new(), results: BTreeMap::new() }
     }
 
-    fn with<T>(&self, work: impl FnOnce(&mut Repository) -> T) -> T {
+    pub fn with<T>(&self, work: impl FnOnce(&mut Repository) -> T) -> T {
         work(&mut self.world.host.lock().repositories[self.history])
     }
 
-    fn name(&self) -> String {
+    pub fn name(&self) -> String {
         format!("h{}", self.history)
     }
 
@@ -266,7 +266,7 @@ impl Team {
         changed
     }
 
-    async fn require(&mut self, method: Method, path: &str, body: Value) -> Result<Value> {
+    pub async fn require(&mut self, method: Method, path: &str, body: Value) -> Result<Value> {
         let request = self.request(method, path, body);
         Ok(self.world.harness.require(request, &mut self.rng).await?.body)
     }
