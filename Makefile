@@ -21,7 +21,7 @@ IN_PYTHON_ENV = bin=$$(PYTHON=$(PYTHON) $(CURDIR)/tools/python_env.sh); PATH=$$b
 # Names the program under test. ORC_BIN=path skips the build.
 WITH_ORC = export ORC_BIN=$(abspath $(or $(ORC_BIN),$(TARGET_DIR)/debug/orc));
 
-MAIN_TARGETS := setup demo dev test check fix bench sim chaos packages
+MAIN_TARGETS := setup demo dev quick test check fix bench sim chaos packages
 DESCRIBE = awk -F ':.*\#\# ' '/^[a-z-]+:.*\#\# / { printf "  %-17s %s\n", $$1, $$2 } sub(/^\#\# /, "") { print "\n" $$0 }'
 
 help:
@@ -65,6 +65,9 @@ dashboard: ## builds ui/dist from ui/web; commit both. Needs Node.js 20.19
 TIMED_TESTS := bench_command:: _follower_under_load _killed_under_load _restarted_under_load the_performance_targets_are_met \
   thousands_of_waits_
 
+quick: setup ## clippy and the unit tests of the crates with uncommitted changes; BASE=main for all changes since a commit
+	@$(PYTHON) tools/quick.py $(or $(BASE),HEAD)
+
 test: setup ## the tests of the workspace, and the commands of the manual
 	@PYTHON=$(PYTHON) tools/test.sh $(TIMED_TESTS:%=--skip %)
 
@@ -98,7 +101,7 @@ lint-libraries: setup
 	cargo clippy -p orc-client -- -D warnings # without the feature `tls`
 	$(CLIPPY_OTHER) benches/libraries/Cargo.toml -- -D warnings
 
-TYPED_SCRIPTS := .ci/*.py tools/{build,machine,nodes,processes}.py benches/{bench_artifacts,bench_ci,bench_history,bench_libraries,history,soak,ci/*,libraries/*}.py deploy/packaging/*.py
+TYPED_SCRIPTS := .ci/*.py tools/{build,machine,nodes,processes,quick}.py benches/{bench_artifacts,bench_ci,bench_history,bench_libraries,history,soak,ci/*,libraries/*}.py deploy/packaging/*.py
 MYPY = $(IN_PYTHON_ENV) MYPYPATH=tools:tests/manual mypy --strict --cache-dir=/dev/null
 
 lint-python: ## Ruff and mypy on the Python code of tests, tools and examples

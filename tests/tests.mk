@@ -90,7 +90,7 @@ agent-team: test-programs ## ten issues at once under faults, with Gitea and Cla
 	$(WITH_ORC) cd tests/interop && timeout 45m node --test --test-reporter=spec --test-concurrency=1 $(NODE_REPORT) \
 	  $(patsubst %,team/%.js,$(or $(ONLY),guards review-agent ten-issues))
 
-test-ci: test-programs ## the scripts of CI: whether a failed test, or a suite that did not run, fails CI
+test-ci: test-programs ## the scripts of CI and of `make quick`: whether a failed test, or a suite that did not run, fails CI
 	$(WITH_ORC) $(IN_PYTHON_ENV) timeout 10m $(PYTEST) tests/ci
 
 ## Test the installation
